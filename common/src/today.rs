@@ -80,7 +80,8 @@ pub struct CurrentTimeBounds {
 impl CurrentTimeBounds {
     /// Computes the bounds from the clock and the remembered day, if there is one.
     pub fn new(clock: UnixNanos, today: Option<u32>) -> Self {
-        let (mut earliest, mut latest) = (clock, clock);
+        let mut earliest = clock;
+        let mut latest = clock;
         if let Some(today) = today.filter(|today| today.abs_diff(clock.day()) > 1) {
             let midnight = u64::from(today).saturating_mul(NANOS_PER_DAY);
             earliest = earliest.min(UnixNanos(midnight));

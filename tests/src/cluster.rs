@@ -142,7 +142,9 @@ impl ClusterLayout {
 
     fn start_at(self, next_location: &mut dyn FnMut() -> NodeLocation) -> Cluster {
         let mut allocate = |count: usize| -> Vec<NodeLocation> { (0..count).map(|_| next_location()).collect() };
-        let (storage, insert, select) = (allocate(self.storage), allocate(self.insert), allocate(self.select));
+        let storage = allocate(self.storage);
+        let insert = allocate(self.insert);
+        let select = allocate(self.select);
         let peers: Vec<String> = storage.iter().map(|location| location.addr.to_string()).collect();
         let peers = peers.join(",");
         let storage = start_all(storage.iter().enumerate().map(|(index, location)| {

@@ -117,7 +117,8 @@ impl OperatorShell {
     /// # Panics
     /// If the commands fail or do not restart the server.
     pub fn run_on_server_host(&self, server: &mut Server, commands: &str) -> String {
-        let (restart_requested, restart_done) = (self.home.path().join("asked"), self.home.path().join("done"));
+        let restart_requested = self.home.path().join("asked");
+        let restart_done = self.home.path().join("done");
         let systemctl = self.home.path().join("systemctl");
         let script = "#!/bin/sh\n[ \"$1\" = restart ] || exit 1\ntouch asked\nuntil [ -e done ]; do sleep 0.05; done\n";
         fs::write(&systemctl, script).expect("a script");
@@ -154,10 +155,8 @@ fn make_executable(path: &Path) {
 }
 
 fn checked_stdout(commands: &str, output: &Output) -> String {
-    let (out, err) = (
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr),
-    );
+    let out = String::from_utf8_lossy(&output.stdout);
+    let err = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{commands}\n{}\n{out}{err}", output.status);
     out.into_owned()
 }

@@ -32,7 +32,8 @@ impl HangingDisk {
             .and_then(|file| file.set_len(IMAGE_BYTES))
             .expect("a file");
         std::fs::create_dir(disk.path()).expect("a directory");
-        let (image, path) = (image.display().to_string(), disk.path().display().to_string());
+        let image = image.display().to_string();
+        let path = disk.path().display().to_string();
         let is_mounted = run("mkfs.ext4", &["-q", &image]) && run("mount", &["-o", "loop", &image, &path]);
         if !is_mounted || !disk.can_freeze() {
             common::skip::skip_test("needs root, loop devices, mkfs.ext4 and fsfreeze");

@@ -39,7 +39,8 @@ impl IsolatedNetwork {
         run_ip(&["-n", &hub, "addr", "add", "10.77.0.254/24", "dev", "bridge"]);
         run_ip(&["-n", &hub, "link", "set", "bridge", "up"]);
         for host in 0..hosts {
-            let (namespace, veth) = (network.host(host), veth_name(host));
+            let namespace = network.host(host);
+            let veth = veth_name(host);
             let addr = format!("{}/24", network.addr(host));
             run_ip(&["netns", "add", &namespace]);
             run_ip(&["-n", &namespace, "link", "set", "lo", "up"]);
@@ -98,7 +99,8 @@ impl IsolatedNetwork {
     /// If `ip` fails.
     pub fn block_traffic(&self, from: u8, to: u8) {
         // No interface has this MAC address.
-        let (to, unused_mac) = (self.addr(to).to_string(), "02:00:00:00:00:01");
+        let to = self.addr(to).to_string();
+        let unused_mac = "02:00:00:00:00:01";
         let args = [
             "neigh",
             "replace",

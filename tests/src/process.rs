@@ -133,7 +133,8 @@ impl ServerOptions {
             .stderr(Stdio::piped())
             .spawn()
             .expect("run the program");
-        let (stdout, stderr) = (drain(child.stdout.take()), drain(child.stderr.take()));
+        let stdout = drain(child.stdout.take());
+        let stderr = drain(child.stderr.take());
         let status = wait(&mut child);
         if status.is_none() {
             child.kill().expect("kill the server");
@@ -353,9 +354,10 @@ impl Server {
     pub fn wipe_disk(&mut self) {
         for entry in std::fs::read_dir(&self.data_dir).expect("the data directory") {
             let path = entry.expect("an entry").path();
-            let removed = match path.is_dir() {
-                true => std::fs::remove_dir_all(&path),
-                false => std::fs::remove_file(&path),
+            let removed = if path.is_dir() {
+                std::fs::remove_dir_all(&path)
+            } else {
+                std::fs::remove_file(&path)
             };
             removed.expect("an entry that can be removed");
         }

@@ -95,7 +95,8 @@ const GENERATED_CODE_CRATES: &str = "tonic-prost";
 #[test]
 fn dependencies_are_allowed_and_used() {
     let files: Vec<(String, String)> = tracked_files().collect();
-    let (mut violations, mut used_somewhere) = (Vec::new(), BTreeSet::new());
+    let mut violations = Vec::new();
+    let mut used_somewhere = BTreeSet::new();
     for package in packages() {
         let name = as_str(&package["name"]);
         let lower = ALLOWED_DEPENDENCIES
@@ -107,9 +108,10 @@ fn dependencies_are_allowed_and_used() {
         let code: String = own.map(|file| file.1.as_str()).collect();
         for dependency in package["dependencies"].as_array().expect("dependencies") {
             let used = as_str(&dependency["name"]);
-            let is_allowed = match dependency["path"].is_null() {
-                true => name == "vtstorage" || !contains_word(STORAGE_ONLY_CRATES, used),
-                false => contains_word(lower, used),
+            let is_allowed = if dependency["path"].is_null() {
+                name == "vtstorage" || !contains_word(STORAGE_ONLY_CRATES, used)
+            } else {
+                contains_word(lower, used)
             };
             let naming = regex(&format!(r"\b{}(::|;| as )", used.replace('-', "_")));
             let is_needed = contains_word(GENERATED_CODE_CRATES, used) || naming.is_match(&code);
@@ -177,7 +179,8 @@ fn the_architecture_document_matches_the_source_tree() {
         };
         files.iter().any(below)
     };
-    let (named, module) = (regex(r"`([^`\s]+)[^`]*`"), regex(r"(?m)^(pub )?mod (\w+);"));
+    let named = regex(r"`([^`\s]+)[^`]*`");
+    let module = regex(r"(?m)^(pub )?mod (\w+);");
     let mut violations = Vec::new();
     for path in named.captures_iter(&map).map(|found| found[1].to_owned()) {
         // Only paths from the repository root can be checked.
@@ -255,7 +258,8 @@ fn no_file_contains_a_machine_specific_path() {
 #[test]
 fn every_metric_has_a_description() {
     let name = regex(r#""(vt_[a-z0-9_]+)"(?:\s*[,:]\s*(?:Unit::\w+,\s*)?"[^"]* [^"]*"(\s*=>)?)?"#);
-    let (mut named, mut explained) = (BTreeMap::new(), BTreeSet::new());
+    let mut named = BTreeMap::new();
+    let mut explained = BTreeSet::new();
     for (path, code) in production_files() {
         for found in name.captures_iter(&code) {
             // A string after the name is its description, unless `=>` follows, which makes it a label name.
@@ -308,7 +312,10 @@ fn child_of<'p>(path: &'p str, folder: &str) -> Option<&'p str> {
 /// Returns the paths within its own package that a module mentions, as file paths. Expands groups in braces.
 fn mentioned_paths(module: &str, code: &str) -> Vec<String> {
     let root = module.split_inclusive("/src").next().unwrap_or_default();
-    let (mut found, mut groups, mut path, mut joined) = (Vec::new(), Vec::new(), String::new(), false);
+    let mut found = Vec::new();
+    let mut groups = Vec::new();
+    let mut path = String::new();
+    let mut joined = false;
     for token in regex(r"//.*|\w+|::|[{}]|\S").find_iter(code) {
         match token.as_str() {
             "::" => {}
@@ -342,7 +349,8 @@ fn parent(path: &str) -> String {
 /// Removes the `#[cfg(test)]` items from a file. An item ends at the first line that has the attribute's indentation
 /// and ends in `}`, `;` or `,`.
 fn without_tests(text: &str) -> String {
-    let (mut kept, mut lines) = (String::new(), text.lines());
+    let mut kept = String::new();
+    let mut lines = text.lines();
     while let Some(line) = lines.next() {
         if line.trim_start() != "#[cfg(test)]" {
             kept.extend([line, "\n"]);

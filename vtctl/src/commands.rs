@@ -414,18 +414,20 @@ fn parse_tenant_setting(text: &str) -> Result<(String, String), &'static str> {
 }
 
 fn parse_url_path(text: &str) -> Result<String, &'static str> {
-    match text.starts_with('/') {
-        true => Ok(text.to_owned()),
-        false => Err("expected a path that begins with '/', such as /metrics"),
+    if text.starts_with('/') {
+        Ok(text.to_owned())
+    } else {
+        Err("expected a path that begins with '/', such as /metrics")
     }
 }
 
 /// Accepts the snapshot names that nodes accept. They need no escaping in a URL.
 fn parse_snapshot_name(text: &str) -> Result<String, &'static str> {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
-    match !text.is_empty() && text.bytes().all(is_allowed) {
-        true => Ok(text.to_owned()),
-        false => Err("a snapshot name must consist of letters, digits, '-' and '_'"),
+    if !text.is_empty() && text.bytes().all(is_allowed) {
+        Ok(text.to_owned())
+    } else {
+        Err("a snapshot name must consist of letters, digits, '-' and '_'")
     }
 }
 

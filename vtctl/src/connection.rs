@@ -178,9 +178,10 @@ fn read_secret(path: &Path) -> Result<String, ConnectionError> {
         error,
     })?;
     let text = text.trim_end_matches(['\r', '\n']);
-    match text.is_empty() {
-        true => Err(ConnectionError::InvalidSecret(path.to_owned())),
-        false => Ok(text.to_owned()),
+    if text.is_empty() {
+        Err(ConnectionError::InvalidSecret(path.to_owned()))
+    } else {
+        Ok(text.to_owned())
     }
 }
 
@@ -421,7 +422,8 @@ async fn read_response(
             })
         });
     let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect().await?;
-    let (body, hint) = (body.to_bytes(), None);
+    let body = body.to_bytes();
+    let hint = None;
     Ok((HttpReply { status, body, hint }, admin_challenge))
 }
 

@@ -288,7 +288,8 @@ mod tests {
             ("transfers resume", "/cluster/transfers/resume", ""),
             ("queries end 7", "/internal/queries/end", r#"{"id":7}"#),
         ] {
-            let (body, confirmation) = (body.to_owned(), None);
+            let body = body.to_owned();
+            let confirmation = None;
             assert_eq!(
                 admin_post_for(line),
                 AdminPost {
@@ -313,7 +314,8 @@ mod tests {
                 r#"{"dry_run":true,"kept_from":"2030-01-01"}"#,
             ),
         ] {
-            let (dry_run_body, fallback_text) = (body.to_owned(), None);
+            let dry_run_body = body.to_owned();
+            let fallback_text = None;
             assert_eq!(
                 admin_post_for(line).confirmation,
                 Some(ConfirmationPrompt {

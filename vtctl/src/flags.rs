@@ -26,13 +26,14 @@ pub(crate) fn bind_environment(command: Command, names: &[OsString]) -> Command 
 pub(crate) fn normalize_dashes(command: &Command, arguments: impl Iterator<Item = OsString>) -> Vec<OsString> {
     arguments
         .map(replace_typographic_dash)
-        .map(|argument| match is_single_dash_flag(command, &argument) {
-            true => {
+        .map(|argument| {
+            if is_single_dash_flag(command, &argument) {
                 let mut prefixed = OsString::from("-");
                 prefixed.push(argument);
                 prefixed
+            } else {
+                argument
             }
-            false => argument,
         })
         .collect()
 }
@@ -45,7 +46,9 @@ pub(crate) fn normalize_dashes(command: &Command, arguments: impl Iterator<Item 
 pub(crate) fn reorder_arguments(command: &Command, line: Vec<OsString>) -> Vec<OsString> {
     let mut line = line.into_iter();
     let mut flags: Vec<OsString> = line.next().into_iter().collect();
-    let (mut words, mut subcommand_flags, mut help) = (Vec::new(), Vec::new(), None);
+    let mut words = Vec::new();
+    let mut subcommand_flags = Vec::new();
+    let mut help = None;
     while let Some(argument) = line.next() {
         if argument == "--" {
             words.extend(line.by_ref());

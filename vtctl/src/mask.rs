@@ -184,9 +184,12 @@ pub(crate) async fn try_on_spans(
     if trial.services.is_empty() {
         trial.services = fetch_services(client, addrs).await?;
     }
-    let (mut outcome, mut matches) = (MaskTrialReport::default(), BTreeMap::new());
+    let mut outcome = MaskTrialReport::default();
+    let mut matches = BTreeMap::new();
     for service in &trial.services {
-        let (mut remaining, mut token, search) = (trial.spans, String::new(), trial.search_path(service));
+        let mut remaining = trial.spans;
+        let mut token = String::new();
+        let search = trial.search_path(service);
         while remaining > 0 {
             let size = remaining.min(PAGE_SIZE);
             let path = format!("{search}&query.pagination.pageSize={size}&query.pagination.pageToken={token}");

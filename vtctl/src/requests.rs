@@ -175,10 +175,12 @@ pub(crate) async fn send_for_bytes(
 ) -> Result<Bytes, NodeRequestError> {
     let response = client.call(addr, method, path, body, timeout).await;
     let response = response.map_err(|failure| {
-        let (addr, error) = (addr.to_owned(), format_error_chain(failure.error.as_ref()));
-        match failure.was_sent {
-            true => NodeRequestError::NoResponse { addr, error },
-            false => NodeRequestError::Unreachable { addr, error },
+        let addr = addr.to_owned();
+        let error = format_error_chain(failure.error.as_ref());
+        if failure.was_sent {
+            NodeRequestError::NoResponse { addr, error }
+        } else {
+            NodeRequestError::Unreachable { addr, error }
         }
     })?;
     match response.status {
@@ -199,9 +201,10 @@ pub(crate) async fn send_for_bytes(
 /// Percent-encodes the value of a URL parameter.
 pub(crate) fn percent_encode(text: &str) -> String {
     text.bytes().fold(String::new(), |mut out, byte| {
-        let _ = match byte.is_ascii_alphanumeric() {
-            true => write!(out, "{}", char::from(byte)),
-            false => write!(out, "%{byte:02X}"),
+        let _ = if byte.is_ascii_alphanumeric() {
+            write!(out, "{}", char::from(byte))
+        } else {
+            write!(out, "%{byte:02X}")
         };
         out
     })

@@ -265,7 +265,8 @@ fn random_backup_id() -> io::Result<String> {
 async fn send_to_all(client: &NodeHttpClient, members: &[MemberAddress], call: SnapshotCall<'_>) -> MemberResponses {
     let path = call.path();
     let send = |member: &MemberAddress| {
-        let (path, addr) = (&path, client.member_addr(&member.addr));
+        let path = &path;
+        let addr = client.member_addr(&member.addr);
         async move { requests::send(client, &addr, Method::POST, path, "", call.timeout()).await }
     };
     let results = join_all(members.iter().map(send)).await;
@@ -409,7 +410,8 @@ impl SnapshotReport {
     }
 
     fn failure(&self, verb: &str) -> Option<String> {
-        let (all, failed) = (self.members.len(), self.failed_count());
+        let all = self.members.len();
+        let failed = self.failed_count();
         (failed > 0).then(|| {
             format!(
                 "snapshot {} was not {verb} on {failed} of {all} storage nodes",

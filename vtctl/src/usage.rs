@@ -53,7 +53,8 @@ pub(crate) async fn fetch(
     addrs: &[String],
     arguments: &UsageArguments,
 ) -> Result<String, UsageCommandError> {
-    let (path, mut last_error) = (arguments.path(), NodeRequestError::NoAddress);
+    let path = arguments.path();
+    let mut last_error = NodeRequestError::NoAddress;
     for addr in addrs {
         match requests::send(client, addr, Method::GET, &path, "", REQUEST_TIMEOUT).await {
             Err(error @ NodeRequestError::Unreachable { .. }) => last_error = error,
@@ -218,9 +219,10 @@ pub(crate) fn format_size(bytes: u64) -> String {
 }
 
 pub(crate) fn format_money(amount: f64) -> String {
-    match amount > 0.0 && amount < 0.005 {
-        true => "<0.01".to_owned(),
-        false => format!("{amount:.2}"),
+    if amount > 0.0 && amount < 0.005 {
+        "<0.01".to_owned()
+    } else {
+        format!("{amount:.2}")
     }
 }
 

@@ -50,7 +50,8 @@ mod tests {
 
     #[test]
     fn many_failures_share_a_line() {
-        let (mut state, now) = (FailureLogState::default(), Instant::now());
+        let mut state = FailureLogState::default();
+        let now = Instant::now();
         assert_eq!(state.count(now), Some(0));
         assert_eq!([state.count(now), state.count(now + LOG_INTERVAL / 2)], [None, None]);
         assert_eq!(state.count(now + LOG_INTERVAL), Some(2));

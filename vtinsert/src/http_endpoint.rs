@@ -65,9 +65,10 @@ impl SpanHttpEndpoint {
 
 /// Builds the 202 response. It has a body only if the report is not empty.
 fn accepted_response(report: &IngestReport) -> Response<Body> {
-    let body = match report.is_empty() {
-        true => Body::empty(),
-        false => format!("{report}\n").into(),
+    let body = if report.is_empty() {
+        Body::empty()
+    } else {
+        format!("{report}\n").into()
     };
     let mut response = Response::new(body);
     *response.status_mut() = StatusCode::ACCEPTED;

@@ -100,10 +100,8 @@ impl OtherProtocolsConfig {
         )?;
 
         let listener = bind(&self.sampling).await?;
-        let (routes, permissions) = (
-            sampling::http_router(sampling),
-            RoutePermissions::new(sampling::REQUIRED_PERMISSIONS),
-        );
+        let routes = sampling::http_router(sampling);
+        let permissions = RoutePermissions::new(sampling::REQUIRED_PERMISSIONS);
         service.serve_additional("sampling", listener, tls.cloned(), routes, permissions)?;
 
         for (addr, form) in [

@@ -19,7 +19,8 @@ impl SpanLossLog {
         let service = &report.service;
         let reasons: Vec<_> = report.rejections.iter().map(|(_, reason, _)| reason.label()).collect();
         if self.0.should_log((sender.map(|sender| sender.ip()), service, reasons)) {
-            let (sender, rejected) = (DisplayPeer(sender), report.rejections.total());
+            let sender = DisplayPeer(sender);
+            let rejected = report.rejections.total();
             tracing::warn!(%sender, service, rejected, reason = %report, "spans were rejected or stored with changes");
         }
     }

@@ -119,7 +119,8 @@ impl SpanMasker {
 
 /// Removes the quoted values from a parser error message. Names of unknown fields are kept.
 fn strip_quoted_values(message: &str) -> String {
-    let (mut out, mut rest) = (String::new(), message);
+    let mut out = String::new();
+    let mut rest = message;
     while let Some(next) = rest.chars().next() {
         let quoted = QUOTED_VALUE_DELIMITERS.iter().find_map(|(open, close)| {
             let value = rest.strip_prefix(open)?;

@@ -181,7 +181,8 @@ impl ReceivedRequest {
     /// Converts a JSON body to protobuf. `expected` describes the expected content for the error message.
     fn json_to_protobuf(&mut self, uncompressed: &[u8], expected: &str) -> Result<ConvertedRequest, InsertError> {
         self.memory.try_add(uncompressed.len())?;
-        let (format, mut memory_result) = (self.format, Ok(()));
+        let format = self.format;
+        let mut memory_result = Ok(());
         let reserve = |bytes| {
             let added = self.memory.try_add(bytes);
             let reserved = added.is_ok();

@@ -183,7 +183,8 @@ impl SpanReceiver {
         received: ReceivedRequest,
         protocol_metrics: &ProtocolMetrics,
     ) -> Result<IngestReport, InsertError> {
-        let (tenant, sender) = (received.tenant, received.sender);
+        let tenant = received.tenant;
+        let sender = received.sender;
         if let Some(quotas) = &self.quotas {
             quotas.check_write(tenant)?;
         }

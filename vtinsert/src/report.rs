@@ -26,9 +26,10 @@ impl IngestReport {
     /// Returns an error if spans were rejected and none were stored. For protocols that cannot report a partial
     /// success.
     pub(crate) fn fail_if_all_rejected(self) -> Result<Self, InsertError> {
-        match self.stored == 0 && self.rejections.total() > 0 {
-            true => Err(InsertError::BadRequest(self.to_string())),
-            false => Ok(self),
+        if self.stored == 0 && self.rejections.total() > 0 {
+            Err(InsertError::BadRequest(self.to_string()))
+        } else {
+            Ok(self)
         }
     }
 

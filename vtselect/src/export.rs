@@ -81,7 +81,8 @@ fn parse_time_range(params: &UrlParams) -> Result<TimeRange, ExportApiError> {
 /// Runs `plan` and encodes its spans as one OTLP message. This relies on concatenated protobuf messages forming one
 /// valid message.
 async fn export_message(session: &QuerySession, plan: QueryPlan, max_bytes: usize) -> Result<Vec<u8>, ExportApiError> {
-    let (mut results, mut message) = (session.stream(plan).await?, Vec::new());
+    let mut results = session.stream(plan).await?;
+    let mut message = Vec::new();
     while let Some(result) = results.try_next().await? {
         let QueryResult::Rows { parts, .. } = result else {
             return Err(ExportApiError::unexpected());

@@ -92,7 +92,8 @@ pub async fn run(
         .merge(tenants.router())
         .merge(snapshot_router(snapshots));
     let quotas = frontend.quotas.clone();
-    let (store, future) = (engine.clone(), config.storage.future_retention.into());
+    let store = engine.clone();
+    let future = config.storage.future_retention.into();
     let receiver = SpanReceiver::with_policy(
         config.insert.clone(),
         move |tenant| intake(&store, future, tenant),
@@ -101,7 +102,8 @@ pub async fn run(
         masks,
     );
     let pool = engine.query_pool().clone();
-    let (store, retention_engine) = (engine.clone(), engine.clone());
+    let store = engine.clone();
+    let retention_engine = engine.clone();
     let storage = UiStorageBackend::Local {
         retention: Box::new(move |tenant| retention(&retention_engine, tenant)),
         stats: Box::new(move || store.summary()),
@@ -180,7 +182,8 @@ impl SingleNodeFrontend {
         let tenants = config.tenants.tenants()?;
         service.set_home(vtselect::UI_HOME_PATH);
         service.set_tenants(tenants.clone());
-        let (has_users, cors_origins) = (service.access().has_users(), &config.insert.http_cors_origins);
+        let has_users = service.access().has_users();
+        let cors_origins = &config.insert.http_cors_origins;
         let query_cors = config.select.cross_origin(has_users, cors_origins);
         service.set_cors(config.insert.cors_policy().and(query_cors));
         Ok(Self {
@@ -235,7 +238,8 @@ fn retention(engine: &Engine, tenant: Option<TenantId>) -> Duration {
 /// Returns the ingestion policy of a tenant. Called for each request, because an operator may change retentions and
 /// quotas at any time.
 fn intake(engine: &Engine, future: Duration, tenant: TenantId) -> IngestPolicy {
-    let (past, listed) = (retention(engine, None), engine.tenant_overrides());
+    let past = retention(engine, None);
+    let listed = engine.tenant_overrides();
     IngestPolicy::new(
         RetentionWindow { past, future },
         engine.now(),

@@ -43,9 +43,16 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         requests.push(corpus.slice(offset + 4..offset + 4 + length));
         offset += 4 + length;
     }
-    let (mut decoding, mut encoding, mut reading) = (Duration::ZERO, Duration::ZERO, Duration::ZERO);
-    let (mut wal_writing, mut replaying, mut wal_bytes) = (Duration::ZERO, Duration::ZERO, 0);
-    let (mut spans, mut blocks, mut pending, mut rows) = (0, Vec::new(), Vec::new(), 0);
+    let mut decoding = Duration::ZERO;
+    let mut encoding = Duration::ZERO;
+    let mut reading = Duration::ZERO;
+    let mut wal_writing = Duration::ZERO;
+    let mut replaying = Duration::ZERO;
+    let mut wal_bytes = 0;
+    let mut spans = 0;
+    let mut blocks = Vec::new();
+    let mut pending = Vec::new();
+    let mut rows = 0;
     let origin_cache = OriginCache::default();
     let mut compressor = zstd::bulk::Compressor::new(-3)?;
     let mut flush = |pending: &mut Vec<Arc<SpanBatch>>| -> Result<(), StorageError> {
@@ -125,7 +132,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 fn add_sizes(block: &EncodedBlock, sizes: &mut BTreeMap<String, u64>) -> Result<(), StorageError> {
     let mut names: HashMap<u16, String> = HashMap::new();
     let columns = &block.header.columns;
-    let (span, trace) = (&columns.span, &columns.trace);
+    let span = &columns.span;
+    let trace = &columns.trace;
     for (stream, name) in [
         (span.span_id.segments.stream, "span id"),
         (span.parent.segments.stream, "parent"),

@@ -46,7 +46,8 @@ impl SmallDisk {
     #[allow(dead_code, reason = "not all tests need it")]
     pub(crate) fn fill_to(&self, fraction: f64) {
         let stat = rustix::fs::statvfs(self.path()).unwrap();
-        let (size, free) = (stat.f_blocks * stat.f_frsize, stat.f_bavail * stat.f_frsize);
+        let size = stat.f_blocks * stat.f_frsize;
+        let free = stat.f_bavail * stat.f_frsize;
         let to_allocate = (size as f64 * fraction) as u64 - (size - free);
         let file = File::options()
             .create(true)

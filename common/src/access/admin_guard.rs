@@ -316,10 +316,8 @@ mod tests {
         assert_eq!(rejection.status(), 401);
         let file = PathBuf::from(header(&rejection, ADMIN_TOKEN_FILE_HEADER));
         assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
-        let (token, challenge) = (
-            AdminToken::from_file(&file).unwrap(),
-            header(&rejection, ADMIN_CHALLENGE_HEADER),
-        );
+        let token = AdminToken::from_file(&file).unwrap();
+        let challenge = header(&rejection, ADMIN_CHALLENGE_HEADER);
         let signed = |body: &str| Some(token.authorization(&challenge, &Method::POST, PATH, body.as_bytes()));
         let admitted = guard.admit(ADMIN, PATH, admin_request(signed("a"), "a")).await.unwrap();
         assert_eq!(to_bytes(admitted.into_body(), 9).await.unwrap(), "a");

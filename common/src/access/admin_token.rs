@@ -138,7 +138,8 @@ mod tests {
     #[test]
     fn token_file_must_have_the_expected_name_and_format() {
         let dir = tempfile::tempdir().unwrap();
-        let (good, other) = (dir.path().join(TOKEN_FILE_NAME), dir.path().join("secret"));
+        let good = dir.path().join(TOKEN_FILE_NAME);
+        let other = dir.path().join("secret");
         let token = AdminToken::random().unwrap();
         for path in [&good, &other] {
             fs::write(path, format!("{}\n", token.as_str())).unwrap();

@@ -114,7 +114,8 @@ mod tests {
             headers.for_each(|(name, value)| _ = all.append(name, value));
             parse_credentials(&all)
         };
-        let (grpc, token) = (("content-type", "application/grpc"), (FORWARDED_TOKEN_HEADER, "t0ken"));
+        let grpc = ("content-type", "application/grpc");
+        let token = (FORWARDED_TOKEN_HEADER, "t0ken");
         assert!(matches!(read(&[grpc, token]), ClientCredentials::Bearer(token) if token == b"t0ken"));
         for other in ["application/json", "application/x-protobuf", "text/plain"] {
             assert!(

@@ -78,7 +78,8 @@ pub(super) fn parse(
     };
     let sessions = SessionSigner::new(keys);
     let is_public = |endpoint| file.open.contains(&endpoint);
-    let (health, metrics) = (is_public(PublicEndpoint::Health), is_public(PublicEndpoint::Metrics));
+    let health = is_public(PublicEndpoint::Health);
+    let metrics = is_public(PublicEndpoint::Metrics);
     let users: Result<Vec<AuthUser>, String> = file.users.into_iter().map(parse_user).collect();
     let users = users?;
     let providers = providers::build_providers(file.public_url.as_deref(), file.providers, file.grants, remotes)?;
@@ -162,7 +163,8 @@ mod tests {
 
     #[test]
     fn hashes_may_be_whole_lines_of_tool_output() {
-        let (digits, hash) = ("0f".repeat(32), format!("ann:{HASH}"));
+        let digits = "0f".repeat(32);
+        let hash = format!("ann:{HASH}");
         assert_eq!(parse_token_digest(&format!("{digits}  -")), parse_token_digest(&digits));
         assert_eq!(parse_token_digest(&digits), Ok([0x0f; 32]));
         assert_eq!(parse_password_hash(&hash).unwrap(), HASH);

@@ -42,9 +42,10 @@ impl FromStr for HostName {
         let name = text.trim().trim_end_matches('.').to_ascii_lowercase();
         let is_label =
             |label: &str| !label.is_empty() && label.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b));
-        match name.strip_prefix("*.").unwrap_or(&name).split('.').all(is_label) {
-            true => Ok(Self(name)),
-            false => Err(HostNameError(text.chars().take(200).collect())),
+        if name.strip_prefix("*.").unwrap_or(&name).split('.').all(is_label) {
+            Ok(Self(name))
+        } else {
+            Err(HostNameError(text.chars().take(200).collect()))
         }
     }
 }

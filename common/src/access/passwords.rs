@@ -69,7 +69,8 @@ impl PasswordVerifier {
         if let Some(cached) = self.cached_result(&key) {
             return Ok(cached);
         }
-        let (user_exists, hash) = (hash.is_some(), hash.unwrap_or(&self.dummy_hash).to_owned());
+        let user_exists = hash.is_some();
+        let hash = hash.unwrap_or(&self.dummy_hash).to_owned();
         // The permit moves into the task, because the check continues even if the client disconnects.
         let check = move || {
             let _permit = permit;

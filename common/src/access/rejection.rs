@@ -57,10 +57,10 @@ impl AuthRejection {
 /// Model Context Protocol clients support only bearer tokens. All of them declare that they accept an event stream.
 fn challenge(headers: &HeaderMap) -> HeaderValue {
     let accepted = headers.get(ACCEPT).and_then(|types| types.to_str().ok());
-    match accepted.is_some_and(|types| types.contains("text/event-stream")) || headers.contains_key(MCP_VERSION_HEADER)
-    {
-        true => HeaderValue::from_static("Bearer realm=\"traces\""),
-        false => BASIC_CHALLENGE,
+    if accepted.is_some_and(|types| types.contains("text/event-stream")) || headers.contains_key(MCP_VERSION_HEADER) {
+        HeaderValue::from_static("Bearer realm=\"traces\"")
+    } else {
+        BASIC_CHALLENGE
     }
 }
 

@@ -135,7 +135,8 @@ impl SessionSigner {
 
     /// Returns the content of the cookie's ticket, if it was issued with this binding and has not expired.
     pub(super) fn ticket_content<'c>(&self, session: &'c SessionCookie, binding: &str) -> Option<&'c [u8]> {
-        let (name, content) = (session.name.as_str(), session.content.as_slice());
+        let name = session.name.as_str();
+        let content = session.content.as_slice();
         let signed = SessionTicket { name, content, binding }.signing_input(session.expires_at);
         self.verify_cookie(session, &signed).then_some(content)
     }
@@ -243,7 +244,8 @@ mod tests {
 
     #[test]
     fn session_is_valid_on_every_node_with_the_key() {
-        let (signer, ann) = (with_key(b"key"), user("Ann: ü", "hash"));
+        let signer = with_key(b"key");
+        let ann = user("Ann: ü", "hash");
         let session = sent_back(&signer.begin(&ann, true)).unwrap();
         assert_eq!(session.name, "Ann: ü");
         assert!(signer.is_valid(&session, &ann) && with_key(b"key").is_valid(&session, &ann));
@@ -254,7 +256,8 @@ mod tests {
 
     #[test]
     fn session_expiry_cannot_be_extended() {
-        let (signer, ann) = (with_key(b"key"), user("ann", "hash"));
+        let signer = with_key(b"key");
+        let ann = user("ann", "hash");
         let session = sent_back(&signer.begin(&ann, false)).unwrap();
         let later = SessionCookie {
             expires_at: session.expires_at + 1,
@@ -320,7 +323,9 @@ mod tests {
 
     #[test]
     fn secure_cookie_takes_precedence_over_plain_cookie() {
-        let (signer, ann, eve) = (with_key(b"key"), user("ann", "hash"), user("eve", "hash"));
+        let signer = with_key(b"key");
+        let ann = user("ann", "hash");
+        let eve = user("eve", "hash");
         let value = |cookie: String| cookie.split(';').next().unwrap().to_owned();
         let plain = value(signer.begin(&eve, false));
         let username = |cookies: &str| {
@@ -346,10 +351,13 @@ mod tests {
             SessionSigner::new(SessionKeys::from_cluster(secrets, process_key))
         };
         let cookie_from = |from: &SessionSigner| sent_back(&from.begin(&ann, false)).unwrap();
-        let (before, between, after) = (node(&["old"], b"1"), node(&["new", "old"], b"2"), node(&["new"], b"3"));
+        let before = node(&["old"], b"1");
+        let between = node(&["new", "old"], b"2");
+        let after = node(&["new"], b"3");
         assert!(between.is_valid(&cookie_from(&before), &ann) && after.is_valid(&cookie_from(&between), &ann));
         assert!(!after.is_valid(&cookie_from(&before), &ann));
-        let (standalone, other) = (node(&[], b"1"), node(&[], b"2"));
+        let standalone = node(&[], b"1");
+        let other = node(&[], b"2");
         assert!(
             standalone.is_valid(&cookie_from(&standalone), &ann) && !other.is_valid(&cookie_from(&standalone), &ann)
         );

@@ -142,7 +142,9 @@ fn prune(value: &mut Value) -> bool {
 
 fn timestamp(time: UnixNanos) -> String {
     let millis = time.0 % NANOS_PER_DAY / 1_000_000;
-    let (hour, minute, second) = (millis / 3_600_000, millis / 60_000 % 60, millis / 1_000 % 60);
+    let hour = millis / 3_600_000;
+    let minute = millis / 60_000 % 60;
+    let second = millis / 1_000 % 60;
     format!(
         "{}T{hour:02}:{minute:02}:{second:02}.{:03}Z",
         Date(time.day()),

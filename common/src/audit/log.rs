@@ -71,7 +71,8 @@ impl AuditLog {
 
     /// Attaches an [`AuditContext`] to `request`. `peer` is the remote address of the connection.
     pub(crate) fn track(&self, request: &mut Request, peer: Option<IpAddr>) -> AuditedRequest {
-        let (context, peer) = (AuditContext::enabled(), peer.map(|peer| peer.to_canonical()));
+        let context = AuditContext::enabled();
+        let peer = peer.map(|peer| peer.to_canonical());
         request.extensions_mut().insert(context.clone());
         let user_agent = request.headers().get(USER_AGENT);
         let head = RequestHead {

@@ -67,7 +67,8 @@ mod tests {
     #[test]
     fn file_is_appended_to_and_recreated_after_a_rename() {
         let dir = tempfile::tempdir().unwrap();
-        let (path, rotated) = (dir.path().join("audit"), dir.path().join("audit.1"));
+        let path = dir.path().join("audit");
+        let rotated = dir.path().join("audit.1");
         AuditOutput::open(&path).unwrap().write("a\n", true).unwrap();
         let mut output = AuditOutput::open(&path).unwrap();
         output.write("b\n", false).unwrap();

@@ -36,7 +36,8 @@ impl FromStr for IpNetwork {
 
 impl IpNetwork {
     fn contains(self, address: IpAddr) -> bool {
-        let ((network_bits, width), (address_bits, address_width)) = (bits(self.address), bits(address));
+        let (network_bits, width) = bits(self.address);
+        let (address_bits, address_width) = bits(address);
         width == address_width
             && (network_bits ^ address_bits)
                 .checked_shr(width - self.prefix)

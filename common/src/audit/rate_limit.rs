@@ -115,7 +115,9 @@ mod tests {
 
     #[test]
     fn flood_is_counted_exactly_and_hides_no_admin_request_or_login() {
-        let (mut limiter, senders, per_sender) = (AuditRateLimiter::default(), MAX_GROUPS + 50, 30);
+        let mut limiter = AuditRateLimiter::default();
+        let senders = MAX_GROUPS + 50;
+        let per_sender = 30;
         let flood = (0..senders * per_sender)
             .map(|number| entry(AuditAction::Rejected, AuditOutcome::Failure, number / per_sender));
         let written = flood.filter_map(|entry| limiter.admit(entry)).count();

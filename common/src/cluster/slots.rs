@@ -146,7 +146,8 @@ mod tests {
 
     #[test]
     fn sets_behave_as_sets() {
-        let (a, b) = (set(&[0, 63, 64, 1023]), set(&[63, 500]));
+        let a = set(&[0, 63, 64, 1023]);
+        let b = set(&[63, 500]);
         assert_eq!(a.len(), 4);
         assert!(a.contains(Slot(64)) && !a.contains(Slot(65)) && !a.contains(Slot(5000)));
         assert_eq!(a.intersection(&b), set(&[63]));

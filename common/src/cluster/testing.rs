@@ -152,7 +152,8 @@ impl ClusterModel {
         let Some(copied) = self.copied.get(&transfer.id).cloned() else {
             return;
         };
-        let (id, attempt) = (transfer.id, transfer.attempt);
+        let id = transfer.id;
+        let attempt = transfer.attempt;
         if self.run(&ClusterCommand::CompleteTransfer { id, attempt }).is_ok() {
             self.held.entry(transfer.spec.to).or_default().extend(copied);
         }

@@ -69,9 +69,12 @@ pub(super) fn normalize(command: Command) -> Command {
             ArgAction::Append => arg.value_delimiter(','),
             _ => arg,
         })
-        .mut_args(|arg| match arg.get_possible_values().is_empty() {
-            true => arg,
-            false => arg.ignore_case(true),
+        .mut_args(|arg| {
+            if arg.get_possible_values().is_empty() {
+                arg
+            } else {
+                arg.ignore_case(true)
+            }
         })
 }
 

@@ -37,9 +37,10 @@ impl EffectiveFlags {
     pub(super) fn new(mut flags: Vec<EffectiveFlag>) -> Self {
         flags.sort_by(|a, b| a.name.cmp(&b.name));
         for flag in &mut flags {
-            flag.value = match is_secret(&flag.name) && !flag.value.is_empty() {
-                true => REDACTED.to_owned(),
-                false => redact_secrets(&flag.value),
+            flag.value = if is_secret(&flag.name) && !flag.value.is_empty() {
+                REDACTED.to_owned()
+            } else {
+                redact_secrets(&flag.value)
             };
         }
         Self {

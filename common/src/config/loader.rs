@@ -217,12 +217,13 @@ fn convert_error(error: &clap::Error, settings: &RawFlagValues) -> ConfigError {
     let origin = settings
         .get(&name)
         .map_or(FlagSource::Default, |setting| setting.source.clone());
-    let (value, reason) = match super::effective::is_secret(&name) {
-        true => (
+    let (value, reason) = if super::effective::is_secret(&name) {
+        (
             REDACTED.to_owned(),
             "it does not have the format that the flag expects".to_owned(),
-        ),
-        false => (redact_secrets(value), redact_secrets(&error_reason(error, value))),
+        )
+    } else {
+        (redact_secrets(value), redact_secrets(&error_reason(error, value)))
     };
     ConfigError::BadValue {
         value,

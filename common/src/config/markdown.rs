@@ -30,11 +30,9 @@ impl FlagTable {
         self.binary_count += 1;
         for arg in command.get_arguments().filter(|arg| !arg.is_hide_set()) {
             let Some(name) = arg.get_long() else { continue };
-            let (binary, default, description) = (
-                command.get_name().to_owned(),
-                format_default(arg),
-                format_description(arg),
-            );
+            let binary = command.get_name().to_owned();
+            let default = format_default(arg);
+            let description = format_description(arg);
             let rows = self.rows.entry(name.to_lowercase()).or_default();
             match rows
                 .iter_mut()
@@ -55,9 +53,10 @@ impl FlagTable {
     pub fn markdown(&self) -> String {
         let mut text = "| Flag | Programs | Default | Meaning |\n|---|---|---|---|\n".to_owned();
         for row in self.rows.values().flatten() {
-            let binaries = match row.binaries.len() == self.binary_count {
-                true => "all".to_owned(),
-                false => row.binaries.join(", "),
+            let binaries = if row.binaries.len() == self.binary_count {
+                "all".to_owned()
+            } else {
+                row.binaries.join(", ")
             };
             // Writing to a String cannot fail.
             let _ = writeln!(

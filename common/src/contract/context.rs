@@ -421,7 +421,8 @@ mod tests {
     #[test]
     fn partial_child_makes_the_root_partial() {
         let root = QueryContext::unlimited();
-        let (first, second) = (root.child(), root.child().child());
+        let first = root.child();
+        let second = root.child().child();
         root.allow_partial(true);
         assert!(second.is_partial_allowed() && !first.is_partial());
         second.mark_partial();
@@ -460,7 +461,8 @@ mod tests {
     #[test]
     fn child_is_cancelled_separately_or_with_its_parent_and_shares_its_memory() {
         let parent = QueryContext::new(Duration::from_secs(60), 100);
-        let (first, second) = (parent.child(), parent.child());
+        let first = parent.child();
+        let second = parent.child();
         drop(first.cancel_on_drop());
         assert!(first.check().is_err() && second.check().is_ok() && parent.check().is_ok());
         assert!(first.reserve(60, "a").is_ok() && second.reserve(60, "b").is_err());

@@ -177,9 +177,10 @@ impl QueryMemory {
         if !pool.may_grow(query_bytes, total_bytes) {
             self.grew_under_pressure.store(true, Ordering::Relaxed);
         }
-        match pool.allows(&self.account, query_bytes, total_bytes) {
-            true => Ok(()),
-            false => Err(pool.overloaded_error()),
+        if pool.allows(&self.account, query_bytes, total_bytes) {
+            Ok(())
+        } else {
+            Err(pool.overloaded_error())
         }
     }
 
@@ -201,9 +202,10 @@ impl QueryMemory {
         let Some(pool) = self.pool.as_ref().filter(|_| grew_under_pressure) else {
             return false;
         };
-        match self.is_queued.swap(true, Ordering::Relaxed) {
-            true => pool.queue.record_activity(&self.account),
-            false => pool.queue.join(&self.account),
+        if self.is_queued.swap(true, Ordering::Relaxed) {
+            pool.queue.record_activity(&self.account)
+        } else {
+            pool.queue.join(&self.account)
         }
         let must_wait = match pool.queue.position(&self.account) {
             MemoryQueuePosition::First => false,
@@ -272,7 +274,9 @@ mod tests {
     fn memory_pressure_rejects_large_queries_but_not_small_ones() {
         let pool = Arc::new(QueryMemoryPool::new(100, 160, 3, "--memory", None));
         let query = || QueryMemory::new(90, Some(pool.clone()));
-        let (first, second, small) = (query(), query(), query());
+        let first = query();
+        let second = query();
+        let small = query();
         assert!(first.reserve(80, "a").is_ok() && second.reserve(20, "b").is_ok());
         let error = second.reserve(5, "b").unwrap_err();
         assert!(error.to_string().contains("--memory"), "{error}");

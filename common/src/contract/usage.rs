@@ -74,9 +74,10 @@ impl QueryUsage {
 
     /// The CPU time that the scheduler uses to prioritize the query.
     pub fn scheduling_cpu(&self) -> Duration {
-        match self.is_urgent.load(Ordering::Relaxed) {
-            true => self.cpu() / URGENT_CPU_DIVISOR,
-            false => self.cpu(),
+        if self.is_urgent.load(Ordering::Relaxed) {
+            self.cpu() / URGENT_CPU_DIVISOR
+        } else {
+            self.cpu()
         }
     }
 

@@ -97,7 +97,8 @@ fn unless_unknown(word: &str) -> Option<&str> {
 impl fmt::Display for ListedSpan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let word = |number: Option<u64>| number.map_or_else(|| UNKNOWN.to_owned(), |number| number.to_string());
-        let (start, name) = (word(self.start), word(self.name.map(u64::from)));
+        let start = word(self.start);
+        let name = word(self.name.map(u64::from));
         write!(f, "{} {} {start} {name} {}", self.id, self.kind.0, self.is_finished)
     }
 }

@@ -128,10 +128,8 @@ fn attribute_is_erased_only_at_its_level_including_duplicates_and_map_entries() 
         AttributeOwner::Link,
     ] {
         let key = "a.b".to_owned();
-        let (list, original) = (
-            list_with(ErasureTarget::Attribute { level, key }, &span()),
-            without(None),
-        );
+        let list = list_with(ErasureTarget::Attribute { level, key }, &span());
+        let original = without(None);
         let mut redacted = original.clone();
         assert_eq!(list.apply(TENANT, &mut redacted), ErasureVerdict::Redacted);
         assert_eq!((&redacted, original), (&without(Some(level)), without(None)));

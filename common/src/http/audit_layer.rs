@@ -18,10 +18,8 @@ pub(crate) fn audit_admin_requests(routes: Router, permissions: RoutePermissions
 }
 
 async fn record_request(State(permissions): State<Arc<RoutePermissions>>, request: Request, next: Next) -> Response {
-    let (requirement, audit) = (
-        permissions.for_path(request.uri().path()),
-        AuditContext::from_extensions(request.extensions()),
-    );
+    let requirement = permissions.for_path(request.uri().path());
+    let audit = AuditContext::from_extensions(request.extensions());
     if requirement.is_admin_mutation(request.method()) {
         audit.record_admin_request(action_name(&request));
     } else if requirement == AccessRequirement::Maintenance && request.method() == Method::POST {

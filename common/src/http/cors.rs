@@ -34,9 +34,10 @@ impl FromStr for OriginPattern {
         }
         let host = site.split_once("://").map(|(_, host)| host);
         let is_host = |host: &str| !host.is_empty() && !host.contains(['/', ' ', '?', '#']);
-        match site == "*" || host.is_some_and(is_host) {
-            true => Ok(Self(site)),
-            false => Err(OriginPatternError(text.chars().take(200).collect())),
+        if site == "*" || host.is_some_and(is_host) {
+            Ok(Self(site))
+        } else {
+            Err(OriginPatternError(text.chars().take(200).collect()))
         }
     }
 }
@@ -70,9 +71,10 @@ impl CorsPolicy {
 
     /// Like `allow_any_reader`, but only for pages from these origins.
     pub fn allow_readers(paths: &[&'static str], origins: &[OriginPattern]) -> Self {
-        match origins.is_empty() {
-            true => Self::default(),
-            false => Self::for_readers(paths, allow_origins(origins)),
+        if origins.is_empty() {
+            Self::default()
+        } else {
+            Self::for_readers(paths, allow_origins(origins))
         }
     }
 

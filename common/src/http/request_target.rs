@@ -155,7 +155,8 @@ mod tests {
     /// parsed, and comes with the body length to record if a request starts in it.
     fn encode_pieces(pieces: &[(&str, Option<Option<u64>>)]) -> String {
         let requests = ParsedRequestTracker::default();
-        let (mut encoder, mut output) = (RequestTargetEncoder::new(requests.clone()), BytesMut::new());
+        let mut encoder = RequestTargetEncoder::new(requests.clone());
+        let mut output = BytesMut::new();
         for (piece, parsed) in pieces {
             // One byte at a time, the smallest possible read.
             for byte in piece.as_bytes().chunks(1) {
@@ -210,7 +211,8 @@ mod tests {
         );
         // Two pipelined requests: the length of the second says nothing about the bytes received since the first.
         let requests = ParsedRequestTracker::default();
-        let (mut encoder, mut output) = (RequestTargetEncoder::new(requests.clone()), BytesMut::new());
+        let mut encoder = RequestTargetEncoder::new(requests.clone());
+        let mut output = BytesMut::new();
         encoder.encode(QUOTED.repeat(2).as_bytes(), &mut output);
         requests.record(Some(0));
         requests.record(Some(QUOTED.len() as u64));

@@ -179,14 +179,18 @@ impl HttpServer {
     }
 
     async fn serve_requests(mut self, stream: ClientStream, peer: SocketAddr) {
-        let (is_http2, is_verified, requests) = (stream.is_http2(), stream.is_verified(), stream.request_tracker());
+        let is_http2 = stream.is_http2();
+        let is_verified = stream.is_verified();
+        let requests = stream.request_tracker();
         let window = is_http2.then(|| self.windows.allocate());
         if let Some(window) = &window {
             let mut http2 = self.builder.http2();
             http2.initial_connection_window_size(window.connection);
             http2.initial_stream_window_size(window.stream);
         }
-        let (app, body_limits, max_age) = (self.app, self.body_limits, with_jitter(self.max_age));
+        let app = self.app;
+        let body_limits = self.body_limits;
+        let max_age = with_jitter(self.max_age);
         let opened_at = Instant::now();
         let service = service_fn(move |request: Request<Incoming>| {
             requests.record(request.body().size_hint().exact());

@@ -33,14 +33,16 @@ impl ClientStream {
     /// # Errors
     /// Fails if the connection breaks or the client closes it before the version is known.
     pub(super) async fn detect_protocol(mut socket: MaybeTlsStream) -> io::Result<Self> {
-        let (mut first, mut seen) = ([0; HTTP2_PREFACE.len()], 0);
+        let mut first = [0; HTTP2_PREFACE.len()];
+        let mut seen = 0;
         while HTTP2_PREFACE.starts_with(first.get(..seen).unwrap_or_default()) && seen < first.len() {
             match socket.read(first.get_mut(seen..).unwrap_or_default()).await? {
                 0 => return Err(io::ErrorKind::UnexpectedEof.into()),
                 more => seen += more,
             }
         }
-        let (requests, first) = (ParsedRequestTracker::default(), first.get(..seen).unwrap_or_default());
+        let requests = ParsedRequestTracker::default();
+        let first = first.get(..seen).unwrap_or_default();
         let mut encoder = (first != HTTP2_PREFACE).then(|| RequestTargetEncoder::new(requests.clone()));
         let mut unread = BytesMut::new();
         match &mut encoder {

@@ -183,9 +183,11 @@ async fn request(addr: SocketAddr, path: &str) -> TcpStream {
 
 #[tokio::test]
 async fn requests_in_flight_finish_during_drain() {
-    let (started, finish) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
+    let started = Arc::new(Notify::new());
+    let finish = Arc::new(Notify::new());
     let slow = get({
-        let (started, finish) = (started.clone(), finish.clone());
+        let started = started.clone();
+        let finish = finish.clone();
         async move || {
             started.notify_one();
             finish.notified().await;

@@ -62,15 +62,17 @@ struct JsonMasker<'a> {
 impl JsonMasker<'_> {
     fn mask(&mut self, root_scope: MaskScope) -> Option<MaskOutcome<String>> {
         let text = self.text;
-        let (mut out, mut copied_to, mut offset) = (String::new(), 0, 0);
+        let mut out = String::new();
+        let mut copied_to = 0;
+        let mut offset = 0;
         // The rule scope of each open array or object, the scope of the next value, and the range of that value's key.
-        let (mut scope_stack, mut scope, mut name) = (Vec::new(), root_scope, None);
+        let mut scope_stack = Vec::new();
+        let mut scope = root_scope;
+        let mut name = None;
         while let Some(token) = next_token(text.as_bytes(), offset) {
             offset = token.end;
-            let (raw, container_scope) = (
-                text.get(token.clone())?,
-                scope_stack.last().copied().unwrap_or(root_scope),
-            );
+            let raw = text.get(token.clone())?;
+            let container_scope = scope_stack.last().copied().unwrap_or(root_scope);
             let outcome = match raw {
                 "{" | "[" if scope_stack.len() >= MAX_JSON_DEPTH => return None,
                 "{" | "[" => {
@@ -119,7 +121,8 @@ impl JsonMasker<'_> {
         name: Option<&Range<usize>>,
         scope: MaskScope,
     ) -> Option<MaskOutcome<String>> {
-        let (rules, raw) = (self.rules, self.text.get(token.clone())?);
+        let rules = self.rules;
+        let raw = self.text.get(token.clone())?;
         // A pattern such as `"pin":\s*"\d+"` is written for the raw JSON. If it matches across key and value, the whole
         // value is replaced.
         let by_pattern = || {

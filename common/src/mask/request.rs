@@ -212,7 +212,8 @@ impl<'a> RequestMasker<'a> {
 
     /// Masks a `KeyValue`, either at the top level or in the map at `outer`.
     fn mask_key_value(&mut self, bytes: &[u8], outer: MaskValueContext<'_>) -> MaskOutcome<Vec<u8>> {
-        let (rules, key) = (self.rules, attribute_key(bytes));
+        let rules = self.rules;
+        let key = attribute_key(bytes);
         let mut context = MaskValueContext {
             name: key,
             scope: rules.scope_for_key(outer.scope, key),
@@ -333,7 +334,8 @@ impl<'a> RequestMasker<'a> {
 
 /// Returns the key of a `KeyValue`. If the field repeats, the last one wins, as it does in storage.
 fn attribute_key(key_value: &[u8]) -> &str {
-    let (mut fields, mut key) = (ProtobufReader::new(key_value), "");
+    let mut fields = ProtobufReader::new(key_value);
+    let mut key = "";
     while let Ok(Some(field)) = fields.next_field() {
         if field.number == KEY {
             key = field.text().unwrap_or_default();
@@ -345,7 +347,8 @@ fn attribute_key(key_value: &[u8]) -> &str {
 /// Applies `edit` to each field of a message and omits the dropped fields. Returns `None` if no field changes.
 fn rewrite(message: &[u8], mut edit: impl FnMut(ProtobufField<'_>) -> FieldOutcome) -> Option<Vec<u8>> {
     let mut fields = ProtobufReader::new(message);
-    let (mut out, mut copied_to) = (None, 0);
+    let mut out = None;
+    let mut copied_to = 0;
     loop {
         let start = message.len() - fields.remaining().len();
         let Ok(Some(field)) = fields.next_field() else { break };
@@ -374,8 +377,9 @@ fn rewrite_value(message: &[u8], mut edit: impl FnMut(ProtobufField<'_>) -> Fiel
         is_dropped |= matches!(outcome, MaskOutcome::Dropped);
         outcome
     });
-    match is_dropped {
-        true => MaskOutcome::Dropped,
-        false => changed.into(),
+    if is_dropped {
+        MaskOutcome::Dropped
+    } else {
+        changed.into()
     }
 }

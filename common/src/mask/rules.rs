@@ -176,9 +176,10 @@ impl MaskRules {
 
     /// Removes the built-in rules from `scope` unless the prefilter found a candidate.
     pub(super) fn apply_prefilter(&self, scope: MaskScope, has_candidate: bool) -> MaskScope {
-        match has_candidate {
-            true => scope,
-            false => scope.without(self.builtin_rules),
+        if has_candidate {
+            scope
+        } else {
+            scope.without(self.builtin_rules)
         }
     }
 

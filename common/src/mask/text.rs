@@ -51,11 +51,12 @@ impl MaskRules {
             let outcome = self.mask_uncached(text, scope, 0, &mut counts);
             (outcome.map(String::into_bytes), counts)
         };
-        match text.len() >= MIN_CACHED_STRING_LEN
+        if text.len() >= MIN_CACHED_STRING_LEN
             && (self.search_rules(scope).next().is_some() || json::looks_like_json(text))
         {
-            true => self.cache.get_or_compute(text.as_bytes(), Some(scope), compute),
-            false => compute(),
+            self.cache.get_or_compute(text.as_bytes(), Some(scope), compute)
+        } else {
+            compute()
         }
     }
 
@@ -69,9 +70,12 @@ impl MaskRules {
     ) -> MaskOutcome<String> {
         if let Some((rule_index, rule)) = self.whole_value_rule(scope) {
             let outcome = self.replace_whole(text, (rule_index, rule), scope, counts);
-            return outcome.map(|placeholder| match json::looks_like_json(text) && json::is_json(text) {
-                true => format!("\"{placeholder}\""),
-                false => placeholder,
+            return outcome.map(|placeholder| {
+                if json::looks_like_json(text) && json::is_json(text) {
+                    format!("\"{placeholder}\"")
+                } else {
+                    placeholder
+                }
             });
         }
         if !self.may_apply(scope) {
@@ -94,9 +98,10 @@ impl MaskRules {
             return MaskOutcome::Unchanged;
         }
         counts.add(rule_index, 1);
-        match is_dropped {
-            true => MaskOutcome::Dropped,
-            false => MaskOutcome::Changed(self.placeholder(rule, value)),
+        if is_dropped {
+            MaskOutcome::Dropped
+        } else {
+            MaskOutcome::Changed(self.placeholder(rule, value))
         }
     }
 
@@ -146,7 +151,8 @@ impl MaskRules {
                 rule_match.rule_index,
             )
         });
-        let (mut out, mut copied_to) = (String::with_capacity(text.len()), 0);
+        let mut out = String::with_capacity(text.len());
+        let mut copied_to = 0;
         for MaskMatch { range, rule, .. } in matches {
             if let Some(between) = text.get(copied_to..range.start) {
                 out.push_str(between);

@@ -19,7 +19,8 @@ pub(super) fn groups(
         .iter()
         .map(|f| f.condition.as_ref().map(SpanFilter::compile).transpose());
     let conditions: Vec<Option<CompiledFilter>> = conditions.collect::<Result<_, _>>()?;
-    let (mut groups, initial_states) = (query.empty_groups(), query.new_states());
+    let mut groups = query.empty_groups();
+    let initial_states = query.new_states();
     let mut key = Vec::new();
     for span in spans {
         context.check()?;

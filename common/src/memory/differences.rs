@@ -16,7 +16,8 @@ pub(super) fn groups(
     spans: &[&Span],
 ) -> Result<AggregateGroups, QueryError> {
     let selection = query.selection.compile()?;
-    let (mut groups, initial_states) = (query.empty_groups(), [DifferencesQuery::initial_state()]);
+    let mut groups = query.empty_groups();
+    let initial_states = [DifferencesQuery::initial_state()];
     for span in spans {
         let mut key_suffix = Vec::new();
         match query.time_key() {

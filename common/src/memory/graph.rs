@@ -145,7 +145,8 @@ fn add_call(
 ) {
     let span = |index: Option<u32>| index.and_then(|index| trace.spans.get(index as usize));
     let node = |index: Option<u32>| index.and_then(|index| nodes.get(index as usize));
-    let (client, server) = (span(call.client), span(call.server));
+    let client = span(call.client);
+    let server = span(call.server);
     let name = |number: u32| names.0.get(number as usize).map_or(&[][..], Vec::as_slice);
     let mut key = Vec::new();
     match (node(call.client), node(call.server)) {

@@ -73,7 +73,8 @@ mod tests {
         };
         let mut group = ResourceSpans::default();
         group.resource.get_or_insert_default().attributes.push(service);
-        let (message, resources) = (group.encode_to_vec(), ResourceCache::default());
+        let message = group.encode_to_vec();
+        let resources = ResourceCache::default();
         let first = resources.get_or_decode(&message).unwrap();
         assert_eq!(first.service_name(), "shop");
         assert!(Arc::ptr_eq(&first, &resources.get_or_decode(&message.clone()).unwrap()));

@@ -38,7 +38,8 @@ fn read_proc_bytes(file: &Path, name: &str) -> Option<u64> {
 /// Returns the limit of the cgroup named by a line such as `0::/a/b` (cgroup v2) or `4:memory:/a/b` (cgroup v1).
 fn cgroup_limit(root: &Path, line: &str) -> Option<u64> {
     let mut fields = line.splitn(3, ':').skip(1);
-    let (controllers, path) = (fields.next()?, fields.next()?);
+    let controllers = fields.next()?;
+    let path = fields.next()?;
     let (top, file) = match controllers {
         "" => ("sys/fs/cgroup", "memory.max"),
         names if names.split(',').any(|name| name == "memory") => ("sys/fs/cgroup/memory", "memory.limit_in_bytes"),

@@ -27,7 +27,8 @@ impl FrontendNode {
         metrics: MetricsRegistry,
     ) -> Result<Self, SetupError> {
         let credentials = secret.credentials()?.with_tls(storage.tls.client()?);
-        let (tls, secrets) = (http.tls.server(None)?, credentials.cluster_secrets());
+        let tls = http.tls.server(None)?;
+        let secrets = credentials.cluster_secrets();
         let mut service = ServerProcess::new(http, tls, secrets.clone(), ServerLifecycle::starting(), flags, metrics)?;
         if storage.storage_node.is_empty() {
             return Err(SetupError::NoStorageNode);

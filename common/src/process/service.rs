@@ -173,9 +173,10 @@ impl ServerProcess {
             Some(_) => audit_admin_requests(routes, permissions.clone()),
             None => routes,
         };
-        let routes = match has_users {
-            true => routes,
-            false => guard_admin_requests(routes, permissions.clone(), self.admin_guard.clone()),
+        let routes = if has_users {
+            routes
+        } else {
+            guard_admin_requests(routes, permissions.clone(), self.admin_guard.clone())
         };
         // The host check is unnecessary with users, whose credentials a page on another site cannot present, and with
         // TLS, where browsers verify the name.

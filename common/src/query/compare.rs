@@ -157,7 +157,8 @@ impl ArithmeticOp {
     /// Applies the operator. If both operands are integers, so is the result, and division truncates. Returns `None`
     /// for a non-numeric operand, for integer division by zero, and on overflow.
     pub fn apply(self, left: &ColumnValue<'_>, right: &ColumnValue<'_>) -> Option<ColumnValue<'static>> {
-        let (left, right) = (to_operand(left), to_operand(right));
+        let left = to_operand(left);
+        let right = to_operand(right);
         match (left, right) {
             (Operand::Int(a), Operand::Int(b)) => self.apply_to_ints(a, b).map(ColumnValue::Int),
             _ => Some(double(self.apply_to_doubles(as_double(left)?, as_double(right)?))),
@@ -219,7 +220,8 @@ mod tests {
     }
 
     fn holds(left: impl Into<AttrValue>, op: CompareOp, right: impl Into<AttrValue>) -> bool {
-        let (left, right) = (left.into(), right.into());
+        let left = left.into();
+        let right = right.into();
         let holds = op.evaluate(&ColumnValue::Attr(&left), &ColumnValue::Attr(&right));
         let mirrored = op
             .mirrored()

@@ -38,11 +38,12 @@ impl ComputedColumn {
         inputs.dedup();
         let is_attribute = |column: &Column| matches!(column, Column::Attr { .. } | Column::Computed(_));
         let (attributes, other_columns) = inputs.into_iter().partition(is_attribute);
-        let compiled = match expr.needs_trace() {
-            true => Err(QueryError::Invalid(format!(
+        let compiled = if expr.needs_trace() {
+            Err(QueryError::Invalid(format!(
                 "the column {name} asks for more than its span"
-            ))),
-            false => expr.compile(),
+            )))
+        } else {
+            expr.compile()
         };
         Self(Arc::new(ComputedColumnInner {
             name,

@@ -146,7 +146,8 @@ impl DifferencesQuery {
             Some(StateList::Count(counts)) => counts.as_slice(),
             _ => &[],
         };
-        let (counts, mut last) = (counts.iter().enumerate(), None);
+        let counts = counts.iter().enumerate();
+        let mut last = None;
         counts.filter_map(move |(group, spans)| decode_count(groups, group, spans.get(), &mut last))
     }
 
@@ -229,7 +230,10 @@ fn decode_count<'g>(
         last.as_ref().map(|(_, column)| column.clone())
     };
     let mut key = groups.key(group);
-    let (field, value, time, selected) = (key.next()?, key.next()?, key.next()?, key.next()?);
+    let field = key.next()?;
+    let value = key.next()?;
+    let time = key.next()?;
+    let selected = key.next()?;
     let category = match (field, value) {
         (GroupKeyValue::Text(field), GroupKeyValue::Missing) => DifferenceCategory::TooMany(cached_column(field)?),
         (GroupKeyValue::Text(field), value) if value == OTHER_VALUES => {

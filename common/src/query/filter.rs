@@ -147,11 +147,12 @@ impl SpanFilter {
 
     /// Fails if the filter cannot be evaluated on individual spans.
     pub(super) fn check_span_level(&self) -> Result<(), QueryError> {
-        match self.needs_trace() {
-            true => Err(QueryError::Invalid(
+        if self.needs_trace() {
+            Err(QueryError::Invalid(
                 "a condition on a span's parent or trace is supported only in trace searches".into(),
-            )),
-            false => self.check(),
+            ))
+        } else {
+            self.check()
         }
     }
 
@@ -199,11 +200,12 @@ const MAX_MULTI_VALUED_COLUMNS: usize = 2;
 
 /// Fails if `columns` exceeds `MAX_MULTI_VALUED_COLUMNS`.
 pub(super) fn check_multi_valued(columns: usize) -> Result<(), QueryError> {
-    match columns <= MAX_MULTI_VALUED_COLUMNS {
-        true => Ok(()),
-        false => Err(QueryError::Invalid(format!(
+    if columns <= MAX_MULTI_VALUED_COLUMNS {
+        Ok(())
+    } else {
+        Err(QueryError::Invalid(format!(
             "one comparison or computation reads {columns} attributes of any event or link; at most {MAX_MULTI_VALUED_COLUMNS} are allowed"
-        ))),
+        )))
     }
 }
 

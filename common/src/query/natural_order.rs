@@ -147,14 +147,16 @@ impl ParsedValue {
 /// Compares strings so that runs of decimal digits compare as numbers. Equal numbers are ordered by length, so `a1`
 /// precedes `a01`.
 pub fn compare_natural(a: &str, b: &str) -> Ordering {
-    let (mut left, mut right) = (a.as_bytes(), b.as_bytes());
+    let mut left = a.as_bytes();
+    let mut right = b.as_bytes();
     let mut by_zeros = Ordering::Equal;
     loop {
         let (Some(x), Some(y)) = (left.first(), right.first()) else {
             return left.len().cmp(&right.len()).then(by_zeros);
         };
         if x.is_ascii_digit() && y.is_ascii_digit() {
-            let ((x, x_tail), (y, y_tail)) = (split_digits(left), split_digits(right));
+            let (x, x_tail) = split_digits(left);
+            let (y, y_tail) = split_digits(right);
             match compare_digits(x, y) {
                 Ordering::Equal => by_zeros = by_zeros.then(x.len().cmp(&y.len())),
                 unequal => return unequal,

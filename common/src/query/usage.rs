@@ -263,7 +263,8 @@ mod tests {
         let mut groups = UsageQuery::Disk.empty_groups();
         (0..2).for_each(|_| used.add_to(&mut groups, &key.to_bytes()));
         UsageTotals::count_spans_once(&mut groups, 2);
-        let (bytes, cpu) = (200, 10);
+        let bytes = 200;
+        let cpu = 10;
         assert_eq!(UsageTotals::from_group(&groups, 0), UsageTotals { bytes, cpu, ..used });
         assert_eq!((groups.len(), DiskUsageKey::from_group(&groups, 0)), (1, key));
     }

@@ -23,7 +23,8 @@ pub async fn group_by_cluster(addresses: &[String], credentials: &NodeCredential
     // Send no cluster id, because nodes of other clusters would reject the call.
     let probe_credentials = credentials.without_membership();
     let probe = |addr: &String| {
-        let (addr, probe_credentials) = (addr.clone(), probe_credentials.clone());
+        let addr = addr.clone();
+        let probe_credentials = probe_credentials.clone();
         async move {
             let node = StorageNodeClient::connect(&addr, probe_credentials, IdleKeepalive::Disabled).ok()?;
             let handshake = timeout(HELLO_TIMEOUT, node.hello()).await.ok()?.ok()?;

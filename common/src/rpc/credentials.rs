@@ -133,11 +133,12 @@ impl NodeCredentials {
             .get(MEMBER_HEADER)
             .map(|value| value.as_bytes())
             .unwrap_or_default();
-        match expected.as_bytes().ct_eq(presented).into() {
-            true => Ok(()),
-            false => Err(Status::unauthenticated(
+        if expected.as_bytes().ct_eq(presented).into() {
+            Ok(())
+        } else {
+            Err(Status::unauthenticated(
                 "only cluster members may make this request, and the caller did not present the members' key",
-            )),
+            ))
         }
     }
 
@@ -154,12 +155,13 @@ impl NodeCredentials {
             .as_ref()
             .is_some_and(|member_key| member_key.enforced);
         let is_member = has_key && self.check_member(headers).is_ok();
-        match matches!(secret, Some(SecretMatch::Valid)) || self.requires_certificates || is_member {
-            true => Ok(()),
-            false => Err(Status::unauthenticated(
+        if matches!(secret, Some(SecretMatch::Valid)) || self.requires_certificates || is_member {
+            Ok(())
+        } else {
+            Err(Status::unauthenticated(
                 "storage nodes accept erasure and downsampling requests only from authenticated select nodes: set \
                  --cluster.secretFile on all nodes",
-            )),
+            ))
         }
     }
 

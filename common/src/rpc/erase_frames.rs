@@ -45,16 +45,18 @@ async fn join_frames(mut frames: Streaming<EraseFrame>) -> Result<(Bytes, Bytes)
     let length = usize::try_from(head.length)
         .ok()
         .filter(|length| *length <= MAX_ERASURE_LIST_BYTES);
-    let (length, mut data) = (length.ok_or_else(length_error)?, BytesMut::new());
+    let length = length.ok_or_else(length_error)?;
+    let mut data = BytesMut::new();
     while let Some(frame) = frames.message().await? {
         if data.len() + frame.data.len() > length {
             return Err(length_error());
         }
         data.extend_from_slice(&frame.data);
     }
-    match data.len() == length {
-        true => Ok((head.call, data.freeze())),
-        false => Err(length_error()),
+    if data.len() == length {
+        Ok((head.call, data.freeze()))
+    } else {
+        Err(length_error())
     }
 }
 

@@ -232,9 +232,10 @@ fn handshake_from_proto(hello: HelloResponse) -> Result<NodeHandshake, Status> {
         node: NodeId(hello.node),
         zone: hello.zone,
         incarnation: Incarnation(id(&hello.incarnation)?),
-        cluster: match hello.cluster.is_empty() {
-            true => None,
-            false => Some(ClusterId(id(&hello.cluster)?)),
+        cluster: if hello.cluster.is_empty() {
+            None
+        } else {
+            Some(ClusterId(id(&hello.cluster)?))
         },
         version: hello.version,
         schemas: hello.schemas,

@@ -105,7 +105,8 @@ impl PullAssembler {
 fn digests_from_proto(end: &PullEnd) -> Result<PullItem, WriteError> {
     let digest = |digest: &proto::SlotDigest| {
         let slot = u16::try_from(digest.slot).map_err(|_| invalid("no such slot"))?;
-        let (spans, sum) = (digest.spans, digest.sum);
+        let spans = digest.spans;
+        let sum = digest.sum;
         Ok((Slot(slot), SlotDigest { spans, sum }))
     };
     let digests: Result<BTreeMap<_, _>, WriteError> = end.digests.iter().map(digest).collect();

@@ -51,11 +51,10 @@ pub fn is_slow_to_frame(encoded_len: usize) -> bool {
 
 fn split_into_frames(encoded: Vec<u8>) -> Result<Vec<AnswerFrame>, QueryError> {
     let length = encoded.len() as u64;
-    let compressed = match encoded.len() >= MIN_COMPRESSED_PART_BYTES {
-        true => {
-            Some(zstd::bulk::compress(&encoded, ZSTD_LEVEL).map_err(|error| QueryError::Storage(error.to_string()))?)
-        }
-        false => None,
+    let compressed = if encoded.len() >= MIN_COMPRESSED_PART_BYTES {
+        Some(zstd::bulk::compress(&encoded, ZSTD_LEVEL).map_err(|error| QueryError::Storage(error.to_string()))?)
+    } else {
+        None
     };
     let is_compressed = compressed.is_some();
     let mut data = Bytes::from(compressed.unwrap_or(encoded));
@@ -115,7 +114,8 @@ impl ResultAssembler {
         if let Some(end) = frame.end {
             self.context.downsampled().set_if(end.thinned);
             self.context.partial().add_cause(&end.partial_cause);
-            let (requests, price) = (end.bucket_requests, end.bucket_price);
+            let requests = end.bucket_requests;
+            let price = end.bucket_price;
             self.context.cost().add(ObjectStorageCost { requests, price });
             return match self.part {
                 None => Ok(Some(ReceivedResultItem::End { in_sync: end.in_sync })),
@@ -134,9 +134,10 @@ impl ResultAssembler {
             self.part = Some(part);
             return Ok(None);
         }
-        match part.data.len() as u64 == part.data_length {
-            true => Ok(Some(ReceivedResultItem::Part(part))),
-            false => Err(invalid_response("a part is truncated")),
+        if part.data.len() as u64 == part.data_length {
+            Ok(Some(ReceivedResultItem::Part(part)))
+        } else {
+            Err(invalid_response("a part is truncated"))
         }
     }
 }
@@ -228,14 +229,13 @@ impl EncodedResultPart {
     }
 
     fn decode_blocking(mut self) -> Result<QueryResult, QueryError> {
-        let decoded = match self.compressed {
-            true => {
-                self.memory.grow(self.length)?;
-                let bytes = zstd::bulk::decompress(self.data.bytes(), self.length)
-                    .map_err(|error| invalid_response(&error.to_string()))?;
-                decode_result_with_cache(&bytes, &self.resources, self.schema)
-            }
-            false => decode_result_with_cache(self.data.bytes(), &self.resources, self.schema),
+        let decoded = if self.compressed {
+            self.memory.grow(self.length)?;
+            let bytes = zstd::bulk::decompress(self.data.bytes(), self.length)
+                .map_err(|error| invalid_response(&error.to_string()))?;
+            decode_result_with_cache(&bytes, &self.resources, self.schema)
+        } else {
+            decode_result_with_cache(self.data.bytes(), &self.resources, self.schema)
         };
         decoded.map_err(|error| invalid_response(&error.to_string()))
     }

@@ -120,9 +120,10 @@ impl SharedSecretSet {
             return SecretMatch::Missing;
         }
         let accepted = || self.whole_file.iter().chain([&self.first]).chain(&self.others);
-        match presented.any(|hex| accepted().any(|secret| secret.matches(hex.as_bytes()))) {
-            true => SecretMatch::Valid,
-            false => SecretMatch::Invalid,
+        if presented.any(|hex| accepted().any(|secret| secret.matches(hex.as_bytes()))) {
+            SecretMatch::Valid
+        } else {
+            SecretMatch::Invalid
         }
     }
 }

@@ -24,9 +24,10 @@ pub(super) fn tenants_from_proto(messages: &[proto::TenantDays]) -> TenantOverri
         policy: TenantPolicy {
             retention_days: message.retention_days,
             max_bytes: message.max_bytes,
-            at_limit: match message.drops_oldest_day {
-                true => QuotaAction::DropOldestDay,
-                false => QuotaAction::Refuse,
+            at_limit: if message.drops_oldest_day {
+                QuotaAction::DropOldestDay
+            } else {
+                QuotaAction::Refuse
             },
         },
         verdict: QuotaVerdict {

@@ -20,7 +20,8 @@ use tonic::service::Interceptor as _;
 use tonic::{Code, Request, Status};
 
 fn write_errors() -> Vec<WriteError> {
-    let (reason, retry_after) = ("because: ünusual".to_owned(), Duration::from_nanos(1_500_000_001));
+    let reason = "because: ünusual".to_owned();
+    let retry_after = Duration::from_nanos(1_500_000_001);
     vec![
         WriteError::Overloaded {
             reason: reason.clone(),
@@ -415,7 +416,8 @@ fn message_encoding_matches_earlier_releases() {
 
 /// Returns every field and RPC in a `.proto` file, prefixed with its enclosing message, enum or service.
 fn declarations(file: &str) -> BTreeSet<String> {
-    let (mut enclosing, mut found) = (Vec::new(), BTreeSet::new());
+    let mut enclosing = Vec::new();
+    let mut found = BTreeSet::new();
     for line in file
         .lines()
         .map(|line| line.split("//").next().unwrap_or_default().trim())
@@ -438,7 +440,8 @@ fn proto_files_keep_all_released_declarations() {
             let path = format!("{}/{folder}/{name}.proto", env!("CARGO_MANIFEST_DIR"));
             declarations(&std::fs::read_to_string(path).unwrap())
         };
-        let (released, present) = (read("golden/proto"), read("proto/vt/v1"));
+        let released = read("golden/proto");
+        let present = read("proto/vt/v1");
         assert!(released.len() > 20);
         let missing: Vec<_> = released.difference(&present).collect();
         assert!(

@@ -149,9 +149,10 @@ impl WriteAssembler {
     }
 
     fn check(&self) -> Result<(), WriteError> {
-        match self.length() <= self.head.payload_length as usize {
-            true => Ok(()),
-            false => Err(invalid("the payload is longer than its header declares")),
+        if self.length() <= self.head.payload_length as usize {
+            Ok(())
+        } else {
+            Err(invalid("the payload is longer than its header declares"))
         }
     }
 }

@@ -51,13 +51,14 @@ async fn cancel(State(queries): State<Arc<RunningQueries>>, audit: AuditContext,
         }
     };
     audit.add_detail("query", id);
-    match queries.cancel(id) {
-        true => Json(CancelQueryResponse { ended: id }).into_response(),
-        false => (
+    if queries.cancel(id) {
+        Json(CancelQueryResponse { ended: id }).into_response()
+    } else {
+        (
             StatusCode::NOT_FOUND,
             format!("query {id} is not running on this node\n"),
         )
-            .into_response(),
+            .into_response()
     }
 }
 
@@ -80,7 +81,8 @@ mod tests {
 
     #[tokio::test]
     async fn query_can_be_listed_and_canceled() {
-        let (queries, context) = (RunningQueries::new(), QueryContext::unlimited());
+        let queries = RunningQueries::new();
+        let context = QueryContext::unlimited();
         let text = Box::new(|| "* | count()".to_owned());
         let _guard = queries.register(TenantId::default(), QueryCaller::default(), text, &context);
         let listed = send(&queries, Request::get("/internal/queries").body(Body::empty()).unwrap()).await;

@@ -37,9 +37,10 @@ const INITIAL_TIME_SLICE: Duration = Duration::from_millis(1);
 
 /// Returns the time slice for a query that has used `used` CPU time.
 pub(super) fn time_slice(used: Duration) -> Duration {
-    match used < TIME_SLICE {
-        true => INITIAL_TIME_SLICE,
-        false => TIME_SLICE,
+    if used < TIME_SLICE {
+        INITIAL_TIME_SLICE
+    } else {
+        TIME_SLICE
     }
 }
 
@@ -112,9 +113,10 @@ impl<C: SchedulableTask, T> RunQueue<C, T> {
         let has_startable = |tenant: &&mut TenantRunQueue<C, T>| tenant.waiting.iter().any(|(task, _)| may_start(task));
         let tenants = self.tenants.values_mut().filter(has_startable);
         let tenant = tenants.min_by_key(|tenant| tenant.used + TIME_SLICE * tenant.running.len() as u32)?;
-        let index = match only_light {
-            true => tenant.first_by(|task| (task.is_optional(), priority_level(task))),
-            false => tenant.pick_next(),
+        let index = if only_light {
+            tenant.first_by(|task| (task.is_optional(), priority_level(task)))
+        } else {
+            tenant.pick_next()
         };
         let (task, action) = tenant.waiting.remove(index);
         tenant.running.push(task.clone());

@@ -88,7 +88,8 @@ impl<'a> RecordGroup<'a> {
 
     /// True if a partial record with the same start, or without one, may belong to this span.
     fn accepts_partial(&self, part: &Self) -> bool {
-        let (span, other) = (self.first, part.first);
+        let span = self.first;
+        let other = part.first;
         let kinds_fit = span.kind == other.kind || [span.kind, other.kind].contains(&SpanKind::UNSPECIFIED);
         // Servers rename a span after its route once that is known, which is after the span started.
         let may_be_renamed = self.is_finished != part.is_finished || self.has_start != part.has_start;

@@ -31,10 +31,8 @@ pub fn add_events(span: &mut Span, arrivals: impl IntoIterator<Item = Vec<SpanEv
                 event.time = span.start;
             }
             let key = fingerprint(&event);
-            let (in_request, in_span) = (
-                request_counts.entry(key).or_default(),
-                span_counts.entry(key).or_default(),
-            );
+            let in_request = request_counts.entry(key).or_default();
+            let in_span = span_counts.entry(key).or_default();
             *in_request += 1;
             if *in_request > *in_span {
                 *in_span = *in_request;

@@ -21,7 +21,8 @@ pub struct LogThrottle {
 impl LogThrottle {
     /// True if a message with this key should be logged now. The key is then recorded as logged.
     pub fn should_log(&self, key: impl Hash) -> bool {
-        let (key, now) = (self.hasher.hash_one(key), Instant::now());
+        let key = self.hasher.hash_one(key);
+        let now = Instant::now();
         let mut last_logged = self.last_logged.lock();
         if last_logged.len() >= MAX_KEYS {
             last_logged.retain(|_, logged_at| now.duration_since(*logged_at) < THROTTLE_INTERVAL);

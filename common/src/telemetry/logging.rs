@@ -71,9 +71,10 @@ impl FromStr for LogFilter {
 
 impl LogFilter {
     fn targets(&self) -> Targets {
-        let text = match self.0.eq_ignore_ascii_case("off") || self.0.contains(NOISY_CRATE) {
-            true => self.0.clone(),
-            false => format!("{NOISY_CRATE_FILTER},{}", self.0),
+        let text = if self.0.eq_ignore_ascii_case("off") || self.0.contains(NOISY_CRATE) {
+            self.0.clone()
+        } else {
+            format!("{NOISY_CRATE_FILTER},{}", self.0)
         };
         // The filter was validated when it was created.
         text.parse().unwrap_or_default()

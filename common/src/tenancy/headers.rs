@@ -201,7 +201,8 @@ mod tests {
                 HeaderValue::from_bytes(names).unwrap(),
             )])
         };
-        let (one, other) = (TenantId::new(1, 0), TenantId::new(2, 0));
+        let one = TenantId::new(1, 0);
+        let other = TenantId::new(2, 0);
         assert_eq!(
             resolve_tenant(&tenant_header("münchen".as_bytes()), Some(&tenants)),
             Ok(Some(one))

@@ -93,7 +93,8 @@ impl TenantLimiter {
         if limits.spans_per_second == 0 && limits.bytes_per_second == 0 {
             return Ok(());
         }
-        let (state, now) = (self.state_for(tenant), Instant::now());
+        let state = self.state_for(tenant);
+        let now = Instant::now();
         let mut rates = state.rates.lock();
         let spans = match limits.spans_per_second {
             0 => Duration::ZERO,
@@ -117,7 +118,8 @@ impl TenantLimiter {
         if limits.spans_per_second == 0 && limits.bytes_per_second == 0 {
             return;
         }
-        let (state, now) = (self.state_for(tenant), Instant::now());
+        let state = self.state_for(tenant);
+        let now = Instant::now();
         let mut rates = state.rates.lock();
         if limits.spans_per_second > 0 {
             rates.spans.consume(spans, limits.spans_per_second, now);
@@ -166,7 +168,8 @@ impl TenantLimiter {
             return state.clone();
         }
         if all.len() >= MAX_TRACKED_TENANTS {
-            let (tenants, now) = (self.tenants.load(), Instant::now());
+            let tenants = self.tenants.load();
+            let now = Instant::now();
             all.retain(|tenant, state| Arc::strong_count(state) > 1 || !state.is_idle(tenants.limits(*tenant), now));
         }
         if all.len() >= MAX_TRACKED_TENANTS {
@@ -178,9 +181,10 @@ impl TenantLimiter {
     }
 
     fn reject(&self, tenant: TenantId, limit: &'static str, retry_after: Duration) -> LimitReached {
-        let tenant_label = match self.tenants.load().is_listed(tenant) {
-            true => tenant.to_string(),
-            false => "other".to_owned(),
+        let tenant_label = if self.tenants.load().is_listed(tenant) {
+            tenant.to_string()
+        } else {
+            "other".to_owned()
         };
         metrics::counter!("vt_tenant_limit_reached_total", "tenant" => tenant_label, "limit" => limit).increment(1);
         LimitReached { limit, retry_after }

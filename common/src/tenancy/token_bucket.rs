@@ -32,10 +32,11 @@ impl TokenBucket {
     /// Returns the time until tokens are available; zero if there are some now. `rate` is per second and must not be 0.
     pub(super) fn wait_time(&mut self, rate: u64, now: Instant) -> Duration {
         self.refill(rate, now);
-        match self.tokens > 0.0 {
-            true => Duration::ZERO,
+        if self.tokens > 0.0 {
+            Duration::ZERO
+        } else {
             // Add a millisecond, so that the balance is positive by then.
-            false => Duration::from_secs_f64((-self.tokens / rate as f64).min(3_600.0)) + Duration::from_millis(1),
+            Duration::from_secs_f64((-self.tokens / rate as f64).min(3_600.0)) + Duration::from_millis(1)
         }
     }
 

@@ -146,19 +146,18 @@ impl ClientTlsSettings {
     fn read(&self) -> Result<ClientConfig, TlsError> {
         let provider = crypto_provider(&[]);
         let builder = ClientConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions()?;
-        let builder = match self.skip_verify {
-            true => builder
+        let builder = if self.skip_verify {
+            builder
                 .dangerous()
-                .with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate(provider.clone()))),
-            false => {
-                let roots = match &self.ca_file {
-                    Some(path) => pem::read_ca_certificates(path)?,
-                    None => pem::system_ca_certificates(self.ca_flag)?,
-                };
-                let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider.clone());
-                let verifier = verifier.build().map_err(|error| TlsError::Flags(error.to_string()))?;
-                builder.with_webpki_verifier(verifier)
-            }
+                .with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate(provider.clone())))
+        } else {
+            let roots = match &self.ca_file {
+                Some(path) => pem::read_ca_certificates(path)?,
+                None => pem::system_ca_certificates(self.ca_flag)?,
+            };
+            let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider.clone());
+            let verifier = verifier.build().map_err(|error| TlsError::Flags(error.to_string()))?;
+            builder.with_webpki_verifier(verifier)
         };
         let mut config = match &self.identity {
             None => builder.with_no_client_auth(),

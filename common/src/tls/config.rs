@@ -193,7 +193,8 @@ impl StorageNodeTlsConfig {
         if !self.storage_node_tls {
             return Ok(None);
         }
-        let (certificate, key) = (&self.storage_node_tls_cert_file, &self.storage_node_tls_key_file);
+        let certificate = &self.storage_node_tls_cert_file;
+        let key = &self.storage_node_tls_key_file;
         let settings = ClientTlsSettings {
             ca_file: self.storage_node_tls_ca_file.clone(),
             identity: cert_key_paths(certificate, key, "--storageNode.tls")?,
@@ -227,9 +228,11 @@ impl InternalTlsConfig {
         if !self.internal_tls {
             return Ok(None);
         }
-        let (certificate, key) = (&self.internal_tls_cert_file, &self.internal_tls_key_file);
+        let certificate = &self.internal_tls_cert_file;
+        let key = &self.internal_tls_key_file;
         let internal_pair = cert_key_paths(certificate, key, "--internal.tls")?;
-        let (certificate, key) = (&listener.tls_cert_file, &listener.tls_key_file);
+        let certificate = &listener.tls_cert_file;
+        let key = &listener.tls_key_file;
         let settings = ClientTlsSettings {
             ca_file: self.internal_tls_ca_file.clone(),
             identity: match internal_pair {

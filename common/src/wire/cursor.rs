@@ -94,9 +94,10 @@ impl<'b> WireCursor<'b> {
     /// length.
     pub(super) fn read_count(&mut self) -> Result<usize, SpanDecodeError> {
         let count = usize::try_from(self.read_varint()?).map_err(|_| SpanDecodeError::Truncated)?;
-        match count <= self.0.len() {
-            true => Ok(count),
-            false => Err(SpanDecodeError::Truncated),
+        if count <= self.0.len() {
+            Ok(count)
+        } else {
+            Err(SpanDecodeError::Truncated)
         }
     }
 

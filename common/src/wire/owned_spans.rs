@@ -63,13 +63,15 @@ impl<'s> OwnedSpanEncoder<'s> {
         self.out.write_optional_fields(&fields);
         self.out.begin_list(fields.events);
         for event in &span.events {
-            let (name, dropped) = (event.name.as_bytes(), event.dropped_attributes_count);
+            let name = event.name.as_bytes();
+            let dropped = event.dropped_attributes_count;
             self.out.write_event(fields.start, event.time.0, name, dropped);
             self.write_attributes(&event.attributes);
         }
         self.out.begin_list(fields.links);
         for link in &span.links {
-            let (state, dropped) = (link.trace_state.as_bytes(), link.dropped_attributes_count);
+            let state = link.trace_state.as_bytes();
+            let dropped = link.dropped_attributes_count;
             self.out
                 .write_link(link.trace_id, link.span_id, state, link.flags, dropped);
             self.write_attributes(&link.attributes);

@@ -78,9 +78,10 @@ impl WireSchema {
                 let picks = |function: &AggregateFunction| matches!(function.kind, FunctionKind::PickSpan(_));
                 let is_new = |bucket: BucketSpec| matches!(bucket.size, BucketSize::Doubling | BucketSize::Sampling);
                 let has_new_keys = query.by.iter().any(|key| key.bucket.is_some_and(is_new));
-                match has_new_keys || query.functions.iter().any(picks) {
-                    true => Self::V2,
-                    false => conditions_schema,
+                if has_new_keys || query.functions.iter().any(picks) {
+                    Self::V2
+                } else {
+                    conditions_schema
                 }
             }
             QueryShape::Summaries(_)

@@ -73,7 +73,8 @@ fn read_all<T>(
     rows: &[u8],
     mut read: impl FnMut(&mut WireCursor<'_>) -> Result<T, SpanDecodeError>,
 ) -> Result<Vec<T>, SpanDecodeError> {
-    let (mut rows, mut items) = (WireCursor::new(rows), Vec::new());
+    let mut rows = WireCursor::new(rows);
+    let mut items = Vec::new();
     while !rows.is_empty() {
         items.push(read(&mut rows)?);
     }
@@ -278,7 +279,8 @@ fn value(strings: &WireStringTable, row: &mut WireCursor<'_>, depth: u32) -> Res
         tags::DOUBLE => AttrValue::Double(f64::from_bits(u64::from_le_bytes(row.read_array()?))),
         tags::BYTES => AttrValue::Bytes(row.read_bytes()?.into()),
         tags::ARRAY => {
-            let (count, depth) = (row.read_count()?, deeper()?);
+            let count = row.read_count()?;
+            let depth = deeper()?;
             let values = (0..count).map(|_| value(strings, row, depth));
             AttrValue::Array(values.collect::<Result<_, _>>()?)
         }

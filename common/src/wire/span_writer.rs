@@ -113,7 +113,8 @@ impl<'s> SpanTableWriter<'s> {
 
     /// Returns the id of a decoded resource.
     pub(super) fn intern_owned_resource(&mut self, resource: &'s Resource) -> u32 {
-        let (mut row, strings) = (Vec::new(), &mut self.strings);
+        let mut row = Vec::new();
+        let strings = &mut self.strings;
         put_varint(&mut row, tags::FIELDS);
         put_varint(&mut row, resource.dropped_attributes_count.into());
         put_varint(&mut row, strings.intern(resource.schema_url.as_bytes()));
@@ -123,7 +124,8 @@ impl<'s> SpanTableWriter<'s> {
 
     /// Returns the id of a decoded scope.
     pub(super) fn intern_owned_scope(&mut self, scope: &'s InstrumentationScope) -> u32 {
-        let (mut row, strings) = (Vec::new(), &mut self.strings);
+        let mut row = Vec::new();
+        let strings = &mut self.strings;
         put_varint(&mut row, tags::FIELDS);
         put_varint(&mut row, strings.intern(scope.name.as_bytes()));
         put_varint(&mut row, strings.intern(scope.version.as_bytes()));
@@ -183,7 +185,8 @@ impl<'s> SpanTableWriter<'s> {
 
     /// Writes the trace state, status, flags and dropped counts, if the span has them.
     pub fn write_optional_fields(&mut self, span: &WireSpanFields<'s>) {
-        let (bits, out) = (presence_bits(span), &mut self.rows);
+        let bits = presence_bits(span);
+        let out = &mut self.rows;
         if bits & tags::TRACE_STATE != 0 {
             put_varint(out, self.strings.intern(span.trace_state));
         }

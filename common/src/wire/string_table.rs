@@ -83,7 +83,8 @@ pub(super) struct WireStringTable {
 impl WireStringTable {
     /// Decodes the output of [`StringTableWriter::finish`].
     pub(super) fn new(concatenated: &str, lengths: &[u8]) -> Result<Self, SpanDecodeError> {
-        let (mut rest, mut lengths) = (concatenated, WireCursor::new(lengths));
+        let mut rest = concatenated;
+        let mut lengths = WireCursor::new(lengths);
         let mut strings = Vec::with_capacity(lengths.remaining());
         while !lengths.is_empty() {
             let length = usize::try_from(lengths.read_varint()?).map_err(|_| SpanDecodeError::Truncated)?;

@@ -38,8 +38,9 @@ fn main() -> ExitCode {
     }
     let report = run(&options, &mut std::io::stderr());
     println!("{}", serde_json::to_string(&report).expect("numbers are JSON"));
-    match report.is_success() {
-        true => ExitCode::SUCCESS,
-        false => ExitCode::FAILURE,
+    if report.is_success() {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
     }
 }

@@ -85,7 +85,8 @@ pub async fn finished_span_supersedes_unfinished_record(harness: &StoreHarness) 
         (started, finished)
     };
     let state = |text| SpanFilter::text_equals(Column::span("state"), text);
-    let (one, two) = (records(1), records(2));
+    let one = records(1);
+    let two = records(2);
     harness.write(&[one.0, two.1.clone()]).await;
     assert_eq!(harness.find(state("running")).await, [1]);
     harness.write(&[one.1.clone(), two.0]).await;

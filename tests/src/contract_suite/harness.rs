@@ -170,7 +170,8 @@ pub fn trace_numbers(traces: &[Trace]) -> Vec<u128> {
 pub fn assert_same_spans(got: &[Span], expected: &[Span]) {
     assert_eq!(got.len(), expected.len(), "number of spans");
     for (got, expected) in got.iter().zip(expected) {
-        let (got, expected) = (normalized(got), normalized(expected));
+        let got = normalized(got);
+        let expected = normalized(expected);
         if got != expected {
             let differing = got.lines().zip(expected.lines()).find(|(a, b)| a != b);
             panic!("spans differ first at {differing:?}\ngot {got:.6000}\nexpected {expected:.6000}");

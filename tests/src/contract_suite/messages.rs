@@ -55,7 +55,8 @@ fn spans() -> [Vec<Span>; 2] {
     let mut many: Vec<Span> = (100..300)
         .map(|number| producer("shop", number.into(), number))
         .collect();
-    let (first, second) = (producer("shop", 1, 1), producer("shop", 1, 2));
+    let first = producer("shop", 1, 1);
+    let second = producer("shop", 1, 2);
     let old = Span {
         status_code: StatusCode::ERROR,
         attributes: vec![attr("topic", "old")],

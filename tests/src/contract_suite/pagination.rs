@@ -21,7 +21,8 @@ async fn read_all_pages(
 ) -> Vec<String> {
     let [start, end] = [noon(), noon() + START_TIMES].map(|time| format_rfc3339(time.cast_signed()));
     let search = format!("query.startTimeMin={start}&query.startTimeMax={end}&query.pagination.pageSize={size}");
-    let (mut all, mut token) = (Vec::new(), String::new());
+    let mut all = Vec::new();
+    let mut token = String::new();
     loop {
         let response = harness
             .get(&format!(

@@ -278,9 +278,10 @@ pub fn random_plan(random: &mut Random) -> QueryPlan {
         _ => {
             let order = *random.pick(&[TraceOrder::Newest, TraceOrder::Newest, TraceOrder::Slowest]);
             let limit = *random.pick(&[1, 3, 10, 1_000]);
-            let shape = match random.chance(80) {
-                true => QueryShape::Search { limit, order },
-                false => QueryShape::Ranking { limit, order },
+            let shape = if random.chance(80) {
+                QueryShape::Search { limit, order }
+            } else {
+                QueryShape::Ranking { limit, order }
             };
             plan(random_range(random), random_filter(random, 3), shape)
         }
@@ -361,7 +362,8 @@ fn random_range(random: &mut Random) -> TimeRange {
     if random.chance(40) {
         return TimeRange::ALL;
     }
-    let (a, b) = (random_start(random), random_start(random));
+    let a = random_start(random);
+    let b = random_start(random);
     TimeRange::new(UnixNanos(a.min(b)), UnixNanos(a.max(b)))
 }
 

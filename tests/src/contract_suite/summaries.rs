@@ -126,7 +126,8 @@ pub async fn summary_includes_matching_spans(harness: &StoreHarness) {
 
 pub async fn spans_are_related_over_batches_and_days(harness: &StoreHarness) {
     use SpanRelation::{Ancestor, Child, Descendant, Parent, Sibling};
-    let (start, day) = (midnight(), NANOS_PER_DAY);
+    let start = midnight();
+    let day = NANOS_PER_DAY;
     // In trace 1, "a" calls "b" and "d", and "b" calls "c" a day later. In trace 2, "b" calls "a".
     harness
         .write(&[call(1, 3, 2, "c", start + day), call(2, 5, 0, "b", start + 1)])

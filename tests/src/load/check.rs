@@ -17,7 +17,8 @@ impl Workload {
         let mut history = self.lock_history();
         let found = found_by_id(server, &history);
         for (key, entry) in history.iter_mut() {
-            let (present, total) = (count_present(&found, entry), entry.spans.len());
+            let present = count_present(&found, entry);
+            let total = entry.spans.len();
             match entry.state {
                 RequestState::Acknowledged | RequestState::Found => {
                     assert_eq!(present, total, "spans of request {key:x} ({:?})", entry.state);
@@ -70,7 +71,8 @@ impl Workload {
     }
 
     fn found_by_search(&self, server: &Client) -> HashMap<u64, u128> {
-        let (service, end) = (self.service(), (self.now + DAY) / 1_000);
+        let service = self.service();
+        let end = (self.now + DAY) / 1_000;
         let query = format!("service={service}&start=0&end={end}&limit={MAX_TRACES}");
         let mut found = HashMap::new();
         collect(query_traces(server, &query), &mut found);

@@ -170,7 +170,8 @@ impl Workload {
         for number in 0..u16::MAX {
             let started = Instant::now();
             let (key, body) = self.next_request(lane, number);
-            let (mut failed, mut sent) = (None, false);
+            let mut failed = None;
+            let mut sent = false;
             let mut targets = urls.iter().cycle().skip(usize::from(number) + usize::from(lane));
             while let Some(url) = targets.next().filter(|_| self.is_running()) {
                 if sent {
@@ -294,7 +295,8 @@ impl Workload {
             .filter(|entry| entry.state != RequestState::Acknowledged || random.below(20) == 0)
             .map(|entry| (entry.lane, entry.number))
             .collect();
-        let (agent, url) = (agent(), server.url(""));
+        let agent = agent();
+        let url = server.url("");
         for (lane, number) in to_resend {
             let request = self.request(lane, number);
             loop {
@@ -377,7 +379,8 @@ impl Workload {
             _ => 1 + random.below(25),
         } as usize;
         let size = if self.is_light { size.div_ceil(5) } else { size };
-        let (mut spans, mut ids) = (Vec::with_capacity(size), Vec::with_capacity(size));
+        let mut spans = Vec::with_capacity(size);
+        let mut ids = Vec::with_capacity(size);
         let mut traces = 0;
         while spans.len() < size {
             let low = if traces == 0 {
@@ -444,7 +447,8 @@ pub fn wait_for_stored_spans(server: &Server, expected: usize) {
     loop {
         let gauge = |name| server.metric(name).expect("a gauge of the store");
         // In this order, spans that are flushed between the two reads are missed rather than counted twice.
-        let (blocks, heads) = (gauge("vt_storage_rows"), gauge("vt_head_spans"));
+        let blocks = gauge("vt_storage_rows");
+        let heads = gauge("vt_head_spans");
         let counted = (blocks + heads) as usize;
         if counted == expected {
             return;

@@ -41,7 +41,8 @@ mod tests {
         };
         write_corpus(file.path(), Traffic::new(&options, schedule)).unwrap();
         let bytes = std::fs::read(file.path()).unwrap();
-        let (mut rest, mut spans) = (&bytes[..], 0);
+        let mut rest = &bytes[..];
+        let mut spans = 0;
         while let Some((length, tail)) = rest.split_first_chunk() {
             let (request, next) = tail.split_at(u32::from_le_bytes(*length) as usize);
             let request = ExportTraceServiceRequest::decode(request).unwrap();

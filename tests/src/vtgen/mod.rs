@@ -145,7 +145,8 @@ impl RunCounters {
 
 /// Sends and verifies the traffic, and writes one line per second to `progress`.
 pub fn run(options: &GeneratorOptions, progress: &mut impl Write) -> RunReport {
-    let (counters, started) = (RunCounters::default(), Instant::now());
+    let counters = RunCounters::default();
+    let started = Instant::now();
     let traffic = &Mutex::new(options.requests().with_sampling(options.sample));
     let (verifier, samples) = Verifier::new(&options.select, &counters);
     std::thread::scope(|scope| {

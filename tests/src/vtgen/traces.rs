@@ -140,7 +140,8 @@ impl TraceBuilder<'_> {
 
     /// Simulates a service that handles a request, including its database query and its calls. Returns true on success.
     fn serve(&mut self, request: &ServiceRequest, parent: Vec<u8>, time: Timing) -> bool {
-        let (service, id) = (request.service(), self.span_id());
+        let service = request.service();
+        let id = self.span_id();
         let calls = service.calls.iter().filter(|_| self.random.below(CALL_ONE_IN) == 0);
         let calls: Vec<usize> = calls.copied().collect();
         let mut parts = time.parts(calls.len() + service.statements.len().min(1));
@@ -166,7 +167,8 @@ impl TraceBuilder<'_> {
 
     /// Simulates a call from one service to another. Returns true on success.
     fn call(&mut self, service: usize, callee: usize, parent: Vec<u8>, time: Timing) -> bool {
-        let (request, id) = (self.request_to(callee), self.span_id());
+        let request = self.request_to(callee);
+        let id = self.span_id();
         let succeeded = self.serve(&request, id.clone(), time.server_side());
         self.add(service, (id, parent), time, request.client_span(succeeded));
         succeeded

@@ -71,7 +71,8 @@ fn options(random: &mut Random) -> ServerOptions {
 }
 
 fn run_and_kill(server: &mut Server, load: &Workload, random: &mut Random) {
-    let (url, acknowledged) = (server.url(""), 1 + random.below(100) as usize);
+    let url = server.url("");
+    let acknowledged = 1 + random.below(100) as usize;
     let url = url.as_str();
     std::thread::scope(|scope| {
         for lane in 0..LANES {

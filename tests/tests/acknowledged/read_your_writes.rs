@@ -33,7 +33,8 @@ fn a_span_is_found_right_after_its_acknowledgement_amid_flushes_and_merges() {
 fn read_each_write(server: &Server) {
     for n in 1..=WRITES {
         let service = format!("service-{}", n % 7);
-        let (start, id) = (load::now(), n << 32);
+        let start = load::now();
+        let id = n << 32;
         let span = Span {
             trace_id: u128::from(id).to_be_bytes().into(),
             span_id: id.to_be_bytes().into(),

@@ -45,9 +45,10 @@ impl StorageNode for InProcessNode {
     }
 
     async fn query(&self, query: NodeQuery, context: QueryContext) -> Result<NodeResponseStream, QueryError> {
-        match self.serves_queries {
-            true => Leaf(&self.engine).query_within(query.plan, query.extent, context),
-            false => Err(QueryError::Unavailable("down".into())),
+        if self.serves_queries {
+            Leaf(&self.engine).query_within(query.plan, query.extent, context)
+        } else {
+            Err(QueryError::Unavailable("down".into()))
         }
     }
 }

@@ -120,7 +120,8 @@ fn expected_after_round_trip(span: &Span) -> Span {
     let (parent_span_id, links) = references(span);
     let mut attributes = tags(&span.attributes);
     // A status message without a status, or a scope version without a scope name, stays a tag.
-    let (mut scope, mut status_message) = (InstrumentationScope::default(), "".into());
+    let mut scope = InstrumentationScope::default();
+    let mut status_message = "".into();
     if has_status(span) {
         status_message = span.status_message.clone();
     } else if !span.status_message.is_empty() {
@@ -179,7 +180,8 @@ async fn round_trip_loses_only_what_the_jaeger_model_cannot_represent() {
     let server = ServerOptions::default()
         .flag("--jaeger.grpcListenAddr=127.0.0.1:0")
         .start();
-    let (select, insert) = (channel(server.http_addr()), channel(server.listener("jaeger-grpc")));
+    let select = channel(server.http_addr());
+    let insert = channel(server.listener("jaeger-grpc"));
     let mut spans = SpanGenerator::new(11).spans(SPAN_COUNT);
     // The receiver derives the status from this attribute if the span has no other status.
     for span in spans.iter_mut().filter(|span| !has_status(span)) {

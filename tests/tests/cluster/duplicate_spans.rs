@@ -163,10 +163,8 @@ fn slow_zipkin_spans_sent_in_two_parts_are_merged() {
         let request = ureq::post(url).header("Content-Type", "application/json");
         request.send(json!([span]).to_string()).unwrap();
     };
-    let (start, shop) = (
-        UnixNanos::now().0 / 1_000 - 100_000_000,
-        json!({ "serviceName": "shop" }),
-    );
+    let start = UnixNanos::now().0 / 1_000 - 100_000_000;
+    let shop = json!({ "serviceName": "shop" });
     let end = start + 95_000_000;
     let ids = ["1".repeat(16), "2".repeat(16)];
 

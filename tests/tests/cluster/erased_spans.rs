@@ -162,7 +162,8 @@ fn erased_spans_never_reappear() {
         secrets: [1, 2, 3].map(PlantedSecret::new),
         start: load::now(),
     };
-    let (before, load) = (under_load::load(60), under_load::load(61));
+    let before = under_load::load(60);
+    let load = under_load::load(61);
     under_load::preload(&cluster, &before, 100);
     // A third of the traces is in blocks, a third in the WAL, and a third also in hints.
     sender.send(&cluster, 0..TRACES_PER_SECRET, 9);

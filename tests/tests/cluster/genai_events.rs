@@ -34,9 +34,10 @@ fn send_message(server: &Server, trace: u8, content: &str) -> (u16, String) {
 /// Sends the span of every trace with this parity, and the message of every other trace.
 fn send_halves(server: &Server, parity: u8, content: &str) {
     for trace in 1..=TRACES {
-        match trace % 2 == parity {
-            true => server.send_otlp_json(&agent_span_request(trace)),
-            false => assert_eq!(send_message(server, trace, content), (200, "{}".to_owned())),
+        if trace % 2 == parity {
+            server.send_otlp_json(&agent_span_request(trace))
+        } else {
+            assert_eq!(send_message(server, trace, content), (200, "{}".to_owned()))
         }
     }
 }

@@ -9,7 +9,8 @@ fn nothing_is_lost_and_reads_stay_complete() {
     let mut cluster = ClusterLayout::default().start();
     let mut loads = Vec::new();
     for node in 0..2 {
-        let (load_while_down, load_after_restart) = (under_load::load(10 + node), under_load::load(20 + node));
+        let load_while_down = under_load::load(10 + node);
+        let load_after_restart = under_load::load(20 + node);
         let node = usize::from(node);
         under_load::run(&mut cluster, &load_while_down, |cluster| {
             cluster.storage[node].kill();

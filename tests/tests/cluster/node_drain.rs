@@ -27,10 +27,8 @@ fn a_drained_node_hands_over_all_spans_and_leaves() {
         });
         let mut drained = cluster.storage.remove(3);
         cluster.wait("who operates it is told to stop it", || {
-            let (departed, drained_status) = (
-                &cluster.status("/cluster/status")["left"],
-                drained.get("/cluster/status").1,
-            );
+            let departed = &cluster.status("/cluster/status")["left"];
+            let drained_status = drained.get("/cluster/status").1;
             let advice = "you can stop and disable its service";
             *departed == json!([addr]) && drained_status.contains(advice) && drained.log().contains(advice)
         });

@@ -28,7 +28,8 @@ fn writes_are_relayed_through_the_other_storage_nodes() {
             // The first requests detect the partition, and the storage node is marked stale once.
             time_requests(30);
             cluster.wait_in_sync();
-            let (stale_marks, after) = (cluster.insert[0].metric("vt_insert_marks_total"), time_requests(300));
+            let stale_marks = cluster.insert[0].metric("vt_insert_marks_total");
+            let after = time_requests(300);
             println!("requests in {before:?}, then as many in {after:?}, {stale_marks:?} marks");
             assert!(
                 after < before * 2 + Duration::from_secs(2),

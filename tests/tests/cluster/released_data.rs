@@ -165,10 +165,8 @@ fn check_responses(server: &Client, responses_file: &Path) {
 /// The recorded blocks predate usage records. All of them must be counted, under any grouping.
 fn check_usage(server: &Client) {
     let total = |by: &str| query_lines(server, 1, &format!("/select/usage?by={by}"))[0]["total"].clone();
-    let (tenant, spans) = (
-        total("tenant"),
-        query_lines(server, 1, "/select/logsql/query?query=*").len(),
-    );
+    let tenant = total("tenant");
+    let spans = query_lines(server, 1, "/select/logsql/query?query=*").len();
     let bytes = tenant["bytes"].as_u64().expect("bytes");
     assert!(bytes > 0 && tenant["spans"] == spans, "{tenant}");
     for by in ["service", "key", "text"] {

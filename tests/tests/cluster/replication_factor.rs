@@ -40,7 +40,8 @@ fn a_lagging_node_does_not_revert_other_settings() {
     let cluster = fast_rebalancing_layout().start();
     cluster.wait_in_sync();
     let leader_index = cluster.wait_for_leader();
-    let (leader, lagging) = (&cluster.storage[leader_index], &cluster.storage[(leader_index + 1) % 3]);
+    let leader = &cluster.storage[leader_index];
+    let lagging = &cluster.storage[(leader_index + 1) % 3];
     let signal = |name: &str| {
         let sent = Command::new("kill").args([name, &lagging.pid().to_string()]).status();
         assert!(sent.expect("run kill").success(), "kill {name}");

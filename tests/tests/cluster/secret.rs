@@ -47,7 +47,9 @@ impl PlantedSecret {
 
     /// Returns the files under `folder` that contain the secret.
     pub fn files_in(&self, folder: &Path) -> Vec<PathBuf> {
-        let (pattern, mut found, mut folders) = (self.pattern(), Vec::new(), vec![folder.to_owned()]);
+        let pattern = self.pattern();
+        let mut found = Vec::new();
+        let mut folders = vec![folder.to_owned()];
         while let Some(folder) = folders.pop() {
             for path in std::fs::read_dir(&folder)
                 .into_iter()

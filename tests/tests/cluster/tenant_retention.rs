@@ -43,9 +43,10 @@ fn eventually(mut check: impl FnMut() -> Result<(), String>) {
 }
 
 fn ensure_eq<T: PartialEq + std::fmt::Debug>(label: &str, found: T, expected: T) -> Result<(), String> {
-    match found == expected {
-        true => Ok(()),
-        false => Err(format!("{label}: {found:?}, not {expected:?}")),
+    if found == expected {
+        Ok(())
+    } else {
+        Err(format!("{label}: {found:?}, not {expected:?}"))
     }
 }
 
@@ -138,7 +139,8 @@ impl TenantHarness {
 
     /// Waits until every API shows the tenant exactly the data of the last `days` days.
     fn assert_visible_days(&self, tenant: u32, days: u64) {
-        let (start, end) = ((self.start_day - 100) * DAY, (self.start_day + 2) * DAY);
+        let start = (self.start_day - 100) * DAY;
+        let end = (self.start_day + 2) * DAY;
         let range = format!("start={start}&end={end}");
         let all_days_paths = [
             "/select/logsql/query?query=*".to_owned(),
@@ -154,7 +156,8 @@ impl TenantHarness {
             format!("/select/prometheus/api/v1/label/service_name/values?{range}"),
         ];
         let one_day_paths = |age: u64| {
-            let (id, service) = (format!("{:032x}", trace_id(age, 0)), day_marker(age));
+            let id = format!("{:032x}", trace_id(age, 0));
+            let service = day_marker(age);
             [
                 format!("/select/jaeger/api/traces/{id}"),
                 format!("/select/tempo/api/v2/traces/{id}"),

@@ -76,7 +76,8 @@ fn response_lines(server: &Client, now: u64) -> Vec<String> {
         "/select/jaeger/api/services",
     ];
     let bodies = paths.map(|path| server.try_get_complete(path).expect("an answer"));
-    let (start, end) = (now - 31 * 86_400, now + 86_400);
+    let start = now - 31 * 86_400;
+    let end = now + 86_400;
     let names = server.get_json(&format!(
         "/select/tempo/api/v2/search/tag/name/values?start={start}&end={end}"
     ));

@@ -84,10 +84,8 @@ fn run_vtctl(server: &Server, arguments: &[&str]) -> String {
 
 #[test]
 fn the_api_promql_and_vtctl_agree() {
-    let (server, hour) = (
-        ServerOptions::default().flag("--usage.gigabytePrice=1000").start(),
-        past_hour(),
-    );
+    let server = ServerOptions::default().flag("--usage.gigabytePrice=1000").start();
+    let hour = past_hour();
     send(&server, "reports", 200, 30, hour);
     send(&server, "shop", 1_000, 1, hour);
     assert_eq!(usage(&server, "by=service")["total"]["spans_in_log"], 1_200);
@@ -97,7 +95,8 @@ fn the_api_promql_and_vtctl_agree() {
         &format!("by=service&step=1h&start={hour}&end={}", hour + 2 * HOUR),
     );
     assert_eq!(column(&services, "value").as_array().unwrap()[..2], ["reports", "shop"]);
-    let (reports, all) = (&services["rows"][0], bytes(&services["total"]));
+    let reports = &services["rows"][0];
+    let all = bytes(&services["total"]);
     assert_eq!(reports["steps"]["spans"], json!([100, 100]));
     assert_near(bytes(reports), 200.0 * 30.0 * 32.0, 0.2);
     assert_near(reports["monthly_cost"].as_f64().unwrap(), bytes(reports) / 1e6, 1e-9);
@@ -185,7 +184,8 @@ fn users_see_their_own_tenants_and_admins_the_disk() {
         );
     }
     flush(&client_for("root", "1"));
-    let (all, ann_usage) = (usage(&client_for("root", "1"), ""), usage(&client_for("ann", "1"), ""));
+    let all = usage(&client_for("root", "1"), "");
+    let ann_usage = usage(&client_for("ann", "1"), "");
     assert_eq!(column(&all, "value"), json!(["1:0", "2:0", "3:0"]));
     assert_eq!(column(&ann_usage, "value"), json!(["1:0", "3:0"]));
     assert_eq!(

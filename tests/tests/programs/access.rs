@@ -459,7 +459,8 @@ fn cors_preflight_requests_need_no_credentials() {
             headers.map(|name| response.headers().get(name).map(|v| v.to_str().unwrap().to_owned()));
         (response.status().as_u16(), origin, allowed)
     };
-    let (shop, other) = ("https://shop.example", "https://other.example");
+    let shop = "https://shop.example";
+    let other = "https://other.example";
     let headers = Some("authorization,accountid".to_owned());
     for (path, origin, allowed) in [
         ("/select/jaeger/api/traces", other, Some("*")),

@@ -234,7 +234,8 @@ fn vtctl_finds_the_token_on_the_host_and_a_remote_client_does_not() {
 #[test]
 fn a_single_node_recreates_a_deleted_admin_token() {
     let node = Server::new();
-    let (addr, file) = (node.http_addr().to_string(), node.data_dir().join("operator.token"));
+    let addr = node.http_addr().to_string();
+    let file = node.data_dir().join("operator.token");
     std::fs::remove_file(&file).unwrap();
     let created = vtctl(&["snapshot", "create", "monday", "--addr", &addr], &[]);
     assert!(created.status.success(), "{created:?}");

@@ -83,7 +83,8 @@ fn check_field_names(path: &str, value: &Value) {
 
 /// Starts a server with two users: `ann` has a password, and `boss` has a token and all permissions.
 fn start_with_users(log: &AuditLogFile) -> Server {
-    let (hash, digest) = (bcrypt::hash("secret-password", 4).unwrap(), sha256("secret-token"));
+    let hash = bcrypt::hash("secret-password", 4).unwrap();
+    let digest = sha256("secret-token");
     let users = format!(
         "[[user]]\nname = \"ann\"\npassword_hash = \"{hash}\"\nrights = [\"select\"]\ntenants = [\"1:0\"]\n\
          [[user]]\nname = \"boss\"\ntoken_sha256 = \"{digest}\"\nrights = [\"insert\", \"select\", \"erase\", \"admin\"]\ntenants = [\"1:0\"]"

@@ -55,10 +55,8 @@ fn a_single_node_backup_has_all_spans_acknowledged_before_it() {
         let _stop = load.stop_on_drop();
         load.wait_for_acknowledged(100);
         let min_spans = load.stored_spans();
-        let (operator, [create, list, delete]) = (
-            OperatorShell::for_node(node.http_addr()),
-            documented_commands("Back up a single node"),
-        );
+        let operator = OperatorShell::for_node(node.http_addr());
+        let [create, list, delete] = documented_commands("Back up a single node");
         operator.run(&create);
         load.wait_for_more(100);
         let backup = tempfile::tempdir().expect("a directory");
@@ -179,10 +177,8 @@ fn a_backup_is_restored_at_other_addresses_beside_the_running_cluster() {
     old.wait_for_equal_digests();
     let before = digests(&old);
     let backup = tempfile::tempdir().expect("a directory");
-    let (operator, [create, list, delete]) = (
-        OperatorShell::for_node(old.storage[0].http_addr()),
-        documented_commands("Back up a cluster"),
-    );
+    let operator = OperatorShell::for_node(old.storage[0].http_addr());
+    let [create, list, delete] = documented_commands("Back up a cluster");
     // First create and delete an earlier snapshot.
     operator.run(&create);
     assert!(operator.run(&list).contains("monday"));

@@ -281,7 +281,8 @@ fn compression_bombs_are_rejected() {
 fn a_hundred_megabyte_body_is_rejected() {
     let server = Server::new();
     let expected = "the body is larger than 64MiB (--opentelemetry.traces.maxRequestSize)";
-    let (length, headers) = ((100 * MIB).to_string(), ("Content-Type", PROTOBUF));
+    let length = (100 * MIB).to_string();
+    let headers = ("Content-Type", PROTOBUF);
     let zeros = || std::io::repeat(0).take(100 * MIB as u64);
     std::thread::scope(|scope| {
         for _ in 0..2 {

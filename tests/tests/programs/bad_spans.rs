@@ -208,7 +208,9 @@ fn raw_request(first: &[u8], second: &[u8]) -> Vec<u8> {
     let mut template = request_for_service("bad-input", Vec::new());
     let mut group = template.resource_spans.remove(0);
     group.scope_spans.clear();
-    let (mut scope, mut resource, mut request) = (Vec::new(), group.encode_to_vec(), Vec::new());
+    let mut scope = Vec::new();
+    let mut resource = group.encode_to_vec();
+    let mut request = Vec::new();
     for span in [first, second] {
         prost::encoding::bytes::encode(2, &span.to_vec(), &mut scope);
     }

@@ -23,10 +23,8 @@ fn get_response_head(server: &Server, path: &str, headers: &str) -> String {
 
 #[test]
 fn only_configured_origins_can_read_responses() {
-    let (allowed, other) = (
-        "Host: localhost\r\nOrigin: https://portal.example",
-        "Host: localhost\r\nOrigin: https://evil.example",
-    );
+    let allowed = "Host: localhost\r\nOrigin: https://portal.example";
+    let other = "Host: localhost\r\nOrigin: https://evil.example";
     let closed = Server::new();
     let open = ServerOptions::default()
         .flag("--http.corsOrigins=https://portal.example")

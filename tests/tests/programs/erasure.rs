@@ -45,7 +45,9 @@ fn erase_command<'w>(extra_arguments: &[&'w str]) -> Vec<&'w str> {
 
 #[test]
 fn erasure_requires_the_exact_count_and_spans_can_be_restored_from_the_saved_file() {
-    let (mut server, folder, start) = (ServerOptions::default().start(), tempfile::tempdir().unwrap(), now());
+    let mut server = ServerOptions::default().start();
+    let folder = tempfile::tempdir().unwrap();
+    let start = now();
     let other_tenant = server.with_headers(&[("AccountID", "5")]);
     let [saved, list] = ["saved", "list"].map(|name| folder.path().join(name).display().to_string());
     send(&server, 1, start);
@@ -89,7 +91,8 @@ fn erasure_requires_the_exact_count_and_spans_can_be_restored_from_the_saved_fil
 
 #[test]
 fn erasure_covers_the_trash_and_respects_the_time_range() {
-    let (server, start) = (ServerOptions::default().flag("--retentionPeriod=30d").start(), now());
+    let server = ServerOptions::default().flag("--retentionPeriod=30d").start();
+    let start = now();
     for (trace, days) in [(1, 20), (2, 10), (3, 0)] {
         send(&server, trace, start - days * DAY);
     }

@@ -70,7 +70,8 @@ fn spans() -> Vec<Span> {
         let agent = format!(
             "gen_ai.operation.name=invoke_agent gen_ai.usage.input_tokens=1335 gen_ai.conversation.id=of-{service}"
         );
-        let (mut call, mut tool) = (span(2, call), span(3, tool));
+        let mut call = span(2, call);
+        let mut tool = span(3, tool);
         let message = AttrValue::Map(vec![Attribute::new("content", format!("parcel of {service}"))]);
         let messages = Attribute::new("gen_ai.input.messages", AttrValue::Array(vec![message]));
         call.attributes.push(messages);
@@ -241,7 +242,8 @@ fn all_languages_return_the_same_numbers_at_the_current_prices() {
         ..ClusterLayout::default()
     };
     let cluster = layout.start();
-    let (insert, select) = (&cluster.insert[0], &cluster.select[0]);
+    let insert = &cluster.insert[0];
+    let select = &cluster.select[0];
     assert_eq!(
         insert.post("/v1/traces", "application/x-protobuf", &encode(&spans())).0,
         200

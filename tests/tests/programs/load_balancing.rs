@@ -18,10 +18,13 @@ fn start_load_balancer(servers: Vec<SocketAddr>) -> SocketAddr {
     let addr = listener.local_addr().expect("an address");
     thread::spawn(move || {
         for (client, server) in listener.incoming().zip(servers.iter().cycle()) {
-            let (client, server) = (client.expect("a client"), TcpStream::connect(server).expect("a server"));
+            let client = client.expect("a client");
+            let server = TcpStream::connect(server).expect("a server");
             for (from, to) in [(&client, &server), (&server, &client)] {
-                let (from, to) = (from.try_clone(), to.try_clone());
-                let (mut from, mut to) = (from.expect("a socket"), to.expect("a socket"));
+                let from = from.try_clone();
+                let to = to.try_clone();
+                let mut from = from.expect("a socket");
+                let mut to = to.expect("a socket");
                 thread::spawn(move || {
                     // Either end may have closed the connection.
                     let _ = io::copy(&mut from, &mut to);

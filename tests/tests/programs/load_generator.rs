@@ -56,7 +56,8 @@ fn a_history_is_stored_with_its_times() {
 
 #[test]
 fn missing_spans_are_counted_as_lost() {
-    let (server, empty) = (Server::new(), Server::new());
+    let server = Server::new();
+    let empty = Server::new();
     // Send few spans, because an incomplete trace is queried several times.
     let few = GeneratorOptions {
         rate: 100,

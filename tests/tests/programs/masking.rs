@@ -131,7 +131,8 @@ fn a_changed_rules_file_is_reloaded_and_an_invalid_one_does_not_disable_masking(
 #[test]
 fn an_insert_node_masks_before_storage_nodes_see_anything() {
     let dir = tempfile::tempdir().unwrap();
-    let (rules, key) = (dir.path().join("mask.toml"), dir.path().join("key"));
+    let rules = dir.path().join("mask.toml");
+    let key = dir.path().join("key");
     fs::write(&rules, "[[rule]]\nbuiltin = 'email'\naction = 'hash'").unwrap();
     fs::write(&key, "a key for the tests\n").unwrap();
     let layout = ClusterLayout {

@@ -67,7 +67,9 @@ fn metrics_use_the_prometheus_text_format() {
 
 /// Asserts that each sample is well formed, follows its `# TYPE` line and appears only once. Returns the metric names.
 fn check_exposition(text: &str) -> BTreeSet<String> {
-    let (mut names_with_type, mut samples, mut names_with_help) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    let mut names_with_type = BTreeSet::new();
+    let mut samples = BTreeSet::new();
+    let mut names_with_help = BTreeSet::new();
     let mut current = ("", "");
     for line in text.lines().filter(|line| !line.is_empty()) {
         if let Some(declaration) = line.strip_prefix("# TYPE ") {

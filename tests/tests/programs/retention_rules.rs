@@ -205,7 +205,8 @@ fn try_rules(cli: &DownsamplingCli<'_>) -> f64 {
 }
 
 fn set_and_undo(cli: &DownsamplingCli<'_>) {
-    let (file, day) = (cli.write_rules(RULES), cli.day.as_str());
+    let file = cli.write_rules(RULES);
+    let day = cli.day.as_str();
     cli.assert_fails(
         &["set", &file, "--day", day],
         &[
@@ -286,7 +287,8 @@ fn a_single_node_keeps_the_spans_that_a_trial_predicts() {
     let predicted_bytes = try_rules(&cli);
     set_and_undo(&cli);
     let row = downsample_permanently(&cli, predicted_bytes);
-    let (cost, bytes) = (row["monthly_cost"].as_f64(), row["disk_bytes"].as_f64());
+    let cost = row["monthly_cost"].as_f64();
+    let bytes = row["disk_bytes"].as_f64();
     assert!((cost.unwrap() / (bytes.unwrap() * 2e-9) - 1.0).abs() < 1e-6, "{row}");
     cli.assert_fails(&["undo", &cli.day], &["the undo period is over"]);
     cli.assert_fails(&["undo", "all"], &["nothing to undo"]);
@@ -314,7 +316,8 @@ fn a_single_node_keeps_the_spans_that_a_trial_predicts() {
 }
 
 fn with_cluster(test: impl FnOnce(&DownsamplingCli<'_>)) {
-    let (mut layout, folder) = (ClusterLayout::default(), tempfile::tempdir().unwrap());
+    let mut layout = ClusterLayout::default();
+    let folder = tempfile::tempdir().unwrap();
     layout.storage = 2;
     layout.storage_flags.push(RETENTION.to_owned());
     let secret = folder.path().join("secret");

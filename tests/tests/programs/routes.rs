@@ -26,10 +26,8 @@ pub(crate) struct ServedSocket {
 
 /// Returns the sockets of a process that was started with [`LOG_ROUTES`].
 pub(crate) fn sockets(server: &Server) -> Vec<ServedSocket> {
-    let (name, route) = (
-        Regex::new("socket=\"([^\"]+)\"").unwrap(),
-        Regex::new("RouteId\\(\\d+\\): \"([^\"]+)\"").unwrap(),
-    );
+    let name = Regex::new("socket=\"([^\"]+)\"").unwrap();
+    let route = Regex::new("RouteId\\(\\d+\\): \"([^\"]+)\"").unwrap();
     let log = server.log();
     let parse_line = |line: &str| {
         let name = name.captures(line)?[1].to_owned();
@@ -51,7 +49,8 @@ pub(crate) fn grpc_methods(folder: &str) -> Vec<String> {
     let mut methods = Vec::new();
     for file in std::fs::read_dir(folder).unwrap() {
         let text = std::fs::read_to_string(file.unwrap().path()).unwrap();
-        let (mut package, mut service) = ("", "");
+        let mut package = "";
+        let mut service = "";
         for (_, [keyword, name]) in declaration.captures_iter(&text).map(|found| found.extract()) {
             match keyword {
                 "package" => package = name,

@@ -51,7 +51,8 @@ struct MockProviderState {
 
 impl MockProvider {
     fn start() -> Self {
-        let (dir, authority) = (tempfile::tempdir().unwrap(), TestAuthority::new());
+        let dir = tempfile::tempdir().unwrap();
+        let authority = TestAuthority::new();
         authority.write(dir.path(), "ca.crt");
         let files = authority.issue(dir.path(), "provider", CertificateValidity::Valid);
         let chain = vec![CertificateDer::from_pem_file(files.certificate).unwrap()];
@@ -80,7 +81,8 @@ impl MockProvider {
     }
 
     fn publish_keys_and_discovery(&self) {
-        let (url, signer) = (&self.url, self.signer());
+        let url = &self.url;
+        let signer = self.signer();
         let (x, y) = signer.public_key().as_ref()[1..].split_at(32);
         let key = json!({"kty": "EC", "crv": "P-256", "kid": "k-1", "x": URL_SAFE_NO_PAD.encode(x), "y": URL_SAFE_NO_PAD.encode(y)});
         self.serve("/keys", json!({"keys": [key]}).to_string());
@@ -132,7 +134,9 @@ impl MockProvider {
     /// Writes an auth config and returns its flag. In it, this provider has `settings`, its user `ann` may write and
     /// read in tenant 1:0, and `local` is a static token.
     fn auth_config_flag(&self, settings: &str) -> String {
-        let (url, dir, local) = (&self.url, self.dir.path().display(), sha256("local"));
+        let url = &self.url;
+        let dir = self.dir.path().display();
+        let local = sha256("local");
         let permissions = "rights = ['insert', 'select']\ntenants = ['1:0']";
         let text = format!(
             "public_url = 'https://traces.invalid'\n\
@@ -193,7 +197,8 @@ fn wait_until(timeout_message: &str, mut condition: impl FnMut() -> bool) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_service_account_sends_over_grpc_and_reads_over_http() {
     let provider = MockProvider::start();
-    let (url, token_file) = (&provider.url, provider.write("token", "of-the-pod\n"));
+    let url = &provider.url;
+    let token_file = provider.write("token", "of-the-pod\n");
     let settings = format!(
         "audiences = ['vt']\njwks_url = '{url}/keys'\njwks_token_file = '{}'",
         token_file.display()
@@ -268,7 +273,8 @@ fn a_hanging_provider_blocks_only_its_own_tokens() {
     let provider = MockProvider::start();
     provider.state.lock().hanging = Some(Vec::new());
     let options = ServerOptions::default().flag(provider.auth_config_flag("audiences = ['vt']"));
-    let (server, token) = (options.start(), provider.token("ann", None));
+    let server = options.start();
+    let token = provider.token("ann", None);
     let client = server.with_headers(&[("authorization", &format!("Bearer {token}"))]);
     thread::scope(|scope| {
         let waiting: Vec<_> = (0..16).map(|_| scope.spawn(|| client.get(SERVICES).0)).collect();
@@ -389,10 +395,8 @@ async fn the_sso_examples_in_the_docs_are_valid() {
     let examples: Vec<&str> = blocks.filter_map(|rest| rest.split("```").next()).collect();
     assert!(examples.len() > 3);
     let dir = tempfile::tempdir().unwrap();
-    let (users, authority) = (
-        dir.path().join("users.toml"),
-        TestAuthority::new().write(dir.path(), "ca.crt"),
-    );
+    let users = dir.path().join("users.toml");
+    let authority = TestAuthority::new().write(dir.path(), "ca.crt");
     let text = examples.concat();
     fs::write(
         &users,

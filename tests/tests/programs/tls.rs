@@ -270,7 +270,8 @@ async fn certificates_are_reloaded_when_they_change() {
     let fixture = CertificateFixture::new();
     let server = fixture.issue("server", CertificateValidity::Valid);
     let addr = start(&server_config(&server), None).await;
-    let (old, next) = (fixture.client(), TestAuthority::new());
+    let old = fixture.client();
+    let next = TestAuthority::new();
     let new = client_config(&next.write(fixture.dir.path(), "next.crt"));
     assert!(is_reached(&call(addr, &old).await) && !is_reached(&call(addr, &new).await));
     // A client that is already running must pick up the new CA too.
@@ -294,10 +295,8 @@ async fn certificates_are_reloaded_when_they_change() {
 #[tokio::test]
 async fn invalid_files_are_reported_at_startup() {
     let fixture = CertificateFixture::new();
-    let (good, other) = (
-        fixture.issue("good", CertificateValidity::Valid),
-        fixture.issue("other", CertificateValidity::Valid),
-    );
+    let good = fixture.issue("good", CertificateValidity::Valid);
+    let other = fixture.issue("other", CertificateValidity::Valid);
     let load_error = |certificate: &Path, key: &Path| {
         let files = CertificateFiles {
             certificate: certificate.to_owned(),

@@ -11,8 +11,10 @@ const JSON: &str = "application/json";
 fn send_otlp(server: &Server) {
     let weight = |key: &str| json!([{"key": key, "value": {"intValue": "20"}}]);
     let in_map = json!([{"key": "vt", "value": {"kvlistValue": {"values": weight("stands_for")}}}]);
-    let (weight, now) = (weight(WEIGHT_KEY), (now_micros() * 1_000).to_string());
-    let (trace, id) = ("01".repeat(16), |span: &str| span.repeat(8));
+    let weight = weight(WEIGHT_KEY);
+    let now = (now_micros() * 1_000).to_string();
+    let trace = "01".repeat(16);
+    let id = |span: &str| span.repeat(8);
     let span = |span: &str, attributes: &Value| {
         json!({
             "traceId": trace, "spanId": id(span), "name": "otlp", "startTimeUnixNano": now, "endTimeUnixNano": now,
@@ -36,7 +38,8 @@ fn a_span_counts_once_on_every_ingestion_path() {
         .flag("--zipkin.listenAddr=127.0.0.1:0")
         .start();
     send_otlp(&server);
-    let (tag_list_header, long_type_field) = (vec![15, 0, 10, 12, 0, 0, 0, 1], vec![8, 0, 2, 0, 0, 0, 3]);
+    let tag_list_header = vec![15, 0, 10, 12, 0, 0, 0, 1];
+    let long_type_field = vec![8, 0, 2, 0, 0, 0, 3];
     let tags = [
         tag_list_header,
         thrift_string_field(1, WEIGHT_KEY),

@@ -240,7 +240,10 @@ pub async fn run_insert_host(
     let sink = Arc::new(ReplicatedSink::new(view.clone(), &ReplicationConfig::default()));
     let epoch_tracker = Arc::new(Mutex::new(EpochTracker::default()));
     let writer = |n| {
-        let (load, sink, view, mut rng) = (load.clone(), sink.clone(), view.clone(), rng.clone());
+        let load = load.clone();
+        let sink = sink.clone();
+        let view = view.clone();
+        let mut rng = rng.clone();
         let epoch_tracker = epoch_tracker.clone();
         (0..n).for_each(|_| _ = rng.next());
         async move {
@@ -278,10 +281,8 @@ pub async fn run_select_host(
 }
 
 async fn read(host: &str, history: &History, source: &ClusterSource, allow_partial: bool) {
-    let (required, context) = (
-        history.required_spans(),
-        QueryContext::new(QUERY_TIMEOUT, QUERY_MEMORY_LIMIT),
-    );
+    let required = history.required_spans();
+    let context = QueryContext::new(QUERY_TIMEOUT, QUERY_MEMORY_LIMIT);
     context.allow_partial(allow_partial);
     match timeout(QUERY_TIMEOUT, query_all_spans(source, context.clone())).await {
         Ok(Ok(spans)) => history.check_result(host, &required, &spans, context.is_partial()),
@@ -303,7 +304,8 @@ async fn query_all_spans(source: &ClusterSource, context: QueryContext) -> Resul
             limit: None,
         }),
     };
-    let (mut results, mut spans) = (source.query(plan, context).await?, Vec::new());
+    let mut results = source.query(plan, context).await?;
+    let mut spans = Vec::new();
     while let Some(result) = results.next().await {
         let QueryResult::Rows { parts, .. } = result? else {
             return Err(QueryError::Storage("an answer of another shape".into()));

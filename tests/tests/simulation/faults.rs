@@ -39,7 +39,8 @@ pub struct ScheduledFault {
 /// Returns the faults of a seed, ordered by start time. All of them end within some seconds after `length`.
 pub fn schedule_faults(seed: u64, storage: &[String], clients: &[String], length: Duration) -> Vec<ScheduledFault> {
     let mut rng = SimRng::new(seed, 1);
-    let (mut from, mut schedule) = (rng.millis(500, 2_000), Vec::new());
+    let mut from = rng.millis(500, 2_000);
+    let mut schedule = Vec::new();
     while from < length {
         let fault = random_fault(&mut rng, storage, clients);
         let duration = match rng.below(3) {

@@ -123,9 +123,10 @@ impl History {
                 required.len()
             ));
         }
-        match partial {
-            true => state.stats.partial += 1,
-            false => state.stats.complete += 1,
+        if partial {
+            state.stats.partial += 1
+        } else {
+            state.stats.complete += 1
         }
     }
 

@@ -103,10 +103,8 @@ fn no_fault_breaks_a_promise() {
     if let Some(seed) = env_number(SEED_VARIABLE) {
         return run_in_process(seed);
     }
-    let (next, end) = (
-        AtomicU64::new(1),
-        1 + env_number("VT_SIM_SEEDS").unwrap_or(DEFAULT_SEEDS),
-    );
+    let next = AtomicU64::new(1);
+    let end = 1 + env_number("VT_SIM_SEEDS").unwrap_or(DEFAULT_SEEDS);
     let threads = std::thread::available_parallelism().map_or(1, |threads| threads.get());
     let failures: Vec<String> = std::thread::scope(|scope| {
         let work = || {

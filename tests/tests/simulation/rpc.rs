@@ -155,9 +155,10 @@ impl SimNetwork {
     /// Records that the process at `addr` has started or exited.
     pub fn set_running(&self, addr: String, is_running: bool) {
         let running = &mut self.0.lock().running;
-        match is_running {
-            true => running.insert(addr),
-            false => running.remove(&addr),
+        if is_running {
+            running.insert(addr)
+        } else {
+            running.remove(&addr)
         };
     }
 

@@ -200,7 +200,9 @@ impl SimCluster {
         view.wait_for_state().await;
         let source = ClusterSource::new(view);
         let count_queried_nodes = async |shape| {
-            let (tenant, range, filter) = (TENANT, TimeRange::ALL, SpanFilter::All);
+            let tenant = TENANT;
+            let range = TimeRange::ALL;
+            let filter = SpanFilter::All;
             let plan = QueryPlan {
                 tenant,
                 range,
@@ -218,7 +220,8 @@ impl SimCluster {
             columns: Vec::new(),
             condition: None,
         };
-        let (by, functions) = (Vec::new(), vec![count]);
+        let by = Vec::new();
+        let functions = vec![count];
         [
             count_queried_nodes(QueryShape::TracesById(vec![trace])).await,
             count_queried_nodes(QueryShape::Search {
@@ -237,7 +240,8 @@ impl SimCluster {
             .await;
         let time_to_placement = started.time.elapsed();
         let after = self.wait_until_settled().await;
-        let (old, new) = (before.placement.all_owners(), after.placement.all_owners());
+        let old = before.placement.all_owners();
+        let new = after.placement.all_owners();
         let gained = |(old, new): (&Vec<NodeId>, &Vec<NodeId>)| new.iter().filter(|id| !old.contains(id)).count();
         let moved: usize = old.iter().zip(&new).map(gained).sum();
         let mut owners = slots_by_owner(&after).into_iter();

@@ -170,9 +170,10 @@ impl SimMachine {
             slots: SLOTS,
             rebalance_limits: RebalanceLimits { per_node: 2, slots: 3 },
             peers: hosts.iter().take(INITIAL_NODES).map(|host| addr(host)).collect(),
-            start_delay: match index < INITIAL_NODES {
-                true => Duration::ZERO,
-                false => Duration::from_secs(10) + SimRng::new(seed, 200 + index as u64).millis(1, 20_000),
+            start_delay: if index < INITIAL_NODES {
+                Duration::ZERO
+            } else {
+                Duration::from_secs(10) + SimRng::new(seed, 200 + index as u64).millis(1, 20_000)
             },
             shutdown: Arc::default(),
             status: Arc::default(),

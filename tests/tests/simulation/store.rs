@@ -234,11 +234,13 @@ impl SimStore {
 /// Splits a write into one change per request part and slot.
 fn split_by_slot(write: &ReplicaWrite, slots: u16) -> Result<Vec<DiskChange>, WriteError> {
     let invalid = |reason: &str| WriteError::Invalid(reason.to_owned());
-    let plain = match write.compressed {
-        true => zstd::stream::decode_all(&write.payload[..]).map_err(|_| invalid("not zstd"))?,
-        false => write.payload.to_vec(),
+    let plain = if write.compressed {
+        zstd::stream::decode_all(&write.payload[..]).map_err(|_| invalid("not zstd"))?
+    } else {
+        write.payload.to_vec()
     };
-    let (mut rest, mut changes) = (&plain[..], Vec::new());
+    let mut rest = &plain[..];
+    let mut changes = Vec::new();
     for part in &write.parts {
         let (bytes, tail) = rest
             .split_at_checked(part.bytes as usize)

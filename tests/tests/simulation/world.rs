@@ -105,12 +105,15 @@ impl Simulation<'_> {
             .repair_rate(0.5)
             .tcp_capacity(1 << 14)
             .enable_random_order();
-        let (mut sim, network, running) = (builder.build(), SimNetwork::default(), RunningNodes::default());
+        let mut sim = builder.build();
+        let network = SimNetwork::default();
+        let running = RunningNodes::default();
         let mut machines = BTreeMap::new();
         for index in 0..storage.len() {
             let machine = SimMachine::new(seed, index, storage);
             machines.insert(machine.host.clone(), machine.clone());
-            let (network, running) = (network.clone(), running.clone());
+            let network = network.clone();
+            let running = running.clone();
             sim.host(machine.host.clone(), move || {
                 machine.clone().run(network.clone(), running.clone())
             });
@@ -136,9 +139,14 @@ impl Simulation<'_> {
     fn start_clients(&mut self, seed: u64, hosts: &[String]) {
         let addrs: Vec<String> = self.machines.keys().map(|host| addr(host)).collect();
         for (index, host) in hosts.iter().enumerate() {
-            let (load, history, network) = (self.load.clone(), self.history.clone(), self.network.clone());
-            let (addrs, rng, host_name) = (addrs.clone(), SimRng::new(seed, 10 + index as u64), host.clone());
-            let (faults_ended, writes_ended) = (self.faults_ended.clone(), self.writes_ended.clone());
+            let load = self.load.clone();
+            let history = self.history.clone();
+            let network = self.network.clone();
+            let addrs = addrs.clone();
+            let rng = SimRng::new(seed, 10 + index as u64);
+            let host_name = host.clone();
+            let faults_ended = self.faults_ended.clone();
+            let writes_ended = self.writes_ended.clone();
             match host.split_once('-').map_or("", |(kind, _)| kind) {
                 "insert" => self.sim.host(host.clone(), move || {
                     clients::run_insert_host(load.clone(), network.clone(), addrs.clone(), rng.clone())
@@ -189,9 +197,10 @@ impl Simulation<'_> {
         let failed = self.machines.values().filter(|machine| machine.take_failed());
         for host in failed.map(|machine| machine.host.clone()).collect::<Vec<_>>() {
             self.crash(&host);
-            match self.full.contains(&host) {
-                true => _ = self.exited_on_full_disk.insert(host),
-                false => self.restart(&host),
+            if self.full.contains(&host) {
+                _ = self.exited_on_full_disk.insert(host)
+            } else {
+                self.restart(&host)
             }
         }
     }
@@ -210,7 +219,8 @@ impl Simulation<'_> {
 
     /// Waits until the cluster has reported full replication for a while, like a client of `/cluster/in_sync`.
     fn run_until_fully_replicated(&mut self) -> Result<(), String> {
-        let (end, mut since) = (self.sim.elapsed() + RECOVERY_TIMEOUT, None);
+        let end = self.sim.elapsed() + RECOVERY_TIMEOUT;
+        let mut since = None;
         while self.sim.elapsed() < end {
             let next = self.sim.elapsed() + POLL_INTERVAL;
             while self.sim.elapsed() < next {
@@ -301,7 +311,8 @@ impl Simulation<'_> {
                     .filter_map(|member| Some((member.id, member.stale_marker?)));
                 marked.map(|(id, mark)| format!("{id}: {mark:?}")).collect::<Vec<_>>()
             });
-            let (id, in_sync) = (node.id(), self.machines[host].status.is_in_sync());
+            let id = node.id();
+            let in_sync = self.machines[host].status.is_in_sync();
             format!(
                 "{host} {id} in sync {in_sync} marks {stale_markers:?} {:?}",
                 node.consensus()
@@ -335,9 +346,10 @@ impl Simulation<'_> {
             if std::env::var_os("VT_SIM_TRACE").is_some() {
                 println!("{time:?} {} {fault:?}", if begins { "begins" } else { "ends" });
             }
-            match begins {
-                true => self.start_fault(&fault),
-                false => self.end_fault(&fault),
+            if begins {
+                self.start_fault(&fault)
+            } else {
+                self.end_fault(&fault)
             }
         }
         Ok(())

@@ -140,9 +140,10 @@ impl<W: Write> DownsamplingCommand<'_, W> {
             DownsamplingSubcommand::Rules => {
                 let overview: DownsamplingOverviewReply = serde_json::from_str(&self.call(Method::GET, "", "").await?)?;
                 let text = overview.rules.ok_or(DownsamplingCommandError::NoRules)?.text;
-                match self.json {
-                    true => Ok(writeln!(self.out, "{}", json!({ "rules": text }))?),
-                    false => Ok(write!(self.out, "{text}")?),
+                if self.json {
+                    Ok(writeln!(self.out, "{}", json!({ "rules": text }))?)
+                } else {
+                    Ok(write!(self.out, "{text}")?)
                 }
             }
             DownsamplingSubcommand::Try { file, day } => {
@@ -163,7 +164,8 @@ impl<W: Write> DownsamplingCommand<'_, W> {
 
     /// Sends to the first reachable node. A request that may have been applied is not retried on another node.
     async fn call(&self, method: Method, path: &str, body: &str) -> Result<String, DownsamplingCommandError> {
-        let (is_read_only, mut last_error) = (matches!(path, "" | "/try"), NodeRequestError::NoAddress);
+        let is_read_only = matches!(path, "" | "/try");
+        let mut last_error = NodeRequestError::NoAddress;
         for addr in self.addrs {
             match requests::send(
                 self.client,
@@ -190,9 +192,10 @@ impl<W: Write> DownsamplingCommand<'_, W> {
 
     fn print<T: DeserializeOwned + Display>(&mut self, response: &str) -> Result<T, DownsamplingCommandError> {
         let parsed: T = serde_json::from_str(response)?;
-        match self.json {
-            true => writeln!(self.out, "{response}")?,
-            false => write!(self.out, "{parsed}")?,
+        if self.json {
+            writeln!(self.out, "{response}")?
+        } else {
+            write!(self.out, "{parsed}")?
         }
         Ok(parsed)
     }
@@ -204,7 +207,8 @@ impl<W: Write> DownsamplingCommand<'_, W> {
     }
 
     async fn set(&mut self, file: &Path, day: Option<Date>, force: bool) -> Result<(), DownsamplingCommandError> {
-        let (rules, mut has_warnings) = (read_rules_file(file)?, false);
+        let rules = read_rules_file(file)?;
+        let mut has_warnings = false;
         if !(force && self.yes) {
             let response = self.run_trial(file, &rules, day).await?;
             has_warnings = !self.print::<RulesTrialReply>(&response)?.warnings.is_empty();

@@ -106,7 +106,8 @@ impl<W: Write> EraseCommand<'_, W> {
 
     /// Posts to the first reachable node. A request that may have been applied is not retried on another node.
     async fn post(&self, path: &str, body: &str) -> Result<String, EraseCommandError> {
-        let (path, mut last_error) = (format!("{BASE_PATH}{path}"), NodeRequestError::NoAddress);
+        let path = format!("{BASE_PATH}{path}");
+        let mut last_error = NodeRequestError::NoAddress;
         for addr in self.addrs {
             match requests::send(self.client, addr, Method::POST, &path, body, REQUEST_TIMEOUT).await {
                 Err(error @ NodeRequestError::Unreachable { .. }) => last_error = error,
@@ -131,9 +132,10 @@ impl<W: Write> EraseCommand<'_, W> {
 
     fn print<T: DeserializeOwned + Display>(&mut self, response: &str) -> Result<T, EraseCommandError> {
         let parsed: T = serde_json::from_str(response)?;
-        match self.json {
-            true => writeln!(self.out, "{response}")?,
-            false => write!(self.out, "{parsed}")?,
+        if self.json {
+            writeln!(self.out, "{response}")?
+        } else {
+            write!(self.out, "{parsed}")?
         }
         Ok(parsed)
     }
@@ -189,7 +191,8 @@ impl<W: Write> EraseCommand<'_, W> {
         print_status(&format!(
             "Erasure request {number} was accepted. It continues if you stop vtctl: check it with `vtctl erase show {number}`."
         ));
-        let (mut printed, mut last_response_at) = (Vec::new(), Instant::now());
+        let mut printed = Vec::new();
+        let mut last_response_at = Instant::now();
         while !record.is_done() && !record.needs_takeover() {
             let lines: Vec<String> = record.nodes.iter().map(|node| format!("  {node}")).collect();
             lines
@@ -226,7 +229,9 @@ impl<W: Write> EraseCommand<'_, W> {
 
     async fn reapply(&mut self, list: &ErasureList) -> Result<(), EraseCommandError> {
         if !self.yes {
-            let (entries, traces, tenant) = (list.len(), list.traces().len(), list.tenant());
+            let entries = list.len();
+            let traces = list.traces().len();
+            let tenant = list.tenant();
             print_status(&format!(
                 "The file has {entries} entries for {traces} traces of tenant {tenant}."
             ));

@@ -69,7 +69,8 @@ fn pluralize(number: u64, noun: &str) -> String {
 
 impl Display for ErasureTotals {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (traces, spans) = (pluralize(self.traces, "trace"), pluralize(self.spans, "span"));
+        let traces = pluralize(self.traces, "trace");
+        let spans = pluralize(self.spans, "span");
         match (&self.key, &self.level) {
             (Some(key), Some(level)) => write!(f, "the {level} attribute {key:?} of {spans} in {traces}")?,
             _ if self.what == "traces" => write!(f, "{traces} with {spans}")?,
@@ -151,7 +152,9 @@ impl ErasureRequestStatus {
             "closed" => self.state.clone(),
             ended => format!("done, {ended}"),
         };
-        let (number, requested_at, numbers) = (self.number, &self.ordered_at, &self.numbers);
+        let number = self.number;
+        let requested_at = &self.ordered_at;
+        let numbers = &self.numbers;
         format!("Request {number}, {requested_at}{by}{reason}: {numbers}: {state}")
     }
 }

@@ -125,9 +125,10 @@ pub(crate) async fn run(
         let slices = DaySliceReader::new(client, addrs, day, arguments.traceql.as_deref());
         files.extend(write_day(slices, arguments.format, &arguments.path(tenant, day)).await?);
     }
-    match files.is_empty() {
-        true => Err(ExportCommandError::NoSpans),
-        false => Ok(ExportSummary { files }),
+    if files.is_empty() {
+        Err(ExportCommandError::NoSpans)
+    } else {
+        Ok(ExportSummary { files })
     }
 }
 
@@ -179,7 +180,8 @@ async fn write_spans(
         ExportFormat::Parquet => Box::new(parquet_file::ParquetFileWriter::new(file).map_err(file_error)?),
         ExportFormat::Otlp => Box::new(otlp_file::OtlpFileWriter(file)),
     };
-    let (mut spans, mut last_progress) = (0, Instant::now());
+    let mut spans = 0;
+    let mut last_progress = Instant::now();
     while let Some(slice) = slices.next().await? {
         spans += slice.len();
         writer.add(slice).map_err(file_error)?;

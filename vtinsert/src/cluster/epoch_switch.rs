@@ -45,7 +45,8 @@ impl EpochSwitch {
     ) -> WritePlacement {
         let mut tracked = self.0.lock();
         tracked.observe(&newest, now);
-        let (ack_after, leases_expired) = (tracked.leases_expire_at(now), tracked.leases_expired(now));
+        let ack_after = tracked.leases_expire_at(now);
+        let leases_expired = tracked.leases_expired(now);
         let first_attempt = first_attempt
             .filter(|first_attempt| first_attempt.cluster == newest.cluster && first_attempt.epoch < newest.epoch);
         if let Some(state) = first_attempt.filter(|first_attempt| !epoch_rejected && is_usable(first_attempt, &newest))
@@ -131,8 +132,10 @@ mod tests {
 
     #[test]
     fn previous_placement_is_used_until_leases_expire() {
-        let (switch, now) = (EpochSwitch::default(), Instant::now());
-        let (one, two) = (state_at_epoch(1, 0, 3), state_at_epoch(2, 0, 3));
+        let switch = EpochSwitch::default();
+        let now = Instant::now();
+        let one = state_at_epoch(1, 0, 3);
+        let two = state_at_epoch(2, 0, 3);
         assert_eq!(choose(&switch, &one, false, now), (1, Duration::ZERO));
         assert_eq!(choose(&switch, &two, false, now), (1, Duration::ZERO));
         let soon = now + READ_LEASE_EXPIRY_WAIT / 2;
@@ -146,7 +149,8 @@ mod tests {
 
     #[test]
     fn an_epoch_that_rejects_reopened_partitions_is_not_used() {
-        let (switch, now) = (EpochSwitch::default(), Instant::now());
+        let switch = EpochSwitch::default();
+        let now = Instant::now();
         let mut closed = state_at_epoch(1, 0, 3);
         Arc::make_mut(&mut closed).downsampling = common::cluster::DownsamplingState::with_closed_before(20_000).into();
         assert_eq!(choose(&switch, &closed, false, now), (1, Duration::ZERO));
@@ -158,7 +162,8 @@ mod tests {
 
     #[test]
     fn consecutive_changes_are_not_used_until_leases_expire() {
-        let (switch, now) = (EpochSwitch::default(), Instant::now());
+        let switch = EpochSwitch::default();
+        let now = Instant::now();
         let [one, two, three] = [1, 2, 3].map(|epoch| state_at_epoch(epoch, 0, 3));
         assert_eq!(choose(&switch, &one, false, now), (1, Duration::ZERO));
         assert_eq!(choose(&switch, &two, false, now), (1, Duration::ZERO));
@@ -178,7 +183,8 @@ mod tests {
 
     #[test]
     fn retry_uses_the_original_placement_while_it_accepts_writes() {
-        let (switch, now) = (EpochSwitch::default(), Instant::now());
+        let switch = EpochSwitch::default();
+        let now = Instant::now();
         let epoch = |first_attempt: &Arc<ClusterState>, newest: Arc<ClusterState>, epoch_rejected| {
             let placement = switch.choose(newest, Some(first_attempt.clone()), epoch_rejected, now);
             placement.state.epoch.0
@@ -196,7 +202,8 @@ mod tests {
 
     #[test]
     fn acknowledgment_is_delayed_without_a_usable_previous_placement() {
-        let (switch, now) = (EpochSwitch::default(), Instant::now());
+        let switch = EpochSwitch::default();
+        let now = Instant::now();
         assert_eq!(
             choose(&switch, &state_at_epoch(5, 3, 3), false, now),
             (5, READ_LEASE_EXPIRY_WAIT)

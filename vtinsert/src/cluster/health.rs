@@ -112,7 +112,8 @@ mod tests {
         let start = Instant::now();
         let mut health = PeerHealth::default();
         assert_eq!(health.decide(start, Some(0)), SendDecision::Send);
-        let (mut now, mut gaps) = (start, Vec::new());
+        let mut now = start;
+        let mut gaps = Vec::new();
         for _ in 0..6 {
             health.record_failure(now, 0);
             assert!(!health.is_up());

@@ -116,7 +116,8 @@ impl HintedHandoff<'_> {
     /// Writes the missing slots directly to owners that have recovered in the meantime, since their markers no longer
     /// accept hints.
     async fn write_to_recovered_owners(&mut self) -> Result<(), WriteError> {
-        let (state, peers) = (self.sink.state()?, &self.sink.peers);
+        let state = self.sink.state()?;
+        let peers = &self.sink.peers;
         let recovered = self.missing.iter().filter(|(target, _)| peers.has_recovered(**target));
         let recovered: Vec<_> = recovered.map(|(target, slots)| ([*target].into(), slots)).collect();
         if recovered.is_empty() {
@@ -240,7 +241,8 @@ impl HintedHandoff<'_> {
     /// Returns the nodes that can store hints for `target`, best first: in-sync nodes come before those that are
     /// catching up. Ties are broken by request ID, which spreads the load and sends a retried request to the same node.
     fn hint_candidates(&self, state: &ClusterState, target: NodeId) -> Vec<NodeId> {
-        let (markers, peers) = (&self.sink.stale_markers, &self.sink.peers);
+        let markers = &self.sink.stale_markers;
+        let peers = &self.sink.peers;
         let is_eligible = |member: &&ClusterMember| {
             let is_stale_and_down = markers.is_marked(member) && !peers.is_up(member.id);
             member.id != target

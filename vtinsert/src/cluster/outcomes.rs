@@ -57,7 +57,9 @@ pub(super) fn evaluate_outcomes(outcomes: &[ReplicaOutcome]) -> ReplicationVerdi
     if let Some(error) = client_error(outcomes) {
         return ReplicationVerdict::Rejected(error);
     }
-    let (mut tracker, mut rejected, mut maybe_stored) = (ReplicaTracker::default(), SlotSet::new(), SlotSet::new());
+    let mut tracker = ReplicaTracker::default();
+    let mut rejected = SlotSet::new();
+    let mut maybe_stored = SlotSet::new();
     for replica in outcomes {
         match &replica.result {
             Ok(()) => tracker.add_replica(replica.node, &replica.slots),

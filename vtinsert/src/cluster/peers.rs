@@ -113,7 +113,9 @@ impl StoragePeers {
         bytes: Vec<Bytes>,
     ) -> NodeWriteResults {
         let size: usize = bytes.iter().map(Bytes::len).sum();
-        let (packer, tenant, epoch) = (self.packer.clone(), key.tenant, key.epoch);
+        let packer = self.packer.clone();
+        let tenant = key.tenant;
+        let epoch = key.epoch;
         let packed = if size <= MAX_INLINE_COMPRESSION_BYTES {
             Ok(packer.pack(tenant, epoch, parts, &bytes))
         } else {

@@ -171,9 +171,10 @@ impl StaleMarkerTracker {
             return;
         };
         let Some(node) = self.view.node(target) else { return };
-        match node.has_exited().await {
-            true => entry.expire_lease(generation),
-            false => tokio::time::sleep(RETRY_DELAY).await,
+        if node.has_exited().await {
+            entry.expire_lease(generation)
+        } else {
+            tokio::time::sleep(RETRY_DELAY).await
         }
     }
 
@@ -352,7 +353,8 @@ mod tests {
 
     #[test]
     fn marker_is_reused_while_it_accepts_hints() {
-        let (three, seen) = (committed(3), MarkerSource::Seen { generation: 3 });
+        let three = committed(3);
+        let seen = MarkerSource::Seen { generation: 3 };
         assert_eq!(choose_source(None, &member(0, None), 0), MarkerSource::Request);
         assert_eq!(choose_source(None, &member(3, Some((3, false))), 0), seen);
         assert_eq!(

@@ -93,7 +93,8 @@ mod tests {
 
     #[test]
     fn entries_expire_and_are_limited_in_number() {
-        let (unfinished, now) = (UnfinishedRequests::default(), Instant::now());
+        let unfinished = UnfinishedRequests::default();
+        let now = Instant::now();
         let state = Arc::new(memory::state(3, 2));
         let contains = |id: u32, now| unfinished.placement(RequestId(id.into()), now).is_some();
         (0..=MAX_ENTRIES as u32).for_each(|id| unfinished.record_failure(RequestId(id.into()), state.clone(), now));
@@ -107,7 +108,8 @@ mod tests {
 
     #[test]
     fn abandoned_attempt_is_remembered() {
-        let (unfinished, state) = (UnfinishedRequests::default(), Arc::new(memory::state(3, 2)));
+        let unfinished = UnfinishedRequests::default();
+        let state = Arc::new(memory::state(3, 2));
         let contains = |id| unfinished.placement(RequestId(id), Instant::now()).is_some();
         unfinished.begin_attempt(RequestId(1)).record_placement(&state);
         drop(unfinished.begin_attempt(RequestId(2)));

@@ -45,7 +45,8 @@ fn decode_batch(bytes: &[u8], max_attributes: usize, request: &mut OtlpRequestBu
 
 /// Decodes a span, and its resource if it has its own.
 fn decode_span(bytes: &[u8], max_attributes: usize) -> Result<(Option<Vec<u8>>, DecodedJaegerSpan<'_>), ProtobufError> {
-    let (mut span, mut own_resource) = (DecodedJaegerSpan::new(), None);
+    let mut span = DecodedJaegerSpan::new();
+    let mut own_resource = None;
     for_each_field(bytes, |field| {
         match field.number {
             1 => span.trace_id = trace_id(field.bytes()?),
@@ -68,7 +69,8 @@ fn decode_span(bytes: &[u8], max_attributes: usize) -> Result<(Option<Vec<u8>>, 
 }
 
 fn decode_log(bytes: &[u8], max_attributes: usize, span: &mut DecodedJaegerSpan<'_>) -> Result<(), ProtobufError> {
-    let (mut time, mut tags) = (0, Vec::new());
+    let mut time = 0;
+    let mut tags = Vec::new();
     for_each_field(bytes, |field| {
         match field.number {
             1 => time = decode_nanos(field.bytes()?)?,
@@ -83,7 +85,8 @@ fn decode_log(bytes: &[u8], max_attributes: usize, span: &mut DecodedJaegerSpan<
 }
 
 fn decode_process(bytes: &[u8], max_attributes: usize) -> Result<Vec<u8>, ProtobufError> {
-    let (mut service, mut tags): (&[u8], _) = (&[], Vec::new());
+    let mut service: &[u8] = &[];
+    let mut tags = Vec::new();
     for_each_field(bytes, |field| {
         match field.number {
             1 => service = field.bytes()?,
@@ -114,9 +117,13 @@ fn decode_reference(bytes: &[u8]) -> Result<JaegerSpanRef, ProtobufError> {
 
 /// Decodes a `KeyValue`. Its type field selects which of the value fields is used.
 fn decode_tag(bytes: &[u8]) -> Result<BorrowedTag<'_>, ProtobufError> {
-    let (mut key, mut kind): (&[u8], _) = (&[], 0);
-    let (mut text, mut binary): (&[u8], &[u8]) = (&[], &[]);
-    let (mut bool, mut int, mut double) = (false, 0, 0.0);
+    let mut key: &[u8] = &[];
+    let mut kind = 0;
+    let mut text: &[u8] = &[];
+    let mut binary: &[u8] = &[];
+    let mut bool = false;
+    let mut int = 0;
+    let mut double = 0.0;
     for_each_field(bytes, |field| {
         match field.number {
             1 => key = field.bytes()?,
@@ -143,7 +150,8 @@ fn decode_tag(bytes: &[u8]) -> Result<BorrowedTag<'_>, ProtobufError> {
 /// Decodes a `google.protobuf.Timestamp` or `Duration` to nanoseconds. Times before 1970 and negative durations become
 /// zero.
 fn decode_nanos(bytes: &[u8]) -> Result<u64, ProtobufError> {
-    let (mut seconds, mut nanos) = (0, 0);
+    let mut seconds = 0;
+    let mut nanos = 0;
     for_each_field(bytes, |field| {
         match field.number {
             1 => seconds = field.varint()?.cast_signed(),

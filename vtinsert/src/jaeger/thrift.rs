@@ -60,7 +60,8 @@ fn decode_batch(
     max_attributes: usize,
     request: &mut OtlpRequestBuilder,
 ) -> Result<(), ThriftError> {
-    let (mut process, mut spans) = (encode_resource(&[], Vec::new()), None);
+    let mut process = encode_resource(&[], Vec::new());
+    let mut spans = None;
     reader.for_each_field(|number, value| {
         match (number, value) {
             (1, ThriftValue::Struct(reader)) => process = self::decode_process(reader, max_attributes)?,
@@ -79,7 +80,8 @@ fn decode_batch(
 }
 
 fn decode_process(reader: ThriftReader<'_>, max_attributes: usize) -> Result<Vec<u8>, ThriftError> {
-    let (mut service, mut tags): (&[u8], _) = (&[], Vec::new());
+    let mut service: &[u8] = &[];
+    let mut tags = Vec::new();
     reader.for_each_field(|number, value| {
         match (number, value) {
             (1, ThriftValue::Bytes(name)) => service = name,
@@ -93,7 +95,8 @@ fn decode_process(reader: ThriftReader<'_>, max_attributes: usize) -> Result<Vec
 
 fn decode_span(reader: ThriftReader<'_>, max_attributes: usize) -> Result<DecodedJaegerSpan<'_>, ThriftError> {
     let mut span = DecodedJaegerSpan::new();
-    let (mut low, mut high) = (0, 0);
+    let mut low = 0;
+    let mut high = 0;
     reader.for_each_field(|number, value| {
         match (number, value) {
             (1, ThriftValue::Int(id)) => low = id,
@@ -136,7 +139,8 @@ fn decode_log(
     max_attributes: usize,
     span: &mut DecodedJaegerSpan<'_>,
 ) -> Result<(), ThriftError> {
-    let (mut time, mut fields) = (0, Vec::new());
+    let mut time = 0;
+    let mut fields = Vec::new();
     reader.for_each_field(|number, value| {
         match (number, value) {
             (1, ThriftValue::Int(micros)) => time = micros_to_nanos(micros),
@@ -153,7 +157,9 @@ fn decode_log(
 }
 
 fn decode_reference(reader: ThriftReader<'_>) -> Result<JaegerSpanRef, ThriftError> {
-    let (mut low, mut high, mut reference) = (0, 0, JaegerSpanRef::default());
+    let mut low = 0;
+    let mut high = 0;
+    let mut reference = JaegerSpanRef::default();
     reader.for_each_field(|number, value| {
         match (number, value) {
             (1, ThriftValue::Int(kind)) => reference.follows = kind == 1,
@@ -180,8 +186,13 @@ fn decode_tags(list: ThriftList<'_>, max_attributes: usize) -> Result<Vec<Borrow
 
 /// Decodes a `BorrowedTag`. Its type field selects which of the value fields is used.
 fn decode_tag(reader: ThriftReader<'_>) -> Result<BorrowedTag<'_>, ThriftError> {
-    let (mut key, mut kind): (&[u8], _) = (&[], 0);
-    let (mut text, mut double, mut bool, mut long, mut binary) = (None, None, None, None, None);
+    let mut key: &[u8] = &[];
+    let mut kind = 0;
+    let mut text = None;
+    let mut double = None;
+    let mut bool = None;
+    let mut long = None;
+    let mut binary = None;
     reader.for_each_field(|number, value| {
         match (number, value) {
             (1, ThriftValue::Bytes(name)) => key = name,

@@ -108,7 +108,8 @@ impl JaegerUdpAgent {
         if packets.len() >= MAX_QUEUED_PACKETS {
             let _ = packets.join_next().await;
         }
-        let (agent, packet) = (self.clone(), Bytes::copy_from_slice(packet));
+        let agent = self.clone();
+        let packet = Bytes::copy_from_slice(packet);
         packets.spawn(async move { agent.store(packet, sender).await });
     }
 

@@ -79,12 +79,15 @@ pub(crate) fn router(receiver: &Arc<SpanReceiver>) -> Router {
             type_labels,
         )
     });
-    let ([insert, standard], [insert_logs, standard_logs]) = (traces, logs);
-    let (insert, standard) = (Arc::new([insert, insert_logs]), Arc::new([standard, standard_logs]));
+    let [insert, standard] = traces;
+    let [insert_logs, standard_logs] = logs;
+    let insert = Arc::new([insert, insert_logs]);
+    let standard = Arc::new([standard, standard_logs]);
     for path in TRACE_PATHS.into_iter().chain(FALLBACK_PATHS) {
-        let endpoint = match path.starts_with("/insert") {
-            true => insert.clone(),
-            false => standard.clone(),
+        let endpoint = if path.starts_with("/insert") {
+            insert.clone()
+        } else {
+            standard.clone()
         };
         router = router.route(path, any(handle_request).with_state(endpoint));
     }
@@ -93,7 +96,8 @@ pub(crate) fn router(receiver: &Arc<SpanReceiver>) -> Router {
 
 async fn handle_request(State(endpoints): State<Arc<[OtlpHttpEndpoint; 2]>>, request: Request) -> Response<Body> {
     let [endpoint, logs] = &*endpoints;
-    let (path, body_format) = (request.uri().path(), BodyFormat::from_headers(request.headers()));
+    let path = request.uri().path();
+    let body_format = BodyFormat::from_headers(request.headers());
     let is_post = request.method() == Method::POST;
     match OtlpSignal::from_http_path(path) {
         Some(OtlpSignal::Traces) if is_post => endpoint.export(request, body_format).await,
@@ -197,11 +201,13 @@ fn path_tenant_conflicts(path: &str, headers: &HeaderMap) -> bool {
 }
 
 fn method_not_allowed(request: &Request, body_format: BodyFormat) -> Response<Body> {
-    let (method, path) = (request.method(), request.uri().path());
+    let method = request.method();
+    let path = request.uri().path();
     // This is a browser's CORS preflight request.
-    let hint = match *method == Method::OPTIONS && request.headers().contains_key(ORIGIN) {
-        true => ": to accept spans from a web page, add its origin to --http.corsOrigins",
-        false => "",
+    let hint = if *method == Method::OPTIONS && request.headers().contains_key(ORIGIN) {
+        ": to accept spans from a web page, add its origin to --http.corsOrigins"
+    } else {
+        ""
     };
     let message = format!("method {method} is not allowed for {path}{hint}");
     let rejection = RequestRejection::new(StatusCode::METHOD_NOT_ALLOWED, Code::Unimplemented, message);

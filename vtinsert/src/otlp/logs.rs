@@ -66,7 +66,8 @@ pub(crate) struct ConvertedLogEvents {
 impl ConvertedLogEvents {
     /// Converts a logs request. An event without a timestamp uses `now` for the purpose of finding its span.
     pub(crate) fn from_request(request: &[u8], now: UnixNanos) -> Result<Self, ProtobufError> {
-        let (mut events, mut out) = (Self::default(), MessageWriter::default());
+        let mut events = Self::default();
+        let mut out = MessageWriter::default();
         for_each_message(request, field_number::RESOURCES, |resource_logs| {
             convert_group(resource_logs, field_number::RESOURCES, &mut out, |scope_logs, out| {
                 convert_group(scope_logs, field_number::ITEMS, out, |record, out| {
@@ -164,7 +165,8 @@ impl<'a> LogRecordView<'a> {
             message,
             ..Self::default()
         };
-        let (mut fields, mut observed) = (ProtobufReader::new(message), 0);
+        let mut fields = ProtobufReader::new(message);
+        let mut observed = 0;
         while let Some(ProtobufField { number, value }) = fields.next_field()? {
             match (number, value) {
                 (field_number::RECORD_TIME, ProtobufValue::Fixed64(time)) => record.time = time,

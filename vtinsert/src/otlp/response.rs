@@ -21,14 +21,15 @@ pub(super) fn encode_json(report: &IngestReport) -> String {
         None => "rejectedSpans",
         Some(_) => "rejectedLogRecords",
     };
-    match report.is_empty() {
-        true => "{}".to_owned(),
-        false => json!({
+    if report.is_empty() {
+        "{}".to_owned()
+    } else {
+        json!({
             "partialSuccess": {
                 rejected_key: report.rejected().to_string(),
                 "errorMessage": report.to_string(),
             }
         })
-        .to_string(),
+        .to_string()
     }
 }

@@ -162,7 +162,8 @@ impl AdaptiveSampler {
         if let Some(state) = self.services.get_mut(service) {
             state.idle_rounds = state.idle_rounds.min(idle_rounds);
         } else if self.services.len() < MAX_SERVICES && service.name.len() <= MAX_NAME_BYTES {
-            let (operations, service) = (HashMap::new(), service.clone());
+            let operations = HashMap::new();
+            let service = service.clone();
             self.services.insert(
                 service,
                 ServiceSamplingState {

@@ -92,7 +92,8 @@ impl TraceCountExchange {
         let requests = nodes
             .iter()
             .map(|node| timeout(EXCHANGE_TIMEOUT, node.exchange_notices(notice.clone())));
-        let (mut any_responded, mut newest) = (false, BTreeMap::<u64, TraceCountReport>::new());
+        let mut any_responded = false;
+        let mut newest = BTreeMap::<u64, TraceCountReport>::new();
         for response in join_all(requests).await {
             match response {
                 Ok(Ok(notices)) => {

@@ -78,9 +78,10 @@ fn sampler_from_attributes(attributes: &[AttrView<'_>]) -> RootSampler {
                 Some(ValueView::Str(text)) => text.parse().unwrap_or_default(),
                 _ => 0.0,
             };
-            match probability > 0.0 && probability <= 1.0 {
-                true => RootSampler::Probability(probability),
-                false => RootSampler::Unknown,
+            if probability > 0.0 && probability <= 1.0 {
+                RootSampler::Probability(probability)
+            } else {
+                RootSampler::Unknown
             }
         }
         Some(_) => RootSampler::Other,

@@ -108,10 +108,8 @@ impl RemoteSamplingService {
 
     fn strategy_for(&self, tenant: TenantId, service: &str) -> SamplingStrategyResponse {
         let strategies = self.strategies.load();
-        let (strategy, initial) = (
-            strategies.for_service(service),
-            strategies.adaptive.initial_sampling_probability,
-        );
+        let strategy = strategies.for_service(service);
+        let initial = strategies.adaptive.initial_sampling_probability;
         if !strategy.is_adaptive() {
             return strategy.to_response(std::iter::empty(), initial);
         }

@@ -302,7 +302,8 @@ impl StrategyConfig {
         adaptive: &AdaptiveSamplingOptions,
     ) -> Result<ResolvedStrategy, String> {
         let param = self.param.unwrap_or_default();
-        let (mut resolved, mut operations) = (ResolvedStrategy::default(), PerOperationSamplingStrategies::default());
+        let mut resolved = ResolvedStrategy::default();
+        let mut operations = PerOperationSamplingStrategies::default();
         match self.kind {
             StrategyKind::Probabilistic => {
                 resolved.fixed.probabilistic = Some(parse_probability(param, context)?);
@@ -378,11 +379,12 @@ impl OperationStrategyConfig {
 /// Validates and returns a target in traces per second.
 fn parse_target(param: Option<f64>, context: &str, adaptive: &AdaptiveSamplingOptions) -> Result<f64, String> {
     let target = param.unwrap_or(adaptive.target_samples_per_second);
-    match target > 0.0 && target.is_finite() {
-        true => Ok(target),
-        false => Err(format!(
+    if target > 0.0 && target.is_finite() {
+        Ok(target)
+    } else {
+        Err(format!(
             "{context}: the target must be above 0 traces per second, got {target}"
-        )),
+        ))
     }
 }
 

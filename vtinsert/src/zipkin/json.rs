@@ -62,7 +62,8 @@ fn parse_spans<T: DeserializeOwned, K>(
     }
     let items: Vec<&RawValue> = serde_json::from_str(text).map_err(|error| error.to_string())?;
     let prescanned = prescan(&items);
-    let (mut spans, mut length) = (Vec::<T>::new(), 0);
+    let mut spans = Vec::<T>::new();
+    let mut length = 0;
     for (index, item) in items.iter().enumerate() {
         if !is_within_value_limit(item) {
             request.reject_span(
@@ -95,7 +96,9 @@ pub(super) fn is_within_value_limit(span: &RawValue) -> bool {
 /// Returns an upper bound on the number of values in a JSON string. Each value follows an opening bracket, brace or
 /// comma.
 fn count_values(text: &str) -> usize {
-    let (mut count, mut is_quoted, mut is_escaped) = (0, false, false);
+    let mut count = 0;
+    let mut is_quoted = false;
+    let mut is_escaped = false;
     for byte in text.bytes() {
         match byte {
             _ if is_escaped => is_escaped = false,

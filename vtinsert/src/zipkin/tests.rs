@@ -231,7 +231,8 @@ fn unreadable_span_does_not_affect_other_spans() {
 
 #[test]
 fn span_with_too_many_values_does_not_affect_other_spans() {
-    let (values, text) = ("{},".repeat(400_000), "{},".repeat(400_000));
+    let values = "{},".repeat(400_000);
+    let text = "{},".repeat(400_000);
     let body = format!(
         r#"[{{"traceId":"1","id":"2","annotations":[{values}{{}}]}},{{"traceId":"1","id":"3","name":"\"{text}"}}]"#
     );

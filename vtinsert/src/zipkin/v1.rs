@@ -105,7 +105,8 @@ impl<'a> ZipkinV1Span<'a> {
                 .map(|annotation| annotation.time)
                 .filter(|time| *time > 0)
         };
-        let (first, last) = (times().min().unwrap_or_default(), times().max().unwrap_or_default());
+        let first = times().min().unwrap_or_default();
+        let last = times().max().unwrap_or_default();
         if self.draft.start.unwrap_or_default() == 0 && first > 0 {
             self.draft.start = Some(first);
             if self.draft.duration == 0 {

@@ -69,8 +69,10 @@ fn read_span(
     consume: impl FnOnce(ZipkinV1Span<'_>),
 ) -> Result<(), ThriftError> {
     let mut draft = ZipkinSpanDraft::default();
-    let (mut high, mut low) = (0, 0);
-    let (mut annotations, mut binary) = (Vec::new(), Vec::new());
+    let mut high = 0;
+    let mut low = 0;
+    let mut annotations = Vec::new();
+    let mut binary = Vec::new();
     reader.for_each_field(|number, value| {
         match (number, value) {
             (1, ThriftValue::Int(id)) => low = id,
@@ -132,7 +134,9 @@ fn read_annotation(reader: ThriftReader<'_>) -> Result<OwnedAnnotation<'_>, Thri
 }
 
 fn read_binary_annotation(reader: ThriftReader<'_>) -> Result<OwnedAnnotation<'_>, ThriftError> {
-    let (mut annotation, mut bytes, mut kind): (_, &[u8], _) = (OwnedAnnotation::new(), &[], 6);
+    let mut annotation = OwnedAnnotation::new();
+    let mut bytes: &[u8] = &[];
+    let mut kind = 6;
     reader.for_each_field(|number, value| {
         match (number, value) {
             (1, ThriftValue::Bytes(key)) => annotation.key = key,

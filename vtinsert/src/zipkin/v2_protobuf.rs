@@ -41,7 +41,9 @@ fn translate(bytes: &[u8], max_attributes: usize) -> Result<TranslatedRequest, P
 /// Returns the trace ID and span ID if the span shares its ID with the client. Decoding errors are reported in the
 /// second pass.
 fn shared_id(span: &[u8]) -> Option<(TraceId, SpanId)> {
-    let (mut trace, mut id, mut is_shared) = (TraceId::default(), SpanId::default(), false);
+    let mut trace = TraceId::default();
+    let mut id = SpanId::default();
+    let mut is_shared = false;
     let result = for_each_field(span, |field| {
         match field.number {
             1 => trace = trace_id(field.bytes()?),
@@ -113,7 +115,8 @@ fn decode_endpoint(bytes: &[u8]) -> Result<V2Endpoint<'_>, ProtobufError> {
 }
 
 fn decode_annotation(bytes: &[u8]) -> Result<(u64, &[u8]), ProtobufError> {
-    let (mut time, mut value): (_, &[u8]) = (0, &[]);
+    let mut time = 0;
+    let mut value: &[u8] = &[];
     for_each_field(bytes, |field| {
         match field.number {
             1 => time = field.fixed64()?,
@@ -126,7 +129,8 @@ fn decode_annotation(bytes: &[u8]) -> Result<(u64, &[u8]), ProtobufError> {
 }
 
 fn decode_tag(bytes: &[u8]) -> Result<BorrowedTag<'_>, ProtobufError> {
-    let (mut key, mut value): (&[u8], &[u8]) = (&[], &[]);
+    let mut key: &[u8] = &[];
+    let mut value: &[u8] = &[];
     for_each_field(bytes, |field| {
         match field.number {
             1 => key = field.bytes()?,

@@ -201,7 +201,8 @@ async fn attribute_limit_is_exact() {
         span
     };
     let node = TestReceiverNode::start().await;
-    let (at_limit, over_limit) = (span_with_attributes(10_000), span_with_attributes(10_001));
+    let at_limit = span_with_attributes(10_000);
+    let over_limit = span_with_attributes(10_001);
     let reply = post(
         node.http,
         &[PROTOBUF],
@@ -245,7 +246,8 @@ async fn slow_body_is_accepted_without_a_read_timeout() {
         ..InsertConfig::default()
     };
     let node = TestReceiverNode::with_config(config).await;
-    let (body, headers) = (body(1), [PROTOBUF, ("Transfer-Encoding", "chunked")]);
+    let body = body(1);
+    let headers = [PROTOBUF, ("Transfer-Encoding", "chunked")];
     let mut stream = client::open(node.http, "POST", PATH, &headers).await;
     tokio::time::sleep(Duration::from_millis(100)).await;
     let chunk = [format!("{:x}\r\n", body.len()).as_bytes(), &body, b"\r\n0\r\n\r\n"].concat();

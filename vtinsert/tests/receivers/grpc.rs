@@ -146,7 +146,8 @@ async fn overload_returns_resource_exhausted_with_a_delay() {
     })
     .await;
     node.sink.hold().await;
-    let (mut one, mut two) = (client(&node).await, client(&node).await);
+    let mut one = client(&node).await;
+    let mut two = client(&node).await;
     let sends = [&mut one, &mut two].map(|client| Box::pin(client.export(request(vec![span(1)]))));
     let (rejected, _, mut others) = futures::future::select_all(sends).await;
     let rejected = rejected.unwrap_err();

@@ -113,7 +113,8 @@ async fn every_content_encoding_is_accepted() {
     framed.write_all(&body).unwrap();
     let mut lz4 = lz4_flex::frame::FrameEncoder::new(Vec::new());
     lz4.write_all(&body).unwrap();
-    let (gzip, zlib) = (gzip.finish().unwrap(), zlib.finish().unwrap());
+    let gzip = gzip.finish().unwrap();
+    let zlib = zlib.finish().unwrap();
     let bodies = [
         ("gzip", gzip.clone()),
         // A client that compresses without declaring it, and one whose proxy has decompressed the body.
@@ -306,7 +307,8 @@ async fn requests_over_the_concurrency_limit_are_told_to_retry() {
     let node = TestReceiverNode::with_config(single_request_config()).await;
     node.sink.hold().await;
     // One request holds the only permit until the sink is released, so the other is rejected.
-    let (one, two) = (body(1), body(2));
+    let one = body(1);
+    let two = body(2);
     let sends = [&one, &two].map(|body| Box::pin(post(node.http, &[PROTOBUF], body)));
     let (rejected, _, mut others) = futures::future::select_all(sends).await;
     assert_eq!(
@@ -336,7 +338,8 @@ async fn memory_of_in_flight_requests_is_bounded() {
     let large = request(vec![large]).encode_to_vec();
     let mut in_flight = Vec::new();
     for writes in 1..=5 {
-        let (addr, body) = (node.http, large.clone());
+        let addr = node.http;
+        let body = large.clone();
         in_flight.push(tokio::spawn(async move { post(addr, &[PROTOBUF], &body).await.status }));
         node.sink.wait_for_started(writes).await;
     }
@@ -465,7 +468,8 @@ async fn invalid_strings_and_numbers_are_repaired() {
 async fn spans_under_the_legacy_field_number_are_stored() {
     let node = TestReceiverNode::start().await;
     let group = request(vec![span(1)]).resource_spans.remove(0).scope_spans.remove(0);
-    let (mut resource, mut old) = (Vec::new(), Vec::new());
+    let mut resource = Vec::new();
+    let mut old = Vec::new();
     prost::encoding::message::encode(1000, &group, &mut resource);
     prost::encoding::bytes::encode(1, &resource, &mut old);
     assert_eq!(

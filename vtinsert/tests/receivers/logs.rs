@@ -137,7 +137,8 @@ async fn rejected_records_are_counted_in_the_response() {
 
 #[tokio::test]
 async fn truncated_request_is_rejected() {
-    let (node, whole) = (TestReceiverNode::start().await, protobuf_logs_request());
+    let node = TestReceiverNode::start().await;
+    let whole = protobuf_logs_request();
     for length in (1..whole.len()).step_by(7) {
         let reply = send(node.http, "POST", "/v1/logs", &[PROTOBUF], &whole[..length]).await;
         assert_eq!(reply.status, 400, "{length}");

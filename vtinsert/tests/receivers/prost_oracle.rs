@@ -227,7 +227,9 @@ proptest! {
 
 /// Returns `bytes` with each placeholder replaced by `with`.
 fn replace_placeholder(bytes: &[u8], with: &[u8]) -> Vec<u8> {
-    let (placeholder, mut out, mut rest) = (PLACEHOLDER.as_bytes(), Vec::new(), bytes);
+    let placeholder = PLACEHOLDER.as_bytes();
+    let mut out = Vec::new();
+    let mut rest = bytes;
     while let Some(offset) = rest.windows(placeholder.len()).position(|window| window == placeholder) {
         out.extend_from_slice(&rest[..offset]);
         out.extend_from_slice(with);

@@ -252,7 +252,8 @@ pub(super) async fn list_requests(
     State(api): ErasureApiState,
     parts: Parts,
 ) -> Result<Json<ErasureRequestsResponse>, ErasureApiError> {
-    let (caller, stores) = (ErasureCaller::from_parts(&parts)?, api.client.fetch_reports().await?);
+    let caller = ErasureCaller::from_parts(&parts)?;
+    let stores = api.client.fetch_reports().await?;
     let tenant_erasures = stores
         .erasures()
         .iter()
@@ -272,7 +273,8 @@ pub(super) async fn get_request(
     Path(number): Path<String>,
     parts: Parts,
 ) -> Result<Json<ErasureStatusResponse>, ErasureApiError> {
-    let (caller, stores) = (ErasureCaller::from_parts(&parts)?, api.client.fetch_reports().await?);
+    let caller = ErasureCaller::from_parts(&parts)?;
+    let stores = api.client.fetch_reports().await?;
     Ok(Json(ErasureStatusResponse::new(
         stores.find_by_number(caller.tenant, &number)?,
         &stores,
@@ -285,7 +287,8 @@ pub(super) async fn export_list(
     Path(number): Path<String>,
     parts: Parts,
 ) -> Result<impl IntoResponse, ErasureApiError> {
-    let (caller, stores) = (ErasureCaller::from_parts(&parts)?, api.client.fetch_reports().await?);
+    let caller = ErasureCaller::from_parts(&parts)?;
+    let stores = api.client.fetch_reports().await?;
     let erasure = stores.find_by_number(caller.tenant, &number)?;
     if !erasure.is_active() {
         return Err(ErasureApiError::not_found(
@@ -303,7 +306,8 @@ pub(super) async fn withdraw(
     Path(number): Path<String>,
     parts: Parts,
 ) -> Result<Json<ErasureStatusResponse>, ErasureApiError> {
-    let (caller, stores) = (ErasureCaller::from_parts(&parts)?, api.client.fetch_reports().await?);
+    let caller = ErasureCaller::from_parts(&parts)?;
+    let stores = api.client.fetch_reports().await?;
     let erasure = stores.find_by_number(caller.tenant, &number)?;
     if let Some(down_node) = stores.0.iter().find(|node| node.report().is_none()) {
         let message = format!(
@@ -312,7 +316,8 @@ pub(super) async fn withdraw(
         );
         return Err(ErasureApiError::new(StatusCode::CONFLICT, message));
     }
-    let (id, deadline) = (erasure.request.id, Instant::now() + WITHDRAWAL_TIMEOUT);
+    let id = erasure.request.id;
+    let deadline = Instant::now() + WITHDRAWAL_TIMEOUT;
     record_audit_details(&caller.audit, &erasure.request);
     stores.withdraw(id).await?;
     log_erasure(erasure, &caller, "erasure request withdrawn");

@@ -100,7 +100,8 @@ impl EraseApi {
         text: &str,
     ) -> Result<ErasureList, ErasureApiError> {
         let now = UnixNanos::now().0.cast_signed();
-        let (context, parse_message) = (ParseContext::at(now), |error| format!("query: {error}"));
+        let context = ParseContext::at(now);
+        let parse_message = |error| format!("query: {error}");
         let filter =
             parse_user_filter(text, &context).map_err(|error| ErasureApiError::bad_request(parse_message(error)))?;
         let query = parse_query(
@@ -119,7 +120,9 @@ impl EraseApi {
         };
         // Keep this clone until the task's own error is known, because dropping the session cancels the query.
         let retained_engine = LogsqlEngine::new(session, Handle::current(), request);
-        let (engine, range, max_entries) = (retained_engine.clone(), params.range, self.max_entries);
+        let engine = retained_engine.clone();
+        let range = params.range;
+        let max_entries = self.max_entries;
         let mut list = ErasureList::new(caller.tenant, params.target.clone());
         let found = self
             .runner
@@ -151,9 +154,10 @@ fn to_listed_span(span: &MatchedSpan) -> ListedSpan {
 /// Returns a LogsQL time filter that covers at least `range`.
 fn time_filter_text(range: TimeRange) -> String {
     let format_time = |time: UnixNanos| format_rfc3339(time.0.cast_signed());
-    match range.end == TimeRange::ALL.end {
-        true => format!("_time:>={}", format_time(range.start)),
-        false => format!("_time:[{}, {}]", format_time(range.start), format_time(range.end)),
+    if range.end == TimeRange::ALL.end {
+        format!("_time:>={}", format_time(range.start))
+    } else {
+        format!("_time:[{}, {}]", format_time(range.start), format_time(range.end))
     }
 }
 
@@ -172,11 +176,10 @@ fn parse_row(rows: &RowBlock, row: usize) -> Option<(TraceId, UnixNanos, ListedS
     let field = |name| rows.get(name, row);
     // Rows omit unset values.
     let number = |name| Some(field(name)).filter(|text| !text.is_empty()).unwrap_or("0");
-    let (kind, start) = (
-        number("kind").parse().ok()?,
-        number("start_time_unix_nano").parse().ok()?,
-    );
-    let (id, duration) = (field("span_id").parse().ok()?, number("duration").parse().ok()?);
+    let kind = number("kind").parse().ok()?;
+    let start = number("start_time_unix_nano").parse().ok()?;
+    let id = field("span_id").parse().ok()?;
+    let duration = number("duration").parse().ok()?;
     let span = ListedSpan::new(id, SpanKind(kind), start, duration, field("name"));
     Some((field("trace_id").parse().ok()?, UnixNanos(start), span))
 }

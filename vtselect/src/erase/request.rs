@@ -82,7 +82,8 @@ pub(super) async fn read_form(
 }
 
 fn parse_strict(form: &str, extra_params: &[&str]) -> Result<UrlParams, String> {
-    let (params, known) = (UrlParams::parse(Some(form)), [&FILTER_PARAMS, extra_params].concat());
+    let params = UrlParams::parse(Some(form));
+    let known = [&FILTER_PARAMS, extra_params].concat();
     let mut names = url::form_urlencoded::parse(form.as_bytes()).map(|(name, _)| name);
     if let Some(name) = names.find(|name| !known.contains(&name.as_ref())) {
         let name: String = name.chars().take(40).collect();

@@ -129,7 +129,8 @@ fn snapshots_until(stores: &ClusterErasureView, until: impl Fn(&StoreErasureView
 
 /// Returns the URL of the bucket if any of `days` has been moved to object storage.
 fn affected_bucket_url(stores: &ClusterErasureView, days: &BTreeSet<u32>) -> Option<String> {
-    let (oldest, reports) = (days.first()?, stores.0.iter().filter_map(StoreErasureView::report));
+    let oldest = days.first()?;
+    let reports = stores.0.iter().filter_map(StoreErasureView::report);
     let mut buckets = reports.filter_map(|report| report.bucket.as_ref());
     let (url, _) = buckets.find(|(_, first_unmoved)| oldest < first_unmoved)?;
     Some(url.clone())

@@ -77,7 +77,8 @@ impl ErasureClient {
             };
             (id, name, online)
         };
-        let (mut nodes, mut reasons) = (Vec::new(), Vec::new());
+        let mut nodes = Vec::new();
+        let mut reasons = Vec::new();
         for (id, name, online) in join_all(self.members().into_iter().map(fetch)).await {
             match &online {
                 Err(WriteError::Invalid(reason)) => return Err(unavailable(reason)),
@@ -126,7 +127,8 @@ impl ClusterErasureView {
             .online_clients()
             .map(|(_, eraser)| with_timeout(CALL_TIMEOUT, eraser.store_list(request.id, list.clone())));
         let uploads = join_all(uploads.collect::<Vec<_>>()).await;
-        let (mut accepted_by, mut reasons) = (Vec::new(), String::new());
+        let mut accepted_by = Vec::new();
+        let mut reasons = String::new();
         for ((name, eraser), result) in self.online_clients().zip(uploads) {
             match result {
                 Ok(()) => accepted_by.push(eraser.clone()),
@@ -134,7 +136,8 @@ impl ClusterErasureView {
             }
         }
         if accepted_by.len() * 2 <= self.0.len() {
-            let (accepted, total) = (accepted_by.len(), self.0.len());
+            let accepted = accepted_by.len();
+            let total = self.0.len();
             return Err(unavailable(format!(
                 "the erasure request was not submitted: only {accepted} of {total} storage nodes accepted the list{reasons}"
             )));

@@ -279,7 +279,8 @@ impl AnomalySearch<'_> {
         let (subgroups, tested_values) = read_subgroup_series(self.reader, all_series, &self.candidates)?;
         self.detect_confirmed(&subgroups, &PER_SPAN_SYMPTOMS, tested_values)?;
         for series in select_growing_operations(all_series, &self.candidates, self.strongest_onset()) {
-            let (callers, known_count) = (CallsByParent::read(self.reader, series)?, self.candidates.len());
+            let callers = CallsByParent::read(self.reader, series)?;
+            let known_count = self.candidates.len();
             self.detect_all(
                 std::slice::from_ref(&callers.series),
                 AnomalySymptom::Repeated,
@@ -299,10 +300,8 @@ impl AnomalySearch<'_> {
         if self.candidates.is_empty() {
             return Ok((Vec::new(), self.omitted));
         }
-        let (unfiltered, traces) = (
-            self.reader.unfiltered(),
-            id_filter(SpanField::TraceId, &self.traces_to_load),
-        );
+        let unfiltered = self.reader.unfiltered();
+        let traces = id_filter(SpanField::TraceId, &self.traces_to_load);
         let spans = unfiltered.spans(TimeRange::ALL, traces, MAX_LOADED_SPANS)?;
         let causes = find_root_causes(self.candidates, &ExampleTraces::new(&spans))?;
         let omitted = self.omitted + causes.len().saturating_sub(MAX_REPORTED_FINDINGS);

@@ -147,13 +147,15 @@ impl CallsByParent {
     /// Fills in the example spans and the population of a candidate found in this series. Its affected spans are the
     /// parents.
     pub(super) fn complete_candidate(&self, candidate: &mut AnomalyCandidate, max_examples: usize) {
-        let (during, threshold) = (candidate.during, candidate.finding.threshold as f64);
+        let during = candidate.during;
+        let threshold = candidate.finding.threshold as f64;
         let affected = self.parents.iter();
         let affected = affected.filter(|(parent, calls)| *calls > threshold && during.contains(parent.start));
         candidate.examples = affected.map(|(parent, _)| *parent).take(max_examples).collect();
-        let service_filter = match self.series.operation.is_request() {
-            true => SpanFilter::All,
-            false => string_filter(Column::service(), &self.series.operation.service),
+        let service_filter = if self.series.operation.is_request() {
+            SpanFilter::All
+        } else {
+            string_filter(Column::service(), &self.series.operation.service)
         };
         candidate.population = service_filter.and(self.sample_filter.clone());
     }

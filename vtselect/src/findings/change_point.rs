@@ -49,7 +49,8 @@ impl Proportion {
 
     /// Scales both counts down to the number of stored spans, given that each stored span represents `weight` spans.
     pub(super) fn unweighted(self, weight: f64) -> Self {
-        let (hits, total) = (self.hits / weight, self.total / weight);
+        let hits = self.hits / weight;
+        let total = self.total / weight;
         Self { hits, total }
     }
 
@@ -66,9 +67,10 @@ impl Proportion {
 
     /// Returns the evidence that this proportion is larger than `other`.
     pub(super) fn evidence_above(self, other: Self) -> f64 {
-        match self.fraction() > other.fraction() {
-            true => self.log_likelihood() + other.log_likelihood() - (self + other).log_likelihood(),
-            false => 0.0,
+        if self.fraction() > other.fraction() {
+            self.log_likelihood() + other.log_likelihood() - (self + other).log_likelihood()
+        } else {
+            0.0
         }
     }
 }
@@ -77,7 +79,8 @@ impl Add for Proportion {
     type Output = Self;
 
     fn add(self, other: Self) -> Self {
-        let (hits, total) = (self.hits + other.hits, self.total + other.total);
+        let hits = self.hits + other.hits;
+        let total = self.total + other.total;
         Self { hits, total }
     }
 }
@@ -86,7 +89,8 @@ impl Sub for Proportion {
     type Output = Self;
 
     fn sub(self, other: Self) -> Self {
-        let (hits, total) = (self.hits - other.hits, self.total - other.total);
+        let hits = self.hits - other.hits;
+        let total = self.total - other.total;
         Self { hits, total }
     }
 }
@@ -129,7 +133,8 @@ impl ProportionChange {
     fn new(series: &[Proportion], steps: Range<usize>, excluded: Range<usize>, test_count: f64) -> Option<Self> {
         let is_baseline = |(step, _): &(usize, &Proportion)| !steps.contains(step) && !excluded.contains(step);
         let baseline: Vec<Proportion> = series.iter().enumerate().filter(is_baseline).map(|(_, s)| *s).collect();
-        let (earlier, during) = (series.get(..steps.start)?, series.get(steps.clone())?);
+        let earlier = series.get(..steps.start)?;
+        let during = series.get(steps.clone())?;
         let mut change = Self {
             has_ended: steps.end < series.len(),
             is_sustained: false,
@@ -224,7 +229,8 @@ fn sum_steps(steps: &[Proportion]) -> Proportion {
 fn pearson_dispersion(mut steps: Vec<Proportion>) -> f64 {
     steps.retain(|step| step.total > 0.0);
     if steps.len() > 10 * MAX_BURST_STEPS {
-        let (kept, fraction) = (steps.len() - MAX_BURST_STEPS, sum_steps(&steps).fraction());
+        let kept = steps.len() - MAX_BURST_STEPS;
+        let fraction = sum_steps(&steps).fraction();
         let residual = |step: &Proportion| (step.hits - step.total * fraction) / step.total.sqrt();
         steps.select_nth_unstable_by(kept, |a, b| residual(a).total_cmp(&residual(b)));
         steps.truncate(kept);
@@ -242,7 +248,8 @@ fn pearson_dispersion(mut steps: Vec<Proportion>) -> f64 {
 /// Returns the step, not before `min_step`, with the strongest evidence that the proportion is higher from there on.
 fn find_onset(series: &[Proportion], min_step: usize, excluded: &Range<usize>) -> Option<usize> {
     let total = sum_steps(series) - sum_steps(series.get(excluded.clone())?);
-    let (mut suffix, mut best) = (Proportion::default(), (0.0, None));
+    let mut suffix = Proportion::default();
+    let mut best = (0.0, None);
     for (start, step) in series.iter().enumerate().skip(min_step).rev() {
         suffix += *step;
         if step.hits > 0.0 {
@@ -263,7 +270,8 @@ fn find_elevated_range(series: &[Proportion]) -> Option<Range<usize>> {
     let mut steps = max_excess_range(series, total.fraction())?;
     for _ in 0..3 {
         let during = sum_steps(series.get(steps.clone())?);
-        let (high, low) = (during.odds(), (total - during).odds());
+        let high = during.odds();
+        let low = (total - during).odds();
         if high <= low {
             break;
         }
@@ -276,7 +284,9 @@ fn find_elevated_range(series: &[Proportion]) -> Option<Range<usize>> {
 
 /// Returns the range of steps whose hits most exceed `level`, using Kadane's algorithm.
 fn max_excess_range(series: &[Proportion], level: f64) -> Option<Range<usize>> {
-    let (mut start, mut sum, mut best) = (0, 0.0, (0.0, None));
+    let mut start = 0;
+    let mut sum = 0.0;
+    let mut best = (0.0, None);
     for (index, step) in series.iter().enumerate() {
         if sum <= 0.0 {
             (start, sum) = (index, 0.0);
@@ -293,11 +303,9 @@ fn max_excess_range(series: &[Proportion], level: f64) -> Option<Range<usize>> {
 /// spans of the last step have not arrived yet.
 fn has_ended(series: &[Proportion], steps: &Range<usize>) -> bool {
     let sum_range = |steps: Range<usize>| sum_steps(series.get(steps).unwrap_or_default());
-    let (before, during, after) = (
-        sum_range(0..steps.start),
-        sum_range(steps.clone()),
-        sum_range(steps.end..series.len()),
-    );
+    let before = sum_range(0..steps.start);
+    let during = sum_range(steps.clone());
+    let after = sum_range(steps.end..series.len());
     steps.end + 2 < series.len()
         && during.evidence_above(after) >= MIN_END_EVIDENCE
         && after.fraction() <= before.fraction() + MAX_RESIDUAL_FRACTION * (during.fraction() - before.fraction())

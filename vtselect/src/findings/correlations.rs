@@ -46,7 +46,8 @@ pub(super) fn find_correlations(
     candidate: &AnomalyCandidate,
     max_examples: usize,
 ) -> Result<Vec<CorrelatedValues>, QueryError> {
-    let (mut since, end) = (candidate.during.start, candidate.during.end);
+    let mut since = candidate.during.start;
+    let end = candidate.during.end;
     let mut start = UnixNanos(since.0.saturating_sub(LOOKBACK_NANOS));
     let selection = candidate.affected_filter().unwrap_or_else(|| {
         // Only the examples are known to be affected. If there are more affected spans, use only the period that the
@@ -88,10 +89,8 @@ fn read_counts(
     groups: &AggregateGroups,
     middle: u64,
 ) -> (CorrelationCounts, BTreeMap<Column, CorrelationCountsByValue<'_>>) {
-    let (mut all, mut fields) = (
-        CorrelationCounts::default(),
-        BTreeMap::<Column, CorrelationCountsByValue<'_>>::new(),
-    );
+    let mut all = CorrelationCounts::default();
+    let mut fields = BTreeMap::<Column, CorrelationCountsByValue<'_>>::new();
     for entry in DifferencesQuery::decode_counts(groups) {
         let counts = match entry.category {
             DifferenceCategory::All => &mut all,
@@ -126,10 +125,8 @@ fn correlate_field(
     let mut values: Vec<(GroupKeyValue<'_>, CorrelationCounts)> = field.into_values().collect();
     values.sort_by(|a, b| b.1.affected.total_cmp(&a.1.affected));
     let proportion = |hits, all| Proportion { hits, total: all };
-    let (mut cumulative, mut best) = (
-        CorrelationCounts::default(),
-        None::<(f64, usize, Proportion, Proportion)>,
-    );
+    let mut cumulative = CorrelationCounts::default();
+    let mut best = None::<(f64, usize, Proportion, Proportion)>;
     for (value_count, (_, counts)) in (1..=MAX_VALUES_PER_FIELD).zip(&values) {
         cumulative.affected += counts.affected;
         cumulative.others += counts.others;

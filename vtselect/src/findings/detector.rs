@@ -254,10 +254,8 @@ fn current_and_baseline(
     symptom: AnomalySymptom,
     change: &ProportionChange,
 ) -> (f64, f64) {
-    let (is_current, is_baseline) = (
-        |step| change.steps.contains(&step),
-        |step| change.is_baseline_step(step),
-    );
+    let is_current = |step| change.steps.contains(&step);
+    let is_baseline = |step| change.is_baseline_step(step);
     let rank = affected_quantile(change);
     match symptom {
         AnomalySymptom::Failing => (change.during.fraction(), change.baseline.fraction()),
@@ -293,7 +291,8 @@ impl AnomalyCandidate {
 
     /// True if both have the same operation and symptom, and overlap in time.
     pub(super) fn is_duplicate_of(&self, other: &Self) -> bool {
-        let (a, b) = (&self.finding, &other.finding);
+        let a = &self.finding;
+        let b = &other.finding;
         (&a.operation, a.symptom) == (&b.operation, b.symptom) && self.overlaps(other)
     }
 

@@ -81,7 +81,8 @@ pub fn summarize_errors(reader: &AnalysisReader<'_>, query: &ErrorSummaryQuery) 
     let mut error_groups: Vec<ErrorGroup> = error_groups.into_values().collect();
     // Among equally frequent groups, those with an exception are closer to the root cause.
     error_groups.sort_by_key(|group| (!group.is_new, Reverse(group.spans), group.exception.is_empty()));
-    let (total_groups, spans) = (error_groups.len(), error_groups.iter().map(|group| group.spans).sum());
+    let total_groups = error_groups.len();
+    let spans = error_groups.iter().map(|group| group.spans).sum();
     error_groups.truncate(MAX_REPORTED_GROUPS);
     find_examples(reader, query.range, &mut error_groups)?;
     Ok(ErrorSummary {
@@ -230,10 +231,8 @@ fn find_examples(
 fn root_success_rate(reader: &AnalysisReader<'_>, range: TimeRange) -> Result<Proportion, QueryError> {
     let found = reader.search(range, failed(), TraceOrder::Newest, MAX_CHECKED_TRACES)?;
     let traces = id_filter(SpanField::TraceId, found.iter().map(|found| found.example.trace));
-    let (roots, functions) = (
-        traces.and(SpanFilter::without_parent()),
-        vec![count(Some(!failed())), count(None)],
-    );
+    let roots = traces.and(SpanFilter::without_parent());
+    let functions = vec![count(Some(!failed())), count(None)];
     // Group by trace, so that each trace counts once regardless of its weight.
     let by = vec![group_by(Column::Field(SpanField::TraceId))];
     let groups = reader.unfiltered().aggregate(TimeRange::ALL, roots, by, functions)?;

@@ -99,7 +99,8 @@ impl AnalysisReader<'_> {
             return Ok(1.0);
         }
         let groups = self.aggregate(range, filter, vec![group_by(weight::column())], vec![count(None)])?;
-        let (mut weights, mut spans) = (0.0, 0.0);
+        let mut weights = 0.0;
+        let mut spans = 0.0;
         for group in 0..groups.len() {
             let weight = match groups.key(group).next() {
                 Some(GroupKeyValue::Int(value)) => weight::from_int(value),
@@ -138,7 +139,8 @@ impl AnalysisReader<'_> {
         let found = found.iter().filter_map(|summary| {
             let span = summary.sets.first()?.spans.first()?;
             let text = |index: usize| span.values.get(index)?.as_ref().map(AttrValue::to_text);
-            let (service, kind) = (text(0).unwrap_or_default(), text(1).unwrap_or_default());
+            let service = text(0).unwrap_or_default();
+            let kind = text(1).unwrap_or_default();
             Some(TraceSearchHit {
                 example: ExampleSpan {
                     trace: summary.trace_id,
@@ -212,7 +214,8 @@ pub(super) fn group_timestamp(groups: &AggregateGroups, function: usize, group: 
 
 /// Matches spans whose `field` is within both bounds, inclusive.
 pub(super) fn between(field: SpanField, min: u64, max: u64) -> SpanFilter {
-    let (min, max) = (min.into(), max.into());
+    let min = min.into();
+    let max = max.into();
     SpanFilter::Test(Column::Field(field), Predicate::Int { min, max })
 }
 

@@ -30,10 +30,8 @@ pub(super) struct ExampleTraces<'s> {
 
 impl<'s> ExampleTraces<'s> {
     pub(super) fn new(all_spans: &'s [Span]) -> Self {
-        let (mut spans, mut children) = (
-            HashMap::<QualifiedSpanId, Vec<&Span>>::new(),
-            HashMap::<QualifiedSpanId, Vec<&Span>>::new(),
-        );
+        let mut spans = HashMap::<QualifiedSpanId, Vec<&Span>>::new();
+        let mut children = HashMap::<QualifiedSpanId, Vec<&Span>>::new();
         for span in all_spans {
             spans.entry((span.trace_id, span.span_id)).or_default().push(span);
             if let Some(parent) = span.parent_span_id {
@@ -60,8 +58,9 @@ impl<'s> ExampleTraces<'s> {
 
     /// Returns the spans that `top` waits for: all its descendants, except message consumers and their subtrees.
     fn blocking_descendants(&self, top: &'s Span) -> Vec<&'s Span> {
-        let (mut descendants, mut seen, mut stack) =
-            (Vec::new(), HashSet::<SpanId>::from([top.span_id]), vec![top.span_id]);
+        let mut descendants = Vec::new();
+        let mut seen = HashSet::<SpanId>::from([top.span_id]);
+        let mut stack = vec![top.span_id];
         while let Some(parent) = stack.pop() {
             let children = self.children.get(&(top.trace_id, parent)).into_iter().flatten();
             for child in children.filter(|child| child.kind != SpanKind::CONSUMER) {
@@ -148,8 +147,9 @@ fn assign_blame(
     traces: &ExampleTraces<'_>,
 ) -> BlameByCandidate {
     let examples = traces.examples(candidate);
-    let (mut blames, mut explained, example_weight) =
-        (BlameByCandidate::new(), 0.0, 1.0 / examples.len().max(1) as f64);
+    let mut blames = BlameByCandidate::new();
+    let mut explained = 0.0;
+    let example_weight = 1.0 / examples.len().max(1) as f64;
     for span in examples {
         let descendants = traces.blocking_descendants(span);
         let others = all.iter().enumerate().filter(|(_, other)| other.overlaps(candidate));
@@ -171,7 +171,8 @@ fn assign_blame(
 
 /// True if `span` is affected by `candidate` because the span itself or its descendants are affected by `other`.
 fn explains(other: &AnomalyCandidate, candidate: &AnomalyCandidate, span: &Span, descendants: &[&Span]) -> bool {
-    let (finding, other_finding) = (&candidate.finding, &other.finding);
+    let finding = &candidate.finding;
+    let other_finding = &other.finding;
     let is_affected = |span: &Span| {
         other_finding.operation.matches(span)
             && match other_finding.symptom {

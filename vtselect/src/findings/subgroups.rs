@@ -118,7 +118,8 @@ fn failed_or_slow_filter(all_series: &[OperationSeries], candidates: &[AnomalyCa
 /// Returns the values with the most evidence of a change, and the total number of values.
 fn most_changed_values(groups: &AggregateGroups, steps: TimeSteps) -> Result<(Vec<FieldValuePair>, usize), QueryError> {
     let empty = vec![Proportion::default(); steps.count()];
-    let (mut all, mut by_value) = (empty.clone(), BTreeMap::new());
+    let mut all = empty.clone();
+    let mut by_value = BTreeMap::new();
     for entry in DifferencesQuery::decode_counts(groups) {
         maybe_yield()?;
         let series = match entry.category {
@@ -135,7 +136,8 @@ fn most_changed_values(groups: &AggregateGroups, steps: TimeSteps) -> Result<(Ve
             step.hits += if entry.is_selected { entry.spans as f64 } else { 0.0 };
         }
     }
-    let (tested_values, mut found) = (by_value.len(), Vec::new());
+    let tested_values = by_value.len();
+    let mut found = Vec::new();
     for ((column, _), (value, mut series)) in by_value {
         maybe_yield()?;
         if is_sender_field(&column) {

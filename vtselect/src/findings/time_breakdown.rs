@@ -98,10 +98,8 @@ pub fn break_down_time(
         baseline = sample_similar_traces(&unfiltered, &found, query.range, &others, MAX_TRACES_PER_SIDE)?;
     }
     limit_total_spans(&mut baseline, MAX_SPANS_PER_SIDE);
-    let (current, baseline_averages) = (
-        query.average_by_operation(&found)?,
-        query.average_by_operation(&baseline)?,
-    );
+    let current = query.average_by_operation(&found)?;
+    let baseline_averages = query.average_by_operation(&baseline)?;
     let time = current.values().map(|averages| averages.time).sum();
     let on_critical_path = current.into_iter().filter(|(_, current)| current.time > 0.0);
     let operations = on_critical_path.map(|(operation, current)| OperationTime {
@@ -127,7 +125,8 @@ impl TimeBreakdownQuery<'_> {
     fn average_by_operation(&self, found: &[TraceSearchHit]) -> Result<AveragesByOperation, QueryError> {
         let ids: Vec<TraceId> = found.iter().map(|found| found.example.trace).collect();
         let traces = (self.analyze)(&ids)?;
-        let (mut averages, trace_weight) = (AveragesByOperation::new(), 1.0 / traces.len().max(1) as f64);
+        let mut averages = AveragesByOperation::new();
+        let trace_weight = 1.0 / traces.len().max(1) as f64;
         for trace in traces {
             let mut seen = BTreeSet::new();
             for (index, (span, time)) in trace.outline.spans.iter().zip(&trace.path.time).enumerate() {

@@ -105,7 +105,8 @@ impl OperationSeries {
         let mut remaining = rank * buckets.iter().map(|(count, _)| count).sum::<f64>();
         for (power, (count, sum)) in (0..BUCKET_COUNT).zip(buckets).filter(|(_, (count, _))| *count > 0.0) {
             if remaining <= count {
-                let (mean, upper_bound) = (sum / count, f64::from(power).exp2());
+                let mean = sum / count;
+                let upper_bound = f64::from(power).exp2();
                 let half_width = (upper_bound - mean).min(mean - upper_bound / 2.0).max(0.0);
                 return mean + half_width * (2.0 * remaining / count - 1.0);
             }

@@ -154,7 +154,8 @@ fn significant_differences(selected: &TraceCountsByValue, rest: &TraceCountsByVa
             .max(1) as f64)
             .ln();
     let found = selected.iter().filter_map(|(key, (value, _))| {
-        let (column, value) = (key.1.as_ref()?.0.clone(), value.clone());
+        let column = key.1.as_ref()?.0.clone();
+        let value = value.clone();
         let found = TraceValueDifference {
             service: key.0.to_string(),
             more_services: 0,
@@ -179,7 +180,8 @@ fn significant_differences(selected: &TraceCountsByValue, rest: &TraceCountsByVa
 /// Keeps the first value of each field of a service, and lists each value only for its first service. A region, for
 /// example, is the same for all services.
 fn deduplicate(found: impl Iterator<Item = TraceValueDifference>) -> Vec<TraceValueDifference> {
-    let (mut fields, mut values) = (BTreeSet::new(), Vec::<TraceValueDifference>::new());
+    let mut fields = BTreeSet::new();
+    let mut values = Vec::<TraceValueDifference>::new();
     for found in found.filter(|found| fields.insert((found.service.clone(), found.value.column.clone()))) {
         match values.iter_mut().find(|known| known.value == found.value) {
             Some(known) => known.more_services += 1,

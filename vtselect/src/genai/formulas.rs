@@ -175,7 +175,8 @@ fn first_token_event_seconds() -> SpanExpr {
         .map(Arc::from)
         .collect();
     let is_token = SpanFilter::Test(event(EventField::Name), Predicate::Text(TextMatch::In(names)));
-    let (time, start) = (event(EventField::Time), Column::Field(SpanField::Start));
+    let time = event(EventField::Time);
+    let start = Column::Field(SpanField::Start);
     let is_later = SpanFilter::compare(time.clone(), CompareOp::AtLeast, start.clone());
     let nanos = arithmetic(time.into(), ArithmeticOp::Subtract, start.into());
     let seconds = arithmetic(nanos, ArithmeticOp::Divide, constant(1e9));

@@ -159,7 +159,8 @@ fn sort_by_precedence(models: &[ModelPrice]) -> Result<Vec<(&ModelPrice, Option<
             models.len()
         ));
     }
-    let (mut ordered, mut seen) = (Vec::with_capacity(models.len()), BTreeSet::new());
+    let mut ordered = Vec::with_capacity(models.len());
+    let mut seen = BTreeSet::new();
     for (number, model) in (1..).zip(models) {
         let entry_error = |reason: &str| format!("[[model]] {number} (match = {:?}): {reason}", model.pattern);
         model.validate().map_err(|reason| entry_error(&reason))?;
@@ -225,6 +226,7 @@ fn rate(models: &[(&ModelPrice, Option<Date>)], price: fn(&ModelPrice) -> Option
 }
 
 fn starts_on_or_after(day: Date) -> SpanFilter {
-    let (min, max) = (i128::from(day.0) * i128::from(NANOS_PER_DAY), u64::MAX.into());
+    let min = i128::from(day.0) * i128::from(NANOS_PER_DAY);
+    let max = u64::MAX.into();
     SpanFilter::Test(Column::Field(SpanField::Start), Predicate::Int { min, max })
 }

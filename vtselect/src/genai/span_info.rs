@@ -82,7 +82,8 @@ impl GenAiSpanInfo {
             _ => None,
         };
         let count = |field| number(field).map(|number| number as u64);
-        let (operation, conversation) = (text(GenAiField::Operation), text(GenAiField::Conversation));
+        let operation = text(GenAiField::Operation);
+        let conversation = text(GenAiField::Conversation);
         if operation.is_none() && conversation.is_none() {
             return None;
         }

@@ -84,7 +84,8 @@ pub(crate) fn format(nanos: i64) -> String {
         };
         return format!("{sign}{}{unit}", format_decimal(nanos, scale));
     }
-    let (minutes, rest) = (nanos / 60_000_000_000, nanos % 60_000_000_000);
+    let minutes = nanos / 60_000_000_000;
+    let rest = nanos % 60_000_000_000;
     let seconds = format_decimal(rest, 1_000_000_000);
     match (minutes / 60, minutes % 60) {
         (0, 0) => format!("{sign}{seconds}s"),
@@ -95,7 +96,8 @@ pub(crate) fn format(nanos: i64) -> String {
 
 /// Formats `nanos / scale` without trailing zeros.
 fn format_decimal(nanos: u64, scale: u64) -> String {
-    let (whole, fraction) = (nanos / scale, nanos % scale);
+    let whole = nanos / scale;
+    let fraction = nanos % scale;
     if fraction == 0 {
         return whole.to_string();
     }

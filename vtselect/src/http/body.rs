@@ -64,9 +64,11 @@ mod tests {
     #[tokio::test]
     async fn concurrent_bodies_share_one_memory_limit() {
         let memory = Arc::new(QueryMemoryPool::new(1_000, 1_000, 1_000, "--memory", None));
-        let (read, resume) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
+        let read = Arc::new(Notify::new());
+        let resume = Arc::new(Notify::new());
         let handler = post({
-            let (read, resume) = (read.clone(), resume.clone());
+            let read = read.clone();
+            let resume = resume.clone();
             async move |body: Body| {
                 let body = read_body(body, 2_000, "form")
                     .await

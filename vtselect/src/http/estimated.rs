@@ -28,7 +28,8 @@ pub fn track_estimated(flag: &DownsampledFlag) {
 /// counted spans in a downsampled partition.
 pub async fn with_estimated_header<T>(work: impl Future<Output = T>) -> (T, HeaderMap) {
     let marked = async {
-        let (output, mut headers) = (work.await, HeaderMap::new());
+        let output = work.await;
+        let mut headers = HeaderMap::new();
         if MARKS.with(|flags| flags.borrow().iter().any(DownsampledFlag::is_set)) {
             headers.insert(ESTIMATED_HEADER, HeaderValue::from_static("true"));
         }

@@ -115,7 +115,8 @@ const MAX_INDENT_DEPTH: usize = 32;
 pub fn pretty(compact: &[u8], indent: usize) -> Vec<u8> {
     let mut out = Vec::with_capacity(compact.len() * 2);
     let mut depth = 0usize;
-    let (mut in_string, mut in_escape) = (false, false);
+    let mut in_string = false;
+    let mut in_escape = false;
     let line = |out: &mut Vec<u8>, depth: usize| {
         out.push(b'\n');
         out.resize(out.len() + depth.min(MAX_INDENT_DEPTH) * indent, b' ');

@@ -157,12 +157,13 @@ impl JaegerApiError {
 
     /// Like `trace_not_found`, but adds a hint if the id looks truncated.
     pub(crate) fn trace_not_found_with_hint(id: TraceId) -> Self {
-        match id.0.starts_with(&[0; 8]) {
-            true => Self::new(
+        if id.0.starts_with(&[0; 8]) {
+            Self::new(
                 StatusCode::NOT_FOUND,
                 "trace not found: most ids have 32 digits, but this one has at most 16; check that it is not truncated",
-            ),
-            false => Self::trace_not_found(),
+            )
+        } else {
+            Self::trace_not_found()
         }
     }
 }

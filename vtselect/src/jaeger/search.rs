@@ -204,7 +204,8 @@ fn limit(query: &UrlParams, max_traces: usize) -> Result<usize, JaegerApiError> 
 }
 
 fn trace_ids(query: &UrlParams, max_traces: usize) -> Result<Vec<TraceId>, JaegerApiError> {
-    let (mut ids, mut seen) = (Vec::new(), HashSet::new());
+    let mut ids = Vec::new();
+    let mut seen = HashSet::new();
     for text in query.all("traceID") {
         let id = parse_trace_id(text)
             .map_err(|e| JaegerApiError::bad_request(format!("cannot parse traceID param: {e}")))?;

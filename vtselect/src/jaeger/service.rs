@@ -9,9 +9,10 @@ const UNKNOWN_SERVICE: &str = "unknown_service";
 /// Returns the display name for a stored service name.
 pub(crate) fn display_name<'n>(stored: impl Into<Cow<'n, str>>) -> Cow<'n, str> {
     let stored = stored.into();
-    match stored.is_empty() {
-        true => Cow::Borrowed(UNKNOWN_SERVICE),
-        false => stored,
+    if stored.is_empty() {
+        Cow::Borrowed(UNKNOWN_SERVICE)
+    } else {
+        stored
     }
 }
 

@@ -187,7 +187,8 @@ fn type_error(parameter: &ToolParameter, value: &Value) -> ToolError {
 
 fn unknown_argument_error(tool: &McpTool, name: &str, arguments: &Map<String, Value>) -> ToolError {
     let known: Vec<&str> = tool.parameters.iter().map(|parameter| parameter.name).collect();
-    let (name, valid_names) = (quoted(name, MAX_NAME_BYTES), known.join(", "));
+    let name = quoted(name, MAX_NAME_BYTES);
+    let valid_names = known.join(", ");
     let tool_error = ToolError::new(format!(
         "{} has no argument {name}. Valid arguments: {valid_names}.",
         tool.name

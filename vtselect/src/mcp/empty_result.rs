@@ -34,7 +34,8 @@ pub(super) fn explain(
     fallback_message: &str,
 ) -> ToolResult {
     call.session.partial().check_empty_result()?;
-    let (range, from_stages) = (selection.range, stage_conditions(selection));
+    let range = selection.range;
+    let from_stages = stage_conditions(selection);
     let selection_filters = with_filters(selection.conditions.clone())?;
     let combined_filter = selection_filters
         .iter()
@@ -138,7 +139,8 @@ fn suggest_time_range(
     newest_start: UnixNanos,
     subject: &str,
 ) {
-    let (started, now) = (render::format_time(newest_start), render::format_time(call.now));
+    let started = render::format_time(newest_start);
+    let now = render::format_time(call.now);
     report.push_line(format!("The newest {subject} started at {started}. It is now {now}."));
     let end = newest_start.0.saturating_add(SECOND_NANOS);
     let start = end.saturating_sub((range.end.0 - range.start.0).max(SECOND_NANOS));

@@ -39,7 +39,9 @@ fn needs_escape(ch: char, next: Option<&char>) -> bool {
 /// Quotes a prefix of `text` as a TraceQL literal with at most `max_bytes` between the quotes. Also returns the number
 /// of characters in the prefix.
 pub(super) fn quote_prefix(text: &str, max_bytes: usize) -> (String, usize) {
-    let (mut out, mut char_count, mut chars) = (String::from('"'), 0, text.chars().peekable());
+    let mut out = String::from('"');
+    let mut char_count = 0;
+    let mut chars = text.chars().peekable();
     while let Some(ch) = chars.next() {
         let before = out.len();
         match ch {
@@ -72,7 +74,8 @@ pub(super) fn quoted(text: &str, max_bytes: usize) -> String {
 
 /// Replaces hidden characters and delimiters with JSON escapes.
 pub(super) fn escape_hidden(text: &str) -> String {
-    let (mut out, mut chars) = (String::with_capacity(text.len()), text.chars().peekable());
+    let mut out = String::with_capacity(text.len());
+    let mut chars = text.chars().peekable();
     while let Some(ch) = chars.next() {
         if !needs_escape(ch, chars.peek()) {
             out.push(ch);
@@ -247,7 +250,8 @@ pub(super) fn closest_match<T>(
     let name_words = Some(name).filter(|name| name.len() <= MAX_VALUE_BYTES).map(words)?;
     let similarity = |other: &str| {
         let other = words(other);
-        let (joined_name, joined_other) = (name_words.concat(), other.concat());
+        let joined_name = name_words.concat();
+        let joined_other = other.concat();
         let edit_similarity = strsim::normalized_damerau_levenshtein(&joined_name, &joined_other);
         let is_superset = joined_name.len() >= 3
             && (joined_other.contains(&joined_name) || name_words.iter().all(|word| other.contains(word)));

@@ -51,10 +51,8 @@ impl ToolSpanSelection {
                 .map(|string_constant| TraceQlLiteral::Str(string_constant.into()))
         };
         let failed = arguments.boolean("failed");
-        let (equal, status) = (
-            CompareOp::Equal,
-            failed.map(|_| TraceQlLiteral::Status(StatusCode::ERROR)),
-        );
+        let equal = CompareOp::Equal;
+        let status = failed.map(|_| TraceQlLiteral::Status(StatusCode::ERROR));
         let status_op = if failed == Some(false) {
             CompareOp::NotEqual
         } else {

@@ -157,7 +157,8 @@ impl PendingCallExemplar {
     /// Returns a filter that its span matches.
     fn filter(&self) -> SpanFilter {
         let within = |field, min: i64, max: i64| {
-            let (min, max) = (min.into(), max.into());
+            let min = min.into();
+            let max = max.into();
             SpanFilter::Test(Column::Field(field), Predicate::Int { min, max })
         };
         SpanFilter::And(vec![

@@ -66,7 +66,8 @@ pub(super) fn prettify_query(text: &str) -> Result<String, PromApiError> {
 
 /// Replaces each string literal and comment with a space, following the parser's lexical rules.
 fn strip_strings_and_comments(query: &str) -> String {
-    let (mut stripped, mut chars) = (String::with_capacity(query.len()), query.chars());
+    let mut stripped = String::with_capacity(query.len());
+    let mut chars = query.chars();
     while let Some(char) = chars.next() {
         match char {
             '"' | '\'' | '`' => skip_string(&mut chars, char),

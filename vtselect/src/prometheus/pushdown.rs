@@ -47,7 +47,8 @@ fn enum_filter(column: &Column, known: impl Iterator<Item = (i32, String)>, matc
         return SpanFilter::All;
     }
     let test = |number: i128| {
-        let (min, max) = (number, number);
+        let min = number;
+        let max = number;
         SpanFilter::Test(column.clone(), Predicate::Int { min, max })
     };
     SpanFilter::any(matching.into_iter().map(test).collect())
@@ -126,7 +127,8 @@ mod tests {
     #[test]
     fn kind_and_status_matchers_become_integer_filters() {
         let number = |field, number: i128| {
-            let (min, max) = (number, number);
+            let min = number;
+            let max = number;
             SpanFilter::Test(Column::Field(field), Predicate::Int { min, max })
         };
         let kind = |kind: SpanKind| number(SpanField::Kind, kind.0.into());

@@ -139,7 +139,8 @@ impl MetricSelection {
         tenant: TenantId,
         attributes: &AttributeLabels,
     ) -> Result<PlannedSelection, QueryError> {
-        let (mut labels, mut by) = (Vec::new(), Vec::new());
+        let mut labels = Vec::new();
+        let mut by = Vec::new();
         for name in self.required_labels(attributes) {
             let Some(source) = label::label_source(self.metric.family, &name, attributes) else {
                 continue;

@@ -176,7 +176,8 @@ mod tests {
         let fixture = SharedPlanFixture::new();
         let first = fixture.spawn_request();
         fixture.wait_for_execution().await;
-        let (second, third) = (fixture.spawn_request(), fixture.spawn_request());
+        let second = fixture.spawn_request();
+        let third = fixture.spawn_request();
         fixture.wait_for_waiters(3).await;
         second.abort();
         fixture.wait_for_waiters(2).await;

@@ -123,11 +123,12 @@ impl SpanSource for SlowSpanSource {
 async fn send_request(router: &Router, path: &str, params: &[(&str, &str)], post: bool) -> (u16, Value) {
     let query = Serializer::new(String::new()).extend_pairs(params).finish();
     let path = format!("/select/prometheus/api/v1/{path}");
-    let request = match post {
-        true => Request::post(path)
+    let request = if post {
+        Request::post(path)
             .header("content-type", "application/x-www-form-urlencoded")
-            .body(Body::from(query)),
-        false => Request::get(format!("{path}?{query}")).body(Body::empty()),
+            .body(Body::from(query))
+    } else {
+        Request::get(format!("{path}?{query}")).body(Body::empty())
     };
     let response = router.clone().oneshot(request.unwrap()).await.unwrap();
     let status = response.status().as_u16();
@@ -143,9 +144,10 @@ async fn fetch_data(router: &Router, path: &str, params: &[(&str, &str)]) -> Val
         (200, &json!("success")),
         "{params:?}: {response}"
     );
-    let posted = match path.starts_with("label/") || path == "metadata" {
-        true => response.clone(),
-        false => send_request(router, path, params, true).await.1,
+    let posted = if path.starts_with("label/") || path == "metadata" {
+        response.clone()
+    } else {
+        send_request(router, path, params, true).await.1
     };
     assert_eq!(posted, response, "the same in a form");
     response["data"].clone()
@@ -443,7 +445,8 @@ async fn target_info_includes_all_resource_attributes() {
     });
     assert_series(&router, "traces_target_info", &[(expected, 1.0)]).await;
     assert_series(&router, "count(traces_target_info)", &[(json!({}), 1.0)]).await;
-    let (start, end) = (START.to_string(), END.to_string());
+    let start = START.to_string();
+    let end = END.to_string();
     let params = [("match[]", "traces_target_info"), ("start", &start), ("end", &end)];
     assert_eq!(
         fetch_data(&router, "label/job/values", &params).await,

@@ -90,7 +90,8 @@ impl QueryRunner {
     pub fn new(config: &SelectConfig, source: Arc<dyn SpanSource>, pool: Arc<QueryThreadPool>) -> Self {
         describe_metrics();
         let max_concurrent = config.concurrent_requests();
-        let (total_limit, per_query_limit) = (config.search_max_memory, config.search_max_memory_per_query);
+        let total_limit = config.search_max_memory;
+        let per_query_limit = config.search_max_memory_per_query;
         let available_memory = available_memory_excluding(config.non_query_memory);
         let memory = QueryMemoryPool::new(
             total_limit.as_usize(),
@@ -528,7 +529,8 @@ mod tests {
             ..SelectConfig::default()
         });
         let begin = || runner.begin(TenantId::default(), None, request());
-        let (large, next) = (begin().await.unwrap(), begin().await.unwrap());
+        let large = begin().await.unwrap();
+        let next = begin().await.unwrap();
         large.context().reserve(64 << 20, "a test").unwrap();
         next.context().reserve(1 << 20, "a test").unwrap();
         let rejected = next.context().reserve(1 << 20, "a test");

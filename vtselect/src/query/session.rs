@@ -108,7 +108,8 @@ impl QuerySession {
         self.prices.apply(&mut plan);
         let parts = self.source.query(plan, self.context.child()).await;
         let parts = parts.inspect_err(|error| self.running.log_failure(error))?;
-        let (running, hides_scan_stats) = (self.running.clone(), self.hides_scan_stats);
+        let running = self.running.clone();
+        let hides_scan_stats = self.hides_scan_stats;
         let parts = parts.map_ok(move |part| redact_scan_stats(part, hides_scan_stats));
         Ok(Box::pin(parts.inspect_err(move |error| running.log_failure(error))))
     }

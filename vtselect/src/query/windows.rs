@@ -99,7 +99,8 @@ impl SlidingWindows {
 
     /// Returns the greatest common divisor of width and step.
     fn interval_length(&self) -> u64 {
-        let (mut a, mut b) = (self.step.max(1), self.width.max(1));
+        let mut a = self.step.max(1);
+        let mut b = self.width.max(1);
         while b != 0 {
             (a, b) = (b, a % b);
         }
@@ -205,7 +206,8 @@ impl<'q> WindowQuantiles<'q> {
     fn slide(self, count: usize, fraction: f64) -> Result<Vec<Option<f64>>, QueryError> {
         let numbers = self.0.iter().flat_map(|(_, values)| values.numbers());
         let mut current = SlidingQuantiles::new(numbers.map(|(number, _)| number));
-        let (mut entering, mut leaving) = (self.0.iter().peekable(), self.0.iter().peekable());
+        let mut entering = self.0.iter().peekable();
+        let mut leaving = self.0.iter().peekable();
         let mut quantiles = Vec::new();
         for window in 0..count {
             maybe_yield()?;
@@ -347,8 +349,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_cancelled_query_computes_no_further_windows() {
-        let (pool, query) = (QueryThreadPool::new("test", 1).unwrap(), QueryContext::unlimited());
-        let (canceler, context) = (query.clone(), query.clone());
+        let pool = QueryThreadPool::new("test", 1).unwrap();
+        let query = QueryContext::unlimited();
+        let canceler = query.clone();
+        let context = query.clone();
         let work = move || {
             let one = quantile(&[1]);
             let mut times = WindowQuantiles::default();

@@ -45,7 +45,8 @@ pub(super) fn describe(
             let downsampled = state.days.get(day);
             let (before, after) =
                 downsampled.map_or((0, 0), |partition| (partition.spans_before, partition.spans_after));
-            let (day, deleted) = (Date(*day), before.saturating_sub(after));
+            let day = Date(*day);
+            let deleted = before.saturating_sub(after);
             Ok(format!(
                 "Partition {day}: the {deleted} spans that were not retained are permanently deleted, and {after} remain. This cannot be \
                  undone."
@@ -134,7 +135,8 @@ fn describe_disable(state: &DownsamplingState) -> String {
 }
 
 fn describe_rules(rules: &RetentionRules, stores: &ClusterDownsamplingView, inventory: &PartitionInventory) -> String {
-    let (full_days, today) = (rules.full_days, stores.today());
+    let full_days = rules.full_days;
+    let today = stores.today();
     let names: Vec<&str> = rules.keep.iter().map(|rule| rule.name.as_str()).collect();
     let names = match names.as_slice() {
         [] => "there are none".to_owned(),

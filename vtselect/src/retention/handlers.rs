@@ -137,10 +137,8 @@ pub(super) async fn try_rules(
 ) -> Result<Json<RulesTrialResponse>, RetentionApiError> {
     AuditContext::from_extensions(request.extensions()).mark_read_only();
     let (caller, RulesTrialBody { rules, day }) = read_json(request).await?;
-    let (rules, day) = (
-        api.parse_rules(rules).await?,
-        day.as_deref().map(parse_day).transpose()?,
-    );
+    let rules = api.parse_rules(rules).await?;
+    let day = day.as_deref().map(parse_day).transpose()?;
     Ok(Json(api.run_trial(&caller, &rules, day).await?))
 }
 
@@ -302,12 +300,13 @@ impl RetentionApi {
                 }
             }
         }
-        match failures.is_empty() {
-            true => Ok(Json(DownsamplingResponse { effect, done: !dry_run })),
-            false => Err(conflict(format!(
+        if failures.is_empty() {
+            Ok(Json(DownsamplingResponse { effect, done: !dry_run }))
+        } else {
+            Err(conflict(format!(
                 "{}. All other partitions were processed",
                 failures.join("; ")
-            ))),
+            )))
         }
     }
 

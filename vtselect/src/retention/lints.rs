@@ -113,7 +113,8 @@ pub(super) fn check_dropped_rules(rules: &RetentionRules, current: Option<&Reten
 
 /// Warns about the string literals of a rule that no span of `day` matches.
 pub(super) fn check_unmatched_literals(rule: &RetentionRule, unmatched: &RuleLiterals, day: Date) -> Option<String> {
-    let (name, literals) = (&rule.name, unmatched.keys().map(|text| format!("{text:?}")));
+    let name = &rule.name;
+    let literals = unmatched.keys().map(|text| format!("{text:?}"));
     let literals = join_truncated(&literals.collect::<Vec<_>>());
     (!unmatched.is_empty())
         .then(|| format!("rule {name:?} looks for {literals}, but no span of {day} has such a value in that field"))
@@ -143,7 +144,8 @@ pub(super) fn check_unknown_attributes(rule: &RetentionRule, stored: &StoredAttr
     let warning = |key: &Arc<str>| {
         let suggestion = most_similar_key(key, stored)
             .map(|(level, key)| format!("; a similar attribute {key:?} exists on {}", level_plural(*level)));
-        let (name, suggestion) = (&rule.name, suggestion.unwrap_or_default());
+        let name = &rule.name;
+        let suggestion = suggestion.unwrap_or_default();
         format!("rule {name:?} uses the attribute {key:?}, which no stored span has in that scope{suggestion}")
     };
     referenced.keys().map(warning).collect()
@@ -220,7 +222,8 @@ mod tests {
 
     #[test]
     fn a_dropped_rule_is_reported() {
-        let (current, mut new) = (rules("{ status = error }", ""), rules("{ status = error }", ""));
+        let current = rules("{ status = error }", "");
+        let mut new = rules("{ status = error }", "");
         new.keep[0].name = "renamed".to_owned();
         assert_eq!(check_dropped_rules(&new, Some(&current)), None);
         assert_eq!(

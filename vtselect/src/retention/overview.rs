@@ -172,7 +172,8 @@ impl ClusterDownsamplingView {
 
     /// Returns each distinct problem once, with the first node that reports it.
     fn warnings(&self) -> Vec<OverviewWarning> {
-        let (mut warnings, mut seen) = (Vec::new(), BTreeSet::new());
+        let mut warnings = Vec::new();
+        let mut seen = BTreeSet::new();
         let mut warn = |runbook, summary: &str, node: Option<&StoreDownsamplingReport>, reason: Option<&String>| {
             if let Some(reason) = reason.filter(|reason| seen.insert((runbook, (*reason).clone()))) {
                 let reason = node.map_or_else(|| reason.clone(), |node| with_node_name(node, reason));
@@ -298,7 +299,8 @@ impl RetentionOverviewResponse {
         inventory: &PartitionInventory,
         prices: &StoragePrices,
     ) -> Self {
-        let (state, tiering) = (stores.downsampling(), stores.tiering());
+        let state = stores.downsampling();
+        let tiering = stores.tiering();
         let cold_days = tiering.iter().flat_map(|tiering| tiering.days.keys());
         // Downsampling may have left a partition empty, and can still be undone for it.
         let undoable = state
@@ -318,7 +320,8 @@ impl RetentionOverviewResponse {
         let days: Vec<PartitionOverviewRow> = days.collect();
         let class_row = |kept| {
             let days_in_class = || days.iter().filter(move |day| day.kept == kept);
-            let (days, size) = (days_in_class().count(), StorageFootprint::sum(days_in_class(), prices));
+            let days = days_in_class().count();
+            let size = StorageFootprint::sum(days_in_class(), prices);
             (days > 0).then_some(StorageClassRow { kept, days, size })
         };
         let unresponsive = stores.nodes.iter().filter(|node| node.report.is_err());
@@ -422,8 +425,9 @@ fn status_note(day: u32, stores: &ClusterDownsamplingView) -> Option<String> {
     }
     let rules = state.rules.as_ref().filter(|_| stores.awaits_downsampling(day))?;
     let due = day.saturating_add(rules.full_days).saturating_add(1);
-    Some(match stores.today() >= due {
-        true => "waiting to be downsampled".to_owned(),
-        false => format!("to be downsampled on {}", Date(due)),
+    Some(if stores.today() >= due {
+        "waiting to be downsampled".to_owned()
+    } else {
+        format!("to be downsampled on {}", Date(due))
     })
 }

@@ -52,22 +52,24 @@ struct RestPolicyToml {
 pub(super) fn parse(text: &str, prices: &ModelPrices) -> Result<RetentionRules, String> {
     let file: RetentionRulesToml = toml::from_str(text).map_err(|error| toml_error(text, &error))?;
     let line = |offset: usize| 1 + text.bytes().take(offset).filter(|byte| *byte == b'\n').count();
-    let rest = file.rest.ok_or_else(|| match file.keep.is_empty() {
-        true => {
+    let rest = file.rest.ok_or_else(|| {
+        if file.keep.is_empty() {
             format!(
                 "the file is empty. To disable downsampling, run `vtctl downsampling off`. Example rules:\n{EXAMPLE}"
             )
+        } else {
+            format!("`rest` is missing; it defines what happens to traces that match no rule:\n{EXAMPLE}")
         }
-        false => format!("`rest` is missing; it defines what happens to traces that match no rule:\n{EXAMPLE}"),
     })?;
     if file.keep.len() > RetentionRules::MAX_RULES {
         return Err(format!("there can be at most {} rules", RetentionRules::MAX_RULES));
     }
     let mut keep: Vec<RetentionRule> = Vec::new();
     for rule in &file.keep {
-        let compiled = match keep.iter().any(|earlier| earlier.name == *rule.name.get_ref()) {
-            true => Err("an earlier rule has the same name".to_owned()),
-            false => rule.compile(prices),
+        let compiled = if keep.iter().any(|earlier| earlier.name == *rule.name.get_ref()) {
+            Err("an earlier rule has the same name".to_owned())
+        } else {
+            rule.compile(prices)
         };
         let name: String = rule.name.get_ref().chars().take(MAX_NAME_BYTES).collect();
         keep.push(
@@ -87,7 +89,8 @@ pub(super) fn parse(text: &str, prices: &ModelPrices) -> Result<RetentionRules, 
 }
 
 fn parse_full_days(full: Period) -> Result<u32, String> {
-    let (seconds, min_days) = (full.as_duration().as_secs(), RetentionRules::MIN_FULL_DAYS);
+    let seconds = full.as_duration().as_secs();
+    let min_days = RetentionRules::MIN_FULL_DAYS;
     let days = u32::try_from(seconds / SECONDS_PER_DAY).ok();
     let days = days.filter(|days| *days >= min_days && seconds.is_multiple_of(SECONDS_PER_DAY));
     days.ok_or_else(|| {

@@ -84,10 +84,8 @@ impl RetentionBreakdown {
     /// Adds a tenant's sample, scaled up to the tenant's `stored` totals.
     pub(super) fn add_scaled(&mut self, mut sample: Self, stored: UsageTotals) {
         let ratio = |all: u64, part: f64| if part > 0.0 { all as f64 / part } else { 0.0 };
-        let (spans, bytes) = (
-            ratio(stored.spans, sample.all.spans),
-            ratio(stored.bytes, sample.all.bytes),
-        );
+        let spans = ratio(stored.spans, sample.all.spans);
+        let bytes = ratio(stored.bytes, sample.all.bytes);
         for (sum, part) in self.each_mut().zip(sample.each_mut()) {
             sum.traces += part.traces * spans;
             sum.spans += part.spans * spans;
@@ -312,7 +310,8 @@ impl DaySampler<'_> {
             spans: usage.spans as f64,
             bytes: usage.bytes as f64,
         };
-        let (breakdown, mut is_matched) = (&mut result.breakdown, false);
+        let breakdown = &mut result.breakdown;
+        let mut is_matched = false;
         breakdown.all.add(volume, 1.0);
         for (sum, ids) in breakdown.by_rule.iter_mut().zip(matches_by_rule) {
             if ids.contains(&trace.trace_id) {

@@ -134,7 +134,8 @@ mod tests {
 
     #[test]
     fn the_sample_stays_within_its_bounds() {
-        let (mut kept, spans) = (RetainedTraceSample::default(), 1_000);
+        let mut kept = RetainedTraceSample::default();
+        let spans = 1_000;
         for number in 1..=5_000_u128 {
             let usage = UsageTotals {
                 spans,

@@ -84,7 +84,8 @@ impl RetentionApi {
         rules: &RetentionRules,
         day: Option<Date>,
     ) -> Result<RulesTrialResponse, RetentionApiError> {
-        let (stores, inventory) = (self.fetch_reports().await?, self.fetch_inventory(caller, false).await?);
+        let stores = self.fetch_reports().await?;
+        let inventory = self.fetch_inventory(caller, false).await?;
         let all_tenants: BTreeSet<TenantId> = inventory.0.values().flat_map(BTreeMap::keys).copied().collect();
         let mut trial = RulesTrialResponse {
             outcome: None,
@@ -128,11 +129,9 @@ impl RetentionApi {
         trial: &mut RulesTrialResponse,
     ) -> Result<(), RetentionApiError> {
         let spans: u64 = tenants.values().map(|usage| usage.spans).sum();
-        let (mut breakdown, mut kept, mut spans_read) = (
-            RetentionBreakdown::new(rules.keep.len()),
-            RetainedTraceSample::default(),
-            0.0,
-        );
+        let mut breakdown = RetentionBreakdown::new(rules.keep.len());
+        let mut kept = RetainedTraceSample::default();
+        let mut spans_read = 0.0;
         let mut observations = vec![RuleObservations::default(); rules.keep.len()];
         let reader = |tenant: &TenantId| TrialQueryRunner {
             runner: &self.runner,
@@ -173,7 +172,8 @@ impl RetentionApi {
         spans_read: u64,
     ) -> TrialOutcome {
         let figures = |volume: TraceVolume| {
-            let (spans, bytes) = (volume.spans.round() as u64, volume.bytes.round() as u64);
+            let spans = volume.spans.round() as u64;
+            let bytes = volume.bytes.round() as u64;
             TrialFigures {
                 traces: (volume.traces.round() as u64).max(u64::from(spans > 0)),
                 spans,
@@ -181,7 +181,8 @@ impl RetentionApi {
                 monthly_cost: self.prices.disk_cost(bytes),
             }
         };
-        let (kept, mut saved) = (breakdown.kept(), breakdown.all);
+        let kept = breakdown.kept();
+        let mut saved = breakdown.all;
         saved.add(kept, -1.0);
         let rule_figures = rules
             .keep
@@ -245,7 +246,8 @@ async fn observe_rules(
     sample: &DaySampleResult,
     rules: &mut [RuleObservations],
 ) -> Result<(), RetentionApiError> {
-    let (reader, keys) = (sampler.reader, fetch_attribute_keys(sampler.reader).await?);
+    let reader = sampler.reader;
+    let keys = fetch_attribute_keys(sampler.reader).await?;
     for ((rule, search), volume) in rules.iter_mut().zip(sampler.searches).zip(&sample.breakdown.by_rule) {
         let Some(search) = search else { continue };
         rule.keys.extend(keys.iter().cloned());

@@ -42,9 +42,10 @@ pub(super) fn encode_message<M: Message + Serialize>(
 
 /// Finishes the session and returns the HTTP response.
 pub(super) fn finish_response(session: TempoSession, is_protobuf: bool, body: Vec<u8>) -> Response {
-    let content_type = match is_protobuf {
-        true => "application/protobuf",
-        false => "application/json",
+    let content_type = if is_protobuf {
+        "application/protobuf"
+    } else {
+        "application/json"
     };
     let partial = session.is_partial();
     session.finish();

@@ -39,10 +39,8 @@ pub(crate) async fn find_traces(
     text: &str,
     options: SummariesQuery,
 ) -> Result<Vec<TraceSummary>, QueryApiError<PlainTextFormat>> {
-    let (session, query) = (
-        Arc::new(session),
-        parse_traceql(text).map_err(TempoApiError::into_format)?,
-    );
+    let session = Arc::new(session);
+    let query = parse_traceql(text).map_err(TempoApiError::into_format)?;
     let traces = find_trace_summaries(session.clone(), (tenant, range), query, options).await?;
     session.mark_completed();
     Ok(traces)

@@ -132,10 +132,8 @@ impl TraceQlLinkResolver<'_> {
                 SpansetExpr::Pipeline(stages) => return self.resolve_stages(stages).await.map(SpansetExpr::Pipeline),
                 SpansetExpr::Combined(op, sides) => (op, *sides),
             };
-            let (left, right) = (
-                self.resolve_spanset(sides.0).await?,
-                self.resolve_spanset(sides.1).await?,
-            );
+            let left = self.resolve_spanset(sides.0).await?;
+            let right = self.resolve_spanset(sides.1).await?;
             match op {
                 SpansetOp::Linked(link, sides) => {
                     let found = self.resolve_link_op(link, sides, left, right).await?;
@@ -231,13 +229,14 @@ impl TraceQlLinkResolver<'_> {
 
 fn check_limits(ids: &SpanIdsByTrace, side: &SpansetExpr) -> Result<(), TempoApiError> {
     let spans: usize = ids.values().map(BTreeSet::len).sum();
-    match ids.len() > MAX_LINKED_TRACES || spans > MAX_LINKED_SPANS {
-        true => Err(TempoApiError::bad_request(format!(
+    if ids.len() > MAX_LINKED_TRACES || spans > MAX_LINKED_SPANS {
+        Err(TempoApiError::bad_request(format!(
             "links are followed for at most {MAX_LINKED_SPANS} spans of {MAX_LINKED_TRACES} traces, and {} matches more: narrow the filter or the \
              time range",
             quote_fragment(side)
-        ))),
-        false => Ok(()),
+        )))
+    } else {
+        Ok(())
     }
 }
 

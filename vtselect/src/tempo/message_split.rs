@@ -28,7 +28,9 @@ pub(super) fn split_range_response(mut response: QueryRangeResponse) -> Vec<Quer
 
 /// Splits `items` into one batch per message, keeping their order. Returns one empty batch if there are no items.
 fn split_by_size<M: Message>(items: Vec<M>) -> Vec<Vec<M>> {
-    let (mut batches, mut current, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut batches = Vec::new();
+    let mut current = Vec::new();
+    let mut bytes = 0;
     for item in items {
         let length = item.encoded_len();
         if bytes > 0 && bytes + length > TARGET_MESSAGE_BYTES {

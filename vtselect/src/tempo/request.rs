@@ -149,7 +149,8 @@ impl TempoCall {
 
     /// Returns the range from `start` to `end`, including the whole second of `end`. A missing bound is unlimited.
     pub(super) fn range(&self) -> Result<TimeRange, TempoApiError> {
-        let (start, end) = (self.unix_seconds("start")?, self.unix_seconds("end")?);
+        let start = self.unix_seconds("start")?;
+        let end = self.unix_seconds("end")?;
         if let (Some(start), Some(end)) = (start, end)
             && end <= start
         {

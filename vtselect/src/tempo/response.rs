@@ -41,7 +41,8 @@ pub(super) struct TempoQueryProgress {
 impl TempoQueryProgress {
     /// Returns the progress of a finished query that ran in one part.
     pub(super) fn complete(stats: ScanStats, partial: bool) -> Self {
-        let (completed_parts, total_parts) = (1, 1);
+        let completed_parts = 1;
+        let total_parts = 1;
         Self {
             stats,
             completed_parts,
@@ -92,9 +93,10 @@ impl From<TempoQueryProgress> for MetadataMetrics {
 
 /// Encodes `message` in the format that the call accepts.
 pub(super) fn encode_response<M: Message + Serialize>(call: &TempoCall, message: &M, partial: bool) -> Response {
-    let response = match call.wants_protobuf {
-        true => ([(CONTENT_TYPE, "application/protobuf")], message.encode_to_vec()).into_response(),
-        false => Json(message).into_response(),
+    let response = if call.wants_protobuf {
+        ([(CONTENT_TYPE, "application/protobuf")], message.encode_to_vec()).into_response()
+    } else {
+        Json(message).into_response()
     };
     mark_partial(response, partial)
 }

@@ -63,14 +63,16 @@ impl RunningTempoSearch {
             Some(0) => usize::MAX,
             Some(spans_per_set) => spans_per_set,
         };
-        let (query, tags) = (call.params.get("q"), call.params.get("tags"));
+        let query = call.params.get("q");
+        let tags = call.params.get("tags");
         if query.is_some() && tags.is_some() {
             return Err(TempoApiError::bad_request("either q or tags may be given, not both"));
         }
         let query = query.map(parse_traceql).transpose()?;
         // Zero means no limit. Clients send it when the field is unset.
         let limit = |name| Ok::<_, TempoApiError>(call.duration(name)?.filter(|nanos| *nanos != 0));
-        let (min_duration, max_duration) = (limit("minDuration")?, limit("maxDuration")?);
+        let min_duration = limit("minDuration")?;
+        let max_duration = limit("maxDuration")?;
         if let (Some(min_duration), Some(max_duration)) = (min_duration, max_duration)
             && max_duration < min_duration
         {
@@ -91,9 +93,10 @@ impl RunningTempoSearch {
         if let Some(max_duration) = max_duration {
             search = search.with_duration_filter(CompareOp::AtMost, max_duration);
         }
-        let subranges = match delivery == SearchDelivery::Streaming && search.order == TraceOrder::Newest {
-            true => split_search_range(range, UnixNanos::now()),
-            false => vec![range],
+        let subranges = if delivery == SearchDelivery::Streaming && search.order == TraceOrder::Newest {
+            split_search_range(range, UnixNanos::now())
+        } else {
+            vec![range]
         };
         let progress = TempoQueryProgress {
             completed_parts: 0,
@@ -142,7 +145,8 @@ impl RunningTempoSearch {
         self.progress.stats.add(&stats);
         self.progress.completed_parts = self.progress.total_parts - self.subranges.len() as u32;
         self.progress.partial = self.session.is_partial();
-        let (search, is_large) = (self.search.clone(), found.len() > MAX_INLINE_TRACES);
+        let search = self.search.clone();
+        let is_large = found.len() > MAX_INLINE_TRACES;
         let convert = move || {
             let traces = found.into_iter().map(|trace| {
                 maybe_yield()?;
@@ -152,9 +156,10 @@ impl RunningTempoSearch {
             column_types::unify_attribute_types(&mut traces)?;
             Ok::<_, QueryError>(traces)
         };
-        let traces = match is_large {
-            true => self.session.run_on_pool(convert).await?,
-            false => convert()?,
+        let traces = if is_large {
+            self.session.run_on_pool(convert).await?
+        } else {
+            convert()?
         };
         let metrics = Some(self.progress.into());
         Ok(Some(SearchResponse { traces, metrics }))
@@ -175,7 +180,8 @@ const SUBRANGE_GROWTH_FACTOR: u64 = 8;
 
 /// Splits `range` into subranges, oldest first. The newest is the shortest.
 fn split_search_range(range: TimeRange, now: UnixNanos) -> Vec<TimeRange> {
-    let (mut subranges, mut end) = (Vec::new(), range.end);
+    let mut subranges = Vec::new();
+    let mut end = range.end;
     // Sender clocks may be ahead, but not by much, so any part of the range in the future belongs to the subrange that
     // is searched first.
     let mut from = range.end.min(now).0;

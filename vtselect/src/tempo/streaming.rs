@@ -79,7 +79,8 @@ impl service::StreamingQuerier for StreamingQuerier {
         &self,
         request: Request<SearchTagsRequest>,
     ) -> Result<Response<Self::SearchTagsStream>, Status> {
-        let (api, call) = (self.0.clone(), tag_names_call(&request, "SearchTags")?);
+        let api = self.0.clone();
+        let call = tag_names_call(&request, "SearchTags")?;
         Ok(single_message_stream(async move {
             Ok(handlers::list_tag_names(&api, &call).await?.0)
         }))
@@ -89,7 +90,8 @@ impl service::StreamingQuerier for StreamingQuerier {
         &self,
         request: Request<SearchTagsRequest>,
     ) -> Result<Response<Self::SearchTagsV2Stream>, Status> {
-        let (api, call) = (self.0.clone(), tag_names_call(&request, "SearchTagsV2")?);
+        let api = self.0.clone();
+        let call = tag_names_call(&request, "SearchTagsV2")?;
         Ok(single_message_stream(async move {
             Ok(handlers::list_tag_names_by_scope(&api, &call).await?.0)
         }))
@@ -99,7 +101,8 @@ impl service::StreamingQuerier for StreamingQuerier {
         &self,
         request: Request<SearchTagValuesRequest>,
     ) -> Result<Response<Self::SearchTagValuesStream>, Status> {
-        let (api, call) = (self.0.clone(), tag_values_call(&request, "SearchTagValues")?);
+        let api = self.0.clone();
+        let call = tag_values_call(&request, "SearchTagValues")?;
         let tag = request.into_inner().tag_name;
         Ok(single_message_stream(async move {
             Ok(handlers::list_tag_values(&api, &call, &tag).await?.0)
@@ -110,7 +113,8 @@ impl service::StreamingQuerier for StreamingQuerier {
         &self,
         request: Request<SearchTagValuesRequest>,
     ) -> Result<Response<Self::SearchTagValuesV2Stream>, Status> {
-        let (api, call) = (self.0.clone(), tag_values_call(&request, "SearchTagValuesV2")?);
+        let api = self.0.clone();
+        let call = tag_values_call(&request, "SearchTagValuesV2")?;
         let tag = request.into_inner().tag_name;
         Ok(single_message_stream(async move {
             Ok(handlers::list_typed_tag_values(&api, &call, &tag).await?.0)
@@ -153,10 +157,8 @@ impl service::StreamingQuerier for StreamingQuerier {
             ("start", number_param(message.start)),
             ("end", number_param(message.end)),
         ];
-        let (api, call) = (
-            self.0.clone(),
-            TempoCall::from_grpc(&request, "MetricsQueryInstant", &params)?,
-        );
+        let api = self.0.clone();
+        let call = TempoCall::from_grpc(&request, "MetricsQueryInstant", &params)?;
         Ok(single_message_stream(async move {
             metrics::query_instant(&api, &call).await
         }))

@@ -259,7 +259,8 @@ async fn traces_are_fetched_by_id() {
         json!({"trace": {}, "metrics": {}})
     );
     let (_, body) = get_bytes(&router, &format!("/api/v2/traces/{TRACE_ID}"), "application/protobuf").await;
-    let (field, length) = (body[0], usize::from(body[1] & 0x7f) | usize::from(body[2]) << 7);
+    let field = body[0];
+    let length = usize::from(body[1] & 0x7f) | usize::from(body[2]) << 7;
     assert_eq!((field, decode::spans(&body[3..3 + length]).unwrap().len()), (0x0a, 3));
     let (_, body) = get_bytes(&router, "/api/v2/traces/123", "application/protobuf").await;
     assert_eq!(body[..2], [0x0a, 0]);

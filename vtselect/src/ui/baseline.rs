@@ -40,8 +40,10 @@ pub(super) async fn duration_rank(State(api): State<Arc<UiApi>>, request: UiRequ
         let invalid = |_| UiApiError::bad_request(format!("{name} must be a number of nanoseconds, not {value:?}"));
         value.parse::<u64>().map_err(invalid)
     };
-    let (service, name) = (text("service"), text("name"));
-    let (duration, before) = (nanos("duration")?, UnixNanos(nanos("before")?));
+    let service = text("service");
+    let name = text("name");
+    let duration = nanos("duration")?;
+    let before = UnixNanos(nanos("before")?);
     let session = request.begin_session(&api).await?;
     let rank = request
         .reader(&session)

@@ -36,7 +36,8 @@ fn messages(shorthand: &[&str]) -> String {
 }
 
 fn chat(trace: u8, id_and_parent: (u8, u8), input: &[&str], output: &[&str]) -> Span {
-    let (input, output) = (messages(input), messages(output));
+    let input = messages(input);
+    let output = messages(output);
     let attributes = [("gen_ai.input.messages", &*input), ("gen_ai.output.messages", &*output)];
     let mut chat = genai_span(trace, id_and_parent, "chat", &attributes);
     chat.attributes.push(Attribute::new("gen_ai.usage.input_tokens", 10i64));
@@ -88,7 +89,9 @@ fn summarize(transcript: &Value) -> String {
 #[tokio::test]
 async fn each_message_appears_as_often_as_it_was_said() {
     type Calls<'a> = &'a [(&'a [&'a str], &'a [&'a str])];
-    let (rules, yes, sure) = ("system:rules", "user:yes", "assistant:sure");
+    let rules = "system:rules";
+    let yes = "user:yes";
+    let sure = "assistant:sure";
     let cases: [(&str, Calls<'_>, &str); 7] = [
         (
             "the same words twice",
@@ -151,7 +154,8 @@ async fn each_message_appears_as_often_as_it_was_said() {
 
 /// Builds a turn in which an agent calls another agent through a tool. Every turn has the same messages.
 fn turn(trace: u8, before: &[&str]) -> Vec<Span> {
-    let (call, result) = (format!("call:{trace}:ask"), format!("result:{trace}:fine"));
+    let call = format!("call:{trace}:ask");
+    let result = format!("result:{trace}:fine");
     let input = [before, &["user:q"]].concat();
     let again = [&input[..], &[call.as_str(), result.as_str()][..]].concat();
     let mut root = agent(trace, (1, 0), "front");

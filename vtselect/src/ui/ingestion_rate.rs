@@ -23,7 +23,8 @@ impl StoreSizeSample {
     /// Samples the stores that grow only through newly ingested spans.
     pub(super) fn from_stores(stores: &StoresSnapshot) -> Self {
         let sizes = stores.nodes.iter().filter_map(|node| {
-            let (share, spans) = (node.share?, node.store?.spans);
+            let share = node.share?;
+            let spans = node.store?.spans;
             Some((node.name.clone(), SampledStoreSize { spans, share }))
         });
         Self {
@@ -39,7 +40,8 @@ impl StoreSizeSample {
     /// Returns the number of new spans per second across all stores since `before`. Stores missing from either sample
     /// are assumed to have grown like the others. `None` if no store is in both.
     pub(super) fn rate_since(&self, before: &Self) -> Option<f64> {
-        let (mut new_spans, mut share) = (0, 0.0);
+        let mut new_spans = 0;
+        let mut share = 0.0;
         for (name, now) in &self.stores {
             let earlier = before.stores.get(name);
             // If the count shrank because a partition was dropped, the number of new spans is unknown.

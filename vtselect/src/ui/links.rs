@@ -71,7 +71,8 @@ fn parse(text: &str) -> Result<Vec<LinkTemplate>, String> {
         if host.is_empty() || host.contains('{') {
             return Err(link_error("url must begin with https:// or http:// and a host"));
         }
-        let (open, close) = (link.url.matches('{').count(), link.url.matches('}').count());
+        let open = link.url.matches('{').count();
+        let close = link.url.matches('}').count();
         if open != close {
             return Err(link_error("url has an unmatched brace"));
         }

@@ -40,14 +40,13 @@ pub(super) async fn login(
     request: Request,
 ) -> Result<Response, UiApiError> {
     reject_cross_site(&request)?;
-    let (tls, peer) = (
-        is_tls(request.headers()),
-        PeerAddr::from_extensions(request.extensions()),
-    );
+    let tls = is_tls(request.headers());
+    let peer = PeerAddr::from_extensions(request.extensions());
     let form = to_bytes(request.into_body(), MAX_FORM_BYTES).await;
     let form = form.map_err(|error| UiApiError::bad_request(format!("cannot read the form: {error}")))?;
     let field = |field_name| form_field(&form, field_name).unwrap_or_default();
-    let (access, name) = (&api.process.access, field("name"));
+    let access = &api.process.access;
+    let name = field("name");
     if access.has_user(&name) {
         audit.set_user(&name);
     }
@@ -187,12 +186,13 @@ fn with_cookies(cookies: Vec<String>, response: impl IntoResponse) -> Response {
 
 /// Rejects cross-site requests. Otherwise another site could silently log users in as someone else, or guess passwords.
 fn reject_cross_site(request: &Request) -> Result<(), UiApiError> {
-    match is_cross_site(request) {
-        true => Err(UiApiError::new(
+    if is_cross_site(request) {
+        Err(UiApiError::new(
             StatusCode::FORBIDDEN,
             "cross-site sign-in and sign-out requests are not allowed",
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }
 

@@ -156,11 +156,9 @@ async fn measure_stores(api: &UiApi) -> (StoresSnapshot, Option<f64>) {
 
 /// Returns a warning for the most severe replication problem only, because it implies the lesser ones.
 fn replication_warning(replication: &ReplicationStatus) -> Option<StatusWarning> {
-    let (lost, unreadable, short) = (
-        replication.lost.len(),
-        replication.unreadable.len(),
-        replication.under_replicated_slots().len(),
-    );
+    let lost = replication.lost.len();
+    let unreadable = replication.unreadable.len();
+    let short = replication.under_replicated_slots().len();
     let (runbook, slot_count, problem) = match (lost, unreadable, short) {
         (0, 0, 0) => return None,
         (0, 0, slot_count) => ("VtUnderReplicated", slot_count, "are under-replicated"),

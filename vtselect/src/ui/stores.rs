@@ -174,9 +174,12 @@ mod tests {
     }
 
     fn snapshot(state: &ClusterState, down_node: Option<u64>) -> StoresSnapshot {
-        let probe = |member: &ClusterMember| match down_node == Some(member.id.0) {
-            true => None,
-            false => Some((handshake(member.id), Some(StoreStats::default()))),
+        let probe = |member: &ClusterMember| {
+            if down_node == Some(member.id.0) {
+                None
+            } else {
+                Some((handshake(member.id), Some(StoreStats::default())))
+            }
         };
         let probes = state.members.values().map(|member| (member.clone(), probe(member)));
         cluster_snapshot(state, probes.collect(), 1.0)

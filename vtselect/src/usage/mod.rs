@@ -93,7 +93,8 @@ async fn usage(State(api): State<Arc<UsageApi>>, request: Request) -> Result<Res
     let tenant = tenant_from_headers(&parts.headers).map_err(|error| UsageApiError::bad_request(error.to_string()))?;
     let principal = parts.extensions.get::<Principal>().cloned();
     let usage_request = UsageRequest::parse(&params, UnixNanos::now()).map_err(UsageApiError::bad_request)?;
-    let (caller, text) = (QueryCaller::from_extensions(&parts.extensions), parts.uri.to_string());
+    let caller = QueryCaller::from_extensions(&parts.extensions);
+    let text = parts.uri.to_string();
     let query_request = QueryRequest::new::<PlainTextFormat>(&caller, &text, ResultKind::Numbers, &params)?;
     let session = api.runner.begin(tenant, None, query_request).await?;
     let QueryResult::Groups { groups, .. } = session.execute(usage_request.plan(tenant)).await? else {

@@ -174,7 +174,8 @@ impl<'r> UsageResponseBuilder<'r> {
     }
 
     fn figures(&self, sums: &RowUsageSums) -> UsageFigures {
-        let (has_span_figures, total) = (!self.request.is_by_part(), sums.total);
+        let has_span_figures = !self.request.is_by_part();
+        let total = sums.total;
         let mut steps = vec![UsageTotals::default(); self.request.times.len()];
         for (step, usage) in &sums.steps {
             if let Some(sum) = steps.get_mut(*step) {
@@ -253,7 +254,8 @@ impl UsageResponse {
             };
             let mut values = values.into_iter();
             let mut next_part_key = || request.is_by_part().then(|| non_empty_string(values.next()?)).flatten();
-            let (level, key) = (next_part_key(), next_part_key().unwrap_or_default());
+            let level = next_part_key();
+            let key = next_part_key().unwrap_or_default();
             if request.key.as_ref().is_some_and(|requested_key| *requested_key != key) {
                 continue;
             }
@@ -279,22 +281,19 @@ impl UsageResponse {
         tenant_name: impl Fn(TenantId) -> Option<String>,
         price: Option<UsagePrice>,
     ) -> Result<Self, QueryError> {
-        let (mut builder, mut parts) = (
-            UsageResponseBuilder::new(request, price),
-            BTreeMap::<DiskCategory, u64>::new(),
-        );
+        let mut builder = UsageResponseBuilder::new(request, price);
+        let mut parts = BTreeMap::<DiskCategory, u64>::new();
         let mut names: HashMap<TenantId, Option<String>> = HashMap::new();
         for group in 0..groups.len() {
-            let (key, usage) = (
-                DiskUsageKey::from_group(groups, group),
-                UsageTotals::from_group(groups, group),
-            );
+            let key = DiskUsageKey::from_group(groups, group);
+            let usage = UsageTotals::from_group(groups, group);
             *parts.entry(key.part).or_default() += usage.bytes;
             let Some((tenant, day)) = key.owner else { continue };
             let time = UnixNanos(u64::from(day).saturating_mul(NANOS_PER_DAY));
             if viewer.can_see_tenant(tenant) && request.range().contains(time) {
                 let name = names.entry(tenant).or_insert_with(|| tenant_name(tenant)).clone();
-                let (value, level) = (tenant.to_string(), None);
+                let value = tenant.to_string();
+                let level = None;
                 builder.add(UsageRowKey { value, level, name }, time, usage)?;
             }
         }

@@ -190,7 +190,8 @@ fn parse_filter(params: &UrlParams) -> Result<SpanFilter, String> {
     span_conditions.try_fold(SpanFilter::All, |all, text| {
         let syntax_error = || format!("where: expected NAME=VALUE, such as service=shop; got {text:?}");
         let (name, value) = text.split_once('=').ok_or_else(syntax_error)?;
-        let (mut alternatives, mut all_missing) = (Vec::new(), SpanFilter::All);
+        let mut alternatives = Vec::new();
+        let mut all_missing = SpanFilter::All;
         for column in resolve_columns(name)? {
             let equals =
                 |text: &str| SpanFilter::Test(column.clone(), Predicate::Field(TextFilter::Exact(text.to_owned())));

@@ -20,7 +20,8 @@ fn times_are_widened_to_hours_and_for_tenants_to_days() {
         let seconds = |time: Option<UnixNanos>| time.map(|time| time.0 / 1_000_000_000);
         (seconds(request.start), seconds(request.end), request.times.len())
     };
-    let (midnight, range) = (NOW - 9_000, format!("start={}&end={NOW}", NOW - 3_600));
+    let midnight = NOW - 9_000;
+    let range = format!("start={}&end={NOW}", NOW - 3_600);
     assert_eq!(range_and_steps(""), (None, None, 0));
     assert_eq!(range_and_steps(&range), (Some(midnight), Some(midnight + DAY), 0));
     let hours = (Some(midnight + 3_600), Some(midnight + 10_800), 2);

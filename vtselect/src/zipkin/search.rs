@@ -110,11 +110,13 @@ fn annotation_filter(condition: &str) -> SpanFilter {
         None => columns.map(|column| SpanFilter::Test(column, Predicate::Exists)).into(),
     };
     if value.is_none() {
-        let (field, index) = (EventField::Name, None);
+        let field = EventField::Name;
+        let index = None;
         alternatives.push(SpanFilter::text_equals(Column::Event { field, index }, key));
     }
     if key == "error" && matches!(value, None | Some("true")) {
-        let (min, max) = (StatusCode::ERROR.0.into(), StatusCode::ERROR.0.into());
+        let min = StatusCode::ERROR.0.into();
+        let max = StatusCode::ERROR.0.into();
         let failed = Predicate::Int { min, max };
         alternatives.push(SpanFilter::Test(Column::Field(SpanField::StatusCode), failed));
     }

@@ -143,9 +143,10 @@ fn annotation(event: &SpanEvent) -> ZipkinResponseAnnotation {
     let attributes: Map<String, Value> = attributes
         .map(|attribute| (attribute.key.to_string(), attribute.value.to_json()))
         .collect();
-    let value = match attributes.is_empty() {
-        true => event.name.to_string(),
-        false => format!("{}: {}", Value::from(&*event.name), Value::Object(attributes)),
+    let value = if attributes.is_empty() {
+        event.name.to_string()
+    } else {
+        format!("{}: {}", Value::from(&*event.name), Value::Object(attributes))
     };
     ZipkinResponseAnnotation {
         timestamp: micros(event.time.0),

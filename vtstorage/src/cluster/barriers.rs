@@ -50,7 +50,8 @@ mod tests {
         let write = async || {
             let number = barriers.started.load(Ordering::SeqCst);
             yield_now().await;
-            let (outcome, generation) = (None, Some(number));
+            let outcome = None;
+            let generation = Some(number);
             (failing_barrier != generation)
                 .then_some(CommandReply { outcome, generation })
                 .ok_or(())

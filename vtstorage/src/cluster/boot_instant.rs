@@ -80,7 +80,8 @@ mod tests {
 
     #[test]
     fn elapsed_time_includes_suspension() {
-        let (then, second) = (BootInstant::now(), Duration::from_secs(1));
+        let then = BootInstant::now();
+        let second = Duration::from_secs(1);
         assert_eq!(then.after(second, Duration::ZERO).since(then), second);
         assert_eq!(then.after(second, CLOCK_READ_TOLERANCE / 2).since(then), second);
         assert_eq!(then.after(second, second * 5).since(then), second * 6);

@@ -318,9 +318,10 @@ impl ClusterCore {
             error => error,
         })?;
         let behind = || ProposeError::Unavailable("this node has not caught up with the cluster state".into());
-        match self.wait_for_version(result.applied.version, APPLY_TIMEOUT).await {
-            true => self.state().ok_or_else(behind),
-            false => Err(behind()),
+        if self.wait_for_version(result.applied.version, APPLY_TIMEOUT).await {
+            self.state().ok_or_else(behind)
+        } else {
+            Err(behind())
         }
     }
 

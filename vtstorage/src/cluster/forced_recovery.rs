@@ -85,12 +85,11 @@ pub(super) async fn apply_pending_switch(disk: &Arc<dyn MetaDisk>, peers: &dyn P
         return Ok(false);
     };
     let is_obsolete = switch.recovery.is_some() && peer_has_newer_state(disk, peers).await?;
-    let mut batch = match is_obsolete {
-        true => {
-            tracing::warn!("forced recovery cancelled: another node has a newer cluster state than this one");
-            MetaBatch::default()
-        }
-        false => disk::read_blocking(disk.clone(), move |disk| prepare_switch(&*disk, switch)).await?,
+    let mut batch = if is_obsolete {
+        tracing::warn!("forced recovery cancelled: another node has a newer cluster state than this one");
+        MetaBatch::default()
+    } else {
+        disk::read_blocking(disk.clone(), move |disk| prepare_switch(&*disk, switch)).await?
     };
     batch.delete_range(
         MetaFamily::Node,

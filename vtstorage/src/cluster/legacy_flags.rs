@@ -12,7 +12,8 @@ pub(super) fn check_flag_report(state: &ClusterState, command: &ClusterCommand) 
     }
     let mut next = Some(state.clone());
     apply(&mut next, command).ok()?;
-    let (current, next) = (&state.settings, &next?.settings);
+    let current = &state.settings;
+    let next = &next?.settings;
     let keeps_less =
         next.retention_seconds < current.retention_seconds || next.replication_factor < current.replication_factor;
     keeps_less.then(|| {

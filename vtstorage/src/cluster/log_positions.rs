@@ -35,10 +35,8 @@ impl LogPositionReport {
     /// a restart, which itself advances the sync marker, so an equal marker also counts.
     pub(super) fn is_ahead_of(&self, current: &Self) -> bool {
         let is_same = self.node == current.node && self.incarnation == current.incarnation;
-        let (recorded, current) = (
-            (self.rollback_count, self.progress),
-            (current.rollback_count, current.progress),
-        );
+        let recorded = (self.rollback_count, self.progress);
+        let current = (current.rollback_count, current.progress);
         let has_regressed = (recorded.1.sync_marker >= current.1.sync_marker && current.1.sync_marker > 0)
             || recorded.1.version > current.1.version;
         is_same && (recorded.0 > current.0 || (recorded.0 == current.0 && has_regressed))
@@ -78,7 +76,8 @@ impl LogPositionTracker {
             if (known.incarnation, known.rollback_count) != (fresh.incarnation, fresh.rollback_count) {
                 *known = fresh;
             }
-            let (recorded, reported) = (&mut known.progress, report.position);
+            let recorded = &mut known.progress;
+            let reported = report.position;
             recorded.sync_marker = recorded.sync_marker.max(reported.sync_marker);
             recorded.version = recorded.version.max(reported.version);
         }
@@ -139,7 +138,8 @@ mod tests {
 
     #[test]
     fn rolled_back_node_is_behind_its_recorded_position() {
-        let (tracker, mut state) = (LogPositionTracker::default(), state_with_members(1..=2));
+        let tracker = LogPositionTracker::default();
+        let mut state = state_with_members(1..=2);
         tracker.record_reports(&state, &report(7, 5));
         tracker.record_reports(&state, &report(6, 6));
         let [recorded] = tracker.all()[..] else {

@@ -32,7 +32,9 @@ pub(super) async fn probe_members(
     own_id: NodeId,
 ) -> BTreeMap<NodeId, NodeIntroduction> {
     let probe = |member: &ClusterMember| {
-        let (id, incarnation, addr) = (member.id, member.incarnation, member.addr.clone());
+        let id = member.id;
+        let incarnation = member.incarnation;
+        let addr = member.addr.clone();
         async move {
             if id == own_id {
                 return None;

@@ -104,7 +104,8 @@ mod tests {
         for corrupt in [flip_bit, truncate_to_half] {
             for members in [1, 3] {
                 let root = tempfile::tempdir().unwrap();
-                let (path, reserve) = (root.path().join("meta"), root.path().join("reserve"));
+                let path = root.path().join("meta");
+                let reserve = root.path().join("reserve");
                 let reserve = Arc::new(DiskReserve::open(&reserve).unwrap());
                 write_metadata(&path, members).await;
                 corrupt(&newest_wal_file(&path));

@@ -78,7 +78,8 @@ impl PeerRouter {
         };
         let before = self.redirects.write().insert(member.addr.clone(), redirect);
         if before.is_none_or(|before| before.new_addr != new_addr) {
-            let (node, before) = (member.id, &member.addr);
+            let node = member.id;
+            let before = &member.addr;
             tracing::info!(
                 %node, addr = new_addr, before,
                 "found a member at an address that differs from the one in the cluster state"
@@ -125,7 +126,8 @@ mod tests {
         let mut state = state_with_members(1..=2);
         let moved = state.members.get_mut(&NodeId(2)).unwrap();
         moved.addr = mark_pre_restore("a:1");
-        let (moved, states) = (moved.clone(), watch::Sender::new(Some(Arc::new(state.clone()))));
+        let moved = moved.clone();
+        let states = watch::Sender::new(Some(Arc::new(state.clone())));
         router.set_state_receiver(states.subscribe());
         assert_eq!(pre_restore_addr(&moved.addr), Some("a:1"));
         assert!(!router.is_routable(&moved.addr) && router.is_routable("n1:1"));

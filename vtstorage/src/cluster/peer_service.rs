@@ -78,7 +78,8 @@ impl Peer for ClusterCore {
         if !permitted::is_allowed_from_members(&command, today) {
             if let ClusterCommand::SetToday { day, .. } = command {
                 // An operator has mistyped the date, and must learn that nothing was changed.
-                let (day, today) = (Date(day).to_string(), Date(today).to_string());
+                let day = Date(day).to_string();
+                let today = Date(today).to_string();
                 return Ok(ForwardOutcome::Done(CommandReply::rejected(
                     CommandRejection::WrongDay { day, today },
                 )));

@@ -94,7 +94,8 @@ impl CommandProposer {
         max_wait: Duration,
     ) -> Result<ProposeOutcome, ProposeError> {
         let deadline = Instant::now() + max_wait;
-        let (mut addr, mut may_be_applied) = (None, false);
+        let mut addr = None;
+        let mut may_be_applied = false;
         loop {
             // True if this attempt may have appended the command to a leader's log, where it remains even without a
             // response.
@@ -114,9 +115,10 @@ impl CommandProposer {
                 .unwrap_or_else(|| "no leader is known".into());
             if Instant::now() + RETRY_INTERVAL >= deadline {
                 let reason = self.describe_missing_quorum().await.unwrap_or(reason);
-                return Err(match may_be_applied {
-                    true => ProposeError::Unknown(reason),
-                    false => ProposeError::Unavailable(reason),
+                return Err(if may_be_applied {
+                    ProposeError::Unknown(reason)
+                } else {
+                    ProposeError::Unavailable(reason)
                 });
             }
             addr = next.ok();

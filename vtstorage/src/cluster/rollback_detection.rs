@@ -88,7 +88,8 @@ pub(super) async fn check_for_rollback(
     tracing::error!(
         "disk rollback detected: this node fetches the missing data from other nodes, and serves no queries until then"
     );
-    let (exported, own_id) = (fetch_raft_state(peers, &located, &local, &others).await?, local.node);
+    let exported = fetch_raft_state(peers, &located, &local, &others).await?;
+    let own_id = local.node;
     let put = move |disk: &dyn MetaDisk, batch: &mut MetaBatch| {
         identity::put_rollback_count(disk, last_count.saturating_add(1), batch)?;
         match exported {

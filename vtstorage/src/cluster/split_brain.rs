@@ -59,7 +59,8 @@ mod tests {
     #[test]
     fn both_initiators_are_found_even_after_an_earlier_recovery() {
         let [one, two, three] = [1, 2, 3].map(NodeId);
-        let (cluster, members) = (ClusterId(1), [one, two, three]);
+        let cluster = ClusterId(1);
+        let members = [one, two, three];
         let initiators = |own_group, other_group| find_initiators(cluster, (own_group, other_group), &members);
         assert_eq!(
             initiators(next_group_id(cluster, one), next_group_id(cluster, two)),

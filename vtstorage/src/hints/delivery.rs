@@ -94,7 +94,8 @@ enum DeliveryRoundOutcome {
 
 impl HintDeliveryWorker {
     async fn run(self: Arc<Self>) {
-        let (mut tasks, mut busy) = (JoinSet::new(), BTreeSet::new());
+        let mut tasks = JoinSet::new();
+        let mut busy = BTreeSet::new();
         let mut stored = self.store.stored();
         loop {
             stored.borrow_and_update();
@@ -126,7 +127,8 @@ impl HintDeliveryWorker {
 
     /// Delivers hints to `target` until none are left.
     async fn deliver_all(&self, target: NodeId) {
-        let (mut pause, mut rejections) = (RETRY_BACKOFF.0, RejectedHints::default());
+        let mut pause = RETRY_BACKOFF.0;
+        let mut rejections = RejectedHints::default();
         while self.store.count(target).hints > 0 {
             match self.deliver_round(target, &mut rejections).await {
                 Ok(DeliveryRoundOutcome::Sent) => pause = RETRY_BACKOFF.0,
@@ -176,7 +178,8 @@ impl HintDeliveryWorker {
             let reason = "cannot determine yet whether the hints are still needed";
             return Ok(DeliveryRoundOutcome::Failed(WriteError::Unavailable(reason.into())));
         }
-        let (messages, failed) = (combine(hints, &rejections.suspects), AtomicBool::new(false));
+        let messages = combine(hints, &rejections.suspects);
+        let failed = AtomicBool::new(false);
         let sending = messages
             .into_iter()
             .map(|message| self.send(target, &*node, message, &failed));

@@ -122,9 +122,10 @@ impl PageCacheAdmission {
 
     /// Returns the cache policy for the block with this index.
     fn policy_for(&self, block_index: usize) -> CachePolicy {
-        match block_index < self.first_cached {
-            true => CachePolicy::NoFill,
-            false => CachePolicy::Fill,
+        if block_index < self.first_cached {
+            CachePolicy::NoFill
+        } else {
+            CachePolicy::Fill
         }
     }
 }
@@ -221,7 +222,8 @@ impl RunningAggregation {
         reader: &mut SourceReader<'_, '_>,
     ) -> Result<bool, StorageError> {
         let source = reader.source();
-        let (query, aggregation) = (&self.query, &*self.aggregation);
+        let query = &self.query;
+        let aggregation = &*self.aggregation;
         let mut reusable_columns = ColumnReuse::new(&aggregation.columns);
         let found = query.filter.select_with_reuse(
             source,
@@ -248,7 +250,8 @@ impl RunningAggregation {
         matching: &RowSet,
         reusable_columns: ColumnReuse<'_>,
     ) -> Result<(), StorageError> {
-        let (query, aggregation) = (&self.query, &*self.aggregation);
+        let query = &self.query;
+        let aggregation = &*self.aggregation;
         let matched = MatchedRows::new(matching);
         let mut columns = AggregateColumns::new(&aggregation.columns, reusable_columns, &matched);
         let grouping = RowGrouping::new(aggregation, &mut columns, reader.source())?;

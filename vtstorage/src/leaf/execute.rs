@@ -45,12 +45,15 @@ pub(super) fn start_in_background(mut query: LeafQuery) -> Result<LeafResultStre
     query.context.check()?;
     query.plan.check()?;
     let compiled = CompiledShape::new(&query.plan)?;
-    let (pool, context, tenant) = (query.pool.clone(), query.context.clone(), query.tenant());
+    let pool = query.pool.clone();
+    let context = query.context.clone();
+    let tenant = query.tenant();
     // The plans of a request share one memory budget, and a request may continue after one of them has failed or was
     // cancelled.
     query.context = context.scoped();
     let (sender, result_stream) = stream::channel(query.context.clone());
-    let (query, sender) = (Arc::new(query), Arc::new(sender));
+    let query = Arc::new(query);
+    let sender = Arc::new(sender);
     pool.spawn(tenant, &context, move || {
         let outcome = execute(&query, &sender, compiled);
         if outcome.is_err() {

@@ -62,9 +62,10 @@ impl ExtentFilter {
         rows: &mut BlockRows<'_>,
     ) -> Result<Option<Vec<(u16, u32)>>, StorageError> {
         let slots = self.0.slots_at(epoch);
-        match slots.is_empty() {
-            true => Ok(Some(Vec::new())),
-            false => rows.slot_minute_counts(tenant, self.0.slots, &slots),
+        if slots.is_empty() {
+            Ok(Some(Vec::new()))
+        } else {
+            rows.slot_minute_counts(tenant, self.0.slots, &slots)
         }
     }
 
@@ -91,7 +92,8 @@ impl ExtentFilter {
     }
 
     fn ranges(&self, epoch: Epoch) -> impl Iterator<Item = &SlotSet> {
-        let (ranges, epoch) = (self.0.ranges.iter(), epoch.placement_epoch());
+        let ranges = self.0.ranges.iter();
+        let epoch = epoch.placement_epoch();
         let covering = ranges.filter(move |range| range.epochs.0 <= epoch && epoch <= range.epochs.1);
         covering.map(|range| &range.slots)
     }

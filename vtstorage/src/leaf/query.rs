@@ -212,7 +212,8 @@ impl LeafQuery {
 
     /// Returns the blocks that may contain matching spans of the plan's tenant in its time range and the extent.
     pub(super) fn candidate_blocks(&self) -> Result<Vec<Arc<StoredBlock>>, StorageError> {
-        let (tenant, range) = (self.plan.tenant, self.plan.range);
+        let tenant = self.plan.tenant;
+        let range = self.plan.range;
         let mut blocks = match self.filter.required_traces() {
             Some(traces) => {
                 let hashes: Vec<u64> = traces.iter().map(|trace| trace.hash()).collect();

@@ -128,7 +128,8 @@ impl RowResultProducer {
                 rows_by_source.push((*source as usize, rows.iter().map(|(_, row)| *row).collect()));
             }
         }
-        let (query, count) = (self.query.clone(), rows_by_source.len());
+        let query = self.query.clone();
+        let count = rows_by_source.len();
         fanout::for_each(&query.pool, query.pool.threads(), count, move |index| {
             let Some((source, rows)) = rows_by_source.get(index) else {
                 return Ok(ControlFlow::Break(()));
@@ -153,7 +154,8 @@ impl RowResultProducer {
                 RowProjection::Columns(columns) => materialize::read_columns(reader.source(), columns, rows)?,
             };
             self.query.context.reserve(bytes, "building rows")?;
-            let (parts, stats) = (vec![part], self.query.take_stats());
+            let parts = vec![part];
+            let stats = self.query.take_stats();
             self.sender.send(QueryResult::Rows { parts, stats }, bytes)?;
         }
         Ok(())

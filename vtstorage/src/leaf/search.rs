@@ -115,7 +115,8 @@ fn search_blocks(
     });
     // The newest block usually contains the entire result, so it is scanned before any helper thread starts.
     if !scan.blocks.is_empty() && scan.scan_block(0)?.is_continue() {
-        let (shared, remaining_blocks) = (scan.clone(), scan.blocks.len() - 1);
+        let shared = scan.clone();
+        let remaining_blocks = scan.blocks.len() - 1;
         fanout::for_each(&query.pool, query.pool.threads(), remaining_blocks, move |index| {
             shared.scan_block(index + 1)
         })?;

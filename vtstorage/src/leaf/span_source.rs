@@ -84,9 +84,10 @@ fn build_query(
 
 /// Attributes the query's CPU time to the plan's tenant. The filter values of an erasure search are not recorded.
 fn charge_to_tenant(engine: &Engine, plan: &QueryPlan, context: &QueryContext) {
-    let filter_values = match context.is_for_erasure() {
-        true => FilterValueHashes::default(),
-        false => required_values(&plan.candidate_filter()),
+    let filter_values = if context.is_for_erasure() {
+        FilterValueHashes::default()
+    } else {
+        required_values(&plan.candidate_filter())
     };
     context
         .usage()

@@ -102,9 +102,10 @@ impl LeafResultSender {
         if !send() {
             self.wait_until(send)?;
         }
-        match self.sender.is_closed() {
-            true => Err(QueryError::Cancelled),
-            false => Ok(()),
+        if self.sender.is_closed() {
+            Err(QueryError::Cancelled)
+        } else {
+            Ok(())
         }
     }
 

@@ -89,7 +89,8 @@ pub(crate) fn blocks(
         max_columns,
         ..BlockOptions::default()
     };
-    let (mut blocks, mut catalog) = (Vec::new(), Vec::new());
+    let mut blocks = Vec::new();
+    let mut catalog = Vec::new();
     for (number, block) in (first_id..).zip(encode(batches, &options).unwrap()) {
         let chunks = block.chunks.into_iter().map(|(id, bytes)| (id, bytes.into())).collect();
         catalog.extend(block.catalog);

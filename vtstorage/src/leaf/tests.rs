@@ -347,10 +347,8 @@ fn unresolved_calls_count_against_the_memory_limit() {
     spans
         .iter_mut()
         .for_each(|span| span.parent_span_id = Some(common::ids::SpanId([99; 8])));
-    let (view, calls) = (
-        view(&spans, DEFAULT_LAYOUT),
-        plan(QueryShape::Calls, SpanFilter::All, TimeRange::ALL),
-    );
+    let view = view(&spans, DEFAULT_LAYOUT);
+    let calls = plan(QueryShape::Calls, SpanFilter::All, TimeRange::ALL);
     let enough = QueryContext::new(Duration::from_secs(60), 1 << 20);
     assert!(
         matches!(run_plan(&calls, &view, enough.clone()), Ok(QueryResult::Calls { edges, .. }) if edges.is_empty())

@@ -43,7 +43,8 @@ pub(super) fn fetch(
     ids: &[TraceId],
     scope: TraceFetchScope,
 ) -> Result<(Vec<Trace>, usize), StorageError> {
-    let (mut fragments, in_heads) = (Vec::new(), find_rows_in_heads(query, ids, scope)?);
+    let mut fragments = Vec::new();
+    let in_heads = find_rows_in_heads(query, ids, scope)?;
     let mut bytes = 0;
     let resources = query.index.resources();
     for head in in_heads {
@@ -74,7 +75,8 @@ pub(super) fn send_encoded(
     let blocks = plan_block_fetches(query, &ids, scope)?;
     let convert = |batch, ranges| Ok(Some((Arc::new(batch), ranges)));
     let (read, bytes) = read_from_blocks(query, blocks, 1, convert)?;
-    let (mut batches, mut rows) = (Vec::new(), Vec::new());
+    let mut batches = Vec::new();
+    let mut rows = Vec::new();
     for head in find_rows_in_heads(query, &ids, scope)? {
         rows.extend(
             head.rows

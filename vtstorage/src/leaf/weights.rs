@@ -45,9 +45,10 @@ pub(super) fn split_for_grouping(
     source: &mut dyn RowSource,
     rows: RowSet,
 ) -> Result<Vec<(u32, RowSet)>, StorageError> {
-    match is_by_trace(&query.plan.shape) && !rows.is_empty() {
-        true => Ok(vec![(1, rows)]),
-        false => split_by_weight(query, source, rows),
+    if is_by_trace(&query.plan.shape) && !rows.is_empty() {
+        Ok(vec![(1, rows)])
+    } else {
+        split_by_weight(query, source, rows)
     }
 }
 

@@ -45,9 +45,10 @@ impl<'a> RetentionOverview<'a> {
         Self {
             first_day: state.oldest_day,
             trash: state.trash.clone(),
-            trash_period: match state.level >= FeatureLevel::TRASH {
-                true => trash_period_for_display(Some(state), engine),
-                false => Period::from_secs(0),
+            trash_period: if state.level >= FeatureLevel::TRASH {
+                trash_period_for_display(Some(state), engine)
+            } else {
+                Period::from_secs(0)
             },
             is_cluster: true,
             has_bucket: !state.tiering.days.is_empty() || engine.uses_tiering(),
@@ -92,9 +93,12 @@ impl<'a> RetentionOverview<'a> {
             .trash_states()
             .chain([&self.trash])
             .any(|trash| trash.has_days_before(day));
-        tenant_effect.unwrap_or_else(|| match has_older_trash && !has_evicted_days {
-            true => self.describe_empty_trash(day),
-            false => "No additional spans will be deleted now.".into(),
+        tenant_effect.unwrap_or_else(|| {
+            if has_older_trash && !has_evicted_days {
+                self.describe_empty_trash(day)
+            } else {
+                "No additional spans will be deleted now.".into()
+            }
         })
     }
 
@@ -127,12 +131,13 @@ impl<'a> RetentionOverview<'a> {
             .map(|tenants| {
                 format!("The trash of these tenants will be deleted immediately (`vtctl tenants` shows it): {tenants}.")
             });
-        match self.trash.has_days_before(before) {
-            true => join_sentences([
+        if self.trash.has_days_before(before) {
+            join_sentences([
                 Some(self.describe_empty_default_trash(before.min(self.first_day))),
                 tenant_effect,
-            ]),
-            false => tenant_effect.unwrap_or_else(|| "Nothing changes: the trash is empty.".into()),
+            ])
+        } else {
+            tenant_effect.unwrap_or_else(|| "Nothing changes: the trash is empty.".into())
         }
     }
 
@@ -145,18 +150,20 @@ impl<'a> RetentionOverview<'a> {
     }
 
     fn describe_deletion(&self, first_day: u32, undo: &str) -> String {
-        let (days, period) = (self.first_day..first_day, self.trash_period);
+        let days = self.first_day..first_day;
+        let period = self.trash_period;
         let spans = format!("Spans that started before {}", Date(first_day));
-        match period.is_zero() {
-            true => format!(
+        if period.is_zero() {
+            format!(
                 "{spans} {} After that, only a backup can restore them.",
                 self.deletion_clause(days, " immediately")
-            ),
-            false => format!(
+            )
+        } else {
+            format!(
                 "{spans} {} They disappear from queries immediately, and stay in the trash for {period} unless their \
                  disk space is needed: until then, {undo}. After that, only a backup can restore them.",
                 self.deletion_clause(days, "")
-            ),
+            )
         }
     }
 
@@ -270,13 +277,15 @@ fn describe_replication_change(before: u8, next: &ClusterState) -> String {
     let copies = next.settings.replication_factor;
     let members = next.members.values();
     let nodes = members.filter(|member| member.state == MemberState::Active).count();
-    let consequence = match copies > before {
-        true => "More replicas need more disk space and take time to create.",
-        false => "With fewer replicas, fewer failures are enough to lose spans.",
+    let consequence = if copies > before {
+        "More replicas need more disk space and take time to create."
+    } else {
+        "With fewer replicas, fewer failures are enough to lose spans."
     };
-    let shortage_note = match nodes < usize::from(copies) {
-        true => format!(" Until there are {copies} storage nodes ({nodes} now), each node has one replica."),
-        false => String::new(),
+    let shortage_note = if nodes < usize::from(copies) {
+        format!(" Until there are {copies} storage nodes ({nodes} now), each node has one replica.")
+    } else {
+        String::new()
     };
     format!("The replication factor will be {copies} instead of {before}. {consequence}{shortage_note}")
 }

@@ -91,7 +91,8 @@ fn describe() {
 /// Exports for each member whether it is down, if the leader has reported the live nodes. `exported` holds the id and
 /// address of the members that were exported before.
 fn update_member_gauges(cluster: &ClusterNode, exported: &mut BTreeSet<(String, String)>) {
-    let (live, state) = (cluster.live_nodes(), cluster.state());
+    let live = cluster.live_nodes();
+    let state = cluster.state();
     let Some(state) = state.filter(|_| cluster.has_quorum() && !live.is_empty()) else {
         return;
     };

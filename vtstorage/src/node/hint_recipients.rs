@@ -85,13 +85,16 @@ async fn write_for_slots(
     if write.slots().all(|slot| slots.contains(slot)) {
         return Ok(write.clone());
     }
-    let (full_write, slots, slot_count) = (write.clone(), slots.clone(), state.settings.slots);
+    let full_write = write.clone();
+    let slots = slots.clone();
+    let slot_count = state.settings.slots;
     let split = move || restrict_to_slots(&full_write, &slots, slot_count);
-    let split = match write.length <= MAX_INLINE_SPLIT_BYTES {
-        true => split(),
-        false => tokio::task::spawn_blocking(split)
+    let split = if write.length <= MAX_INLINE_SPLIT_BYTES {
+        split()
+    } else {
+        tokio::task::spawn_blocking(split)
             .await
-            .map_err(|error| WriteError::Unavailable(error.to_string()))?,
+            .map_err(|error| WriteError::Unavailable(error.to_string()))?
     };
     split.map_err(|error| WriteError::Invalid(error.to_string()))
 }

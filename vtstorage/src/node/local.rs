@@ -181,7 +181,8 @@ impl LocalNode {
     /// Starts a query, then verifies that this node still held the data in its view: data that the node no longer owns
     /// may have been deleted.
     fn start_query(&self, query: NodeQuery, context: QueryContext) -> Result<NodeResponseStream, QueryError> {
-        let (plan, extent) = (query.plan.clone(), query.extent.clone());
+        let plan = query.plan.clone();
+        let extent = query.extent.clone();
         let tiering = self.tiering.as_ref().filter(|tiering| tiering.is_in_use());
         let Some(tiering) = tiering.filter(|_| !extent.ranges.is_empty()).cloned() else {
             let results = self.replicas.query(plan, extent, context)?;
@@ -211,13 +212,14 @@ impl LocalNode {
             return unavailable("this node is out of sync, or is not a replica of the requested data");
         }
         let last_epoch = pull.extent.ranges.iter().map(|range| range.epochs.1).max();
-        match self
+        if self
             .epochs
             .wait_until_drained(last_epoch.unwrap_or_default(), WRITE_DRAIN_TIMEOUT)
             .await
         {
-            true => Ok(()),
-            false => unavailable("spans are still being written in the requested epochs"),
+            Ok(())
+        } else {
+            unavailable("spans are still being written in the requested epochs")
         }
     }
 }
@@ -229,9 +231,10 @@ fn check_extent_held(cluster: &ClusterNode, query: &NodeQuery) -> Result<(), Que
         return Err(QueryError::Unavailable("this node has not joined a cluster yet".into()));
     };
     let is_partitioned_by_slot = !matches!(query.plan.shape, QueryShape::Catalog(_));
-    match !is_partitioned_by_slot || state.version <= query.version || state.holds(cluster.id(), &query.extent) {
-        true => Ok(()),
-        false => Err(QueryError::Unavailable("the placement has changed".into())),
+    if !is_partitioned_by_slot || state.version <= query.version || state.holds(cluster.id(), &query.extent) {
+        Ok(())
+    } else {
+        Err(QueryError::Unavailable("the placement has changed".into()))
     }
 }
 
@@ -306,9 +309,10 @@ impl StorageNode for LocalNode {
         self.catch_up_for_query(&query).await?;
         // A query with an empty extent is a liveness probe.
         let skips_lease_wait = query.extent.ranges.is_empty() || query.last_resort;
-        let wait = match skips_lease_wait {
-            true => Duration::ZERO,
-            false => LEASE_WAIT_TIMEOUT.min(context.remaining()),
+        let wait = if skips_lease_wait {
+            Duration::ZERO
+        } else {
+            LEASE_WAIT_TIMEOUT.min(context.remaining())
         };
         let in_sync = self.cluster.wait_in_sync(wait).await;
         if !in_sync && !skips_lease_wait && self.cluster.is_up_to_date_member() {

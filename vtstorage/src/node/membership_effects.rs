@@ -16,17 +16,18 @@ pub(super) fn describe_drain(state: &ClusterState, node: NodeId) -> String {
 
 /// Describes removing a node, which either leaves immediately or is drained first.
 pub(super) fn describe_removal(state: &ClusterState, node: NodeId, leaves_immediately: bool) -> String {
-    match leaves_immediately {
-        true => format!(
+    if leaves_immediately {
+        format!(
             "{} holds no spans. It will be permanently removed from the cluster, and any hints (writes that it stores \
              for other nodes) will be lost.",
             node_addr(state, node)
-        ),
-        false => format!(
+        )
+    } else {
+        format!(
             "{} still holds spans, and is drained first. {}",
             node_addr(state, node),
             describe_drain(state, node)
-        ),
+        )
     }
 }
 
@@ -99,7 +100,8 @@ mod tests {
 
     #[test]
     fn the_node_is_named_by_its_address() {
-        let (state, node) = (state_with_members(1..=3), NodeId(2));
+        let state = state_with_members(1..=3);
+        let node = NodeId(2);
         for (effect, part) in [
             (describe_drain(&state, node), "`vtctl cancel-drain n2:1` stops this"),
             (describe_removal(&state, node, true), "n2:1 holds no spans"),

@@ -202,7 +202,8 @@ pub async fn run(
 
 /// Builds the TLS configuration of this node's listener, and the credentials that it presents to other nodes.
 fn load_security_config(config: &StorageNodeConfig) -> Result<(Option<ServerTls>, NodeCredentials), SetupError> {
-    let (listener, internal) = (&config.http.tls, &config.internal_tls);
+    let listener = &config.http.tls;
+    let internal = &config.internal_tls;
     let authorities = internal.client_ca_file(listener)?;
     let users = &config.http.access.auth_config;
     let has_secret = config.secret.cluster_secret_file.is_some();
@@ -242,7 +243,8 @@ async fn open_metadata(
     engine: &Engine,
     credentials: &NodeCredentials,
 ) -> Result<Arc<RocksDisk>, StorageNodeError> {
-    let (path, reserve) = (config.storage.storage_data_path.join("meta"), engine.reserve());
+    let path = config.storage.storage_data_path.join("meta");
+    let reserve = engine.reserve();
     let opened = tokio::task::spawn_blocking(move || {
         let disk = metadata::open(&path, reserve)?;
         let key = metadata::members_key(&disk)?;
@@ -329,7 +331,8 @@ impl NodeComponents {
         let local = LocalNode::new(engine.clone(), hints.clone(), cluster.clone(), grace);
         let snapshots = new_snapshot_manager(config, &engine, &disk, &cluster);
         let erasure = ErasureService::in_cluster(engine.clone(), snapshots.clone(), cluster.clone(), route.clone());
-        let (written, flags) = (local.written_bytes(), &config.transfers);
+        let written = local.written_bytes();
+        let flags = &config.transfers;
         let transfers = TransferWorker::start(cluster.clone(), engine.clone(), route.clone(), written, flags);
         let local = local.with_route(route.clone()).with_erasure(erasure.clone());
         let anti_entropy = transfers.anti_entropy_sync(engine.clone());

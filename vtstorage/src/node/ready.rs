@@ -72,8 +72,9 @@ impl ReadinessMonitor {
 
     async fn update_readiness(&self, lifecycle: &ServerLifecycle) {
         let mut states = self.cluster.states();
-        let (mut stable_since, mut last_logged, mut debouncer) =
-            (Some(Instant::now()), None, FaultDebouncer::default());
+        let mut stable_since = Some(Instant::now());
+        let mut last_logged = None;
+        let mut debouncer = FaultDebouncer::default();
         loop {
             let state = states.borrow_and_update().clone();
             let fault = debouncer.observe(NodeFault::detect(&self.cluster, &self.engine), Instant::now());
@@ -85,9 +86,10 @@ impl ReadinessMonitor {
                     *since = Instant::now();
                 }
                 let is_only_member = state.is_some_and(|state| state.members.len() < 2);
-                match is_only_member || since.elapsed() >= STARTUP_STABLE_PERIOD {
-                    true => stable_since = None,
-                    false => reason = reason.or(Some(NotReadyReason::JustStarted)),
+                if is_only_member || since.elapsed() >= STARTUP_STABLE_PERIOD {
+                    stable_since = None
+                } else {
+                    reason = reason.or(Some(NotReadyReason::JustStarted))
                 }
             }
             // The counts change all the time, so log only when the kind of reason changes.
@@ -272,7 +274,8 @@ mod tests {
                 voters: Vec::new(),
             })
         };
-        let (mut debouncer, start) = (FaultDebouncer::default(), Instant::now());
+        let mut debouncer = FaultDebouncer::default();
+        let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         assert_eq!(debouncer.observe(cut_off(), at(0)), None);
         assert_eq!(debouncer.observe(cut_off(), at(9)), None);

@@ -40,7 +40,8 @@ pub(super) fn rebalancing_router() -> Router<AdminApiState> {
 }
 
 async fn transfers(State(api): State<AdminApiState>) -> Response {
-    let (live, replication) = (api.cluster.live_nodes(), api.cluster.replication_status());
+    let live = api.cluster.live_nodes();
+    let replication = api.cluster.replication_status();
     respond_with_state(&api, |state| {
         let plan = plan_rebalancing(state, api.rebalance_config.limits, |node| live.contains(&node));
         let running = state.transfers.running.values();
@@ -223,15 +224,14 @@ async fn remove(
     if let Err(error) = api.cluster.abandon_hints(node, leaves_immediately).await {
         return propose_error_response(error, "`vtctl members` shows whether the node is still a member");
     }
-    match leaves_immediately {
-        true => execute(&api, ClusterCommand::Remove { node }).await,
-        false => {
-            let note = format!(
-                "{} still holds spans and is being drained: it leaves the cluster when `vtctl members` no longer lists it",
-                node_addr(&state, node)
-            );
-            execute_with_note(&api, ClusterCommand::Drain { node }, Some(note)).await
-        }
+    if leaves_immediately {
+        execute(&api, ClusterCommand::Remove { node }).await
+    } else {
+        let note = format!(
+            "{} still holds spans and is being drained: it leaves the cluster when `vtctl members` no longer lists it",
+            node_addr(&state, node)
+        );
+        execute_with_note(&api, ClusterCommand::Drain { node }, Some(note)).await
     }
 }
 

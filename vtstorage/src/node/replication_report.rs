@@ -90,10 +90,8 @@ fn stuck_drain_reason(state: &ClusterState) -> Option<String> {
             .values()
             .filter(move |member| member.state == member_state)
     };
-    let (draining, others) = (
-        members_in(MemberState::Draining).next()?,
-        members_in(MemberState::Active).count(),
-    );
+    let draining = members_in(MemberState::Draining).next()?;
+    let others = members_in(MemberState::Active).count();
     let copies = state.settings.replication_factor;
     let lower_factor_hint = match others {
         0 => String::new(),
@@ -141,12 +139,13 @@ fn unreachable_hint_holders(state: &ClusterState, replication: &ReplicationStatu
         .filter(may_have_hints)
         .map(|node| node_addr(state, *node))
         .collect();
-    match holders.is_empty() {
-        true => String::new(),
-        false => format!(
+    if holders.is_empty() {
+        String::new()
+    } else {
+        format!(
             ". Some may exist only on {}, which is unreachable",
             holders.join(" or ")
-        ),
+        )
     }
 }
 

@@ -103,10 +103,8 @@ impl SettingsLogger {
         ));
         let settings = &state.settings;
         if self.settings.as_ref().is_some_and(|before| before != settings) {
-            let (copies, retention) = (
-                settings.replication_factor,
-                Period::from_secs(settings.retention_seconds),
-            );
+            let copies = settings.replication_factor;
+            let retention = Period::from_secs(settings.retention_seconds);
             tracing::info!(copies, %retention, "the settings of the cluster have changed");
         }
         self.settings = Some(settings.clone());
@@ -216,9 +214,10 @@ fn retention_command(retention: &str) -> Result<ClusterCommand, String> {
 /// Parses a retention in the format of `--retentionPeriod`.
 pub(super) fn parse_retention_seconds(text: &str) -> Result<u64, String> {
     let retention = Period::parse_months(text).map_err(|error| error.to_string())?;
-    match retention < Period::from_days(1) {
-        true => Err(format!("a retention of {retention} is less than a day")),
-        false => Ok(retention.as_duration().as_secs()),
+    if retention < Period::from_days(1) {
+        Err(format!("a retention of {retention} is less than a day"))
+    } else {
+        Ok(retention.as_duration().as_secs())
     }
 }
 
@@ -228,28 +227,32 @@ pub(super) fn parse_day(text: &str) -> Result<u32, String> {
 }
 
 fn reference_day_command(today: &str, current: &ClusterState, clock_day: u32) -> Result<ClusterCommand, String> {
-    let (day, latest_known) = (parse_day(today)?, current.today.unwrap_or(0).max(clock_day));
-    match day > latest_known.saturating_add(1) {
+    let day = parse_day(today)?;
+    let latest_known = current.today.unwrap_or(0).max(clock_day);
+    if day > latest_known.saturating_add(1) {
         // All spans would be deleted. The leader also rejects such a day if it comes from another node.
-        true => Err(wrong_day_message(day, latest_known)),
-        false => Ok(ClusterCommand::SetToday { day, is_jump: true }),
+        Err(wrong_day_message(day, latest_known))
+    } else {
+        Ok(ClusterCommand::SetToday { day, is_jump: true })
     }
 }
 
 fn kept_from_command(from: &str, current: &ClusterState) -> Result<ClusterCommand, String> {
     let from = parse_day(from)?;
-    match from > current.oldest_day {
-        true => Err(invalid_kept_from_message(from, current.oldest_day)),
-        false => Ok(ClusterCommand::RestoreDaysFrom(from)),
+    if from > current.oldest_day {
+        Err(invalid_kept_from_message(from, current.oldest_day))
+    } else {
+        Ok(ClusterCommand::RestoreDaysFrom(from))
     }
 }
 
 /// Confirms a disk limit that a node is waiting for. The limits themselves are set by flags.
 fn confirm_limit_command(limit: DiskLimit, current: &ClusterState) -> Result<ClusterCommand, String> {
     let is_pending = |change: &PendingChange| matches!(change, PendingChange::DiskLimit { limit: pending_limit, .. } if *pending_limit == limit);
-    match current.pending_changes().keys().any(is_pending) {
-        true => Ok(ClusterCommand::ConfirmDiskLimit(limit)),
-        false => Err(LIMIT_NOT_PENDING.into()),
+    if current.pending_changes().keys().any(is_pending) {
+        Ok(ClusterCommand::ConfirmDiskLimit(limit))
+    } else {
+        Err(LIMIT_NOT_PENDING.into())
     }
 }
 
@@ -259,12 +262,14 @@ pub(super) const LIMIT_NOT_PENDING: &str = "no storage node is waiting for confi
      would delete spans immediately";
 
 fn wrong_day_message(day: u32, today: u32) -> String {
-    let (day, today) = (Date(day).to_string(), Date(today).to_string());
+    let day = Date(day).to_string();
+    let today = Date(today).to_string();
     CommandRejection::WrongDay { day, today }.to_string()
 }
 
 pub(super) fn invalid_kept_from_message(day: u32, oldest: u32) -> String {
-    let (day, oldest) = (Date(day), Date(oldest));
+    let day = Date(day);
+    let oldest = Date(oldest);
     format!(
         "spans from {oldest} on are kept, and kept_from={day} would not delete any. It applies to partitions before \
          {oldest} that were dropped because a disk was full: it restores them from the trash and accepts late spans \

@@ -43,9 +43,12 @@ pub struct StandaloneSettingsApi {
 impl StandaloneSettingsApi {
     /// Creates the API for the process that listens on `addr`.
     pub fn new(engine: Arc<Engine>, addr: Option<SocketAddr>) -> Self {
-        let addr = addr.map(|addr| match addr.ip().is_unspecified() {
-            true => SocketAddr::from((Ipv4Addr::LOCALHOST, addr.port())),
-            false => addr,
+        let addr = addr.map(|addr| {
+            if addr.ip().is_unspecified() {
+                SocketAddr::from((Ipv4Addr::LOCALHOST, addr.port()))
+            } else {
+                addr
+            }
         });
         Self {
             engine,
@@ -103,7 +106,8 @@ fn pending_changes(api: &StandaloneSettingsApi) -> Vec<PendingChangeInfo> {
         .pending_limit_report()
         .filter(|pending| !pending.is_accepted)
         .map(|pending| {
-            let (limit, first_day_kept) = (pending.limit, pending.first_day_kept);
+            let limit = pending.limit;
+            let first_day_kept = pending.first_day_kept;
             PendingChangeInfo {
                 effect: RetentionOverview::for_standalone(engine).describe_disk_limit(first_day_kept),
                 ..PendingChangeInfo::from_change(PendingChange::DiskLimit { limit, first_day_kept })
@@ -118,9 +122,10 @@ fn pending_changes(api: &StandaloneSettingsApi) -> Vec<PendingChangeInfo> {
 /// Describes the effect of changing the retention to `seconds`.
 fn describe_retention(engine: &Engine, seconds: u64) -> String {
     let current = engine.retention().current;
-    let period = match current == seconds {
-        true => "The retention does not change.".to_owned(),
-        false => describe_retention_change(current, seconds),
+    let period = if current == seconds {
+        "The retention does not change.".to_owned()
+    } else {
+        describe_retention_change(current, seconds)
     };
     let overview = RetentionOverview::for_standalone(engine);
     let days = overview.describe_first_day_change(engine.first_day_kept_for(seconds));
@@ -155,7 +160,8 @@ enum SettingsAction {
 
 impl StandaloneSettingsRequest {
     fn to_action(&self, engine: &Engine) -> Result<SettingsAction, String> {
-        let (first_day, before) = (engine.first_day_kept(), engine.first_day_visible_to_all());
+        let first_day = engine.first_day_kept();
+        let before = engine.first_day_visible_to_all();
         let set_retention =
             |retention| parse_retention_seconds(retention).map(|seconds| SettingsAction::SetRetention { seconds });
         let restore_from = |from| match parse_day(from)? {

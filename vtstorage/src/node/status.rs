@@ -61,9 +61,10 @@ impl ClusterLiveness {
         let reported = cluster.live_nodes();
         Self {
             has_quorum,
-            live: match has_quorum && !reported.is_empty() {
-                true => reported.into_iter().collect(),
-                false => cluster.reachable_members().await,
+            live: if has_quorum && !reported.is_empty() {
+                reported.into_iter().collect()
+            } else {
+                cluster.reachable_members().await
             },
         }
     }
@@ -131,10 +132,12 @@ async fn collect_tiering_reports(api: &AdminApiState, live: &BTreeSet<NodeId>) -
 }
 
 async fn overview(State(api): State<AdminApiState>) -> Response {
-    let (node, consensus) = (&api.cluster, api.cluster.consensus());
+    let node = &api.cluster;
+    let consensus = api.cluster.consensus();
     let ClusterLiveness { has_quorum, live } = ClusterLiveness::determine(node).await;
     let tiering_reports = collect_tiering_reports(&api, &live).await;
-    let (replication, leader) = (node.replication_status(), consensus.leader.filter(|_| has_quorum));
+    let replication = node.replication_status();
+    let leader = consensus.leader.filter(|_| has_quorum);
     respond_with_state(&api, |state| {
         let mut body = replication_json(state, replication.as_ref());
         // An operator who waits for `/cluster/in_sync` without success looks here for the reason.
@@ -182,7 +185,8 @@ async fn overview(State(api): State<AdminApiState>) -> Response {
 }
 
 async fn members(State(api): State<AdminApiState>) -> Response {
-    let (node, consensus) = (&api.cluster, api.cluster.consensus());
+    let node = &api.cluster;
+    let consensus = api.cluster.consensus();
     let ClusterLiveness { has_quorum, live } = ClusterLiveness::determine(node).await;
     let has_left = |member: &ClusterMember| node.has_left() && member.id == node.id();
     let replication = node.replication_status();
@@ -194,7 +198,8 @@ async fn members(State(api): State<AdminApiState>) -> Response {
     respond_with_state(&api, |state| {
         let owners = state.placement.all_owners();
         let member = |member: &ClusterMember| {
-            let (id, is_live) = (member.id, live.contains(&member.id));
+            let id = member.id;
+            let is_live = live.contains(&member.id);
             json!({
                 "id": id.to_string(),
                 "addr": member.addr,

@@ -62,9 +62,10 @@ fn describe_batches(trash: &TrashState, reference_day: u32, engine: &Engine) -> 
             day => day,
         };
         let TrashStats { spans, bytes, .. } = local_stats.unwrap_or_default();
-        let setting = match batch.is_for_disk_space {
-            true => format!("kept_from={}", Date(first_day)),
-            false => format!("retention={}d", reference_day.saturating_sub(first_day).max(1)),
+        let setting = if batch.is_for_disk_space {
+            format!("kept_from={}", Date(first_day))
+        } else {
+            format!("retention={}d", reference_day.saturating_sub(first_day).max(1))
         };
         let until = UnixNanos::from_secs(engine.trash_deadline(batch));
         Some(TrashBatchInfo {

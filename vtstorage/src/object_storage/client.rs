@@ -245,10 +245,8 @@ impl BucketClient {
         };
         let path = Path::parse(name).map_err(|error| request_error(BucketRequestFailure::Other, error.to_string()))?;
         let timeout_factor = u32::try_from(1 + bytes / BYTES_PER_TIMEOUT).unwrap_or(u32::MAX);
-        let (limit, request) = (
-            self.timeout.saturating_mul(timeout_factor),
-            build_request(self.store.clone(), path),
-        );
+        let limit = self.timeout.saturating_mul(timeout_factor);
+        let request = build_request(self.store.clone(), path);
         self.record_request(verb);
         let started = Instant::now();
         let running = self

@@ -29,12 +29,15 @@ impl BucketStore {
         rules: &RetentionRules,
         writer: &WriterIdentity,
     ) -> Result<RunDescriptor, BucketError> {
-        let (manifest, mut neighbors) = (self.client.get_manifest(run).await?, Vec::new());
+        let manifest = self.client.get_manifest(run).await?;
+        let mut neighbors = Vec::new();
         for run in adjacent_runs {
             neighbors.push(self.client.get_manifest(run).await?);
         }
         let mut kept_traces = self.find_matching_traces(engine, run, rules).await?;
-        let (writer, one_in, no_tombstones) = (writer.clone(), rules.one_in, Arc::new(TombstoneSet::default()));
+        let writer = writer.clone();
+        let one_in = rules.one_in;
+        let no_tombstones = Arc::new(TombstoneSet::default());
         let tombstones = no_tombstones.clone();
         let job = move |worker: &BucketWorker| {
             kept_traces.extend(traces_crossing_midnight(worker, &manifest, &neighbors)?);
@@ -53,11 +56,10 @@ impl BucketStore {
             Ok((upload.finish(manifest.slot_count, manifest.slots)?, selected.finish()))
         };
         let (downsampled, selected) = self.run_job(job).await?;
-        match self.digest(&downsampled, no_tombstones, |_| true).await? == selected {
-            true => Ok(downsampled),
-            false => {
-                Err(StorageError::corrupt("downsampled copy", "the stored spans differ from the selected spans").into())
-            }
+        if self.digest(&downsampled, no_tombstones, |_| true).await? == selected {
+            Ok(downsampled)
+        } else {
+            Err(StorageError::corrupt("downsampled copy", "the stored spans differ from the selected spans").into())
         }
     }
 
@@ -94,7 +96,8 @@ fn traces_crossing_midnight(
     run: &RunManifest,
     neighbors: &[RunManifest],
 ) -> Result<TenantTraceSet, BucketError> {
-    let (mut keys, mut crossing) = (Vec::new(), TenantTraceSet::new());
+    let mut keys = Vec::new();
+    let mut crossing = TenantTraceSet::new();
     for entry in &run.objects {
         keys.extend(worker.read_trace_index(entry)?.into_iter().map(|(key, _)| key));
     }

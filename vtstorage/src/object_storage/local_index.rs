@@ -73,7 +73,8 @@ impl LocalRunIndex {
     /// Reads a piece of the index of the run's object at position `number`. Does blocking I/O.
     pub(super) fn piece(&self, number: usize, object: &ObjectEntry, piece: ObjectPiece) -> Option<Bytes> {
         let path = self.index_path(number);
-        let (file, offset) = (File::open(&path).ok()?, piece.offset.checked_sub(object.index.offset)?);
+        let file = File::open(&path).ok()?;
+        let offset = piece.offset.checked_sub(object.index.offset)?;
         let mut bytes = vec![0; usize::try_from(piece.bytes).ok()?];
         let read = file.read_exact_at(&mut bytes, offset);
         let read = read.map_err(|error| directory_error(&path, &error));

@@ -146,7 +146,8 @@ impl BucketStore {
         max_generation: u64,
     ) -> Result<usize, BucketError> {
         names.retain(|name| has_generation_at_most(name, max_generation));
-        let (count, client) = (names.len(), self.client.clone());
+        let count = names.len();
+        let client = self.client.clone();
         let deletions = stream::iter(names).map(move |name| {
             let client = client.clone();
             async move { client.delete(name).await }

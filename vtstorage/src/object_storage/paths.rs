@@ -47,11 +47,12 @@ pub(super) fn folder(owner: &str, day: u32) -> Result<String, BucketError> {
 /// Returns the owner's name if it is valid as a single folder name.
 pub(super) fn validate_owner(owner: &str) -> Result<&str, BucketError> {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
-    match !owner.is_empty() && owner.chars().all(is_plain) {
-        true => Ok(owner),
-        false => Err(BucketError::Config(format!(
+    if !owner.is_empty() && owner.chars().all(is_plain) {
+        Ok(owner)
+    } else {
+        Err(BucketError::Config(format!(
             "a folder name in the bucket may contain only letters, digits, - and _, got {owner:?}"
-        ))),
+        )))
     }
 }
 

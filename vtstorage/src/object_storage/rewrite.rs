@@ -44,7 +44,8 @@ impl BucketStore {
         writer: &WriterIdentity,
     ) -> Result<Option<RunDescriptor>, BucketError> {
         let manifest = self.client.get_manifest(run).await?;
-        let (removal, writer) = (removal.clone(), writer.clone());
+        let removal = removal.clone();
+        let writer = writer.clone();
         let job = move |worker: &BucketWorker| {
             let filter = RemovalFilter::new(removal, manifest.day);
             let mut upload = RunUploader::new(worker, writer, manifest.day);
@@ -66,7 +67,8 @@ impl BucketStore {
 impl BucketWorker {
     /// Reads an object's trace index: pairs of a trace key and the number of a block that contains the trace.
     pub(super) fn read_trace_index(&self, entry: &ObjectEntry) -> Result<Vec<(u64, usize)>, BucketError> {
-        let (index, mut entries) = (self.wait(self.client.get_piece(&entry.name, entry.index))?, Vec::new());
+        let index = self.wait(self.client.get_piece(&entry.name, entry.index))?;
+        let mut entries = Vec::new();
         for (_, page) in &entry.traces {
             entries.extend(page_entries(&page.extract(&entry.name, &index, entry.index.offset)?));
         }
@@ -113,9 +115,10 @@ impl RemovalFilter {
         upload: &mut RunUploader<'_>,
     ) -> Result<(), BucketError> {
         let candidates = self.candidates(worker, entry)?;
-        let DecodedObject { blocks } = match candidates.is_empty() {
-            true => DecodedObject { blocks: Vec::new() },
-            false => worker.read_object(entry)?,
+        let DecodedObject { blocks } = if candidates.is_empty() {
+            DecodedObject { blocks: Vec::new() }
+        } else {
+            worker.read_object(entry)?
         };
         let mut changed = BTreeMap::new();
         for (number, block) in blocks
@@ -159,7 +162,9 @@ impl RemovalFilter {
 
     /// Returns the blocks that replace `block`, or `None` if it is unaffected.
     fn filter_block(&self, block: &Block) -> Result<Option<Vec<EncodedBlock>>, StorageError> {
-        let (mut batches, mut excluded, mut is_changed) = (Vec::new(), Vec::new(), false);
+        let mut batches = Vec::new();
+        let mut excluded = Vec::new();
+        let mut is_changed = false;
         for batch in block.to_batches()? {
             if self.tenants.contains(&batch.tenant) {
                 is_changed = true;

@@ -73,7 +73,8 @@ mod tests {
 
     #[test]
     fn recent_queries_throttle_briefly_and_only_during_cold_work() {
-        let (throttle, now) = (Arc::<ColdWorkThrottle>::default(), Instant::now());
+        let throttle = Arc::<ColdWorkThrottle>::default();
+        let now = Instant::now();
         drop(throttle.begin());
         throttle.record_recent_query(now);
         let work = throttle.begin();

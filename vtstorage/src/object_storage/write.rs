@@ -102,8 +102,10 @@ fn rows_to_upload(view: &StoreView, block: &StoredBlock, extent: &Extent) -> Res
     if slots.is_empty() {
         return Ok(Vec::new());
     }
-    let (open, current) = (block.open()?, view.current_rows_of_block(block));
-    let (mut rows, mut batches) = (open.rows(CachePolicy::NoFill), Vec::new());
+    let open = block.open()?;
+    let current = view.current_rows_of_block(block);
+    let mut rows = open.rows(CachePolicy::NoFill);
+    let mut batches = Vec::new();
     let tenants = block.summary.tenants.iter();
     for tenant in tenants.filter(|tenant| view.retains(**tenant, block.day)) {
         let mut kept = match rows.rows_in_slots(*tenant, extent.slots, &slots)? {
@@ -191,7 +193,8 @@ impl<'w> RunUploader<'w> {
     }
 
     pub(super) fn add_rows(&mut self, mut batch: SpanBatch) -> Result<(), BucketError> {
-        let (rows, memory) = (batch.rows.len(), batch.memory_bytes());
+        let rows = batch.rows.len();
+        let memory = batch.memory_bytes();
         if self.rows + rows > self.worker.sizes.block_rows || self.memory + memory > MAX_BLOCK_MEMORY {
             self.flush_block()?;
         }

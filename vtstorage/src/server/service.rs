@@ -107,7 +107,8 @@ impl StorageService {
     ) -> Self {
         let bytes = |size: common::config::ByteSize| usize::try_from(size.bytes()).unwrap_or(usize::MAX);
         let max_queries = config.concurrent_queries().min(Semaphore::MAX_PERMITS);
-        let (total_memory, memory_per_query) = (config.storage_max_query_memory, config.storage_max_memory_per_query);
+        let total_memory = config.storage_max_query_memory;
+        let memory_per_query = config.storage_max_memory_per_query;
         let max_write_bytes = config.storage_max_write_bytes_in_flight;
         let available_memory = available_memory_excluding(max_write_bytes.bytes().saturating_add(config.head_bytes));
         let memory = QueryMemoryPool::new(
@@ -259,11 +260,15 @@ impl Storage for StorageService {
             messages::query_from_proto(request.get_ref(), &self.memory).map_err(to_status)?;
         // The caller may disconnect before the stream exists.
         let guard = context.cancel_on_drop();
-        let (tenant, plan) = (query.plan.tenant, query.plan.clone());
+        let tenant = query.plan.tenant;
+        let plan = query.plan.clone();
         let hide_filter = context.is_for_erasure();
-        let describe = move || match hide_filter {
-            true => "an erasure".to_owned(),
-            false => format!("{:?} of spans with {:?}", plan.shape, plan.filter),
+        let describe = move || {
+            if hide_filter {
+                "an erasure".to_owned()
+            } else {
+                format!("{:?} of spans with {:?}", plan.shape, plan.filter)
+            }
         };
         let caller = QueryCaller::from_extensions(request.extensions());
         let registration = self

@@ -38,7 +38,8 @@ impl AntiEntropySync {
     }
 
     async fn fetch_from_all(&self, days: RangeInclusive<u32>, slots: &SlotSet) -> Result<u64, TransferError> {
-        let (state, mut spans) = (self.context.cluster.newest_state().await?, 0);
+        let state = self.context.cluster.newest_state().await?;
+        let mut spans = 0;
         if state.transfers.paused {
             return Err(TransferError::Other("transfers are paused"));
         }
@@ -83,7 +84,8 @@ impl AntiEntropySync {
             scope: PullScope::Day(day),
             version,
         };
-        let (repair_id, mut spans) = (UnixNanos::now().0, 0);
+        let repair_id = UnixNanos::now().0;
+        let mut spans = 0;
         let mut pulls = source.pull(pull).await.map_err(TransferError::Source)?;
         loop {
             let timed_out = |_| TransferError::Other("the source node is not responding");
@@ -104,12 +106,13 @@ impl AntiEntropySync {
                 }
             }
         }
-        match Leaf(&self.engine).known_spans(day, extent).await?.contains_all(&known) {
-            true => Ok(spans),
-            false => Err(TransferError::Storage(StorageError::corrupt(
+        if Leaf(&self.engine).known_spans(day, extent).await?.contains_all(&known) {
+            Ok(spans)
+        } else {
+            Err(TransferError::Storage(StorageError::corrupt(
                 "repair",
                 "some of the stored spans are missing",
-            ))),
+            )))
         }
     }
 }

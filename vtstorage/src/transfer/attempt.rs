@@ -113,7 +113,8 @@ impl TransferContext {
         pull: SpanPullRequest,
     ) -> Result<FetchedDigests, TransferError> {
         let source = (self.find_peer)(transfer.spec.from).ok_or(TransferError::Other("the source node is unknown"))?;
-        let (extent, slots) = (pull.extent.clone(), pull.extent.slots);
+        let extent = pull.extent.clone();
+        let slots = pull.extent.slots;
         let mut pulls = source.pull(pull).await.map_err(TransferError::Source)?;
         let mut number = 0;
         let timed_out = |_| TransferError::Other("the source node is not responding");
@@ -149,7 +150,8 @@ impl TransferContext {
     /// Throttles a transfer, so that it takes few resources away from clients.
     async fn throttle(&self, spec: &TransferSpec, bytes: usize) {
         let Some(state) = self.cluster.state() else { return };
-        let (nodes, transfers) = (state.members.len(), state.transfers.running.len());
+        let nodes = state.members.len();
+        let transfers = state.transfers.running.len();
         // If the node that gives up the spans is in sync, the transfer only rebalances and restores no lost replica.
         let is_rebalancing = spec.replaces.is_some_and(|id| state.in_sync(id));
         let throttle = if is_rebalancing {
@@ -192,11 +194,12 @@ impl TransferContext {
             .iter()
             .filter(|(slot, _)| transfer.spec.slots.contains(**slot));
         let expected: BTreeMap<Slot, SlotDigest> = expected.map(|(slot, digest)| (*slot, *digest)).collect();
-        match stored == expected {
-            true => Ok(()),
-            false => Err(TransferError::Other(
+        if stored == expected {
+            Ok(())
+        } else {
+            Err(TransferError::Other(
                 "the stored spans differ from those on the source node",
-            )),
+            ))
         }
     }
 }
@@ -219,9 +222,10 @@ pub(super) fn check_within_extent(write: &ReplicaWrite, extent: &Extent) -> Resu
         all.extend(&part.slots);
         all
     });
-    match received.without(&requested).is_empty() {
-        true => Ok(()),
-        false => Err(TransferError::Other("the source node sent data that was not requested")),
+    if received.without(&requested).is_empty() {
+        Ok(())
+    } else {
+        Err(TransferError::Other("the source node sent data that was not requested"))
     }
 }
 

@@ -290,7 +290,8 @@ impl BlockRepair {
 
     /// Fetches a partition from the planned replicas. Returns the number of spans that were missing.
     async fn fetch_all(&mut self, day: u32, plans: Vec<ReadPlan>, version: u64) -> Result<u64, TransferError> {
-        let (sync, mut spans) = (AntiEntropySync::new(self.context.clone(), self.engine.clone()), 0);
+        let sync = AntiEntropySync::new(self.context.clone(), self.engine.clone());
+        let mut spans = 0;
         for (from, extent) in plans.into_iter().flat_map(|plan| plan.nodes) {
             let fetched = sync.fetch_day(from, day, &extent, version).await;
             spans += fetched.inspect_err(|error| self.record_source_failure(from, error))?;

@@ -116,7 +116,9 @@ impl LostWalRepair {
             return Ok(());
         }
         let age = Duration::from_nanos(UnixNanos::now().0.saturating_sub(since.0)) + ARRIVAL_TIME_MARGIN;
-        let (slots, repair_id, mut spans) = (state.settings.slots, UnixNanos::now().0, 0);
+        let slots = state.settings.slots;
+        let repair_id = UnixNanos::now().0;
+        let mut spans = 0;
         let portions = Leaf(&self.engine).wal_repair_pass_count(since.saturating_sub(ARRIVAL_TIME_MARGIN), slots);
         for portion in 0..portions {
             let _guard = self.context.extents_lock.read().await;
@@ -159,7 +161,8 @@ impl LostWalRepair {
             return Ok((stored, 0));
         }
         let source = (self.context.find_peer)(from).ok_or(TransferError::Other("the source node is unknown"))?;
-        let (mut pulls, mut spans) = (source.pull(pull).await.map_err(TransferError::Source)?, 0);
+        let mut pulls = source.pull(pull).await.map_err(TransferError::Source)?;
+        let mut spans = 0;
         loop {
             let timed_out = |_| TransferError::Other("the source node is not responding");
             let pulled = timeout(SOURCE_IDLE_TIMEOUT, pulls.next()).await.map_err(timed_out)?;

@@ -76,7 +76,8 @@ mod tests {
     async fn flood_from_one_peer_does_not_block_others() {
         let limiter = PasswordCheckLimiter::default();
         let peer = |text: &str| Some(text.parse().unwrap());
-        let (eve, bob) = (peer("2001:db8::1"), peer("192.0.2.1"));
+        let eve = peer("2001:db8::1");
+        let bob = peer("192.0.2.1");
         let first = limiter.acquire(eve).now_or_never().flatten().expect("a turn");
         let mut others: Vec<_> = (2..100)
             .map(|n| Box::pin(limiter.acquire(peer(&format!("2001:db8::{n}")))))

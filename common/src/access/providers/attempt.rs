@@ -118,10 +118,8 @@ impl LoginAttempt {
     /// Unlike the session cookie, this one is `Lax`, because browsers do not send `Strict` cookies when another site
     /// redirects to this one.
     fn set_cookie(&self, value: &str, seconds: u64) -> String {
-        let (name, secure) = (
-            cookie_name(&self.state(), self.tls),
-            if self.tls { "; Secure" } else { "" },
-        );
+        let name = cookie_name(&self.state(), self.tls);
+        let secure = if self.tls { "; Secure" } else { "" };
         format!("{name}={value}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}")
     }
 

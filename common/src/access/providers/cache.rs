@@ -145,8 +145,10 @@ mod tests {
 
     /// Returns a cache whose provider responds with the number of the fetch, unless it is down.
     fn counting_cache() -> (Arc<RefreshingCache<u32>>, Arc<AtomicU32>, Arc<AtomicBool>) {
-        let (fetches, down) = (Arc::new(AtomicU32::new(0)), Arc::new(AtomicBool::new(false)));
-        let (counted, is_down) = (fetches.clone(), down.clone());
+        let fetches = Arc::new(AtomicU32::new(0));
+        let down = Arc::new(AtomicBool::new(false));
+        let counted = fetches.clone();
+        let is_down = down.clone();
         let cache = RefreshingCache::new(move || {
             let number = counted.fetch_add(1, SeqCst) + 1;
             (!is_down.load(SeqCst))

@@ -52,7 +52,8 @@ impl<'t> ParsedJwt<'t> {
             .filter(|token| token.len() <= MAX_TOKEN_BYTES)?;
         let (signed, signature) = token.rsplit_once('.')?;
         let (header, claims) = signed.split_once('.')?;
-        let (header, mut claims): (JwtHeader, Map<String, Value>) = (decode_part(header)?, decode_part(claims)?);
+        let header: JwtHeader = decode_part(header)?;
+        let mut claims: Map<String, Value> = decode_part(claims)?;
         if header.signer.is_some() {
             for (name, value) in [("aud", &header.client), ("iss", &header.iss), ("exp", &header.exp)] {
                 claims.extend(value.clone().map(|value| (name.to_owned(), value)));

@@ -156,7 +156,8 @@ impl JsonWebKey {
         {
             return false;
         }
-        let (message, signature) = (token.signing_input, &token.signature);
+        let message = token.signing_input;
+        let signature = &token.signature;
         match (&self.material, algorithm) {
             (KeyMaterial::Rsa(key), SignatureAlgorithm::Rsa(padding)) => {
                 key.verify(padding, message, signature).is_ok()

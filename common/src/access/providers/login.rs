@@ -254,7 +254,8 @@ impl SsoLogin<'_> {
         else {
             return Err(client.record_failure(&endpoints.token, "too many sign-ins are waiting for the provider"));
         };
-        let (registration, redirect_uri) = (self.registration.clone(), self.redirect_uri(base));
+        let registration = self.registration.clone();
+        let redirect_uri = self.redirect_uri(base);
         let redeemed = tokio::task::spawn_blocking(move || {
             let _permit = permit;
             registration.redeem(&client, &endpoints, &code, &verifier, &redirect_uri)
@@ -264,7 +265,8 @@ impl SsoLogin<'_> {
 
     /// Verifies that an ID token belongs to `attempt`, and returns its subject.
     async fn verify_id_token(&self, token: &ParsedJwt<'_>, attempt: &LoginAttempt) -> Result<String, ProviderError> {
-        let (claims, client_id) = (&token.claims, &self.registration.client_id);
+        let claims = &token.claims;
+        let client_id = &self.registration.client_id;
         if !self.provider.is_issuer_of(token) {
             return Err(wrong_issuer(token));
         }

@@ -127,7 +127,8 @@ impl IdentityProviders {
         if self.is_empty() {
             return None;
         }
-        let (key, now) = ((digest, header.cloned()), Instant::now());
+        let key = (digest, header.cloned());
+        let now = Instant::now();
         if let Some((user, _)) = self.token_cache.get(&key).filter(|(_, expires_at)| now < *expires_at) {
             return Some(Ok(user));
         }

@@ -79,10 +79,8 @@ impl IdentityProvider {
     /// Derives the identity from verified claims.
     pub(super) fn identify(&self, claims: &JwtClaims) -> Result<SsoIdentity, ProviderError> {
         let name: Arc<str> = format!("{}:{}", self.name, claims.name(self.name_claim.as_deref())).into();
-        let (claim_hashes, groups_truncated) = (
-            self.rules.matching_hashes(claims),
-            self.rules.has_truncated_claims(claims),
-        );
+        let claim_hashes = self.rules.matching_hashes(claims);
+        let groups_truncated = self.rules.has_truncated_claims(claims);
         if groups_truncated && self.log_throttle.should_log(&name) {
             tracing::warn!(user = &*name, "{GROUPS_TRUNCATED_MESSAGE}");
         }

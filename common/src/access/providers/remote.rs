@@ -87,7 +87,8 @@ impl RemoteProviderRegistry {
 impl RemoteProvider {
     fn new(origin: ProviderOrigin) -> Result<Self, String> {
         let client = Arc::new(ProviderClient::new(origin.trust.clone()));
-        let (discovery_client, issuer) = (client.clone(), origin.issuer.clone());
+        let discovery_client = client.clone();
+        let issuer = origin.issuer.clone();
         Ok(Self {
             keys: ProviderKeys::new(&origin, client.clone())?,
             endpoints: RefreshingCache::new(move || discovery::endpoints(&discovery_client, &issuer)),
@@ -189,7 +190,8 @@ impl BalancerKeys {
         if last_miss.is_some_and(|time| time.elapsed() < FAILURE_BACKOFF) {
             return Err(ProviderError::Unavailable);
         }
-        let (keys, id) = (self.clone(), id.to_owned());
+        let keys = self.clone();
+        let id = id.to_owned();
         let fetched = tokio::task::spawn_blocking(move || {
             let fetched = keys.fetch(&id);
             match &fetched {

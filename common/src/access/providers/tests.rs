@@ -71,11 +71,13 @@ fn grant(claim: &str, value: &str, permission: &str, tenant: &str) -> String {
 
 impl ProviderFixture {
     fn from_users_file(file: &str) -> Result<Self, String> {
-        let (key, folder) = (new_key(), tempfile::tempdir().unwrap());
+        let key = new_key();
+        let folder = tempfile::tempdir().unwrap();
         let (x, y) = key.public_key().as_ref()[1..].split_at(32);
         let jwk = json!({"kty": "EC", "crv": "P-256", "kid": "k1", "x": BASE64.encode(x), "y": BASE64.encode(y)});
         let set = json!({"keys": [{"kty": "oct", "kid": "shared", "k": "c2hhcmVk"}, jwk]});
-        let (keys, users) = (folder.path().join("keys.json"), folder.path().join("users.toml"));
+        let keys = folder.path().join("keys.json");
+        let users = folder.path().join("users.toml");
         std::fs::write(&keys, set.to_string()).unwrap();
         std::fs::write(&users, file.replace("KEYS", keys.to_str().unwrap())).unwrap();
         let config = AccessConfig {
@@ -144,7 +146,8 @@ impl ProviderFixture {
 
 #[tokio::test]
 async fn each_claim_check_has_its_own_error_message() {
-    let (fixture, now) = (ProviderFixture::plain(""), sessions::now());
+    let fixture = ProviderFixture::plain("");
+    let now = sessions::now();
     for (changes, expected) in [
         (json!({}), "p:u1 in 1:0"),
         (json!({"aud": ["other", "vt"], "azp": "other"}), "p:u1 in 1:0"),
@@ -175,7 +178,8 @@ async fn each_claim_check_has_its_own_error_message() {
 
 #[tokio::test]
 async fn only_signatures_by_provider_keys_are_accepted() {
-    let (fixture, good) = (ProviderFixture::plain(""), claims(&json!({})));
+    let fixture = ProviderFixture::plain("");
+    let good = claims(&json!({}));
     let header = |alg: &str, kid: Option<&str>| json!({"alg": alg, "kid": kid});
     let with_shared_key = |kid, key: &[u8]| {
         let text = unsigned(&header("HS256", Some(kid)), &good);
@@ -188,10 +192,8 @@ async fn only_signatures_by_provider_keys_are_accepted() {
         unsigned(&header("ES256", Some("k1")), &good),
         other_token.rsplit('.').next().unwrap()
     );
-    let (algorithm, wrong) = (
-        "401 the token's algorithm is not accepted",
-        "401 the token's signature is invalid",
-    );
+    let algorithm = "401 the token's algorithm is not accepted";
+    let wrong = "401 the token's signature is invalid";
     for (token, expected) in [
         (signed(&fixture.key, &header("ES256", None), &good), "p:u1 in 1:0"),
         (format!("{}.", unsigned(&header("none", None), &good)), algorithm),
@@ -289,8 +291,10 @@ async fn provider_header_overrides_other_credentials() {
     let grafana =
         format!("[[user]]\nname = \"grafana\"\ntoken_sha256 = \"{digest}\"\nrights = [\"select\"]\ntenants = [\"*\"]");
     let fixture = ProviderFixture::plain(&format!("header = \"X-Id-Token\"\n{grafana}"));
-    let (good, old) = (fixture.token(&json!({})), fixture.token(&json!({"exp": 1})));
-    let (id, fixed) = (("x-id-token", good.as_str()), ("authorization", "Bearer fixed"));
+    let good = fixture.token(&json!({}));
+    let old = fixture.token(&json!({"exp": 1}));
+    let id = ("x-id-token", good.as_str());
+    let fixed = ("authorization", "Bearer fixed");
     let with_scheme = format!("Bearer {good}");
     for (headers, expected) in [
         (

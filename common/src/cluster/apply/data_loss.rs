@@ -73,7 +73,8 @@ impl ClusterState {
     /// is represented as an extra epoch without replicas. Slots that already have such an entry are skipped. Returns
     /// true if this starts a new epoch.
     pub fn record_lost_spans(&mut self, slots: &SlotSet, last_day: u32) -> bool {
-        let (lost, next) = (Epoch(self.epoch.0 + 1), Epoch(self.epoch.0 + 2));
+        let lost = Epoch(self.epoch.0 + 1);
+        let next = Epoch(self.epoch.0 + 2);
         let mut changed = false;
         for (slot, history) in (0..).map(Slot).zip(&mut self.placement.slots) {
             let owners = history.last().map(|entry| entry.replicas.clone());

@@ -54,10 +54,8 @@ pub(super) fn apply_change(
     state: &mut ClusterState,
     change: &DownsamplingChange,
 ) -> Result<Vec<ClusterEvent>, CommandRejection> {
-    let (context, old_closed_before) = (
-        DownsamplingContext::from_state(state),
-        state.downsampling.closed_before(),
-    );
+    let context = DownsamplingContext::from_state(state);
+    let old_closed_before = state.downsampling.closed_before();
     let changed = Arc::make_mut(&mut state.downsampling).apply(change, &context);
     let mut events = event_if(
         changed.map_err(CommandRejection::BadDownsampling)?,
@@ -347,7 +345,8 @@ impl DownsamplingState {
         }
         let mut boundaries = std::mem::take(&mut self.read_only_boundaries);
         if boundaries.last().map_or(0, |last| last.before) < imported.closed_before() {
-            let (from, before) = (context.next_epoch, imported.closed_before());
+            let from = context.next_epoch;
+            let before = imported.closed_before();
             boundaries.push(ReadOnlyBoundary { from, before });
         }
         *self = Self {

@@ -15,7 +15,8 @@ pub(super) fn apply_change(
     state: &mut ClusterState,
     change: &ErasureChange,
 ) -> Result<Vec<ClusterEvent>, CommandRejection> {
-    let (members, first_day) = (state.members.keys().copied().collect(), state.first_stored_day());
+    let members = state.members.keys().copied().collect();
+    let first_day = state.first_stored_day();
     let changed = Arc::make_mut(&mut state.erasures).apply(change, &members, first_day)?;
     Ok(event_if(changed, ClusterEvent::ErasuresChanged))
 }
@@ -130,7 +131,8 @@ mod tests {
 
     #[test]
     fn request_is_accepted_once_and_withdrawn_only_after_all_members_completed_it() {
-        let (mut registry, withdraw) = (ErasureRegistry::default(), ErasureChange::Withdraw(ErasureId(9)));
+        let mut registry = ErasureRegistry::default();
+        let withdraw = ErasureChange::Withdraw(ErasureId(9));
         for change in [submit(9), done_by(1), ErasureChange::Finish(ErasureId(9))] {
             assert_eq!(apply(&mut registry, &change, 0), Ok(true));
             assert_eq!(apply(&mut registry, &change, 0), Ok(false));

@@ -8,7 +8,8 @@ use crate::cluster::{ClusterState, MembersKey, MembersKeyState};
 pub(super) fn share(state: &mut ClusterState, key: &MembersKey, enforced: bool) -> Vec<ClusterEvent> {
     match &mut state.members_key {
         None if !enforced => {
-            let (key, since) = (key.clone(), state.version + 1);
+            let key = key.clone();
+            let since = state.version + 1;
             state.members_key = Some(MembersKeyState { key, since, enforced });
         }
         Some(stored) if enforced && !stored.enforced && stored.key == *key => stored.enforced = true,

@@ -123,12 +123,14 @@ fn apply_to_state(state: &mut ClusterState, command: &ClusterCommand) -> Result<
         ClusterCommand::BeginClearStale { node, generation } => stale_markers::begin_clear(state, *node, *generation),
         ClusterCommand::ClearStale { node, generation } => stale_markers::clear(state, *node, *generation),
         ClusterCommand::SetFull { node, full } => {
-            let (node, full) = (*node, *full);
+            let node = *node;
+            let full = *full;
             let before = std::mem::replace(&mut member_mut(state, node)?.full, full);
             Ok(event_if(before != full, ClusterEvent::Full { node, full }))
         }
         ClusterCommand::SetDiskPressure { node, disk_pressure } => {
-            let (node, disk_pressure) = (*node, *disk_pressure);
+            let node = *node;
+            let disk_pressure = *disk_pressure;
             let before = std::mem::replace(&mut member_mut(state, node)?.disk_pressure, disk_pressure);
             Ok(event_if(
                 before != disk_pressure,
@@ -136,7 +138,8 @@ fn apply_to_state(state: &mut ClusterState, command: &ClusterCommand) -> Result<
             ))
         }
         ClusterCommand::SetStopped { node, stopped } => {
-            let (node, stopped) = (*node, *stopped);
+            let node = *node;
+            let stopped = *stopped;
             let before = std::mem::replace(&mut member_mut(state, node)?.stopped, stopped);
             Ok(event_if(before != stopped, ClusterEvent::Stopped { node, stopped }))
         }

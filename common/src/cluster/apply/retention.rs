@@ -96,15 +96,17 @@ fn wrong_day(day: u32, today: u32) -> CommandRejection {
 fn set_oldest_day_by_space(state: &mut ClusterState, day: u32) -> Vec<ClusterEvent> {
     let before = std::mem::replace(&mut state.oldest_day_by_space, day);
     let events = recompute_oldest_day(state);
-    match before != day && events.is_empty() {
-        true => vec![ClusterEvent::OldestDay(state.oldest_day)],
-        false => events,
+    if before != day && events.is_empty() {
+        vec![ClusterEvent::OldestDay(state.oldest_day)]
+    } else {
+        events
     }
 }
 
 /// Applies `change` to every trash, to age or empty it.
 pub(super) fn update_trash(state: &mut ClusterState, change: impl Fn(&mut TrashState)) -> Vec<ClusterEvent> {
-    let (before, mut tenants) = (state.trash.clone(), TenantOverrides::clone(&state.tenants));
+    let before = state.trash.clone();
+    let mut tenants = TenantOverrides::clone(&state.tenants);
     change(&mut state.trash);
     tenants.update_trash(change);
     let is_changed = !set_tenants(state, tenants).is_empty() || state.trash != before;

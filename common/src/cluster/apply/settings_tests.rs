@@ -257,7 +257,8 @@ fn invalid_flags_are_rejected_and_not_recorded() {
 #[test]
 fn disk_limit_is_confirmed_on_all_nodes_that_request_it() {
     let mut cluster = SettingsFixture::new(3, FeatureLevel::NEWEST);
-    let (limit, first_day_kept) = (DiskLimit::Percent(90), 20_000);
+    let limit = DiskLimit::Percent(90);
+    let first_day_kept = 20_000;
     let request_limit = |node: u64, limit: DiskLimit| ClusterCommand::SetPendingDiskLimit {
         node: NodeId(node),
         pending: Some(PendingDiskLimit {

@@ -123,13 +123,11 @@ mod tests {
     #[test]
     fn data_of_both_sides_is_readable_after_rejoin() {
         let branch = SplitBrainBranch::from_state(&force_recovered(initial_state()), ClusterId(9)).unwrap();
-        let (mut state, command) = (
-            Some(initial_state()),
-            ClusterCommand::RejoinBranch {
-                branch: branch.clone(),
-                last_day: 5,
-            },
-        );
+        let mut state = Some(initial_state());
+        let command = ClusterCommand::RejoinBranch {
+            branch: branch.clone(),
+            last_day: 5,
+        };
         let applied = apply(&mut state, &command).unwrap();
         let merged = state.clone().unwrap();
         assert!(

@@ -108,10 +108,8 @@ fn stale_marker_is_cleared_in_two_steps_unless_a_write_fails_in_between() {
     let mut state = started(3, 2);
     let node = NodeId(2);
     let mut run = |command| apply(&mut state, &command).map(|applied| applied.events);
-    let (begin_clear, clear) = (
-        |generation| ClusterCommand::BeginClearStale { node, generation },
-        |generation| ClusterCommand::ClearStale { node, generation },
-    );
+    let begin_clear = |generation| ClusterCommand::BeginClearStale { node, generation };
+    let clear = |generation| ClusterCommand::ClearStale { node, generation };
     assert_eq!(
         run(ClusterCommand::MarkStale { node }),
         Ok(vec![ClusterEvent::MarkedStale { node, generation: 1 }])

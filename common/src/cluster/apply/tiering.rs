@@ -412,7 +412,8 @@ impl UploadAttempt {
     /// have reported.
     fn check(&self) -> Result<(), String> {
         if let Some(first) = self.differing.iter().next() {
-            let (count, first) = (self.differing.len(), first.0);
+            let count = self.differing.len();
+            let first = first.0;
             return Err(format!(
                 "the replicas of {count} slots differ, the first being {first}: each fetches what it lacks from the others"
             ));

@@ -41,7 +41,8 @@ pub(super) fn plan_transfers(
             return Err(invalid_transfer("it overlaps another transfer"));
         }
         planned.last_id += 1;
-        let (id, spec) = (planned.last_id, spec.clone());
+        let id = planned.last_id;
+        let spec = spec.clone();
         planned.running.insert(id, SlotTransfer { id, spec, attempt: 0 });
         events.push(ClusterEvent::TransferPlanned(id));
     }

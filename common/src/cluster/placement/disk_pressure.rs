@@ -166,9 +166,10 @@ impl<'a> CapacityPlanner<'a> {
             .saturating_add(capacity.data_bytes);
         let share = total_bytes / (self.members.len() as u64 + 1);
         // If the other nodes are out of space themselves, any relief helps, so no margin is required.
-        let needed = match self.members.iter().any(|member| self.is_out_of_space(member)) {
-            true => share,
-            false => share.saturating_add(share / 4),
+        let needed = if self.members.iter().any(|member| self.is_out_of_space(member)) {
+            share
+        } else {
+            share.saturating_add(share / 4)
         };
         capacity.limit_bytes > needed
             && capacity.limit_bytes
@@ -329,7 +330,8 @@ mod tests {
     fn only_unrelated_files_common_to_all_hosts_are_counted() {
         let mut cluster = DiskFixture::new(2, &[10, 10, 10]);
         cluster.unrelated = vec![100, 900, 150];
-        let (mut reports, mut state) = (cluster.reports(), cluster.state.unwrap());
+        let mut reports = cluster.reports();
+        let mut state = cluster.state.unwrap();
         assert_eq!(min_unrelated_permille(&state, &reports), Some(100));
         for (node, without_it) in [(NodeId(0), Some(150)), (NodeId(2), None)] {
             reports.remove(&node);

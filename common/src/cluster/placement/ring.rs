@@ -117,7 +117,8 @@ mod tests {
 
     #[test]
     fn new_node_takes_few_slots_and_none_move_between_other_nodes() {
-        let (before, after) = (first_candidates(9, 1024), first_candidates(10, 1024));
+        let before = first_candidates(9, 1024);
+        let after = first_candidates(10, 1024);
         let moved: Vec<_> = before.iter().zip(&after).filter(|(a, b)| a != b).collect();
         assert!(moved.iter().all(|(_, to)| **to == 10));
         assert!((60..150).contains(&moved.len()), "{}", moved.len());

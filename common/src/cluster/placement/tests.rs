@@ -57,7 +57,8 @@ fn check_even(owners: &SlotOwners, nodes: usize, replication_factor: usize) {
         );
     }
     let mean = (owners.len() * replication_factor) as f64 / nodes as f64;
-    let (min_load, max_load) = ((0.95 * mean).floor() as usize, (1.05 * mean).ceil() as usize);
+    let min_load = (0.95 * mean).floor() as usize;
+    let max_load = (1.05 * mean).ceil() as usize;
     let loads = loads(owners);
     assert_eq!(loads.len(), nodes);
     assert!(
@@ -129,7 +130,8 @@ fn draining_node_loses_all_slots_and_full_node_gets_no_new_ones() {
     let settings = settings(256, 2);
     let mut all = members(4, 1);
     let owners = compute_placement(&Vec::new(), &all, &settings);
-    let (full, draining) = (all[0].id, all[1].id);
+    let full = all[0].id;
+    let draining = all[1].id;
     all[0].full = true;
     all[1].state = MemberState::Draining;
     let next = compute_placement(&owners, &all, &settings);

@@ -34,7 +34,8 @@ impl ZoneSpread {
     pub(super) fn allows(&self, owner_zones: impl Iterator<Item = usize> + Clone, zone: usize) -> bool {
         let in_zone = |zone| owner_zones.clone().filter(|other| *other == zone).count();
         let size = self.sizes.get(zone).copied().unwrap_or_default();
-        let (count, below) = (in_zone(zone), self.max_per_zone.saturating_sub(1));
+        let count = in_zone(zone);
+        let below = self.max_per_zone.saturating_sub(1);
         if count < below.min(size) {
             return true;
         }
@@ -47,11 +48,13 @@ impl ZoneSpread {
     pub(super) fn shares(&self) -> Vec<f64> {
         let below = self.max_per_zone.saturating_sub(1);
         let zone_share = |size: usize, per_node: f64| {
-            let (min, max) = (below.min(size) as f64, self.max_per_zone.min(size) as f64);
+            let min = below.min(size) as f64;
+            let max = self.max_per_zone.min(size) as f64;
             (per_node * size as f64).clamp(min, max)
         };
         // Bisect on the unconstrained share per node; the sum grows monotonically with it.
-        let (mut low, mut high) = (0.0, 1.0f64);
+        let mut low = 0.0;
+        let mut high = 1.0f64;
         for _ in 0..60 {
             let per_node = (low + high) / 2.0;
             let sum: f64 = self.sizes.iter().map(|size| zone_share(*size, per_node)).sum();

@@ -16,9 +16,10 @@ pub fn check_drain(state: &ClusterState, node: NodeId) -> Result<(), CommandReje
     let others = state.members.values().filter(|member| member.id != node);
     let remaining = others.filter(|member| member.state == MemberState::Active).count();
     let copies = state.settings.replication_factor;
-    match remaining < usize::from(copies) {
-        true => Err(CommandRejection::TooFewRemain { remaining, copies }),
-        false => Ok(()),
+    if remaining < usize::from(copies) {
+        Err(CommandRejection::TooFewRemain { remaining, copies })
+    } else {
+        Ok(())
     }
 }
 
@@ -49,7 +50,8 @@ mod tests {
     fn drain_must_leave_enough_nodes_for_the_replication_factor() {
         let drained = |copies, members| check_drain(&cluster(copies, members), NodeId(1));
         assert_eq!(drained(2, 3), Ok(()));
-        let (remaining, copies) = (1, 2);
+        let remaining = 1;
+        let copies = 2;
         assert_eq!(drained(2, 2), Err(CommandRejection::TooFewRemain { remaining, copies }));
         let last = drained(1, 1).unwrap_err().to_string();
         assert!(last.starts_with("no storage node would remain"), "{last}");

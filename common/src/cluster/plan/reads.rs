@@ -77,7 +77,8 @@ impl Extent {
 
     /// Returns the slots that the extent contains at `epoch`.
     pub fn slots_at(&self, epoch: Epoch) -> SlotSet {
-        let (ranges, epoch) = (self.ranges.iter(), epoch.placement_epoch());
+        let ranges = self.ranges.iter();
+        let epoch = epoch.placement_epoch();
         let held = ranges.filter(|range| range.epochs.0 <= epoch && epoch <= range.epochs.1);
         held.fold(SlotSet::new(), |mut all, range| {
             all.extend(&range.slots);
@@ -172,7 +173,8 @@ impl SlotRun<'_> {
 
 /// Splits the requested extent into runs of consecutive slots with the same placement history.
 fn slot_runs<'s>(state: &'s ClusterState, requested: &Extent) -> Vec<SlotRun<'s>> {
-    let (max_length, placement) = (run_length(requested.slots, state.members.len()), &state.placement);
+    let max_length = run_length(requested.slots, state.members.len());
+    let placement = &state.placement;
     let mut runs: Vec<SlotRun<'s>> = Vec::new();
     for range in &requested.ranges {
         let mut first = None;

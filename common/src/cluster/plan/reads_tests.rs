@@ -64,7 +64,8 @@ fn any_histories() -> impl Strategy<Value = Vec<HistorySteps>> {
 fn count<'a>(extents: impl IntoIterator<Item = &'a Extent>) -> HashMap<(Slot, u32), u32> {
     let mut counts = HashMap::new();
     for range in extents.into_iter().flat_map(|extent| &extent.ranges) {
-        let (first, last) = (range.epochs.0.0, range.epochs.1.0);
+        let first = range.epochs.0.0;
+        let last = range.epochs.1.0;
         for slot in range.slots.iter() {
             for epoch in (first..=last.min(40)).chain((last > 40).then_some(u32::MAX)) {
                 *counts.entry((slot, epoch)).or_default() += 1;

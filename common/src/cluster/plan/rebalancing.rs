@@ -118,7 +118,8 @@ fn within_limits(
     for ((_, epochs, from, to, replaces), slots) in groups {
         let slots: Vec<Slot> = slots.iter().collect();
         for chunk in slots.chunks(limits.slots.max(1)) {
-            let (sends, receives) = (sending.entry(from).or_default(), receiving.entry(to).or_default());
+            let sends = sending.entry(from).or_default();
+            let receives = receiving.entry(to).or_default();
             if *sends >= limits.per_node || *receives >= limits.per_node {
                 break;
             }

@@ -97,7 +97,8 @@ pub fn replication_status(state: &ClusterState, reports: &HeartbeatReports) -> R
     };
     let active_count = active_members(state).count();
     let mut status = ReplicationStatus::default();
-    let (mut owning, mut holding) = (BTreeSet::new(), BTreeSet::<&NodeId>::new());
+    let mut owning = BTreeSet::new();
+    let mut holding = BTreeSet::<&NodeId>::new();
     for slot in (0..state.settings.slots).map(Slot) {
         let owners = state.placement.owners(slot);
         let target = ReplicationTarget::new(state, active_count, owners);

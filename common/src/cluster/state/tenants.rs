@@ -110,7 +110,8 @@ impl TenantRetention {
         let Some(max_bytes) = self.policy.max_bytes else {
             return QuotaVerdict::default();
         };
-        let (mut first_day, mut bytes) = (self.verdict.first_day, self.visible_usage(usage).bytes);
+        let mut first_day = self.verdict.first_day;
+        let mut bytes = self.visible_usage(usage).bytes;
         for (day, day_usage) in usage.range(self.first_day..) {
             if bytes <= max_bytes || *day >= today || self.policy.at_limit == QuotaAction::Refuse {
                 break;
@@ -241,11 +242,12 @@ impl TenantOverrides {
         if policy.max_bytes == Some(0) {
             return Err("a quota of 0 bytes would allow no data; use max_bytes=none to remove the quota".to_owned());
         }
-        match self.0.len() >= MAX_TENANT_POLICIES && !self.0.contains_key(&tenant) {
-            true => Err(format!(
+        if self.0.len() >= MAX_TENANT_POLICIES && !self.0.contains_key(&tenant) {
+            Err(format!(
                 "the limit of {MAX_TENANT_POLICIES} tenants with their own retention or quota is reached"
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 

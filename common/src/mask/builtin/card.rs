@@ -27,7 +27,8 @@ pub(in crate::mask) fn next_candidate(bytes: &[u8], from: usize) -> Option<usize
     const HIGH_BITS: u64 = u64::from_ne_bytes([0xe0; WINDOW]);
     const DIGIT_RANGE_BITS: u64 = u64::from_ne_bytes([0x20; WINDOW]);
     let is_in_digit_range = |byte: u8| byte & 0xe0 == 0x20;
-    let (mut scanned_to, mut offset) = (from, from);
+    let mut scanned_to = from;
+    let mut offset = from;
     loop {
         let window = bytes.get(offset..)?.first_chunk::<WINDOW>()?;
         if u64::from_ne_bytes(*window) & HIGH_BITS != DIGIT_RANGE_BITS {
@@ -95,7 +96,8 @@ fn card_length(text: &[u8], has_card_hint: bool) -> Option<usize> {
     }
     let separator = separator(text)?;
     LAYOUTS.into_iter().find_map(|layout| {
-        let (mut number, mut rest) = (Vec::new(), text);
+        let mut number = Vec::new();
+        let mut rest = text;
         for size in layout {
             if !number.is_empty() {
                 rest = rest.strip_prefix(separator)?;

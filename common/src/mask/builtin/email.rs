@@ -33,7 +33,8 @@ fn address_around(text: &str, at_sign: &Range<usize>) -> Option<Range<usize>> {
     let domain = domain(text.get(at_sign.end..)?)?;
     let local = local_part(text.get(..at_sign.start)?)?;
     let range = at_sign.start - local.len()..at_sign.end + domain.len();
-    let (before, after) = (text.get(..range.start)?.as_bytes(), text.get(range.end..)?.as_bytes());
+    let before = text.get(..range.start)?.as_bytes();
+    let after = text.get(range.end..)?.as_bytes();
     let is_ssh_login = local == "git" || before.ends_with(b"ssh ");
     let is_login =
         is_ssh_login || (at_sign.len() == 1 && is_url_userinfo(before, after)) || has_path_or_port(before, after);

@@ -43,7 +43,8 @@ fn find_in_authority(url: &[u8]) -> Option<Range<usize>> {
                 .all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(byte));
         return is_token.then_some(0..user.len());
     };
-    let (user, rest) = (split(url, colon).0, split(url, colon + 1).1);
+    let user = split(url, colon).0;
+    let rest = split(url, colon + 1).1;
     let port = leading(rest, |byte| byte.is_ascii_digit());
     let is_port = !port.is_empty() && rest.get(port.len()).is_none_or(|byte| b"/?#,;')|".contains(byte));
     if is_port || user.iter().any(|byte| b"[,;'".contains(byte)) {

@@ -97,7 +97,8 @@ fn find_jwts(bytes: &[u8], on_match: MatchCallback<'_>) {
         let run = leading(rest, |byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
         scanned_to = offset + run.len() - trailing(run, |byte| byte == b'.').len();
         let mut parts = run.split(|byte| *byte == b'.');
-        let (header, claims) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+        let header = parts.next().unwrap_or_default();
+        let claims = parts.next().unwrap_or_default();
         if header.len() >= 12 && (claims.starts_with(b"ey") || parts.count() >= 3) {
             on_match(offset..scanned_to);
         }

@@ -11,7 +11,8 @@ fn lines(file: &str) -> impl Iterator<Item = String> {
 
 /// Returns the test cases as (rule name, input, expected output).
 fn secrets() -> Vec<(String, String, String)> {
-    let (mut rule, mut all) = (String::new(), Vec::new());
+    let mut rule = String::new();
+    let mut all = Vec::new();
     for line in lines(include_str!("secrets.txt")) {
         if !line.contains('«') {
             line.trim_matches(['[', ']']).clone_into(&mut rule);

@@ -22,7 +22,8 @@ fn custom_rule_replaces_the_built_in_one_unless_it_lists_attributes() {
 #[test]
 fn files_with_bom_and_crlf_are_accepted() {
     let dir = tempfile::tempdir().unwrap();
-    let (file, key) = (dir.path().join("mask.toml"), dir.path().join("key"));
+    let file = dir.path().join("mask.toml");
+    let key = dir.path().join("key");
     std::fs::write(&file, "\u{feff}[[rule]]\r\nbuiltin = 'email'\r\naction = 'hash'\r\n").unwrap();
     std::fs::write(&key, "\u{feff}a key for the tests\r\n").unwrap();
     let read = MaskRules::read(&file, Some(MaskHashKey::read(&key).unwrap())).unwrap();

@@ -98,7 +98,8 @@ fn a_request_without_secrets_is_not_copied() {
 
 #[test]
 fn request_over_the_growth_limit_is_not_returned_half_masked() {
-    let (all, sent) = (rules(ALL_BUILTIN_RULES), request_filled_with("a@b.de"));
+    let all = rules(ALL_BUILTIN_RULES);
+    let sent = request_filled_with("a@b.de");
     let growth = 39 * ("[masked:email]".len() - "a@b.de".len());
     assert_eq!(all.mask_request(&sent, growth - 1), None);
     assert_eq!(

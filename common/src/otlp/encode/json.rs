@@ -49,7 +49,8 @@ struct OtlpJsonWriter {
 
 /// Returns the fields of a message sorted by number, so that repeated fields are adjacent.
 fn sorted_fields(message: &[u8]) -> Result<Vec<wire::ProtobufField<'_>>, ProtobufError> {
-    let (mut fields, mut all) = (ProtobufReader::new(message), Vec::new());
+    let mut fields = ProtobufReader::new(message);
+    let mut all = Vec::new();
     while let Some(field) = fields.next_field()? {
         all.push(field);
     }

@@ -32,7 +32,8 @@ pub fn protobuf<'s>(spans: impl IntoIterator<Item = &'s Span>) -> Vec<u8> {
 /// Reorders the spans so that those with the same resource, and within it the same scope, are adjacent. The order is
 /// otherwise stable.
 pub fn group_by_origin(spans: &[Span]) -> Vec<&Span> {
-    let (mut resources, mut scopes) = (OriginInterner::default(), OriginInterner::default());
+    let mut resources = OriginInterner::default();
+    let mut scopes = OriginInterner::default();
     let mut numbered = Vec::with_capacity(spans.len());
     for span in spans {
         let number = (resources.intern(&span.resource), scopes.intern(&span.scope));

@@ -198,9 +198,10 @@ impl<'de> Visitor<'de> for RequestVisitor<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match std::ptr::eq(self.1, &raw const REQUEST) {
-            true => "an ExportTraceServiceRequest object",
-            false => "an ExportLogsServiceRequest object",
+        f.write_str(if std::ptr::eq(self.1, &raw const REQUEST) {
+            "an ExportTraceServiceRequest object"
+        } else {
+            "an ExportLogsServiceRequest object"
         })
     }
 
@@ -255,7 +256,8 @@ struct FieldValueSeed<'c> {
 
 impl FieldValueSeed<'_> {
     fn scalar(self, scalar: JsonScalar<'_>) {
-        let (field, out) = (self.field, &mut self.converter.out);
+        let field = self.field;
+        let out = &mut self.converter.out;
         match field.kind {
             kind if self.position == JsonValuePosition::Value => write_value(out, kind, scalar),
             // A bare value, without the object that declares its type.
@@ -359,7 +361,8 @@ impl<'de> Visitor<'de> for FieldValueSeed<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, seq: A) -> Result<(), A::Error> {
-        let (field, converter) = (self.field, &mut *self.converter);
+        let field = self.field;
+        let converter = &mut *self.converter;
         match field.kind {
             OtlpFieldType::Messages(_) | OtlpFieldType::Texts if self.position == JsonValuePosition::Field => {
                 converter.items(field, seq)?
@@ -383,7 +386,8 @@ impl<'de> Visitor<'de> for FieldValueSeed<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<(), A::Error> {
-        let (field, converter) = (self.field, &mut *self.converter);
+        let field = self.field;
+        let converter = &mut *self.converter;
         match field.kind {
             OtlpFieldType::Messages(inner) if inner.is_pair && self.position == JsonValuePosition::Field => {
                 converter.bare_attributes(field.number, map)?;

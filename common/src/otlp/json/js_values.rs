@@ -39,7 +39,8 @@ fn push(bytes: &mut Option<Vec<u8>>, item: &RawValue) {
 /// Parses a 64-bit integer given as two 32-bit halves, `{"low":-1013133952,"high":395276536}`. Returns `None` for other
 /// objects.
 pub(super) fn integer<'de, A: MapAccess<'de>>(mut map: A) -> Result<Option<u64>, A::Error> {
-    let (mut low, mut high) = (None, None);
+    let mut low = None;
+    let mut high = None;
     while let Some((key, item)) = map.next_entry::<Cow<'_, str>, &RawValue>()? {
         let half = || {
             item.get()

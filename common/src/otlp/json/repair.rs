@@ -39,9 +39,10 @@ impl JsonRepairer {
         while let Some(offset) = rest.find(|c: char| matches!(c, '"' | '\\' | 'N' | 'I' | '-') || c < ' ') {
             let (before, found) = rest.split_at(offset);
             self.text.push_str(before);
-            let (length, replacement) = match self.in_quotes {
-                true => repair_in_string(found),
-                false => repair_outside_string(found),
+            let (length, replacement) = if self.in_quotes {
+                repair_in_string(found)
+            } else {
+                repair_outside_string(found)
             };
             let (piece, after) = found.split_at_checked(length).unwrap_or((found, ""));
             self.in_quotes ^= piece == "\"";

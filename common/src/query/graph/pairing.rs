@@ -95,7 +95,8 @@ impl CallMatcher {
     pub fn for_each_call(&mut self, trace: &[GraphSpan], mut emit: impl FnMut(PairedCall)) {
         self.paired.clear();
         self.paired.resize(trace.len(), false);
-        let (mut has_named_peers, mut implied) = (false, Vec::new());
+        let mut has_named_peers = false;
+        let mut implied = Vec::new();
         let linking_services = trace.iter().filter(|node| node.links > 0);
         let linking_services: HashSet<u32> = linking_services.map(|node| node.service).collect();
         for (index, node) in (0..).zip(trace) {
@@ -177,9 +178,10 @@ impl CallMatcher {
             client: Some(caller),
             server: Some(index),
             has_client_timing,
-            connection: match is_message {
-                true => ConnectionType::Messaging,
-                false => ConnectionType::Direct,
+            connection: if is_message {
+                ConnectionType::Messaging
+            } else {
+                ConnectionType::Direct
             },
         })
     }

@@ -14,7 +14,8 @@ pub fn separate_shared_ids(trace: &mut [GraphSpan], ids: &[SpanId]) {
     for ((index, node), id) in spans().filter(|((_, node), _)| node.kind == SpanKind::CLIENT) {
         clients.entry(*id).or_insert((index, node.parent));
     }
-    let (mut servers, mut callers) = (HashMap::new(), Vec::new());
+    let mut servers = HashMap::new();
+    let mut callers = Vec::new();
     for ((index, node), id) in spans().filter(|((_, node), _)| node.kind == SpanKind::SERVER) {
         if let Some((client, parent)) = clients.get(id)
             && [*parent, ParentRef::None].contains(&node.parent)

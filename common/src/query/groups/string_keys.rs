@@ -57,19 +57,19 @@ impl AggregateGroups {
         if !is_mixed.contains(&true) {
             return self;
         }
-        let (mut key, mut text) = (Vec::new(), String::new());
+        let mut key = Vec::new();
+        let mut text = String::new();
         let mut keys = KeyTable::default();
         let mut target_indexes = Vec::with_capacity(self.len());
         for group in 0..self.len() {
             key.clear();
             for (value, is_mixed) in self.key(group).zip(&is_mixed) {
                 text.clear();
-                match is_mixed {
-                    true => {
-                        value.write_text(&mut text);
-                        from_string_form(&text).write(&mut key);
-                    }
-                    false => value.write(&mut key),
+                if *is_mixed {
+                    value.write_text(&mut text);
+                    from_string_form(&text).write(&mut key);
+                } else {
+                    value.write(&mut key)
                 }
             }
             target_indexes.push(keys.get_or_insert(&key));

@@ -25,7 +25,8 @@ impl LiteralMatcher {
             HirKind::Concat(parts) => parts.as_slice(),
             _ => std::slice::from_ref(expression),
         };
-        let (mut from_start, mut to_end) = (anchored, anchored);
+        let mut from_start = anchored;
+        let mut to_end = anchored;
         if let [first, rest @ ..] = parts
             && (is_assertion(first, Look::Start) || is_dot_star(first))
         {
@@ -112,7 +113,8 @@ fn expand_concatenation(parts: &[Hir]) -> Option<Vec<String>> {
 }
 
 fn collect_within_limits(texts: impl Iterator<Item = String>) -> Option<Vec<String>> {
-    let (mut literals, mut bytes) = (Vec::new(), 0);
+    let mut literals = Vec::new();
+    let mut bytes = 0;
     for text in texts {
         bytes += text.len();
         if literals.len() == MAX_LITERALS || bytes > MAX_LITERAL_BYTES {
@@ -170,7 +172,8 @@ mod tests {
             assert_eq!(simple(expression, true), None, "{expression}");
         }
         assert_eq!((simple("a|b", false), simple("^a|b$", false)), (None, None));
-        let (few, many) = ("(a|bc)".repeat(3), "(a|bc)".repeat(9));
+        let few = "(a|bc)".repeat(3);
+        let many = "(a|bc)".repeat(9);
         let long = "(x)".repeat(1_000);
         assert!(simple(&format!("{few}{long}"), true).is_some() && simple(&many, true).is_some());
         assert_eq!(simple(&format!("{many}{long}"), true), None);

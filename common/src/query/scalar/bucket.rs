@@ -94,7 +94,8 @@ impl BucketSpec {
         if !value.starts_with(|c: char| c == '-' || c.is_ascii_digit()) {
             return Cow::Borrowed(value);
         }
-        let (size, offset) = (self.size.integer_width(), self.offset as i64);
+        let size = self.size.integer_width();
+        let offset = self.offset as i64;
         let text = if let Some(n) = parse_int(value) {
             truncate_i64(n, size, offset).to_string()
         } else if let Some(f) = parse_float(value) {
@@ -114,7 +115,9 @@ impl BucketSpec {
 
 /// Rounds down to `offset` plus a multiple of `size`, which is treated as at least 1. Saturates at `i64::MIN`.
 pub fn truncate_i64(n: i64, size: i64, offset: i64) -> i64 {
-    let (n, size, offset) = (i128::from(n), i128::from(size.max(1)), i128::from(offset));
+    let n = i128::from(n);
+    let size = i128::from(size.max(1));
+    let offset = i128::from(offset);
     let start = n - (n - offset).rem_euclid(size);
     i64::try_from(start).unwrap_or(i64::MIN)
 }
@@ -168,7 +171,8 @@ pub fn truncate_timestamp(ns: i64, size: BucketSize, offset: i64) -> i64 {
 }
 
 fn truncate_ipv4(address: u32, size: i64, offset: i64) -> u32 {
-    let (size, offset) = (u64::try_from(size).unwrap_or(1), u64::try_from(offset).unwrap_or(0));
+    let size = u64::try_from(size).unwrap_or(1);
+    let offset = u64::try_from(offset).unwrap_or(0);
     u32::try_from(truncate_u64(u64::from(address), size, offset)).unwrap_or(u32::MAX)
 }
 

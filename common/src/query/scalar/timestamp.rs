@@ -51,10 +51,14 @@ pub fn format_rfc3339(ns: i64) -> String {
 
 /// Appends the output of [`format_rfc3339`].
 pub fn write_rfc3339(ns: i64, out: &mut String) {
-    let (seconds, fraction) = (ns.div_euclid(SECOND), ns.rem_euclid(SECOND));
-    let (days, second) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
+    let seconds = ns.div_euclid(SECOND);
+    let fraction = ns.rem_euclid(SECOND);
+    let days = seconds.div_euclid(86_400);
+    let second = seconds.rem_euclid(86_400);
     let CalendarDate { year, month, day } = CalendarDate::from_days(days);
-    let (h, m, s) = (second / 3_600, second / 60 % 60, second % 60);
+    let h = second / 3_600;
+    let m = second / 60 % 60;
+    let s = second % 60;
     // Writing to a String does not fail.
     let _ = write!(out, "{year:04}-{month:02}-{day:02}T{h:02}:{m:02}:{s:02}");
     if fraction != 0 {
@@ -78,17 +82,13 @@ pub fn format_iso8601(ns: i64) -> String {
 fn parse_seconds(s: &str) -> Option<i64> {
     let (date, clock) = s.split_once(['T', ' '])?;
     let mut date = date.splitn(3, '-');
-    let (year, month, day) = (
-        parse_digits(date.next()?, 4)?,
-        parse_digits(date.next()?, 2)?,
-        parse_digits(date.next()?, 2)?,
-    );
+    let year = parse_digits(date.next()?, 4)?;
+    let month = parse_digits(date.next()?, 2)?;
+    let day = parse_digits(date.next()?, 2)?;
     let mut clock = clock.splitn(3, ':');
-    let (h, m, s) = (
-        parse_digits(clock.next()?, 2)?,
-        parse_digits(clock.next()?, 2)?,
-        parse_digits(clock.next()?, 2)?,
-    );
+    let h = parse_digits(clock.next()?, 2)?;
+    let m = parse_digits(clock.next()?, 2)?;
+    let s = parse_digits(clock.next()?, 2)?;
     let is_valid_time = h < 24 && m < 60 && s < 60;
     let seconds = CalendarDate::new(year, month, day)?.days() * 86_400 + h * 3_600 + m * 60 + s;
     (is_valid_time && REPRESENTABLE_SECONDS.contains(&seconds)).then_some(seconds)
@@ -113,7 +113,8 @@ pub fn parse_zone(s: &str) -> Option<i64> {
     let sign = if s.starts_with('-') { -1 } else { 1 };
     let digits = s.strip_prefix(['+', '-'])?;
     let (h, m) = digits.split_once(':').or_else(|| digits.split_at_checked(2))?;
-    let (h, m) = (parse_digits(h, 2)?, parse_digits(m, 2)?);
+    let h = parse_digits(h, 2)?;
+    let m = parse_digits(m, 2)?;
     (h <= 24 && m < 60).then_some(sign * (h * 3_600 + m * 60) * SECOND)
 }
 

@@ -182,9 +182,10 @@ impl Quantile {
         let rank = usize::try_from(rank).unwrap_or(usize::MAX);
         if self.floats.is_empty() && self.texts.is_empty() {
             let mut ints = self.ints.clone();
-            return match rank < ints.len() {
-                true => ints.select_nth_unstable(rank).1.to_string().into(),
-                false => SharedStr::default(),
+            return if rank < ints.len() {
+                ints.select_nth_unstable(rank).1.to_string().into()
+            } else {
+                SharedStr::default()
             };
         }
         let ints = self
@@ -197,9 +198,10 @@ impl Quantile {
             .map(|f| (OrderKey::float(*f), SharedStr::from(format_float(*f))));
         let texts = self.texts.iter().map(|text| (OrderKey::new(text), text.clone()));
         let mut all: Vec<_> = ints.chain(floats).chain(texts).collect();
-        match rank < all.len() {
-            true => all.select_nth_unstable(rank).1.1.clone(),
-            false => SharedStr::default(),
+        if rank < all.len() {
+            all.select_nth_unstable(rank).1.1.clone()
+        } else {
+            SharedStr::default()
         }
     }
 
@@ -219,7 +221,8 @@ impl Quantile {
 
     /// Moves all exact values into the approximate summary.
     fn spill(&mut self) -> &mut ApproximateDistribution {
-        let (ints, floats) = (std::mem::take(&mut self.ints), std::mem::take(&mut self.floats));
+        let ints = std::mem::take(&mut self.ints);
+        let floats = std::mem::take(&mut self.floats);
         let texts = std::mem::take(&mut self.texts);
         self.text_bytes = 0;
         let spilled = self.spilled.get_or_insert_default();

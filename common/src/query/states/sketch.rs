@@ -213,7 +213,8 @@ fn lower_bound(bucket: usize) -> f64 {
 }
 
 fn midpoint(bucket: usize) -> f64 {
-    let (low, high) = (lower_bound(bucket), lower_bound(bucket + 1));
+    let low = lower_bound(bucket);
+    let high = lower_bound(bucket + 1);
     if high.is_finite() {
         low + (high - low) / 2.0
     } else {

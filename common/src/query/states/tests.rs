@@ -81,7 +81,8 @@ fn approximate_quantiles_stay_within_the_error_bound() {
     values.iter().for_each(|value| all.update_i64(*value));
     assert!(all.memory_bytes() < 200_000, "{}", all.memory_bytes());
     for phi in [0.0, 0.001, 0.02, 0.5, 0.95, 0.999, 1.0] {
-        let (exact, found) = (exact_quantile(&values, phi) as f64, all.text(phi));
+        let exact = exact_quantile(&values, phi) as f64;
+        let found = all.text(phi);
         let found: i64 = found.parse().expect("an integer, as all values are");
         let error = (found as f64 - exact).abs();
         assert!(
@@ -137,7 +138,8 @@ fn exact_and_approximate_quantiles_merge() {
 
 #[test]
 fn distinct_count_limit_applies_after_merging() {
-    let (mut a, mut b) = (Uniq::new(3), Uniq::new(3));
+    let mut a = Uniq::new(3);
+    let mut b = Uniq::new(3);
     ["x", "y"].iter().for_each(|v| a.update_text(v));
     ["1", "z", "w"].iter().for_each(|v| b.update_text(v));
     a.merge(b);

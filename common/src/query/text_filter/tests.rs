@@ -227,12 +227,14 @@ fn contains_phrase(value: &str, phrase: &str) -> bool {
         return value.is_empty();
     }
     let is_word = |c: Option<char>| c.is_some_and(is_word_char);
-    let (first, last) = (phrase.chars().next(), phrase.chars().next_back());
+    let first = phrase.chars().next();
+    let last = phrase.chars().next_back();
     value
         .char_indices()
         .filter(|(offset, _)| value[*offset..].starts_with(phrase))
         .any(|(offset, _)| {
-            let (before, after) = (&value[..offset], &value[offset + phrase.len()..]);
+            let before = &value[..offset];
+            let after = &value[offset + phrase.len()..];
             let joined_before = is_word(first) && is_word(before.chars().next_back());
             let joined_after = is_word(last) && is_word(after.chars().next());
             !joined_before && !joined_after

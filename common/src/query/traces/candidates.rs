@@ -66,9 +66,10 @@ fn relax(filter: &SpanFilter, unknown: bool) -> SpanFilter {
         SpanFilter::Or(filters) => SpanFilter::Or(filters.iter().map(|filter| relax(filter, unknown)).collect()),
         SpanFilter::Not(filter) => !relax(filter, !unknown),
         SpanFilter::All | SpanFilter::None | SpanFilter::Test(..) | SpanFilter::Value(_) | SpanFilter::Compare(_) => {
-            match unknown {
-                true => SpanFilter::All,
-                false => SpanFilter::None,
+            if unknown {
+                SpanFilter::All
+            } else {
+                SpanFilter::None
             }
         }
     }

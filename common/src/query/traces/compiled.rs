@@ -267,7 +267,8 @@ impl StageCompiler {
     /// Compiles a filter and pushes as much of it as possible down to the store.
     fn span_condition(&mut self, filter: &SpanFilter) -> Result<SpanCondition, QueryError> {
         filter.check()?;
-        let (mut pushed_down, mut residual) = (SpanFilter::All, SpanFilter::All);
+        let mut pushed_down = SpanFilter::All;
+        let mut residual = SpanFilter::All;
         let parts = match filter {
             SpanFilter::And(parts) => parts.as_slice(),
             filter => std::slice::from_ref(filter),

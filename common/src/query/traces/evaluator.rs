@@ -90,7 +90,8 @@ impl<'t> TraceEvaluator<'t> {
             SpanRelation::Descendant => encloses(target, span),
             SpanRelation::Ancestor => encloses(span, target),
             SpanRelation::Sibling => {
-                let (one, other) = (self.spans.node(span).parent, self.spans.node(target).parent);
+                let one = self.spans.node(span).parent;
+                let other = self.spans.node(target).parent;
                 span != target && !one.is_zero() && one == other
             }
         }
@@ -146,7 +147,8 @@ impl ColumnAccess for SpanInTrace<'_> {
     }
 
     fn trace_field(&self, field: TraceField) -> Option<AttrValue> {
-        let (evaluator, span) = (self.evaluator, self.span);
+        let evaluator = self.evaluator;
+        let span = self.span;
         let number = |number: u32| Some(AttrValue::Int(number.into()));
         match field {
             TraceField::Duration => {

@@ -20,14 +20,15 @@ pub(super) struct SpanForest {
 impl SpanForest {
     pub(super) fn new(spans: &TraceSpans<'_>) -> Self {
         let mut parents = resolve_parents(spans);
-        let order = match parents
+        let order = if parents
             .iter()
             .zip(0..)
             .all(|(parent, span)| *parent == NO_PARENT || *parent < span)
         {
             // The common case if clocks are in sync: parents already precede their children.
-            true => (0..spans.len()).collect(),
-            false => topological_order(&mut parents),
+            (0..spans.len()).collect()
+        } else {
+            topological_order(&mut parents)
         };
         Self { parents, order }
     }
@@ -144,7 +145,8 @@ impl SpanForest {
         set_at(&mut next, root_slot, 1);
         for span in &order {
             let parent_slot = self.parent(*span).unwrap_or(root_slot);
-            let (first, size) = (get_or_zero(&next, parent_slot), get_or_zero(&sizes, *span));
+            let first = get_or_zero(&next, parent_slot);
+            let size = get_or_zero(&sizes, *span);
             set_at(&mut next, parent_slot, first + 2 * size);
             set_at(&mut next, *span, first + 1);
             set_at(&mut bounds, *span, (first, first + 2 * size - 1));
@@ -192,9 +194,12 @@ const MAX_LINEAR_SEARCH_SPANS: u32 = 24;
 fn resolve_parents(spans: &TraceSpans<'_>) -> Vec<u32> {
     if spans.len() <= MAX_LINEAR_SEARCH_SPANS {
         let find_index = |id: SpanId| spans.nodes().position(|node| node.span_id == id);
-        let parent = |id: SpanId| match id.is_zero() {
-            true => NO_PARENT,
-            false => find_index(id).map_or(NO_PARENT, |index| index as u32),
+        let parent = |id: SpanId| {
+            if id.is_zero() {
+                NO_PARENT
+            } else {
+                find_index(id).map_or(NO_PARENT, |index| index as u32)
+            }
         };
         return spans.nodes().map(|node| parent(node.parent)).collect();
     }
@@ -202,9 +207,12 @@ fn resolve_parents(spans: &TraceSpans<'_>) -> Vec<u32> {
     for (index, node) in (0..).zip(spans.nodes()) {
         index_by_id.entry(node.span_id).or_insert(index);
     }
-    let parent = |id: SpanId| match id.is_zero() {
-        true => NO_PARENT,
-        false => index_by_id.get(&id).copied().unwrap_or(NO_PARENT),
+    let parent = |id: SpanId| {
+        if id.is_zero() {
+            NO_PARENT
+        } else {
+            index_by_id.get(&id).copied().unwrap_or(NO_PARENT)
+        }
     };
     spans.nodes().map(|node| parent(node.parent)).collect()
 }

@@ -192,7 +192,9 @@ impl CompiledSpanGroupsQuery {
         selected.dedup();
         selected
             .retain(|span| range.contains(UnixNanos(spans.node(*span).start)) && !spans.is_excluded_from_groups(*span));
-        let (mut key_suffix, mut key, mut text) = (Vec::new(), Vec::new(), String::new());
+        let mut key_suffix = Vec::new();
+        let mut key = Vec::new();
+        let mut text = String::new();
         for span in selected {
             let cells = evaluator.span_columns(span);
             let weight = weight::from_value(

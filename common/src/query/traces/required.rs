@@ -52,12 +52,13 @@ impl TraceRequirement {
         }
         let involves_root = parts.iter().any(|part| part.involves_root);
         let spans: Vec<SpanFilter> = parts.into_iter().map(Self::into_span_filter).collect();
-        match spans.contains(&SpanFilter::All) {
-            true => Self::for_any_span(SpanFilter::All),
-            false => Self {
+        if spans.contains(&SpanFilter::All) {
+            Self::for_any_span(SpanFilter::All)
+        } else {
+            Self {
                 involves_root,
                 ..Self::for_any_span(SpanFilter::any(spans))
-            },
+            }
         }
     }
 

@@ -26,9 +26,12 @@ impl TraceEvaluator<'_> {
     }
 
     fn apply_stages(&self, stages: &[CompiledStage], sets: Vec<TraceSpanSet>) -> Vec<TraceSpanSet> {
-        stages.iter().fold(sets, |sets, stage| match sets.is_empty() {
-            true => sets,
-            false => self.apply_stage(stage, sets),
+        stages.iter().fold(sets, |sets, stage| {
+            if sets.is_empty() {
+                sets
+            } else {
+                self.apply_stage(stage, sets)
+            }
         })
     }
 
@@ -73,20 +76,24 @@ impl TraceEvaluator<'_> {
                 .collect(),
             CompiledSelector::Stages(stages) => self.remaining_spans(stages, within),
             CompiledSelector::Both(sides) => {
-                let (left, right) = (self.select(&sides.0, within), self.select(&sides.1, within));
-                match left.is_empty() || right.is_empty() {
-                    true => Vec::new(),
-                    false => sorted_union(left, right),
+                let left = self.select(&sides.0, within);
+                let right = self.select(&sides.1, within);
+                if left.is_empty() || right.is_empty() {
+                    Vec::new()
+                } else {
+                    sorted_union(left, right)
                 }
             }
             CompiledSelector::Either(sides) => {
                 sorted_union(self.select(&sides.0, within), self.select(&sides.1, within))
             }
             CompiledSelector::Related(relation, sides) => {
-                let (left, right) = (self.select(&sides.0, within), self.select(&sides.1, within));
-                match right.is_empty() {
-                    true => right,
-                    false => self.forest().select_related(self.spans, *relation, &left, &right),
+                let left = self.select(&sides.0, within);
+                let right = self.select(&sides.1, within);
+                if right.is_empty() {
+                    right
+                } else {
+                    self.forest().select_related(self.spans, *relation, &left, &right)
                 }
             }
         }

@@ -64,10 +64,8 @@ fn secret_rotates_in_three_steps_without_rejections() {
 fn multi_line_secret_is_compatible_with_the_first_release() {
     for file in [&b" of two\nlines \n"[..], b"of\nbytes \xff"] {
         // That release sends and compares a single value: the entire file.
-        let (first_release, node) = (
-            NodeCredentials::new(SharedSecret::new(file.trim_ascii())),
-            from_secret_file(file),
-        );
+        let first_release = NodeCredentials::new(SharedSecret::new(file.trim_ascii()));
+        let node = from_secret_file(file);
         assert!(
             node.check_headers(&headers(&first_release), RequiredMetadata::Protocol)
                 .is_ok()

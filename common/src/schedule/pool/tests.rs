@@ -106,7 +106,8 @@ fn helpers_run_in_parallel_and_their_cpu_time_is_counted() {
     pool.spawn_helper(|| panic!("nobody works on a query here"));
     let query = light();
     let barrier = Arc::new(std::sync::Barrier::new(2));
-    let (inner, helper_barrier) = (pool.clone(), barrier.clone());
+    let inner = pool.clone();
+    let helper_barrier = barrier.clone();
     let (done, is_done) = mpsc::channel();
     pool.spawn(TENANT, &query, move || {
         inner.spawn_helper(move || {

@@ -215,9 +215,12 @@ proptest! {
 /// Returns one state of each kind, updated with `values`. If `many` is set, the quantile state gets enough values to
 /// become a sketch.
 fn states(values: &[(String, i32)], many: bool) -> Vec<State> {
-    let (mut count, mut sum) = (Count::default(), Sum::default());
-    let (mut min, mut max) = (Extreme::new(MinOrMax::Least), Extreme::new(MinOrMax::Greatest));
-    let (mut quantile, mut uniq) = (Quantile::default(), Uniq::new(0));
+    let mut count = Count::default();
+    let mut sum = Sum::default();
+    let mut min = Extreme::new(MinOrMax::Least);
+    let mut max = Extreme::new(MinOrMax::Greatest);
+    let mut quantile = Quantile::default();
+    let mut uniq = Uniq::new(0);
     if many {
         quantile.update_i64s(&(0..10_001).collect::<Vec<_>>());
     }
@@ -277,7 +280,8 @@ fn shared_resource_is_sent_once_and_shared_after_decoding() {
             ..Resource::default()
         })
     };
-    let (first, second) = (one(), one());
+    let first = one();
+    let second = one();
     let spans: Vec<Span> = [&first, &first, &second]
         .into_iter()
         .map(|resource| Span {

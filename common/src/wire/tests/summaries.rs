@@ -249,7 +249,8 @@ fn usage_queries_require_schema_v3() {
 #[test]
 fn differences_over_time_require_schema_v3() {
     let size = BucketSize::Week;
-    let (selection, time) = (SpanFilter::None, Some(BucketSpec { size, offset: 1.0 }));
+    let selection = SpanFilter::None;
+    let time = Some(BucketSpec { size, offset: 1.0 });
     let plan = QueryPlan {
         shape: QueryShape::DifferencesOverTime(DifferencesQuery { selection, time }, 10),
         ..QueryPlan::traces_by_id(TenantId::new(3, 4), Vec::new())

@@ -34,15 +34,14 @@ const MAP: &[u8] = &[0x0a, 0x07, 0x0a, 0x01, b'k', 0x12, 0x02, 0x18, 0x05];
 /// Encodes two traces. The first has one span with every field set and one empty span.
 fn encoded() -> Vec<u8> {
     let mut out = SpanTableWriter::default();
-    let (resource, scope) = (out.intern_resource(RESOURCE), out.intern_scope(SCOPE));
+    let resource = out.intern_resource(RESOURCE);
+    let scope = out.intern_scope(SCOPE);
     assert_eq!(
         (out.intern_resource(RESOURCE), out.intern_scope(b"")),
         (resource, scope + 1)
     );
-    let (none, some) = (
-        out.add_key_list([].into_iter()),
-        out.add_key_list([Some(b"x".as_slice()), None, Some(b"y")].into_iter()),
-    );
+    let none = out.add_key_list([].into_iter());
+    let some = out.add_key_list([Some(b"x".as_slice()), None, Some(b"y")].into_iter());
     out.begin_trace(9, TRACE);
     let full = WireSpanFields {
         span_id: SpanId([1; 8]),
@@ -150,7 +149,8 @@ fn written_traces_round_trip() {
 
 #[test]
 fn truncated_or_corrupt_bytes_do_not_panic() {
-    let (original, resources) = (encoded(), ResourceCache::default());
+    let original = encoded();
+    let resources = ResourceCache::default();
     let decode_cached = |bytes: &[u8]| decode_result_with_cache(bytes, &resources, WireSchema::V1).ok();
     assert!(decode_cached(&original).is_some());
     for end in 0..original.len() {
@@ -172,7 +172,8 @@ fn truncated_or_corrupt_bytes_do_not_panic() {
 fn invalid_otlp_is_rejected() {
     let write = |origin: &'static [u8], value| {
         let mut out = SpanTableWriter::default();
-        let (resource, scope) = (out.intern_resource(origin), out.intern_scope(SCOPE));
+        let resource = out.intern_resource(origin);
+        let scope = out.intern_scope(SCOPE);
         let keys = out.add_key_list([None].into_iter());
         out.begin_trace(1, TRACE);
         let span = WireSpanFields::default();

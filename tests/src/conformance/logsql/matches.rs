@@ -23,15 +23,18 @@ pub(super) const TABLES: TableRunners = &[
         check_match(args, TextFilter::Sequence(args.list("phrases")))
     }),
     ("TestMatchStringRange", |args| {
-        let (min, max) = (string_arg(args, "minValue"), Some(string_arg(args, "maxValue")));
+        let min = string_arg(args, "minValue");
+        let max = Some(string_arg(args, "maxValue"));
         check_match(args, TextFilter::StringRange { min, max })
     }),
     ("TestMatchLenRange", |args| {
-        let (min, max) = (integer_arg(args, "minLen"), integer_arg(args, "maxLen"));
+        let min = integer_arg(args, "minLen");
+        let max = integer_arg(args, "maxLen");
         check_match(args, TextFilter::Length { min, max })
     }),
     ("TestMatchIPv4Range", |args| {
-        let (min, max) = (integer_arg(args, "minValue"), integer_arg(args, "maxValue"));
+        let min = integer_arg(args, "minValue");
+        let max = integer_arg(args, "maxValue");
         check_match(args, TextFilter::Ipv4 { min, max })
     }),
     ("TestFilterAnd", skip_missing_rows),

@@ -57,7 +57,8 @@ pub(super) fn case(line: &str) -> CaseOutcome {
         return run_operator_case(&case);
     };
     // Span values never make a query fail. Where they do in Tempo, vt finds nothing, which matches the recorded output.
-    let (mut input, output) = (non_empty_sets(case.input), non_empty_sets(case.output));
+    let mut input = non_empty_sets(case.input);
+    let output = non_empty_sets(case.output);
     if query.contains("coalesce") {
         // These span sets are groups within one trace.
         input = vec![input.concat()];
@@ -101,9 +102,10 @@ pub(super) fn case(line: &str) -> CaseOutcome {
     found.sort_unstable();
     // Identical spans are indistinguishable, so only counts are compared if there are any.
     let counts = |sets: &[Vec<Option<usize>>]| sets.iter().map(Vec::len).collect::<Vec<_>>();
-    match (1..known.len()).all(|index| !known[..index].contains(&known[index])) {
-        true => CaseOutcome::equal(found, expected),
-        false => CaseOutcome::equal(counts(&found), counts(&expected)),
+    if (1..known.len()).all(|index| !known[..index].contains(&known[index])) {
+        CaseOutcome::equal(found, expected)
+    } else {
+        CaseOutcome::equal(counts(&found), counts(&expected))
     }
 }
 
@@ -223,8 +225,8 @@ async fn search(query: &str, spans: &[Span]) -> Vec<Vec<Option<usize>>> {
 
 fn span(trace: u8, number: u64, json: &Value) -> Option<Span> {
     let start = 1_700_000_000_000_000_000 + number;
-    let (mut resource, mut instrumentation_scope) =
-        (Resource::default(), common::span::InstrumentationScope::default());
+    let mut resource = Resource::default();
+    let mut instrumentation_scope = common::span::InstrumentationScope::default();
     let mut span = Span {
         trace_id: TraceId([trace; 16]),
         span_id: SpanId(number.to_be_bytes()),
@@ -233,7 +235,8 @@ fn span(trace: u8, number: u64, json: &Value) -> Option<Span> {
         ..Span::default()
     };
     for attribute in json["attributes"].as_array().into_iter().flatten() {
-        let (name, type_name) = (attribute["attr"].as_str()?, attribute["type"].as_str()?);
+        let name = attribute["attr"].as_str()?;
+        let type_name = attribute["type"].as_str()?;
         let value = &attribute["value"];
         match name {
             "duration" => span.end = UnixNanos(start + value.as_u64()?),

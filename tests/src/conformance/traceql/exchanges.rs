@@ -86,10 +86,11 @@ fn replay_exchange(line: &str) -> CaseOutcome {
         .extend_pairs(params)
         .finish();
     let path = format!("{}?{params}", recorded.path);
-    let (status, body) = match path.contains("/diff?") {
+    let (status, body) = if path.contains("/diff?") {
         // The recorded trace was compared with itself.
-        true => RUNTIME.block_on(post(router, &path, SAME_TRACE)),
-        false => RUNTIME.block_on(get(router, &path, accept)),
+        RUNTIME.block_on(post(router, &path, SAME_TRACE))
+    } else {
+        RUNTIME.block_on(get(router, &path, accept))
     };
     if recorded.status == 500 {
         // Span values never make a query fail in vt. The recording has no result to compare with.
@@ -118,7 +119,8 @@ fn replay_exchange(line: &str) -> CaseOutcome {
         return CaseOutcome::equal(status, recorded.status);
     }
     let expected = substitute_times(recorded.body.as_str().unwrap_or_default(), *start);
-    let (mut found, mut expected) = (parse_normalized(&body), parse_normalized(expected.as_bytes()));
+    let mut found = parse_normalized(&body);
+    let mut expected = parse_normalized(expected.as_bytes());
     if recorded.params.contains_key("since") {
         // Only the intervals between samples are independent of the time of the recording.
         return CaseOutcome::equal(sample_intervals(&found), sample_intervals(&expected));
@@ -235,7 +237,8 @@ fn is_equivalent(found: &Value, expected: &Value, approximate: bool) -> bool {
 }
 
 fn has_all_attributes(found: &Value, expected: &Value) -> bool {
-    let (found, expected) = (found.as_array(), expected.as_array());
+    let found = found.as_array();
+    let expected = expected.as_array();
     let same = |found: &Value, expected: &Value| {
         // vt returns lists as JSON strings.
         let items = found["value"]["stringValue"].as_str();

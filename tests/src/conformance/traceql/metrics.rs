@@ -27,9 +27,12 @@ pub(super) fn case(line: &str) -> CaseOutcome {
     };
     let number = |name: &str| case[name].as_u64().unwrap_or_default();
     let is_instant = case["instant"].as_bool().unwrap_or_default();
-    let intervals = || match is_instant {
-        true => MetricsIntervals::instant(number("start"), number("end")),
-        false => MetricsIntervals::covering(number("start"), number("end"), number("step")),
+    let intervals = || {
+        if is_instant {
+            MetricsIntervals::instant(number("start"), number("end"))
+        } else {
+            MetricsIntervals::covering(number("start"), number("end"), number("step"))
+        }
     };
     match case["kind"].as_str().unwrap_or_default() {
         "metrics" => check_query(&case, is_instant),
@@ -91,7 +94,8 @@ fn check_block_overlap(case: &Value) -> CaseOutcome {
     if case["expectedStep"].as_u64() != Some(step) {
         return CaseOutcome::Skipped("one interval stays one, however much of it a block has".to_owned());
     }
-    let (start, end) = (time("start1"), time("end1"));
+    let start = time("start1");
+    let end = time("end1");
     let intervals = MetricsIntervals::covering(start, end, step);
     // A span that starts exactly at the start of the range belongs to the preceding interval.
     let ends = [(start + 1).max(time("start2")), end.min(time("end2"))];
@@ -110,7 +114,8 @@ fn check_range_overlap(case: &Value) -> CaseOutcome {
     const SPANS: u64 = 1_000;
     let time = |name: &str| 2 * SPANS * case[name].as_u64().unwrap_or_default();
     let intervals = MetricsIntervals::instant(time("reqStart"), time("reqEnd"));
-    let (start, length) = (time("dataStart"), time("dataEnd") - time("dataStart"));
+    let start = time("dataStart");
+    let length = time("dataEnd") - time("dataStart");
     let starts = (0..SPANS).map(|span| start + (2 * span + 1) * length / (2 * SPANS));
     let count = starts.filter(|start| intervals.index_of(*start).is_some()).count();
     CaseOutcome::equal(Some(count as f64 / SPANS as f64), case["expected"].as_f64())
@@ -148,7 +153,8 @@ fn check_quantile(case: &Value) -> CaseOutcome {
 fn check_quantile_bucket(buckets: &[(f64, u64)], quantile: f64) -> CaseOutcome {
     const UNIT: f64 = 1_024.0;
     let mut spans = Vec::new();
-    let (mut below, mut expected) = (0, None);
+    let mut below = 0;
+    let mut expected = None;
     let total: u64 = buckets.iter().map(|(_, count)| count).sum();
     for (end, count) in buckets {
         let end = (end * UNIT) as u64;
@@ -264,9 +270,10 @@ fn check_query(case: &Value, is_instant: bool) -> CaseOutcome {
             return CaseOutcome::Failed(format!("no series has {expected_labels:?}: {found:?}"));
         };
         for (interval, expected) in expected_samples(&series) {
-            let number = match is_instant {
-                true => Some(found["value"].as_f64().unwrap_or_default()),
-                false => sample(found, time(interval)),
+            let number = if is_instant {
+                Some(found["value"].as_f64().unwrap_or_default())
+            } else {
+                sample(found, time(interval))
             };
             if !is_near(number, expected, text.contains("quantile")) {
                 return CaseOutcome::Failed(format!(
@@ -352,7 +359,8 @@ fn read_span(number: u64, json: &Value) -> Option<Span> {
         ..span(number, start)
     };
     for attribute in json["attributes"].as_array().into_iter().flatten() {
-        let (name, type_name) = (attribute["attr"].as_str()?, attribute["type"].as_str()?);
+        let name = attribute["attr"].as_str()?;
+        let type_name = attribute["type"].as_str()?;
         let value = typed_value(type_name, &attribute["value"])?;
         match name.split_once('.')? {
             ("span" | "", key) => span.attributes.push(Attribute::new(key, value)),

@@ -23,7 +23,8 @@ static NOW: LazyLock<u64> = LazyLock::new(|| (UnixNanos::now().0 / SECOND / 60 -
 /// long trace is before `$LATER`.
 pub(super) fn expand_placeholders(text: &str) -> String {
     let time = |seconds: u64| format_rfc3339((seconds * SECOND).cast_signed());
-    let (start, later) = (*NOW - 3_600, *NOW - 1_200);
+    let start = *NOW - 3_600;
+    let later = *NOW - 1_200;
     let values = [
         ("$ODD", EDGE_CASE_TRACE_ID.to_string()),
         ("$LONG", LONG_TRACE_ID.to_string()),
@@ -40,7 +41,8 @@ pub(super) fn expand_placeholders(text: &str) -> String {
 
 pub(super) async fn write_to(sink: &dyn SpanSink) {
     for spans in [edge_case_trace(), long_trace()] {
-        let (tenant, otlp) = (TenantId::default(), protobuf(group_by_origin(&spans)));
+        let tenant = TenantId::default();
+        let otlp = protobuf(group_by_origin(&spans));
         let request_id = RequestId::from_body(tenant, &otlp);
         let otlp = otlp.into();
         sink.write(BatchWrite {
@@ -165,7 +167,8 @@ fn edge_case_trace() -> Vec<Span> {
 
 /// Returns a trace of 20,000 spans that is 500 levels deep and too large for one gRPC message.
 fn long_trace() -> Vec<Span> {
-    let (resource, text) = (service("import"), AttrValue::from("x".repeat(200).as_str()));
+    let resource = service("import");
+    let text = AttrValue::from("x".repeat(200).as_str());
     let span = |number: u64| Span {
         trace_id: LONG_TRACE_ID,
         span_id: id(number),

@@ -108,7 +108,8 @@ async fn router(apis: QueryApis) -> Router {
 }
 
 async fn check_all_clients(source: Arc<dyn SpanSource>) {
-    let (router, mut failures) = (router(apis(source)).await, Vec::new());
+    let router = router(apis(source)).await;
+    let mut failures = Vec::new();
     for (client, schema, requests) in load_clients() {
         for client_request in requests {
             if let Err(error) = client_request.check(&router, &schema).await {
@@ -143,15 +144,14 @@ async fn every_client_parses_complete_responses_from_heads_and_partial_ones_from
 /// Returns the HTTP routes of the router, and the gRPC methods declared in the `.proto` files.
 fn served_routes(http: &Router) -> BTreeSet<String> {
     let regex = |pattern| Regex::new(pattern).unwrap();
-    let (route, text) = (regex(r#"RouteId\(\d+\): "([^"]+)""#), format!("{http:?}"));
+    let route = regex(r#"RouteId\(\d+\): "([^"]+)""#);
+    let text = format!("{http:?}");
     // The rest of the debug output describes the handlers of unknown paths.
     let (routes, _) = text.split_once("fallback_router").unwrap();
     let mut all: BTreeSet<String> = route.captures_iter(routes).map(|found| found[1].to_owned()).collect();
-    let (package, service, call) = (
-        regex(r"package (\S+);"),
-        regex(r"(?s)\nservice (\w+) \{(.*?)\n\}"),
-        regex(r"rpc (\w+)"),
-    );
+    let package = regex(r"package (\S+);");
+    let service = regex(r"(?s)\nservice (\w+) \{(.*?)\n\}");
+    let call = regex(r"rpc (\w+)");
     for (_, text) in read_files("../vtselect/proto") {
         let package = &package.captures(&text).unwrap()[1];
         for service in service.captures_iter(&text) {
@@ -183,10 +183,8 @@ async fn every_route_and_grpc_method_has_a_reader() {
     let mut covered = requested.lock().clone();
     let covered_elsewhere = ROUTES_COVERED_ELSEWHERE.iter().flat_map(|(_, routes)| *routes);
     covered.extend(covered_elsewhere.map(|route| (*route).to_owned()));
-    let (uncovered, unknown): (Vec<_>, Vec<_>) = (
-        served.difference(&covered).collect(),
-        covered.difference(&served).collect(),
-    );
+    let uncovered: Vec<_> = served.difference(&covered).collect();
+    let unknown: Vec<_> = covered.difference(&served).collect();
     assert!(uncovered.is_empty(), "no file in `readers` asks for {uncovered:#?}");
     assert!(unknown.is_empty(), "there is no {unknown:#?}");
 }

@@ -108,7 +108,8 @@ impl ClientRequestCase {
         parsed?;
         for expected in &self.expected {
             let (name, number) = expected.split_once(['=', '>']).unwrap();
-            let (found, number) = (counts.get(name).copied().unwrap_or(0), number.parse::<usize>().unwrap());
+            let found = counts.get(name).copied().unwrap_or(0);
+            let number = number.parse::<usize>().unwrap();
             if !(if expected.contains('>') {
                 found > number
             } else {

@@ -186,9 +186,10 @@ impl ClientSchema {
             (SchemaType::Number, Value::Number(_)) | (SchemaType::Text, Value::String(_)) => true,
             _ => false,
         };
-        match is_valid {
-            true => Ok(()),
-            false => Err(format!(": {:.200} is not of its type", value.to_string())),
+        if is_valid {
+            Ok(())
+        } else {
+            Err(format!(": {:.200} is not of its type", value.to_string()))
         }
     }
 
@@ -215,12 +216,13 @@ impl ClientSchema {
             }
             known += 1;
         }
-        match message.is_closed && known < fields.len() || message.is_one_of && known != 1 {
-            true => Err(format!(
+        if message.is_closed && known < fields.len() || message.is_one_of && known != 1 {
+            Err(format!(
                 ": it cannot have the fields {:?}",
                 fields.keys().collect::<Vec<_>>()
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 }
@@ -235,7 +237,8 @@ fn values_that_do_not_match_their_type_are_rejected() {
     ];
     let schema = ClientSchema::new(types.into_iter());
     let check = |expected: &str, json: &str| {
-        let (expected, value) = (SchemaType::new(expected), serde_json::from_str(json).unwrap());
+        let expected = SchemaType::new(expected);
+        let value = serde_json::from_str(json).unwrap();
         schema.check(&expected, &value, &mut TypeCounts::new()).is_ok()
     };
     assert!(check("Item", r#"{"id":"aa","sizes":[9],"pair":[true,{"a":""}]}"#) && check("One", r#"{"b":1,"c":1}"#));

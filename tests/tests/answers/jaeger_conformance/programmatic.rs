@@ -82,7 +82,8 @@ fn summary(target: &JaegerTarget, example: &Value, case: &Value) {
     let spans = decode_spans(example);
     let start = spans.iter().map(|span| span.start.0).min().expect("a span");
     let end = spans.iter().map(|span| span.end.0).max().expect("a span");
-    let (query, expected) = (&case["query"], &case["expect"]);
+    let query = &case["query"];
+    let expected = &case["expect"];
     let mut params = window(start - 60 * SECOND, end + 60 * SECOND);
     params.push(("query.serviceName", json_string(&query["service"])));
     params.push(("query.searchDepth", query["limit"].to_string()));
@@ -189,10 +190,8 @@ fn without_service_name(target: &JaegerTarget) {
     ];
     let sent = json!({"resourceSpans": groups});
     target.write(4, &sent);
-    let (start, end) = (
-        (now / 1_000 - 3_600_000_000).to_string(),
-        (now / 1_000 + 3_600_000_000).to_string(),
-    );
+    let start = (now / 1_000 - 3_600_000_000).to_string();
+    let end = (now / 1_000 + 3_600_000_000).to_string();
     let tags = r#"{"rfc0013.cross.service":"yes"}"#;
     let reply = target
         .query(

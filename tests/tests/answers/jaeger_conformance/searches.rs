@@ -128,10 +128,8 @@ fn standard_cases(data: &ConformanceData) -> Vec<SearchCase> {
 /// Returns the two Elasticsearch cases. They use the same time range as the other searches, and their durations are in
 /// nanoseconds.
 fn pattern_cases(data: &ConformanceData, manifest: &Value) -> Vec<SearchCase> {
-    let (start, end) = (
-        data.shift_micros("1485445591639875"),
-        data.shift_micros("1485452791639875"),
-    );
+    let start = data.shift_micros("1485445591639875");
+    let end = data.shift_micros("1485452791639875");
     let cases = data.json("queries_es.json");
     let cases = cases.as_array().expect("a list of queries");
     cases

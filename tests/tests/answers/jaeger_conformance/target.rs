@@ -84,7 +84,8 @@ impl JaegerTarget {
 
     /// A cluster, accessed through its first insert node and its first select node.
     pub fn cluster(cluster: Cluster) -> Self {
-        let (insert, select) = (cluster.insert[0].url(""), cluster.select[0].url("/select/jaeger"));
+        let insert = cluster.insert[0].url("");
+        let select = cluster.select[0].url("/select/jaeger");
         Self::processes(insert, select, Box::new(cluster))
     }
 

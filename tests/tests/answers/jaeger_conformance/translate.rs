@@ -107,7 +107,9 @@ fn nanos(time: &Value) -> u64 {
 /// Converts base64 to hex.
 fn hex(base64: &Value) -> String {
     const DIGITS: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let (mut bits, mut bits_held, mut out) = (0u32, 0, String::new());
+    let mut bits = 0u32;
+    let mut bits_held = 0;
+    let mut out = String::new();
     for c in json_string(base64).trim_end_matches('=').chars() {
         bits = bits << 6 | DIGITS.find(c).expect("a base64 digit") as u32;
         bits_held += 6;

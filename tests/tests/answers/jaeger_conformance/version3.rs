@@ -48,9 +48,12 @@ fn search(target: &JaegerTarget, data: &ConformanceData, query: &Value) {
     let params = query["api_v3_params_unshifted"].as_object().expect("parameters");
     let params: Vec<_> = params
         .iter()
-        .map(|(name, value)| match name.contains("Time") {
-            true => (name.as_str(), data.shift_time(&json_string(value))),
-            false => (name.as_str(), json_string(value)),
+        .map(|(name, value)| {
+            if name.contains("Time") {
+                (name.as_str(), data.shift_time(&json_string(value)))
+            } else {
+                (name.as_str(), json_string(value))
+            }
         })
         .collect();
     let ids: BTreeSet<_> = json_strings(&query["expected_trace_ids"]).into_iter().collect();

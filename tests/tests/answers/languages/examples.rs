@@ -65,7 +65,8 @@ impl QueryExample {
 
 /// Splits a line into words. Single quotes group words and are removed.
 pub fn words(line: &str) -> Vec<String> {
-    let (mut words, mut is_quoted) = (vec![String::new()], false);
+    let mut words = vec![String::new()];
+    let mut is_quoted = false;
     for c in line.chars() {
         match (c, words.last_mut()) {
             ('\'', _) => is_quoted = !is_quoted,

@@ -33,12 +33,15 @@ async fn check_all_examples(store: Arc<dyn SpanSource>) {
     for language in LANGUAGES {
         for entry in examples::entries(&examples::read(language)) {
             for example in &entry.examples {
-                let actual = match example.input.is_empty() {
-                    true => runner::run_on_spans(&router, language, &example.query).await,
-                    false => runner::run_on_rows(&example.input, &example.query),
+                let actual = if example.input.is_empty() {
+                    runner::run_on_spans(&router, language, &example.query).await
+                } else {
+                    runner::run_on_rows(&example.input, &example.query)
                 };
                 if !example.matches(&actual) {
-                    let (names, line, query) = (entry.names.join(" "), example.line, &example.query);
+                    let names = entry.names.join(" ");
+                    let line = example.line;
+                    let query = &example.query;
                     failures.push(format!(
                         "{language}.txt:{line}: @ {names}: {query}\n    gave {actual:?}"
                     ));

@@ -20,18 +20,22 @@ pub fn render(language: &str, paragraphs: &[ExampleFileItem]) -> String {
 fn table(entries: &[&ReferenceEntry]) -> String {
     let mut examples = entries.iter().flat_map(|entry| &entry.examples);
     let has_input = examples.any(|example| !example.input.is_empty());
-    let mut table = String::from(match has_input {
-        true => "| What | Input | Query | Answer |\n|---|---|---|---|\n",
-        false => "| What | Query | Answer |\n|---|---|---|\n",
+    let mut table = String::from(if has_input {
+        "| What | Input | Query | Answer |\n|---|---|---|---|\n"
+    } else {
+        "| What | Query | Answer |\n|---|---|---|\n"
     });
     let mut last_input: &[String] = &[];
     for entry in entries {
         let mut description = format!("{}: {}", format_code(&entry.names, " "), entry.meaning);
         for example in &entry.examples {
             let mut cells = vec![std::mem::take(&mut description)];
-            cells.extend(has_input.then(|| match example.input == last_input {
-                true => "the same".to_owned(),
-                false => format_code(&example.input, "<br>"),
+            cells.extend(has_input.then(|| {
+                if example.input == last_input {
+                    "the same".to_owned()
+                } else {
+                    format_code(&example.input, "<br>")
+                }
             }));
             cells.extend([format!("`{}`", example.query), format_result(example)]);
             let cells: Vec<String> = cells.iter().map(|cell| cell.replace('|', "\\|")).collect();

@@ -70,16 +70,18 @@ async fn logsql(router: &Router, query: &str) -> ResultLines {
     let body = get(router, &format!("logsql/query?time={NOW}"), ("query", query)).await?;
     let rows: Vec<Value> = body.lines().map(json).collect();
     let has_pipes = !parse_query(query, &ParseContext::at(NOW_NANOS)).is_ok_and(|query| query.pipes.is_empty());
-    Ok(match has_pipes || rows.is_empty() {
-        true => rows.iter().map(fields).collect(),
-        false => vec![rows.iter().map(|row| text(&row["name"]) + " ").collect()],
+    Ok(if has_pipes || rows.is_empty() {
+        rows.iter().map(fields).collect()
+    } else {
+        vec![rows.iter().map(|row| text(&row["name"]) + " ").collect()]
     })
 }
 
 async fn search(router: &Router, query: &str) -> ResultLines {
     let path = format!("tempo/api/search?spss=0&start={}&end={NOW}", NOW - 3_600);
     let response = json(&get(router, &path, ("q", query)).await?);
-    let (spans, selected) = (spans(), query.split_once("select(").unwrap_or_default().1);
+    let spans = spans();
+    let selected = query.split_once("select(").unwrap_or_default().1;
     let format_span = |found: &Value| {
         let span = spans.iter().find(|span| found["spanID"] == span.span_id.to_string());
         let attributes = labels(&found["attributes"], |key| selected.contains(key));
@@ -102,9 +104,10 @@ async fn promql(router: &Router, query: &str) -> ResultLines {
     let response = json(&get(router, &format!("prometheus/api/v1/query?time={NOW}"), ("query", query)).await?);
     let number = |point: &Value| rounded(text(&point[1]).parse().expect("a number"));
     let line = |series: &Value| fields(&series["metric"]) + &number(&series["value"]);
-    Ok(match response["data"]["resultType"] == "scalar" {
-        true => vec![number(&response["data"]["result"])],
-        false => list(&response["data"]["result"]).map(line).collect(),
+    Ok(if response["data"]["resultType"] == "scalar" {
+        vec![number(&response["data"]["result"])]
+    } else {
+        list(&response["data"]["result"]).map(line).collect()
     })
 }
 
@@ -114,19 +117,14 @@ async fn get(router: &Router, path: &str, (name, query): (&str, &str)) -> Result
     let response = router.clone().oneshot(request.expect("a request")).await;
     let (head, body) = response.expect("an answer").into_parts();
     let body = String::from_utf8_lossy(&to_bytes(body, usize::MAX).await.expect("a body")).into_owned();
-    match head.status.is_success() {
-        true => Ok(body),
-        false => Err(body),
-    }
+    if head.status.is_success() { Ok(body) } else { Err(body) }
 }
 
 /// Formats the OTLP attributes whose keys match `is_wanted`.
 fn labels(attributes: &Value, is_wanted: impl Fn(&str) -> bool) -> String {
     let label = |attribute: &Value| {
-        let (key, value) = (
-            text(&attribute["key"]),
-            attribute["value"].as_object()?.values().next()?,
-        );
+        let key = text(&attribute["key"]);
+        let value = attribute["value"].as_object()?.values().next()?;
         is_wanted(&key).then(|| format_pair(&key, &value.as_f64().map_or_else(|| text(value), rounded)))
     };
     list(attributes).filter_map(label).collect()
@@ -138,9 +136,10 @@ fn fields(object: &Value) -> String {
 }
 
 fn format_pair(name: &str, value: &str) -> String {
-    match value.contains(' ') {
-        true => format!("{name}='{value}' "),
-        false => format!("{name}={value} "),
+    if value.contains(' ') {
+        format!("{name}='{value}' ")
+    } else {
+        format!("{name}={value} ")
     }
 }
 

@@ -30,10 +30,8 @@ const OPERATOR_SPELLINGS: &str =
     "add + sub - mul * div / mod % pow ^ eqlc == neq != lss < lte <= gtr > gte >= land and lor or lunless unless";
 
 fn extract_keywords(file: &str, pattern: &str) -> Vec<String> {
-    let (text, pattern) = (
-        read_repo_file(&format!("vtselect/src/{file}")),
-        Regex::new(pattern).unwrap(),
-    );
+    let text = read_repo_file(&format!("vtselect/src/{file}"));
+    let pattern = Regex::new(pattern).unwrap();
     let words: Vec<String> = pattern.captures_iter(&text).map(|found| found[1].to_owned()).collect();
     assert!(words.len() > 3, "{file} has no table that {pattern} finds any more");
     words
@@ -43,7 +41,8 @@ fn token_spelling(word: String) -> String {
     if word.contains(char::is_lowercase) {
         return word;
     }
-    let (word, signs) = (word.to_lowercase(), OPERATOR_SPELLINGS.split(' ').collect::<Vec<_>>());
+    let word = word.to_lowercase();
+    let signs = OPERATOR_SPELLINGS.split(' ').collect::<Vec<_>>();
     let sign = signs.chunks(2).find(|pair| pair[0] == word);
     sign.map_or(word.clone(), |pair| pair[1].to_owned())
 }

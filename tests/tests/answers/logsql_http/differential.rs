@@ -309,9 +309,10 @@ fn random_stats(random: &mut Random) -> String {
     }
     let mut calls = Vec::new();
     for i in 0..1 + random.below(4) {
-        let condition = match random.chance(30) {
-            true => format!(" if ({})", random_filter(random, 1)),
-            false => String::new(),
+        let condition = if random.chance(30) {
+            format!(" if ({})", random_filter(random, 1))
+        } else {
+            String::new()
         };
         calls.push(format!("{}{condition} as r{i}", random.pick(&FUNCTIONS)));
     }

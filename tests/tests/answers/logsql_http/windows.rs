@@ -17,7 +17,8 @@ fn result(target: &LogsqlTarget, path: &str, params: &[(&str, &str)]) -> Value {
 pub fn adjacent_ranges_share_no_span(target: &LogsqlTarget) {
     let mut counted = 0;
     for second in (0..10).step_by(2) {
-        let (start, end) = (time_at(second), time_at(second + 2));
+        let start = time_at(second);
+        let end = time_at(second + 2);
         let range = [("start", start.as_str()), ("end", end.as_str())];
         let [query, count] = ["* | fields name", "* | count() n"].map(|query| {
             let params = [("query", query), range[0], range[1]];
@@ -34,7 +35,8 @@ pub fn adjacent_ranges_share_no_span(target: &LogsqlTarget) {
 
 pub fn steps_are_complete_and_respect_the_time_zone_offset(target: &LogsqlTarget) {
     // Spans start 0, 2, 4 and 6 seconds after midnight. The range starts and ends in the middle of 4-second steps.
-    let (start, end) = (time_at(3), time_at(5));
+    let start = time_at(3);
+    let end = time_at(5);
     let range = [("start", start.as_str()), ("end", end.as_str())];
     let hits = |params: &[(&str, &str)]| target.get("hits", &[&range, params].concat()).json()["hits"].take();
     let whole = hits(&[("query", "*"), ("step", "4s")]);

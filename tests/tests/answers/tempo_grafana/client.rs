@@ -218,7 +218,8 @@ where
     let stream = client
         .server_streaming(request, path, ProstCodec::<Q, A>::default())
         .await?;
-    let (mut stream, mut responses) = (stream.into_inner(), Vec::new());
+    let mut stream = stream.into_inner();
+    let mut responses = Vec::new();
     while let Some(response) = stream.message().await? {
         responses.push(response);
     }

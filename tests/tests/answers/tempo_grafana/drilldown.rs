@@ -51,7 +51,8 @@ async fn lists_of_traces_and_their_structure_are_found() {
 async fn metrics_are_the_same_over_http_and_grpc() {
     let server = server();
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
-    let (start, end) = (now / 60 * 60 - 7_200, now / 60 * 60 + 60);
+    let start = now / 60 * 60 - 7_200;
+    let end = now / 60 * 60 + 60;
     let nanos = |seconds: u64| seconds * 1_000_000_000;
     let compared = format!("compare({{status = error}}, 10, {}, {})", nanos(start), nanos(end));
     for signal in PRIMARY_SIGNALS {

@@ -100,7 +100,8 @@ async fn random_queries_match_the_reference_evaluator() {
     }
     let pool = Arc::new(QueryThreadPool::new("test", 2).unwrap());
     let router = http_router(&SelectConfig::default(), engine, pool, None);
-    let (mut matched_any, mut matched_all) = (0, 0);
+    let mut matched_any = 0;
+    let mut matched_all = 0;
     for _ in 0..QUERY_COUNT {
         let query = GeneratedQuery::random(&mut random);
         let expected = expected(&query, &traces);

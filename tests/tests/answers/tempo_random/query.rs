@@ -97,7 +97,8 @@ fn random_scalar_filter(random: &mut Random) -> (String, PipelineStageFn) {
         let stage = move |trace: &ModelTrace, sets: Vec<Vec<usize>>| {
             let mut left = Vec::new();
             for set in sets {
-                let (one, other) = (eval_left(trace, &set), eval_right(trace, &set));
+                let one = eval_left(trace, &set);
+                let other = eval_right(trace, &set);
                 if compare_scalars(Some(one.len() as f64), Some(other.len() as f64)) {
                     left.push(union_of(one, other));
                 }
@@ -175,10 +176,12 @@ fn random_selector(random: &mut Random, depth: u32) -> (String, SpanSelectorFn) 
     if random.chance(25) {
         let is_and = random.chance(50);
         let choose = move |trace: &ModelTrace, set: &[usize]| {
-            let (one, other) = (eval_left(trace, set), eval_right(trace, set));
-            match is_and && (one.is_empty() || other.is_empty()) {
-                true => Vec::new(),
-                false => union_of(one, other),
+            let one = eval_left(trace, set);
+            let other = eval_right(trace, set);
+            if is_and && (one.is_empty() || other.is_empty()) {
+                Vec::new()
+            } else {
+                union_of(one, other)
             }
         };
         return (joined(if is_and { "&&" } else { "||" }), Box::new(choose));
@@ -186,7 +189,8 @@ fn random_selector(random: &mut Random, depth: u32) -> (String, SpanSelectorFn) 
     let (operator, related) = random_relation(random);
     let prefix = *random.pick(&["", "", "!", "&"]);
     let choose = move |trace: &ModelTrace, set: &[usize]| {
-        let (one, other) = (eval_left(trace, set), eval_right(trace, set));
+        let one = eval_left(trace, set);
+        let other = eval_right(trace, set);
         let is_related = |span: &usize| one.iter().any(|to| related(trace, *span, *to));
         let mut found: Vec<usize> = other.clone();
         found.retain(|span| is_related(span) != (prefix == "!"));
@@ -213,7 +217,8 @@ fn random_relation(random: &mut Random) -> (&'static str, SpanRelationFn) {
         (">>", is_descendant),
         ("<<", |trace, span, to| is_descendant(trace, to, span)),
         ("~", |trace, span, to| {
-            let (one, other) = (trace.spans[span].parent, trace.spans[to].parent);
+            let one = trace.spans[span].parent;
+            let other = trace.spans[to].parent;
             span != to && one > 0 && one == other
         }),
     ];
@@ -241,15 +246,16 @@ fn random_condition(random: &mut Random, depth: u32) -> (String, SpanConditionFn
             return (format!("!({left})"), Box::new(move |trace, span| !one(trace, span)));
         }
         let (right, other) = random_condition(random, depth - 1);
-        return match random.chance(50) {
-            true => (
+        return if random.chance(50) {
+            (
                 format!("({left}) && ({right})"),
                 Box::new(move |trace, span| one(trace, span) && other(trace, span)),
-            ),
-            false => (
+            )
+        } else {
+            (
                 format!("({left}) || ({right})"),
                 Box::new(move |trace, span| one(trace, span) || other(trace, span)),
-            ),
+            )
         };
     }
     match random.below(12) {
@@ -298,15 +304,16 @@ fn random_condition(random: &mut Random, depth: u32) -> (String, SpanConditionFn
         }
         7 => {
             let (text, value) = random_field(random, true);
-            match random.chance(50) {
-                true => (
+            if random.chance(50) {
+                (
                     format!("{text} = nil"),
                     Box::new(move |t, s| value(t, s) == ModelValue::Nil),
-                ),
-                false => (
+                )
+            } else {
+                (
                     format!("{text} != nil"),
                     Box::new(move |t, s| value(t, s) != ModelValue::Nil),
-                ),
+                )
             }
         }
         8 => random_regex_condition(random),
@@ -373,14 +380,20 @@ fn random_comparison_condition(random: &mut Random) -> (String, SpanConditionFn)
 fn compare(left: &ModelValue, right: &ModelValue, all_items: bool, holds: fn(Ordering) -> bool) -> bool {
     match (left, right) {
         (ModelValue::List(_), ModelValue::List(_)) => false,
-        (ModelValue::List(items), other) => match all_items {
-            true => items.iter().all(|item| compare(item, other, all_items, holds)),
-            false => items.iter().any(|item| compare(item, other, all_items, holds)),
-        },
-        (other, ModelValue::List(items)) => match all_items {
-            true => items.iter().all(|item| compare(other, item, all_items, holds)),
-            false => items.iter().any(|item| compare(other, item, all_items, holds)),
-        },
+        (ModelValue::List(items), other) => {
+            if all_items {
+                items.iter().all(|item| compare(item, other, all_items, holds))
+            } else {
+                items.iter().any(|item| compare(item, other, all_items, holds))
+            }
+        }
+        (other, ModelValue::List(items)) => {
+            if all_items {
+                items.iter().all(|item| compare(other, item, all_items, holds))
+            } else {
+                items.iter().any(|item| compare(other, item, all_items, holds))
+            }
+        }
         (ModelValue::Text(one), ModelValue::Text(other)) => holds(one.cmp(other)),
         (ModelValue::Bool(one), ModelValue::Bool(other)) => holds(one.cmp(other)),
         (one, other) => match (as_number(one), as_number(other)) {

@@ -61,9 +61,12 @@ fn value(random: &mut Random) -> ModelValue {
         6 => ModelValue::Bool(random.chance(50)),
         _ => {
             let is_string_list = random.chance(50);
-            let item = |random: &mut Random| match is_string_list {
-                true => ModelValue::Text(one_of(random, &STRINGS)),
-                false => ModelValue::Int(random.below(4) as i64),
+            let item = |random: &mut Random| {
+                if is_string_list {
+                    ModelValue::Text(one_of(random, &STRINGS))
+                } else {
+                    ModelValue::Int(random.below(4) as i64)
+                }
             };
             ModelValue::List((0..1 + random.below(2)).map(|_| item(random)).collect())
         }

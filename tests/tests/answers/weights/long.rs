@@ -33,12 +33,14 @@ fn downsampled_day(
     services: &[Arc<Resource>; 3],
     kept: &mut Vec<Span>,
 ) -> [GroundTruth; 3] {
-    let (mut random, mut truths) = (Random::new(day), [GroundTruth::default(); 3]);
+    let mut random = Random::new(day);
+    let mut truths = [GroundTruth::default(); 3];
     for number in 1..=TRACES_PER_DAY {
         // Ids are sequential, random, or like those that an SDK has sampled by their lowest bits.
         let bits = u128::from(random.next_u64());
         let id = [u128::from(day << 32 | number), bits << 64 | bits, bits << 56][day as usize % 3];
-        let (trace_id, has_failed) = (TraceId(id.to_be_bytes()), random.below(200) == 0);
+        let trace_id = TraceId(id.to_be_bytes());
+        let has_failed = random.below(200) == 0;
         let is_sampled = !has_failed && is_in_sample(&trace_id, SAMPLE_ONE_IN);
         let counts = [1, u64::from(random.chance(60)), random.below(3)];
         for (index, (truth, spans)) in truths.iter_mut().zip(counts).enumerate() {
@@ -105,7 +107,9 @@ async fn query_estimates(router: &Router, start: u64, service: &str) -> (Vec<f64
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn over_a_thousand_days_counts_and_rates_are_unbiased_and_errors_exact() {
-    let (start, services, mut kept) = (midnight() / SECOND, SERVICES.map(service), Vec::new());
+    let start = midnight() / SECOND;
+    let services = SERVICES.map(service);
+    let mut kept = Vec::new();
     let day = |day| downsampled_day(day, UnixNanos((start + 60 * day + 30) * SECOND), &services, &mut kept);
     let days: Vec<[GroundTruth; 3]> = (0..DAY_COUNT).map(day).collect();
     let directory = tempfile::tempdir().unwrap();
@@ -123,7 +127,8 @@ async fn over_a_thousand_days_counts_and_rates_are_unbiased_and_errors_exact() {
             };
             let within = errors().filter(|(error, variance)| error.abs() <= 1.96 * variance.sqrt());
             let (error, variance) = errors().fold((0.0, 0.0), |all, day| (all.0 + day.0, all.1 + day.1));
-            let (within, bias) = (within.count(), error / f64::sqrt(variance));
+            let within = within.count();
+            let bias = error / f64::sqrt(variance);
             eprintln!(
                 "{service}, {language}: {within} days in the 95 % interval; together {bias:.2} standard deviations off"
             );

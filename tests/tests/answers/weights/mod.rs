@@ -52,7 +52,8 @@ fn url_encode(text: &str) -> String {
 /// Returns a trace in which `shop` calls `cart` a few times, and its weight. Failed traces are kept by a rule and have
 /// weight 1. The others are samples.
 fn trace(random: &mut Random, noon: u64) -> (Vec<Span>, u32) {
-    let (start, has_failed) = (noon + random.below(1_500 * SECOND), random.chance(20));
+    let start = noon + random.below(1_500 * SECOND);
+    let has_failed = random.chance(20);
     let calls = 1 + random.below(3) as u8;
     let weight = if has_failed { 1 } else { *random.pick(&[3, 20]) };
     let mut span = |id: u8, parent: Option<u8>, service_name: &str, kind| Span {
@@ -86,7 +87,9 @@ fn trace(random: &mut Random, noon: u64) -> (Vec<Span>, u32) {
 
 /// Returns the weighted spans that downsampling keeps, and the full set of spans that they represent.
 fn spans(noon: u64) -> [Vec<Span>; 2] {
-    let (mut random, mut kept, mut all) = (Random::new(1), Vec::new(), Vec::new());
+    let mut random = Random::new(1);
+    let mut kept = Vec::new();
+    let mut all = Vec::new();
     for number in 1..=24 {
         let (spans, weight) = trace(&mut random, noon);
         for copy in 0..weight {
@@ -223,7 +226,8 @@ const PIPES: [&str; 14] = [
 
 /// Returns request paths for the half hour from `start`, in seconds.
 fn request_paths(start: u64) -> Vec<String> {
-    let (end, mut paths) = (start + 1_800, Vec::new());
+    let end = start + 1_800;
+    let mut paths = Vec::new();
     let range = format!("start={start}&end={end}");
     paths
         .extend(TRACEQL.map(|query| format!("tempo/api/metrics/query_range?{range}&step=600&q={}", url_encode(query))));
@@ -277,13 +281,16 @@ async fn weighted_trace_gives_the_same_results_as_its_copies() {
     let noon = midnight() + NANOS_PER_DAY / 2;
     let [kept, all] = spans(noon);
     let directory = tempfile::tempdir().unwrap();
-    let (engine, memory) = (open_engine(directory.path(), &[]), Arc::new(MemoryStore::new()));
+    let engine = open_engine(directory.path(), &[]);
+    let memory = Arc::new(MemoryStore::new());
     let downsampled = router(suite_store(&engine), &kept).await;
     let full = router(StoreUnderTest::new(memory.clone(), memory), &all).await;
     let mut mismatches = Vec::new();
     for path in request_paths(noon / SECOND) {
-        let (found, (expected, is_marked)) = (get_estimate(&downsampled, &path).await, get(&full, &path).await);
-        let (found, expected) = (comparable(&found.into()), comparable(&expected.into()));
+        let found = get_estimate(&downsampled, &path).await;
+        let (expected, is_marked) = get(&full, &path).await;
+        let found = comparable(&found.into());
+        let expected = comparable(&expected.into());
         if found != expected || is_marked {
             mismatches.push(format!("{path}\n{found}\n{expected}"));
         }
@@ -318,7 +325,8 @@ async fn keep_only_errors(engine: &Arc<Engine>, noon: u64) {
         .submit(DownsamplingRequest::SetRules(Some(rules)))
         .await
         .unwrap();
-    let (task, started) = (tokio::spawn(downsampler.run()), Instant::now());
+    let task = tokio::spawn(downsampler.run());
+    let started = Instant::now();
     while !engine.downsampling().days.contains_key(&UnixNanos(noon).day()) {
         assert!(
             started.elapsed() < tests::process::TEST_TIMEOUT,

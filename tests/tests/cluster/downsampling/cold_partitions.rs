@@ -75,15 +75,14 @@ mod long {
 
     #[test]
     fn downsampling_survives_leader_crashes_and_undo_restores_all_but_erased_traces() {
-        let (_turn, folder, bucket) = (
-            under_load::acquire_cluster_permit(),
-            tempfile::tempdir().unwrap(),
-            tempfile::tempdir().unwrap(),
-        );
+        let _turn = under_load::acquire_cluster_permit();
+        let folder = tempfile::tempdir().unwrap();
+        let bucket = tempfile::tempdir().unwrap();
         let failpoint_flag = format!("--debug.failpoint={}:2", Failpoint::ColdVariantWritten.name());
         let (mut cluster, mut fixture) =
             start_tiered_cluster(&mut layout(folder.path()), bucket.path(), &[failpoint_flag]);
-        let (first, second) = (fixture.first_day, fixture.first_day + 1);
+        let first = fixture.first_day;
+        let second = fixture.first_day + 1;
         send_admin_request(&cluster, &set_rules_request());
         // Each partition has several runs. The leader crashes after the second run, and the other nodes are killed
         // wherever they are at that point.
@@ -97,7 +96,8 @@ mod long {
         let downsampled = fixture.expected(&[first, second]);
         fixture.erased_trace =
             (0..TRACES).find(|trace| fixture.day_of(*trace) == first && !downsampled.contains_key(trace));
-        let (filter, addr) = (trace_id(fixture.erased_trace.unwrap()), cluster.select[0].http_addr());
+        let filter = trace_id(fixture.erased_trace.unwrap());
+        let addr = cluster.select[0].http_addr();
         cluster.wait_in_sync();
         let command = format!("erase traces --logsql trace_id:={filter} --addr {addr} --count 1 --yes");
         vtctl_json(&command.split(' ').collect::<Vec<_>>());
@@ -111,12 +111,11 @@ mod long {
 
     #[test]
     fn a_restored_cluster_leaves_the_original_intact_and_a_lost_object_can_be_discarded() {
-        let (_turn, folder, bucket) = (
-            under_load::acquire_cluster_permit(),
-            tempfile::tempdir().unwrap(),
-            tempfile::tempdir().unwrap(),
-        );
-        let (mut layout, bucket) = (layout(folder.path()), bucket.path());
+        let _turn = under_load::acquire_cluster_permit();
+        let folder = tempfile::tempdir().unwrap();
+        let bucket = tempfile::tempdir().unwrap();
+        let mut layout = layout(folder.path());
+        let bucket = bucket.path();
         let (cluster, fixture) = start_tiered_cluster(&mut layout, bucket, &[]);
         let addr = cluster.storage[0].http_addr().to_string();
         vtctl_json(&["snapshot", "create", "monday", "--addr", &addr]);
@@ -137,10 +136,8 @@ mod long {
         assert!(!before.is_empty() && before.iter().all(|path| path.exists()));
         fixture.wait_for(&cluster, &[]);
 
-        let (date, spans) = (
-            Date(fixture.first_day).to_string(),
-            tiering_report(&cluster).days[&fixture.first_day].spans,
-        );
+        let date = Date(fixture.first_day).to_string();
+        let spans = tiering_report(&cluster).days[&fixture.first_day].spans;
         std::fs::remove_file(&before[0]).unwrap();
         let preview = vtctl(&["repair", "bucket", &date, "--addr", &addr], &[]);
         let output = [preview.stdout, preview.stderr].concat();

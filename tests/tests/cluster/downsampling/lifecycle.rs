@@ -10,7 +10,8 @@ const DEFAULT_TRASH_SECONDS: u64 = 12 * 3_600;
 
 #[test]
 fn a_short_trash_period_on_one_node_does_not_end_undo_and_undone_partitions_reopen() {
-    let (_turn, folder) = (under_load::acquire_cluster_permit(), tempfile::tempdir().unwrap());
+    let _turn = under_load::acquire_cluster_permit();
+    let folder = tempfile::tempdir().unwrap();
     let (mut cluster, fixture) = start_cluster_with_spans(&layout(folder.path()));
     assert!(cluster.storage[2].stop().success());
     cluster.storage[2].start_again_with_flags(&["--retention.binPeriod=0s".to_owned()]);

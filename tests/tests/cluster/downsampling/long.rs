@@ -12,20 +12,20 @@ use vtstorage::engine::store::Failpoint;
 
 #[test]
 fn rebalancing_and_erasure_cover_both_variants_and_undo_restores_the_full_one() {
-    let (_turn, folder) = (under_load::acquire_cluster_permit(), tempfile::tempdir().unwrap());
+    let _turn = under_load::acquire_cluster_permit();
+    let folder = tempfile::tempdir().unwrap();
     let layout = layout(folder.path());
     let (mut cluster, mut fixture) = start_cluster_with_spans(&layout);
-    let (first, second) = (fixture.first_day, fixture.first_day + 1);
+    let first = fixture.first_day;
+    let second = fixture.first_day + 1;
     send_admin_request(&cluster, &set_rules_request());
     fixture.wait_for(&cluster, &[first, second]);
 
     // Erase a trace that only the hidden full variant contains.
     let downsampled = fixture.expected(&[first, second]);
     let hidden = (0..TRACES).find(|trace| fixture.day_of(*trace) == first && !downsampled.contains_key(trace));
-    let (filter, addr) = (
-        format!("trace_id:={}", trace_id(hidden.unwrap())),
-        cluster.select[0].http_addr().to_string(),
-    );
+    let filter = format!("trace_id:={}", trace_id(hidden.unwrap()));
+    let addr = cluster.select[0].http_addr().to_string();
     vtctl_json(&[
         "erase", "traces", "--logsql", &filter, "--addr", &addr, "--count", "1", "--yes",
     ]);
@@ -52,7 +52,8 @@ fn rebalancing_and_erasure_cover_both_variants_and_undo_restores_the_full_one() 
 
 #[test]
 fn survives_node_crashes_at_each_step() {
-    let (_turn, folder) = (under_load::acquire_cluster_permit(), tempfile::tempdir().unwrap());
+    let _turn = under_load::acquire_cluster_permit();
+    let folder = tempfile::tempdir().unwrap();
     let (mut cluster, fixture) = start_cluster_with_spans(&layout(folder.path()));
     let both = [fixture.first_day, fixture.first_day + 1];
     let (build_failpoints, delete_failpoints) = Failpoint::DOWNSAMPLING.split_at(3);
@@ -74,9 +75,12 @@ fn survives_node_crashes_at_each_step() {
 
 #[test]
 fn a_cluster_takes_over_the_downsampled_partitions_of_a_standalone_node() {
-    let (_turn, folder) = (under_load::acquire_cluster_permit(), tempfile::tempdir().unwrap());
-    let (data, file) = (folder.path().join("data"), folder.path().join("keep.toml"));
-    let (first, erased_trace) = (UnixNanos::now().day() - 6, None);
+    let _turn = under_load::acquire_cluster_permit();
+    let folder = tempfile::tempdir().unwrap();
+    let data = folder.path().join("data");
+    let file = folder.path().join("keep.toml");
+    let first = UnixNanos::now().day() - 6;
+    let erased_trace = None;
     let fixture = DownsamplingFixture {
         first_day: first,
         erased_trace,
@@ -121,9 +125,12 @@ fn a_cluster_takes_over_the_downsampled_partitions_of_a_standalone_node() {
 
 #[test]
 fn a_node_recovers_from_a_rollback_to_before_downsampling() {
-    let (_turn, folder) = (under_load::acquire_cluster_permit(), tempfile::tempdir().unwrap());
+    let _turn = under_load::acquire_cluster_permit();
+    let folder = tempfile::tempdir().unwrap();
     let (mut cluster, fixture) = start_cluster_with_spans(&layout(folder.path()));
-    let (first, second, snapshot) = (fixture.first_day, fixture.first_day + 1, folder.path().join("snapshot"));
+    let first = fixture.first_day;
+    let second = fixture.first_day + 1;
+    let snapshot = folder.path().join("snapshot");
     assert!(cluster.storage[1].stop().success());
     copy_dir(cluster.storage[1].data_dir(), &snapshot);
     cluster.storage[1].start_again();
@@ -145,10 +152,12 @@ fn a_node_recovers_from_a_rollback_to_before_downsampling() {
 
 #[test]
 fn downsampling_can_be_undone_in_a_restored_cluster() {
-    let (_turn, folder) = (under_load::acquire_cluster_permit(), tempfile::tempdir().unwrap());
+    let _turn = under_load::acquire_cluster_permit();
+    let folder = tempfile::tempdir().unwrap();
     let layout = layout(folder.path());
     let (cluster, fixture) = start_cluster_with_spans(&layout);
-    let (first, second) = (fixture.first_day, fixture.first_day + 1);
+    let first = fixture.first_day;
+    let second = fixture.first_day + 1;
     send_admin_request(&cluster, &set_rules_request());
     fixture.wait_for(&cluster, &[first, second]);
     let addr = cluster.storage[0].http_addr().to_string();

@@ -97,7 +97,8 @@ impl DownsamplingFixture {
     /// Returns the visible traces if a complete response is available. Panics if it has an incomplete trace or a
     /// duplicate span, or lacks a trace that both partition variants contain.
     fn check(&self, cluster: &Cluster) -> Option<VisibleTraces> {
-        let (full, downsampled) = (self.expected(&[]), self.expected(&[self.first_day, self.first_day + 1]));
+        let full = self.expected(&[]);
+        let downsampled = self.expected(&[self.first_day, self.first_day + 1]);
         let visible = query_visible_traces(cluster)?;
         assert!(
             downsampled.keys().all(|trace| visible.contains_key(trace)),
@@ -201,7 +202,8 @@ fn layout(folder: &Path) -> ClusterLayout {
 fn start_cluster_with_spans(layout: &ClusterLayout) -> (Cluster, DownsamplingFixture) {
     let cluster = layout.clone().start();
     // Both partitions are due, even if the test runs past midnight.
-    let (first_day, erased_trace) = (UnixNanos::now().day() - 6, None);
+    let first_day = UnixNanos::now().day() - 6;
+    let erased_trace = None;
     let fixture = DownsamplingFixture {
         first_day,
         erased_trace,
@@ -219,7 +221,8 @@ fn start_cluster_with_spans(layout: &ClusterLayout) -> (Cluster, DownsamplingFix
 /// retried.
 fn store_on_one_replica(cluster: &Cluster, fixture: &DownsamplingFixture) {
     let state = call_node(&cluster.storage[0], async |node| node.snapshot(0).await);
-    let (state, trace) = (state.unwrap().unwrap(), 10 * TRACES);
+    let state = state.unwrap().unwrap();
+    let trace = 10 * TRACES;
     let slot = Slot::for_trace(trace_id(trace), state.settings.slots);
     let otlp = fixture.request_for_service("stray", [trace].into_iter());
     let part = RequestPart {
@@ -242,9 +245,11 @@ fn store_on_one_replica(cluster: &Cluster, fixture: &DownsamplingFixture) {
 
 #[test]
 fn diverged_replicas_downsample_identically_even_if_the_leader_is_killed() {
-    let (_turn, folder) = (under_load::acquire_cluster_permit(), tempfile::tempdir().unwrap());
+    let _turn = under_load::acquire_cluster_permit();
+    let folder = tempfile::tempdir().unwrap();
     let (mut cluster, fixture) = start_cluster_with_spans(&layout(folder.path()));
-    let (first, second) = (fixture.first_day, fixture.first_day + 1);
+    let first = fixture.first_day;
+    let second = fixture.first_day + 1;
     store_on_one_replica(&cluster, &fixture);
     send_admin_request(&cluster, &set_rules_request());
     let has_started = |node: &Server| report(node).is_some_and(|report| report.downsampling.attempts > 1);

@@ -15,7 +15,8 @@ pub(super) struct S3 {
 
 impl S3 {
     pub(super) fn start(fixture: &TieringFixture) -> Self {
-        let (runtime, secrets) = (Runtime::new().unwrap(), tempfile::tempdir().unwrap());
+        let runtime = Runtime::new().unwrap();
+        let secrets = tempfile::tempdir().unwrap();
         let (server_state, address) = runtime.block_on(server::start(fixture.bucket.path().into()));
         for name in ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"] {
             std::fs::write(secrets.path().join(name), "made-up").unwrap();
@@ -87,13 +88,12 @@ pub(super) fn assert_only_cold_queries_fail(fixture: &TieringFixture, s3: &S3, s
 
 #[test]
 fn cold_queries_return_the_same_results_with_a_cost_and_only_they_fail_if_the_bucket_hangs() {
-    let (_turn, fixture, mut layout) = (
-        under_load::acquire_cluster_permit(),
-        TieringFixture::new(),
-        node_join::fast_rebalancing_layout(),
-    );
+    let _turn = under_load::acquire_cluster_permit();
+    let fixture = TieringFixture::new();
+    let mut layout = node_join::fast_rebalancing_layout();
     layout.storage_flags.push("--retentionPeriod=30d".to_owned());
-    let (s3, mut cluster) = (S3::start(&fixture), layout.start());
+    let s3 = S3::start(&fixture);
+    let mut cluster = layout.start();
     fixture.send(&cluster.insert[0], &AGES);
     let baseline = fixture.baseline_responses(&cluster.select[0]);
     // If the flags were set from the start, the old partitions could become read-only before their spans arrive.

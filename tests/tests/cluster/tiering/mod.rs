@@ -121,10 +121,8 @@ impl TieringFixture {
 
     fn query_paths(&self, age: u32) -> Vec<String> {
         let (start, end) = self.range_since(age);
-        let (range, parent) = (
-            format!("start={start}&end={end}"),
-            "%7Bkind=client%7D%3E%7Bkind=server%7D",
-        );
+        let range = format!("start={start}&end={end}");
+        let parent = "%7Bkind=client%7D%3E%7Bkind=server%7D";
         let lookback = format!("endTs={end}000&lookback={}000", end - start);
         let by_id = AGES.into_iter().filter(|trace_age| *trace_age <= age);
         let by_id = by_id.map(|age| format!("jaeger/api/traces/{:032x}?", age * TRACES_PER_DAY + 1));
@@ -192,7 +190,8 @@ impl TieringFixture {
             ensure(is_evicted && report["days_waiting"] == 0, &report)?;
             // At most the rows of the three newest partitions with spans, plus those of traces that began the day
             // before.
-            let (rows, max_rows) = (node.metric("vt_storage_rows"), f64::from(10 * TRACES_PER_DAY));
+            let rows = node.metric("vt_storage_rows");
+            let max_rows = f64::from(10 * TRACES_PER_DAY);
             ensure(rows.is_some_and(|rows| rows < max_rows), rows)
         })
     }
@@ -218,7 +217,8 @@ impl TieringFixture {
     /// objects beyond its reported size.
     fn check_garbage_collected(&self, node: &Server) -> Result<(), String> {
         let report = node.get_json("/cluster/bucket");
-        let (days, objects) = (report["days"].as_array().unwrap(), self.objects(node));
+        let days = report["days"].as_array().unwrap();
+        let objects = self.objects(node);
         ensure(days.len() == objects.len(), (&report, &objects))?;
         days.iter().zip(&objects).try_for_each(|(day, (date, objects))| {
             let with_extension =
@@ -226,7 +226,8 @@ impl TieringFixture {
             let bytes: u64 = with_extension("spans")
                 .filter_map(|path| Some(path.metadata().ok()?.len()))
                 .sum();
-            let (runs, records) = (with_extension("manifest").count(), with_extension("day").count());
+            let runs = with_extension("manifest").count();
+            let records = with_extension("day").count();
             let is_exact = day["bytes"] == bytes && records == 1 && objects.len() == 2 * runs + 1;
             ensure(day["day"] == **date && is_exact, (day, objects))
         })

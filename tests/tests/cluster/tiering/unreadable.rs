@@ -8,11 +8,9 @@ const CAUSE: &str = "the bucket has no object";
 
 #[test]
 fn a_missing_object_is_named_by_queries_and_by_the_status_of_every_node() {
-    let (_turn, fixture, mut layout) = (
-        under_load::acquire_cluster_permit(),
-        TieringFixture::new(),
-        node_join::fast_rebalancing_layout(),
-    );
+    let _turn = under_load::acquire_cluster_permit();
+    let fixture = TieringFixture::new();
+    let mut layout = node_join::fast_rebalancing_layout();
     layout.storage_flags.push("--retentionPeriod=30d".to_owned());
     let mut cluster = layout.start();
     fixture.send(&cluster.insert[0], &AGES);

@@ -96,7 +96,8 @@ fn trace(
         let resource = attributes(&[("service.name", name), ("service.version", &state)]);
         json!({ "resource": { "attributes": resource }, "scopeSpans": [{ "spans": spans }] })
     };
-    let (model, conversation) = (format!("{marker}-model"), format!("talk-{}", number / 5));
+    let model = format!("{marker}-model");
+    let conversation = format!("talk-{}", number / 5);
     let messages = json!([{ "role": "user", "parts": [{ "type": "text", "content": format!("{marker} question") }] }]);
     let messages = messages.to_string();
     let model_attributes = [

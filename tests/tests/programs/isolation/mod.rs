@@ -110,7 +110,8 @@ struct RouteMatcher(Vec<(Regex, String)>);
 
 impl RouteMatcher {
     fn new(routes: &BTreeSet<String>) -> Self {
-        let (wildcard, segment) = (Regex::new("\\{\\*\\w+\\}").unwrap(), Regex::new("\\{\\w+\\}").unwrap());
+        let wildcard = Regex::new("\\{\\*\\w+\\}").unwrap();
+        let segment = Regex::new("\\{\\w+\\}").unwrap();
         // Receiver sockets have a catch-all route, which is ignored.
         let mut routes: Vec<&String> = routes.iter().filter(|route| !route.starts_with("/{*")).collect();
         routes.sort_by_key(|route| (route.contains("{*"), route.matches('{').count()));
@@ -237,7 +238,8 @@ async fn check_sockets(
     probes: &[Probe],
     matched: &mut BTreeSet<usize>,
 ) -> Vec<String> {
-    let (mut failures, parameter) = (Vec::new(), Regex::new("\\{[^}]*\\}").unwrap());
+    let mut failures = Vec::new();
+    let parameter = Regex::new("\\{[^}]*\\}").unwrap();
     let sockets = sockets(server);
     assert!(!sockets.is_empty(), "the program has not logged its routes");
     for socket in &sockets {
@@ -290,7 +292,9 @@ fn check_isolation(servers: &[&Server], users: &TestUsers, erasure_list: &str) {
         .enable_all()
         .build()
         .unwrap();
-    let (probes, mut matched, mut failures) = (load_probes(erasure_list), BTreeSet::new(), Vec::new());
+    let probes = load_probes(erasure_list);
+    let mut matched = BTreeSet::new();
+    let mut failures = Vec::new();
     for server in servers {
         failures.extend(runtime.block_on(check_sockets(server, users, &probes, &mut matched)));
     }

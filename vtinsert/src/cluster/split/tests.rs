@@ -294,7 +294,8 @@ fn only_assigned_slots_are_routed() {
         ]
         .concat()
     };
-    let (low, high): (SlotSet, SlotSet) = ((0..4).map(Slot).collect(), (12..16).map(Slot).collect());
+    let low: SlotSet = (0..4).map(Slot).collect();
+    let high: SlotSet = (12..16).map(Slot).collect();
     let node = |id: u64| [NodeId(id)].into();
     let route = RoutingTable::from_assignment(16, [(node(1), &low), (node(1), &high)]);
     let pieces = split_by_slot(&otlp, &route).unwrap();

@@ -31,7 +31,8 @@ fn close_stale_marker(state: &mut ClusterState, node: NodeId) {
 async fn all_owners_get_their_spans() {
     for (nodes, factor) in [(1, 1), (3, 1), (3, 2), (3, 3), (12, 2)] {
         let cluster = MemoryCluster::new(nodes, factor);
-        let (sink, batch) = (sink(&cluster), batch(1, 200));
+        let sink = sink(&cluster);
+        let batch = batch(1, 200);
         sink.write(batch.clone()).await.unwrap();
         assert_eq!(
             cluster.check_acknowledged(batch.request_id, &batch.otlp),
@@ -61,7 +62,8 @@ async fn concurrent_requests_are_coalesced() {
 async fn large_requests_are_split_into_several_messages() {
     let cluster = MemoryCluster::new(3, 2);
     // The request has 20 MiB, and the mock nodes assert that each message is below 3 MiB.
-    let (sink, batch) = (sink(&cluster), sized_batch(1, 1000, 10_000));
+    let sink = sink(&cluster);
+    let batch = sized_batch(1, 1000, 10_000);
     sink.write(batch.clone()).await.unwrap();
     assert!(cluster.calls(CallKind::Write) >= 2 * 8);
     assert_eq!(cluster.check_acknowledged(batch.request_id, &batch.otlp), 2);
@@ -94,7 +96,8 @@ async fn a_dead_node_pauses_writes_once() {
 #[tokio::test(start_paused = true)]
 async fn gracefully_stopped_node_does_not_delay_writes() {
     let cluster = MemoryCluster::new(3, 2);
-    let (sink, batch) = (sink(&cluster), batch(1, 50));
+    let sink = sink(&cluster);
+    let batch = batch(1, 50);
     cluster.update_state(|state| state.members.get_mut(&NodeId(1)).unwrap().stopped = true);
     cluster.mock_node(1).set_fault(down());
     let started = Instant::now();
@@ -134,7 +137,8 @@ async fn unresponsive_node_times_out_and_is_then_skipped() {
         let cluster = MemoryCluster::new(3, 2);
         let sink = sink(&cluster);
         cluster.mock_node(2).set_fault(fault);
-        let (first, second) = (batch(1, 50), batch(2, 50));
+        let first = batch(1, 50);
+        let second = batch(2, 50);
         sink.write(first.clone()).await.unwrap();
         assert_eq!(cluster.check_acknowledged(first.request_id, &first.otlp), 2);
         let started = Instant::now();
@@ -197,12 +201,13 @@ async fn recovered_node_is_not_marked_again_for_earlier_failures() {
 async fn broken_connection_does_not_mark_the_node() {
     let cluster = MemoryCluster::new(3, 2);
     let mut broken = true;
-    cluster
-        .mock_node(1)
-        .set_fault_fn(move |_| match std::mem::take(&mut broken) {
-            true => down(),
-            false => CallFault::None,
-        });
+    cluster.mock_node(1).set_fault_fn(move |_| {
+        if std::mem::take(&mut broken) {
+            down()
+        } else {
+            CallFault::None
+        }
+    });
     let batch = batch(1, 50);
     sink(&cluster).write(batch.clone()).await.unwrap();
     assert_eq!(cluster.calls(CallKind::Mark), 0);
@@ -215,7 +220,8 @@ async fn back_pressure_reaches_the_client_and_is_never_hinted() {
     let sink = sink(&cluster);
     cluster.mock_node(1).set_fault(CallFault::Reject(busy()));
     let rejection = sink.write(batch(1, 50)).await.unwrap_err();
-    let (rejection, error) = (rejection.to_string(), busy().to_string());
+    let rejection = rejection.to_string();
+    let error = busy().to_string();
     let (kind, reason) = error.split_once(": ").unwrap();
     assert_eq!(rejection, format!("{kind}: storage node node1:1: {reason}"));
     assert_eq!((cluster.calls(CallKind::Hint), cluster.calls(CallKind::Mark)), (0, 0));
@@ -301,7 +307,8 @@ async fn min_copies_is_enforced() {
         write_min_copies: 2,
         ..ReplicationConfig::default()
     };
-    let (strict, lenient) = (ReplicatedSink::new(cluster.clone(), &config), sink(&cluster));
+    let strict = ReplicatedSink::new(cluster.clone(), &config);
+    let lenient = sink(&cluster);
     cluster.mock_node(1).set_fault(down());
     let error = strict.write(batch(1, 10)).await.unwrap_err();
     assert!(error.to_string().contains("too few storage nodes"), "{error}");
@@ -338,7 +345,8 @@ async fn node_with_a_closing_marker_counts_as_recovered() {
             *cluster.frozen.lock() = Some(Arc::new(cluster.state.lock().clone()));
         }
         cluster.update_state(|state| close_stale_marker(state, NodeId(1)));
-        let (batch, started) = (batch(2, 50), Instant::now());
+        let batch = batch(2, 50);
+        let started = Instant::now();
         sink.write(batch.clone()).await.unwrap();
         assert!(
             started.elapsed() < Duration::from_millis(200),
@@ -364,7 +372,8 @@ async fn node_whose_marker_closes_while_it_is_skipped_counts_as_recovered() {
         cluster.update_state(|state| close_stale_marker(state, NodeId(1)));
         CallFault::None
     });
-    let (batch, started) = (batch(2, 50), Instant::now());
+    let batch = batch(2, 50);
+    let started = Instant::now();
     sink.write(batch.clone()).await.unwrap();
     assert!(
         started.elapsed() < Duration::from_millis(200),
@@ -389,7 +398,8 @@ async fn lease_is_also_awaited_for_markers_from_other_processes() {
 #[tokio::test(start_paused = true)]
 async fn idle_insert_node_tracks_the_age_of_markers() {
     let cluster = MemoryCluster::new(3, 2);
-    let (busy, idle) = (sink(&cluster), sink(&cluster));
+    let busy = sink(&cluster);
+    let idle = sink(&cluster);
     cluster.mock_node(1).set_fault(down());
     busy.write(batch(1, 50)).await.unwrap();
     let started = Instant::now();

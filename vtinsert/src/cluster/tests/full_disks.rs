@@ -45,7 +45,8 @@ async fn one_full_disk_does_not_block_writes() {
         let sink = sink(&cluster);
         cluster.mock_node(1).set_fault(disk_full());
         for seed in 0..20 {
-            let (batch, started) = (batch(seed, 50), Instant::now());
+            let batch = batch(seed, 50);
+            let started = Instant::now();
             sink.write(batch.clone()).await.unwrap();
             assert!(cluster.check_acknowledged(batch.request_id, &batch.otlp) >= replicas);
             // Only the first write waits for the node's read lease to expire.
@@ -69,9 +70,11 @@ async fn one_full_disk_does_not_block_writes() {
 async fn single_replica_goes_to_the_next_owner_without_a_stale_marker() {
     let cluster = MemoryCluster::new(3, 1);
     cluster.mock_node(1).set_fault(disk_full());
-    let (sink, batch) = (Arc::new(sink(&cluster)), batch(1, 50));
+    let sink = Arc::new(sink(&cluster));
+    let batch = batch(1, 50);
     let write = tokio::spawn({
-        let (sink, batch) = (sink.clone(), batch.clone());
+        let sink = sink.clone();
+        let batch = batch.clone();
         async move { sink.write(batch).await }
     });
     tokio::time::sleep(Duration::from_secs(1)).await;

@@ -28,7 +28,8 @@ async fn partitioned_node_is_marked_once_and_receives_relayed_writes() {
     sink.write(batch(0, 50)).await.unwrap();
     clear_stale_markers(&cluster);
     for seed in 1..200 {
-        let (batch, started) = (batch(seed, 50), Instant::now());
+        let batch = batch(seed, 50);
+        let started = Instant::now();
         sink.write(batch.clone()).await.unwrap();
         assert!(
             started.elapsed() < Duration::from_millis(50),

@@ -77,7 +77,8 @@ impl FaultRates {
 async fn run(cluster: Arc<MemoryCluster>, clients: u64, batches: u64) -> usize {
     let sinks = [Arc::new(sink(&cluster)), Arc::new(sink(&cluster))];
     let client = |client: u64| {
-        let (cluster, sinks) = (cluster.clone(), sinks.clone());
+        let cluster = cluster.clone();
+        let sinks = sinks.clone();
         async move {
             let mut acknowledged = Vec::new();
             for number in 0..batches {

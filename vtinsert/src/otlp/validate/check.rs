@@ -88,9 +88,13 @@ impl SpanChecker {
 
     /// Checks a `Span`. Returns true if it has a weight attribute, which must be removed.
     pub(super) fn check_span(&self, message: &[u8]) -> Result<bool, SpanRejectReason> {
-        let (mut trace_id, mut span_id, mut parent): (&[u8], &[u8], &[u8]) = (&[], &[], &[]);
-        let (mut start, mut has_weight) = (0, false);
-        let (mut attributes, mut nested_elements) = (0, 0);
+        let mut trace_id: &[u8] = &[];
+        let mut span_id: &[u8] = &[];
+        let mut parent: &[u8] = &[];
+        let mut start = 0;
+        let mut has_weight = false;
+        let mut attributes = 0;
+        let mut nested_elements = 0;
         let mut fields = ProtobufReader::new(message);
         while let Some(field) = fields.next_field()? {
             match field.number {
@@ -240,9 +244,10 @@ impl SpanChecker {
 
     fn check_start_time(&self, start: UnixNanos) -> Result<(), SpanRejectReason> {
         if start < self.start_range.start {
-            Err(match start.0 < NANOS_PER_YEAR {
-                true => SpanRejectReason::StartIn1970,
-                false => SpanRejectReason::StartTooOld,
+            Err(if start.0 < NANOS_PER_YEAR {
+                SpanRejectReason::StartIn1970
+            } else {
+                SpanRejectReason::StartTooOld
             })
         } else if start > self.start_range.end {
             Err(SpanRejectReason::StartTooNew)

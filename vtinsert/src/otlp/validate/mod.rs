@@ -142,7 +142,8 @@ impl RequestValidator {
         body: &[u8],
         summary: &mut ValidationSummary,
     ) -> Result<(), MalformedRequest> {
-        let (spans, rejections) = (summary.spans, summary.rejections.clone());
+        let spans = summary.spans;
+        let rejections = summary.rejections.clone();
         let mut verdict = Ok(());
         let mut items = FramingReader::new(group, body);
         while let Some(item) = items.next_item()? {

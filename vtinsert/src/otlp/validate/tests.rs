@@ -235,7 +235,8 @@ fn rejections_are_summarized_in_the_message() {
 
 #[test]
 fn weight_attribute_is_stripped_in_any_encoding() {
-    let (key, twenty) = (common::span::weight::WEIGHT_KEY.as_bytes(), [3 << 3, 20]);
+    let key = common::span::weight::WEIGHT_KEY.as_bytes();
+    let twenty = [3 << 3, 20];
     let limits = SpanLimits {
         max_key_length: key.len(),
         ..LIMITS

@@ -134,7 +134,8 @@ fn trace_rate_converges_to_the_target_and_follows_the_load() {
 
 #[test]
 fn new_node_adopts_the_probabilities_of_its_peers() {
-    let (mut old, mut client) = (vec![AdaptiveSampler::default()], SimulatedClient::default());
+    let mut old = vec![AdaptiveSampler::default()];
+    let mut client = SimulatedClient::default();
     client.run(&mut old, 20, &[("buy", 50.0)]);
     let mut new = AdaptiveSampler::default();
     old[0]
@@ -150,7 +151,8 @@ fn new_node_adopts_the_probabilities_of_its_peers() {
 
 #[test]
 fn saved_probabilities_survive_a_restart() {
-    let (mut nodes, mut client) = ([AdaptiveSampler::default()], SimulatedClient::default());
+    let mut nodes = [AdaptiveSampler::default()];
+    let mut client = SimulatedClient::default();
     client.run(&mut nodes, 20, &[("buy", 50.0)]);
     let saved = nodes[0].to_saved();
     assert!(saved.len() == 1 && saved[0].operation == "buy", "{saved:?}");

@@ -116,7 +116,8 @@ impl TestReceiverNode {
         let receiver = SpanReceiver::new(config, WINDOW, sink.clone());
         let http = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let grpc = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (http_addr, grpc_addr) = (http.local_addr().unwrap(), grpc.local_addr().unwrap());
+        let http_addr = http.local_addr().unwrap();
+        let grpc_addr = grpc.local_addr().unwrap();
         let lifecycle = ServerLifecycle::new();
         let app = HttpApp::new(receiver.routes(&lifecycle).await, PathPrefix::default());
         let tasks = vec![

@@ -76,7 +76,8 @@ fn weighted_span_counts_as_one_observation() {
     // Half of all spans are in one region, including all slow ones.
     let differing = |slow: u64| {
         let span = |number: u64| {
-            let (start, is_slow) = (timestamp_at(END - MINUTE), number < slow);
+            let start = timestamp_at(END - MINUTE);
+            let is_slow = number < slow;
             let mut span = Span {
                 trace_id: TraceId(u128::from(number + 1).to_be_bytes()),
                 span_id: SpanId([1; 8]),

@@ -147,13 +147,12 @@ impl IncidentScenario {
     fn simulate(&self, seed: u64) -> (SimulatedSystem, Vec<Span>, f64) {
         let world = SimulatedSystem::new(seed);
         let began = END - SimulationRng(!seed).between(12.0, 55.0) * MINUTE;
-        let inject_fault = |node: &CallTreeNode, placement: SpanPlacement, random: &mut SimulationRng| match self
-            .roles
-            .contains(&node.role)
-            && placement.time > began
-        {
-            true => (self.fault)(placement, placement.time - began, random),
-            false => SpanFault::default(),
+        let inject_fault = |node: &CallTreeNode, placement: SpanPlacement, random: &mut SimulationRng| {
+            if self.roles.contains(&node.role) && placement.time > began {
+                (self.fault)(placement, placement.time - began, random)
+            } else {
+                SpanFault::default()
+            }
         };
         let spans = world.simulate(&inject_fault);
         (world, spans, began)
@@ -189,7 +188,8 @@ impl IncidentScenario {
                     .is_none_or(|value_of| values.any(|value| value.to_text() == value_of(&world)))
         };
         // In such a small system, accepting any of five findings would be too easy, so only the first one counts.
-        let (name, began) = (self.name, timestamp_at(began));
+        let name = self.name;
+        let began = timestamp_at(began);
         (!found.findings.first().is_some_and(is_cause)).then(|| format!("{name}, seed {seed}, at {began:?}: {found:?}"))
     }
 }

@@ -43,12 +43,13 @@ fn simulate_fault(
     fault: impl Fn(SpanPlacement, &mut SimulationRng) -> SpanFault,
 ) -> Vec<Span> {
     let time = END - from * MINUTE..END - to * MINUTE;
-    world.simulate(
-        &|node: &CallTreeNode, placement, random| match node.role == role && time.contains(&placement.time) {
-            true => fault(placement, random),
-            false => SpanFault::default(),
-        },
-    )
+    world.simulate(&|node: &CallTreeNode, placement, random| {
+        if node.role == role && time.contains(&placement.time) {
+            fault(placement, random)
+        } else {
+            SpanFault::default()
+        }
+    })
 }
 
 fn delay(extra_millis: f64) -> SpanFault {
@@ -217,12 +218,13 @@ fn skipped_operations_and_unavailable_waits_are_reported() {
 fn new_version_is_detected_and_correlates_with_slow_root_spans() {
     let world = SimulatedSystem::new(6);
     let spans = simulate_fault(&world, OperationRole::Backend, (20.0, 0.0), |_, random| {
-        match random.chance(0.3) {
-            true => SpanFault {
+        if random.chance(0.3) {
+            SpanFault {
                 is_new_version: true,
                 ..delay(2000.0)
-            },
-            false => SpanFault::default(),
+            }
+        } else {
+            SpanFault::default()
         }
     });
     let backend = &*world.operations(OperationRole::Backend)[0].service;

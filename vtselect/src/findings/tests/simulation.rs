@@ -184,7 +184,8 @@ impl SimulatedSystem {
     pub(super) fn new(seed: u64) -> Self {
         use OperationRole::{Backend, Edge, Middle, Partner, Pool, Query, Send, Update};
         let mut random = SimulationRng(seed);
-        let (services, database) = (random.words(4), random.word());
+        let services = random.words(4);
+        let database = random.word();
         let mut builder = CallTreeBuilder {
             random,
             services,
@@ -209,7 +210,8 @@ impl SimulatedSystem {
 
     /// Returns the operations that have this role.
     pub(super) fn operations(&self, role: OperationRole) -> Vec<&SpanOperation> {
-        let (mut found, mut stack) = (Vec::new(), Vec::from_iter(self.routes.iter().map(|(_, root)| root)));
+        let mut found = Vec::new();
+        let mut stack = Vec::from_iter(self.routes.iter().map(|(_, root)| root));
         while let Some(node) = stack.pop() {
             found.extend((node.role == role).then_some(&node.operation));
             stack.extend(&node.children);
@@ -232,7 +234,8 @@ impl SimulatedSystem {
             spans: Vec::new(),
             random,
         };
-        let (phase, mut huge_request_time) = (run.random.between(0.0, TAU), run.random.between(0.5, 1.0) * END);
+        let phase = run.random.between(0.0, TAU);
+        let mut huge_request_time = run.random.between(0.5, 1.0) * END;
         let mut time = 0.0;
         while time < END {
             run.load = 1.0 + 0.5 * (phase + TAU * time / (2.0 * END)).sin();
@@ -268,7 +271,8 @@ impl SimulationRun<'_> {
     fn simulate_request(&mut self, time: f64) {
         self.trace =
             TraceId((u128::from(self.random.next_u64()) << 64 | u128::from(self.random.next_u64())).to_be_bytes());
-        let (world, mut remaining) = (self.world, self.random.between(0.0, 1.0));
+        let world = self.world;
+        let mut remaining = self.random.between(0.0, 1.0);
         let route = world.routes.iter().find(|(fraction, _)| {
             remaining -= fraction;
             remaining < 0.0
@@ -295,10 +299,8 @@ impl SimulationRun<'_> {
         let fault = (self.inject_fault)(node, placement, &mut self.random);
         placement.time += fault.queue_wait;
         for _ in 0..fault.retries {
-            let (id, end) = (
-                SpanId(self.random.next_u64().to_be_bytes()),
-                placement.time + self.sample_self_time(node, placement.time),
-            );
+            let id = SpanId(self.random.next_u64().to_be_bytes());
+            let end = placement.time + self.sample_self_time(node, placement.time);
             self.record(node, (id, parent), placement, end, SpanFault { fails: true, ..fault });
             placement.time = end + 10.0;
         }
@@ -327,9 +329,10 @@ impl SimulationRun<'_> {
     }
 
     fn sample_self_time(&mut self, node: &CallTreeNode, time: f64) -> f64 {
-        let tail = match self.random.chance(0.02) {
-            true => 2.0 / self.random.between(0.0, 1.0).powf(0.8),
-            false => 1.0,
+        let tail = if self.random.chance(0.02) {
+            2.0 / self.random.between(0.0, 1.0).powf(0.8)
+        } else {
+            1.0
         };
         let paused = if (self.pause..self.pause + 8_000.0).contains(&time) {
             500.0
@@ -376,9 +379,10 @@ impl SimulationRun<'_> {
             .operation
             .is_request()
             .then(|| attribute(&world.customers, placement.customer));
-        let message = match fault.fails {
-            true => format!("gave up after {} ms", (end - placement.time).round()),
-            false => String::new(),
+        let message = if fault.fails {
+            format!("gave up after {} ms", (end - placement.time).round())
+        } else {
+            String::new()
         };
         self.spans.push(Span {
             trace_id: self.trace,

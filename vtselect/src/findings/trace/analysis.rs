@@ -88,7 +88,8 @@ impl AnalyzedTrace {
         for wait in self.waits.iter().filter(|wait| wait.waited > self.duration()) {
             is_deferred[wait.span] = true;
         }
-        let (mut request_end, mut trace_end) = (0, 0);
+        let mut request_end = 0;
+        let mut trace_end = 0;
         for &index in &self.tree.preorder {
             is_deferred[index] |= spans[index].parent.index().is_some_and(|parent| is_deferred[parent]);
             trace_end = trace_end.max(spans[index].end());

@@ -116,10 +116,8 @@ impl TraceReader<'_> {
         origin: UnixNanos,
     ) -> Result<Option<DurationRank>, QueryError> {
         let duration_between = |min, max| Some(SpanFilter::Test(DURATION, Predicate::Int { min, max }));
-        let (faster, slower) = (
-            duration_between(i64::MIN.into(), i128::from(duration) - 1),
-            duration_between(i128::from(duration) + 1, i128::from(u64::MAX) + 1),
-        );
+        let faster = duration_between(i64::MIN.into(), i128::from(duration) - 1);
+        let slower = duration_between(i128::from(duration) + 1, i128::from(u64::MAX) + 1);
         let functions = vec![count(None), median_duration(), count(faster), count(slower)];
         let filter = operation_filter(service, name);
         let groups = self.groups(hour_before(origin), filter, Vec::new(), functions).await?;
@@ -150,7 +148,8 @@ impl TraceReader<'_> {
             NAME,
             calls.iter().map(|span| outline.name(*span).clone()),
         ));
-        let (by, functions) = (vec![Column::service(), NAME], vec![count(None), median_duration()]);
+        let by = vec![Column::service(), NAME];
+        let functions = vec![count(None), median_duration()];
         let groups = self.groups(hour_before(before), filter, by, functions).await?;
         let named = |span: &usize| {
             let names = (&**outline.service(*span), &**outline.name(*span));
@@ -172,7 +171,8 @@ impl TraceReader<'_> {
         group_index: usize,
         before: UnixNanos,
     ) -> Result<Option<u64>, QueryError> {
-        let (outline, call_group) = (&trace.outline, &trace.call_groups[group_index]);
+        let outline = &trace.outline;
+        let call_group = &trace.call_groups[group_index];
         let Some(parent) = outline.spans[call_group.members[0]].parent.index() else {
             return Ok(None);
         };

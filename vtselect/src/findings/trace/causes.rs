@@ -64,10 +64,8 @@ pub(super) fn find_causes(trace: &AnalyzedTrace, waits: &[QueueWait], baseline: 
         is_first_failure: false,
     };
     let repeated = |group_index: usize| {
-        let (members, baseline) = (
-            &trace.call_groups[group_index].members,
-            baseline.calls.get(&group_index).copied(),
-        );
+        let members = &trace.call_groups[group_index].members;
+        let baseline = baseline.calls.get(&group_index).copied();
         let matches_baseline = baseline.is_some_and(|baseline| (members.len() as u64) * 2 < baseline.saturating_mul(3));
         let reason = TraceCauseReason::Repeated {
             group_index,
@@ -158,7 +156,8 @@ fn find_slow_span(trace: &AnalyzedTrace, baseline: &TraceBaseline) -> Option<(us
     let excess = |span: usize| Some(spans[span].duration - median(span)?);
     let mut current = trace.root;
     loop {
-        let (mut next, mut max_excess) = (None, excess(current).map_or(1, |excess| (excess / 2).max(1)));
+        let mut next = None;
+        let mut max_excess = excess(current).map_or(1, |excess| (excess / 2).max(1));
         let mut stack = trace.tree.children(current).to_vec();
         while let Some(child) = stack.pop() {
             match excess(child) {
@@ -172,7 +171,8 @@ fn find_slow_span(trace: &AnalyzedTrace, baseline: &TraceBaseline) -> Option<(us
         let Some(next) = next else { break };
         current = next;
     }
-    let (median, excess) = (median(current)?, excess(current)?);
+    let median = median(current)?;
+    let excess = excess(current)?;
     (excess > 0 && excess >= median / 2 && excess >= trace.duration() / SIGNIFICANCE_DIVISOR)
         .then_some((current, median))
 }

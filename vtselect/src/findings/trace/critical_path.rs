@@ -26,7 +26,8 @@ struct CriticalPathFrame {
 
 impl CriticalPath {
     pub(super) fn compute(spans: &[OutlineSpan], tree: &OutlineTree, root: usize) -> Self {
-        let (mut time, mut on_path) = (vec![0; spans.len()], vec![false; spans.len()]);
+        let mut time = vec![0; spans.len()];
+        let mut on_path = vec![false; spans.len()];
         let mut enter = |span: usize, low: i64, high: i64, pending: &mut Vec<usize>| {
             on_path[span] = true;
             let before = pending.len();
@@ -50,7 +51,8 @@ impl CriticalPath {
                 stack.pop();
                 continue;
             };
-            let (begin, end) = (spans[child].start.max(top.low), spans[child].end().min(top.high));
+            let begin = spans[child].start.max(top.low);
+            let end = spans[child].end().min(top.high);
             // The child ran in parallel with a span that is already on the path, or took no time.
             if end > top.cursor || begin >= end {
                 continue;
@@ -66,9 +68,11 @@ impl CriticalPath {
 /// Returns the duration of each span minus the time covered by any of its children.
 pub(super) fn self_times(spans: &[OutlineSpan], tree: &OutlineTree) -> Vec<i64> {
     let self_time = |(index, span): (usize, &OutlineSpan)| {
-        let (mut remaining, mut covered_until) = (span.duration, span.start);
+        let mut remaining = span.duration;
+        let mut covered_until = span.start;
         for child in tree.children(index).iter().map(|child| &spans[*child]) {
-            let (begin, end) = (child.start.max(covered_until), child.end().min(span.end()));
+            let begin = child.start.max(covered_until);
+            let end = child.end().min(span.end());
             if begin < end {
                 remaining -= end - begin;
                 covered_until = end;

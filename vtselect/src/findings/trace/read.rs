@@ -231,11 +231,14 @@ impl OutlineCollector {
         let mut next = || values.next().flatten();
         let id = next()?.as_str()?.parse().ok()?;
         let parent = next().and_then(|parent| parent.as_str()?.parse().ok());
-        let (start, duration) = (to_u64(next()), to_u64(next()));
+        let start = to_u64(next());
+        let duration = to_u64(next());
         // Values that OTLP does not define are treated as unset.
         let defined = |value, max: u8| u8::try_from(to_u64(value)).ok().filter(|code| *code <= max);
-        let (kind, status) = (defined(next(), 5), defined(next(), 2));
-        let (name, service) = (to_shared_str(next()), to_shared_str(next()));
+        let kind = defined(next(), 5);
+        let status = defined(next(), 2);
+        let name = to_shared_str(next());
+        let service = to_shared_str(next());
         let attribute = values
             .flatten()
             .map(|value| to_shared_str(Some(value)))

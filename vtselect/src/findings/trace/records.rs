@@ -41,9 +41,10 @@ pub(super) fn resolve_parents(spans: &[OutlineRecord]) -> Vec<i64> {
         index_by_id.entry(span.id).or_insert(index);
     }
     // Spans rarely share an id.
-    let shared = match index_by_id.len() == spans.len() {
-        true => HashMap::new(),
-        false => shared_ids(spans),
+    let shared = if index_by_id.len() == spans.len() {
+        HashMap::new()
+    } else {
+        shared_ids(spans)
     };
     let parent_of = |(index, span): (i64, &OutlineRecord)| match (shared.get(&span.id), span.parent) {
         (Some(pair), _) if pair.server == index => pair.client,
@@ -110,7 +111,8 @@ pub(super) fn break_cycles(parents: &mut [i64]) {
 /// Returns the lowest index in the cycle that contains `start`.
 fn first_in_cycle(parents: &[i64], start: usize) -> Option<usize> {
     let parent_of = |index: usize| parents.get(index).and_then(|parent| usize::try_from(*parent).ok());
-    let (mut current, mut first) = (parent_of(start)?, start);
+    let mut current = parent_of(start)?;
+    let mut first = start;
     while current != start {
         first = first.min(current);
         current = parent_of(current)?;

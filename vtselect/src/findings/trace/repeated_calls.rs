@@ -42,7 +42,8 @@ impl RepeatedCallGroup {
                 replace_numbers(text).into()
             }
         };
-        let (mut end, mut overlapping) = (0, 0);
+        let mut end = 0;
+        let mut overlapping = 0;
         for span in spans() {
             // Clock skew and batching can make a few calls overlap slightly.
             overlapping += usize::from(span.start < end - span.duration / 10);
@@ -71,7 +72,8 @@ impl RepeatedCallGroup {
 /// Returns all groups of repeated calls in a trace.
 pub(super) fn find_groups(outline: &TraceOutline, tree: &OutlineTree) -> Vec<RepeatedCallGroup> {
     let sibling_lists = (0..outline.spans.len()).map(|span| tree.children(span));
-    let (mut services, mut names) = (NamePatternCodes::default(), NamePatternCodes::default());
+    let mut services = NamePatternCodes::default();
+    let mut names = NamePatternCodes::default();
     let mut found = Vec::new();
     for siblings in sibling_lists
         .chain([&tree.roots[..]])
@@ -98,7 +100,8 @@ fn groups_by(
 ) -> (Vec<Vec<usize>>, Vec<usize>) {
     let mut keyed: Vec<_> = spans.iter().map(|span| (key(&outline.spans[*span]), *span)).collect();
     keyed.sort_unstable();
-    let (mut groups, mut rest) = (Vec::new(), Vec::new());
+    let mut groups = Vec::new();
+    let mut rest = Vec::new();
     for same in keyed.chunk_by(|a, b| a.0 == b.0) {
         let members = same.iter().map(|(_, span)| *span);
         if same.len() >= MIN_GROUP_SIZE {

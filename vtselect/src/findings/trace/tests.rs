@@ -22,7 +22,8 @@ fn intern(strings: &mut Vec<Arc<str>>, text: &str) -> u32 {
 }
 
 fn trace(tree: &str) -> AnalyzedTrace {
-    let (mut spans, mut strings) = (Vec::new(), OutlineStrings::default());
+    let mut spans = Vec::new();
+    let mut strings = OutlineStrings::default();
     let mut ancestors: Vec<(usize, usize)> = Vec::new();
     for line in tree.lines().filter(|line| !line.trim().is_empty()) {
         let depth = line.len() - line.trim_start().len();
@@ -30,7 +31,8 @@ fn trace(tree: &str) -> AnalyzedTrace {
         let mut words: Vec<&str> = line.split_whitespace().collect();
         let flags = words.split_off(words.iter().rposition(|word| word.parse::<i64>().is_ok()).unwrap() + 1);
         let mut time = || words.pop().unwrap().parse::<i64>().unwrap() * MS;
-        let (end, start) = (time(), time());
+        let end = time();
+        let start = time();
         let kind = ["s", "c", ">", "<"].iter().position(|flag| flags.contains(flag));
         let times = flags.iter().find_map(|flag| flag.strip_prefix('×')?.parse().ok());
         let no_parent = if flags.contains(&"?") {
@@ -141,7 +143,8 @@ fn main_root_prefers_a_true_root_over_a_longer_orphan() {
 fn five_siblings_that_are_equal_or_differ_in_numbers_are_a_group() {
     let groups = |tree: &str| {
         let text = |group: &RepeatedCallGroup| {
-            let (calls, total) = (group.members.len(), group.total / MS);
+            let calls = group.members.len();
+            let total = group.total / MS;
             format!(
                 "{} {} ×{calls} {total} {}",
                 group.service, group.name, group.is_sequential
@@ -279,7 +282,8 @@ fn merged(subject: &str, others: &[&str]) -> (Vec<String>, String) {
     let others: Vec<AnalyzedTrace> = others.iter().map(|tree| trace(tree)).collect();
     let found = steps::merge(&trace(subject), &others).unwrap();
     let text = |step: &ComparisonStep| {
-        let (subject, other) = (step.subject, step.other);
+        let subject = step.subject;
+        let other = step.other;
         format!(
             "{} {}/{} {}/{}",
             step.name,

@@ -24,7 +24,9 @@ impl OutlineTree {
         for index in 0..spans.len() {
             offsets[index + 1] += offsets[index];
         }
-        let (mut next, mut children, mut roots) = (offsets.clone(), vec![0; offsets[spans.len()]], Vec::new());
+        let mut next = offsets.clone();
+        let mut children = vec![0; offsets[spans.len()]];
+        let mut roots = Vec::new();
         for (index, span) in spans.iter().enumerate() {
             match span.parent.index() {
                 Some(parent) => {

@@ -87,7 +87,8 @@ impl MessagePartCollector {
         if let Some(inner) = wrapped_value(message) {
             return self.add_messages(inner, speaker);
         }
-        let (explicit_speaker, content) = (speaker_of(message), first_value(message, PARTS_KEYS));
+        let explicit_speaker = speaker_of(message);
+        let content = first_value(message, PARTS_KEYS);
         let is_message = explicit_speaker.is_some() || first_value(message, &["role", "tool_calls"]).is_some();
         if !is_message && (content.is_none() || part_type(message).is_some()) {
             let is_empty = message.iter().all(|entry| entry.value == AttrValue::Empty);
@@ -96,7 +97,8 @@ impl MessagePartCollector {
             }
             return;
         }
-        let (speaker, first) = (explicit_speaker.unwrap_or(speaker), self.parts.len());
+        let speaker = explicit_speaker.unwrap_or(speaker);
+        let first = self.parts.len();
         match content {
             Some(content) if speaker == MessageSpeaker::Tool && !has_part(content, PartType::ToolResult) => {
                 self.add_tool_result(message, Some(content));

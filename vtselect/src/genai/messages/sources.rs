@@ -133,7 +133,8 @@ impl MessageReader<'_> {
     }
 
     fn read(&mut self, source: MessageSource, speaker: MessageSpeaker) -> MessagePartCollector {
-        let (mut list, span) = (MessagePartCollector::default(), self.span);
+        let mut list = MessagePartCollector::default();
+        let span = self.span;
         match source {
             MessageSource::Attribute(key) | MessageSource::Body(key) => {
                 if let Some(value) = find_in_span_or_events(span, &[key]) {

@@ -181,10 +181,8 @@ fn attachments_are_described_and_unknown_parts_are_kept() {
 
 #[test]
 fn deep_nesting_does_not_overflow_the_stack() {
-    let (json, key) = (
-        "[".repeat(100_000),
-        format!("gen_ai.completion{}", ".0".repeat(100_000)),
-    );
+    let json = "[".repeat(100_000);
+    let key = format!("gen_ai.completion{}", ".0".repeat(100_000));
     let exchange = MessageExchange::from_span(&span(&[("gen_ai.input.messages", &json), (&key, "deep")]));
     assert_eq!(lines(&exchange.input), [format!("User: {json}")]);
     assert_eq!(lines(&exchange.output), ["Assistant: deep"]);

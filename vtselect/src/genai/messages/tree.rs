@@ -23,8 +23,10 @@ pub(super) fn parse_truncated_json(text: &str) -> Option<AttrValue> {
 /// Closes all strings, arrays and objects that are open at the end of `text`. Also returns the position of the last
 /// comma between values. `None` if no array or object is open.
 fn close_open_json(text: &str) -> Option<(String, Option<usize>)> {
-    let (mut open, mut comma) = (Vec::new(), None);
-    let (mut is_in_string, mut escape) = (false, None);
+    let mut open = Vec::new();
+    let mut comma = None;
+    let mut is_in_string = false;
+    let mut escape = None;
     let mut is_escaped = false;
     for (position, byte) in text.bytes().enumerate() {
         match byte {
@@ -75,9 +77,10 @@ fn build_nested(entries: Vec<(&str, &AttrValue)>, levels: usize) -> AttrValue {
     let values = groups
         .into_iter()
         .map(|((_, key), group)| (key, build_nested(group, levels - 1)));
-    match is_list {
-        true => AttrValue::Array(values.map(|(_, value)| value).collect()),
-        false => AttrValue::Map(values.map(|(key, value)| Attribute::new(key, value)).collect()),
+    if is_list {
+        AttrValue::Array(values.map(|(_, value)| value).collect())
+    } else {
+        AttrValue::Map(values.map(|(key, value)| Attribute::new(key, value)).collect())
     }
 }
 

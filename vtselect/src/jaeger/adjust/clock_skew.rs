@@ -165,8 +165,10 @@ fn skew_between(spans: &[Span], child: usize, parent: usize) -> i64 {
         return 0;
     };
     let nanos = |time: UnixNanos| i128::from(time.0);
-    let (child_start, child_end) = (nanos(child.start), nanos(child.end));
-    let (parent_start, parent_end) = (nanos(parent.start), nanos(parent.end));
+    let child_start = nanos(child.start);
+    let child_end = nanos(child.end);
+    let parent_start = nanos(parent.start);
+    let parent_end = nanos(parent.end);
     let slack = (parent_end - parent_start) - (child_end - child_start);
     let skew = if slack < 0 {
         // The child ran longer than its parent, so we only know that it did not start earlier.

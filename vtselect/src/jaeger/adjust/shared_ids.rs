@@ -16,7 +16,8 @@ pub(crate) fn make_unique(spans: &mut [Span]) {
         return;
     }
     let mut used: HashSet<SpanId> = spans.iter().map(|s| s.span_id).collect();
-    let (mut renamed, mut fresh_ids) = (HashMap::new(), HashSet::new());
+    let mut renamed = HashMap::new();
+    let mut fresh_ids = HashSet::new();
     let mut last = 0u64;
     for span in spans.iter_mut().filter(|span| is_shared(span)) {
         let fresh = allocate_span_id(&mut used, &mut last);

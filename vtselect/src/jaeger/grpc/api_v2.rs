@@ -40,9 +40,10 @@ impl QueryService for JaegerV2Service {
         let id = shared::trace_id_from_bytes(&request.get_ref().trace_id)?;
         let plan = QueryPlan::traces_by_id(call.tenant()?, vec![id]);
         let traces = shared::fetch_traces(&self.0, &call, plan, request.get_ref().raw_traces).await?;
-        match traces.is_empty() {
-            true => Err(JaegerApiError::trace_not_found().into()),
-            false => Ok(Response::new(stream_span_chunks(traces))),
+        if traces.is_empty() {
+            Err(JaegerApiError::trace_not_found().into())
+        } else {
+            Ok(Response::new(stream_span_chunks(traces)))
         }
     }
 

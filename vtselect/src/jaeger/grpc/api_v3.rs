@@ -64,9 +64,10 @@ impl QueryService for JaegerV3Service {
         let id = parse_trace_id(trace_id).map_err(|reason| Status::invalid_argument(format!("trace_id: {reason}")))?;
         let plan = QueryPlan::traces_by_id(call.tenant()?, vec![id]);
         let traces = shared::fetch_traces(&self.0, &call, plan, *raw_traces).await?;
-        match traces.is_empty() {
-            true => Err(JaegerApiError::trace_not_found().into()),
-            false => Ok(Response::new(shared::stream_otlp(traces))),
+        if traces.is_empty() {
+            Err(JaegerApiError::trace_not_found().into())
+        } else {
+            Ok(Response::new(shared::stream_otlp(traces)))
         }
     }
 

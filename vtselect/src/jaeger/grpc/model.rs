@@ -57,9 +57,10 @@ fn references(span: &Span) -> Vec<SpanRef> {
 }
 
 fn ref_type(link: &SpanLink) -> SpanRefType {
-    match is_child_of(link) {
-        true => SpanRefType::ChildOf,
-        false => SpanRefType::FollowsFrom,
+    if is_child_of(link) {
+        SpanRefType::ChildOf
+    } else {
+        SpanRefType::FollowsFrom
     }
 }
 

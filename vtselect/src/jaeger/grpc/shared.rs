@@ -101,11 +101,12 @@ fn time_range(start: Option<Time>, end: Option<Time>) -> Result<TimeRange, Statu
     let end = end.map_or(TimeRange::ALL.end, |time| {
         UnixNanos(time.to_nanos().0.saturating_sub(1))
     });
-    match start <= end {
-        true => Ok(TimeRange::new(start, end)),
-        false => Err(Status::invalid_argument(
+    if start <= end {
+        Ok(TimeRange::new(start, end))
+    } else {
+        Err(Status::invalid_argument(
             "the end of the time range must be after its start",
-        )),
+        ))
     }
 }
 
@@ -131,7 +132,8 @@ pub(super) async fn fetch_traces(
     plan: QueryPlan,
     raw: bool,
 ) -> Result<Vec<Trace>, Status> {
-    let (tenant, max_skew) = (plan.tenant, api.max_clock_skew);
+    let tenant = plan.tenant;
+    let max_skew = api.max_clock_skew;
     let output = call.run_query(api, plan).await?;
     let QueryResult::Traces { found, .. } = output.result else {
         return Ok(Vec::new());

@@ -69,7 +69,8 @@ async fn router_with_spans(spans: &[Span]) -> Router {
 }
 
 async fn store_with_spans(spans: &[Span]) -> MemoryStore {
-    let (store, tenant) = (MemoryStore::new(), TenantId::default());
+    let store = MemoryStore::new();
+    let tenant = TenantId::default();
     let otlp = protobuf(spans);
     let batch = BatchWrite {
         tenant,
@@ -256,7 +257,8 @@ async fn attributes_of_each_type_are_found() {
     let spans: Vec<Span> = (1..).zip(&values).map(span_with_value).collect();
     let router = router_with_spans(&spans).await;
     let search = |value: &[u8]| {
-        let (key, value) = ("of".to_owned(), value.to_vec());
+        let key = "of".to_owned();
+        let value = value.to_vec();
         TraceQueryParameters {
             attributes: vec![KeyValue { key, value }],
             ..match_all_query()
@@ -285,10 +287,8 @@ async fn large_traces_are_split_into_several_messages() {
 
 #[tokio::test]
 async fn downsampled_dependencies_are_flagged_as_estimated_in_metadata() {
-    let (start_time, end_time) = (
-        Some(Time::from_nanos(START)),
-        Some(Time::from_nanos(START + 1_000_000_000)),
-    );
+    let start_time = Some(Time::from_nanos(START));
+    let end_time = Some(Time::from_nanos(START + 1_000_000_000));
     let request = GetDependenciesRequest { start_time, end_time };
     let is_estimated = |metadata: &tonic::metadata::MetadataMap| metadata.contains_key("x-estimated-response");
     for weight in [1, 20] {
@@ -314,10 +314,8 @@ async fn downsampled_dependencies_are_flagged_as_estimated_in_metadata() {
 async fn storage_api_returns_dependencies() {
     let mut client = DependencyReaderClient::new(default_router().await);
     let request = |start_time, end_time| GetDependenciesRequest { start_time, end_time };
-    let (start, end) = (
-        Some(Time::from_nanos(START)),
-        Some(Time::from_nanos(START + 1_000_000_000)),
-    );
+    let start = Some(Time::from_nanos(START));
+    let end = Some(Time::from_nanos(START + 1_000_000_000));
     let edges = client
         .get_dependencies(request(start, end))
         .await
@@ -404,10 +402,8 @@ async fn v2_and_v3_apis_return_the_same_traces() {
 #[tokio::test]
 async fn compressed_requests_are_accepted() {
     let router = default_router().await;
-    let (start_time, end_time) = (
-        Some(Time::from_nanos(START)),
-        Some(Time::from_nanos(START + 1_000_000_000)),
-    );
+    let start_time = Some(Time::from_nanos(START));
+    let end_time = Some(Time::from_nanos(START + 1_000_000_000));
     for encoding in [Gzip, Zstd] {
         let mut client = TraceReaderClient::new(router.clone()).send_compressed(encoding);
         let services = client.get_services(GetServicesRequest {}).await.unwrap().into_inner();

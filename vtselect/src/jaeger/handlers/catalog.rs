@@ -114,7 +114,8 @@ pub(crate) async fn find_operations(
     service: &str,
     kind: Option<SpanKind>,
 ) -> Result<(BTreeSet<ServiceOperation>, bool), JaegerApiError> {
-    let (mut operations, mut partial) = (BTreeSet::new(), false);
+    let mut operations = BTreeSet::new();
+    let mut partial = false;
     for name in stored_names(service) {
         let query = CatalogQuery::Operations {
             service: name.into(),

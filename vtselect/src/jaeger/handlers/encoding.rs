@@ -89,7 +89,8 @@ fn split_into_batches(traces: Vec<Trace>, spans: usize) -> impl Iterator<Item = 
     let mut traces = traces.into_iter().peekable();
     std::iter::from_fn(move || {
         traces.peek()?;
-        let (mut part, mut span_count) = (Vec::new(), 0);
+        let mut part = Vec::new();
+        let mut span_count = 0;
         while let Some(trace) = traces.next_if(|_| span_count < spans) {
             span_count += trace.spans.len();
             part.push(trace);

@@ -200,9 +200,10 @@ impl MonitorChart {
 
     /// Renders the series as the JSON of Jaeger's `MetricFamily`.
     fn render_family(&self, series: &MonitorSeriesMap) -> Result<Vec<u8>, QueryError> {
-        let (prefix, grouping) = match self.by_operation {
-            true => ("service_operation", "service & operation"),
-            false => ("service", "service"),
+        let (prefix, grouping) = if self.by_operation {
+            ("service_operation", "service & operation")
+        } else {
+            ("service", "service")
         };
         let (name, help) = match self.metric {
             MonitorMetric::Calls => ("call_rate", format!("calls/sec, grouped by {grouping}")),
@@ -267,7 +268,8 @@ fn span_kind_filter(call: &JaegerApiCall) -> Result<SpanFilter, JaegerApiError> 
 }
 
 fn field_equals(field: SpanField, number: i32) -> SpanFilter {
-    let (min, max) = (number.into(), number.into());
+    let min = number.into();
+    let max = number.into();
     SpanFilter::Test(Column::Field(field), Predicate::Int { min, max })
 }
 
@@ -279,11 +281,9 @@ fn parse_windows(call: &JaegerApiCall) -> Result<SlidingWindows, JaegerApiError>
         let millis = params::unsigned(&call.params, name)?.filter(|millis| *millis > 0);
         Ok(UnixNanos::from_millis(millis.unwrap_or(default)).0)
     };
-    let (lookback, step, width) = (
-        length("lookback", 3_600_000)?,
-        length("step", 5_000)?,
-        length("ratePer", 600_000)?,
-    );
+    let lookback = length("lookback", 3_600_000)?;
+    let step = length("step", 5_000)?;
+    let width = length("ratePer", 600_000)?;
     if lookback / step > MAX_STEPS {
         return Err(JaegerApiError::bad_request(format!(
             "unable to parse param 'step': it results in more than {MAX_STEPS} points"

@@ -117,9 +117,10 @@ async fn respond(found: EncodedTraces, missing: Vec<MissingTrace>, pretty: bool)
         close_list(&mut envelope.out);
         envelope.finish(0, &missing, pretty)
     };
-    let body = match needs_copy {
-        true => spawn_blocking(write).await.map_err(join_error)?,
-        false => write(),
+    let body = if needs_copy {
+        spawn_blocking(write).await.map_err(join_error)?
+    } else {
+        write()
     };
     Ok(json_response(body))
 }

@@ -71,10 +71,7 @@ pub(crate) fn is_child_of(link: &SpanLink) -> bool {
 }
 
 fn ref_type(link: &SpanLink) -> &'static str {
-    match is_child_of(link) {
-        true => "CHILD_OF",
-        false => "FOLLOWS_FROM",
-    }
+    if is_child_of(link) { "CHILD_OF" } else { "FOLLOWS_FROM" }
 }
 
 fn write_reference(out: &mut Vec<u8>, ref_type: &str, trace_id: &[u8], span_id: SpanId) {

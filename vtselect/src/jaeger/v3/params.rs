@@ -215,7 +215,8 @@ mod tests {
             "&query.service_name=shop&query.operation_name=GET&query.duration_min=1ms&query.duration_max=1.5s",
             "&query.num_traces=7&query.raw_traces=1&query.attributes=%7B%22a%22:%22b%22%7D"
         );
-        let (new, old) = (parse_search(new).unwrap(), parse_search(old).unwrap());
+        let new = parse_search(new).unwrap();
+        let old = parse_search(old).unwrap();
         assert_eq!(new.range.start, UnixNanos(START_NANOS + 500_000_000));
         assert_eq!((new.limit, new.raw), (7, true));
         assert!(

@@ -97,7 +97,8 @@ impl SpanPageCollector {
     /// of all spans read.
     async fn collect_from(&mut self, session: &QuerySession, plan: QueryPlan) -> Result<Vec<UnixNanos>, QueryError> {
         let is_limited = matches!(&plan.shape, QueryShape::Rows(query) if query.limit.is_some());
-        let (mut results, mut starts) = (session.stream(plan).await?, Vec::new());
+        let mut results = session.stream(plan).await?;
+        let mut starts = Vec::new();
         while let Some(QueryResult::Rows { parts, .. }) = results.try_next().await? {
             for part in parts {
                 let ResultRowBatch::Spans(spans) = part else { continue };

@@ -73,7 +73,8 @@ pub(super) async fn summaries(
 ) -> Result<Response, JaegerV3Error> {
     let tenant = call.tenant()?;
     let search = params::search(&call.params, api.max_traces)?;
-    let (limit, page) = (search.limit, search.page);
+    let limit = search.limit;
+    let page = search.page;
     // Request one extra trace to detect whether there is a next page.
     let query = SummariesQuery::new(limit + usize::from(page.is_some()), TraceOrder::Newest, 0, Vec::new());
     let mut plan = search.into_plan(tenant, QueryShape::Summaries(query));
@@ -100,10 +101,8 @@ pub(super) async fn summaries(
 /// would match again.
 fn resume_after(plan: &mut QueryPlan, after: PageCursor) {
     let starts = |min: i128, max: i128| SpanFilter::Test(Column::Field(SpanField::Start), Predicate::Int { min, max });
-    let (start, id) = (
-        i128::from(after.start()),
-        SpanExpr::Value(after.trace.to_string().into()),
-    );
+    let start = i128::from(after.start());
+    let id = SpanExpr::Value(after.trace.to_string().into());
     let higher_id = SpanFilter::compare(Column::Field(SpanField::TraceId), CompareOp::Greater, id);
     let after_cursor = SpanFilter::any(vec![starts(0, start - 1), starts(start, start).and(higher_id)]);
     let count = || SpanSetScalar::Aggregate(SpanSetAggregate::Count, "count".into());

@@ -112,7 +112,8 @@ async fn services_and_operations_are_bare_lists() {
 #[tokio::test]
 async fn traces_are_returned_in_one_otlp_list() {
     let id = "02".repeat(16);
-    let (start, end) = ((START + 2_003).to_string(), (START + 2_013).to_string());
+    let start = (START + 2_003).to_string();
+    let end = (START + 2_013).to_string();
     let span = json!({
         "traceId": id, "spanId": "0000000000000003", "name": "GET /",
         "startTimeUnixNano": start, "endTimeUnixNano": end, "status": {},

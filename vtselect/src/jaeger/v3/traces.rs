@@ -53,7 +53,8 @@ async fn respond(found: EncodedTraces, pretty: bool) -> Result<Response, JaegerV
         return Err(JaegerApiError::not_found("No traces found").into());
     }
     let partial = partial.is_set();
-    let (mut body, mut out) = (Vec::new(), b"{\"result\":{\"resourceSpans\":[".to_vec());
+    let mut body = Vec::new();
+    let mut out = b"{\"result\":{\"resourceSpans\":[".to_vec();
     for (_, trace) in traces {
         append_encoded(&mut body, &mut out, trace);
         out.push(b',');

@@ -74,7 +74,8 @@ impl LogsqlRequest {
     /// Builds the `QueryRequest` that identifies the caller and says whether a partial result is acceptable. Results
     /// must be complete unless the query's options or, failing that, the request's arguments allow otherwise.
     pub(super) fn query_request(&self) -> Result<QueryRequest, LogsqlApiError> {
-        let (args, text) = (&self.args, self.query.to_string());
+        let args = &self.args;
+        let text = self.query.to_string();
         let mut request = QueryRequest::new(&args.caller, &text, ResultKind::Numbers, &args.params)?;
         request.allow_partial = self.query.options.allow_partial_response.or(request.allow_partial);
         Ok(request)
@@ -231,14 +232,13 @@ impl LogsqlArgs {
 
     /// Like [`Self::into_query`], but does not add the request's time range to the query.
     pub(super) fn into_query_without_range(self) -> Result<LogsqlRequest, LogsqlApiError> {
-        let (start, end) = (self.get_time("start")?, self.get_time("end")?);
+        let start = self.get_time("start")?;
+        let end = self.get_time("end")?;
         if let (Some(from), Some(to)) = (start, end)
             && to < from
         {
-            let (from, to) = (
-                self.get("start").unwrap_or_default(),
-                self.get("end").unwrap_or_default(),
-            );
+            let from = self.get("start").unwrap_or_default();
+            let to = self.get("end").unwrap_or_default();
             return Err(LogsqlApiError::bad_request(format!(
                 "end={to} is before start={from}: the time range is empty"
             )));

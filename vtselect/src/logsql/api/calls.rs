@@ -168,7 +168,9 @@ mod tests {
             end: UnixNanos(2_000),
             ..Span::default()
         };
-        let (store, tenant, otlp) = (MemoryStore::new(), TenantId::default(), protobuf(&[request]));
+        let store = MemoryStore::new();
+        let tenant = TenantId::default();
+        let otlp = protobuf(&[request]);
         let write = BatchWrite {
             tenant,
             request_id: RequestId::from_body(tenant, &otlp),

@@ -106,9 +106,10 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlAp
             reader.mean_weight(comparison.range, comparison.selection)
         })?;
         let weight = (weight.round() as u64).max(1);
-        let min_spans = match few {
-            true => (found.spans.selection / weight / SMALL_SELECTION_DIVISOR).clamp(1, MIN_SELECTED_SPANS),
-            false => MIN_SELECTED_SPANS,
+        let min_spans = if few {
+            (found.spans.selection / weight / SMALL_SELECTION_DIVISOR).clamp(1, MIN_SELECTED_SPANS)
+        } else {
+            MIN_SELECTED_SPANS
         };
         let fields = found
             .fields

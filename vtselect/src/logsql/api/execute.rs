@@ -43,7 +43,8 @@ impl LogsqlApi {
             rate_seconds,
         };
         let engine = LogsqlEngine::new(session, Handle::current(), context);
-        let (query, retained_engine) = (request.query.clone(), engine.clone());
+        let query = request.query.clone();
+        let retained_engine = engine.clone();
         Ok((AdmittedQuery { engine, query, guard }, retained_engine))
     }
 
@@ -62,9 +63,10 @@ impl LogsqlApi {
         let result = self.runner.pool().execute(request.args.tenant, &limits, move || {
             let result = work(&engine, &query)?;
             engine.mark_completed();
-            Ok::<_, ExecError>(match explain {
-                true => engine.report().to_json(&query.to_string(), started_at.elapsed()),
-                false => result,
+            Ok::<_, ExecError>(if explain {
+                engine.report().to_json(&query.to_string(), started_at.elapsed())
+            } else {
+                result
             })
         });
         let result = tokio::select! {

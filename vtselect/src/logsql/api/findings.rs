@@ -51,10 +51,8 @@ async fn respond<A: Send + 'static>(
 ) -> Response {
     let response = async {
         let request = LogsqlArgs::from_request(request).await?.into_filter()?;
-        let (endpoint_args, now) = (
-            parse_args(&request.args)?,
-            UnixNanos(request.args.now.max(0).cast_unsigned()),
-        );
+        let endpoint_args = parse_args(&request.args)?;
+        let now = UnixNanos(request.args.now.max(0).cast_unsigned());
         let work = move |engine: &LogsqlEngine, query: &LogsqlQuery| {
             let base_plan = engine.plan_for_shape(query, QueryShape::Columns)?;
             let range = bounded_range(base_plan.range, now);
@@ -127,7 +125,8 @@ fn parse_choice<T: Copy>(args: &LogsqlArgs, name: &str, choices: &[(&str, T)]) -
         .find(|(text, _)| given.is_none_or(|given| given == *text));
     found.map(|(_, value)| *value).ok_or_else(|| {
         let names: Vec<&str> = choices.iter().map(|(text, _)| *text).collect();
-        let (names, given) = (names.join(", "), given.unwrap_or_default());
+        let names = names.join(", ");
+        let given = given.unwrap_or_default();
         LogsqlApiError::bad_request(format!("{name} must be one of {names}; got {given:?}"))
     })
 }
@@ -198,7 +197,8 @@ pub(super) async fn marks(State(api): State<Arc<LogsqlApi>>, request: Request) -
         if jumps {
             let found = findings::detect_anomalies(scope.reader, scope.range, DetectionDepth::Operations)?.findings;
             for found in found.iter().filter(|found| found.is_confirmed) {
-                let (service, name) = (&*found.operation.service, found.operation.name.as_deref());
+                let service = &*found.operation.service;
+                let name = found.operation.name.as_deref();
                 let mark = |time, kind| {
                     (
                         time,

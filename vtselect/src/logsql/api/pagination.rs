@@ -79,7 +79,9 @@ impl FromStr for TraceListCursor {
     fn from_str(text: &str) -> Result<Self, String> {
         let mut parts = text.splitn(3, '-');
         let mut next = || parts.next().unwrap_or_default();
-        let (listed, rank, trace) = (next().parse(), next().parse(), next().parse());
+        let listed = next().parse();
+        let rank = next().parse();
+        let trace = next().parse();
         match (listed, rank, trace) {
             (Ok(listed), Ok(rank), Ok(trace)) => Ok(Self(Some(PageStart { listed, rank, trace }))),
             _ => Err(format!(
@@ -118,7 +120,8 @@ mod tests {
         assert_eq!(first, [5, 4]);
         let next: TraceListCursor = next.unwrap().to_string().parse().unwrap();
         all.push(trace(9, 1));
-        let (mut rest, mut next) = (Vec::new(), Some(next));
+        let mut rest = Vec::new();
+        let mut next = Some(next);
         while let Some(cursor) = next {
             let found;
             (found, next) = page(&all, cursor, 2);

@@ -120,7 +120,8 @@ fn csv_writer(request: &LogsqlRequest) -> Result<Option<CsvWriter>, LogsqlApiErr
 /// Applies the `limit` and `offset` arguments. Selects the newest rows if the query allows it, and arbitrary rows
 /// otherwise.
 fn apply_limit(request: &mut LogsqlRequest) -> Result<(), LogsqlApiError> {
-    let (limit, offset) = (request.args.get_u64("limit")?, request.args.get_u64("offset")?);
+    let limit = request.args.get_u64("limit")?;
+    let offset = request.args.get_u64("offset")?;
     let query = &mut request.query;
     if limit > 0 && query.can_return_last_rows() {
         let by_time = |descending| {
@@ -211,10 +212,7 @@ fn send_chunk(
         }
         sent => sent.is_ok(),
     };
-    match sent {
-        true => Ok(()),
-        false => Err(ExecError::Cancelled),
-    }
+    if sent { Ok(()) } else { Err(ExecError::Cancelled) }
 }
 
 /// Returns the stream of response chunks. An error after the first chunk is sent as a separate line, and then the

@@ -166,7 +166,9 @@ fn tail_stream(
             let Ok(permit) = tail.runner.acquire_permit(tail.tenant).await else {
                 continue;
             };
-            let (runner, tenant, limits) = (tail.runner.clone(), tail.tenant, tail.engine.limits().clone());
+            let runner = tail.runner.clone();
+            let tenant = tail.tenant;
+            let limits = tail.engine.limits().clone();
             let task = runner.pool().execute(tenant, &limits, move || {
                 let lines = tail.run_round();
                 drop(permit);

@@ -97,7 +97,8 @@ mod tests {
 
     #[test]
     fn patterns_match_and_rename() {
-        let (name, prefix) = (FieldPattern::new("foo"), FieldPattern::new("foo*"));
+        let name = FieldPattern::new("foo");
+        let prefix = FieldPattern::new("foo*");
         assert!(
             name.matches("foo")
                 && !name.matches("foobar")

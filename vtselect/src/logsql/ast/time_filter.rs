@@ -72,9 +72,10 @@ impl WeekRange {
         };
         let clock = clock.saturating_add(nanos);
         self.offset = clock.rem_euclid(DAY);
-        let is_non_empty = match self.wraps {
-            true => self.start <= 6 || self.end >= 0,
-            false => self.start <= self.end,
+        let is_non_empty = if self.wraps {
+            self.start <= 6 || self.end >= 0
+        } else {
+            self.start <= self.end
         };
         if is_non_empty {
             let earlier = |day: i8| (i64::from(day) - clock.div_euclid(DAY)).rem_euclid(7) as i8;

@@ -49,9 +49,10 @@ impl MemoryReservation {
         self.reserved = self.reserved.saturating_add(step);
         self.query.reserve(step, self.consumer).map_err(|error| match error {
             QueryError::OverBudget { limit_bytes, .. } => ExecError::OverBudget {
-                part: match self.is_pipe {
-                    true => format!("pipe `{}`", self.consumer),
-                    false => self.consumer.to_owned(),
+                part: if self.is_pipe {
+                    format!("pipe `{}`", self.consumer)
+                } else {
+                    self.consumer.to_owned()
                 },
                 limit_bytes,
             },

@@ -72,7 +72,8 @@ fn add(fields: &mut SyslogFields, name: &str, value: &str) {
 fn parse_priority<'t>(text: &'t str, fields: &mut SyslogFields) -> Option<&'t str> {
     let (digits, rest) = text.strip_prefix('<')?.split_once('>')?;
     let priority: u64 = digits.parse().ok()?;
-    let (facility, severity) = (priority / 8, priority % 8);
+    let facility = priority / 8;
+    let severity = priority % 8;
     add(fields, "priority", digits);
     let lookup = |names: &[&'static str], number: u64| {
         usize::try_from(number)

@@ -188,7 +188,8 @@ fn after_phrase(c: &mut LogsqlCursor<'_>, text: String, field: Option<&str>) -> 
 
 /// Parses the filter that follows a field name, and checks the name for typos.
 fn after_field(c: &mut LogsqlCursor<'_>, field: &str) -> Result<LogsqlFilter> {
-    let (mark, typo) = (c.mark(), typos::check_field_name(c, field));
+    let mark = c.mark();
+    let typo = typos::check_field_name(c, field);
     let filter = field_filter(c, field)?;
     // A filter that accepts any value matches every span, so the field name does not matter.
     if let Some(typo) = typo.filter(|_| !filter.is_star()) {

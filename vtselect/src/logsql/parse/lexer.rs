@@ -163,7 +163,9 @@ mod tests {
             .into_iter()
             .map(|t| (t.kind, t.text.into_owned(), t.start, t.space_before))
             .collect();
-        let (word, quoted, symbol) = (LogsqlTokenKind::Word, LogsqlTokenKind::Quoted, LogsqlTokenKind::Symbol);
+        let word = LogsqlTokenKind::Word;
+        let quoted = LogsqlTokenKind::Quoted;
+        let symbol = LogsqlTokenKind::Symbol;
         let expected = [
             (word, "a.b", 0, false),
             (symbol, ":", 3, false),

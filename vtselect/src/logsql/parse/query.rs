@@ -120,7 +120,8 @@ fn option(c: &mut LogsqlCursor<'_>, (options, filter_tokens): &mut (LogsqlQueryO
     let key = option_word(c, "the name of an option")?;
     c.expect("=")?;
     if key == "global_filter" {
-        let (start, copied_before) = (c.mark(), c.copied_tokens);
+        let start = c.mark();
+        let copied_before = c.copied_tokens;
         options.global_filter = Some(Box::new(global_filter(c)?));
         *filter_tokens = c.since(start).len() + (c.copied_tokens - copied_before);
         return Ok(());

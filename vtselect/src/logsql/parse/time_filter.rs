@@ -73,7 +73,8 @@ fn range(c: &mut LogsqlCursor<'_>) -> Result<(LogsqlTimeRange, String)> {
         return bracketed(c);
     }
     let symbol = c.token().raw;
-    let (before, after) = (symbol == "<", symbol == ">");
+    let before = symbol == "<";
+    let after = symbol == ">";
     let mut operator = String::new();
     if before || after {
         c.advance();
@@ -85,7 +86,8 @@ fn range(c: &mut LogsqlCursor<'_>) -> Result<(LogsqlTimeRange, String)> {
     }
     let strict = (before || after) && !inclusive;
     if is_absolute(c) {
-        let (mark, is_relative) = (c.mark(), c.is("now"));
+        let mark = c.mark();
+        let is_relative = c.is("now");
         let (time, text) = time(c)?;
         if is_relative && !before && !after {
             let reason = format!("expected a time range, found the timestamp '{text}'; write _time:>={text}");
@@ -121,7 +123,8 @@ fn range(c: &mut LogsqlCursor<'_>) -> Result<(LogsqlTimeRange, String)> {
 
 /// Parses an interval such as `[a, b)`. An inclusive end covers the whole of the last unit that it specifies.
 fn bracketed(c: &mut LogsqlCursor<'_>) -> Result<(LogsqlTimeRange, String)> {
-    let (mark, closed_left) = (c.mark(), c.is("["));
+    let mark = c.mark();
+    let closed_left = c.is("[");
     c.advance();
     let (from, from_text) = time(c)?;
     c.expect(",")?;
@@ -217,9 +220,10 @@ fn duration(c: &mut LogsqlCursor<'_>) -> Result<(i64, String)> {
 
 /// Suggests the canonical form of an informal duration such as `15 min` or `last 2h`. `next` may be its second word.
 fn suggest_duration(text: &str, next: &str) -> Option<String> {
-    let combined = match text.eq_ignore_ascii_case("last") {
-        true => next.to_owned(),
-        false => format!("{text}{next}"),
+    let combined = if text.eq_ignore_ascii_case("last") {
+        next.to_owned()
+    } else {
+        format!("{text}{next}")
     };
     let quantities = [text, combined.as_str()].into_iter().filter_map(parse_quantity);
     quantities
@@ -231,7 +235,8 @@ fn day_range(c: &mut LogsqlCursor<'_>) -> Result<DayRange> {
     let (bounds, [start, end], text) = interval(c, "a time of day as hh:mm", parse_clock_time)?;
     let (offset, offset_text) = offset(c)?;
     let wraps = start > end;
-    let (start, end) = (start + i64::from(bounds.open_left), end - i64::from(bounds.open_right));
+    let start = start + i64::from(bounds.open_left);
+    let end = end - i64::from(bounds.open_right);
     Ok(DayRange {
         wraps,
         start,
@@ -245,7 +250,8 @@ fn week_range(c: &mut LogsqlCursor<'_>) -> Result<WeekRange> {
     let (bounds, [start, end], text) = interval(c, "a day of the week", parse_weekday)?;
     let (offset, offset_text) = offset(c)?;
     let wraps = start > end;
-    let (start, end) = (start + i8::from(bounds.open_left), end - i8::from(bounds.open_right));
+    let start = start + i8::from(bounds.open_left);
+    let end = end - i8::from(bounds.open_right);
     Ok(WeekRange {
         wraps,
         start,
@@ -284,7 +290,8 @@ fn interval<T>(
     if !open_right && !c.eat("]") {
         return Err(c.expected("']' or ')'"));
     }
-    let (left, right) = (if open_left { '(' } else { '[' }, if open_right { ')' } else { ']' });
+    let left = if open_left { '(' } else { '[' };
+    let right = if open_right { ')' } else { ']' };
     Ok((
         IntervalBrackets { open_left, open_right },
         [start, end],

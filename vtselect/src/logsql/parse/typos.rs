@@ -196,9 +196,10 @@ fn detect_stray_operand(c: &LogsqlCursor<'_>, mark: CursorMark) -> Option<TypoDi
     match c.since(mark) {
         all @ [first, ..] if first.raw == "&" && first.kind == LogsqlTokenKind::Symbol => {
             let reason = "expected a filter, found '&'; write 'and', or nothing between two filters".to_owned();
-            Some(match all.iter().all(|token| token.raw == "&") {
-                true => TypoDiagnostic::with_edit(reason, byte_range(all), "and"),
-                false => reason.into(),
+            Some(if all.iter().all(|token| token.raw == "&") {
+                TypoDiagnostic::with_edit(reason, byte_range(all), "and")
+            } else {
+                reason.into()
             })
         }
         // `name:=process order`
@@ -342,11 +343,9 @@ pub(super) fn check_comparison_without_field(c: &mut LogsqlCursor<'_>) {
         mark
     };
     if let Some((field, ..)) = comparison_before(c, end) {
-        let (field, test, offset) = (
-            suggest_field_in_scope(c, field) + ":",
-            source_text(c.adjacent_tokens(0)),
-            c.token().start,
-        );
+        let field = suggest_field_in_scope(c, field) + ":";
+        let test = source_text(c.adjacent_tokens(0));
+        let offset = c.token().start;
         let reason = format!("expected a field before '{test}'; write {field}{test}");
         c.record_typo(mark, TypoDiagnostic::with_edit(reason, offset..offset, field));
     }
@@ -366,10 +365,8 @@ pub(super) fn check_pipe_symbol(c: &mut LogsqlCursor<'_>) {
     let Some((field, operator, value)) = comparison_before(c, mark) else {
         return;
     };
-    let (field, values) = (
-        suggest_field_in_scope(c, field),
-        source_text(value) + &source_text(c.adjacent_tokens(0)),
-    );
+    let field = suggest_field_in_scope(c, field);
+    let values = source_text(value) + &source_text(c.adjacent_tokens(0));
     let list = values.replace('|', ", ");
     let suggestion = match operator.as_str() {
         "~" | "!~" => format!("{field}:{operator}\"{values}\""),
@@ -403,10 +400,8 @@ pub(super) fn check_operator(c: &mut LogsqlCursor<'_>, mark: CursorMark, field: 
     let rest = c.adjacent_tokens(0);
     let length = rest.iter().take_while(|token| is_operator_symbol(token)).count();
     let (extra_symbols, value) = rest.split_at_checked(length).unwrap_or_default();
-    let (operator, value) = (
-        source_text(c.since(mark)) + &source_text(extra_symbols),
-        source_text(value),
-    );
+    let operator = source_text(c.since(mark)) + &source_text(extra_symbols);
+    let value = source_text(value);
     if [">=", "<="].contains(&operator.as_str()) {
         return;
     }

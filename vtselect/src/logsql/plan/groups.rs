@@ -206,10 +206,9 @@ impl AggregatePushdown {
         for (i, result) in self.results.iter().enumerate() {
             let later = self.results.get(i + 1..).unwrap_or_default();
             let shared = later.iter().any(|later| later.state_index == result.state_index);
-            let states = states.get_mut(result.state_index).map(|states| match shared {
-                true => states.clone(),
-                false => std::mem::take(states),
-            });
+            let states = states
+                .get_mut(result.state_index)
+                .map(|states| if shared { states.clone() } else { std::mem::take(states) });
             let states = states.unwrap_or_default();
             let values = match states.first() {
                 Some(State::PickedSpan(_)) => result.results_from_picked_spans(states, rate_seconds, streams),
@@ -261,9 +260,10 @@ impl CountedTuples for CountedGroups<'_> {
 impl StatsResultColumn {
     pub(super) fn text(&self, state: State, rate_seconds: f64) -> ArcStr {
         let text = self.function.finish(state.into(), rate_seconds);
-        match self.is_time && !text.is_empty() {
-            true => format_time_field(&text),
-            false => text,
+        if self.is_time && !text.is_empty() {
+            format_time_field(&text)
+        } else {
+            text
         }
     }
 
@@ -323,7 +323,8 @@ impl GroupByField {
 fn resolve_group_key<'f>(
     fields: impl Iterator<Item = (&'f str, Option<BucketSpec>)>,
 ) -> Option<(Vec<GroupByField>, Vec<GroupKey>)> {
-    let (mut by, mut keys) = (Vec::new(), Vec::new());
+    let mut by = Vec::new();
+    let mut keys = Vec::new();
     for (name, bucket) in fields {
         let field = LogsqlField::resolve(name);
         if matches!(field, LogsqlField::AnyOf(_)) || bucket.is_some_and(|bucket| !has_same_buckets(&field, &bucket)) {

@@ -57,9 +57,10 @@ impl RowLayout {
                 _ => Vec::new(),
             },
         };
-        match weights.iter().any(|weight| *weight > 1) {
-            true => weights,
-            false => Vec::new(),
+        if weights.iter().any(|weight| *weight > 1) {
+            weights
+        } else {
+            Vec::new()
         }
     }
 
@@ -96,7 +97,8 @@ impl RowLayout {
                 LogsqlField::Column(_) => strings(*first),
                 LogsqlField::Time => strings(*first).iter().map(|nanos| format_time_field(nanos)).collect(),
                 LogsqlField::Stream | LogsqlField::StreamId => {
-                    let (services, names) = (strings(*first), strings(first + 1));
+                    let services = strings(*first);
+                    let names = strings(first + 1);
                     let pairs = services.iter().zip(&names);
                     let name_and_id = |(service, name)| streams.name_and_id(service, name);
                     match field {

@@ -42,9 +42,12 @@ impl AggregatePushdown {
         };
         let fields = || keys.iter().zip(&sort.by);
         let compare = |a: &usize, b: &usize| {
-            let orders = fields().map(|(keys, by)| match by.descending != sort.descending {
-                true => keys.get(*b).cmp(&keys.get(*a)),
-                false => keys.get(*a).cmp(&keys.get(*b)),
+            let orders = fields().map(|(keys, by)| {
+                if by.descending != sort.descending {
+                    keys.get(*b).cmp(&keys.get(*a))
+                } else {
+                    keys.get(*a).cmp(&keys.get(*b))
+                }
             });
             // Ties keep their input order.
             orders.fold(Ordering::Equal, Ordering::then).then(a.cmp(b))

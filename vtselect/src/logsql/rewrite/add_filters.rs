@@ -8,7 +8,8 @@ impl TimeFilter {
     /// Creates `_time:[start, end]` from Unix nanoseconds. The end covers the whole unit of its text, so a whole second
     /// extends to its last nanosecond.
     pub fn between(start: i64, end: i64) -> Self {
-        let (start_text, end_text) = (format_rfc3339(start), format_rfc3339(end));
+        let start_text = format_rfc3339(start);
+        let end_text = format_rfc3339(end);
         // If the text would not parse in a query, as for a year before 1677, the exact timestamp is used.
         let covered = parse_rfc3339(&end_text).and_then(|_| parse_time(&end_text, 0, 0));
         let end = covered.map_or(end, |time| time.last_ns);

@@ -94,7 +94,8 @@ impl LogsqlQuery {
             match columns.apply(pipe) {
                 Some(result) => result.map_err(|lost| self.label_lost_error(lost, pipe))?,
                 None => {
-                    let (pipe, stats) = (pipe.to_string(), Pipe::Stats(stats).to_string());
+                    let pipe = pipe.to_string();
+                    let stats = Pipe::Stats(stats).to_string();
                     return Err(StatsQueryError::PipeAfterStats {
                         pipe,
                         stats,

@@ -93,10 +93,8 @@ fn normalize_test(field: &str, test: &mut FieldTest) -> Result<(), InvalidCompar
         }
         FieldTest::StringRange(range) if range.text.starts_with(['<', '>']) && is_numeric(field) => {
             // `>""` tests whether the field has a value.
-            let (min, max) = (
-                range.min.trim_end_matches('\0'),
-                range.max.as_deref().unwrap_or_default(),
-            );
+            let min = range.min.trim_end_matches('\0');
+            let max = range.max.as_deref().unwrap_or_default();
             if !(min.is_empty() && max.trim_end_matches('\0').is_empty()) {
                 return Err(InvalidComparison {
                     field: field.to_owned(),

@@ -81,9 +81,10 @@ fn replace_stream_ids(filter: LogsqlFilter, resolved: &[(String, Vec<StreamTest>
             let ids: HashSet<String> = ids.iter().map(ToString::to_string).collect();
             let streams = resolved.iter().filter(|(id, _)| ids.contains(id));
             let any_of: Vec<_> = streams.map(|(_, tests)| tests.clone()).collect();
-            match any_of.is_empty() {
-                true => LogsqlFilter::Not(Box::new(LogsqlFilter::Any)),
-                false => LogsqlFilter::Stream(StreamSelector { any_of }),
+            if any_of.is_empty() {
+                LogsqlFilter::Not(Box::new(LogsqlFilter::Any))
+            } else {
+                LogsqlFilter::Stream(StreamSelector { any_of })
             }
         }
         other => other,

@@ -212,7 +212,8 @@ fn mutated() -> impl Strategy<Value = String> {
                 .map(|(offset, _)| offset)
                 .chain([query.len()])
                 .collect();
-            let (a, b) = (*from.get(&boundaries), *to.get(&boundaries));
+            let a = *from.get(&boundaries);
+            let b = *to.get(&boundaries);
             let (a, b) = (a.min(b), a.max(b));
             match kind {
                 0 => query.replace_range(a..b, ""),

@@ -51,7 +51,8 @@ pub fn parse_time(s: &str, now: i64, zone_offset: i64) -> Option<ParsedTime> {
 /// Parses `hh:mm`, up to `24:00`, as nanoseconds since midnight. `24:00` is the last nanosecond of the day.
 pub fn parse_clock_time(s: &str) -> Option<i64> {
     let (h, m) = s.split_once(':')?;
-    let (h, m) = (parse_digits(h, 2)?, parse_digits(m, 2)?);
+    let h = parse_digits(h, 2)?;
+    let m = parse_digits(m, 2)?;
     (h <= 24 && m < 60).then(|| (h * HOUR + m * MINUTE).min(DAY - 1))
 }
 
@@ -91,7 +92,8 @@ fn parse_absolute(local: &str, zone: i64) -> Option<ParsedTime> {
         None => (whole, None),
     };
     let (first, next) = parse_date(date, clock.is_some())?;
-    let (mut start, mut end) = (day_start_nanos(first, zone), day_start_nanos(next, zone));
+    let mut start = day_start_nanos(first, zone);
+    let mut end = day_start_nanos(next, zone);
     if let Some(clock) = clock {
         let (offset, unit) = parse_clock(clock)?;
         start += i128::from(offset);

@@ -169,7 +169,8 @@ fn span((trace, id, parent): (u64, u64, u64), (service, name): (&str, &str), (st
 /// and fails. The database query of order 60 takes two seconds.
 fn shop_spans() -> Vec<Span> {
     let order = |number: u64| {
-        let (start, fails) = ((number - 1) * 30_000 + 1_000, number > 80 && number.is_multiple_of(2));
+        let start = (number - 1) * 30_000 + 1_000;
+        let fails = number > 80 && number.is_multiple_of(2);
         let query_millis = if number == 60 { 2_000 } else { 10 };
         let mut front = span((number, 1, 0), ("front", "POST /order"), (start, query_millis + 20));
         let mut cart = span((number, 2, 1), ("cart", "load"), (start + 5, query_millis + 10));

@@ -83,7 +83,8 @@ async fn legacy_clients_negotiate_a_version() {
 #[tokio::test]
 async fn protocol_errors_have_the_right_status_and_code() {
     let client = McpTestClient::new(Vec::new());
-    let (none, call) = (json!({}), |name: &str| json!({"name": name}));
+    let none = json!({});
+    let call = |name: &str| json!({"name": name});
     let call_headers = |name| [headers(MODERN_VERSION, "tools/call"), vec![("Mcp-Name", name)]].concat();
     let list_headers = || headers(MODERN_VERSION, "tools/list");
     for (headers, body, expected) in [
@@ -193,7 +194,8 @@ async fn serves_requests_of_grafana_mcp_server() {
     let text = include_str!("grafana.txt");
     for exchange in text.split("\n\n").skip(1) {
         let mut lines = exchange.lines().filter(|line| !line.starts_with('#'));
-        let (line, last) = (lines.next().unwrap(), lines.next_back().unwrap());
+        let line = lines.next().unwrap();
+        let last = lines.next_back().unwrap();
         let (body, headers): (Vec<&str>, Vec<&str>) = lines.partition(|line| line.starts_with('{'));
         let headers: Vec<(&str, &str)> = headers.iter().map(|line| line.split_once(": ").unwrap()).collect();
         let (status, response) = client.send(line, &headers, body.concat()).await;

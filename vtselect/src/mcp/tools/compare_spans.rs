@@ -58,7 +58,8 @@ struct SelectionComparison<'a> {
 
 fn run(call: &McpToolCall) -> ToolResult {
     let selection = ToolSpanSelection::from_call(call)?;
-    let (range, scope) = (selection.range, selection.filter()?);
+    let range = selection.range;
+    let scope = selection.filter()?;
     let keyword = call
         .arguments
         .string("select")
@@ -118,7 +119,8 @@ fn add_keyword_hint(mut error: ToolError) -> ToolError {
 
 impl SelectionComparison<'_> {
     fn report_span_values(&self, found: &SpanDifferences) -> ToolReport {
-        let (selected, rest) = (pluralize(found.spans.selection, "selected span"), found.spans.rest);
+        let selected = pluralize(found.spans.selection, "selected span");
+        let rest = found.spans.rest;
         let period = format_period(self.range);
         let mut report = ToolReport::new(match (found.fields.is_empty(), rest) {
             (_, 0) => format!("There are {selected} and no others to compare them with {period}."),
@@ -147,7 +149,8 @@ impl SelectionComparison<'_> {
             findings::trace_differences(reader, self.range, &self.selected)
         })?;
         if !found.values.is_empty() {
-            let (selected, rest) = (pluralize(found.selected, "trace"), found.rest);
+            let selected = pluralize(found.selected, "trace");
+            let rest = found.rest;
             report.push_line(format!(
                 "In other spans of their traces (a sample of {selected} vs. {rest}):"
             ));
@@ -176,7 +179,8 @@ impl SelectionComparison<'_> {
         if found.baseline_traces == 0 || found.operations.is_empty() {
             return Ok(());
         }
-        let (traces, time) = (pluralize(found.traces, "trace"), format_duration(found.time));
+        let traces = pluralize(found.traces, "trace");
+        let time = format_duration(found.time);
         let baseline = if found.is_baseline_earlier {
             "earlier"
         } else {
@@ -205,7 +209,8 @@ impl SelectionComparison<'_> {
 
     /// Suggests explaining an example trace, preferably one with the most distinguishing value.
     fn suggest_next_calls(&self, report: &mut ToolReport, found: &SpanDifferences) -> Result<(), QueryError> {
-        let (call, range) = (self.call, self.range);
+        let call = self.call;
+        let range = self.range;
         let first = found
             .fields
             .first()
@@ -239,10 +244,8 @@ impl SelectionComparison<'_> {
 
 fn format_field(column: &Column, values: &[OverrepresentedValue]) -> String {
     let format_entry = |frequent: &OverrepresentedValue| {
-        let (selected, rest) = (
-            format_percent(frequent.selected.fraction()),
-            format_percent(frequent.rest.fraction()),
-        );
+        let selected = format_percent(frequent.selected.fraction());
+        let rest = format_percent(frequent.rest.fraction());
         format!(
             "{}: {selected} vs. {rest}",
             render::format_value(&frequent.value, MAX_NAME_BYTES)

@@ -94,7 +94,8 @@ pub(super) fn trace_not_found(call: &McpToolCall, id: TraceId) -> ToolError {
 }
 
 fn run(call: &McpToolCall) -> ToolResult {
-    let (id, since) = (trace_id_argument(call)?, call.arguments.time("usual_before", call.now)?);
+    let id = trace_id_argument(call)?;
+    let since = call.arguments.time("usual_before", call.now)?;
     let trace = call
         .block_on(call.trace_reader().analyzed_traces(&[id], Vec::new()))?
         .pop();
@@ -158,7 +159,8 @@ fn compare_with_baseline(
     trace: AnalyzedTrace,
     since: Option<UnixNanos>,
 ) -> Result<(TraceDiagnosis, UnixNanos), QueryError> {
-    let (origin, trace) = (trace.outline.origin, Arc::new(trace));
+    let origin = trace.outline.origin;
+    let trace = Arc::new(trace);
     let compare_before = |before| {
         Ok::<_, QueryError>((
             call.block_on(call.trace_reader().diagnose_with_baseline_before(trace.clone(), before))?,
@@ -211,10 +213,8 @@ fn format_trace_share(trace: &AnalyzedTrace, nanos: i64) -> String {
 }
 
 fn format_cause(trace: &AnalyzedTrace, cause: &TraceCause) -> String {
-    let (span, operation) = (
-        &trace.outline.spans[cause.span],
-        format_span_operation(trace, cause.span),
-    );
+    let span = &trace.outline.spans[cause.span];
+    let operation = format_span_operation(trace, cause.span);
     let elapsed = format_nanos(span.duration);
     let description = match &cause.reason {
         TraceCauseReason::Slow { baseline } => {
@@ -241,9 +241,10 @@ fn format_cause(trace: &AnalyzedTrace, cause: &TraceCause) -> String {
 
 fn format_top_operation(analysis: &TraceDiagnosis, heaviest: &OperationGroup) -> String {
     let trace = &*analysis.trace;
-    let verdict = match analysis.medians.is_empty() {
-        true => "Too few earlier spans for a baseline.",
-        false => "No duration is anomalous.",
+    let verdict = if analysis.medians.is_empty() {
+        "Too few earlier spans for a baseline."
+    } else {
+        "No duration is anomalous."
     };
     format!(
         "Most time goes to {}: {}, {} of the trace (span {}). {verdict}",
@@ -260,10 +261,8 @@ fn format_repeats(repeats: &RepeatedCallGroup) -> String {
     } else {
         "concurrently"
     };
-    let (operation, total) = (
-        format_service_and_name(&repeats.service, &repeats.name),
-        format_nanos(repeats.total),
-    );
+    let operation = format_service_and_name(&repeats.service, &repeats.name);
+    let total = format_nanos(repeats.total);
     format!("{operation} {} times {mode}, {total} in total", repeats.members.len())
 }
 
@@ -276,10 +275,8 @@ fn format_wait(wait: &QueueWait) -> String {
         QueueCounterpart::Producer(trace, _) => format!(", sent in trace {trace}"),
         QueueCounterpart::Consumer(trace, _) => format!(", consumed in trace {trace}"),
     };
-    let (consumer, waited) = (
-        format_service_and_name(&wait.consumer.0, &wait.consumer.1),
-        format_nanos(wait.waited),
-    );
+    let consumer = format_service_and_name(&wait.consumer.0, &wait.consumer.1);
+    let waited = format_nanos(wait.waited);
     format!("a message for {consumer} waited {waited} in its queue{baseline}{other}")
 }
 
@@ -311,7 +308,8 @@ fn format_span_details(span: &Span) -> String {
 }
 
 fn format_overview(trace: &AnalyzedTrace) -> String {
-    let (outline, root) = (&trace.outline, &trace.outline.spans[trace.root]);
+    let outline = &trace.outline;
+    let root = &trace.outline.spans[trace.root];
     let services: HashSet<u32> = outline.spans.iter().map(|span| span.service).collect();
     format!(
         "The trace: {} at {} took {} and {}. {} in {}, {} failed.",
@@ -407,7 +405,8 @@ fn report_other_observations(report: &mut ToolReport, analysis: &TraceDiagnosis)
         .iter()
         .max_by_key(|shift| shift.max_shift.unsigned_abs())
     {
-        let (service, offset) = (quoted(&shift.service, MAX_NAME_BYTES), format_nanos(shift.max_shift));
+        let service = quoted(&shift.service, MAX_NAME_BYTES);
+        let offset = format_nanos(shift.max_shift);
         report.push_line(format!(
             "Clock skew: spans of {service} were shifted by up to {offset}."
         ));

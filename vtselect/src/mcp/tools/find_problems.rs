@@ -49,7 +49,8 @@ fn run(call: &McpToolCall) -> ToolResult {
     if selection.range.contains(call.now) {
         selection.range.end = call.now;
     }
-    let (filter, range) = (selection.filter()?, selection.range);
+    let filter = selection.filter()?;
+    let range = selection.range;
     if call
         .run_analysis(&filter, |reader| findings::newest_start(reader, range))?
         .is_none()
@@ -102,7 +103,8 @@ fn format_headline(found: &AnomalyReport, range: TimeRange) -> String {
     } else {
         ""
     };
-    let (period, evaluated) = (format_period(range), pluralize(found.evaluated_operations, "operation"));
+    let period = format_period(range);
+    let evaluated = pluralize(found.evaluated_operations, "operation");
     format!("{summary} {period} ({evaluated} evaluated{unknown}).{waits}")
 }
 
@@ -124,7 +126,9 @@ fn report_findings(report: &mut ToolReport, found: &AnomalyReport) {
 }
 
 fn format_summary(finding: &AnomalyFinding) -> String {
-    let (now, baseline, affected) = (finding.current, finding.baseline, format_share(finding.affected));
+    let now = finding.current;
+    let baseline = finding.baseline;
+    let affected = format_share(finding.affected);
     let symptom = match finding.symptom {
         AnomalySymptom::Failing => format!("fails: {affected}, usually {}", format_percent(baseline)),
         AnomalySymptom::Slower => format!(
@@ -151,7 +155,8 @@ fn format_summary(finding: &AnomalyFinding) -> String {
         .until
         .map_or("ongoing".to_owned(), |end| format!("ended at {}", format_time(end)));
     let confidence = if finding.is_confirmed { "" } else { " Low confidence." };
-    let (operation, since) = (render::format_operation(&finding.operation), format_time(finding.since));
+    let operation = render::format_operation(&finding.operation);
+    let since = format_time(finding.since);
     format!("{operation}{within} {symptom}. Since {since}, {until}.{confidence}")
 }
 
@@ -167,11 +172,9 @@ fn format_details(finding: &AnomalyFinding) -> Vec<String> {
         fields.filter_map(|(label, text)| Some(format!("{label}: {}", quoted(text.as_ref()?, MAX_VALUE_BYTES)))),
     );
     lines.extend(finding.repeated_calls.as_ref().map(|repeats| {
-        let (operation, now, baseline) = (
-            render::format_operation(&repeats.operation),
-            format_number(repeats.current),
-            format_number(repeats.baseline),
-        );
+        let operation = render::format_operation(&repeats.operation);
+        let now = format_number(repeats.current);
+        let baseline = format_number(repeats.baseline);
         format!("Repeated: {operation} {now} times by one parent, usually {baseline}")
     }));
     if !finding.impacted_callers.is_empty() {
@@ -216,16 +219,15 @@ fn report_errors(report: &mut ToolReport, errors: Option<&ErrorSummary>) {
         Some(errors) if errors.spans == 0 => return report.push_line("No span failed."),
         Some(errors) => errors,
     };
-    let (spans, kinds) = (
-        pluralize(errors.spans, "failed span"),
-        pluralize(errors.total_groups, "kind"),
-    );
-    let recovered = match errors.succeeded.total > 0.0 {
-        true => format!(
+    let spans = pluralize(errors.spans, "failed span");
+    let kinds = pluralize(errors.total_groups, "kind");
+    let recovered = if errors.succeeded.total > 0.0 {
+        format!(
             "; {} of the latest such requests succeeded",
             format_percent(errors.succeeded.fraction())
-        ),
-        false => String::new(),
+        )
+    } else {
+        String::new()
     };
     report.push_line(format!("Errors: {spans} of {kinds}{recovered}."));
     let remaining_bytes = 3_000usize.saturating_sub(report.byte_len()).min(1_200);
@@ -248,10 +250,8 @@ fn format_error_kind(kind: &ErrorGroup) -> String {
     };
     let new = kind.is_new.then(|| format!(", new since {}", format_time(kind.first)));
     let example = kind.example.map(|example| format!(", trace {}", example.trace));
-    let (operation, rest) = (
-        render::format_operation(&kind.operation),
-        [new, example].into_iter().flatten(),
-    );
+    let operation = render::format_operation(&kind.operation);
+    let rest = [new, example].into_iter().flatten();
     format!("- {}x {operation}: {message}{}", kind.spans, rest.collect::<String>())
 }
 
@@ -265,10 +265,8 @@ fn report_new_versions(
     if let Some(new) = new.filter(|new| !new.is_empty()) {
         report.push_line("New versions:");
         let lines = new.iter().rev().map(|new| {
-            let (service, version) = (
-                quoted(&new.service, MAX_NAME_BYTES),
-                quoted(&new.version, MAX_NAME_BYTES),
-            );
+            let service = quoted(&new.service, MAX_NAME_BYTES);
+            let version = quoted(&new.version, MAX_NAME_BYTES);
             format!("- {service} runs {version} since {}", format_time(new.first_seen))
         });
         report.push_list(lines, new.len(), 300);
@@ -277,9 +275,10 @@ fn report_new_versions(
 }
 
 fn suggest_calls_for_finding(report: &mut ToolReport, selection: &ToolSpanSelection, finding: &AnomalyFinding) {
-    let start = match finding.affected.fraction() > WIDESPREAD_FRACTION_AND_LOOKBACK.0 && finding.subgroup.is_none() {
-        true => finding.since.saturating_sub(WIDESPREAD_FRACTION_AND_LOOKBACK.1),
-        false => finding.since,
+    let start = if finding.affected.fraction() > WIDESPREAD_FRACTION_AND_LOOKBACK.0 && finding.subgroup.is_none() {
+        finding.since.saturating_sub(WIDESPREAD_FRACTION_AND_LOOKBACK.1)
+    } else {
+        finding.since
     };
     let affected = ToolSpanSelection {
         range: TimeRange::new(start, finding.until.unwrap_or(selection.range.end)),
@@ -337,10 +336,8 @@ fn report_steady_state(
     };
     report.push_line("Slowest:");
     let lines = durations.iter().take(5).map(|stats| {
-        let (operation, spans) = (
-            render::format_operation(&stats.operation),
-            pluralize(stats.spans, "span"),
-        );
+        let operation = render::format_operation(&stats.operation);
+        let spans = pluralize(stats.spans, "span");
         format!(
             "- {operation}: p50 {}, p95 {}, {spans}",
             format_duration(stats.median),

@@ -65,12 +65,13 @@ fn run(call: &McpToolCall) -> ToolResult {
         return empty_result::explain(call, &selection, Vec::new(), "No traces found");
     };
     let period = format_period(selection.range);
-    let mut report = ToolReport::new(match found.len() > limit {
-        true => format!(
+    let mut report = ToolReport::new(if found.len() > limit {
+        format!(
             "The {order_name} {} {period}; there are more:",
             pluralize(limit, "trace")
-        ),
-        false => format!("{} {period}, the {order_name} first:", pluralize(found.len(), "trace")),
+        )
+    } else {
+        format!("{} {period}, the {order_name} first:", pluralize(found.len(), "trace"))
     });
     found.truncate(limit);
     report.push_list(found.iter().map(format_trace_line), found.len(), 3_700);
@@ -95,7 +96,8 @@ fn format_trace_line(trace: &TraceSummary) -> String {
         (operation != root).then(|| format!("; matched {operation} {}", format_duration(span.duration as f64)))
     });
     let elapsed = format_duration(trace.end.0.saturating_sub(trace.start.0) as f64);
-    let (start, spans) = (format_time(trace.start), pluralize(counts.spans, "span"));
+    let start = format_time(trace.start);
+    let spans = pluralize(counts.spans, "span");
     format!(
         "{} {start} {root} {elapsed}, {spans}{failed}{}",
         trace.trace_id,

@@ -133,7 +133,8 @@ fn list_names(call: &McpToolCall, selection: &ToolSpanSelection) -> ToolResult {
     let Some((first, _)) = names.first() else {
         return empty_result::explain(call, selection, Vec::new(), "The spans have no such attribute");
     };
-    let (total, period) = (pluralize(names.len(), "attribute"), format_period(selection.range));
+    let total = pluralize(names.len(), "attribute");
+    let period = format_period(selection.range);
     let mut report = ToolReport::new(format!("{total} {period}, with span counts:"));
     let lines = names
         .iter()
@@ -172,9 +173,10 @@ fn list_values(call: &McpToolCall, selection: ToolSpanSelection, attribute: &Tra
         )?;
         return empty_result::explain(call, &selection, Vec::new(), &format!("{name} has no such value"));
     }
-    let heading = match has_more {
-        true => "The most frequent values".to_owned(),
-        false => pluralize(values.len(), "value"),
+    let heading = if has_more {
+        "The most frequent values".to_owned()
+    } else {
+        pluralize(values.len(), "value")
     };
     let mut report = ToolReport::new(format!(
         "{heading} of {name} {}, with span counts:",

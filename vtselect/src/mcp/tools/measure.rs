@@ -98,7 +98,8 @@ pub(super) fn metrics_query(
     function: MetricsFunction,
     by: &[TraceQlAttribute],
 ) -> TraceQlQuery {
-    let (stages, by) = (selection.pipeline(), by.to_vec());
+    let stages = selection.pipeline();
+    let by = by.to_vec();
     TraceQlQuery {
         body: TraceQlBody::Metrics(MetricsExpr::Function { stages, function, by }),
         hints: selection.hints.clone(),
@@ -140,7 +141,8 @@ fn run(call: &McpToolCall) -> ToolResult {
     let field = |name| TraceQlAttribute::intrinsic(name).unwrap_or_else(|| TraceQlAttribute::unscoped(name));
     let measure_kind = match call.arguments.string("what") {
         Some("errors") => {
-            let (mut failed, error) = (selection.clone(), TraceQlLiteral::Status(StatusCode::ERROR));
+            let mut failed = selection.clone();
+            let error = TraceQlLiteral::Status(StatusCode::ERROR);
             failed.add(
                 "what",
                 comparison(field("status"), FieldOperator::Compare(CompareOp::Equal), error),
@@ -163,7 +165,8 @@ fn run(call: &McpToolCall) -> ToolResult {
 }
 
 fn parse_intervals(call: &McpToolCall, range: TimeRange) -> Result<MetricsIntervals, ToolError> {
-    let (start, end) = (range.start.0, range.end.0);
+    let start = range.start.0;
+    let end = range.end.0;
     let Some(step) = call.arguments.duration("step")?.map(i64::cast_unsigned) else {
         return Ok(MetricsIntervals::instant(start, end));
     };
@@ -207,17 +210,16 @@ fn run_traceql(
             None => tool_error,
         }
     })?;
-    let (conditions, mut table) = (
-        ArgumentCondition::from_query("traceql", &query),
-        MeasureTable::default(),
-    );
+    let conditions = ArgumentCondition::from_query("traceql", &query);
+    let mut table = MeasureTable::default();
     table.add(call.query_metrics(query, intervals, MAX_SERIES)?, 0);
     if table.is_empty() {
         // An unknown cost must not be reported as 0.
         let mut values = table.rows.values().flat_map(|row| &row.columns[0]);
-        let result = match values.any(|number| !number.is_nan()) {
-            true => "The query returns 0",
-            false => "The query returns no value, because no span has the measured field,",
+        let result = if values.any(|number| !number.is_nan()) {
+            "The query returns 0"
+        } else {
+            "The query returns no value, because no span has the measured field,"
         };
         return empty_result::explain(call, selection, conditions, result);
     }
@@ -356,7 +358,8 @@ impl MeasureTable {
         };
         let size = |row: &MeasureRow| (row.sum(sort_column), row.sum(0));
         (self.rows).sort_by(|_, a, _, b| size(b).partial_cmp(&size(a)).unwrap_or(std::cmp::Ordering::Equal));
-        let (range, has_steps) = (intervals.range(), call.arguments.has("step"));
+        let range = intervals.range();
+        let has_steps = call.arguments.has("step");
         let steps = match (has_steps, range.end > call.now) {
             (false, _) => "",
             (true, false) => ", by the start of each step",
@@ -436,10 +439,8 @@ impl MeasureRow {
     }
 
     fn format_time_series(&self, measure_kind: MeasureKind, intervals: MetricsIntervals) -> String {
-        let (range, step) = (
-            intervals.range(),
-            (intervals.step_seconds() as u64).saturating_mul(SECOND_NANOS),
-        );
+        let range = intervals.range();
+        let step = (intervals.step_seconds() as u64).saturating_mul(SECOND_NANOS);
         // Slice a timestamp such as 2026-01-02T15:04:05Z to the part that distinguishes the steps.
         let from = if range.end.0 - range.start.0 >= NANOS_PER_DAY {
             5

@@ -43,7 +43,8 @@ pub(super) fn arguments(trace: TraceId, spans: &[SpanId]) -> Value {
 }
 
 fn run(call: &McpToolCall) -> ToolResult {
-    let (trace, ids) = (trace_id_argument(call)?, call.arguments.ids::<SpanId>("span_ids")?);
+    let trace = trace_id_argument(call)?;
+    let ids = call.arguments.ids::<SpanId>("span_ids")?;
     let attribute = call.arguments.string("attribute").map(str::trim);
     if attribute.is_none() && call.arguments.has("offset") {
         return Err(ToolError::new(
@@ -52,10 +53,11 @@ fn run(call: &McpToolCall) -> ToolResult {
     }
     let mut spans = call.block_on(call.trace_reader().spans_by_id(trace, &ids))?;
     if spans.is_empty() {
-        return Err(match call.block_on(call.trace_reader().is_stored(trace))? {
-            true => ToolError::new("The trace has none of these spans.")
-                .with_suggestion(&explain_trace::TOOL, &explain_trace::arguments(trace)),
-            false => trace_not_found(call, trace),
+        return Err(if call.block_on(call.trace_reader().is_stored(trace))? {
+            ToolError::new("The trace has none of these spans.")
+                .with_suggestion(&explain_trace::TOOL, &explain_trace::arguments(trace))
+        } else {
+            trace_not_found(call, trace)
         });
     }
     spans.sort_by_key(|span| ids.iter().position(|id| *id == span.span_id));
@@ -184,10 +186,8 @@ fn report_one_attribute(
         "name" if !matches!(requested.name, AttributeName::Key(..)) => Some(AttrValue::Str(span.name.clone())),
         _ => span_entries(span, None).into_iter().find_map(matching_value),
     };
-    let (name, offset) = (
-        render::format_attribute(&requested),
-        call.arguments.number("offset").unwrap_or(0),
-    );
+    let name = render::format_attribute(&requested);
+    let offset = call.arguments.number("offset").unwrap_or(0);
     let Some(text) = value.map(|value| value.to_text()) else {
         return report.push_line(format!("  has no {name}"));
     };
@@ -199,7 +199,8 @@ fn report_one_attribute(
         rest.unwrap_or_default(),
         available_bytes.saturating_sub(name.len() + 60),
     );
-    let (end, total_chars) = (offset + page_chars, text.chars().count());
+    let end = offset + page_chars;
+    let total_chars = text.chars().count();
     report.push_line(format!(
         "  {name}, characters {} to {} of {total_chars} = {page}",
         offset.min(total_chars),

@@ -114,7 +114,9 @@ fn join_vectors(
             ));
         }
     }
-    let (mut found, mut matched_signatures, mut result_labels) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+    let mut found = Vec::new();
+    let mut matched_signatures = BTreeSet::new();
+    let mut result_labels = BTreeSet::new();
     for series in many_side {
         maybe_yield()?;
         let key = signature(&binary.matching, &series.labels);

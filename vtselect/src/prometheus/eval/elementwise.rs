@@ -99,7 +99,8 @@ fn clamp_max(value: f64, max: f64) -> f64 {
 impl DatePart {
     /// Extracts this part from a Unix timestamp in seconds, in UTC.
     fn extract(self, seconds: i64) -> i64 {
-        let (days, second) = (seconds.div_euclid(DAY_SECS), seconds.rem_euclid(DAY_SECS));
+        let days = seconds.div_euclid(DAY_SECS);
+        let second = seconds.rem_euclid(DAY_SECS);
         let date = CalendarDate::from_days(days);
         let first_of = |month, year| CalendarDate { year, month, day: 1 }.days();
         match self {

@@ -53,9 +53,10 @@ impl RelabelRule {
                 (name, values.join(separator.as_str()))
             }
         };
-        match value.is_empty() {
-            true => drop(labels.remove(name.as_str())),
-            false => drop(labels.insert(name.as_str().into(), value)),
+        if value.is_empty() {
+            drop(labels.remove(name.as_str()))
+        } else {
+            drop(labels.insert(name.as_str().into(), value))
         }
     }
 }

@@ -192,7 +192,8 @@ fn elementwise_functions() {
             series.iter().map(|series| series.labels.clone()).collect()
         };
         assert_eq!(labels(&found), labels(&expected), "{query}");
-        let (found, expected) = (values(&found), values(&expected));
+        let found = values(&found);
+        let expected = values(&expected);
         let is_near = found.iter().zip(&expected).all(|(a, b)| (a - b).abs() < 1e-12);
         assert!(found.len() == expected.len() && is_near, "{query}: {found:?}");
     }

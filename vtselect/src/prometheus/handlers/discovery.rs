@@ -70,11 +70,9 @@ pub(in super::super) async fn series(
     if !request.params.has("match[]") {
         return Err(PromApiError::bad_request("no match[] parameter provided"));
     }
-    let (matched, windows, limit) = (
-        parse_match_params(&request)?,
-        request_window(&request)?,
-        request.limit()?,
-    );
+    let matched = parse_match_params(&request)?;
+    let windows = request_window(&request)?;
+    let limit = request.limit()?;
     let mut session = PromqlSession::begin(&api, &request).await?;
     // Several parameters may match the same series.
     let mut found: BTreeSet<SeriesLabels> = BTreeSet::new();
@@ -96,11 +94,9 @@ pub(in super::super) async fn labels(
     State(api): State<Arc<PrometheusApi>>,
     request: PromApiRequest,
 ) -> Result<Response, PromApiError> {
-    let (mut matched, windows, limit) = (
-        parse_match_params(&request)?,
-        request_window(&request)?,
-        request.limit()?,
-    );
+    let mut matched = parse_match_params(&request)?;
+    let windows = request_window(&request)?;
+    let limit = request.limit()?;
     if !request.params.has("match[]") {
         matched.extend(SPAN_METRICS.iter().map(|metric| (metric, vec![Vec::new()])));
     }
@@ -142,11 +138,9 @@ pub(in super::super) async fn label_values(
     Path(name): Path<String>,
     request: PromApiRequest,
 ) -> Result<Response, PromApiError> {
-    let (mut matched, windows, limit) = (
-        parse_match_params(&request)?,
-        request_window(&request)?,
-        request.limit()?,
-    );
+    let mut matched = parse_match_params(&request)?;
+    let windows = request_window(&request)?;
+    let limit = request.limit()?;
     if name == NAME_LABEL {
         let all = advertised_metrics().chain(USAGE_METRICS);
         let all = all.filter(|_| !request.params.has("match[]"));

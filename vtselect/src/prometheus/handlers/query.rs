@@ -70,7 +70,8 @@ fn parse_steps(request: &PromApiRequest) -> Result<EvalSteps, PromApiError> {
         let missing = || PromApiError::bad_request(format!("the parameter {name} is missing"));
         request.time(name)?.ok_or_else(missing)
     };
-    let (first, end) = (time("start")?, time("end")?);
+    let first = time("start")?;
+    let end = time("end")?;
     let missing = || PromApiError::bad_request("the parameter step is missing");
     let step = request.duration("step")?.ok_or_else(missing)?;
     let step = u64::try_from(step.as_nanos()).unwrap_or(u64::MAX);

@@ -12,7 +12,8 @@ use std::collections::BTreeMap;
 
 /// Returns the type and help text of all metrics, or of the requested one.
 pub(in super::super) async fn metadata(request: PromApiRequest) -> Result<Response, PromApiError> {
-    let (requested, limit) = (request.params.get("metric"), request.limit()?);
+    let requested = request.params.get("metric");
+    let limit = request.limit()?;
     let legacy = LEGACY_METRICS.iter().filter(|_| requested.is_some());
     let metrics: BTreeMap<&str, (&str, &str)> = advertised_metrics()
         .chain(legacy)

@@ -84,9 +84,10 @@ impl PromqlLowering {
                 (input, scalars.collect::<Result<_, _>>()?)
             }
         };
-        let scalars = match scalars.is_empty() && function == ElementwiseFunction::Round {
-            true => vec![LoweredExpr::Number(1.0)],
-            false => scalars,
+        let scalars = if scalars.is_empty() && function == ElementwiseFunction::Round {
+            vec![LoweredExpr::Number(1.0)]
+        } else {
+            scalars
         };
         Ok(LoweredExpr::Elementwise(function, Box::new(input), scalars))
     }
@@ -148,16 +149,18 @@ fn underlying_selector(expr: &Expr) -> Option<&VectorSelector> {
 
 /// Returns the labels that any matching series must have: those with an `=` matcher and no later matcher.
 fn implied_labels(selector: &VectorSelector) -> SeriesLabels {
-    let (mut labels, mut seen) = (SeriesLabels::new(), BTreeSet::new());
+    let mut labels = SeriesLabels::new();
+    let mut seen = BTreeSet::new();
     for matcher in selector
         .matchers
         .matchers
         .iter()
         .filter(|matcher| matcher.name != NAME_LABEL)
     {
-        match matcher.op == MatchOp::Equal && seen.insert(&matcher.name) {
-            true => drop(labels.insert(matcher.name.as_str().into(), matcher.value.clone())),
-            false => drop(labels.remove(matcher.name.as_str())),
+        if matcher.op == MatchOp::Equal && seen.insert(&matcher.name) {
+            drop(labels.insert(matcher.name.as_str().into(), matcher.value.clone()))
+        } else {
+            drop(labels.remove(matcher.name.as_str()))
         }
     }
     labels.retain(|_, value| !value.is_empty());

@@ -277,10 +277,8 @@ fn eval_constant(query: &Expr, remaining_depth: usize) -> Option<f64> {
         Expr::NumberLiteral(number) => Some(number.val),
         Expr::Unary(unary) => Some(-eval_constant(&unary.expr, remaining_depth)?),
         Expr::Binary(binary) => {
-            let (left, right) = (
-                eval_constant(&binary.lhs, remaining_depth)?,
-                eval_constant(&binary.rhs, remaining_depth)?,
-            );
+            let left = eval_constant(&binary.lhs, remaining_depth)?;
+            let right = eval_constant(&binary.rhs, remaining_depth)?;
             let is_bool = binary.modifier.as_ref().is_some_and(|modifier| modifier.return_bool);
             lower_operator(binary.op, is_bool).ok()?.apply(left, right, left)
         }

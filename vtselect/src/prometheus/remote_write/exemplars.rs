@@ -34,9 +34,8 @@ pub(super) fn by_series<'s>(
     series.sort_by(|a, b| upper_bound(a).total_cmp(&upper_bound(b)));
     let mut found = BTreeMap::new();
     for labels in series {
-        let (histogram, value) = (without_bucket(labels), |span: &ExemplarSpan| {
-            span.duration_nanos as f64 / unit_nanos
-        });
+        let histogram = without_bucket(labels);
+        let value = |span: &ExemplarSpan| span.duration_nanos as f64 / unit_nanos;
         if slowest
             .get(&histogram)
             .is_some_and(|span| value(span) <= upper_bound(labels))

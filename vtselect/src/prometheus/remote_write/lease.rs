@@ -59,8 +59,10 @@ impl RemoteWriteLeaseClient {
 
     /// Waits until no other node holds the lease, and acquires it.
     pub(super) async fn acquire(&self) -> HeldRemoteWriteLease<'_> {
-        let (mut last_seen, mut unchanged_since) = (None, Instant::now());
-        let (mut pending_since, mut has_warned) = (None, false);
+        let mut last_seen = None;
+        let mut unchanged_since = Instant::now();
+        let mut pending_since = None;
+        let mut has_warned = false;
         loop {
             let seen = self.view.state().map(|state| state.remote_write_lease);
             if seen != last_seen {

@@ -149,11 +149,10 @@ impl Default for RemoteWriteRules {
             // The duration of a call is that of its server span.
             exemplars: name.ends_with("_latency_bucket") || name.ends_with("_server_seconds_bucket"),
         };
-        let (spans, calls) = (
-            "service, span_name, span_kind, status_code",
-            "client, server, connection_type",
-        );
-        let (spans_by, calls_by) = (format!("{spans}, le"), format!("{calls}, le"));
+        let spans = "service, span_name, span_kind, status_code";
+        let calls = "client, server, connection_type";
+        let spans_by = format!("{spans}, le");
+        let calls_by = format!("{calls}, le");
         Self {
             tenant: TenantId::default(),
             labels: BTreeMap::new(),

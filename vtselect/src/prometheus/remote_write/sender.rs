@@ -107,9 +107,11 @@ impl RemoteWriteSender {
     /// Sends the oldest request, and retries until it is accepted, rejected or no longer queued.
     async fn send_oldest(self: &Arc<Self>) -> std::io::Result<()> {
         let (name, request) = self.queue.peek_oldest().await?;
-        let (request, mut backoff) = (Arc::new(request), INITIAL_BACKOFF);
+        let request = Arc::new(request);
+        let mut backoff = INITIAL_BACKOFF;
         while self.queue.contains(&name) {
-            let (sender, body) = (self.clone(), request.clone());
+            let sender = self.clone();
+            let body = request.clone();
             let sent = tokio::task::spawn_blocking(move || sender.send(&body)).await;
             let outcome = sent.unwrap_or_else(|error| RemoteWriteOutcome::Retry(error.to_string(), MAX_BACKOFF));
             match outcome {

@@ -167,13 +167,16 @@ impl RemoteWriteProducer {
                 .totals_at(end - interval, first_interval_start(end, interval))
                 .await?;
         }
-        let (mut all_series, mut totals, mut gauges) = (Vec::new(), self.totals.clone(), ActiveGauges::default());
+        let mut all_series = Vec::new();
+        let mut totals = self.totals.clone();
+        let mut gauges = ActiveGauges::default();
         for rule in &self.rules.rules {
             let (values, _) = self.evaluate_rule(rule, end, self.interval).await?;
             let mut exemplars = self.fetch_exemplars(rule, end, &values).await;
-            let samples = match rule.counter {
-                true => totals.add(&rule.name, values, (end, interval)),
-                false => gauges.add(&rule.name, values, end),
+            let samples = if rule.counter {
+                totals.add(&rule.name, values, (end, interval))
+            } else {
+                gauges.add(&rule.name, values, end)
             };
             all_series.extend(samples.into_iter().map(|(labels, samples)| PromTimeSeries {
                 exemplars: exemplars.remove(&labels).into_iter().collect(),
@@ -217,7 +220,8 @@ impl RemoteWriteProducer {
         begin: i64,
         end: i64,
     ) -> Result<Vec<(SeriesLabels, f64)>, String> {
-        let (mut totals, mut ranges) = (BTreeMap::new(), vec![(begin, end)]);
+        let mut totals = BTreeMap::new();
+        let mut ranges = vec![(begin, end)];
         while let Some((begin, end)) = ranges.pop() {
             let (values, is_estimated) = self
                 .evaluate_rule(rule, end, Duration::from_millis(end.abs_diff(begin)))
@@ -337,9 +341,10 @@ impl RemoteWriteProducer {
 /// Fails if it is shorter than a second.
 pub(super) fn check_interval(config: &RemoteWriteConfig) -> Result<Duration, String> {
     let interval: Duration = config.remote_write_interval.into();
-    match interval >= Duration::from_secs(1) {
-        true => Ok(interval),
-        false => Err("--remoteWrite.interval must be at least 1s".to_owned()),
+    if interval >= Duration::from_secs(1) {
+        Ok(interval)
+    } else {
+        Err("--remoteWrite.interval must be at least 1s".to_owned())
     }
 }
 

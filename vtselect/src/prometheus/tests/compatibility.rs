@@ -35,7 +35,8 @@ async fn legacy_collector_names_return_the_same_values() {
     assert!(!names.as_array().unwrap().contains(&json!("calls_total")), "{names}");
     let count = r#"count(count by (__name__) ({__name__=~".*calls_total"}))"#;
     assert_series(&router, count, &[(json!({}), 2.0)]).await;
-    let (start, suffix) = (START.to_string(), END.to_string());
+    let start = START.to_string();
+    let suffix = END.to_string();
     let params = [("match[]", "calls_total"), ("start", &start), ("end", &suffix)];
     let services = fetch_data(&router, "label/service_name/values", &params).await;
     assert_eq!(services, json!(["cart", "shop"]));
@@ -120,7 +121,8 @@ async fn absent_agrees_in_instant_and_range_queries() {
             json!([{"metric": labels, "value": [later, "1"]}]),
             "{query}"
         );
-        let (start, end) = (END.to_string(), later.to_string());
+        let start = END.to_string();
+        let end = later.to_string();
         let range = [("query", query), ("start", &start), ("end", &end), ("step", "600")];
         let chart = fetch_data(&router, "query_range", &range).await;
         assert_eq!(
@@ -134,9 +136,12 @@ async fn absent_agrees_in_instant_and_range_queries() {
 #[tokio::test]
 async fn labels_endpoint_respects_the_selector() {
     let router = router().await;
-    let (start, end) = (START.to_string(), END.to_string());
+    let start = START.to_string();
+    let end = END.to_string();
     let labels = |selector: &'static str| {
-        let (router, start, end) = (router.clone(), start.clone(), end.clone());
+        let router = router.clone();
+        let start = start.clone();
+        let end = end.clone();
         async move {
             let params = [("match[]", selector), ("start", &start), ("end", &end)];
             fetch_data(&router, "labels", &params).await

@@ -5,7 +5,8 @@ use super::*;
 #[tokio::test]
 async fn discovery_endpoints_and_exemplars() {
     let router = router().await;
-    let (start, bound) = (START.to_string(), END.to_string());
+    let start = START.to_string();
+    let bound = END.to_string();
     let within = |name, value| [(name, value), ("start", start.as_str()), ("end", bound.as_str())];
     let family = r#"{__name__=~"traces_service_graph_request_total|traces_spanmetrics_calls_total"}"#;
     let labels = fetch_data(&router, "labels", &within("match[]", family)).await;
@@ -161,7 +162,8 @@ async fn long_lists_of_names_are_parsed() {
 async fn durations_accept_prometheus_and_go_units() {
     let router = router().await;
     let day = 86_400;
-    let (start, end) = ((END - 14 * day).to_string(), END.to_string());
+    let start = (END - 14 * day).to_string();
+    let end = END.to_string();
     for (step, count) in [
         ("1d", 15),
         ("1w", 3),
@@ -196,7 +198,8 @@ async fn month_long_range_supports_slightly_overlapping_windows() {
     let router = router().await;
     // Grafana's `$__rate_interval` is the step plus the scrape interval.
     let calls = r#"sum(increase(traces_spanmetrics_calls_total{span_name="Cart.Get"}[3615s]))"#;
-    let (start, end) = ((END - 30 * 86_400).to_string(), END.to_string());
+    let start = (END - 30 * 86_400).to_string();
+    let end = END.to_string();
     let params = [("query", calls), ("start", &start), ("end", &end), ("step", "3600")];
     let found = fetch_data(&router, "query_range", &params).await;
     let values = found["result"][0]["values"].as_array().unwrap();

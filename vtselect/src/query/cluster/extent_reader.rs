@@ -143,9 +143,10 @@ impl ExtentReader {
     fn dispatch(&mut self, pending: PendingExtent) -> Result<(), QueryError> {
         let state = self.fanout.state()?;
         let usable = |id| !pending.failed_on(id) && self.fanout.is_usable(&state, id);
-        let mut plan = match self.requires_whole_traces() || self.prefers_whole_traces() {
-            true => plan_whole_trace_reads(&state, &pending.extent, usable),
-            false => self.fanout.plans.plan_for_extent(&state, &pending.extent, usable),
+        let mut plan = if self.requires_whole_traces() || self.prefers_whole_traces() {
+            plan_whole_trace_reads(&state, &pending.extent, usable)
+        } else {
+            self.fanout.plans.plan_for_extent(&state, &pending.extent, usable)
         };
         let mut split_reads = ReadPlan::default();
         if self.prefers_whole_traces() && !plan.missing.is_empty() {
@@ -156,9 +157,10 @@ impl ExtentReader {
         for (id, extent) in plan.nodes.into_iter().chain(split_reads.nodes) {
             self.spawn_attempt(&state, id, pending.with_extent(extent), LastResort(false));
         }
-        match plan.missing.is_empty() {
-            true => Ok(()),
-            false => self.handle_missing(&state, pending.with_extent(plan.missing)),
+        if plan.missing.is_empty() {
+            Ok(())
+        } else {
+            self.handle_missing(&state, pending.with_extent(plan.missing))
         }
     }
 
@@ -177,7 +179,8 @@ impl ExtentReader {
             last_resort,
             delivered: pending.delivered.clone(),
         };
-        let (fanout, plan) = (self.fanout.clone(), self.plan.clone());
+        let fanout = self.fanout.clone();
+        let plan = self.plan.clone();
         self.tasks.spawn(async move {
             let outcome = attempt.run(&plan, fanout.output, &fanout.health).await;
             ExtentReadEvent::AttemptFinished(attempt, pending, outcome)
@@ -289,15 +292,16 @@ impl ExtentReader {
             // The result is already partial, and a read lease would not add to the data that these nodes have.
             return None;
         }
-        let max_wait = match context.is_partial_allowed() {
-            true => WAIT_BEFORE_PARTIAL,
-            false => WAIT_BEFORE_FAILURE,
+        let max_wait = if context.is_partial_allowed() {
+            WAIT_BEFORE_PARTIAL
+        } else {
+            WAIT_BEFORE_FAILURE
         };
-        match self.may_recover_soon(state, pending, max_wait) {
-            true => Some(max_wait),
-            false => self
-                .may_recover_soon(state, pending, Duration::MAX)
-                .then_some(WAIT_AFTER_EARLIER_TIMEOUT),
+        if self.may_recover_soon(state, pending, max_wait) {
+            Some(max_wait)
+        } else {
+            self.may_recover_soon(state, pending, Duration::MAX)
+                .then_some(WAIT_AFTER_EARLIER_TIMEOUT)
         }
     }
 
@@ -331,9 +335,10 @@ impl ExtentReader {
     }
 
     fn plan_node_reads(&self, state: &ClusterState, extent: &Extent, usable: impl Fn(NodeId) -> bool) -> ReadPlan {
-        match self.requires_whole_traces() {
-            true => plan_whole_trace_reads(state, extent, usable),
-            false => plan_reads(state, extent, usable),
+        if self.requires_whole_traces() {
+            plan_whole_trace_reads(state, extent, usable)
+        } else {
+            plan_reads(state, extent, usable)
         }
     }
 

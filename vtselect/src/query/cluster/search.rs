@@ -20,7 +20,8 @@ pub(super) async fn search(
     order: TraceOrder,
     extent: Extent,
 ) -> Result<(), QueryError> {
-    let (tenant, slots) = (plan.tenant, extent.slots);
+    let tenant = plan.tenant;
+    let slots = extent.slots;
     let (ranks, stats, _reservations) = rank_traces(&fanout, plan, limit, order, extent.clone()).await?;
     let found = Vec::new();
     fanout
@@ -82,7 +83,8 @@ pub(super) async fn merge_chunks(
     plan: &QueryPlan,
     mut chunks: mpsc::Receiver<ResultChunk>,
 ) -> Result<(QueryResult, Vec<ResultReservation>), QueryError> {
-    let (mut result, mut reservations) = (QueryResult::empty_for(plan), Vec::new());
+    let mut result = QueryResult::empty_for(plan);
+    let mut reservations = Vec::new();
     while let Some(chunk) = chunks.recv().await {
         result.merge(chunk.result?);
         reservations.extend(chunk.reservation);

@@ -100,7 +100,8 @@ fn extent_for_plan(plan: &QueryPlan, slots: u16) -> Extent {
 async fn execute(fanout: FanoutContext, plan: QueryPlan, extent: Extent) -> Result<(), QueryError> {
     match &plan.shape {
         QueryShape::Search { limit, order } => {
-            let (limit, order) = (*limit, *order);
+            let limit = *limit;
+            let order = *order;
             search(fanout, plan, limit, order, extent).await
         }
         QueryShape::Summaries(query) => {

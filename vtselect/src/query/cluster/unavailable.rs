@@ -93,13 +93,12 @@ pub(super) fn unavailable_error(
     let mut remedies = Vec::new();
     let unreachable_count = nodes.get(&NodeProblem::Unreachable).map_or(0, Vec::len);
     if unreachable_count > 0 {
-        remedies.push(match is_probably_isolated(unreachable_count, state) {
-            true => {
-                "Start the unreachable nodes. If they are running, this vtselect is cut off from them: fix the network, and do not \
+        remedies.push(if is_probably_isolated(unreachable_count, state) {
+"Start the unreachable nodes. If they are running, this vtselect is cut off from them: fix the network, and do not \
                  repair anything with vtctl."
-            }
-            false => "Start the unreachable nodes; `vtctl repair` replaces one that is permanently lost.",
-        });
+} else {
+"Start the unreachable nodes; `vtctl repair` replaces one that is permanently lost."
+});
     }
     if lost_slots > 0 {
         remedies.push("After `vtctl discard-lost-spans`, results without these spans count as complete.");

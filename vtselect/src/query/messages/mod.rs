@@ -51,7 +51,8 @@ impl SpanSource for MessageLinkSource {
         let QueryShape::ServiceGraph(graph_query) = &plan.shape else {
             return self.source.query(plan, context).await;
         };
-        let (graph_query, max_links) = (graph_query.clone(), self.max_links);
+        let graph_query = graph_query.clone();
+        let max_links = self.max_links;
         let resolver = MessageLinkResolver {
             source: self.source.clone(),
             plan,

@@ -214,7 +214,8 @@ impl<'r> MessageSenders<'r> {
 
     /// Adds a call for each receipt whose sender was found.
     pub(super) fn add_calls(&self, groups: &mut AggregateGroups, downsampled: &DownsampledFlag) {
-        let (initial_states, mut key) = (self.query.new_states(), Vec::new());
+        let initial_states = self.query.new_states();
+        let mut key = Vec::new();
         for receipt in self.receipts {
             let Some(sender) = self.find_sender(receipt) else {
                 continue;
@@ -230,9 +231,10 @@ impl<'r> MessageSenders<'r> {
                 has_server_span: true,
             };
             let group = groups.get_or_insert(&key, &initial_states);
-            let weight = match receipt.is_within_trace() {
-                true => consumer.weight,
-                false => consumer.weight * sender.weight,
+            let weight = if receipt.is_within_trace() {
+                consumer.weight
+            } else {
+                consumer.weight * sender.weight
             };
             downsampled.set_if(weight > 1);
             self.query
@@ -241,7 +243,8 @@ impl<'r> MessageSenders<'r> {
     }
 
     fn find_sender(&self, receipt: &MessageReceipt) -> Option<&MessageEndpoint> {
-        let (sender, service) = (self.found.get(&receipt.message)?, &receipt.consumer.service);
+        let sender = self.found.get(&receipt.message)?;
+        let service = &receipt.consumer.service;
         let is_counted = receipt.is_within_trace() && self.with_children.contains(&(receipt.message, service.clone()));
         let has_sent = sender.kind == SpanKind::PRODUCER || sender.service != *service;
         (has_sent && !is_counted).then_some(sender)
@@ -252,7 +255,8 @@ impl<'r> MessageSenders<'r> {
         key.extend_from_slice(&sender.service);
         key.extend_from_slice(&consumer.service);
         ConnectionType::Messaging.key().write(key);
-        let (mut client_keys, mut server_keys) = (sender.keys.iter(), consumer.keys.iter());
+        let mut client_keys = sender.keys.iter();
+        let mut server_keys = consumer.keys.iter();
         for by in &self.query.by {
             let part = match by.side {
                 CallSide::Client => client_keys.next(),
@@ -276,8 +280,9 @@ pub(super) fn trace_id_filter(traces: impl Iterator<Item = TraceId>) -> SpanFilt
 
 fn id_filter(field: SpanField, ids: impl Iterator<Item = String>) -> SpanFilter {
     let ids: Vec<Arc<str>> = ids.map(Arc::from).collect();
-    match ids.is_empty() {
-        true => SpanFilter::None,
-        false => SpanFilter::Test(Column::Field(field), Predicate::Text(TextMatch::In(ids))),
+    if ids.is_empty() {
+        SpanFilter::None
+    } else {
+        SpanFilter::Test(Column::Field(field), Predicate::Text(TextMatch::In(ids)))
     }
 }

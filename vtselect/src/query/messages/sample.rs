@@ -16,7 +16,8 @@ impl LinkSample {
     pub(super) fn new(links: BTreeMap<String, u64>, max_links: u64) -> Self {
         let mut links: Vec<(String, u64)> = links.into_iter().collect();
         links.sort_by_key(|(_, links)| *links);
-        let (mut remaining, mut bits) = (max_links, BTreeMap::new());
+        let mut remaining = max_links;
+        let mut bits = BTreeMap::new();
         for (services, (service, links)) in (1..=links.len() as u64).rev().zip(links) {
             let share = (remaining / services).max(1);
             let one_in = links.div_ceil(share).next_power_of_two();

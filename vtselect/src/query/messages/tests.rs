@@ -24,7 +24,8 @@ fn message(to: &str, number: u64) -> [Span; 2] {
         }),
         ..Span::default()
     };
-    let (producer, mut consumer) = (span("shop", SpanKind::PRODUCER), span(to, SpanKind::CONSUMER));
+    let producer = span("shop", SpanKind::PRODUCER);
+    let mut consumer = span(to, SpanKind::CONSUMER);
     consumer.links.push(SpanLink {
         trace_id: producer.trace_id,
         span_id: producer.span_id,
@@ -39,7 +40,9 @@ async fn call_counts(max_links: u64, context: QueryContext) -> Result<Vec<u64>, 
     let spans: Vec<Span> = frequent
         .chain((0..3).flat_map(|number| message("refunds", number)))
         .collect();
-    let (store, tenant, otlp) = (MemoryStore::new(), TenantId::default(), protobuf(&spans));
+    let store = MemoryStore::new();
+    let tenant = TenantId::default();
+    let otlp = protobuf(&spans);
     let write = BatchWrite {
         tenant,
         request_id: RequestId::from_body(tenant, &otlp),

@@ -90,12 +90,14 @@ fn diff_json(base: &Trace, other: &Trace, format: TraceDiffFormat, partial_cause
         TraceDiffFormat::Patch => json!(patch),
         TraceDiffFormat::Outline => summarize_diff(base, other, &patch),
         TraceDiffFormat::Both => {
-            let (summary, patch) = (summarize_diff(base, other, &patch), json!(patch));
+            let summary = summarize_diff(base, other, &patch);
+            let patch = json!(patch);
             let bytes = patch.to_string().len();
             let mut both = json!({"version": "trace-summary-v0-composed", "summary": summary});
-            match bytes <= MAX_PATCH_BYTES {
-                true => both["patch"] = patch,
-                false => both["patchOmitted"] = json!({"bytes": bytes, "reason": "it is longer than 64 KiB"}),
+            if bytes <= MAX_PATCH_BYTES {
+                both["patch"] = patch
+            } else {
+                both["patchOmitted"] = json!({"bytes": bytes, "reason": "it is longer than 64 KiB"})
             }
             both
         }

@@ -16,13 +16,15 @@ pub(in super::super) async fn search(
 ) -> Result<Response, TempoApiError> {
     let mut search = RunningTempoSearch::begin(&api, &call, SearchDelivery::Single).await?;
     let response = search.next().await?.unwrap_or_default();
-    let (session, is_protobuf) = (search.into_session(), call.wants_protobuf);
+    let session = search.into_session();
+    let is_protobuf = call.wants_protobuf;
     let context = session.context().clone();
     let is_large = response.traces.len() > MAX_INLINE_TRACES;
     let write = move || encoding::encode_message(&response, is_protobuf, &context);
-    let body = match is_large {
-        true => session.run_on_pool(write).await?,
-        false => write()?,
+    let body = if is_large {
+        session.run_on_pool(write).await?
+    } else {
+        write()?
     };
     Ok(encoding::finish_response(session, is_protobuf, body))
 }

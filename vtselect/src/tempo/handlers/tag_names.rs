@@ -68,7 +68,8 @@ pub(in super::super) async fn list_tag_names_by_scope(
     };
     let limit = call.limit(usize::MAX)?;
     let is_requested = |name: &str| requested_scope.is_none_or(|requested_scope| requested_scope == name);
-    let (mut response_scopes, mut progress) = (Vec::new(), TempoQueryProgress::complete(ScanStats::default(), false));
+    let mut response_scopes = Vec::new();
+    let mut progress = TempoQueryProgress::complete(ScanStats::default(), false);
     let scopes = AttributeScope::NAMED.into_iter().filter(|(name, _)| is_requested(name));
     let scopes: Vec<(&'static str, AttributeScope)> = scopes.collect();
     if !scopes.is_empty() {
@@ -83,10 +84,8 @@ pub(in super::super) async fn list_tag_names_by_scope(
         }
     }
     if is_requested(INTRINSIC_SCOPE) {
-        let (name, tags) = (
-            INTRINSIC_SCOPE.to_owned(),
-            IntrinsicField::suggested_names().map(str::to_owned),
-        );
+        let name = INTRINSIC_SCOPE.to_owned();
+        let tags = IntrinsicField::suggested_names().map(str::to_owned);
         let tags = tags.take(limit).collect();
         response_scopes.push(SearchTagsV2Scope { name, tags });
     }

@@ -147,10 +147,8 @@ async fn fetch_tag_values(
     attribute: &TraceQlAttribute,
 ) -> Result<(Vec<TagValue>, TempoQueryProgress), TempoApiError> {
     let limit = call.limit(DEFAULT_LIMIT)?;
-    let (mut counts, mut progress) = (
-        HashMap::new(),
-        TempoQueryProgress::complete(ScanStats::default(), false),
-    );
+    let mut counts = HashMap::new();
+    let mut progress = TempoQueryProgress::complete(ScanStats::default(), false);
     let span_filter = suggestion_filter(call, Some(attribute));
     if span_filter == SpanFilter::All
         && !call.params.has("start")

@@ -32,9 +32,10 @@ pub(in super::super) async fn trace(
         partial.check_not_found()?;
         return Ok(not_found_response(&api, &id).await);
     };
-    let format = match call.wants_protobuf {
-        true => TraceResponseFormat::Protobuf,
-        false => TraceResponseFormat::Json,
+    let format = if call.wants_protobuf {
+        TraceResponseFormat::Protobuf
+    } else {
+        TraceResponseFormat::Json
     };
     let response = encode_response_on_pool(&api, &call, format, move || match format {
         TraceResponseFormat::Protobuf => Ok(spans_protobuf(trace.spans)),
@@ -147,9 +148,10 @@ fn response_protobuf(spans: Vec<Span>, partial_reason: Option<&str>) -> Vec<u8> 
 }
 
 fn response_json(spans: &[Span], partial_reason: Option<&str>) -> Result<Vec<u8>, TempoApiError> {
-    let spans = match spans.is_empty() {
-        true => String::new(),
-        false => format!("\"resourceSpans\":{}", spans_json(spans)?),
+    let spans = if spans.is_empty() {
+        String::new()
+    } else {
+        format!("\"resourceSpans\":{}", spans_json(spans)?)
     };
     let status = partial_reason.map_or_else(String::new, |reason| {
         format!(",\"status\":\"PARTIAL\",\"message\":{}", json!(reason))

@@ -57,10 +57,8 @@ fn evaluate_operand(
             MetricsOperand::Series(series)
         }
         MetricsExpr::Math(op, sides) => {
-            let (left, right) = (
-                evaluate_operand(&sides.0, functions)?,
-                evaluate_operand(&sides.1, functions)?,
-            );
+            let left = evaluate_operand(&sides.0, functions)?;
+            let right = evaluate_operand(&sides.1, functions)?;
             match (left, right) {
                 (MetricsOperand::Number(a), MetricsOperand::Number(b)) => {
                     MetricsOperand::Number(apply_arithmetic(*op, a, b))
@@ -152,14 +150,17 @@ fn join_series(
         };
         series.into_iter().map(with_labels).collect()
     };
-    let (left, right) = (by_labels(left), by_labels(right));
+    let left = by_labels(left);
+    let right = by_labels(right);
     let no_labels: &[SeriesLabel] = &[];
-    let (left_unlabeled, right_unlabeled) = (left.get(no_labels), right.get(no_labels));
+    let left_unlabeled = left.get(no_labels);
+    let right_unlabeled = right.get(no_labels);
     let driving_side = if right_unlabeled.is_some() { &left } else { &right };
     let mut joined = Vec::with_capacity(driving_side.len());
     for labels in driving_side.keys() {
         maybe_yield()?;
-        let (left_match, right_match) = (left.get(labels), right.get(labels));
+        let left_match = left.get(labels);
+        let right_match = right.get(labels);
         let (Some(a), Some(b)) = (left_match.or(left_unlabeled), right_match.or(right_unlabeled)) else {
             continue;
         };

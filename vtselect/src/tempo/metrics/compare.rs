@@ -73,7 +73,8 @@ impl CompareFunction {
         };
         let max_values = usize::try_from(max_values).ok().filter(|max_values| *max_values > 0);
         let window_filter = window.map(|(start, end)| {
-            let (min, max) = (start.into(), i128::from(end) - 1);
+            let min = start.into();
+            let max = i128::from(end) - 1;
             SpanFilter::Test(Column::Field(SpanField::Start), Predicate::Int { min, max })
         });
         Ok(Self {
@@ -120,7 +121,8 @@ impl CompareFunction {
         groups: &AggregateGroups,
         rare: &BTreeSet<Column>,
     ) -> (Vec<TrackedFieldValues>, BTreeSet<Column>) {
-        let (mut fields, mut too_many) = (BTreeSet::new(), BTreeSet::new());
+        let mut fields = BTreeSet::new();
+        let mut too_many = BTreeSet::new();
         for counted in DifferencesQuery::decode_counts(groups) {
             let (target, column) = match counted.category {
                 DifferenceCategory::Value(column, _) => (&mut fields, column),
@@ -247,7 +249,8 @@ impl CompareFunction {
     }
 
     fn bucketed_query(&self) -> DifferencesQuery {
-        let (selection, time) = (self.selection.clone(), self.intervals.bucket());
+        let selection = self.selection.clone();
+        let time = self.intervals.bucket();
         DifferencesQuery { selection, time }
     }
 
@@ -362,9 +365,10 @@ impl CompareFunction {
         mut values: CountsByValue,
         series: &mut Vec<TraceQlSeries>,
     ) {
-        let (kind, total) = match is_selected {
-            true => ("selection", "selection_total"),
-            false => ("baseline", "baseline_total"),
+        let (kind, total) = if is_selected {
+            ("selection", "selection_total")
+        } else {
+            ("baseline", "baseline_total")
         };
         let all: Vec<(usize, f64)> = values.values().flatten().copied().collect();
         series.push(self.dense_series(meta_labels(META_TYPE_LABEL, total, name, SeriesLabelValue::nil()), all));

@@ -81,7 +81,8 @@ pub(super) async fn evaluate_request<T: Send + 'static>(
     build_response: impl FnOnce(MetricsQueryResult) -> Result<T, QueryError> + Send + 'static,
 ) -> Result<T, TempoApiError> {
     let (results, stats) = MetricsFunctionResult::fetch_all(session, tenant, &request.metrics, &request).await?;
-    let (partial, context) = (session.is_partial(), session.context().clone());
+    let partial = session.is_partial();
+    let context = session.context().clone();
     let compute = move || {
         let (series, is_truncated) = compute_series(&request.metrics, results, request.max_series, &context)?;
         build_response(MetricsQueryResult {
@@ -114,7 +115,8 @@ fn compute_series(
         _ => (usize::MAX, max_series),
     };
     let reserve = |bytes| context.reserve(bytes, MEMORY_PURPOSE);
-    let (mut functions, mut is_truncated) = (Vec::with_capacity(results.len()), false);
+    let mut functions = Vec::with_capacity(results.len());
+    let mut is_truncated = false;
     for result in results {
         let (series, function_truncated) = result.into_series(max_per_function, &reserve)?;
         functions.push(series);

@@ -79,9 +79,10 @@ impl ExemplarFinder {
                 attributes.push(attribute.clone());
             }
         });
-        let source = match needs_traces {
-            true => ExemplarSource::Traces,
-            false => ExemplarSource::from_attributes(&attributes)?,
+        let source = if needs_traces {
+            ExemplarSource::Traces
+        } else {
+            ExemplarSource::from_attributes(&attributes)?
         };
         Some(Self {
             function: function.clone(),
@@ -278,7 +279,8 @@ impl ExemplarFinder {
         measured: Option<f64>,
     ) -> Option<(f64, usize)> {
         let distance = |index: &usize| {
-            let (series, measured) = (series.get(*index)?, measured.unwrap_or_default());
+            let series = series.get(*index)?;
+            let measured = measured.unwrap_or_default();
             match (&self.function.measure, series.labels.last()) {
                 (IntervalAggregation::Histogram(_), Some((_, SeriesLabelValue::Double(end)))) => {
                     (measured <= *end).then_some(end - measured)
@@ -359,9 +361,10 @@ fn split_range(range: TimeRange, count: u64) -> Vec<TimeRange> {
     let mut start = range.start.0;
     while start <= range.end.0 {
         let is_last = parts.len() as u64 + 1 >= count;
-        let end = match is_last {
-            true => range.end.0,
-            false => range.end.0.min(start.saturating_add(length - 1)),
+        let end = if is_last {
+            range.end.0
+        } else {
+            range.end.0.min(start.saturating_add(length - 1))
         };
         parts.push(TimeRange::new(UnixNanos(start), UnixNanos(end)));
         let Some(next) = end.checked_add(1) else { break };

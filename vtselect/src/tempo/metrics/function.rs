@@ -169,7 +169,8 @@ impl OverTimeFunction {
             keys.extend(columns.map(|column| (key(column), MetricsKeyPart::Label(label))));
         }
         if self.extrapolates {
-            let (column, bucket) = (Column::Field(SpanField::TraceState), Some(SAMPLING_BUCKETS));
+            let column = Column::Field(SpanField::TraceState);
+            let bucket = Some(SAMPLING_BUCKETS);
             keys.push((GroupKey { column, bucket }, MetricsKeyPart::Sampling));
         }
         let (by, parts) = keys.into_iter().unzip();
@@ -179,7 +180,8 @@ impl OverTimeFunction {
             condition,
         };
         let mut functions = vec![function(FunctionKind::Count, Vec::new(), None)];
-        let (mut previous_missing, mut value_conditions) = (SpanFilter::All, Vec::new());
+        let mut previous_missing = SpanFilter::All;
+        let mut value_conditions = Vec::new();
         for column in measured {
             let exists = SpanFilter::Test(column.clone(), Predicate::Exists);
             let condition = std::mem::replace(&mut previous_missing, SpanFilter::All).and(has_number_filter(&column));
@@ -193,9 +195,10 @@ impl OverTimeFunction {
         if let [_, only] = functions.as_mut_slice() {
             only.condition = None;
         }
-        let filter = match value_conditions.is_empty() {
-            true => filter.clone(),
-            false => filter.clone().and(SpanFilter::any(value_conditions)),
+        let filter = if value_conditions.is_empty() {
+            filter.clone()
+        } else {
+            filter.clone().and(SpanFilter::any(value_conditions))
         };
         Some((filter, QueryShape::Aggregate(AggregateQuery { by, functions }), parts))
     }

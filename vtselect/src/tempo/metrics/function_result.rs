@@ -49,7 +49,8 @@ impl MetricsFunctionResult {
         let fetches = functions
             .into_iter()
             .map(|call| Self::fetch(session, tenant, call, request));
-        let (mut all, mut stats) = (Vec::new(), ScanStats::default());
+        let mut all = Vec::new();
+        let mut stats = ScanStats::default();
         for (result, function_stats) in try_join_all(fetches).await? {
             stats.add(&function_stats);
             all.push(result);
@@ -67,9 +68,10 @@ impl MetricsFunctionResult {
         if let MetricsFunction::Compare(selection, numbers) = parsed_function {
             let function = Arc::new(CompareFunction::new(stages, selection, numbers, request)?);
             let runner = ComparePlanRunner::new(session);
-            return match function.needs_traces() {
-                true => runner.run_trace_level(tenant, function).await,
-                false => runner.run_span_level(tenant, function).await,
+            return if function.needs_traces() {
+                runner.run_trace_level(tenant, function).await
+            } else {
+                runner.run_span_level(tenant, function).await
             };
         }
         let function = Arc::new(OverTimeFunction::new(call, request)?.ok_or_else(TempoApiError::unexpected)?);
@@ -186,13 +188,14 @@ impl<'a> ComparePlanRunner<'a> {
         tenant: TenantId,
         function: Arc<CompareFunction>,
     ) -> Result<(MetricsFunctionResult, ScanStats), TempoApiError> {
-        let values = match function.is_over_time() {
-            true => match self.fetch_groups(function.value_counts_over_time_plan(tenant)).await {
+        let values = if function.is_over_time() {
+            match self.fetch_groups(function.value_counts_over_time_plan(tenant)).await {
                 // Storage nodes of earlier releases do not support this plan, and need two queries.
                 Err(QueryError::Invalid(_)) => self.fetch_groups(function.value_counts_plan(tenant)).await?,
                 values => values?,
-            },
-            false => self.fetch_groups(function.value_counts_plan(tenant)).await?,
+            }
+        } else {
+            self.fetch_groups(function.value_counts_plan(tenant)).await?
         };
         let (mut counts, missing) = self.decode_counts(&function, values, BTreeSet::new()).await?;
         if !missing.is_empty() {
@@ -213,12 +216,11 @@ impl<'a> ComparePlanRunner<'a> {
         let rare = function.rare_attributes(&all_fields);
         let (fields, uncounted) = CompareFunction::countable_fields(&all_fields, &rare);
         drop(all_fields);
-        let values = match fields.is_empty() {
-            true => AggregateGroups::default(),
-            false => {
-                self.fetch_weighted_groups(&function, function.trace_counts_plan(tenant, fields))
-                    .await?
-            }
+        let values = if fields.is_empty() {
+            AggregateGroups::default()
+        } else {
+            self.fetch_weighted_groups(&function, function.trace_counts_plan(tenant, fields))
+                .await?
         };
         let (mut counts, missing) = self.decode_counts(&function, values, rare).await?;
         if !missing.is_empty() {
@@ -247,7 +249,8 @@ impl<'a> ComparePlanRunner<'a> {
                 None
             }
             groups => {
-                let (groups, function) = (groups?, function.clone());
+                let groups = groups?;
+                let function = function.clone();
                 Some(
                     self.session
                         .run_on_pool(move || function.apply_sampling_weights(groups))
@@ -269,7 +272,8 @@ impl<'a> ComparePlanRunner<'a> {
         function: &Arc<CompareFunction>,
         plan: QueryPlan,
     ) -> Result<AggregateGroups, TempoApiError> {
-        let (groups, function) = (self.fetch_groups(plan).await?, function.clone());
+        let groups = self.fetch_groups(plan).await?;
+        let function = function.clone();
         Ok(self
             .session
             .run_on_pool(move || function.apply_sampling_weights(groups))

@@ -128,7 +128,8 @@ impl OverTimeFunction {
     ) -> Result<(Vec<TraceQlSeries>, bool), QueryError> {
         // Reserve memory for moving the states and for one cell index per group.
         reserve(groups.shallow_bytes())?;
-        let (mut table, mut cell_indices) = (SeriesCellTable::default(), Vec::with_capacity(groups.len()));
+        let mut table = SeriesCellTable::default();
+        let mut cell_indices = Vec::with_capacity(groups.len());
         for group in 0..groups.len() {
             maybe_yield()?;
             cell_indices.push(table.cell_index(self.classify_group(&groups, group, key_parts)));
@@ -202,7 +203,9 @@ impl OverTimeFunction {
         group: usize,
         key_parts: &[MetricsKeyPart],
     ) -> Option<(Vec<SeriesLabel>, usize, f64)> {
-        let (mut interval, mut bucket, mut span_weight) = (0, None, 1.0);
+        let mut interval = 0;
+        let mut bucket = None;
+        let mut span_weight = 1.0;
         let mut values = vec![GroupKeyValue::Missing; self.by.len()];
         for (part, value) in key_parts.iter().zip(groups.key(group)) {
             match part {
@@ -366,9 +369,10 @@ impl OverTimeFunction {
 
     /// Converts a measured value to the unit of the response, which is seconds for durations.
     pub(super) fn to_output_unit(&self, number: f64) -> f64 {
-        match self.measures_duration() {
-            true => number / NANOS_PER_SECOND,
-            false => number,
+        if self.measures_duration() {
+            number / NANOS_PER_SECOND
+        } else {
+            number
         }
     }
 }

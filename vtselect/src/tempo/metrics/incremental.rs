@@ -113,7 +113,8 @@ impl SentSeriesState {
     /// Builds the messages for one subrange, with the fill values that a single response would have. Series sent
     /// earlier are filled in this subrange, and new series are filled in the subranges already sent.
     fn build_messages(&mut self, mut result: MetricsQueryResult) -> Result<Vec<QueryRangeResponse>, QueryError> {
-        let (current_len, later) = (result.intervals.len(), self.intervals.map_or(0, |later| later.len()));
+        let current_len = result.intervals.len();
+        let later = self.intervals.map_or(0, |later| later.len());
         let found = std::mem::take(&mut result.series).into_iter();
         let (known, mut new): (Vec<TraceQlSeries>, Vec<TraceQlSeries>) =
             found.partition(|series| self.series.contains(&series.labels));

@@ -87,7 +87,8 @@ impl MetricsIntervals {
     /// Splits the intervals into at most `max_parts` parts, oldest first. Each part except the last is half as long as
     /// the previous one.
     pub fn split_by_halving(self, max_parts: usize) -> Vec<Self> {
-        let (mut parts, mut rest) = (Vec::new(), self);
+        let mut parts = Vec::new();
+        let mut rest = self;
         while parts.len() + 1 < max_parts && rest.len() > 1 {
             let middle = rest.timestamp(rest.len().div_ceil(2) - 1);
             parts.push(Self { end: middle, ..rest });
@@ -104,9 +105,10 @@ impl MetricsIntervals {
 
     /// Returns the number of intervals.
     pub fn len(&self) -> usize {
-        match self.is_instant {
-            true => 1,
-            false => (self.end.saturating_sub(self.start) / self.step) as usize,
+        if self.is_instant {
+            1
+        } else {
+            (self.end.saturating_sub(self.start) / self.step) as usize
         }
     }
 
@@ -117,9 +119,10 @@ impl MetricsIntervals {
 
     /// Returns the timestamp of an interval, which is its end.
     pub fn timestamp(&self, interval: usize) -> u64 {
-        match self.is_instant {
-            true => self.end,
-            false => self.start + (interval as u64 + 1) * self.step,
+        if self.is_instant {
+            self.end
+        } else {
+            self.start + (interval as u64 + 1) * self.step
         }
     }
 

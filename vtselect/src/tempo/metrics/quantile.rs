@@ -29,7 +29,8 @@ pub(super) fn weighted_quantiles(parts: &[WeightedQuantileState<'_>], fractions:
     numbers.sort_by(|(a, _), (b, _)| a.total_cmp(b));
     let total_weight: f64 = numbers.iter().map(|(_, weight)| weight).sum();
     let quantile_at = |fraction: &f64| {
-        let (target, mut cumulative) = (total_weight * fraction * ROUNDING_CORRECTION, 0.0);
+        let target = total_weight * fraction * ROUNDING_CORRECTION;
+        let mut cumulative = 0.0;
         let found = numbers.iter().find(|(_, weight)| {
             cumulative += weight;
             cumulative >= target
@@ -63,7 +64,8 @@ mod tests {
 
     #[test]
     fn weights_shift_quantiles() {
-        let (few, many) = (quantile_state([10, 20]), quantile_state([1, 2, 3, 4]));
+        let few = quantile_state([10, 20]);
+        let many = quantile_state([1, 2, 3, 4]);
         let quantiles =
             |weight, count| weighted_quantiles(&[(&few, 2, weight), (&many, count, 1.0)], &[0.0, 0.5, 0.6, 1.0]);
         assert_eq!(quantiles(1.0, 4), [1.0, 3.0, 4.0, 20.0]);

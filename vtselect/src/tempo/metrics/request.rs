@@ -58,22 +58,22 @@ impl TempoMetricsRequest {
         };
         let (start, end) = parse_time_range(call)?;
         let is_instant = kind == MetricsQueryKind::Instant || call.params.get("instant") == Some("true");
-        let intervals = match is_instant {
-            true => MetricsIntervals::instant(start, end).without_start(),
-            false => {
-                let step = call.params.get("step").map(parse_step).transpose()?;
-                let step = step.unwrap_or_else(|| default_step(end - start));
-                MetricsIntervals::for_range_query(start, end, step, UnixNanos::now().0)
-                    .map_err(TempoApiError::bad_request)?
-            }
+        let intervals = if is_instant {
+            MetricsIntervals::instant(start, end).without_start()
+        } else {
+            let step = call.params.get("step").map(parse_step).transpose()?;
+            let step = step.unwrap_or_else(|| default_step(end - start));
+            MetricsIntervals::for_range_query(start, end, step, UnixNanos::now().0)
+                .map_err(TempoApiError::bad_request)?
         };
         let limit_param = |name, default| {
             let number = call.integer(name, 0, usize::MAX)?;
             Ok::<_, TempoApiError>(number.filter(|number| *number > 0).unwrap_or(default))
         };
-        let max_exemplars = match is_instant {
-            true => 0,
-            false => max_exemplars_from_hints(&query.hints, limit_param("exemplars", MAX_EXEMPLARS)?)?,
+        let max_exemplars = if is_instant {
+            0
+        } else {
+            max_exemplars_from_hints(&query.hints, limit_param("exemplars", MAX_EXEMPLARS)?)?
         };
         Ok(Self {
             metrics,
@@ -140,11 +140,12 @@ fn parse_time_range(call: &TempoCall) -> Result<(u64, u64), TempoApiError> {
     let since = since.map_err(|_| TempoApiError::bad_request("since: expected a duration above 0"))?;
     let since = since.unwrap_or(DEFAULT_RANGE_NANOS);
     let start = parse_time(call, "start")?.unwrap_or_else(|| end.saturating_sub(since));
-    match start < end {
-        true => Ok((start, end)),
-        false => Err(TempoApiError::bad_request(format!(
+    if start < end {
+        Ok((start, end))
+    } else {
+        Err(TempoApiError::bad_request(format!(
             "start must be before end, got start={start} and end={end} in nanoseconds"
-        ))),
+        )))
     }
 }
 

@@ -53,7 +53,8 @@ async fn get_bytes(router: &Router, path: &str, params: &[(&str, &str)], accept:
 
 /// Runs a range query over one minute from [`START`], with a step of ten seconds.
 async fn query_range(router: &Router, query: &str, extra_params: &[(&str, &str)]) -> (u16, String) {
-    let (start, end) = ((START / SECOND).to_string(), (START / SECOND + 60).to_string());
+    let start = (START / SECOND).to_string();
+    let end = (START / SECOND + 60).to_string();
     let mut params = vec![("q", query), ("start", &start), ("end", &end), ("step", "10s")];
     params.extend(extra_params);
     let (status, body) = get_bytes(router, "query_range", &params, "application/json").await;
@@ -118,7 +119,8 @@ fn shop_spans() -> Vec<Span> {
         kind: SpanKind::SERVER,
         ..with_service("shop", span(number, seconds, 200))
     };
-    let (first, second) = (root(1, 5), root(2, 25));
+    let first = root(1, 5);
+    let second = root(2, 25);
     let query = |parent: &Span, number, seconds| Span {
         name: "select".into(),
         kind: SpanKind::CLIENT,
@@ -175,7 +177,8 @@ async fn traces_drilldown_queries_are_supported() {
         nonzero_samples(&quantile, "span.db.system=nil,p=0.9"),
         [(1, 0.2), (3, 0.2)]
     );
-    let (start, end) = (START + 20 * SECOND, START + 30 * SECOND);
+    let start = START + 20 * SECOND;
+    let end = START + 30 * SECOND;
     let compare = format!("{{true}} | compare({{status = error}}, 10, {start}, {end})");
     let compare = query_range_json(&router, &compare, &[]).await;
     assert_eq!(
@@ -243,7 +246,8 @@ async fn adjacent_instant_queries_count_each_span_once() {
     let mut counts = Vec::new();
     for seconds in [0, 10, 20] {
         let time = |seconds: u64| (START / SECOND + seconds).to_string();
-        let (start, end) = (time(seconds), time(seconds + 10));
+        let start = time(seconds);
+        let end = time(seconds + 10);
         let params = [("q", "{ } | count_over_time()"), ("start", &start), ("end", &end)];
         let (_, body) = get_bytes(&router, "query", &params, "*/*").await;
         let response: Value = serde_json::from_slice(&body).unwrap();
@@ -337,7 +341,8 @@ async fn max_series_keeps_the_largest_series() {
 #[tokio::test]
 async fn responses_match_the_tempo_format() {
     let router = router(&shop_spans()).await;
-    let (start, end) = (START.to_string(), (START + 60 * SECOND).to_string());
+    let start = START.to_string();
+    let end = (START + 60 * SECOND).to_string();
     let params = [("q", "{ } | rate() by (name)"), ("start", &start), ("end", &end)];
     let (status, body) = get_bytes(&router, "query_range", &params, "application/protobuf").await;
     let message = QueryRangeResponse::decode(body.as_slice()).unwrap();

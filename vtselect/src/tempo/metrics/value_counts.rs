@@ -101,7 +101,9 @@ impl CompareValueCounts {
         time_series
             .iter_mut()
             .for_each(|run| run.collapse_unless_listed(&missing));
-        let (uncounted, overall, bucketed) = (uncounted_fields(&totals), sum_runs(&totals), sum_runs(&time_series));
+        let uncounted = uncounted_fields(&totals);
+        let overall = sum_runs(&totals);
+        let bucketed = sum_runs(&time_series);
         let has_more = |values: &BTreeMap<Option<Vec<u8>>, [u64; 2]>| {
             let values = || values.iter().filter(|(value, _)| value.is_some());
             values().filter(|(_, [baseline, _])| *baseline > 0).count() > max_values
@@ -145,7 +147,8 @@ impl CompareValueCounts {
 
     /// Splits `groups` into runs without a timestamp, which are assigned to the first interval, and runs with one.
     fn split_into_runs<'g>(&self, groups: &'g AggregateGroups) -> (Vec<ValueGroupRun<'g>>, Vec<ValueGroupRun<'g>>) {
-        let (mut untimed, mut timed) = (Vec::<ValueGroupRun<'g>>::new(), Vec::new());
+        let mut untimed = Vec::<ValueGroupRun<'g>>::new();
+        let mut timed = Vec::new();
         for DifferenceCount {
             category,
             time,
@@ -243,7 +246,8 @@ fn sum_runs(runs: &[ValueGroupRun<'_>]) -> FieldValueTotals {
             DifferenceCategory::Other(column) => (column, None),
             DifferenceCategory::All | DifferenceCategory::TooMany(_) => continue,
         };
-        let (field_totals, [baseline, selection]) = (sums.entry(column.clone()).or_default(), run.span_counts());
+        let field_totals = sums.entry(column.clone()).or_default();
+        let [baseline, selection] = run.span_counts();
         for value in value.into_iter().chain([None]) {
             let [baseline_total, selection_total] = field_totals.entry(value).or_default();
             *baseline_total += baseline;
@@ -271,7 +275,8 @@ mod tests {
     }
 
     fn query() -> DifferencesQuery {
-        let (selection, time) = (SpanFilter::None, intervals().bucket());
+        let selection = SpanFilter::None;
+        let time = intervals().bucket();
         DifferencesQuery { selection, time }
     }
 
@@ -284,7 +289,8 @@ mod tests {
             filter: SpanFilter::All,
             shape,
         };
-        let (mut all, mut seconds) = (query().empty_groups(), (101..).step_by(4));
+        let mut all = query().empty_groups();
+        let mut seconds = (101..).step_by(4);
         for users in stores {
             let span = |(user, second): (char, u64)| Span {
                 name: "GET".into(),

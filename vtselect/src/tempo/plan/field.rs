@@ -62,9 +62,10 @@ fn compile_comparison(left: &FieldExpr, op: CompareOp, right: &FieldExpr) -> Spa
     }
     match (compile_operand(left, right), compile_operand(right, left)) {
         (SpanExpr::Value(left), SpanExpr::Value(right)) => {
-            match op.evaluate(&ColumnValue::Attr(&left), &ColumnValue::Attr(&right)) {
-                true => SpanFilter::All,
-                false => SpanFilter::None,
+            if op.evaluate(&ColumnValue::Attr(&left), &ColumnValue::Attr(&right)) {
+                SpanFilter::All
+            } else {
+                SpanFilter::None
             }
         }
         (left, right) => SpanFilter::compare(left, op, right),
@@ -128,9 +129,10 @@ const REGEX_METACHARACTERS: &str = r"\.+*?()[]{}^$";
 /// Compiles a regex that must match the whole string. An alternation of literals, as Grafana generates, becomes a set
 /// lookup.
 fn compile_pattern(pattern: &str) -> Result<TextMatch, RegexpError> {
-    Ok(match pattern.contains(|c| REGEX_METACHARACTERS.contains(c)) {
-        true => TextMatch::Regex(format!("^(?s:{})$", to_regex(pattern)?).into()),
-        false => TextMatch::In(pattern.split('|').map(Arc::from).collect()),
+    Ok(if pattern.contains(|c| REGEX_METACHARACTERS.contains(c)) {
+        TextMatch::Regex(format!("^(?s:{})$", to_regex(pattern)?).into())
+    } else {
+        TextMatch::In(pattern.split('|').map(Arc::from).collect())
     })
 }
 
@@ -194,9 +196,10 @@ pub(super) fn compile_attribute(attribute: &TraceQlAttribute) -> SpanExpr {
         AttributeName::Key(AttributeScope::Link, key) => Column::link(key.clone()).into(),
         AttributeName::Key(AttributeScope::Instrumentation, key) => Column::scope(key.clone()).into(),
     };
-    match attribute.on_parent {
-        true => SpanExpr::Parent(expr.into()),
-        false => expr,
+    if attribute.on_parent {
+        SpanExpr::Parent(expr.into())
+    } else {
+        expr
     }
 }
 

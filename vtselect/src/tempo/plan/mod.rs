@@ -238,7 +238,8 @@ impl TraceQlPlanner {
         Ok(match scalar {
             ast::SpansetScalarExpr::Value(constant) => SpanSetScalar::Value(field::literal_value(constant)),
             ast::SpansetScalarExpr::Arithmetic(op, sides) => {
-                let (left, mut right) = (self.plan_scalar(&sides.0)?, self.plan_scalar(&sides.1)?);
+                let left = self.plan_scalar(&sides.0)?;
+                let mut right = self.plan_scalar(&sides.1)?;
                 if field::needs_float_division(*op, [sides.0.static_type(), sides.1.static_type()]) {
                     right = SpanSetScalar::Arithmetic(
                         ArithmeticOp::Multiply,

@@ -66,7 +66,8 @@ impl ProjectionCollector {
         if self.related.is_empty() {
             return self.add(attribute);
         }
-        let (mut key, mut value) = (attribute.key().to_string(), compile_attribute(attribute));
+        let mut key = attribute.key().to_string();
+        let mut value = compile_attribute(attribute);
         for (relation, side_filter) in self.related.iter().rev() {
             key = format!("{}.{key}", left_side_name(*relation));
             value = SpanExpr::Related(*relation, Box::new((side_filter.clone(), value)));

@@ -106,7 +106,8 @@ async fn partial_responses_report_incomplete_jobs() {
     ] {
         let response = get_json(&apis.http, path).await;
         let metrics = &response["metrics"];
-        let (done, all) = (metrics["completedJobs"].as_u64(), metrics["totalJobs"].as_u64());
+        let done = metrics["completedJobs"].as_u64();
+        let all = metrics["totalJobs"].as_u64();
         assert!(done < all, "{path}: {response}");
     }
 }

@@ -40,7 +40,8 @@ async fn trace_subset_includes_requested_ancestors_and_descendants() {
 #[tokio::test]
 async fn two_traces_are_compared() {
     let start = UnixNanos::now().0 - 60_000 * MILLI;
-    let (mut spans, mut other) = (cart_trace(start), cart_trace(start));
+    let mut spans = cart_trace(start);
+    let mut other = cart_trace(start);
     other.pop();
     other[1].end = UnixNanos(other[1].end.0 + 400 * MILLI);
     other[1].attributes.clear();

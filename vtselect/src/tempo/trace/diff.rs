@@ -119,7 +119,8 @@ pub(in super::super) struct TraceDiffWarning {
 
 /// Returns the changes from `base` to `other`.
 pub(in super::super) fn diff_traces(base: &Trace, other: &Trace) -> TracePatch {
-    let (before, after) = (DiffSpanForest::new(base), DiffSpanForest::new(other));
+    let before = DiffSpanForest::new(base);
+    let after = DiffSpanForest::new(other);
     let pairs = match_spans(&before, &after);
     let mut patch = TracePatch {
         version: "trace-patch-v0",
@@ -137,7 +138,8 @@ pub(in super::super) fn diff_traces(base: &Trace, other: &Trace) -> TracePatch {
         warnings: Vec::new(),
     };
     let mut path_budget = MAX_TOTAL_PATH_LEN;
-    let (mut base_matched, mut other_matched) = (vec![false; base.spans.len()], vec![false; other.spans.len()]);
+    let mut base_matched = vec![false; base.spans.len()];
+    let mut other_matched = vec![false; other.spans.len()];
     for (base_index, other_index) in pairs {
         if let (Some(base_matched), Some(other_matched)) =
             (base_matched.get_mut(base_index), other_matched.get_mut(other_index))
@@ -163,7 +165,8 @@ fn trace_info(trace: &Trace) -> DiffedTraceInfo {
 
 impl TracePatch {
     fn record_pair(&mut self, (old, new): (&Span, &Span), locate: impl FnOnce() -> Option<DiffSpanLocation>) {
-        let (fields, attributes) = (field_changes(old, new), attribute_changes(old, new));
+        let fields = field_changes(old, new);
+        let attributes = attribute_changes(old, new);
         let events = count_event_changes(old, new);
         if fields.is_empty() && attributes.is_empty() && events == 0 {
             return;
@@ -266,7 +269,8 @@ impl<'t> DiffSpanForest<'t> {
 
 /// Returns the index pairs of matching spans.
 fn match_spans(before: &DiffSpanForest<'_>, after: &DiffSpanForest<'_>) -> Vec<(usize, usize)> {
-    let (mut pairs, mut next) = (Vec::new(), 0);
+    let mut pairs = Vec::new();
+    let mut next = 0;
     pair_siblings(before, after, (&before.roots, &after.roots), &mut pairs);
     while let Some((base_index, other_index)) = pairs.get(next).copied() {
         next += 1;
@@ -300,12 +304,14 @@ fn pair_siblings(
 
 fn field_changes(old: &Span, new: &Span) -> Vec<SpanChange> {
     let mut changes = Vec::new();
-    let (before, after) = (old.duration_nanos(), new.duration_nanos());
+    let before = old.duration_nanos();
+    let after = new.duration_nanos();
     if before.abs_diff(after) > DURATION_TOLERANCE_NANOS.max(before.max(after) / DURATION_TOLERANCE_DIVISOR) {
         changes.push(field_change("duration_nanos", before.into(), after.into()));
     }
     if old.status_code != new.status_code {
-        let (before, after) = (otlp_status_name(old.status_code), otlp_status_name(new.status_code));
+        let before = otlp_status_name(old.status_code);
+        let after = otlp_status_name(new.status_code);
         changes.push(field_change("status", before.into(), after.into()));
     }
     changes
@@ -327,7 +333,8 @@ fn attribute_changes(old: &Span, new: &Span) -> Vec<SpanChange> {
             .map(|attribute| (attribute.key.to_string(), attribute.value.to_json()))
             .collect()
     };
-    let (mut before, after) = (values(old), values(new));
+    let mut before = values(old);
+    let after = values(new);
     let mut changes = Vec::new();
     for (key, after) in after {
         match before.remove(&key) {

@@ -42,18 +42,15 @@ struct ServiceDiffSummary {
 
 /// Returns the summary in the `trace-summary-v0-native` format.
 pub(in super::super) fn summarize_diff(base: &Trace, other: &Trace, patch: &TracePatch) -> Value {
-    let (before, after) = (trace_totals(base), trace_totals(other));
+    let before = trace_totals(base);
+    let after = trace_totals(other);
     let services = changed_services(base, other, patch);
     let names: BTreeSet<&str> = services.iter().map(|service| &*service.name).collect();
     let stats = &patch.stats;
-    let (spans, errors) = (
-        after.span_count - before.span_count,
-        after.error_span_count - before.error_span_count,
-    );
-    let (latency, sum) = (
-        after.duration_ms - before.duration_ms,
-        after.sum_span_duration_ms - before.sum_span_duration_ms,
-    );
+    let spans = after.span_count - before.span_count;
+    let errors = after.error_span_count - before.error_span_count;
+    let latency = after.duration_ms - before.duration_ms;
+    let sum = after.sum_span_duration_ms - before.sum_span_duration_ms;
     let matched_ratio = |span_count: i64| {
         if span_count > 0 {
             stats.matched_spans as f64 / span_count as f64
@@ -147,7 +144,8 @@ fn changed_services(base: &Trace, other: &Trace, patch: &TracePatch) -> Vec<Serv
         service.removed += 1;
         service.resolved_errors += usize::from(removed.span.status == "STATUS_CODE_ERROR");
     }
-    let (before, after) = (duration_by_service(base), duration_by_service(other));
+    let before = duration_by_service(base);
+    let after = duration_by_service(other);
     for name in before.keys().chain(after.keys()) {
         let time = |times: &BTreeMap<String, i64>| times.get(name).copied().unwrap_or_default();
         let change = time(&after) - time(&before);

@@ -106,9 +106,10 @@ fn attribute_member(attribute: &Attribute) -> (String, Value) {
 }
 
 fn compact_number(number: f64) -> Value {
-    match number.fract() == 0.0 {
-        true => Value::from(number as u64),
-        false => Value::from(number),
+    if number.fract() == 0.0 {
+        Value::from(number as u64)
+    } else {
+        Value::from(number)
     }
 }
 

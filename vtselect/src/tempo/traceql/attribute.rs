@@ -120,9 +120,10 @@ impl TraceQlAttribute {
             AttributeName::Key(_, key) => key.clone(),
             AttributeName::Intrinsic(_, text) => (*text).into(),
         };
-        match self.on_parent {
-            true => format!("parent.{key}").into(),
-            false => key,
+        if self.on_parent {
+            format!("parent.{key}").into()
+        } else {
+            key
         }
     }
 

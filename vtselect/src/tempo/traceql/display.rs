@@ -251,9 +251,10 @@ impl Display for TraceQlAttribute {
                     ("", true) => {}
                     (scope, _) => write!(f, "{scope}.")?,
                 }
-                match key.contains(|c| ends_name(c) || matches!(c, '"' | '\\')) {
-                    true => write!(f, "\"{}\"", key.replace('\\', "\\\\").replace('"', "\\\"")),
-                    false => f.write_str(key),
+                if key.contains(|c| ends_name(c) || matches!(c, '"' | '\\')) {
+                    write!(f, "\"{}\"", key.replace('\\', "\\\\").replace('"', "\\\""))
+                } else {
+                    f.write_str(key)
                 }
             }
         }

@@ -46,7 +46,8 @@ pub(super) fn ends_name(c: char) -> bool {
 
 /// Returns all tokens with their byte offsets. The last one is [`TraceQlToken::End`].
 pub(super) fn tokenize(text: &str) -> Result<Vec<(usize, TraceQlToken)>, RawParseError> {
-    let (mut lexer, mut tokens) = (TraceQlLexer { text, offset: 0 }, Vec::new());
+    let mut lexer = TraceQlLexer { text, offset: 0 };
+    let mut tokens = Vec::new();
     loop {
         lexer.skip_trivia()?;
         let offset = lexer.offset;
@@ -177,9 +178,10 @@ impl<'t> TraceQlLexer<'t> {
                 .ok_or_else(|| RawParseError::expected(start, "a number, or a duration such as 1.5s or 200ms", text))?;
             return Ok(TraceQlToken::Literal(TraceQlLiteral::Duration(nanos)));
         }
-        let literal = match is_integer {
-            true => number.parse().ok().map(TraceQlLiteral::Int),
-            false => number.parse().ok().map(TraceQlLiteral::Float),
+        let literal = if is_integer {
+            number.parse().ok().map(TraceQlLiteral::Int)
+        } else {
+            number.parse().ok().map(TraceQlLiteral::Float)
         };
         let literal =
             literal.ok_or_else(|| RawParseError::syntax(start, format!("{number} is not a valid 64-bit number")))?;
@@ -261,12 +263,13 @@ impl<'t> TraceQlLexer<'t> {
                 c => key.push(c),
             }
         }
-        match key.is_empty() {
-            true => Err(RawParseError::syntax(
+        if key.is_empty() {
+            Err(RawParseError::syntax(
                 start,
                 "expected the name of an attribute after the dot",
-            )),
-            false => Ok(key),
+            ))
+        } else {
+            Ok(key)
         }
     }
 
@@ -304,7 +307,8 @@ const NANOS_PER_DAY: i64 = 86_400_000_000_000;
 
 /// Parses a Go duration, optionally preceded by years, weeks and days, into nanoseconds.
 fn parse_duration_literal(text: &str) -> Option<i64> {
-    let (mut days, mut rest) = (0i64, text);
+    let mut days = 0i64;
+    let mut rest = text;
     for (unit, days_per_unit) in [('y', 365), ('w', 7), ('d', 1)] {
         if let Some((count, remainder)) = rest.split_once(unit) {
             days = days.checked_add(count.parse::<i64>().ok()?.checked_mul(days_per_unit)?)?;

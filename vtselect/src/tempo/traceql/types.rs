@@ -123,12 +123,13 @@ impl FieldExpr {
 
     /// Fails if the expression is the same for all spans.
     pub(super) fn check_depends_on_spans(&self) -> Result<(), String> {
-        match self.depends_on_spans() {
-            true => Ok(()),
-            false => Err(format!(
+        if self.depends_on_spans() {
+            Ok(())
+        } else {
+            Err(format!(
                 "expected a span field or attribute, but {} is a constant",
                 quote_expr(self)
-            )),
+            ))
         }
     }
 }
@@ -148,7 +149,8 @@ impl SpansetScalarExpr {
 
 /// Fails if `operator` is not valid for the two operands.
 pub(super) fn check_binary_op(left: &FieldExpr, operator: FieldOperator, right: &FieldExpr) -> Result<(), String> {
-    let (a, b) = (left.static_type(), right.static_type());
+    let a = left.static_type();
+    let b = right.static_type();
     match operator {
         FieldOperator::Arithmetic(_) => left.check_number().and_then(|()| right.check_number()),
         FieldOperator::RegexMatch | FieldOperator::RegexNotMatch => check_pattern(left, right),
@@ -172,11 +174,13 @@ pub(super) fn check_binary_op(left: &FieldExpr, operator: FieldOperator, right: 
 
 /// Returns the error message for a comparison of incompatible types.
 fn type_mismatch_message(left: &FieldExpr, right: &FieldExpr) -> String {
-    let (a, b) = (left.static_type(), right.static_type());
+    let a = left.static_type();
+    let b = right.static_type();
     if let Some(reason) = quoted_keyword_message(a, right).or_else(|| quoted_keyword_message(b, left)) {
         return reason;
     }
-    let (left, right) = (quote_expr(left), quote_expr(right));
+    let left = quote_expr(left);
+    let right = quote_expr(right);
     format!(
         "{left} is {}, and {right} is {}: they can never be equal",
         a.description(),

@@ -76,9 +76,10 @@ impl MemoryDisk {
 
 impl MemoryDiskContents {
     fn check(&self) -> io::Result<()> {
-        match self.failing {
-            true => Err(io::Error::other("the disk was made to fail")),
-            false => Ok(()),
+        if self.failing {
+            Err(io::Error::other("the disk was made to fail"))
+        } else {
+            Ok(())
         }
     }
 
@@ -91,9 +92,10 @@ impl MemoryDiskContents {
             }
             self.synced = number;
         }
-        match last_batch <= self.synced {
-            true => Ok(()),
-            false => Err(io::Error::other("lost in a crash")),
+        if last_batch <= self.synced {
+            Ok(())
+        } else {
+            Err(io::Error::other("lost in a crash"))
         }
     }
 }

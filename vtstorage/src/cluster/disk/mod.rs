@@ -90,8 +90,9 @@ pub(super) async fn read_blocking<T: Send + 'static>(
     disk: Arc<dyn MetaDisk>,
     read: impl FnOnce(Arc<dyn MetaDisk>) -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
-    match disk.is_memory() {
-        true => read(disk),
-        false => tokio::task::spawn_blocking(move || read(disk)).await?,
+    if disk.is_memory() {
+        read(disk)
+    } else {
+        tokio::task::spawn_blocking(move || read(disk)).await?
     }
 }

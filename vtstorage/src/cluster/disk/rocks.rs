@@ -96,12 +96,14 @@ impl RocksDisk {
         };
         let writes = db.get(WRITE_COUNT_KEY).map_err(to_io_error)?;
         let writes = writes.and_then(|writes| Some(u64::from_be_bytes(writes.try_into().ok()?)));
-        let (writes, synced_writes) = (writes.unwrap_or_default(), marker.map_or(0, |marker| marker.mark));
+        let writes = writes.unwrap_or_default();
+        let synced_writes = marker.map_or(0, |marker| marker.mark);
         if writes < synced_writes && mode != DBRecoveryMode::PointInTime {
             let message = format!("the last {} writes are missing from the WAL", synced_writes - writes);
             return Err(io::Error::new(io::ErrorKind::InvalidData, message));
         }
-        let (db, shutting_down) = (Arc::new(db), Arc::new(AtomicBool::default()));
+        let db = Arc::new(db);
+        let shutting_down = Arc::new(AtomicBool::default());
         let (jobs, job_receiver) = mpsc::channel();
         let writer = MetaDiskWriter {
             db: db.clone(),

@@ -124,7 +124,8 @@ impl Peer for RemotePeer {
     }
 
     async fn consensus(&self, message: ConsensusMessage) -> Result<Vec<u8>, PeerError> {
-        let (call, message) = (message.kind, raft_message_to_proto(message));
+        let call = message.kind;
+        let message = raft_message_to_proto(message);
         let mut client = self.connection()?.client.clone();
         let response = match call {
             RaftMessageKind::Append => client.append_entries(message).await,
@@ -163,13 +164,14 @@ impl Peer for RemotePeer {
             .forward(ForwardRequest { command })
             .await;
         let response = response.map_err(status_to_peer_error)?.into_inner();
-        match response.reply.is_empty() {
-            true => Ok(ForwardOutcome::NotLeader(
+        if response.reply.is_empty() {
+            Ok(ForwardOutcome::NotLeader(
                 Some(response.leader_addr).filter(|addr| !addr.is_empty()),
-            )),
-            false => serde_json::from_slice(&response.reply)
+            ))
+        } else {
+            serde_json::from_slice(&response.reply)
                 .map(ForwardOutcome::Done)
-                .map_err(invalid_json_error),
+                .map_err(invalid_json_error)
         }
     }
 

@@ -115,9 +115,10 @@ fn log_position_from_proto(message: &proto::Remembered) -> Result<LogPositionRep
 }
 
 fn decode_cluster_id(bytes: &[u8]) -> Result<Option<ClusterId>, InvalidPeerMessage> {
-    match bytes.is_empty() {
-        true => Ok(None),
-        false => Ok(Some(ClusterId(decode_id(bytes)?))),
+    if bytes.is_empty() {
+        Ok(None)
+    } else {
+        Ok(Some(ClusterId(decode_id(bytes)?)))
     }
 }
 

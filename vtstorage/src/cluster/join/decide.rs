@@ -130,7 +130,8 @@ mod tests {
 
     #[test]
     fn duplicate_node_id_is_reported() {
-        let (local, mut copy) = (node(1, &[1]), node(1, &[1]));
+        let local = node(1, &[1]);
+        let mut copy = node(1, &[1]);
         assert!(matches!(
             next_step(&local, std::slice::from_ref(&local), 1),
             JoinStep::Bootstrap { .. }

@@ -62,9 +62,10 @@ pub(super) async fn probe_addrs(core: &ClusterCore, addrs: BTreeMap<String, Stri
     let mut results = PeerProbeResults::default();
     for (addr, name, response) in join_all(addrs.into_iter().map(probe)).await {
         let is_own = core.info.addr == name || core.info.addr == addr;
-        let label = match name == addr {
-            true => name,
-            false => format!("{name} at {addr}"),
+        let label = if name == addr {
+            name
+        } else {
+            format!("{name} at {addr}")
         };
         match response {
             Ok(Ok(introduction)) => drop(results.responses.insert(addr, introduction)),

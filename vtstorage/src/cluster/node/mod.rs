@@ -64,7 +64,8 @@ impl ClusterNode {
     /// Fails if the disk fails.
     pub async fn start(params: ClusterNodeParams) -> io::Result<Self> {
         let switched_raft_group = forced_recovery::apply_pending_switch(&params.disk, &*params.peers).await?;
-        let (info, store) = (&params.info, &*params.store);
+        let info = &params.info;
+        let store = &*params.store;
         let rollback_check = check_for_rollback(&params.disk, &*params.peers, &params.discovery, info, store).await?;
         let load_records =
             |disk: Arc<dyn MetaDisk>| Ok((rejoin::load_pending_branch(&*disk)?, LogPositionTracker::load(&*disk)?));
@@ -213,9 +214,10 @@ impl ClusterNode {
             .propose(ClusterCommand::AcquireRemoteWriteLease(lease))
             .await
             .map_err(unavailable)?;
-        let state = match self.wait_for_version(result.applied.version, APPLY_TIMEOUT).await {
-            true => self.state(),
-            false => None,
+        let state = if self.wait_for_version(result.applied.version, APPLY_TIMEOUT).await {
+            self.state()
+        } else {
+            None
         };
         let behind = || WriteError::Unavailable("this node has not caught up with the cluster state".to_owned());
         state.map(|state| state.remote_write_lease).ok_or_else(behind)

@@ -31,7 +31,8 @@ impl ClusterNode {
             return;
         }
         core.lease.relinquish();
-        let (node, stopped) = (core.id(), true);
+        let node = core.id();
+        let stopped = true;
         let notify = async {
             let result = core
                 .proposer

@@ -99,7 +99,8 @@ mod tests {
 
     #[test]
     fn follower_that_lacks_acknowledged_entries_is_detected() {
-        let (tracker, node) = (FollowerAckTracker::default(), NodeId(2));
+        let tracker = FollowerAckTracker::default();
+        let node = NodeId(2);
         let entry = |index| Some(LogId::new(CommittedLeaderId::new(1, 1), index));
         let range = |term, prev, last| AppendRange {
             leader: Vote::new(term, 1),

@@ -122,7 +122,8 @@ impl RaftConsensus {
         let open = |disk: Arc<dyn MetaDisk>| Ok((RaftLogStore::open(disk.clone())?, ClusterStateMachine::open(disk)?));
         let (log, machine) = disk::read_blocking(disk, open).await?;
         let states = machine.states();
-        let (id, ack_tracker) = (identity.node().0, Arc::<FollowerAckTracker>::default());
+        let id = identity.node().0;
+        let ack_tracker = Arc::<FollowerAckTracker>::default();
         let network = RaftPeerNetwork {
             peers,
             identity,
@@ -300,9 +301,10 @@ impl RaftConsensus {
     }
 
     fn reject_during_transfer(&self) -> Result<(), ConsensusError> {
-        match self.transferring_leadership.load(Ordering::Relaxed) && self.view().is_leader {
-            true => Err(ConsensusError::NotLeader(None)),
-            false => Ok(()),
+        if self.transferring_leadership.load(Ordering::Relaxed) && self.view().is_leader {
+            Err(ConsensusError::NotLeader(None))
+        } else {
+            Ok(())
         }
     }
 

@@ -135,9 +135,10 @@ fn replace_lost_members(
     apply(state, &command)?;
     // Seal the old epoch: nodes that do not know the new owners yet must not have hints stored for the old ones.
     let has_new_epoch = state.as_ref().is_some_and(|state| state.epoch > old_epoch);
-    match has_new_epoch {
-        true => apply(state, &ClusterCommand::Seal { epoch: old_epoch }).map(|_| ()),
-        false => Ok(()),
+    if has_new_epoch {
+        apply(state, &ClusterCommand::Seal { epoch: old_epoch }).map(|_| ())
+    } else {
+        Ok(())
     }
 }
 

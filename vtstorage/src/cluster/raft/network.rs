@@ -139,14 +139,15 @@ impl RaftNetwork<TypeConfig> for RaftPeerConnection {
         let had_acked = self.ack_tracker.has_acked_prev(self.target, range);
         let response = self.send::<AppendEntriesResponse<u64>, RaftError<u64>>(RaftMessageKind::Append, body);
         let response = response.await?;
-        match self
+        if self
             .ack_tracker
             .record_response(self.target, range, had_acked, &response)
         {
-            true => Ok(response),
-            false => Err(unreachable(&PeerError::Rejected(
+            Ok(response)
+        } else {
+            Err(unreachable(&PeerError::Rejected(
                 "the node has lost Raft log entries that it had acknowledged".into(),
-            ))),
+            )))
         }
     }
 

@@ -91,7 +91,8 @@ impl RaftRpcAttempt<'_> {
 
     fn report_failure(&self, reason: &str) {
         if let Some(duration) = self.tracker.record_failure(self.node, Instant::now()) {
-            let (node, seconds) = (self.node, duration.as_secs());
+            let node = self.node;
+            let seconds = duration.as_secs();
             tracing::warn!(%node, addr = self.addr, why = reason, "the storage node has been unreachable for {seconds} s");
         }
     }
@@ -111,7 +112,9 @@ mod tests {
 
     #[test]
     fn only_long_outages_are_logged() {
-        let (tracker, node, start) = (ReachabilityTracker::default(), NodeId(1), Instant::now());
+        let tracker = ReachabilityTracker::default();
+        let node = NodeId(1);
+        let start = Instant::now();
         let after = |seconds| start + Duration::from_secs(seconds);
         let is_logged = |seconds| tracker.record_failure(node, after(seconds)).is_some();
         assert!((0..10).all(|second| !is_logged(second)), "it may be starting");

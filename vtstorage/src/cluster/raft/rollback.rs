@@ -79,9 +79,10 @@ pub(crate) fn put_next_vote(
 fn next_vote(own_id: NodeId, local_vote: Option<Vote>, peer_vote: Option<Vote>) -> Option<Vote> {
     let votes = local_vote.into_iter().chain(peer_vote);
     let newest = votes.max_by_key(|vote| (vote.leader_id.term, vote.committed))?;
-    Some(match newest.leader_id.voted_for() == Some(own_id.0) {
-        true => Vote::new(newest.leader_id.term.saturating_add(1), own_id.0),
-        false => newest,
+    Some(if newest.leader_id.voted_for() == Some(own_id.0) {
+        Vote::new(newest.leader_id.term.saturating_add(1), own_id.0)
+    } else {
+        newest
     })
 }
 

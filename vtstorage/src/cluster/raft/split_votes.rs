@@ -13,7 +13,8 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 /// After two consecutive candidacies, pauses this node's elections for up to `max_delay`. It still votes for other
 /// nodes meanwhile. Returns when Raft stops.
 pub(super) async fn stagger_elections(raft: Raft, max_delay: Duration) {
-    let (mut metrics, mut candidate_term) = (raft.server_metrics(), None);
+    let mut metrics = raft.server_metrics();
+    let mut candidate_term = None;
     while metrics.changed().await.is_ok() {
         let (id, term, state) = {
             let current = metrics.borrow_and_update();

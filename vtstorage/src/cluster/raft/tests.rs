@@ -93,7 +93,8 @@ fn raft_records_match_earlier_releases() {
 #[test]
 fn raft_messages_match_earlier_releases() {
     type RaftResponse<T> = Result<T, RaftError<u64>>;
-    let (vote, last) = (Vote::new(3, 1), Some(log_id_at(4)));
+    let vote = Vote::new(3, 1);
+    let last = Some(log_id_at(4));
     let entry = Entry {
         log_id: log_id_at(5),
         payload: EntryPayload::Blank,

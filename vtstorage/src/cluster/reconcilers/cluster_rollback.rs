@@ -43,7 +43,8 @@ impl ClusterRollbackReconciler {
             "spans are missing: the disks of all storage nodes were rolled back, and insert or select nodes have seen \
              a newer cluster state. Query results are marked as partial until you run `vtctl discard-lost-spans`"
         );
-        let (version, last_day) = (client_version, core.last_day());
+        let version = client_version;
+        let last_day = core.last_day();
         if let Err(error) = core
             .proposer
             .propose(ClusterCommand::ReportStateLoss { version, last_day })

@@ -27,14 +27,15 @@ pub(crate) async fn watch_own_departure(core: Arc<ClusterCore>) {
     while is_member.wait_for(|is_member| *is_member == Some(true)).await.is_ok()
         && is_member.wait_for(|is_member| *is_member == Some(false)).await.is_ok()
     {
-        match core.expected_to_remain() {
-            false => tracing::info!(
+        if core.expected_to_remain() {
+            tracing::warn!(
+                "this node was removed from the cluster while it was unreachable: it is rejoining as a new node"
+            )
+        } else {
+            tracing::info!(
                 "this node has left the cluster, and its data is no longer needed: you can stop and disable its \
                  service. If restarted, it joins as a new node"
-            ),
-            true => tracing::warn!(
-                "this node was removed from the cluster while it was unreachable: it is rejoining as a new node"
-            ),
+            )
         }
     }
 }

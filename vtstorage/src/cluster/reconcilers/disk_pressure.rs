@@ -26,13 +26,14 @@ impl DiskPressureReconciler {
                 state.member(node).is_some_and(|member| member.full)
             })?;
         let addr = state.member(node).map_or("", |member| member.addr.as_str());
-        match under_pressure {
-            true => tracing::warn!(
+        if under_pressure {
+            tracing::warn!(
                 %node,
                 addr,
                 "a storage node has too little free disk space for its share of the spans: moving its slots to other nodes"
-            ),
-            false => tracing::info!(%node, addr, "a storage node is assigned its share of the slots again"),
+            )
+        } else {
+            tracing::info!(%node, addr, "a storage node is assigned its share of the slots again")
         }
         Some(ClusterCommand::SetDiskPressure {
             node,
@@ -63,7 +64,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn brief_disk_pressure_moves_no_slots() {
         let mut reconciler = DiskPressureReconciler::default();
-        let (pressure, relief) = (Some((NodeId(1), true)), Some((NodeId(1), false)));
+        let pressure = Some((NodeId(1), true));
+        let relief = Some((NodeId(1), false));
         let not_full = |_| false;
         assert_eq!(reconciler.debounce(pressure, not_full), None);
         tokio::time::advance(DISK_PRESSURE_DEBOUNCE / 2).await;

@@ -204,9 +204,10 @@ async fn change_membership(
     }
     let removed = view.learners.iter().filter(|id| !state.members.contains_key(id));
     let removed: BTreeSet<NodeId> = removed.copied().collect();
-    match removed.is_empty() {
-        true => Ok(()),
-        false => core.consensus.remove_learners(&removed).await,
+    if removed.is_empty() {
+        Ok(())
+    } else {
+        core.consensus.remove_learners(&removed).await
     }
 }
 

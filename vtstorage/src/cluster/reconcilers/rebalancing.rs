@@ -92,7 +92,8 @@ impl RebalanceReconciler {
     fn cancel_stuck_transfers<'a>(&'a self, state: &'a ClusterState) -> impl Iterator<Item = ClusterCommand> + 'a {
         let is_stuck = |transfer: &&SlotTransfer| {
             let is_unhealthy = |node| self.unhealthy_for(node) >= CANCEL_TRANSFER_AFTER;
-            let (from, to) = (transfer.spec.from, transfer.spec.to);
+            let from = transfer.spec.from;
+            let to = transfer.spec.to;
             is_unhealthy(from) || is_unhealthy(to) || !state.in_sync(from)
         };
         let stuck = state.transfers.running.values().filter(is_stuck);
@@ -155,15 +156,14 @@ async fn remove_drained_nodes(core: &ClusterCore, state: &ClusterState) {
 /// hints for one node, it still accepts hints for others, including one that was already checked.
 async fn holds_no_hints(core: &ClusterCore, state: &ClusterState, holder: &ClusterMember) -> bool {
     for (target, _) in other_members(state, holder.id).chain(other_members(state, holder.id)) {
-        let counted = match holder.id == core.id() {
-            true => timeout(HINT_COUNT_TIMEOUT, count_hints(core, state, target)).await,
-            false => {
-                timeout(
-                    HINT_COUNT_TIMEOUT,
-                    count_hints(&*core.peers.peer_at(&holder.addr), state, target),
-                )
-                .await
-            }
+        let counted = if holder.id == core.id() {
+            timeout(HINT_COUNT_TIMEOUT, count_hints(core, state, target)).await
+        } else {
+            timeout(
+                HINT_COUNT_TIMEOUT,
+                count_hints(&*core.peers.peer_at(&holder.addr), state, target),
+            )
+            .await
         };
         if !matches!(counted, Ok(Ok(0))) {
             return false;

@@ -282,7 +282,8 @@ fn flags_update(core: &ClusterCore, known: &ClusterMember) -> Option<ClusterComm
 
 /// Returns a command if the store's pending disk limit differs from the one that the cluster has recorded.
 fn pending_limit_update(core: &ClusterCore, known: &ClusterMember) -> Option<ClusterCommand> {
-    let (pending, known) = (core.store.pending_limit(), known.pending.disk_limit);
+    let pending = core.store.pending_limit();
+    let known = known.pending.disk_limit;
     // The limit is confirmed, and the store is about to apply it.
     let is_settled =
         known.is_some_and(|known| known.is_accepted && pending.is_some_and(|pending| pending.limit == known.limit));

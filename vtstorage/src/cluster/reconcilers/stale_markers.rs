@@ -64,15 +64,14 @@ async fn nobody_holds_hints(core: &ClusterCore, state: &ClusterState, target: No
     let counts = other_members(state, target)
         .filter(|(id, _)| may_hold(*id))
         .map(|(id, addr)| async move {
-            let counted = match id == core.id() {
-                true => timeout(HINT_COUNT_TIMEOUT, holds_none(core, state, target, marker)).await,
-                false => {
-                    timeout(
-                        HINT_COUNT_TIMEOUT,
-                        holds_none(&*core.peers.peer_at(addr), state, target, marker),
-                    )
-                    .await
-                }
+            let counted = if id == core.id() {
+                timeout(HINT_COUNT_TIMEOUT, holds_none(core, state, target, marker)).await
+            } else {
+                timeout(
+                    HINT_COUNT_TIMEOUT,
+                    holds_none(&*core.peers.peer_at(addr), state, target, marker),
+                )
+                .await
             };
             matches!(counted, Ok(Ok(true)))
         });
@@ -85,17 +84,19 @@ async fn holds_none(
     target: NodeId,
     marker: StaleMarker,
 ) -> Result<bool, PeerError> {
-    match marker.closing {
-        true => peer.confirm_no_hints(target, marker.generation, state.version).await,
-        false => peer.hints_for(target).await.map(|hints| hints == 0),
+    if marker.closing {
+        peer.confirm_no_hints(target, marker.generation, state.version).await
+    } else {
+        peer.hints_for(target).await.map(|hints| hints == 0)
     }
 }
 
 async fn advance_marker(core: &ClusterCore, node: NodeId, marker: StaleMarker) {
     let generation = marker.generation;
-    let command = match marker.closing {
-        false => ClusterCommand::BeginClearStale { node, generation },
-        true => ClusterCommand::ClearStale { node, generation },
+    let command = if marker.closing {
+        ClusterCommand::ClearStale { node, generation }
+    } else {
+        ClusterCommand::BeginClearStale { node, generation }
     };
     match core.proposer.propose(command).await {
         Ok(_) if marker.closing => tracing::info!(%node, generation, "the node is in sync again"),

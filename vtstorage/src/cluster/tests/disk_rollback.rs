@@ -44,7 +44,8 @@ async fn target_of_lost_hints_is_repaired_from_other_replicas() {
     cluster.wait_until_in_sync().await;
     wait_for_state(cluster.node(0), ClusterState::tracks_hint_holders).await;
     let leader = cluster.leader().await;
-    let (rolled_back, target) = ((leader + 1) % 3, cluster.node((leader + 2) % 3).id());
+    let rolled_back = (leader + 1) % 3;
+    let target = cluster.node((leader + 2) % 3).id();
     let earlier = cluster.hosts[rolled_back].disk.copy();
     let (generation, permit) = mark_stale_with_hint(target, cluster.node(rolled_back)).await;
     cluster.hosts[rolled_back].store.hints.lock().insert(target, 1);
@@ -198,7 +199,8 @@ async fn sole_voter_recovers_its_lost_state_from_the_learner() {
 async fn rollback_is_detected_while_another_node_is_down() {
     let mut cluster = start_cluster(3).await;
     let leader = cluster.leader().await;
-    let (rolled_back, down) = ((leader + 1) % 3, (leader + 2) % 3);
+    let rolled_back = (leader + 1) % 3;
+    let down = (leader + 2) % 3;
     let earlier = take_image(&cluster, rolled_back);
     store_spans(&cluster, rolled_back, 20).await;
     cluster.kill(down).await;

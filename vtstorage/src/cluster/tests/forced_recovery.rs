@@ -51,13 +51,12 @@ async fn learner_recovers_a_two_node_cluster_without_the_voter() {
     cluster.wait_for_voters(1).await;
     cluster.wait_until_in_sync().await;
     let (voters, learners) = voters_and_learners(&cluster);
-    let (lost, survivor) = (voters[0], learners[0]);
+    let lost = voters[0];
+    let survivor = learners[0];
     let error = cluster.node(survivor).lost_voters().await.unwrap_err();
     assert!(error.contains("no forced recovery is needed"), "{error}");
-    let (id, before) = (
-        cluster.node(survivor).cluster(),
-        cluster.node(survivor).state().unwrap(),
-    );
+    let id = cluster.node(survivor).cluster();
+    let before = cluster.node(survivor).state().unwrap();
     cluster.kill(lost).await;
 
     let lost_addrs = cluster.node(survivor).lost_voters().await.unwrap();
@@ -104,7 +103,8 @@ async fn surviving_and_returning_nodes_join_the_new_group() {
     wait_for_same_version(&cluster).await;
     let (voters, learners) = voters_and_learners(&cluster);
     // The learner keeps requesting leases from the leader.
-    let (survivor, other) = (cluster.leader().await, learners[0]);
+    let survivor = cluster.leader().await;
+    let other = learners[0];
     let followers: Vec<usize> = voters.into_iter().filter(|index| *index != survivor).collect();
     let [returning, lost] = followers[..].try_into().unwrap();
     for index in [returning, lost] {
@@ -149,7 +149,8 @@ async fn voter_with_an_outdated_state_cannot_force_a_recovery() {
     cluster.wait_for_voters(3).await;
     cluster.wait_until_in_sync().await;
     let (voters, learners) = voters_and_learners(&cluster);
-    let ([behind, first, second], other) = (voters[..].try_into().unwrap(), learners[0]);
+    let [behind, first, second] = voters[..].try_into().unwrap();
+    let other = learners[0];
     cluster.kill(behind).await;
     cluster.node(first).propose(set_replication_factor(3)).await.unwrap();
     wait_for_state(cluster.node(other), |state| state.settings.replication_factor == 3).await;
@@ -168,7 +169,8 @@ async fn forced_recovery_is_canceled_once_the_voters_are_back() {
     cluster.wait_for_voters(1).await;
     cluster.wait_until_in_sync().await;
     let (voters, learners) = voters_and_learners(&cluster);
-    let (voter, survivor) = (voters[0], learners[0]);
+    let voter = voters[0];
+    let survivor = learners[0];
     cluster.kill(voter).await;
     cluster.node(survivor).request_forced_recovery().await.unwrap();
     cluster.kill(survivor).await;
@@ -292,7 +294,8 @@ async fn force_recovered_node_rejoins_after_a_network_partition() {
     restart_into_new_group(&mut cluster, isolated).await;
     wait_until("it leads", async || cluster.node(isolated).has_quorum()).await;
     let branch_state = cluster.node(isolated).newest_state().await.unwrap();
-    let (id, branch_owners) = (cluster.node(isolated).id(), branch_state.placement.all_owners());
+    let id = cluster.node(isolated).id();
+    let branch_owners = branch_state.placement.all_owners();
     assert!(branch_owners.iter().all(|owners| owners.contains(&id)), "it takes all");
     cluster.node(leader).propose(set_replication_factor(3)).await.unwrap();
 

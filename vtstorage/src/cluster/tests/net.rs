@@ -37,9 +37,10 @@ impl MemoryPeerNetwork {
         let others: Vec<String> = state.nodes.keys().filter(|other| *other != addr).cloned().collect();
         for other in others {
             for link in [(addr.to_owned(), other.clone()), (other, addr.to_owned())] {
-                match is_isolated {
-                    true => state.blocked_links.insert(link),
-                    false => state.blocked_links.remove(&link),
+                if is_isolated {
+                    state.blocked_links.insert(link)
+                } else {
+                    state.blocked_links.remove(&link)
                 };
             }
         }
@@ -61,9 +62,10 @@ impl MemoryPeerNetwork {
     /// node, because the caller may not be serving yet.
     fn pass(&self, from: &str, to: &str) -> Result<(), PeerError> {
         let is_cut = self.0.lock().blocked_links.contains(&(from.to_owned(), to.to_owned()));
-        match is_cut {
-            true => Err(PeerError::Unreachable(to.to_owned())),
-            false => Ok(()),
+        if is_cut {
+            Err(PeerError::Unreachable(to.to_owned()))
+        } else {
+            Ok(())
         }
     }
 }

@@ -61,7 +61,8 @@ async fn returning_node_gets_in_sync_while_the_third_is_down() {
     let mut cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     let (leader, others) = kill_all_followers(&mut cluster).await;
     cluster.start(others[0]).await;
-    let (survivor, returned) = (cluster.node(leader), cluster.node(others[0]));
+    let survivor = cluster.node(leader);
+    let returned = cluster.node(others[0]);
     // Writers would mark both nodes as stale as soon as that is possible.
     for id in survivor
         .state()
@@ -88,7 +89,8 @@ async fn stale_marker_stays_while_the_hint_holder_is_down() {
     cluster.wait_until_in_sync().await;
     wait_for_state(cluster.node(0), ClusterState::tracks_hint_holders).await;
     let leader = cluster.leader().await;
-    let (target, holder) = ((leader + 1) % 3, (leader + 2) % 3);
+    let target = (leader + 1) % 3;
+    let holder = (leader + 2) % 3;
     let id = cluster.node(target).id();
     let (_, permit) = mark_stale_with_hint(id, cluster.node(holder)).await;
     cluster.hosts[holder].store.hints.lock().insert(id, 1);

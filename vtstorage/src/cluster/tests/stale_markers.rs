@@ -25,7 +25,8 @@ pub(super) async fn mark_stale_with_hint(target: NodeId, holder: &ClusterNode) -
 async fn stale_marker_is_cleared_when_no_node_holds_hints() {
     let cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     cluster.wait_until_in_sync().await;
-    let (target, holder) = (cluster.node(0), cluster.node(1));
+    let target = cluster.node(0);
+    let holder = cluster.node(1);
     let (generation, permit) = mark_stale_with_hint(target.id(), holder).await;
     cluster.hosts[1].store.hints.lock().insert(target.id(), 2);
     wait_for_state(target, |state| !state.in_sync(target.id())).await;
@@ -51,7 +52,8 @@ async fn stale_marker_is_cleared_when_no_node_holds_hints() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hint_in_flight_keeps_the_stale_marker() {
     let cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
-    let (target, holder) = (cluster.node(0), cluster.node(1));
+    let target = cluster.node(0);
+    let holder = cluster.node(1);
     let (_, permit) = mark_stale_with_hint(target.id(), holder).await;
     assert_eq!(holder.peer().hints_for(target.id()).await, Ok(1));
     drop(permit);
@@ -63,7 +65,9 @@ async fn hints_are_abandoned_only_if_their_holder_is_down_or_leaving() {
     let cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     cluster.wait_until_in_sync().await;
     wait_for_state(cluster.node(0), ClusterState::tracks_hint_holders).await;
-    let (target, holder, coordinator) = (cluster.node(0), cluster.node(1), cluster.node(2));
+    let target = cluster.node(0);
+    let holder = cluster.node(1);
+    let coordinator = cluster.node(2);
     let (_, permit) = mark_stale_with_hint(target.id(), holder).await;
     cluster.hosts[1].store.hints.lock().insert(target.id(), 1);
     drop(permit);
@@ -116,7 +120,8 @@ async fn stopping_node_notifies_the_cluster_and_has_no_lease_until_restart() {
     cluster.wait_for_voters(3).await;
     cluster.wait_until_in_sync().await;
     let stopping = cluster.leader().await;
-    let (id, other) = (cluster.node(stopping).id(), (stopping + 1) % 3);
+    let id = cluster.node(stopping).id();
+    let other = (stopping + 1) % 3;
     cluster.node(stopping).relinquish_lease().await;
     assert!(!cluster.node(stopping).in_sync());
     wait_until("it knows so itself when it starts again", async || {

@@ -46,7 +46,8 @@ impl StringArena {
         let Some(slot) = recent.0.get_mut(RecentStringCache::slot(text)) else {
             return self.add_utf8(text);
         };
-        let (start, end) = (slot.offset as usize, slot.offset as usize + slot.len as usize);
+        let start = slot.offset as usize;
+        let end = slot.offset as usize + slot.len as usize;
         if slot.len as usize != text.len() || !self.0.get(start..end).is_some_and(|cached| bytes_equal(cached, text)) {
             *slot = self.add_utf8(text)?;
         }

@@ -45,8 +45,11 @@ impl SpanBatch {
         [resources, scopes]: &mut [MergedOrigins; 2],
         [spans, events, links]: &mut [MergedColumns<'a>; 3],
     ) -> Option<()> {
-        let (span_cells, event_rows, link_rows) = (self.spans.cells.len(), self.events.len(), self.links.len());
-        let (event_cells, link_cells) = (self.event_cells.cells.len(), self.link_cells.cells.len());
+        let span_cells = self.spans.cells.len();
+        let event_rows = self.events.len();
+        let link_rows = self.links.len();
+        let event_cells = self.event_cells.cells.len();
+        let link_cells = self.link_cells.cells.len();
         let arena_offset = self.arena.len();
         self.arena.extend_from_slice(&batch.arena);
         append_cells(&mut self.spans.cells, batch, &batch.spans, spans, arena_offset)?;

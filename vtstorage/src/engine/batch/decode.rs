@@ -180,7 +180,8 @@ impl<'a> OtlpBatchDecoder<'a> {
     /// Decodes the spans and their scope in one pass. The scope's index is known only after the spans, so their rows
     /// are patched if the scope already existed.
     fn decode_scope_spans(&mut self, message: &'a [u8], resource: u32) -> Result<(), StorageError> {
-        let (first_row, next_scope) = (self.batch.rows.len(), self.batch.scopes.len() as u32);
+        let first_row = self.batch.rows.len();
+        let next_scope = self.batch.scopes.len() as u32;
         let mut group = GroupView::default();
         let mut fields = ProtobufReader::new(message);
         while let Some(field) = fields.next_field()? {
@@ -253,7 +254,8 @@ impl<'a> OtlpBatchDecoder<'a> {
 
     #[inline]
     fn push_sparse_fields(&mut self, span: &RawSpanFields<'a>) -> Result<(), ProtobufError> {
-        let (spans, arena) = (&mut self.spans, &mut self.arena);
+        let spans = &mut self.spans;
+        let arena = &mut self.arena;
         spans.end_attributes(arena)?;
         spans.push_string_field(CellColumn::StatusMessage, span.status_message, arena)?;
         spans.push_string_field(CellColumn::TraceState, span.trace_state, arena)?;
@@ -266,8 +268,11 @@ impl<'a> OtlpBatchDecoder<'a> {
 
     fn decode_event(&mut self, message: &'a [u8]) -> Result<(), ProtobufError> {
         let row = self.batch.events.len() as u32;
-        let (mut time, mut name, mut dropped) = (0, [].as_slice(), 0);
-        let (events, arena) = (&mut self.events, &mut self.arena);
+        let mut time = 0;
+        let mut name = [].as_slice();
+        let mut dropped = 0;
+        let events = &mut self.events;
+        let arena = &mut self.arena;
         events.begin_row();
         let mut fields = ProtobufReader::new(message);
         while let Some(field) = fields.next_field()? {
@@ -292,8 +297,10 @@ impl<'a> OtlpBatchDecoder<'a> {
     fn decode_link(&mut self, message: &'a [u8]) -> Result<(), ProtobufError> {
         let row = self.batch.links.len() as u32;
         let [mut trace, mut span, mut trace_state] = [[].as_slice(); 3];
-        let (mut dropped, mut flags) = (0, 0);
-        let (links, arena) = (&mut self.links, &mut self.arena);
+        let mut dropped = 0;
+        let mut flags = 0;
+        let links = &mut self.links;
+        let arena = &mut self.arena;
         links.begin_row();
         let mut fields = ProtobufReader::new(message);
         while let Some(field) = fields.next_field()? {

@@ -46,7 +46,8 @@ impl BatchRows<'_> {
 
     fn event_times(&self, index: Option<u32>, selection: &RowSet) -> Result<Option<LoadedColumn>, StorageError> {
         let batch = self.batch;
-        let (mut rows, mut times) = (Vec::new(), Vec::new());
+        let mut rows = Vec::new();
+        let mut times = Vec::new();
         let events = |row| batch.row_events(row);
         for_each_child(selection, index, events, |row, e| {
             rows.push(row);
@@ -128,7 +129,8 @@ impl BatchRows<'_> {
         values: fn(Vec<T>) -> LoadedValues,
     ) -> Result<Option<LoadedColumn>, StorageError> {
         let batch = self.batch;
-        let (mut rows, mut ids) = (Vec::new(), Vec::new());
+        let mut rows = Vec::new();
+        let mut ids = Vec::new();
         let links = |row| batch.row_links(row);
         for_each_child(selection, index, links, |row, l| {
             if let Some(id) = batch.links.get(l).and_then(&id) {

@@ -110,20 +110,23 @@ mod tests {
 
     #[test]
     fn repeated_origins_share_memory() {
-        let (cache, mut scratch) = (OriginCache::default(), Vec::new());
+        let cache = OriginCache::default();
+        let mut scratch = Vec::new();
         let message = group(b"tracer");
         let mut read = || {
             let group = GroupView::read(&message).unwrap();
             cache.intern(&group, OriginKind::Scope, &mut scratch).unwrap()
         };
-        let (first, second) = (read(), read());
+        let first = read();
+        let second = read();
         assert_eq!(first, message);
         assert_eq!(first.as_ptr(), second.as_ptr());
     }
 
     #[test]
     fn cached_scope_is_not_accepted_as_resource() {
-        let (cache, mut scratch) = (OriginCache::default(), Vec::new());
+        let cache = OriginCache::default();
+        let mut scratch = Vec::new();
         let message = group(b"tracer");
         let group = GroupView::read(&message).unwrap();
         for _ in 0..2 {

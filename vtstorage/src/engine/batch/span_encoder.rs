@@ -48,7 +48,8 @@ impl<'b> SpanEncoder<'b> {
         let r = found.ok_or_else(|| StorageError::corrupt("batch", "no such row"))?;
         let cells = batch.row_cells(row);
         let fields = self.read_fields(CellTableKind::Span, cells)?;
-        let (events, links) = (batch.row_events(row), batch.row_links(row));
+        let events = batch.row_events(row);
+        let links = batch.row_links(row);
         let span = WireSpanFields {
             span_id: r.span_id,
             parent: Some(r.parent).filter(|id| !id.is_zero()),
@@ -69,7 +70,8 @@ impl<'b> SpanEncoder<'b> {
             links: links.len(),
         };
         out.begin_span(&span);
-        let (resource, scope) = (self.resource_number(r, out)?, self.scope_number(r, out)?);
+        let resource = self.resource_number(r, out)?;
+        let scope = self.scope_number(r, out)?;
         out.write_origin(resource, scope);
         self.write_attributes(CellTableKind::Span, cells, out);
         out.write_optional_fields(&span);
@@ -98,7 +100,8 @@ impl<'b> SpanEncoder<'b> {
         let l = found.ok_or_else(|| StorageError::corrupt("batch", "no such link"))?;
         let cells = batch.link_cells(link);
         let fields = self.read_fields(CellTableKind::Link, cells)?;
-        let (flags, dropped) = (fields.flags, fields.dropped_attributes);
+        let flags = fields.flags;
+        let dropped = fields.dropped_attributes;
         let state = batch.bytes(fields.trace_state);
         out.write_link(l.trace_id, l.span_id, state, flags, dropped);
         self.write_attributes(CellTableKind::Link, cells, out);
@@ -124,7 +127,8 @@ impl<'b> SpanEncoder<'b> {
 
     /// Writes the attributes of a row. `read_fields` must have been called for the same cells just before.
     fn write_attributes(&mut self, level: CellTableKind, cells: &'b [BatchCell], out: &mut SpanTableWriter<'b>) {
-        let (batch, table) = (self.batch, self.table(level));
+        let batch = self.batch;
+        let table = self.table(level);
         let Some(lists) = self.key_lists.get_mut(level as usize) else {
             return;
         };

@@ -218,7 +218,8 @@ pub fn decode_byte_string(kind: CellKind, bytes: &[u8]) -> Result<AttrValue, Pro
 /// Decodes the attributes of an encoded `KeyValueList`. It may be a spill list, so the list itself does not count
 /// toward the depth limit of its values.
 fn decode_attribute_list(list: &[u8]) -> Result<Vec<Attribute>, ProtobufError> {
-    let (mut attributes, mut fields) = (Vec::new(), ProtobufReader::new(list));
+    let mut attributes = Vec::new();
+    let mut fields = ProtobufReader::new(list);
     while let Some(field) = fields.next_field()? {
         if field.number == 1 {
             let attribute = AttrView::read(field.bytes()?)?;

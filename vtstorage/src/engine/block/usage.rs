@@ -75,7 +75,8 @@ pub struct BlockUsage {
 impl BlockUsage {
     /// Returns the usage by category of one service of a tenant.
     pub fn service_categories(&self, tenant: u32, service: u32) -> &[CategoryUsage] {
-        let (categories, key) = (&self.categories, (tenant, service));
+        let categories = &self.categories;
+        let key = (tenant, service);
         let first = categories.partition_point(|entry| (entry.tenant, entry.service) < key);
         let end = categories.partition_point(|entry| (entry.tenant, entry.service) <= key);
         categories.get(first..end).unwrap_or_default()

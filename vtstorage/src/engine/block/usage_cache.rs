@@ -73,7 +73,8 @@ impl StoredBlock {
         compute: impl FnOnce() -> Result<Option<GroupedUsage>, StorageError>,
     ) -> Result<Arc<GroupedUsage>, StorageError> {
         let query_hash = [query_hash as u64, (query_hash >> 64) as u64];
-        let (cache, key) = (self.chunks().page_cache(), PageCacheKey::GroupedUsage { query_hash });
+        let cache = self.chunks().page_cache();
+        let key = PageCacheKey::GroupedUsage { query_hash };
         if let Some(PageCacheEntry::GroupedUsage(found)) = cache.and_then(|cache| cache.get(self.id, key)) {
             return Ok(found);
         }

@@ -167,7 +167,8 @@ pub(super) fn column_bytes(header: &BlockHeader) -> u64 {
 /// streams of an attribute have the same hash.
 pub fn stream_column_hashes(header: &BlockHeader) -> HashMap<u16, u32> {
     let hash = |label: String| xxh3_64(label.as_bytes()) as u32;
-    let (mut columns, mut counts) = (HashMap::new(), HashMap::new());
+    let mut columns = HashMap::new();
+    let mut counts = HashMap::new();
     for item in usage_items(header) {
         let (level, name) = item.category.name(header);
         for segments in item.streams {
@@ -184,12 +185,11 @@ pub fn stream_column_hashes(header: &BlockHeader) -> HashMap<u16, u32> {
 
 /// Returns the items of a block. Stored usage records depend on their order.
 pub(super) fn usage_items(header: &BlockHeader) -> Vec<UsageItem<'_>> {
-    let (columns, spans, events) = (
-        &header.columns,
-        ItemOwners::Rows(BlockTable::Spans),
-        ItemOwners::Rows(BlockTable::Events),
-    );
-    let (trace, span) = (&columns.trace, &columns.span);
+    let columns = &header.columns;
+    let spans = ItemOwners::Rows(BlockTable::Spans);
+    let events = ItemOwners::Rows(BlockTable::Events);
+    let trace = &columns.trace;
+    let span = &columns.span;
     let mut items = vec![
         UsageItem::new(
             UsageCategory::Ids,

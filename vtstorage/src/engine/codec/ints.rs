@@ -454,10 +454,12 @@ mod tests {
         let mut compressor = PageCompressor::new().unwrap();
         let encoding = choose_encoding(IntKind::Signed, IntRole::Quantities, &values, &mut compressor).unwrap();
         assert_eq!(encoding, IntEncoding::Zstd { min: 0, width: 8 });
-        let (few, mut page) = (&values[5..305], Vec::new());
+        let few = &values[5..305];
+        let mut page = Vec::new();
         write_page(&encoding, few, &mut compressor, &mut page).unwrap();
         let mut decoder = IntDecoder::Zstd { min: 0, width: 8 };
-        let (mut decompressor, mut decoded) = (PageDecompressor::default(), Vec::new());
+        let mut decompressor = PageDecompressor::default();
+        let mut decoded = Vec::new();
         decoder
             .decode(&page, few.len(), &mut decompressor, &mut decoded)
             .unwrap();

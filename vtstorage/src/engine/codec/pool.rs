@@ -73,7 +73,9 @@ pub struct TextPoolWriter {
 impl TextPoolWriter {
     /// Adds the new parts of `text` to the pool and returns its recipe. Streams must be added in ascending order.
     pub fn add(&mut self, stream: u16, text: &[u8]) -> Vec<u8> {
-        let (previous_len, mut recipe, mut rest) = (self.bytes.len(), RecipeBuilder::default(), text);
+        let previous_len = self.bytes.len();
+        let mut recipe = RecipeBuilder::default();
+        let mut rest = text;
         while !rest.is_empty() {
             let mut scanned_anchors = Vec::new();
             let (new, matched) = self
@@ -99,10 +101,8 @@ impl TextPoolWriter {
         anchors(text).find_map(|anchor| {
             scanned_anchors.push(anchor);
             let pool_offset = *self.anchors.get(&anchor.hash)?;
-            let (input, pooled) = (
-                text.split_at_checked(anchor.end)?,
-                self.bytes.split_at_checked(pool_offset)?,
-            );
+            let input = text.split_at_checked(anchor.end)?;
+            let pooled = self.bytes.split_at_checked(pool_offset)?;
             let backwards = input.0.iter().rev().zip(pooled.0.iter().rev());
             let before = backwards.take_while(|(a, b)| a == b).count();
             let after = common_prefix(input.1, pooled.1);
@@ -159,7 +159,8 @@ const MIN_ANCHOR_DISTANCE: usize = 16;
 /// The gear hash table: a random number for each byte value. It is not part of the format, because reading does not
 /// depend on it.
 static GEAR_TABLE: [u64; 256] = {
-    let (mut table, mut state) = ([0; 256], 0u64);
+    let mut table = [0; 256];
+    let mut state = 0u64;
     let mut rest: &mut [u64] = &mut table;
     while let [first, others @ ..] = rest {
         state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -171,7 +172,8 @@ static GEAR_TABLE: [u64; 256] = {
 };
 
 fn anchors(text: &[u8]) -> impl Iterator<Item = ContentAnchor> {
-    let (mut hash, mut earliest) = (0u64, HASH_WINDOW_BYTES);
+    let mut hash = 0u64;
+    let mut earliest = HASH_WINDOW_BYTES;
     (1..).zip(text).filter_map(move |(end, byte)| {
         hash = (hash << 1).wrapping_add(GEAR_TABLE.get(usize::from(*byte)).copied().unwrap_or_default());
         if hash >= ANCHOR_HASH_THRESHOLD || end < earliest {
@@ -233,7 +235,8 @@ pub(super) fn write_varint(mut number: usize, out: &mut Vec<u8>) {
 }
 
 fn read_varint(bytes: &mut &[u8]) -> Option<usize> {
-    let (mut number, mut shift) = (0, 0);
+    let mut number = 0;
+    let mut shift = 0;
     loop {
         let byte = *bytes.split_off_first()?;
         number |= usize::from(byte & 0x7f).checked_shl(shift)?;
@@ -247,7 +250,8 @@ fn read_varint(bytes: &mut &[u8]) -> Option<usize> {
 /// Returns the highest pool offset that a recipe references (exclusive), or `None` if the recipe is corrupt. The pool
 /// is append-only, so any bytes beyond the highest offset of all earlier recipes were added by this one.
 pub fn max_referenced_offset(mut recipe: &[u8]) -> Option<u64> {
-    let (mut offset, mut max_offset) = (0usize, 0);
+    let mut offset = 0usize;
+    let mut max_offset = 0;
     while !recipe.is_empty() {
         let step = read_varint(&mut recipe)?;
         if step & 1 == 0 {
@@ -283,11 +287,10 @@ pub fn expand_recipe(
         let distance = read_varint(&mut recipe).ok_or_else(corrupt)?;
         offset = offset.wrapping_add(distance >> 1 ^ (distance & 1).wrapping_neg());
         while out.len() < end {
-            let (piece, start) = (
-                u32::try_from(offset / PIECE_BYTES).map_err(|_| corrupt())?,
-                offset % PIECE_BYTES,
-            );
-            let (before, length) = (out.len(), (end - out.len()).min(PIECE_BYTES - start));
+            let piece = u32::try_from(offset / PIECE_BYTES).map_err(|_| corrupt())?;
+            let start = offset % PIECE_BYTES;
+            let before = out.len();
+            let length = (end - out.len()).min(PIECE_BYTES - start);
             copy(piece, start..start + length, out)?;
             if out.len() != before + length {
                 return Err(corrupt());

@@ -52,7 +52,8 @@ impl StreamSegments {
                     stream: SHARED_STREAM,
                     segment: *chunk,
                 })?;
-                let (start, end) = (*start as usize, *end as usize);
+                let start = *start as usize;
+                let end = *end as usize;
                 if start > end || end > bytes.len() {
                     return Err(StorageError::corrupt("shared chunk", "too short"));
                 }
@@ -313,7 +314,8 @@ impl PageSegment {
 
     /// Returns the index of the page that holds `value`.
     pub fn page_for_value(&self, value: u32) -> usize {
-        let (mut low, mut high) = (0, self.page_count);
+        let mut low = 0;
+        let mut high = self.page_count;
         while low < high {
             let middle = (low + high) / 2;
             if self.entry(middle).is_some_and(|(first, _)| first <= value) {

@@ -56,7 +56,8 @@ impl StringStream {
             });
         }
         let mut writer = SegmentWriter::new(stream, chunks);
-        let (mut raw, mut page) = (Vec::new(), Vec::new());
+        let mut raw = Vec::new();
+        let mut page = Vec::new();
         let mut rest = values;
         while !rest.is_empty() {
             let (page_values, remaining) = rest.split_at(page_length(rest));
@@ -85,9 +86,12 @@ fn is_long<T: AsRef<[u8]>>(value: &T) -> bool {
 }
 
 fn to_recipes<T: AsRef<[u8]>>(values: &[T], stream: u16, pool: &mut TextPoolWriter) -> Vec<Vec<u8>> {
-    let recipe = |value: &T| match is_long(value) {
-        true => pool.add(stream, value.as_ref()),
-        false => pool::literal_recipe(value.as_ref()),
+    let recipe = |value: &T| {
+        if is_long(value) {
+            pool.add(stream, value.as_ref())
+        } else {
+            pool::literal_recipe(value.as_ref())
+        }
     };
     values.iter().map(recipe).collect()
 }
@@ -171,9 +175,11 @@ impl StringStream {
 /// Reads `n` lengths. Returns them as end offsets, together with the offset at which the string data starts.
 fn read_ends(raw: &[u8], n: usize) -> Option<(Vec<u32>, usize)> {
     let mut ends = Vec::with_capacity(n);
-    let (mut offset, mut end) = (0, 0u32);
+    let mut offset = 0;
+    let mut end = 0u32;
     for _ in 0..n {
-        let (mut length, mut shift) = (0u32, 0);
+        let mut length = 0u32;
+        let mut shift = 0;
         loop {
             let byte = *raw.get(offset)?;
             offset += 1;

@@ -24,7 +24,8 @@ pub fn load_computed(
         return Ok(None);
     }
     inputs.load_more(source, column.other_columns(), &candidates)?;
-    let (mut rows, mut values) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut values = Vec::new();
     for (index, row) in candidates.iter().enumerate() {
         if index % ROWS_PER_YIELD_CHECK == 0 {
             maybe_yield()?;
@@ -65,10 +66,12 @@ fn to_typed_values(values: &[AttrValue]) -> Option<LoadedValues> {
 }
 
 fn dictionary_encode(values: &[AttrValue]) -> Option<LoadedValues> {
-    let (mut dict, mut codes_by_string) = (StringList::default(), HashMap::<&str, u32>::new());
+    let mut dict = StringList::default();
+    let mut codes_by_string = HashMap::<&str, u32>::new();
     let mut codes = Vec::with_capacity(values.len());
     for value in values {
-        let (text, next) = (value.as_str()?, u32::try_from(codes_by_string.len()).ok()?);
+        let text = value.as_str()?;
+        let next = u32::try_from(codes_by_string.len()).ok()?;
         codes.push(*codes_by_string.entry(text).or_insert_with(|| {
             dict.push(text.as_bytes());
             next

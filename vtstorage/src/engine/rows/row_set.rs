@@ -34,11 +34,13 @@ impl RowSet {
 
     /// Adds all rows of `range`.
     pub fn insert_range(&mut self, range: Range<u32>) {
-        let (start, end) = (range.start as usize, range.end.min(self.row_count) as usize);
+        let start = range.start as usize;
+        let end = range.end.min(self.row_count) as usize;
         if start >= end {
             return;
         }
-        let (first, last) = (start / 64, (end - 1) / 64);
+        let first = start / 64;
+        let last = (end - 1) / 64;
         for (i, word) in self.words.iter_mut().enumerate().take(last + 1).skip(first) {
             let low = if i == first { u64::MAX << (start % 64) } else { u64::MAX };
             let high = if i == last {

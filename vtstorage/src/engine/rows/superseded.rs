@@ -71,7 +71,8 @@ mod tests {
 
     #[test]
     fn view_still_sees_rows_superseded_later() {
-        let (rows, first) = (SupersededRows::default(), DedupRevision::FIRST);
+        let rows = SupersededRows::default();
+        let first = DedupRevision::FIRST;
         rows.add(first.next(), [7]);
         rows.add(first.next().next(), [3, 70]);
         let superseded_at = |revision| rows.as_of(revision, 100).map(|set| set.iter().collect::<Vec<_>>());

@@ -67,7 +67,8 @@ impl StoreInner {
         if self.retention_floor.tenants().is_empty() {
             return false;
         }
-        let (stored_from, view) = (self.retention_floor.stored_from(), self.heads.view());
+        let stored_from = self.retention_floor.stored_from();
+        let view = self.heads.view();
         let has_any =
             (view.batches()).any(|head| UnixNanos(head.min_start).day() < stored_from.for_tenant(head.batch.tenant));
         if has_any && self.heads.first_sealed().is_none() {
@@ -93,7 +94,8 @@ impl StoreInner {
 
     fn expire_day(&self, day: u32) -> Result<(), StorageError> {
         let current_partition = || self.heads.partitions().get(&day).cloned();
-        let (initial_stored_from, mut spans) = (self.retention_floor.stored_from(), 0);
+        let initial_stored_from = self.retention_floor.stored_from();
+        let mut spans = 0;
         // One block at a time: a merge may produce another block, and an operator may extend the retention after all.
         loop {
             self.ensure_open()?;

@@ -218,7 +218,8 @@ impl StoreInner {
         // A variant is written before it becomes visible, and deleted after it is hidden. So the blocks are consistent
         // with the variants if those were the same before and after the view was taken.
         loop {
-            let (variants, mut view) = (self.variants.get(), self.heads.view());
+            let variants = self.variants.get();
+            let mut view = self.heads.view();
             if Arc::ptr_eq(&variants, &self.variants.get()) {
                 view.retain_from(self.tiering.cold_partitions().on_disks_from);
                 // A store whose retention rules have never kept a span has no downsampled variant. That view must then

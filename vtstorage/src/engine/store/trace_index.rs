@@ -112,9 +112,10 @@ impl StoreInner {
     ) -> Result<Vec<(usize, BlockId)>, StorageError> {
         let use_scan = is_dense(partition, traces);
         let mut options = ReadOptions::default();
-        match use_scan {
-            true => options.set_total_order_seek(true),
-            false => options.set_prefix_same_as_start(true),
+        if use_scan {
+            options.set_total_order_seek(true)
+        } else {
+            options.set_prefix_same_as_start(true)
         }
         let family = self.rocks.family(&partition.partition.index)?;
         let mut entries = self.rocks.db().raw_iterator_cf_opt(&family, options);
@@ -122,13 +123,12 @@ impl StoreInner {
         let mut last = None;
         for (hash, position) in traces {
             let prefix = keys::trace_prefix(tenant, *hash);
-            match use_scan && entries.valid() && last != Some(*hash) {
-                true => {
-                    while entries.key().is_some_and(|key| key < prefix.as_slice()) {
-                        entries.next();
-                    }
+            if use_scan && entries.valid() && last != Some(*hash) {
+                while entries.key().is_some_and(|key| key < prefix.as_slice()) {
+                    entries.next();
                 }
-                false => entries.seek(prefix),
+            } else {
+                entries.seek(prefix)
             }
             while let Some(block) = entries
                 .key()

@@ -97,7 +97,8 @@ impl StoreInner {
         // Holding the lock ensures that files are compacted once, after all blocks, and not on every pass of the
         // `expiry` thread.
         let _pass_guard = self.expiry.pass_lock.lock();
-        let (mut days, mut spans) = (BTreeSet::new(), 0);
+        let mut days = BTreeSet::new();
+        let mut spans = 0;
         let is_obsolete = |block: &Arc<StoredBlock>| self.variants.get().for_day(block.day).is_obsolete(block.epoch());
         for block in blocks.into_iter().filter(is_obsolete) {
             if !block.epoch().is_downsampled() {

@@ -241,7 +241,9 @@ impl<'q> ColumnCoder<'q> {
         buckets: FixedWidthBuckets,
     ) {
         let mut code_cache: HashMap<u64, u32> = HashMap::new();
-        let (mut bucket_start, mut width, mut code) = (0, 0, 0);
+        let mut bucket_start = 0;
+        let mut width = 0;
+        let mut code = 0;
         with_offsets!(times, offsets => self.matched.for_each_value(rows, offsets, |position, offset| {
             let offset = offset.to_u64();
             let time = decoder.decode(offset).cast_unsigned();

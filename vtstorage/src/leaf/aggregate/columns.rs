@@ -77,7 +77,8 @@ impl ColumnWithValues<'_> {
             return;
         };
         let displays_zero = displays_zero_values(self.column);
-        let (mut text, mut digits) = (String::new(), String::new());
+        let mut text = String::new();
+        let mut digits = String::new();
         match values {
             LoadedValues::Const { value, count } => {
                 let displayed = self.display_value(value, &mut text, &mut digits);

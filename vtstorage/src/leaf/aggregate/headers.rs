@@ -52,7 +52,8 @@ impl<'a> HeaderCounts<'a> {
         accumulator: &mut GroupAccumulator,
         block: &StoredBlock,
     ) -> Result<bool, StorageError> {
-        let (first, last) = (self.range.start.0, self.range.end.0);
+        let first = self.range.start.0;
+        let last = self.range.end.0;
         let is_fully_covered = first <= block.summary.min_start && block.summary.max_start <= last;
         if is_fully_covered && self.key.is_none() {
             let count = self.query.block_span_count(block)?;

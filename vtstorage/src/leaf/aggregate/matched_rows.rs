@@ -94,7 +94,8 @@ impl<'q> MatchedRows<'q> {
         }
         let first_rows = (0..self.rows.row_count()).step_by(64);
         for ((word, before), first) in self.rows.words().iter().zip(&self.word_ranks).zip(first_rows) {
-            let (mut remaining, mut position) = (*word, *before as usize);
+            let mut remaining = *word;
+            let mut position = *before as usize;
             let run_start = first.checked_sub(start).map(|index| index as usize);
             if remaining == u64::MAX
                 && let Some(values) = run_start.and_then(|index| values.get(index..index + 64))

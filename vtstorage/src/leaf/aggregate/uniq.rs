@@ -59,7 +59,8 @@ fn add_values<A: GroupAssignment>(
                     *seen = true;
                 }
             });
-            let (mut text, mut digits) = (String::new(), String::new());
+            let mut text = String::new();
+            let mut digits = String::new();
             let displayed = data.display_value(value, &mut text, &mut digits);
             for (group, _) in groups.iter().enumerate().filter(|(_, seen)| **seen) {
                 if let Some(state) = states.get(group) {

@@ -42,7 +42,8 @@ pub(super) fn count_calls(query: &Arc<LeafQuery>) -> Result<CallCounts, StorageE
         found: Mutex::new(found),
     });
     let shared = scan.clone();
-    let (threads, block_count) = (query.pool.threads(), scan.blocks.len());
+    let threads = query.pool.threads();
+    let block_count = scan.blocks.len();
     fanout::for_each(&query.pool, threads, block_count, move |index| shared.scan_block(index))?;
     let mut found = std::mem::take(&mut *scan.found.lock());
     found.resolve_in_heads(&heads);

@@ -48,7 +48,8 @@ impl CallSpanTable {
         if let Some(index) = self.service_indexes.get(name) {
             return *index;
         }
-        let (name, index): (Arc<str>, u32) = (name.into(), self.services.len() as u32);
+        let name: Arc<str> = name.into();
+        let index: u32 = self.services.len() as u32;
         self.services.push(name.clone());
         self.service_indexes.insert(name, index);
         index
@@ -138,7 +139,8 @@ impl CallSpanTable {
     pub(super) fn from_rows(rows: &mut BlockRows<'_>, selection: &RowSet) -> Result<Self, StorageError> {
         let mut table = Self::default();
         let unnamed_service = table.intern_service("");
-        let (first, last) = (selection.iter().next(), selection.iter().last());
+        let first = selection.iter().next();
+        let last = selection.iter().last();
         let (Some(first), Some(last)) = (first, last) else {
             return Ok(table);
         };

@@ -144,7 +144,8 @@ fn insert_matching_members<T: Copy>(
         if members & candidate_bits == 0 {
             continue;
         }
-        let (mut remaining, mut bits) = (*members, 0);
+        let mut remaining = *members;
+        let mut bits = 0;
         for value in word_values {
             let bit = remaining & remaining.wrapping_neg();
             if is_match(*value) {

@@ -50,7 +50,8 @@ pub(super) fn select(loaded: &LoadedColumn, predicate: &ValuePredicate, candidat
             _ => picker.where_candidate(doubles, |d| predicate.matches_double(*d, &mut scratch)),
         },
         LoadedValues::Bool(bools) => {
-            let (if_false, if_true) = (predicate.matches_bool(false), predicate.matches_bool(true));
+            let if_false = predicate.matches_bool(false);
+            let if_true = predicate.matches_bool(true);
             picker.where_value(bools, |b| if b { if_true } else { if_false })
         }
         LoadedValues::TraceIds(ids) => select_ids(ids, |id| id.0, predicate, &picker),
@@ -179,7 +180,8 @@ fn select_strings(strings: &StringList, predicate: &ValuePredicate, picker: &Row
 fn select_containing(strings: &StringList, needle: &memchr::memmem::Finder<'_>, picker: &RowPicker<'_>) -> RowSet {
     let mut set = picker.none();
     let (bytes, ends) = strings.parts();
-    let (mut from, mut index) = (0, 0);
+    let mut from = 0;
+    let mut index = 0;
     let mut rows = picker.rows.row_numbers(strings.len());
     let mut rows_consumed = 0;
     while let Some(position) = bytes
@@ -275,7 +277,8 @@ fn select_ints(ints: &IntColumn<'_>, predicate: IntPredicate<'_>, picker: &RowPi
 /// Selects the integers in an inclusive range by comparing their stored offsets, in the offsets' own width if they
 /// cannot wrap.
 fn select_within(ints: &IntColumn<'_>, (min, max): (i128, i128), picker: &RowPicker<'_>) -> RowSet {
-    let (lower, upper) = (min.saturating_sub(ints.base()), max.saturating_sub(ints.base()));
+    let lower = min.saturating_sub(ints.base());
+    let upper = max.saturating_sub(ints.base());
     match ints.numbers.offsets() {
         Offsets::U8(offsets) => offsets_within(offsets, lower, upper.min(i128::from(u8::MAX)), picker),
         Offsets::U16(offsets) => offsets_within(offsets, lower, upper.min(i128::from(u16::MAX)), picker),
@@ -293,10 +296,8 @@ fn select_within(ints: &IntColumn<'_>, (min, max): (i128, i128), picker: &RowPic
             if min > upper || max < lower || min > max {
                 return picker.none();
             }
-            let (min, max) = (
-                to_signed_order(min.max(lower) as u64),
-                to_signed_order(max.min(upper) as u64),
-            );
+            let min = to_signed_order(min.max(lower) as u64);
+            let max = to_signed_order(max.min(upper) as u64);
             picker.where_value(offsets, |offset| {
                 let number = to_signed_order(base.wrapping_add(offset));
                 min <= number && number <= max

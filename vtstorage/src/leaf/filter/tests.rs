@@ -113,7 +113,8 @@ proptest! {
 
 #[tokio::test]
 async fn row_by_row_comparison_stops_when_the_query_is_cancelled() {
-    let (pool, context) = (QueryThreadPool::new("test", 1).unwrap(), QueryContext::unlimited());
+    let pool = QueryThreadPool::new("test", 1).unwrap();
+    let context = QueryContext::unlimited();
     context.cancel();
     let compared = SpanFilter::compare(
         Column::Field(SpanField::Duration),

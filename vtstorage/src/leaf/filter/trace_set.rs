@@ -23,9 +23,10 @@ impl TraceIdFilter {
     pub(super) fn new(mut list: Vec<TraceId>) -> Self {
         list.sort_unstable();
         list.dedup();
-        let table = match list.len() > MAX_TRACE_LOOKUPS {
-            true => list.iter().copied().collect(),
-            false => HashSet::new(),
+        let table = if list.len() > MAX_TRACE_LOOKUPS {
+            list.iter().copied().collect()
+        } else {
+            HashSet::new()
         };
         Self { list, table }
     }

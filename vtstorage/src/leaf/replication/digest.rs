@@ -32,7 +32,8 @@ impl Leaf<'_> {
         if is_incomplete {
             return Err(StorageError::corrupt("store", "some data is damaged"));
         }
-        let (finder, tombstones) = (self.0.block_finder(), self.0.tombstones());
+        let finder = self.0.block_finder();
+        let tombstones = self.0.tombstones();
         background::run(move || {
             digest_with_distinct_variants(&view, &extent, &tombstones, &|block, error| {
                 finder.report_unreadable(block, error)
@@ -62,7 +63,8 @@ impl Leaf<'_> {
         if is_incomplete {
             return Err(StorageError::corrupt("store", "part of the partition is damaged"));
         }
-        let (view, finder) = (view.blocks_in_range(time_range_of_day(day)), self.0.block_finder());
+        let view = view.blocks_in_range(time_range_of_day(day));
+        let finder = self.0.block_finder();
         let work = move || {
             compute_digests(&view, &extent, &tombstones, false, &|block, error| {
                 finder.report_unreadable(block, error)

@@ -67,12 +67,13 @@ impl Leaf<'_> {
                 extent: ExtentFilter::new(extent),
                 sender: sender.clone(),
             };
-            let outcome = match is_incomplete {
-                true => Err(ExportAbort::Failed(StorageError::corrupt(
+            let outcome = if is_incomplete {
+                Err(ExportAbort::Failed(StorageError::corrupt(
                     "store",
                     "some data cannot be read",
-                ))),
-                false => export.export_view(&view),
+                )))
+            } else {
+                export.export_view(&view)
             };
             if let Err(ExportAbort::Failed(error)) = outcome {
                 // The receiver may be gone.
@@ -222,7 +223,9 @@ pub(super) fn write_from_otlp(
 
 /// Splits row ranges into chunks of at most `max_rows` rows.
 pub(super) fn chunk_ranges(ranges: &[Range<u32>], max_rows: usize) -> Vec<Vec<Range<u32>>> {
-    let (mut chunks, mut chunk, mut chunk_rows) = (Vec::new(), Vec::new(), 0);
+    let mut chunks = Vec::new();
+    let mut chunk = Vec::new();
+    let mut chunk_rows = 0;
     for range in ranges {
         let mut range = range.clone();
         while !range.is_empty() {

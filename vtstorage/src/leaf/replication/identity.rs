@@ -145,8 +145,11 @@ impl<F: FnMut(TraceId, &[u8], u64)> SpanIdentityVisitor<F> {
             let loaded = rows.load(&Column::Field(field), selection)?;
             loaded.ok_or_else(|| StorageError::corrupt("column", "a required column is missing"))
         };
-        let (traces, spans) = (load(SpanField::TraceId)?, load(SpanField::SpanId)?);
-        let (kinds, starts, names) = (load(SpanField::Kind)?, load(SpanField::Start)?, load(SpanField::Name)?);
+        let traces = load(SpanField::TraceId)?;
+        let spans = load(SpanField::SpanId)?;
+        let kinds = load(SpanField::Kind)?;
+        let starts = load(SpanField::Start)?;
+        let names = load(SpanField::Name)?;
         let durations = load(SpanField::Duration)?;
         let [mut trace, mut span, mut kind, mut start, mut name, mut duration] =
             [&traces, &spans, &kinds, &starts, &names, &durations].map(LoadedColumnCursor::new);

@@ -70,7 +70,8 @@ impl Leaf<'_> {
     /// # Errors
     /// Fails on an unreadable block that was not already known to be corrupt.
     pub async fn known_spans(self, day: u32, extent: Extent) -> Result<KnownSpans, StorageError> {
-        let (view, finder) = (self.0.stored_view(), self.0.block_finder());
+        let view = self.0.stored_view();
+        let finder = self.0.block_finder();
         background::run(move || {
             collect_known_spans(&view, day, extent, &|block, error| {
                 finder.report_unreadable(block, error)

@@ -44,11 +44,13 @@ async fn repair(engine: &Engine, from: &Engine, attempt: u64) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn corrupt_blocks_are_restored_from_a_replica_without_duplicates() {
-    let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let other = tempfile::tempdir().unwrap();
     let all = populate_store(dir.path()).await;
     copy_dir(dir.path(), other.path());
     corrupt_chunks(dir.path()).await;
-    let (engine, replica) = (open(dir.path(), &[FAST_SCRUB]), open(other.path(), &[NO_SCRUB]));
+    let engine = open(dir.path(), &[FAST_SCRUB]);
+    let replica = open(other.path(), &[NO_SCRUB]);
     wait_for_scrub(&engine).await;
     assert!(
         Leaf(&engine).digest(Extent::all(SLOTS)).await.is_err(),
@@ -73,10 +75,12 @@ async fn corrupt_blocks_are_restored_from_a_replica_without_duplicates() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn partition_with_corrupt_index_is_served_from_blocks_and_rebuilt() {
-    let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let other = tempfile::tempdir().unwrap();
     let all = populate_store(dir.path()).await;
     copy_dir(dir.path(), other.path());
-    let (engine, replica) = (open(dir.path(), &[NO_SCRUB]), open(other.path(), &[NO_SCRUB]));
+    let engine = open(dir.path(), &[NO_SCRUB]);
+    let replica = open(other.path(), &[NO_SCRUB]);
     let day = noon().day();
     mark_index_corrupt(&engine, day);
     let (found, partial) = query_all_spans(&engine, true).await.unwrap();
@@ -92,7 +96,8 @@ async fn partition_with_corrupt_index_is_served_from_blocks_and_rebuilt() {
 #[tokio::test(flavor = "multi_thread")]
 async fn lost_wal_spans_are_restored_from_a_replica_without_duplicates() {
     let dir = killed_store_dir(&[]).await;
-    let (truncated, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let truncated = tempfile::tempdir().unwrap();
+    let other = tempfile::tempdir().unwrap();
     copy_dir(dir.path(), truncated.path());
     copy_dir(dir.path(), other.path());
     let wal_file = rocksdb_log_files(truncated.path()).pop().unwrap();
@@ -103,7 +108,8 @@ async fn lost_wal_spans_are_restored_from_a_replica_without_duplicates() {
         .unwrap()
         .set_len(length / 2)
         .unwrap();
-    let (engine, replica) = (open(truncated.path(), &[]), open(other.path(), &[]));
+    let engine = open(truncated.path(), &[]);
+    let replica = open(other.path(), &[]);
     engine.force_flush().await.unwrap();
     let lost = engine.corrupt_parts();
     let since = UnixNanos(lost[0].received_between.unwrap().0);

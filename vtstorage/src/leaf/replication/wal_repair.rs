@@ -36,7 +36,8 @@ impl Leaf<'_> {
 
     /// Takes a snapshot of the spans currently stored in the extent.
     pub fn begin_wal_repair(self, extent: Extent) -> WalRepairState {
-        let (view, extent) = (self.0.stored_view(), ExtentFilter::new(extent));
+        let view = self.0.stored_view();
+        let extent = ExtentFilter::new(extent);
         let mut known = KnownSpans::default();
         SpanIdentityVisitor::new(None, adding_to(&mut known))
             .with_distinct_variants()

@@ -45,7 +45,8 @@ pub(super) fn find_top_rows(
     });
     // The first source usually yields a threshold that prunes most of the others.
     if !scan.sources.is_empty() && scan.scan_source(0)?.is_continue() {
-        let (shared, remaining_sources) = (scan.clone(), scan.sources.len() - 1);
+        let shared = scan.clone();
+        let remaining_sources = scan.sources.len() - 1;
         fanout::for_each(&query.pool, query.pool.threads(), remaining_sources, move |index| {
             shared.scan_source(index + 1)
         })?;

@@ -155,7 +155,8 @@ impl PreparedSummaries {
             parts.send(QueryResult::Summaries { found, stats }, bytes)?;
         }
         if traces.is_empty() {
-            let (found, stats) = (Vec::new(), query.take_stats());
+            let found = Vec::new();
+            let stats = query.take_stats();
             parts.send(QueryResult::Summaries { found, stats }, 0)?;
         }
         Ok(())

@@ -67,7 +67,8 @@ impl RequiredSpan {
             span_count: AtomicUsize::new(0),
             traces: Mutex::default(),
         });
-        let (filter, shared) = (self.0.clone(), found.clone());
+        let filter = self.0.clone();
+        let shared = found.clone();
         scan::for_each(query, scan::heads_and_blocks(query, blocks), move |query, reader| {
             let source = reader.source();
             let rows = filter.select(source, query.tenant(), &[])?;

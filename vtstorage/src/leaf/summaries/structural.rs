@@ -155,7 +155,8 @@ impl BlockSpanForest<'_, '_> {
                 selected
             }
             RelaxedSelector::Both(sides) => {
-                let (left, right) = (self.select(&sides.0, input)?, self.select(&sides.1, input)?);
+                let left = self.select(&sides.0, input)?;
+                let right = self.select(&sides.1, input)?;
                 let mut both = RowSet::empty(input.row_count());
                 let traces = self.traces.iter();
                 traces
@@ -167,7 +168,8 @@ impl BlockSpanForest<'_, '_> {
                 selected
             }
             RelaxedSelector::Related(relation, mode, sides) => {
-                let (left, right) = (self.select(&sides.0, input)?, self.select(&sides.1, input)?);
+                let left = self.select(&sides.0, input)?;
+                let right = self.select(&sides.1, input)?;
                 let mut related = self.related(*relation, &left, &right);
                 if *mode == RelationMode::Both {
                     related.union(&self.related(relation.mirrored(), &right, &left));
@@ -251,7 +253,8 @@ impl BlockSpanForest<'_, '_> {
 fn parent_rows(rows: &mut BlockRows<'_>) -> Result<Vec<u32>, StorageError> {
     let index = rows.parent_index()?;
     let mut ends = index.trace_ends.iter().map(|end| end as u32);
-    let (mut start, mut end) = (0, ends.next().unwrap_or(NO_PARENT));
+    let mut start = 0;
+    let mut end = ends.next().unwrap_or(NO_PARENT);
     let parent = |(row, offset): (u32, u64)| {
         if row >= end {
             (start, end) = (end, ends.next().unwrap_or(NO_PARENT));

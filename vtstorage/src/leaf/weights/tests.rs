@@ -48,10 +48,8 @@ fn count_by(fields: &[SpanField]) -> QueryShape {
 
 /// Returns the counts by key strings, and whether they are flagged as estimates.
 fn counts(spans: &[Span], spread: SpanLayout, by: &[SpanField]) -> (BTreeMap<Vec<String>, u64>, bool) {
-    let (plan, context) = (
-        plan(count_by(by), SpanFilter::All, TimeRange::ALL),
-        QueryContext::unlimited(),
-    );
+    let plan = plan(count_by(by), SpanFilter::All, TimeRange::ALL);
+    let context = QueryContext::unlimited();
     let groups = groups(run_plan(&plan, &view(spans, spread), context.clone()).unwrap());
     let count = |group| {
         let [State::Count(count)] = groups.group_states(group)[..] else {

@@ -68,7 +68,8 @@ impl DownsamplingService {
     }
 
     pub(super) fn next_changes(&self, snapshot: &DownsamplingSnapshot) -> [Option<DownsamplingChange>; 2] {
-        let (downsampling, context) = (&snapshot.downsampling, &snapshot.context);
+        let downsampling = &snapshot.downsampling;
+        let context = &snapshot.context;
         // The clock must confirm this too: a new cluster without recent spans starts with an earlier reference day.
         if let Some(first_open) = downsampling.to_reopen(self.engine.now().latest.day()) {
             // A running move skips the empty partitions after its own. If they became writable now, queries would miss
@@ -103,10 +104,8 @@ impl DownsamplingLeaderState {
             Some((since, known)) if days.iter().all(|day| known.contains(day)) => self.countdown.insert((since, days)),
             _ => self.countdown.insert((Instant::now(), days)),
         };
-        let (min_remaining, elapsed) = (
-            running().map(|(_, remaining)| remaining).min()?,
-            since.elapsed().as_secs(),
-        );
+        let min_remaining = running().map(|(_, remaining)| remaining).min()?;
+        let elapsed = since.elapsed().as_secs();
         (elapsed >= min_remaining.min(COUNTDOWN_INTERVAL_SECS)).then(|| {
             // Reset regardless of the outcome: a command that seems to fail may still be applied, and time must never
             // count twice.

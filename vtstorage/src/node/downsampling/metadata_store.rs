@@ -183,9 +183,10 @@ impl DownsamplingMetadataStore {
                 .replication_status()
                 .is_some_and(|replication| replication.is_fully_replicated()),
         };
-        match is_healthy {
-            true => Ok(()),
-            false => Err("a storage node is down or has damaged parts".to_owned()),
+        if is_healthy {
+            Ok(())
+        } else {
+            Err("a storage node is down or has damaged parts".to_owned())
         }
     }
 

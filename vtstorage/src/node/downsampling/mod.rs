@@ -143,7 +143,8 @@ impl DownsamplingService {
 
     fn error_or_blocking_reason(&self, snapshot: &DownsamplingSnapshot) -> Option<String> {
         self.current_error(snapshot).or_else(|| {
-            let (downsampling, context) = (&snapshot.downsampling, &snapshot.context);
+            let downsampling = &snapshot.downsampling;
+            let context = &snapshot.context;
             let due = Some(downsampling.next_day(context.first_day)).filter(|day| {
                 downsampling.current_attempt.is_none() && *day < downsampling.due_before(context.today.unwrap_or(0))
             });

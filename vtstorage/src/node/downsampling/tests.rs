@@ -68,7 +68,8 @@ fn span(trace: u64, number: u64) -> Span {
 }
 
 fn day_of_span(trace: TraceId, id: SpanId) -> u32 {
-    let (trace, number) = (u128::from_be_bytes(trace.0) as u64, u64::from_be_bytes(id.0));
+    let trace = u128::from_be_bytes(trace.0) as u64;
+    let number = u64::from_be_bytes(id.0);
     span(trace - 1, number - 1).start.day()
 }
 
@@ -115,7 +116,8 @@ fn rule(tenants: Vec<RuleTenants>, filter: SpanFilter, stages: Vec<SpanSetStage>
 /// Rules that keep failed traces of the first tenant only, and traces of fewer than three spans. One day's part of a
 /// trace that crosses midnight looks like such a trace.
 fn retention_rules() -> RetentionRules {
-    let (account, project) = (0, None);
+    let account = 0;
+    let project = None;
     let failed = SpanFilter::text_equals(Column::Field(SpanField::Name), "failed");
     let short = SpanSetStage::Where {
         left: SpanSetScalar::Aggregate(SpanSetAggregate::Count, "count".into()),
@@ -169,7 +171,8 @@ fn spans_in_view(view: &StoreView) -> VisibleSpans {
         add(&head.batch, 0, view.current_rows_of_head(head).as_ref());
     }
     for block in view.blocks() {
-        let (open, current) = (block.open().unwrap(), view.current_rows_of_block(block));
+        let open = block.open().unwrap();
+        let current = view.current_rows_of_block(block);
         for (batch, tenant) in open.to_batches().unwrap().iter().zip(&open.header.tenants) {
             add(batch, tenant.first_row, current.as_ref());
         }
@@ -249,10 +252,8 @@ async fn downsampling_can_be_undone_redone_and_finalized() {
         [DAY, DAY + 1].map(|day| stored_variants(&service, day)),
         [(true, true), (true, false)]
     );
-    let (record, variants) = (
-        service.engine.downsampling().days[&DAY],
-        service.engine.variant_sizes_by_day()[&DAY],
-    );
+    let record = service.engine.downsampling().days[&DAY];
+    let variants = service.engine.variant_sizes_by_day()[&DAY];
     assert_eq!(
         (record.spans_before, record.spans_after),
         (variants.full.spans, variants.downsampled.spans)
@@ -302,7 +303,8 @@ async fn rules_close_no_partition_while_there_is_nothing_to_downsample() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn result_does_not_depend_on_the_batch_size() {
     let dir = tempfile::tempdir().unwrap();
-    let (service, rules) = (open_with_spans(dir.path()).await, retention_rules());
+    let service = open_with_spans(dir.path()).await;
+    let rules = retention_rules();
     let mut variants = Vec::new();
     for spans_per_pass in [u64::MAX, 100, 1] {
         let request = DownsampleRequest {
@@ -419,12 +421,14 @@ async fn finalized_partition_survives_metadata_that_has_forgotten_it() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn repair_fetches_a_span_that_only_one_variant_lacks() {
-    let (dirs, all) = ([(); 2].map(|()| tempfile::tempdir().unwrap()), Extent::all(16));
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let all = Extent::all(16);
     let source = open_with_spans(dirs[0].path()).await;
     run_until_idle(&source).await.unwrap();
     let target = open(dirs[1].path(), FailpointConfig::default());
     target.engine.follow_downsampling(1, &source.engine.downsampling());
-    let (from, to) = (Leaf(&source.engine), Leaf(&target.engine));
+    let from = Leaf(&source.engine);
+    let to = Leaf(&target.engine);
     for (repair, includes_downsampled) in [(1, false), (2, true)] {
         assert_ne!(
             from.digest(all.clone()).await.unwrap(),
@@ -450,7 +454,8 @@ async fn undo_does_not_restore_spans_past_a_tenants_retention() {
     let dir = tempfile::tempdir().unwrap();
     let service = open_with_spans(dir.path()).await;
     run_until_idle(&service).await.unwrap();
-    let (engine, tenant) = (&service.engine, OTHER_TENANT);
+    let engine = &service.engine;
+    let tenant = OTHER_TENANT;
     let policy = TenantPolicy {
         retention_days: Some(TODAY - DAY),
         ..TenantPolicy::default()
@@ -483,7 +488,8 @@ async fn undo_does_not_restore_spans_past_a_tenants_retention() {
 async fn epoch_of_a_write_decides_whether_its_partition_is_read_only() {
     let dir = tempfile::tempdir().unwrap();
     let service = open(dir.path(), FailpointConfig::default());
-    let (from, before) = (Epoch(2), DAY);
+    let from = Epoch(2);
+    let before = DAY;
     let downsampling = DownsamplingState {
         read_only_boundaries: vec![ReadOnlyBoundary { from, before }],
         ..DownsamplingState::default()

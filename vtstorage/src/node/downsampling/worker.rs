@@ -154,7 +154,8 @@ impl DownsamplingService {
         current: &DownsamplingAttempt,
         rules: &RetentionRules,
     ) -> Result<AttemptReport, WriteError> {
-        let (day, started_at) = (current.day, Instant::now());
+        let day = current.day;
+        let started_at = Instant::now();
         let request = DownsampleRequest {
             day,
             rules,

@@ -129,7 +129,8 @@ impl ErasureMetadataStore for StandaloneErasureStore {
         if !applied.map_err(|rejection| WriteError::Invalid(rejection.to_string()))? {
             return Ok(());
         }
-        let (engine, erasures) = (self.engine.clone(), self.erasures.clone());
+        let engine = self.engine.clone();
+        let erasures = self.erasures.clone();
         // Runs as a separate task: a canceled caller must not leave a request on disk that is noticed only after a
         // restart.
         let stored = tokio::spawn(async move {

@@ -171,7 +171,8 @@ impl ErasureAdmin for ErasureService {
 
     async fn submit(&self, request: ErasureRequest) -> Result<(), WriteError> {
         // A request that no node can apply would stay pending for as long as its partitions exist.
-        let (text, hash) = (self.list(request.id).await?, request.list_sha256.clone());
+        let text = self.list(request.id).await?;
+        let hash = request.list_sha256.clone();
         let read = move || ErasureList::parse(&text).ok().filter(|_| sha256(&text) == hash);
         let list = tokio::task::spawn_blocking(read).await.ok().flatten();
         if !list.is_some_and(|list| list.tenant() == request.tenant && *list.target() == request.target) {

@@ -159,7 +159,8 @@ impl ErasureService {
     /// Returns the next progress change to commit, if any. Any node may report that an erasure is finished or has
     /// expired.
     fn next_change(&self, snapshot: &ErasureSnapshot) -> Option<ErasureChange> {
-        let (node, live) = (self.metadata.node_id(), self.metadata.live_nodes());
+        let node = self.metadata.node_id();
+        let live = self.metadata.live_nodes();
         if !live.contains(&node) {
             return None;
         }

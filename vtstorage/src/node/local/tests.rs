@@ -39,11 +39,15 @@ async fn wait_for_state(cluster: &ClusterNode, is_met: impl Fn(&ClusterState) ->
 async fn a_node_that_was_drained_and_has_left_keeps_no_hints() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), &[]);
-    let (cluster, hints) = (Arc::new(single_node_cluster().await), engine.hints(1 << 20));
+    let cluster = Arc::new(single_node_cluster().await);
+    let hints = engine.hints(1 << 20);
     let local = LocalNode::new(engine.clone(), hints.clone(), cluster.clone(), Duration::ZERO);
     let is_settled = |state: &ClusterState| state.tracks_hint_holders() && state.today.is_some();
     let before = wait_for_state(&cluster, is_settled).await;
-    let (id, new_owner, target, slots) = (cluster.id(), NodeId(2), NodeId(3), before.settings.slots);
+    let id = cluster.id();
+    let new_owner = NodeId(2);
+    let target = NodeId(3);
+    let slots = before.settings.slots;
     for node in [new_owner, target] {
         cluster
             .propose(ClusterCommand::AddMember(new_member(node.0)))
@@ -141,7 +145,9 @@ async fn only_the_lost_slots_of_a_hint_are_redirected() {
     let grace = Duration::from_secs(3_600);
     let local = LocalNode::new(engine.clone(), engine.hints(1 << 20), cluster.clone(), grace);
     let before = cluster.state().unwrap();
-    let (id, other, slots) = (cluster.id(), NodeId(2), before.settings.slots);
+    let id = cluster.id();
+    let other = NodeId(2);
+    let slots = before.settings.slots;
     let owner = |slot: u16| if slot.is_multiple_of(2) { id } else { other };
     let mut member = cluster.introduction().member;
     member.incarnation = Incarnation(77);

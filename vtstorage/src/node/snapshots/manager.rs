@@ -116,7 +116,8 @@ impl SnapshotManager {
         let staging_guard = StagingDirGuard(self.folder.join(CREATING_DIR));
         let staging_dir = staging_guard.0.clone();
         for _ in 0..MAX_CREATE_ATTEMPTS {
-            let (staging, target) = (staging_dir.clone(), path.clone());
+            let staging = staging_dir.clone();
+            let target = path.clone();
             if blocking(move || prepare_staging_dir(&staging, &target)).await? {
                 return Err(SnapshotError::Exists(name));
             }
@@ -171,7 +172,8 @@ impl SnapshotManager {
     /// Fails if there is no snapshot of this name, or if it cannot be deleted.
     pub async fn delete(&self, name: SnapshotName) -> Result<(), SnapshotError> {
         let _guard = self.change_lock.lock().await;
-        let (path, deleting) = (self.folder.join(name.as_str()), self.folder.join(DELETING_DIR));
+        let path = self.folder.join(name.as_str());
+        let deleting = self.folder.join(DELETING_DIR);
         if !blocking(move || delete_snapshot_dir(&path, &deleting)).await? {
             return Err(SnapshotError::NotFound(name));
         }

@@ -31,7 +31,8 @@ pub async fn restore(path: &Path, from: &Path, mode: RestoreMode) -> io::Result<
         tracing::info!(path = %path.display(), "skipping the restore: the data directory already contains data");
         return Ok(());
     }
-    let (restoring, meta) = (path.join(RESTORING_DIR), path.join(META_DIR));
+    let restoring = path.join(RESTORING_DIR);
+    let meta = path.join(META_DIR);
     // After an interrupted restore, the metadata may already have been moved into place.
     if meta.try_exists()? && !restoring.try_exists()? {
         return Err(io::Error::other(format!(
@@ -80,9 +81,10 @@ fn no_snapshot_error(from: &Path, error: &io::Error) -> io::Error {
     let mut candidates: Vec<String> = candidates.map(|path| path.display().to_string()).collect();
     candidates.sort();
     candidates.truncate(MAX_SUGGESTED_SNAPSHOTS);
-    let hint = match candidates.is_empty() {
-        true => format!("a snapshot directory contains the file {MANIFEST_FILE}"),
-        false => format!("did you mean {}?", candidates.join(" or ")),
+    let hint = if candidates.is_empty() {
+        format!("a snapshot directory contains the file {MANIFEST_FILE}")
+    } else {
+        format!("did you mean {}?", candidates.join(" or "))
     };
     io::Error::new(
         error.kind(),
@@ -119,7 +121,8 @@ fn copy_dir(from: &Path, to: &Path) -> io::Result<()> {
 /// Moves the restored directories into place. The data moves last, so its presence means that the restore is complete.
 fn move_into_place(restoring: &Path, path: &Path) -> io::Result<()> {
     for part in [META_DIR, DATA_DIR] {
-        let (from, to) = (restoring.join(part), path.join(part));
+        let from = restoring.join(part);
+        let to = path.join(part);
         if from.try_exists()? {
             if to.try_exists()? {
                 fs::remove_dir_all(&to)?;
@@ -148,7 +151,8 @@ mod tests {
     #[tokio::test]
     async fn interrupted_restore_starts_over() {
         let root = tempfile::tempdir().unwrap();
-        let (from, path) = (root.path().join("from"), root.path().join("node"));
+        let from = root.path().join("from");
+        let path = root.path().join("node");
         write_snapshot(&from, None);
         fs::create_dir_all(path.join("restoring/data")).unwrap();
         fs::write(path.join("restoring/data/half"), "b").unwrap();
@@ -160,7 +164,8 @@ mod tests {
     #[tokio::test]
     async fn existing_data_is_not_overwritten() {
         let root = tempfile::tempdir().unwrap();
-        let (from, path) = (root.path().join("from"), root.path().join("node"));
+        let from = root.path().join("from");
+        let path = root.path().join("node");
         write_snapshot(&from, None);
         fs::create_dir_all(path.join(DATA_DIR)).unwrap();
         restore(&path, &from, RestoreMode::Standalone).await.unwrap();
@@ -176,7 +181,8 @@ mod tests {
     #[tokio::test]
     async fn non_snapshots_and_partial_cluster_data_are_rejected() {
         let root = tempfile::tempdir().unwrap();
-        let (from, path) = (root.path().join("from"), root.path().join("node"));
+        let from = root.path().join("from");
+        let path = root.path().join("node");
         let error = restore(&path, &from, RestoreMode::Standalone)
             .await
             .unwrap_err()

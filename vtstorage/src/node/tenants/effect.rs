@@ -41,13 +41,15 @@ impl TenantPolicyEffect<'_> {
     }
 
     fn describe_retention(&self) -> Option<String> {
-        let (before, after) = (self.before.policy.retention_days, self.after.policy.retention_days);
+        let before = self.before.policy.retention_days;
+        let after = self.after.policy.retention_days;
         let format_retention = |days: Option<u32>| match days {
             Some(days) => format!("{days}d"),
             None => format!("{} (the default retention)", self.default_retention),
         };
         (before != after).then(|| {
-            let (before, after) = (format_retention(before), format_retention(after));
+            let before = format_retention(before);
+            let after = format_retention(after);
             format!(
                 "Spans of tenant {} will be kept for {after} instead of {before}.",
                 self.tenant
@@ -56,7 +58,9 @@ impl TenantPolicyEffect<'_> {
     }
 
     fn describe_quota(&self) -> Option<String> {
-        let (before, after, tenant) = (self.before.policy, self.after.policy, self.tenant);
+        let before = self.before.policy;
+        let after = self.after.policy;
+        let tenant = self.tenant;
         if (before.max_bytes, before.at_limit) == (after.max_bytes, after.at_limit) {
             return None;
         }
@@ -80,7 +84,8 @@ impl TenantPolicyEffect<'_> {
     }
 
     fn describe_first_day_change(&self) -> Option<String> {
-        let (before, after) = (self.before.first_day, self.after.first_day);
+        let before = self.before.first_day;
+        let after = self.after.first_day;
         match after.cmp(&before) {
             Ordering::Equal => None,
             Ordering::Greater => Some(self.describe_deletion(before..after)),
@@ -98,7 +103,8 @@ impl TenantPolicyEffect<'_> {
     }
 
     fn describe_deletion(&self, days: Range<u32>) -> String {
-        let (first, usage) = (Date(days.end), self.usage_in(days));
+        let first = Date(days.end);
+        let usage = self.usage_in(days);
         if usage.spans == 0 {
             return format!("Its spans from {first} on will be kept; it has no earlier ones.");
         }
@@ -106,9 +112,10 @@ impl TenantPolicyEffect<'_> {
             "Its spans that started before {first} will be deleted: {}.",
             format_usage(usage)
         );
-        match self.trash_period.is_zero() {
-            true => format!("{deleted} After that, only a backup can restore them."),
-            false => format!(
+        if self.trash_period.is_zero() {
+            format!("{deleted} After that, only a backup can restore them.")
+        } else {
+            format!(
                 "{deleted} They disappear from queries immediately, and stay in the trash for {} unless their disk \
                  space is needed: until then, `{}` restores them. After that, only a backup can restore them.",
                 self.trash_period,
@@ -117,7 +124,7 @@ impl TenantPolicyEffect<'_> {
                     &policy_arguments(self.before.policy, self.after.policy),
                     self.addr_flag
                 )
-            ),
+            )
         }
     }
 
@@ -131,9 +138,10 @@ impl TenantPolicyEffect<'_> {
         let daily = self.usage_in(*first..self.today).bytes / u64::from(self.today - first);
         let days = u64::from(self.today.saturating_sub(self.after.first_day)) + 1;
         let projected = daily.saturating_mul(days);
-        let quota_note = match policy.max_bytes.is_some_and(|max_bytes| projected > max_bytes) {
-            true => ", which is more than its quota",
-            false => "",
+        let quota_note = if policy.max_bytes.is_some_and(|max_bytes| projected > max_bytes) {
+            ", which is more than its quota"
+        } else {
+            ""
         };
         (daily > 0).then(|| {
             format!(
@@ -179,10 +187,11 @@ fn policy_arguments(target: TenantPolicy, current: TenantPolicy) -> String {
         QuotaAction::DropOldestDay => "at_limit=drop_oldest_day".to_owned(),
     });
     let all: Vec<String> = [retention, max_bytes, at_limit].into_iter().flatten().collect();
-    match all.is_empty() {
+    if all.is_empty() {
         // The policy is unchanged, but its quota is now exceeded.
-        true => "max_bytes=none".to_owned(),
-        false => all.join(" "),
+        "max_bytes=none".to_owned()
+    } else {
+        all.join(" ")
     }
 }
 
@@ -230,7 +239,8 @@ mod tests {
             bytes: 3 << 29,
         };
         let usage_by_day: UsageByDay = (TODAY - 7..=TODAY).map(|day| (day, usage)).collect();
-        let (mut overrides, tenant) = (TenantOverrides::default(), TenantId::new(5, 0));
+        let mut overrides = TenantOverrides::default();
+        let tenant = TenantId::new(5, 0);
         let mut before = TenantRetention::default();
         for (retention_days, gibibytes, at_limit) in policies.iter().copied() {
             before = overrides.get_or_default(tenant, &defaults);
@@ -286,7 +296,8 @@ mod tests {
 
     #[test]
     fn describes_what_a_quota_deletes_or_rejects() {
-        let (reject, drop) = (QuotaAction::Refuse, QuotaAction::DropOldestDay);
+        let reject = QuotaAction::Refuse;
+        let drop = QuotaAction::DropOldestDay;
         for (policies, part) in [
             (
                 vec![(None, Some(10), reject)],

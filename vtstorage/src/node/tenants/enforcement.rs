@@ -77,15 +77,11 @@ impl TenantPolicyService {
         // Read the state again, because collecting the usage may take seconds.
         let snapshot = self.snapshot()?;
         for tenant in tenants {
-            let (retention, usage_by_day) = (
-                snapshot.overrides.get_or_default(tenant, &snapshot.defaults),
-                usage.for_tenant(tenant),
-            );
+            let retention = snapshot.overrides.get_or_default(tenant, &snapshot.defaults);
+            let usage_by_day = usage.for_tenant(tenant);
             publish_metrics(tenant, &retention, retention.visible_usage(usage_by_day).bytes);
-            let (policy, verdict) = (
-                retention.policy,
-                retention.evaluate_quota(usage_by_day, snapshot.defaults.today.unwrap_or_default()),
-            );
+            let policy = retention.policy;
+            let verdict = retention.evaluate_quota(usage_by_day, snapshot.defaults.today.unwrap_or_default());
             if verdict != retention.verdict {
                 let quota_change = TenantChange::RecordVerdict {
                     tenant,

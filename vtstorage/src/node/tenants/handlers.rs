@@ -136,13 +136,14 @@ fn plan_changes(
     usage: &TenantUsageEstimate,
     request: &TenantPolicyRequest,
 ) -> Result<TenantChangePlan, String> {
-    let (tenant, defaults) = (request.tenant()?, &snapshot.defaults);
-    let (before, usage_by_day) = (
-        snapshot.overrides.get_or_default(tenant, defaults),
-        usage.for_tenant(tenant),
-    );
-    let (policy, today) = (request.apply_to(before.policy)?, defaults.today.unwrap_or_default());
-    let (mut overrides, set_policy) = (snapshot.overrides.clone(), TenantChange::Set { tenant, policy });
+    let tenant = request.tenant()?;
+    let defaults = &snapshot.defaults;
+    let before = snapshot.overrides.get_or_default(tenant, defaults);
+    let usage_by_day = usage.for_tenant(tenant);
+    let policy = request.apply_to(before.policy)?;
+    let today = defaults.today.unwrap_or_default();
+    let mut overrides = snapshot.overrides.clone();
+    let set_policy = TenantChange::Set { tenant, policy };
     overrides.apply(&set_policy, defaults)?;
     let mut changes = vec![set_policy];
     let before_quota = overrides.get_or_default(tenant, defaults);

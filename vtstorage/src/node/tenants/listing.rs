@@ -66,15 +66,17 @@ fn trash_batch_json(
         .for_tenant(tenant)
         .iter()
         .filter(|(day, _)| batch.days.contains(day));
-    let (first, last) = (*batch_usage.clone().next()?.0, *batch_usage.clone().next_back()?.0);
+    let first = *batch_usage.clone().next()?.0;
+    let last = *batch_usage.clone().next_back()?.0;
     let DailyUsage { spans, bytes } = batch_usage.map(|(_, daily)| *daily).sum();
-    let undo = match batch.is_for_disk_space {
-        true => format!("vtctl settings kept_from={} --yes{}", Date(first), service.addr_flag),
-        false => tenants_command(
+    let undo = if batch.is_for_disk_space {
+        format!("vtctl settings kept_from={} --yes{}", Date(first), service.addr_flag)
+    } else {
+        tenants_command(
             tenant,
             &settings_to_restore(retention, first, today),
             &service.addr_flag,
-        ),
+        )
     };
     let until = UnixNanos::from_secs(service.engine.trash_deadline(batch));
     Some(json!({

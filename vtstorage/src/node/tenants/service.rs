@@ -140,7 +140,8 @@ impl TenantPolicyService {
         };
         let state = cluster.state().ok_or(TenantPolicyError::NoCluster)?;
         let fetch_usage = |member: &ClusterMember| {
-            let (node, tenants) = (route(member.id), tenants.clone());
+            let node = route(member.id);
+            let tenants = tenants.clone();
             async move {
                 timeout(USAGE_REPORT_TIMEOUT, node?.tenant_usage(tenants))
                     .await

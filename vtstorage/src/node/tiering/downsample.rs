@@ -127,8 +127,10 @@ impl TieringService {
         self.lease.record_job(bucket, &folder.name, job).await?;
         // Read the state only now: no run changes while the job is running.
         let tiering = &self.metadata.latest_snapshot().await?.tiering;
-        let (generation, started_at) = (job.generation, Instant::now());
-        let (writer, mut runs) = (folder.writer(generation), Vec::new());
+        let generation = job.generation;
+        let started_at = Instant::now();
+        let writer = folder.writer(generation);
+        let mut runs = Vec::new();
         for full_run in tiering.days.get(&day).into_iter().flat_map(|partition| &partition.runs) {
             if !self.should_continue(generation, rules).await? {
                 return Err(TieringError::Other("the attempt was aborted".to_owned()));

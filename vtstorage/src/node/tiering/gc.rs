@@ -181,10 +181,8 @@ impl TieringService {
             (gc.today, gc.collected_state) = (snapshot.context.today, None);
             gc.clean_partitions.clear();
         }
-        let (node, erased) = (
-            self.metadata.node_id(),
-            self.engine.with_tiering_status(|findings| findings.erased_through),
-        );
+        let node = self.metadata.node_id();
+        let erased = self.engine.with_tiering_status(|findings| findings.erased_through);
         let is_pending_here = |erasure: &ErasureRecord| erasure.number > erased && !erasure.done_by.contains(&node);
         let has_pending_erasure = (snapshot.erasures.active())
             .any(|erasure| is_pending_here(erasure) && snapshot.tiering.has_applied_erasure(erasure.number));

@@ -39,7 +39,8 @@ impl ColdInventory {
 
     /// Computes the usage of each tenant. A run whose manifest cannot be read counts as empty.
     async fn compute_usage(&mut self, bucket: &BucketStore, runs: &[RunDescriptor]) -> Result<(), TieringError> {
-        let (mut cached, mut outcome) = (std::mem::take(&mut self.usage_by_manifest), Ok(()));
+        let mut cached = std::mem::take(&mut self.usage_by_manifest);
+        let mut outcome = Ok(());
         let mut usage_by_tenant: BTreeMap<TenantId, UsageByDay> = BTreeMap::new();
         for run in runs {
             let tenants = match cached.remove(&run.manifest) {

@@ -115,10 +115,8 @@ impl TieringService {
         let Some(snapshot) = self.metadata.try_snapshot().await? else {
             return Ok(());
         };
-        let (day, due_before) = (
-            snapshot.tiering.next_day(snapshot.context.first_day),
-            self.due_before(&snapshot),
-        );
+        let day = snapshot.tiering.next_day(snapshot.context.first_day);
+        let due_before = self.due_before(&snapshot);
         if day >= due_before || snapshot.tiering.job.is_some() || snapshot.context.holders.is_err() {
             return Ok(());
         }
@@ -146,7 +144,8 @@ impl TieringService {
         leader: &mut TieringLeaderState,
         gc: &mut ObjectGcState,
     ) -> Result<(), TieringError> {
-        let (since, on_disks_from) = (&mut leader.cold_read_since, snapshot.tiering.on_disks_from);
+        let since = &mut leader.cold_read_since;
+        let on_disks_from = snapshot.tiering.on_disks_from;
         // Local disks keep the newest moved partition even if queries read it from object storage, as they do after an
         // adoption or a loss of replicas: downsampling the next partition needs it to recognize traces that cross
         // midnight.

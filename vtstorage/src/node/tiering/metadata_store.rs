@@ -147,7 +147,8 @@ impl TieringMetadataStore {
     }
 
     async fn standalone_snapshot(&self) -> Result<TieringSnapshot, TieringError> {
-        let (engine, erasures) = (&self.engine, self.engine.standalone_erasures().await?);
+        let engine = &self.engine;
+        let erasures = self.engine.standalone_erasures().await?;
         let pending =
             (erasures.active()).find(|erasure| engine.erasure_step(erasure.request.id) != Some(ErasureStep::Clean));
         let context = TieringContext {
@@ -252,11 +253,12 @@ impl TieringMetadataStore {
             return Ok(());
         };
         epochs.on_state_applied(state);
-        match epochs.wait_until_drained(state.sealed, CATCH_UP_TIMEOUT).await {
-            true => Ok(()),
-            false => Err(TieringError::Other(
+        if epochs.wait_until_drained(state.sealed, CATCH_UP_TIMEOUT).await {
+            Ok(())
+        } else {
+            Err(TieringError::Other(
                 "spans are still being written to the partition".to_owned(),
-            )),
+            ))
         }
     }
 

@@ -242,7 +242,8 @@ impl TieringService {
     }
 
     async fn run_rounds(&self) {
-        let (mut loop_state, mut backoff) = (TieringLoopState::default(), POLL_INTERVAL);
+        let mut loop_state = TieringLoopState::default();
+        let mut backoff = POLL_INTERVAL;
         loop {
             let failure = self
                 .run_round(&mut loop_state)

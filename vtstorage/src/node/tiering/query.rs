@@ -288,10 +288,14 @@ impl TieringService {
     }
 
     fn select_runs(&self, query: &TieredQuery, tiering: &TieringState, first_local_day: u32) -> Vec<RunDescriptor> {
-        let (plan, is_for_erasure) = (&query.plan, query.context.is_for_erasure());
-        let is_visible = |day: u32| match is_for_erasure {
-            true => self.engine.retains_tenant_day(plan.tenant, day),
-            false => day >= self.engine.tenant_first_day(plan.tenant),
+        let plan = &query.plan;
+        let is_for_erasure = query.context.is_for_erasure();
+        let is_visible = |day: u32| {
+            if is_for_erasure {
+                self.engine.retains_tenant_day(plan.tenant, day)
+            } else {
+                day >= self.engine.tenant_first_day(plan.tenant)
+            }
         };
         let is_in_scope = |day: u32| match ColdReadScope::for_shape(&plan.shape) {
             ColdReadScope::ByIndex => true,
@@ -311,7 +315,8 @@ impl TieringService {
         if let Some(bucket) = &self.bucket {
             bucket.record_recent_query();
         }
-        let (mut plan, context) = (query.plan.clone(), query.context.child());
+        let mut plan = query.plan.clone();
+        let context = query.context.child();
         if !matches!(plan.shape, QueryShape::Usage(_) | QueryShape::TracesById(_)) {
             plan.range = TimeRange::new(plan.range.start.max(day_range(first_local_day).0), plan.range.end);
         }

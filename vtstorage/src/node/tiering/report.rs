@@ -59,11 +59,9 @@ impl TieringService {
             gauge!("vt_bucket_partitions").set(reported.days.len() as f64);
             let bytes = reported.days.values().map(|day| day.bytes + day.hidden_bytes);
             gauge!("vt_bucket_stored_bytes").set(bytes.sum::<u64>() as f64);
-            let (tiering, downsampling, today) = (
-                self.engine.cold_partitions(),
-                self.engine.downsampling(),
-                self.engine.today(),
-            );
+            let tiering = self.engine.cold_partitions();
+            let downsampling = self.engine.downsampling();
+            let today = self.engine.today();
             gauge!("vt_bucket_partitions_to_thin")
                 .set(tiering.days_to_downsample(&downsampling, today.unwrap_or(0)).count() as f64);
             gauge!("vt_bucket_partitions_waiting").set(f64::from(reported.waiting));

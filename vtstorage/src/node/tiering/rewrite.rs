@@ -216,9 +216,10 @@ impl RewriteJob<'_> {
                 .commit(TieringChange::DownsampleAgain { generation, day }))
             .await;
         }
-        match is_final {
-            true => partition.runs = downsampled,
-            false => partition.downsampled = Some(downsampled),
+        if is_final {
+            partition.runs = downsampled
+        } else {
+            partition.downsampled = Some(downsampled)
         }
         Ok(())
     }
@@ -266,9 +267,10 @@ impl RewriteJob<'_> {
                 tenants: expired.copied().collect(),
                 ..RemovalSpec::default()
             };
-            let rewritten = match removal.lists.is_empty() && removal.tenants.is_empty() {
-                true => None,
-                false => self.bucket.rewrite(&run, &removal, &self.writer).await?,
+            let rewritten = if removal.lists.is_empty() && removal.tenants.is_empty() {
+                None
+            } else {
+                self.bucket.rewrite(&run, &removal, &self.writer).await?
             };
             remaining.push(to_cold_run(rewritten.unwrap_or(run), original.slots.clone()));
         }

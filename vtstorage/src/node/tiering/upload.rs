@@ -58,13 +58,16 @@ impl TieringService {
         day: u32,
         assigned_slots: &SlotSet,
     ) -> Result<(), TieringError> {
-        let (node, generation) = (self.metadata.node_id(), folder.snapshot.tiering.generation);
+        let node = self.metadata.node_id();
+        let generation = folder.snapshot.tiering.generation;
         self.metadata
             .sync_from_replicas(day, &folder.snapshot.tiering.differing)
             .await?;
-        let (owned_extent, tombstones) = (folder.snapshot.extent_owned_by(node), self.engine.tombstones());
+        let owned_extent = folder.snapshot.extent_owned_by(node);
+        let tombstones = self.engine.tombstones();
         let local_digests = Leaf(&self.engine).partition_digest(owned_extent.clone(), day, tombstones.clone());
-        let (local_digests, mut runs) = (local_digests.await?, Vec::new());
+        let local_digests = local_digests.await?;
+        let mut runs = Vec::new();
         let has_day = self.engine.has_spans_on(day);
         for slots in split_into_runs(assigned_slots, &local_digests)
             .into_iter()
@@ -73,10 +76,8 @@ impl TieringService {
             if self.is_job_aborted(generation) {
                 return Err(TieringError::Other("the attempt was aborted".to_owned()));
             }
-            let (extent, writer) = (
-                Extent::for_slots(owned_extent.slots, slots.clone()),
-                folder.writer(generation),
-            );
+            let extent = Extent::for_slots(owned_extent.slots, slots.clone());
+            let writer = folder.writer(generation);
             let run = bucket.write(&self.engine, day, extent, &writer).await?;
             self.engine.hit_failpoint(Failpoint::TieringRunWritten)?;
             let uploaded_digests = bucket.digest(&run, tombstones.clone(), |_| true).await?;
@@ -123,7 +124,9 @@ impl TieringService {
 
 /// Splits `assigned_slots` into groups of adjacent slots, each about the size of one run.
 fn split_into_runs(assigned_slots: &SlotSet, digests: &SlotDigestMap) -> Vec<SlotSet> {
-    let (mut runs, mut run, mut spans) = (Vec::new(), SlotSet::new(), 0);
+    let mut runs = Vec::new();
+    let mut run = SlotSet::new();
+    let mut spans = 0;
     for slot in assigned_slots.iter() {
         let slot_spans = digests.get(&slot).map_or(0, |digest| digest.spans);
         if spans > 0 && spans + slot_spans > MAX_RUN_SPANS {
@@ -143,7 +146,8 @@ mod tests {
 
     #[test]
     fn slots_are_split_into_disjoint_runs_of_bounded_size() {
-        let (half, sum) = (MAX_RUN_SPANS / 2, 0);
+        let half = MAX_RUN_SPANS / 2;
+        let sum = 0;
         let sizes = [(0, half), (2, half), (3, 1), (4, 3 * half), (6, 5 * half)];
         let digests = sizes
             .map(|(slot, spans)| (Slot(slot), SlotDigest { spans, sum }))

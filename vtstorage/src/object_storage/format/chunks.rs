@@ -8,7 +8,8 @@ use bytes::Bytes;
 pub(super) fn to_bytes(mut chunks: Vec<(ChunkId, Vec<u8>)>) -> Result<Vec<u8>, StorageError> {
     let to_u32 = |number: usize| u32::try_from(number).map_err(|_| StorageError::corrupt("block", "larger than 4 GiB"));
     chunks.sort_unstable_by_key(|(id, _)| *id);
-    let (mut bytes, mut end) = (to_u32(chunks.len())?.to_le_bytes().to_vec(), 0);
+    let mut bytes = to_u32(chunks.len())?.to_le_bytes().to_vec();
+    let mut end = 0;
     for (id, chunk) in &chunks {
         end += chunk.len();
         bytes.extend(id.stream.to_le_bytes());

@@ -156,12 +156,13 @@ impl RunManifest {
     /// Decodes a manifest. Fails unless it is the manifest of `run`.
     pub(in crate::object_storage) fn decode(run: &RunDescriptor, bytes: &[u8]) -> Result<Self, BucketError> {
         let manifest: Self = decode_with_checksum(MANIFEST_MAGIC, &run.manifest, bytes)?;
-        match xxh3_64(bytes) == run.checksum && manifest.day == run.day {
-            true => Ok(manifest),
-            false => Err(BucketError::corrupt(
+        if xxh3_64(bytes) == run.checksum && manifest.day == run.day {
+            Ok(manifest)
+        } else {
+            Err(BucketError::corrupt(
                 &run.manifest,
                 "the manifest belongs to a different set of objects",
-            )),
+            ))
         }
     }
 }

@@ -71,12 +71,13 @@ impl ObjectPiece {
 
     /// Returns the bytes read from the object `name` if their length and checksum match.
     pub(super) fn verify(self, name: &str, read: Bytes) -> Result<Bytes, BucketError> {
-        match read.len() as u64 == self.bytes && xxh3_64(&read) == self.checksum {
-            true => Ok(read),
-            false => Err(BucketError::corrupt(
+        if read.len() as u64 == self.bytes && xxh3_64(&read) == self.checksum {
+            Ok(read)
+        } else {
+            Err(BucketError::corrupt(
                 name,
                 format!("checksum mismatch in a range of {} bytes", self.bytes),
-            )),
+            ))
         }
     }
 

@@ -43,7 +43,8 @@ impl TenantNameCatalog {
 
 impl NameCatalog {
     pub(super) fn from_block(block: &Block, catalog: &[CatalogEntry]) -> Result<Self, StorageError> {
-        let (mut names, mut rows) = (Self::default(), block.rows(CachePolicy::NoFill));
+        let mut names = Self::default();
+        let mut rows = block.rows(CachePolicy::NoFill);
         for tenant in block
             .header
             .tenants

@@ -130,7 +130,8 @@ impl ObjectWriter {
 
     /// Adds a block from another object without re-encoding it.
     pub(in crate::object_storage) fn add_packed(&mut self, block: PackedBlock) -> Result<(), StorageError> {
-        let (mut entry, number) = (block.entry, self.blocks.len());
+        let mut entry = block.entry;
+        let number = self.blocks.len();
         entry.chunks = ObjectPiece::append(&mut self.bytes, &block.chunks);
         entry.names = ObjectPiece::append(&mut self.bytes, &block.names);
         self.blocks.push((entry, block.header, block.streams));
@@ -142,7 +143,9 @@ impl ObjectWriter {
 
     /// Appends the index, and returns the object's manifest entry and its bytes.
     pub(in crate::object_storage) fn finish(mut self, name: String) -> Result<(ObjectEntry, Bytes), StorageError> {
-        let (mut bytes, mut blocks, mut pages) = (self.bytes, Vec::new(), Vec::new());
+        let mut bytes = self.bytes;
+        let mut blocks = Vec::new();
+        let mut pages = Vec::new();
         let index = bytes.len();
         for (mut entry, header, streams) in self.blocks {
             entry.header = ObjectPiece::append(&mut bytes, &header);

@@ -27,10 +27,8 @@ struct StreamListEntry {
 impl StreamList {
     /// Lays out the chunks of a block. Returns the stream list and the block's bytes.
     pub(super) fn pack(header: &BlockHeader, chunks: Vec<(ChunkId, Vec<u8>)>) -> Result<(Self, Bytes), StorageError> {
-        let (columns, span_ids) = (
-            stream_column_hashes(header),
-            header.columns.span.span_id.segments.stream,
-        );
+        let columns = stream_column_hashes(header);
+        let span_ids = header.columns.span.span_id.segments.stream;
         let mut by_sort_key: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (id, chunk) in chunks {
             // The streams that small columns share come first, next to the columns that most queries read. Span ids
@@ -38,7 +36,8 @@ impl StreamList {
             let sort_key = (id.stream == span_ids, columns.contains_key(&id.stream), id.stream);
             by_sort_key.entry(sort_key).or_default().push((id, chunk));
         }
-        let (mut streams, mut bytes) = (Vec::new(), Vec::new());
+        let mut streams = Vec::new();
+        let mut bytes = Vec::new();
         for ((_, _, number), chunks) in by_sort_key {
             streams.push(StreamListEntry {
                 number,
@@ -100,10 +99,8 @@ impl StreamList {
         indexes: &Range<usize>,
         read: &Bytes,
     ) -> Result<Vec<Bytes>, BucketError> {
-        let (streams, offset) = (
-            self.0.get(indexes.clone()).unwrap_or_default(),
-            self.range(indexes).start,
-        );
+        let streams = self.0.get(indexes.clone()).unwrap_or_default();
+        let offset = self.range(indexes).start;
         let extract = |stream: &StreamListEntry| stream.piece.extract(name, read, offset);
         streams.iter().map(extract).collect()
     }

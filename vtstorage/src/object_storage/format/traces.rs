@@ -27,7 +27,8 @@ pub(in crate::object_storage) fn page_entries(page: &[u8]) -> impl Iterator<Item
 
 /// Returns the blocks that may contain a trace, according to this page.
 pub(in crate::object_storage) fn candidate_blocks(page: &[u8], hash: u64) -> impl Iterator<Item = usize> + '_ {
-    let ((entries, _), key) = (page.as_chunks::<8>(), trace_key(hash));
+    let (entries, _) = page.as_chunks::<8>();
+    let key = trace_key(hash);
     let first = entries.partition_point(|entry| parse(entry).0 < key);
     let from_first = entries.iter().skip(first).map(parse);
     from_first.map_while(move |(entry_key, block)| (entry_key == key).then_some(block))

@@ -69,13 +69,14 @@ impl BucketRequestBudget {
     /// Counts a request that is about to be made. Fails if it would exceed the limit.
     pub(super) fn charge(&self, bytes: u64) -> Result<(), QueryError> {
         let limit = self.pricing.max_requests;
-        match self.try_charge_up_to(limit, bytes) {
-            true => Ok(()),
-            false => Err(QueryError::Invalid(format!(
+        if self.try_charge_up_to(limit, bytes) {
+            Ok(())
+        } else {
+            Err(QueryError::Invalid(format!(
                 "the query needs more than {limit} requests to the bucket, which cost {:.4} \
                  (--bucket.maxRequestsPerQuery): use a shorter time range",
                 self.pricing.price(limit)
-            ))),
+            )))
         }
     }
 
@@ -92,7 +93,8 @@ impl BucketRequestBudget {
             .try_update(Ordering::Relaxed, Ordering::Relaxed, increment);
         if counted.is_ok() {
             self.bytes.fetch_add(bytes, Ordering::Relaxed);
-            let (requests, price) = (1, self.pricing.price(1));
+            let requests = 1;
+            let price = self.pricing.price(1);
             self.meter.add(ObjectStorageCost { requests, price });
         }
         counted.is_ok()
@@ -109,7 +111,8 @@ impl BucketRequestBudget {
 
 impl Drop for BucketRequestBudget {
     fn drop(&mut self) {
-        let (requests, bytes) = (*self.requests.get_mut(), *self.bytes.get_mut());
+        let requests = *self.requests.get_mut();
+        let bytes = *self.bytes.get_mut();
         if requests > 0 {
             histogram!("vt_bucket_query_requests").record(requests as f64);
         }

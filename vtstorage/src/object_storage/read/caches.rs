@@ -60,7 +60,8 @@ impl OpenObject {
     /// Returns those of `traces` that are in the object's slots. `traces` must be sorted by hash, which is also slot
     /// order.
     pub(super) fn traces_in_slots<'a>(&'a self, traces: &'a [(u64, usize)]) -> impl Iterator<Item = (u64, usize)> + 'a {
-        let (slots, slot) = (&*self.slots, move |hash: u64| Slot::for_hash(hash, self.slots.count));
+        let slots = &*self.slots;
+        let slot = move |hash: u64| Slot::for_hash(hash, self.slots.count);
         let first = traces.partition_point(|(hash, _)| slot(*hash) < slots.bounds.0);
         let from_first = traces.get(first..).unwrap_or_default().iter().copied();
         let within_bounds = from_first.take_while(move |(hash, _)| slot(*hash) <= slots.bounds.1);
@@ -160,7 +161,8 @@ impl BucketCaches {
     /// Assigns ids to the blocks of a manifest, and caches the run.
     pub(super) fn insert_run(&self, name: String, manifest: RunManifest, local_index: &LocalRunIndex) -> Arc<OpenRun> {
         let bytes = manifest.objects.iter().map(memory_size).sum();
-        let (day, slots) = (manifest.day, manifest.slots);
+        let day = manifest.day;
+        let slots = manifest.slots;
         let run_slots = Arc::new(RunSlots {
             bounds: slots
                 .iter()

@@ -195,7 +195,8 @@ impl ColumnFetcher {
         let state = &mut *self.state.lock();
         let is_new_column = state.columns.insert(streams.column(index));
         let used = state.take_used(block.id);
-        let (is_new_block, held_before) = (used.is_none(), used.as_ref().map_or(0, HeldBlock::bytes));
+        let is_new_block = used.is_none();
+        let held_before = used.as_ref().map_or(0, HeldBlock::bytes);
         let mut held = used.unwrap_or_else(|| {
             state.finish_block();
             let guess = state.planner.take(block.rank);
@@ -294,7 +295,8 @@ impl ColumnFetcher {
         columns: Option<&HashSet<u32>>,
         missed: Option<usize>,
     ) -> Vec<Range<usize>> {
-        let (gap, cache) = (self.requests.sizes.max_gap, &self.requests.caches.downloads);
+        let gap = self.requests.sizes.max_gap;
+        let cache = &self.requests.caches.downloads;
         let columns = columns.filter(|_| block.entry.chunks.bytes > gap);
         let is_missing = |index: usize| {
             let is_wanted = columns.is_none_or(|columns| columns.contains(&held.streams.column(index)));
@@ -316,9 +318,13 @@ impl ColumnFetcher {
         indexes: Range<usize>,
         permit: Option<OwnedSemaphorePermit>,
     ) {
-        let (client, caches) = (self.requests.client.clone(), self.requests.caches.clone());
-        let (name, id, list) = (block.object.entry.name.clone(), block.id, held.streams.clone());
-        let (range, requested) = (block.entry.chunks.subrange(&list.range(&indexes)), indexes.clone());
+        let client = self.requests.client.clone();
+        let caches = self.requests.caches.clone();
+        let name = block.object.entry.name.clone();
+        let id = block.id;
+        let list = held.streams.clone();
+        let range = block.entry.chunks.subrange(&list.range(&indexes));
+        let requested = indexes.clone();
         let download = self.requests.spawn(async move {
             let read = client
                 .read(&name, range, |read| list.split(&name, &requested, &read))

@@ -30,7 +30,8 @@ impl BucketStore {
             let old = std::mem::replace(&mut *self.reader.caches.lock(), empty);
             self.client.run_blocking(move || drop(old)).await?;
         }
-        let (local_indexes, runs) = (self.local_indexes.clone(), runs.to_vec());
+        let local_indexes = self.local_indexes.clone();
+        let runs = runs.to_vec();
         self.client
             .run_blocking(move || local_indexes.remove_all_but(&runs))
             .await?
@@ -53,7 +54,8 @@ impl BucketStore {
         );
         self.evict_all_except(all).await?;
         gauge!("vt_bucket_cache_bytes").set(self.reader.caches().bytes() as f64);
-        let (local_indexes, runs) = (self.local_indexes.clone(), all.to_vec());
+        let local_indexes = self.local_indexes.clone();
+        let runs = all.to_vec();
         let create_dirs = move || local_indexes.create_dirs(&runs);
         self.client.run_blocking(create_dirs).await??;
         // The next call fetches what is left, so long retries would only delay the caller's other work.
@@ -75,7 +77,8 @@ impl BucketStore {
     }
 
     async fn sync_run(self, run: RunDescriptor, with_indexes: bool) -> Result<u64, BucketError> {
-        let (client, local_index) = (self.client.clone(), self.local_indexes.for_run(&run));
+        let client = self.client.clone();
+        let local_index = self.local_indexes.for_run(&run);
         let fetch = async move { local_index.refresh(&client, &run, with_indexes).await };
         let fetched = self.client.runtime().spawn(fetch).await;
         fetched.map_err(|_| StorageError::Closed)?

@@ -198,7 +198,8 @@ impl BucketStore {
         query: BucketQuery,
         slots: Option<SlotSet>,
     ) -> Result<(ColdPartitions, Option<QueryResult>), QueryError> {
-        let (plan, is_cold) = (&query.plan, query.is_cold());
+        let plan = &query.plan;
+        let is_cold = query.is_cold();
         // Leave the query enough time to try another replica, and to report the cause instead of its own timeout.
         let bucket = self.retrying_for(query.context.remaining() / 3);
         let source = bucket.open_source(&query, slots).await?;
@@ -247,7 +248,9 @@ impl BucketStore {
         query: &BucketQuery,
         slots: Option<SlotSet>,
     ) -> Result<Arc<ColdBlockSource>, QueryError> {
-        let (plan, context, caches) = (&query.plan, &query.context, self.reader.caches());
+        let plan = &query.plan;
+        let context = &query.context;
+        let caches = self.reader.caches();
         let cold = query.is_cold().then(|| self.reader.throttle.begin());
         if cold.is_none() {
             self.record_recent_query();
@@ -288,7 +291,8 @@ impl BucketStore {
         caches: &Arc<BucketCaches>,
         budget: &Arc<BucketRequestBudget>,
     ) -> Result<Vec<Arc<OpenRun>>, BucketError> {
-        let (mut open, mut opening) = (Vec::new(), Vec::new());
+        let mut open = Vec::new();
+        let mut opening = Vec::new();
         for run in runs {
             match caches.runs.get(&run.manifest) {
                 Some(cached) => open.push(cached),
@@ -307,7 +311,8 @@ impl BucketStore {
         budget: Arc<BucketRequestBudget>,
     ) -> Result<Arc<OpenRun>, BucketError> {
         let local_index = self.local_indexes.for_run(&run);
-        let (task_index, task_run) = (local_index.clone(), run.clone());
+        let task_index = local_index.clone();
+        let task_run = run.clone();
         let manifest = match self.client.run_blocking(move || task_index.manifest(&task_run)).await? {
             Some(manifest) => manifest,
             None => {

@@ -62,9 +62,10 @@ impl QueryObjects {
             .get(number)
             .filter(|entry| entry.has_tenant(self.tenant))?;
         let id = BlockId(object.first_block_id.0 + number as u64);
-        let rank = match self.scans_by_time {
-            true => (entry.max_start, id),
-            false => (object.day.into(), id),
+        let rank = if self.scans_by_time {
+            (entry.max_start, id)
+        } else {
+            (object.day.into(), id)
         };
         Some(BlockInObject {
             object,

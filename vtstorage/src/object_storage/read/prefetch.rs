@@ -157,7 +157,8 @@ mod tests {
 
     /// Returns the number of rounds and of requests that it takes to read blocks in this order.
     fn read(planner: &mut PrefetchPlanner<usize>, order: impl IntoIterator<Item = u64>) -> (usize, usize) {
-        let (mut now, mut requests) = (0, 0);
+        let mut now = 0;
+        let mut requests = 0;
         for needed in order.into_iter().map(rank) {
             let arrives = planner.take(needed);
             let next = planner.next_guesses(needed, arrives.is_none(), WINDOW);

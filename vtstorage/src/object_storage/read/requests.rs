@@ -154,7 +154,8 @@ impl QueryDownloader {
     }
 
     fn wait_for_pieces(&self, pending: PendingPieces<'_>) -> Result<Vec<(ObjectPiece, Bytes)>, StorageError> {
-        let (object, read) = (pending.object, self.wait(pending.download)?);
+        let object = pending.object;
+        let read = self.wait(pending.download)?;
         let extract = |piece: ObjectPiece| match piece.extract(&object.entry.name, &read, pending.enclosing.offset) {
             Ok(bytes) => Ok((piece, self.cache_piece(object, piece, &bytes))),
             Err(error) => Err(self.report_error(error)),
@@ -164,8 +165,10 @@ impl QueryDownloader {
 
     fn start_download(&self, object: &OpenObject, piece: ObjectPiece) -> Result<SharedDownload<Bytes>, StorageError> {
         self.budget.charge(piece.bytes)?;
-        let (client, caches) = (self.client.clone(), self.caches.clone());
-        let (name, key) = (object.entry.name.clone(), object.cache_key(piece));
+        let client = self.client.clone();
+        let caches = self.caches.clone();
+        let name = object.entry.name.clone();
+        let key = object.cache_key(piece);
         Ok(self.spawn(async move {
             let bytes = client.get_piece(&name, piece).await?;
             // Copy the bytes, because a connection's buffer may be much larger than its content.

@@ -36,7 +36,8 @@ impl ColdBlockSource {
         objects: QueryObjects,
         cold: Option<ColdWorkGuard>,
     ) -> Arc<Self> {
-        let (requests, objects) = (Arc::new(requests), Arc::new(objects));
+        let requests = Arc::new(requests);
+        let objects = Arc::new(objects);
         Arc::new(Self {
             columns: ColumnFetcher::new(reader, requests.clone(), objects.clone()),
             requests,
@@ -47,7 +48,9 @@ impl ColdBlockSource {
 
     /// Returns the tenant's blocks that overlap `range`, or all of its blocks if `with_others` is true.
     pub(super) fn blocks(self: &Arc<Self>, range: TimeRange, with_others: bool) -> Vec<Arc<StoredBlock>> {
-        let (mut blocks, mut in_range, mut all) = (Vec::new(), Vec::new(), Vec::new());
+        let mut blocks = Vec::new();
+        let mut in_range = Vec::new();
+        let mut all = Vec::new();
         for block in self.objects.blocks() {
             let is_in_range = block.entry.overlaps(range);
             in_range.extend(is_in_range.then_some(block.rank));
@@ -60,7 +63,8 @@ impl ColdBlockSource {
     }
 
     fn stored_block(self: &Arc<Self>, block: BlockInObject<'_>) -> Arc<StoredBlock> {
-        let (day, summary) = (block.object.day, block.entry.summary());
+        let day = block.object.day;
+        let summary = block.entry.summary();
         Arc::new(StoredBlock::from_summary(block.id, day, summary, self.clone()))
     }
 
@@ -79,7 +83,8 @@ impl ColdBlockSource {
             }
             Ok(())
         })?;
-        let (names, cache) = (Arc::new(names), &self.requests.caches.names);
+        let names = Arc::new(names);
+        let cache = &self.requests.caches.names;
         cache.insert(self.names_cache_key(), names.clone(), names.size());
         Ok(names)
     }
@@ -153,7 +158,8 @@ impl TraceIndex for Arc<ColdBlockSource> {
     ) -> Result<Vec<Vec<Arc<StoredBlock>>>, StorageError> {
         let mut traces: Vec<(u64, usize)> = hashes.iter().copied().zip(0..).collect();
         traces.sort_unstable();
-        let (mut found, mut blocks_by_rank) = (vec![Vec::new(); hashes.len()], HashMap::new());
+        let mut found = vec![Vec::new(); hashes.len()];
+        let mut blocks_by_rank = HashMap::new();
         let pieces_by_object = self.objects.iter().map(|object| (object, pages_for(object, &traces)));
         self.requests.for_each_index(pieces_by_object, |object, pages| {
             for (hash, index) in object.traces_in_slots(&traces) {

@@ -47,7 +47,8 @@ impl CloudFixture {
 
     /// Uploads `days` partitions up to today, with 40 spans each, and stores their indexes on the local disk.
     async fn upload_days(&self, days: u32) -> Vec<RunDescriptor> {
-        let (bucket, mut runs) = (self.open(&[]), Vec::new());
+        let bucket = self.open(&[]);
+        let mut runs = Vec::new();
         let spans = (0..days).flat_map(|ago| spans_on(TODAY - ago, u64::from(ago) * 40, 40));
         self.fixture.store(TenantId(0), "shop", spans).await;
         for ago in 0..days {
@@ -81,7 +82,8 @@ fn search(number: &str) -> QueryPlan {
 #[tokio::test]
 async fn ninety_days_take_few_requests() {
     let cloud = CloudFixture::s3().await;
-    let (runs, fixture) = (cloud.upload_days(90).await, &cloud.fixture);
+    let runs = cloud.upload_days(90).await;
+    let fixture = &cloud.fixture;
     let bucket = cloud.open(&[]);
     for (trace, spans, requests) in [(0, 4, 1), (899, 4, 1), (899, 4, 0), (900, 0, 0)] {
         assert_eq!(fixture.count(&bucket, &runs, by_id(trace)).await.unwrap(), spans);
@@ -135,7 +137,8 @@ async fn scan_reads_only_its_columns_and_a_repeated_scan_reads_nothing() {
         },
         ..cloud.open(&[])
     };
-    let (bucket, fixture) = (open(), &cloud.fixture);
+    let bucket = open();
+    let fixture = &cloud.fixture;
     let runs = [upload_test_run(&bucket, 2, BLOCKS / 2, ROWS).await];
     bucket.sync_local_indexes(&runs, &runs).await.unwrap();
     let bytes_read = || std::mem::take(&mut cloud.server.lock().bytes_read) as u64;
@@ -147,7 +150,8 @@ async fn scan_reads_only_its_columns_and_a_repeated_scan_reads_nothing() {
         }),
         ..all_spans_query()
     };
-    let (spans, mut read) = ((BLOCKS * ROWS) as usize, Vec::new());
+    let spans = (BLOCKS * ROWS) as usize;
+    let mut read = Vec::new();
     bytes_read();
     for plan in [column("number"), column("number"), all_spans_query(), all_spans_query()] {
         assert_eq!(fixture.count(&bucket, &runs, plan).await.unwrap(), spans);
@@ -168,11 +172,10 @@ async fn scan_reads_only_its_columns_and_a_repeated_scan_reads_nothing() {
 #[tokio::test]
 async fn queries_fail_during_a_bucket_outage_and_succeed_afterwards() {
     let cloud = CloudFixture::s3().await;
-    let (runs, fixture) = (cloud.upload_days(2).await, &cloud.fixture);
-    let (default_timeouts, short_timeouts) = (
-        cloud.open(&[]),
-        cloud.open(&["--bucket.timeout=50ms", "--bucket.retryPeriod=0"]),
-    );
+    let runs = cloud.upload_days(2).await;
+    let fixture = &cloud.fixture;
+    let default_timeouts = cloud.open(&[]);
+    let short_timeouts = cloud.open(&["--bucket.timeout=50ms", "--bucket.retryPeriod=0"]);
     for (bucket, fault, text) in [
         (
             &default_timeouts,
@@ -232,7 +235,8 @@ const QUICK_ATTEMPTS: usize = 4;
 #[tokio::test]
 async fn transfers_and_queries_outlast_a_busy_bucket_and_health_checks_do_not() {
     let cloud = CloudFixture::s3().await;
-    let (runs, bucket) = (cloud.upload_days(1).await, cloud.open(&[]));
+    let runs = cloud.upload_days(1).await;
+    let bucket = cloud.open(&[]);
     let make_busy = || cloud.server.lock().fault = MockBucketFault::Busy(QUICK_ATTEMPTS);
     make_busy();
     cloud.fixture.write(&bucket, TODAY, 2).await;
@@ -287,7 +291,8 @@ async fn a_connection_error_names_its_cause() {
 #[tokio::test]
 async fn s3_partitions_are_committed_listed_and_deleted_under_the_prefix() {
     let cloud = CloudFixture::s3().await;
-    let (runs, bucket) = (cloud.upload_days(2).await, cloud.open(&["--bucket.region=north-7"]));
+    let runs = cloud.upload_days(2).await;
+    let bucket = cloud.open(&["--bucket.region=north-7"]);
     cloud.fixture.write(&bucket, TODAY, 1).await;
     assert_eq!(
         bucket

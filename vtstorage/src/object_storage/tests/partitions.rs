@@ -8,10 +8,8 @@ async fn commit_deletes_earlier_attempts_and_nothing_else() {
     fixture.store(TenantId(0), "shop", spans_on(TODAY, 0, 8)).await;
     let bucket = fixture.open_directory_bucket();
     let failed = fixture.write(&bucket, TODAY, 1).await;
-    let (committed, later) = (
-        [fixture.write(&bucket, TODAY, 2).await],
-        [fixture.write(&bucket, TODAY, 3).await],
-    );
+    let committed = [fixture.write(&bucket, TODAY, 2).await];
+    let later = [fixture.write(&bucket, TODAY, 3).await];
     let killed = fixture.path("bucket").join(format!("{}#1", failed.manifest));
     let foreign = killed.with_file_name("1-notes.txt");
     for file in [&killed, &foreign] {
@@ -58,7 +56,8 @@ async fn commit_deletes_earlier_attempts_and_nothing_else() {
 #[tokio::test]
 async fn only_the_owners_partition_is_deleted() {
     let fixture = BucketFixture::new();
-    let (bucket, mut runs) = (fixture.open_directory_bucket(), Vec::new());
+    let bucket = fixture.open_directory_bucket();
+    let mut runs = Vec::new();
     let other = WriterIdentity {
         owner: format!("{OWNER}2"),
         generation: 1,
@@ -74,7 +73,8 @@ async fn only_the_owners_partition_is_deleted() {
         );
     }
     for invalid_owner in ["", "..", "cluster/.."] {
-        let (owner, generation) = (invalid_owner.into(), 9);
+        let owner = invalid_owner.into();
+        let generation = 9;
         assert!(matches!(
             bucket
                 .delete_partition(&WriterIdentity { owner, generation }, TODAY)

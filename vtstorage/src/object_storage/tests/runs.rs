@@ -25,7 +25,8 @@ async fn run_digests_match_the_store_and_queries_read_only_requested_slots() {
     fixture.engine.force_flush().await.unwrap();
     // These are still in a head.
     fixture.store(TenantId(5), "cart", spans_on(TODAY, 0, 100)).await;
-    let (bucket, mut runs) = (fixture.open_directory_bucket(), Vec::new());
+    let bucket = fixture.open_directory_bucket();
+    let mut runs = Vec::new();
     for half in [0..8, 8..16] {
         let extent = Extent::for_slots(SLOTS, half.map(Slot).collect());
         let local = Leaf(&fixture.engine).digest(extent.clone()).await.unwrap();
@@ -64,7 +65,8 @@ async fn flipped_bit_causes_an_error_and_never_a_wrong_result() {
         QueryResult::Traces { found, .. } => Ok::<_, QueryError>(found),
         other => panic!("{other:?}"),
     };
-    let (expected, mut detected) = (found().await.unwrap(), 0);
+    let expected = found().await.unwrap();
+    let mut detected = 0;
     for file in fixture.files("bucket") {
         let length = file.metadata().unwrap().len();
         for offset in (0..length).step_by(length as usize / 40).chain([length - 1]) {
@@ -260,7 +262,8 @@ async fn an_attribute_is_erased_and_its_spans_stay() {
     fixture.store(TenantId(0), "shop", spans_on(TODAY, 0, 8)).await;
     let bucket = fixture.open_directory_bucket();
     let old = [fixture.write(&bucket, TODAY, 1).await];
-    let (level, key) = (AttributeOwner::Span, "noise".to_owned());
+    let level = AttributeOwner::Span;
+    let key = "noise".to_owned();
     let mut list = ErasureList::new(TenantId(0), ErasureTarget::Attribute { level, key });
     let both = QueryPlan::traces_by_id(TenantId(0), vec![trace_id(0), trace_id(1)]);
     let QueryResult::Traces { found, .. } = fixture.query(&bucket, &old, both).await.unwrap() else {

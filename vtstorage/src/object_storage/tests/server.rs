@@ -45,7 +45,8 @@ pub(super) type MockBucketServer = Arc<Mutex<MockBucketState>>;
 /// Starts the server and also returns its address. It stops with the test's runtime.
 pub(super) async fn start(folder: PathBuf) -> (MockBucketServer, String) {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (server, address) = (MockBucketServer::default(), listener.local_addr().unwrap());
+    let server = MockBucketServer::default();
+    let address = listener.local_addr().unwrap();
     server.lock().folder = folder;
     let routes = axum::Router::new().route("/{*path}", axum::routing::any(serve));
     let routes = routes.layer(DefaultBodyLimit::disable()).with_state(server.clone());
@@ -135,12 +136,14 @@ impl MockBucketState {
 
     /// Returns the names of all objects.
     pub(super) fn names(&self) -> BTreeSet<String> {
-        let (mut names, mut folders) = (BTreeSet::new(), vec![self.folder.clone()]);
+        let mut names = BTreeSet::new();
+        let mut folders = vec![self.folder.clone()];
         while let Some(folder) = folders.pop() {
             for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
-                match path.is_dir() {
-                    true => folders.push(path),
-                    false => _ = names.insert(path.strip_prefix(&self.folder).unwrap().display().to_string()),
+                if path.is_dir() {
+                    folders.push(path)
+                } else {
+                    _ = names.insert(path.strip_prefix(&self.folder).unwrap().display().to_string())
                 }
             }
         }

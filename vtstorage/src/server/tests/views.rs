@@ -31,7 +31,8 @@ async fn wait_for_version(view: &RemoteClusterView, version: u64) -> Arc<Cluster
 
 #[tokio::test]
 async fn a_view_follows_the_state_and_survives_the_nodes() {
-    let (one, two) = (FakeStorageNode::new(), FakeStorageNode::new());
+    let one = FakeStorageNode::new();
+    let two = FakeStorageNode::new();
     let first = TestStorageServer::start(&one, secret("s")).await;
     let second = TestStorageServer::start(&two, secret("s")).await;
     let view = RemoteClusterView::start(vec![first.addr.to_string()], secret("s"));
@@ -60,7 +61,8 @@ async fn a_view_follows_the_state_and_survives_the_nodes() {
 
 #[tokio::test]
 async fn view_ignores_older_states_and_other_clusters() {
-    let (one, two) = (FakeStorageNode::new(), FakeStorageNode::new());
+    let one = FakeStorageNode::new();
+    let two = FakeStorageNode::new();
     let first = TestStorageServer::start(&one, NodeCredentials::default()).await;
     let second = TestStorageServer::start(&two, NodeCredentials::default()).await;
     let members = [(1, &first), (2, &second)];
@@ -109,7 +111,8 @@ async fn nodes_of_different_clusters_are_distinguished() {
 /// The watched node is behind. A request that is rejected for that reason triggers a refresh from the other nodes.
 #[tokio::test]
 async fn refresh_queries_the_other_nodes() {
-    let (one, two) = (FakeStorageNode::new(), FakeStorageNode::new());
+    let one = FakeStorageNode::new();
+    let two = FakeStorageNode::new();
     let first = TestStorageServer::start(&one, NodeCredentials::default()).await;
     let second = TestStorageServer::start(&two, NodeCredentials::default()).await;
     let members = [(1, &first), (2, &second)];

@@ -30,7 +30,8 @@ fn closed_cluster() -> ClusterModel {
         one_in: 10,
         text: String::new(),
     };
-    let (day, is_jump) = (TODAY, true);
+    let day = TODAY;
+    let is_jump = true;
     model
         .run(&ClusterCommand::SetRetention { seconds: 30 * 86_400 })
         .unwrap();
@@ -50,7 +51,8 @@ fn cluster_in_attempt() -> ClusterModel {
 }
 
 fn report(node: u64, attempt: u64, sum: u64) -> DownsamplingChange {
-    let (before, after) = (20, 2);
+    let before = 20;
+    let after = 2;
     DownsamplingChange::Report(AttemptReport {
         node: NodeId(node),
         attempt,
@@ -80,7 +82,8 @@ fn stage(model: &ClusterModel) -> Option<DownsamplingStage> {
 #[test]
 fn partitions_close_with_a_new_epoch_and_are_complete_once_earlier_epochs_are_sealed() {
     let mut model = closed_cluster();
-    let (downsampling, epoch) = (model.state().downsampling.clone(), model.state().epoch);
+    let downsampling = model.state().downsampling.clone();
+    let epoch = model.state().epoch;
     assert_eq!(
         [epoch.0 - 1, epoch.0].map(|number| downsampling.closed_at(Epoch(number))),
         [0, DAY + 2]
@@ -153,7 +156,8 @@ fn changes_that_could_make_replicas_differ_abort_the_attempt() {
 
 #[test]
 fn partition_is_final_only_after_the_undo_period_with_no_replica_missing() {
-    let (mut model, finish) = (downsampled_cluster(), DownsamplingChange::Finish { day: DAY });
+    let mut model = downsampled_cluster();
+    let finish = DownsamplingChange::Finish { day: DAY };
     let age = |elapsed| DownsamplingChange::Age { elapsed, clock: 5_000 };
     apply_change(&mut model, age(99)).unwrap();
     assert!(apply_change(&mut model, finish.clone()).is_err());
@@ -175,7 +179,8 @@ fn partition_is_final_only_after_the_undo_period_with_no_replica_missing() {
 
 #[test]
 fn stale_node_with_a_full_disk_does_not_block_finalization() {
-    let (mut model, node) = (downsampled_cluster(), NodeId(2));
+    let mut model = downsampled_cluster();
+    let node = NodeId(2);
     apply_request(&mut model, DownsamplingRequest::Confirm { day: DAY }).unwrap();
     model.run(&ClusterCommand::MarkStale { node }).unwrap();
     assert!(apply_change(&mut model, DownsamplingChange::Finish { day: DAY }).is_err());
@@ -193,8 +198,10 @@ fn partition_is_downsampled_again_after_a_loss_is_accepted() {
 
 #[test]
 fn closing_waits_for_pending_hints_and_does_not_abort_an_attempt() {
-    let (mut model, close) = (cluster_in_attempt(), DownsamplingChange::Close { before: DAY + 3 });
-    let (day, is_jump) = (TODAY + 1, false);
+    let mut model = cluster_in_attempt();
+    let close = DownsamplingChange::Close { before: DAY + 3 };
+    let day = TODAY + 1;
+    let is_jump = false;
     model.run(&ClusterCommand::SetToday { day, is_jump }).unwrap();
     model.run(&ClusterCommand::MarkStale { node: NodeId(2) }).unwrap();
     assert!(apply_change(&mut model, close.clone()).is_err());
@@ -208,7 +215,9 @@ fn closing_waits_for_pending_hints_and_does_not_abort_an_attempt() {
 fn partitions_reopen_when_a_clock_that_was_ahead_is_corrected() {
     let mut model = downsampled_cluster();
     assert_eq!(apply_change(&mut model, DownsamplingChange::Reopen), Ok(Vec::new()));
-    let (day, is_jump, closing_epoch) = (DAY, true, model.state().epoch);
+    let day = DAY;
+    let is_jump = true;
+    let closing_epoch = model.state().epoch;
     model.run(&ClusterCommand::SetToday { day, is_jump }).unwrap();
     apply_change(&mut model, DownsamplingChange::Reopen).unwrap();
     let state = model.state();

@@ -14,9 +14,10 @@ use crate::ids::Epoch;
 impl TieringState {
     pub(super) fn ensure_due(&self, day: u32, job_may_run: bool, context: &TieringContext) -> Result<(), String> {
         let mut due = self.days_to_downsample(&context.downsampling, context.today);
-        match job_may_run && day >= context.first_day && due.any(|due| due == day) {
-            true => Ok(()),
-            false => Err(format!("partition {} is not due for downsampling", Date(day))),
+        if job_may_run && day >= context.first_day && due.any(|due| due == day) {
+            Ok(())
+        } else {
+            Err(format!("partition {} is not due for downsampling", Date(day)))
         }
     }
 

@@ -106,7 +106,8 @@ fn erasure_aborts_upload_and_completes_when_all_partitions_are_rewritten() {
     let mut tiering = state_with_folder();
     upload_day(&mut tiering, 100, 10);
     begin(&mut tiering, 101).unwrap();
-    let (generation, erasure) = (tiering.generation + 1, 3);
+    let generation = tiering.generation + 1;
+    let erasure = 3;
     let with_erasure = TieringContext { erasure, ..context(11) };
     tiering
         .apply(&TieringChange::BeginRewrite { generation, token: 1 }, &with_erasure)
@@ -162,7 +163,8 @@ fn context_with_rules(full_days: u32) -> TieringContext {
 
 #[test]
 fn partition_is_downsampled_only_when_due_and_by_the_current_rules() {
-    let (mut tiering, token) = (state_after_eviction(), 1);
+    let mut tiering = state_after_eviction();
+    let token = 1;
     let generation = tiering.generation + 1;
     let begin = |day| TieringChange::BeginDownsampling { generation, token, day };
     assert!(tiering.apply(&begin(100), &context(20)).is_err(), "there are no rules");
@@ -187,7 +189,9 @@ fn partition_is_downsampled_only_when_due_and_by_the_current_rules() {
             .is_err()
     );
 
-    let (elapsed, period, clock) = (0, 60, 1_000);
+    let elapsed = 0;
+    let period = 60;
+    let clock = 1_000;
     let downsampled = TieringChange::Downsampled(Box::new(DownsampledRuns {
         generation,
         day: 100,
@@ -197,10 +201,8 @@ fn partition_is_downsampled_only_when_due_and_by_the_current_rules() {
     }));
     assert!(tiering.apply(&downsampled, &context_with_rules(23)).is_err());
     tiering.apply(&downsampled, &context_with_rules(24)).unwrap();
-    let (mut downsampling, partition) = (
-        DownsamplingState::clone(&context_with_rules(24).downsampling),
-        &tiering.days[&100],
-    );
+    let mut downsampling = DownsamplingState::clone(&context_with_rules(24).downsampling);
+    let partition = &tiering.days[&100];
     assert!(partition.visible_runs(None) == [run(5)] && partition.has_obsolete_variant(None));
     downsampling.apply_tiering_change(&downsampled, &tiering);
     let mut record = downsampling.days[&100];

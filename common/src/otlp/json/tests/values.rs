@@ -189,7 +189,8 @@ fn attributes_may_be_an_object() {
 
 /// A value of `levels` nested arrays.
 fn nested(levels: usize) -> String {
-    let (open, close) = (r#"{"arrayValue":{"values":["#, "]}}");
+    let open = r#"{"arrayValue":{"values":["#;
+    let close = "]}}";
     format!("{}{}", open.repeat(levels), close.repeat(levels))
 }
 

@@ -29,9 +29,10 @@ impl NaiveTrace {
         let mut cycle = vec![span];
         while let Some(next) = self.declared_parent(*cycle.last()?) {
             if next == span {
-                return match cycle.iter().min() == Some(&span) {
-                    true => None,
-                    false => self.declared_parent(span),
+                return if cycle.iter().min() == Some(&span) {
+                    None
+                } else {
+                    self.declared_parent(span)
                 };
             }
             if cycle.contains(&next) {
@@ -79,7 +80,8 @@ impl NaiveTrace {
                 [select_side(&sides.0), select_side(&sides.1)].concat()
             }
             SpanSelector::Related { relation, mode, sides } => {
-                let (left, right) = (select_side(&sides.0), select_side(&sides.1));
+                let left = select_side(&sides.0);
+                let right = select_side(&sides.1);
                 let related = |span: &usize| left.iter().any(|target| self.is_related(*relation, *span, *target));
                 let related_left = left
                     .iter()
@@ -164,10 +166,8 @@ impl NaiveTrace {
                 Some(value)
             }
             SpanSetScalar::Arithmetic(op, sides) => {
-                let (left, right) = (
-                    self.scalar(&sides.0, set, selected)?,
-                    self.scalar(&sides.1, set, selected)?,
-                );
+                let left = self.scalar(&sides.0, set, selected)?;
+                let right = self.scalar(&sides.1, set, selected)?;
                 let value = op.apply(&ColumnValue::Attr(&left), &ColumnValue::Attr(&right))?;
                 Some(value.to_value())
             }

@@ -26,11 +26,9 @@ fn restart_with_flags(cluster: &mut Cluster, node: usize, flags: &[String]) {
 
 #[test]
 fn cold_partitions_are_stored_once_survive_disk_loss_and_can_be_erased() {
-    let (_turn, fixture, folder) = (
-        under_load::acquire_cluster_permit(),
-        TieringFixture::new(),
-        tempfile::tempdir().unwrap(),
-    );
+    let _turn = under_load::acquire_cluster_permit();
+    let fixture = TieringFixture::new();
+    let folder = tempfile::tempdir().unwrap();
     let (mut cluster, mut layout, baseline) = start_cluster_with_spans(&fixture, folder.path());
     for node in 0..cluster.storage.len() {
         assert_eq!(
@@ -58,7 +56,8 @@ fn cold_partitions_are_stored_once_survive_disk_loss_and_can_be_erased() {
     cluster.wait_until_rebalanced();
     eventually(|| fixture.check(&cluster.select[0], &baseline));
 
-    let (select, spans) = (&cluster.select[0], count_spans(&cluster.select[0]).unwrap());
+    let select = &cluster.select[0];
+    let spans = count_spans(&cluster.select[0]).unwrap();
     run_admin_command(select, &erase_command());
     eventually(|| check_erasure_done(select));
     assert_eq!(eventually(|| count_spans(select)), spans - 3);
@@ -71,11 +70,9 @@ fn cold_partitions_are_stored_once_survive_disk_loss_and_can_be_erased() {
 
 #[test]
 fn survives_node_crashes_at_each_step_of_tiering() {
-    let (_turn, fixture, folder) = (
-        under_load::acquire_cluster_permit(),
-        TieringFixture::new(),
-        tempfile::tempdir().unwrap(),
-    );
+    let _turn = under_load::acquire_cluster_permit();
+    let fixture = TieringFixture::new();
+    let folder = tempfile::tempdir().unwrap();
     let (mut cluster, _, baseline) = start_cluster_with_spans(&fixture, folder.path());
     // The first partition that tiering processes has no spans.
     let points = [

@@ -13,8 +13,10 @@ fn options(data: &Path) -> ServerOptions {
 
 #[test]
 fn a_hundred_kills_leave_no_orphaned_objects() {
-    let (fixture, data) = (TieringFixture::new(), tempfile::tempdir().unwrap());
-    let (s3, mut server) = (S3::start(&fixture), options(data.path()).start());
+    let fixture = TieringFixture::new();
+    let data = tempfile::tempdir().unwrap();
+    let s3 = S3::start(&fixture);
+    let mut server = options(data.path()).start();
     fixture.send(&server, &AGES);
     let baseline = fixture.baseline_responses(&server);
     // Enough partitions that one is still waiting to be moved at the last kill.

@@ -7,7 +7,8 @@ use tests::vtctl::vtctl;
 
 #[test]
 fn partitions_in_the_bucket_outlive_the_only_replica() {
-    let (_turn, fixture) = (under_load::acquire_cluster_permit(), TieringFixture::new());
+    let _turn = under_load::acquire_cluster_permit();
+    let fixture = TieringFixture::new();
     let mut layout = node_join::fast_rebalancing_layout().replication_factor(1);
     layout.storage_flags.push("--retentionPeriod=30d".to_owned());
     let mut cluster = layout.start();

@@ -24,7 +24,8 @@ fn second_tenant_client(server: &Server) -> Client {
 
 impl StandaloneHarness {
     fn with_spans() -> Self {
-        let (fixture, data) = (TieringFixture::new(), tempfile::tempdir().unwrap());
+        let fixture = TieringFixture::new();
+        let data = tempfile::tempdir().unwrap();
         let server = options(data.path()).start();
         fixture.send(&server, &AGES);
         let baseline = fixture.baseline_responses(&server);
@@ -169,7 +170,8 @@ fn retention_deletes_cold_partitions_via_the_trash_and_a_disk_limit_does_not() {
     store.tier_partitions();
     let limit = "--retention.maxDiskSpaceUsageBytes=1KB";
     store.restart(store.with_bucket(store.data.path()).flag(limit));
-    let (server, fixture) = (&store.server, &store.fixture);
+    let server = &store.server;
+    let fixture = &store.fixture;
     assert_eq!(server.post("/internal/force_flush", "text/plain", b"").0, 200);
     // Every retention change triggers a check of the disk limits.
     run_admin_command(server, "settings retention=29d");
@@ -183,7 +185,8 @@ fn retention_deletes_cold_partitions_via_the_trash_and_a_disk_limit_does_not() {
         let old = partitions.filter(|day| day["day"].as_str().unwrap() < &*Date(store.fixture.today - 6).to_string());
         old.map(|day| day["spans"].as_u64().unwrap()).sum::<u64>()
     };
-    let (all, oldest_partition_spans) = (count_spans(server).unwrap(), u64::from(3 * TRACES_PER_DAY));
+    let all = count_spans(server).unwrap();
+    let oldest_partition_spans = u64::from(3 * TRACES_PER_DAY);
     run_admin_command(server, "settings retention=7d");
     eventually(|| {
         ensure(
@@ -223,7 +226,8 @@ fn another_server_adopts_cold_partitions_without_changing_them() {
             .map(|day| entries(day))
             .collect::<Vec<_>>()
     };
-    let (before, data) = (files(&store.fixture), tempfile::tempdir().unwrap());
+    let before = files(&store.fixture);
+    let data = tempfile::tempdir().unwrap();
     let server = store
         .with_bucket(data.path())
         .flag(format!("--bucket.adopt={folder}"))
@@ -253,10 +257,8 @@ fn another_server_adopts_cold_partitions_without_changing_them() {
 
 #[test]
 fn becomes_the_first_node_of_a_cluster_and_keeps_its_cold_partitions() {
-    let (_turn, mut store) = (
-        crate::under_load::acquire_cluster_permit(),
-        StandaloneHarness::with_spans(),
-    );
+    let _turn = crate::under_load::acquire_cluster_permit();
+    let mut store = StandaloneHarness::with_spans();
     store.tier_partitions();
     let folder = bucket_folder(&store.server);
     assert!(store.server.stop().success());

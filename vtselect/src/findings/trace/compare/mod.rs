@@ -115,7 +115,8 @@ impl TraceReader<'_> {
 
     /// Returns traces of the same root operation from the preceding hour whose duration is close to the median.
     async fn baseline_traces(self, trace: &AnalyzedTrace) -> Result<Vec<TraceId>, QueryError> {
-        let (outline, root) = (&trace.outline, &trace.outline.spans[trace.root]);
+        let outline = &trace.outline;
+        let root = &trace.outline.spans[trace.root];
         let mut filter = operation_filter(outline.service(trace.root), outline.name(trace.root));
         if root.kind.0 != 0 {
             let kind = Predicate::Is(i64::from(root.kind.0).into());

@@ -159,10 +159,8 @@ pub(in super::super) fn merge(
         let subject_stats = merged.sides.first().filter(|(trace_number, _)| *trace_number == 0);
         let rest = merged.sides.iter().filter(|(trace_number, _)| *trace_number > 0);
         let rest: Vec<StepStats> = rest.map(|(_, side)| *side).collect();
-        let (subject, other) = (
-            subject_stats.map(|(_, side)| *side).unwrap_or_default(),
-            median(&rest, others.len()),
-        );
+        let subject = subject_stats.map(|(_, side)| *side).unwrap_or_default();
+        let other = median(&rest, others.len());
         // A step that fewer than half of the other traces have is absent from their median.
         if subject.calls == 0 && other.calls == 0 {
             continue;

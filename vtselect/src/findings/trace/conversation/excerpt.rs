@@ -61,9 +61,10 @@ pub(super) fn text_hash(text: &str) -> String {
 
 /// Truncates a name or remark to about `max_bytes`, and appends an ellipsis if it was longer.
 pub(super) fn ellipsize(text: &Arc<str>, max_bytes: usize) -> Arc<str> {
-    match text.len() > max_bytes {
-        true => format!("{}…", prefix(text, max_bytes)).into(),
-        false => text.clone(),
+    if text.len() > max_bytes {
+        format!("{}…", prefix(text, max_bytes)).into()
+    } else {
+        text.clone()
     }
 }
 
@@ -82,7 +83,8 @@ pub(super) fn fit_to_budget(entries: &mut [TranscriptEntry], detail: TranscriptD
     };
     let mut excerpts: Vec<&mut TextExcerpt> = entries.iter_mut().flat_map(excerpts_of).flatten().collect();
     excerpts.sort_by_key(|excerpt| excerpt.text.len());
-    let (mut budget, count) = (TOTAL_TEXT_BYTES, excerpts.len());
+    let mut budget = TOTAL_TEXT_BYTES;
+    let count = excerpts.len();
     for (index, excerpt) in excerpts.into_iter().enumerate() {
         excerpt.truncate((budget / (count - index)).clamp(MIN_EXCERPT_BYTES, max_bytes));
         budget = budget.saturating_sub(excerpt.text.len());

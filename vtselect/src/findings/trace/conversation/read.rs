@@ -65,7 +65,8 @@ impl TraceReader<'_> {
     pub async fn full_text(self, trace: TraceId, span: SpanId, hash: &str) -> Result<Option<Arc<str>>, QueryError> {
         let filter = id_filter(SpanField::TraceId, [trace]).and(id_filter(SpanField::SpanId, [span]));
         let spans = self.spans(TimeRange::ALL, filter, None).await?;
-        let (hash, prices) = (hash.to_owned(), self.session.prices());
+        let hash = hash.to_owned();
+        let prices = self.session.prices();
         let find = move |_: &QueryContext| {
             let contents = (spans.iter()).filter_map(|span| {
                 Some(extract_content(

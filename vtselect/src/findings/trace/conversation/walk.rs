@@ -28,7 +28,8 @@ pub(super) fn build_transcript(
     mut content: ConversationContent,
 ) -> Result<ConversationTranscript, QueryError> {
     outlines.sort_by_key(|outline| (outline.origin, outline.id));
-    let (mut state, mut turns) = (TranscriptState::default(), Vec::new());
+    let mut state = TranscriptState::default();
+    let mut turns = Vec::new();
     for outline in &outlines {
         let trace = content.traces.remove(&outline.id).unwrap_or_default();
         turns.push(TraceWalk::build_turn(outline, &trace, turns.len(), &mut state)?);
@@ -104,7 +105,8 @@ impl<'a> TraceWalk<'a> {
             tools: HashMap::new(),
         };
         walk.visit_all(&tree)?;
-        let (root, left_out) = (tree.main_root(&outline.spans), walk.omitted_entries);
+        let root = tree.main_root(&outline.spans);
+        let left_out = walk.omitted_entries;
         Ok(TranscriptTurn {
             trace_id: outline.id.to_string(),
             start: outline.origin.0.to_string(),
@@ -415,7 +417,8 @@ fn summarize_descendants(outline: &TraceOutline, tree: &OutlineTree, content: &T
             .spans
             .get(&outline_span.id)
             .filter(|span_content| span_content.info.role != GenAiRole::Other);
-        let (from, to) = (descendants[span], &mut descendants[parent]);
+        let from = descendants[span];
+        let to = &mut descendants[parent];
         to.spans += from.spans + 1;
         to.has_actor |= from.has_actor || actor.is_some();
         to.has_content |= from.has_content || actor.is_some_and(SpanContent::has_content);

@@ -56,7 +56,8 @@ fn lower_field_test(field: &str, test: &FieldTest) -> Result<LogsqlFilterNode, E
                 _ => None,
             };
             let test = text_filter(test).ok_or_else(unresolved_subquery_error)?.compile();
-            let (field, test) = (field.to_owned(), Box::new(test));
+            let field = field.to_owned();
+            let test = Box::new(test);
             match integer_range {
                 _ if test.matches_everything() => LogsqlFilterNode::Always,
                 Some((min, max)) => LogsqlFilterNode::IntegerRange {

@@ -52,7 +52,8 @@ pub(crate) fn collapse_numbers(text: &str) -> Cow<'_, str> {
             .position(|b| !b.is_ascii_hexdigit())
             .unwrap_or(digits.len());
         offset = start + length;
-        let (head, tail) = (text.get(..start).unwrap_or(""), text.get(offset..).unwrap_or(""));
+        let head = text.get(..start).unwrap_or("");
+        let tail = text.get(offset..).unwrap_or("");
         if is_number(head, digits.get(..length).unwrap_or(""), tail) {
             out.push_str(text.get(copied..start).unwrap_or(""));
             out.push_str(NUMBER_PLACEHOLDER);

@@ -46,7 +46,8 @@ impl JoinExec {
             rows_by_key: Vec::new(),
             rows: RowStore::default(),
         };
-        let (by, memory) = (&self.args.by, &mut self.memory);
+        let by = &self.args.by;
+        let memory = &mut self.memory;
         self.context.subqueries.run(&self.args.query, &mut |rows| {
             right.add(rows, by, memory)?;
             Ok(RowDemand::More)

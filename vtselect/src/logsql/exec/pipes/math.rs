@@ -57,7 +57,8 @@ impl MathEvaluator<'_> {
                 values
             }
             MathExpr::Binary(op, left, right) => {
-                let (left, right) = (self.evaluate(left), self.evaluate(right));
+                let left = self.evaluate(left);
+                let right = self.evaluate(right);
                 combine(left, &right, |a, b| a.apply(*op, b))
             }
             MathExpr::Call(func, arguments) => self.evaluate_call(*func, arguments),

@@ -32,7 +32,8 @@ impl TopExec {
 
     /// Orders by descending row count, then by value.
     fn compare(&self, a: usize, b: usize) -> Ordering {
-        let (a_key, b_key) = (self.groups.key(a), self.groups.key(b));
+        let a_key = self.groups.key(a);
+        let b_key = self.groups.key(b);
         let values = || {
             let pairs = a_key.iter().zip(b_key);
             pairs.map(|(a, b)| compare_values(a, b)).find(|order| order.is_ne())

@@ -40,9 +40,10 @@ impl UniqExec {
 
     /// Counts a row. Returns its group if the group is new and within the limit.
     fn count_row(&mut self, columns: &[ColumnSlice<'_>], row: usize, weight: u64) -> Result<Option<usize>, ExecError> {
-        let entry = match self.groups.len() == self.limit {
-            true => self.groups.find(columns, row).map(|group| (group, 0)),
-            false => Some(self.groups.add(columns, row)),
+        let entry = if self.groups.len() == self.limit {
+            self.groups.find(columns, row).map(|group| (group, 0))
+        } else {
+            Some(self.groups.add(columns, row))
         };
         let Some((group, bytes)) = entry else {
             self.over_limit = true;
@@ -73,9 +74,12 @@ impl UniqExec {
     fn to_rows(&self, groups: &[usize]) -> RowBlock {
         let mut rows = self.groups.to_rows(&self.by, groups);
         if let Some(name) = &self.hits {
-            let hits = |group: &usize| match self.over_limit {
-                true => 0,
-                false => self.counts.get(*group).copied().unwrap_or(0),
+            let hits = |group: &usize| {
+                if self.over_limit {
+                    0
+                } else {
+                    self.counts.get(*group).copied().unwrap_or(0)
+                }
             };
             rows.set(
                 name,
@@ -104,14 +108,18 @@ pub(super) fn emit_from_counts(
     counted: &mut dyn CountedTuples,
     out: &mut RowBlockSink<'_>,
 ) -> Result<(), ExecError> {
-    let (len, limit) = (counted.counts().len(), max_tuples(limit));
+    let len = counted.counts().len();
+    let limit = max_tuples(limit);
     let tuples: Vec<usize> = (0..len.min(limit)).collect();
     for block in tuples.chunks(OUTPUT_BLOCK_ROWS) {
         let mut rows = counted.rows(block);
         if let Some(name) = hits {
-            let count = |tuple: &usize| match len > limit {
-                true => 0,
-                false => counted.counts().get(*tuple).copied().unwrap_or_default(),
+            let count = |tuple: &usize| {
+                if len > limit {
+                    0
+                } else {
+                    counted.counts().get(*tuple).copied().unwrap_or_default()
+                }
             };
             rows.set(
                 name,

@@ -40,9 +40,10 @@ impl UnpackExec {
 
     /// `now` is in Unix nanoseconds.
     pub(super) fn syslog(args: &pipes::UnpackSyslogPipe, condition: PipeCondition, now: i64) -> Self {
-        let overwrite = match args.keep_original_fields {
-            true => pipes::OverwriteMode::KeepOriginal,
-            false => pipes::OverwriteMode::Always,
+        let overwrite = if args.keep_original_fields {
+            pipes::OverwriteMode::KeepOriginal
+        } else {
+            pipes::OverwriteMode::Always
         };
         Self {
             args: pipes::UnpackPipe {

@@ -23,9 +23,10 @@ impl TypedStatsFunction for CountFunction {
     }
 
     fn update(&self, state: &mut Count, columns: &StatsInputColumns<'_>, rows: &[usize]) {
-        let row_count = match columns.reads_all_fields() {
-            true => rows.len() as u64,
-            false => columns.count_non_empty(rows),
+        let row_count = if columns.reads_all_fields() {
+            rows.len() as u64
+        } else {
+            columns.count_non_empty(rows)
         };
         state.add(row_count * columns.weight());
     }

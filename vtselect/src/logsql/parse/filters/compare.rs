@@ -109,7 +109,8 @@ fn lenient_number(c: &mut LogsqlCursor<'_>) -> Result<(f64, String)> {
 
 /// Parses an interval such as `(1, 2]`.
 pub(super) fn range(c: &mut LogsqlCursor<'_>) -> Result<Option<FieldTest>> {
-    let (mark, closed_left) = (c.mark(), c.is("["));
+    let mark = c.mark();
+    let closed_left = c.is("[");
     c.advance();
     let (min, min_text) = number(c)?;
     c.expect(",")?;
@@ -123,10 +124,8 @@ pub(super) fn range(c: &mut LogsqlCursor<'_>) -> Result<Option<FieldTest>> {
     if !closed_right {
         c.expect(")")?;
     }
-    let (left, right) = (
-        if closed_left { '[' } else { '(' },
-        if closed_right { ']' } else { ')' },
-    );
+    let left = if closed_left { '[' } else { '(' };
+    let right = if closed_right { ']' } else { ')' };
     let text = format!(
         "range{left}{}, {}{right}",
         VerbatimValue(&min_text),

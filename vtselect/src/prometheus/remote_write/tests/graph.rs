@@ -38,10 +38,8 @@ async fn default_writer(
     config: &SelectConfig,
 ) -> (RemoteWriteProducer, Arc<RemoteWriteQueue>) {
     spans.push(span(1, "shop", SpanKind::PRODUCER, 3));
-    let (api, queue) = (
-        api_with_spans(&spans, config).await,
-        Arc::new(RemoteWriteQueue::open(directory, 1 << 20).unwrap()),
-    );
+    let api = api_with_spans(&spans, config).await;
+    let queue = Arc::new(RemoteWriteQueue::open(directory, 1 << 20).unwrap());
     let writer = RemoteWriteProducer::new(
         &RemoteWriteConfig::default(),
         RemoteWriteRules::default(),
@@ -72,7 +70,8 @@ async fn counters_stay_exact_when_a_day_exceeds_the_link_limit() {
 
 #[tokio::test]
 async fn message_exemplar_is_the_slowest_trace_in_its_bucket() {
-    let (directory, consumers) = (tempfile::tempdir().unwrap(), vec![consumer(2, 300), consumer(3, 20)]);
+    let directory = tempfile::tempdir().unwrap();
+    let consumers = vec![consumer(2, 300), consumer(3, 20)];
     let (mut writer, queue) = default_writer(directory.path(), consumers, &SelectConfig::default()).await;
     writer.write(START + 60_000).await.unwrap();
     let (_, request) = queue.peek_oldest().await.unwrap();
@@ -97,7 +96,8 @@ async fn message_exemplar_is_the_slowest_trace_in_its_bucket() {
             .filter(|label| ["le", "service", "server"].contains(&&*label.name));
         let labels: Vec<String> = labels.map(|label| format!("{}={}", label.name, label.value)).collect();
         for exemplar in series.exemplars {
-            let (trace, after) = (&exemplar.labels[0], exemplar.timestamp - START);
+            let trace = &exemplar.labels[0];
+            let after = exemplar.timestamp - START;
             found.push(format!(
                 "{} {}={} {} {after}",
                 labels.join(" "),

@@ -94,10 +94,8 @@ impl ClusterView for FakeLeaseClusterView {
 #[tokio::test(start_paused = true)]
 async fn another_node_takes_over_when_the_lease_holder_dies() {
     let storage = FakeLeaseStorage::new(0);
-    let (first, second) = (
-        RemoteWriteLeaseClient::new(storage.view()),
-        RemoteWriteLeaseClient::new(storage.view()),
-    );
+    let first = RemoteWriteLeaseClient::new(storage.view());
+    let second = RemoteWriteLeaseClient::new(storage.view());
     let lease = first.acquire().await;
     assert_eq!(lease.written_until(), None);
     lease.commit_progress(60_000).await;
@@ -115,10 +113,8 @@ async fn another_node_takes_over_when_the_lease_holder_dies() {
 async fn partitioned_holder_stops_before_another_node_starts() {
     let storage = FakeLeaseStorage::new(0);
     let view = storage.view();
-    let (first, second) = (
-        RemoteWriteLeaseClient::new(view.clone()),
-        RemoteWriteLeaseClient::new(storage.view()),
-    );
+    let first = RemoteWriteLeaseClient::new(view.clone());
+    let second = RemoteWriteLeaseClient::new(storage.view());
     let lease = first.acquire().await;
     view.is_partitioned.store(true, Ordering::Relaxed);
     let since = VirtualInstant::now();

@@ -67,9 +67,10 @@ async fn check_result(fixture: &FanoutFixture, plan: &QueryPlan) {
     let (result, partial) = fixture.query(plan, true).await.unwrap();
     let found = span_occurrences(&result);
     assert!(found.values().all(|count| *count == 1), "spans are there twice");
-    match partial {
-        true => assert!(found.keys().all(|span| all.contains_key(span))),
-        false => assert_eq!(found, all),
+    if partial {
+        assert!(found.keys().all(|span| all.contains_key(span)))
+    } else {
+        assert_eq!(found, all)
     }
     if let Ok((result, partial)) = fixture.query(plan, false).await {
         assert!(!partial);

@@ -67,7 +67,8 @@ async fn unreachable_data_causes_an_error_or_a_partial_result() {
         assert!(partial);
     }
     let (result, _) = fixture.query(&rows(), true).await.unwrap();
-    let (found, all) = (span_occurrences(&result), span_occurrences(&fixture.expected(&rows())));
+    let found = span_occurrences(&result);
+    let all = span_occurrences(&fixture.expected(&rows()));
     assert!(found.len() > 50 && found.len() < all.len());
     assert!(found.values().all(|count| *count == 1));
 }

@@ -20,7 +20,8 @@ async fn compare_supports_trace_level_conditions() {
     assert_eq!(span_count("__meta_type=selection_total,resource.service.name=nil"), 1.0);
     assert!(!found.contains_key("__meta_type=baseline,name=GET /cart"), "{found:?}");
     // Repeat as an instant query, with a selection on the parent span.
-    let (start, end) = (START.to_string(), (START + 60 * SECOND).to_string());
+    let start = START.to_string();
+    let end = (START + 60 * SECOND).to_string();
     let query = "{ } | compare({ parent.name = \"GET /cart\" })";
     let params = [("q", query), ("start", &start), ("end", &end)];
     let (status, body) = get_bytes(&router, "query", &params, "*/*").await;

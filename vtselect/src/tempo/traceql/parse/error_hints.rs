@@ -6,7 +6,8 @@ use super::super::lexer::TraceQlToken;
 /// Returns a hint on how to write `word`, which follows the tokens in `before`, or `None` if the intent is unclear.
 pub(super) fn hint_for_word(before: &[(usize, TraceQlToken)], word: &str) -> Option<String> {
     let mut before = before.iter().rev().map(|(_, token)| token);
-    let (last, field) = (before.next(), before.next());
+    let last = before.next();
+    let field = before.next();
     if let Some(TraceQlToken::Symbol("=" | "!=" | "=~" | "!~")) = last {
         return Some(match field {
             Some(TraceQlToken::Word(field)) if field.ends_with("status") => "write unset, ok or error".to_owned(),

@@ -76,7 +76,8 @@ impl TraceQlParser {
         while let Some((infix, precedence)) =
             infix_op(self.peek()).filter(|(_, precedence)| *precedence >= min_precedence)
         {
-            let (offset, left_height) = (self.offset(), self.height);
+            let offset = self.offset();
+            let left_height = self.height;
             self.next += 1;
             if precedence == PREC_COMPARISON && self.allow_unfinished && self.is_right_side_missing() {
                 left = FieldExpr::Value(TraceQlLiteral::Bool(true));

@@ -112,7 +112,8 @@ impl TraceQlParser {
         {
             let offset = self.offset();
             self.next += 1;
-            let (left, right) = (PipelineFragment::Metrics(metrics), self.parse_fragment(PREC_SUM)?);
+            let left = PipelineFragment::Metrics(metrics);
+            let right = self.parse_fragment(PREC_SUM)?;
             metrics = join_metrics(left, symbol, right).map_err(|reason| RawParseError::syntax(offset, reason))?;
         }
         match self.peek() {

@@ -107,9 +107,10 @@ impl TraceQlParser {
     }
 
     fn expect(&mut self, symbol: &'static str, expected: &str) -> Result<(), RawParseError> {
-        match self.eat(symbol) {
-            true => Ok(()),
-            false => Err(self.unexpected(expected)),
+        if self.eat(symbol) {
+            Ok(())
+        } else {
+            Err(self.unexpected(expected))
         }
     }
 
@@ -155,9 +156,10 @@ impl TraceQlParser {
     /// too deep.
     fn add_tree_level(&mut self, other_height: usize) -> Result<(), RawParseError> {
         self.height = self.height.max(other_height) + 1;
-        match self.height <= MAX_DEPTH {
-            true => Ok(()),
-            false => Err(self.too_deep_error()),
+        if self.height <= MAX_DEPTH {
+            Ok(())
+        } else {
+            Err(self.too_deep_error())
         }
     }
 
@@ -217,9 +219,10 @@ impl TraceQlParser {
     fn parse_filter(&mut self) -> Result<FieldExpr, RawParseError> {
         self.height = 0;
         let start = self.offset();
-        let condition = match self.at_symbol("}") || self.allow_unfinished && *self.peek() == TraceQlToken::End {
-            true => FieldExpr::Value(TraceQlLiteral::Bool(true)),
-            false => self.nested(|parser| parser.parse_field(0))?,
+        let condition = if self.at_symbol("}") || self.allow_unfinished && *self.peek() == TraceQlToken::End {
+            FieldExpr::Value(TraceQlLiteral::Bool(true))
+        } else {
+            self.nested(|parser| parser.parse_field(0))?
         };
         if !(self.allow_unfinished && *self.peek() == TraceQlToken::End) {
             self.expect("}", "an operator, or `}` at the end of the conditions")?;

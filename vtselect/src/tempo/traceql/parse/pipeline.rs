@@ -88,7 +88,8 @@ impl TraceQlParser {
             }
             part => TraceQlBody::Traces(into_stages(part).map_err(|reason| RawParseError::syntax(start, reason))?),
         };
-        let (mut hints, mut expected) = (Vec::new(), "`|`, an operator or the end of the query");
+        let mut hints = Vec::new();
+        let mut expected = "`|`, an operator or the end of the query";
         if self.eat_call("with") {
             hints = self.parse_list(Self::parse_hint)?;
             self.expect(")", "`,` or `)`")?;
@@ -142,9 +143,10 @@ impl TraceQlParser {
     fn parse_after_pipe(&mut self, mut before: Vec<TraceQlStage>) -> Result<PipelineFragment, RawParseError> {
         if let Some(function) = self.parse_metrics_function()? {
             // `compare()` already covers all attributes, and does not support `by`.
-            let by = match !matches!(function, MetricsFunction::Compare(..)) && self.eat_call("by") {
-                true => self.parse_attribute_list()?,
-                false => Vec::new(),
+            let by = if !matches!(function, MetricsFunction::Compare(..)) && self.eat_call("by") {
+                self.parse_attribute_list()?
+            } else {
+                Vec::new()
             };
             let metrics = MetricsExpr::Function {
                 stages: before,
@@ -213,7 +215,8 @@ impl TraceQlParser {
         while let Some((symbol, precedence)) =
             operator_precedence(self.peek()).filter(|(_, precedence)| *precedence >= min_precedence)
         {
-            let (offset, left_height) = (self.offset(), self.height);
+            let offset = self.offset();
+            let left_height = self.height;
             self.next += 1;
             let right = self.nested(|parser| parser.parse_fragment(precedence + u8::from(symbol != "^")))?;
             self.add_tree_level(left_height)?;
@@ -359,14 +362,15 @@ fn join_scalars(left: SpansetScalarExpr, symbol: &str, right: SpansetScalarExpr)
         (false, true) => false,
         _ => true,
     };
-    match is_comparable {
-        true => Ok(PipelineFragment::Comparison(TraceQlStage::ScalarFilter(
+    if is_comparable {
+        Ok(PipelineFragment::Comparison(TraceQlStage::ScalarFilter(
             left, op, right,
-        ))),
-        false => Err(
+        )))
+    } else {
+        Err(
             "the aggregate of a parenthesized query must be compared with another one, or with a constant after it"
                 .to_owned(),
-        ),
+        )
     }
 }
 

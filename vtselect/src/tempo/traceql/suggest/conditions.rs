@@ -110,7 +110,8 @@ fn translate_comparison(tokens: &[LenientToken]) -> Option<(String, &[LenientTok
 }
 
 fn format_comparison(field: &str, op: &str, value: &LenientToken) -> Option<String> {
-    let (text, is_word) = (value.text()?, matches!(value.kind, LenientTokenKind::Word(_)));
+    let text = value.text()?;
+    let is_word = matches!(value.kind, LenientTokenKind::Word(_));
     let lower = text.to_lowercase();
     if let Some(status) = lower.strip_prefix("status_code_") {
         return Some(format!("status {op} {status}"));

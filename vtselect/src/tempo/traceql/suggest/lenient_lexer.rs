@@ -51,9 +51,11 @@ impl LenientToken {
 
 /// Splits `text` into tokens. Returns `None` if a string or range selector is unterminated.
 pub(super) fn tokenize(text: &str) -> Option<Vec<LenientToken>> {
-    let (mut tokens, mut rest) = (Vec::new(), text.trim_start());
+    let mut tokens = Vec::new();
+    let mut rest = text.trim_start();
     while !rest.is_empty() {
-        let (start, (kind, length)) = (text.len() - rest.len(), first_token(rest)?);
+        let start = text.len() - rest.len();
+        let (kind, length) = first_token(rest)?;
         let byte_range = start..start + length;
         tokens.push(LenientToken { byte_range, kind });
         rest = rest.get(length..)?.trim_start();

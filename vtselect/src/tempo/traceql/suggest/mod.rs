@@ -44,7 +44,8 @@ pub fn suggest_metrics_query(text: &str) -> Option<String> {
 
 /// Returns `text` with its filters corrected and its range selectors removed.
 fn fix_in_place(text: &str, mut tokens: &[LenientToken]) -> Option<String> {
-    let (mut out, mut copied) = (String::new(), 0);
+    let mut out = String::new();
+    let mut copied = 0;
     while let Some((first, rest)) = tokens.split_first() {
         tokens = rest;
         if first.is("{") {

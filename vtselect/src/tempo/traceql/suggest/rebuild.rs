@@ -32,9 +32,12 @@ pub(super) fn rebuild_query(text: &str, mut tokens: &[LenientToken], force_metri
     }
     parts.conditions.retain(|conditions| !conditions.is_empty());
     let has_several = parts.conditions.len() > 1;
-    let parenthesize = |part: &String| match has_several && part.contains("||") {
-        true => format!("({part})"),
-        false => part.clone(),
+    let parenthesize = |part: &String| {
+        if has_several && part.contains("||") {
+            format!("({part})")
+        } else {
+            part.clone()
+        }
     };
     let filter = wrap_in_braces(
         &parts

@@ -17,7 +17,8 @@ impl SpanBatch {
     /// Reads a batch written by [`Self::write_record`]. The caller must set the tenant and epoch. Resources and scopes
     /// are shared through `origin_cache`.
     pub fn from_record(origin_cache: &OriginCache, strings: &[u8], rows: &[u8]) -> Result<Self, StorageError> {
-        let (mut strings, mut input) = (RecordInput(strings), RecordInput(rows));
+        let mut strings = RecordInput(strings);
+        let mut input = RecordInput(rows);
         let arena = strings.read_bytes(input.read_varint_as()?)?;
         let mut reader = BatchRecordReader { arena, strings, input };
         let mut batch = Self {
@@ -33,9 +34,10 @@ impl SpanBatch {
         batch.events = reader.read_events(batch.event_cells.cells.len())?;
         batch.links = reader.read_links(batch.link_cells.cells.len())?;
         batch.rows = reader.read_rows(&batch)?;
-        match reader.input.0.is_empty() && reader.strings.0.is_empty() {
-            true => Ok(batch),
-            false => Err(corrupt_record("unexpected trailing bytes")),
+        if reader.input.0.is_empty() && reader.strings.0.is_empty() {
+            Ok(batch)
+        } else {
+            Err(corrupt_record("unexpected trailing bytes"))
         }
     }
 }
@@ -79,7 +81,8 @@ impl BatchRecordReader<'_> {
         origin_cache: &OriginCache,
         kind: OriginKind,
     ) -> Result<Vec<EncodedOrigin>, StorageError> {
-        let (count, mut scratch) = (self.input.read_count()?, Vec::new());
+        let count = self.input.read_count()?;
+        let mut scratch = Vec::new();
         let mut origins: Vec<EncodedOrigin> = Vec::with_capacity(count);
         for index in 0..count {
             let distance: usize = self.input.read_varint_as()?;
@@ -194,12 +197,10 @@ impl BatchRecordReader<'_> {
 
     fn read_events(&mut self, cells: usize) -> Result<Vec<EventRow>, StorageError> {
         let count = self.input.read_count()?;
-        let (mut cursor, mut names, mut time, mut ends) = (
-            ArenaCursor::default(),
-            RecentSliceCache::default(),
-            0_u64,
-            EndOffsetTracker::new(cells),
-        );
+        let mut cursor = ArenaCursor::default();
+        let mut names = RecentSliceCache::default();
+        let mut time = 0_u64;
+        let mut ends = EndOffsetTracker::new(cells);
         let mut event = || {
             time = time.wrapping_add(zigzag_decode(self.input.read_varint()?));
             Ok(EventRow {
@@ -212,7 +213,8 @@ impl BatchRecordReader<'_> {
     }
 
     fn read_links(&mut self, cells: usize) -> Result<Vec<LinkRow>, StorageError> {
-        let (count, mut ends) = (self.input.read_count()?, EndOffsetTracker::new(cells));
+        let count = self.input.read_count()?;
+        let mut ends = EndOffsetTracker::new(cells);
         let mut link = || {
             Ok(LinkRow {
                 trace_id: TraceId(self.input.read_array()?),
@@ -225,11 +227,9 @@ impl BatchRecordReader<'_> {
 
     fn read_rows(&mut self, batch: &SpanBatch) -> Result<Vec<SpanRow>, StorageError> {
         let count = self.input.read_count()?;
-        let (mut previous, mut cursor, mut names) = (
-            PreviousSpan::default(),
-            ArenaCursor::default(),
-            RecentSliceCache::default(),
-        );
+        let mut previous = PreviousSpan::default();
+        let mut cursor = ArenaCursor::default();
+        let mut names = RecentSliceCache::default();
         let mut ends = [
             EndOffsetTracker::new(batch.spans.cells.len()),
             EndOffsetTracker::new(batch.events.len()),
@@ -256,32 +256,37 @@ impl BatchRecordReader<'_> {
     ) -> Result<SpanRow, StorageError> {
         let bits = self.input.read_varint()?;
         let has = |bit: u64| bits & bit != 0;
-        let (kind, status) = match has(span_bits::UNKNOWN_ENUM) {
-            true => (self.input.read_varint_as()?, self.input.read_varint_as()?),
-            false => (
+        let (kind, status) = if has(span_bits::UNKNOWN_ENUM) {
+            (self.input.read_varint_as()?, self.input.read_varint_as()?)
+        } else {
+            (
                 (bits >> span_bits::KIND_SHIFT & 7) as u32,
                 (bits >> span_bits::STATUS_SHIFT & 3) as u32,
-            ),
+            )
         };
-        let trace_id = match has(span_bits::NEW_TRACE) {
-            true => TraceId(self.input.read_array()?),
-            false => previous.trace,
+        let trace_id = if has(span_bits::NEW_TRACE) {
+            TraceId(self.input.read_array()?)
+        } else {
+            previous.trace
         };
         let span_id = SpanId(self.input.read_array()?);
-        let parent = match has(span_bits::HAS_PARENT) {
-            true => SpanId(self.input.read_array()?),
-            false => SpanId::default(),
+        let parent = if has(span_bits::HAS_PARENT) {
+            SpanId(self.input.read_array()?)
+        } else {
+            SpanId::default()
         };
-        let (resource, scope) = match has(span_bits::NEW_ORIGIN) {
-            true => (self.input.read_varint_as()?, self.input.read_varint_as()?),
-            false => (previous.resource, previous.scope),
+        let (resource, scope) = if has(span_bits::NEW_ORIGIN) {
+            (self.input.read_varint_as()?, self.input.read_varint_as()?)
+        } else {
+            (previous.resource, previous.scope)
         };
         let start = previous.start.wrapping_add(zigzag_decode(self.input.read_varint()?));
         let end = start.wrapping_add(zigzag_decode(self.input.read_varint()?));
         let cells_end = cells.advance(self.input.read_varint_as()?)?;
-        let (event_count, link_count) = match has(span_bits::HAS_EVENTS_OR_LINKS) {
-            true => (self.input.read_varint_as()?, self.input.read_varint_as()?),
-            false => (0, 0),
+        let (event_count, link_count) = if has(span_bits::HAS_EVENTS_OR_LINKS) {
+            (self.input.read_varint_as()?, self.input.read_varint_as()?)
+        } else {
+            (0, 0)
         };
         Ok(SpanRow {
             trace_id,

@@ -32,7 +32,10 @@ impl SpanBatch {
 
     fn write_events(&self, out: &mut Vec<u8>) {
         write_varint(self.events.len() as u64, out);
-        let (mut cursor, mut names, mut time, mut cells) = (ArenaCursor::default(), RecentSliceCache::default(), 0, 0);
+        let mut cursor = ArenaCursor::default();
+        let mut names = RecentSliceCache::default();
+        let mut time = 0;
+        let mut cells = 0;
         for event in &self.events {
             write_varint(zigzag_encode(event.time.wrapping_sub(time)), out);
             cursor.write(event.name, &mut names, out);
@@ -54,12 +57,12 @@ impl SpanBatch {
 
     fn write_rows(&self, out: &mut Vec<u8>) {
         write_varint(self.rows.len() as u64, out);
-        let (mut previous, mut cursor, mut names) = (
-            PreviousSpan::default(),
-            ArenaCursor::default(),
-            RecentSliceCache::default(),
-        );
-        let (mut cells, mut events, mut links) = (0, 0, 0);
+        let mut previous = PreviousSpan::default();
+        let mut cursor = ArenaCursor::default();
+        let mut names = RecentSliceCache::default();
+        let mut cells = 0;
+        let mut events = 0;
+        let mut links = 0;
         for row in &self.rows {
             let counts = [row.cells_end - cells, row.events_end - events, row.links_end - links];
             cursor.write(row.name, &mut names, out);
@@ -133,7 +136,8 @@ fn write_row(row: &SpanRow, previous: &PreviousSpan, counts: [u32; 3], out: &mut
         )
         | flag(events + links > 0, span_bits::HAS_EVENTS_OR_LINKS);
     if enums_fit_in_header {
-        let (kind, status) = (row.kind.cast_unsigned(), row.status.cast_unsigned());
+        let kind = row.kind.cast_unsigned();
+        let status = row.status.cast_unsigned();
         let enums = u64::from(kind) << span_bits::KIND_SHIFT | u64::from(status) << span_bits::STATUS_SHIFT;
         write_varint(bits | enums, out);
     } else {

@@ -24,7 +24,8 @@ impl PageReader<'_> {
         let pieces = pieces.filter(|pieces| pieces.segments.stream != stream.segments.stream);
         let pieces = pieces.ok_or_else(|| corrupt("pooled strings without a pool"))?;
         let recipes = stream.decode(page, count, &mut self.decompressor)?;
-        let (mut texts, mut ends) = (Vec::new(), Vec::with_capacity(count));
+        let mut texts = Vec::new();
+        let mut ends = Vec::with_capacity(count);
         for recipe in recipes.iter() {
             pool::expand_recipe(recipe, MAX_PAGE_BYTES, &mut texts, |piece, bytes, out| {
                 let copy = |piece: &[u8]| out.extend_from_slice(piece.get(bytes.clone()).unwrap_or_default());

@@ -22,7 +22,8 @@ pub(in crate::engine::block) fn span_rows(
     if rows.len() > PAGE_VALUES {
         return Ok(());
     }
-    let (span, mut chunk_ids) = (&header.columns.span, Vec::new());
+    let span = &header.columns.span;
+    let mut chunk_ids = Vec::new();
     let ints = [
         &span.start,
         &span.duration,

@@ -32,8 +32,9 @@ impl PageReader<'_> {
     ) -> Result<Vec<f64>, StorageError> {
         let pool = self.block.header.pool.as_ref();
         let start = pool.map_or(0, |pool| pool.stream_offset(stream.segments.stream));
-        let (mut sizes, mut pool_contributions, mut end) =
-            (Vec::with_capacity(stream.count as usize), Vec::new(), start);
+        let mut sizes = Vec::with_capacity(stream.count as usize);
+        let mut pool_contributions = Vec::new();
+        let mut end = start;
         self.for_each_page(&stream.segments, stream.count, |pages, page, count| {
             maybe_yield()?;
             let recipes = strip_recipes_tag(page);

@@ -57,7 +57,8 @@ impl BlockRows<'_> {
         }
         let layout = self.pages.layout(table)?;
         let shape_has_column = layout.shapes_containing(column_index as u16);
-        let (mut rows, mut codes) = (Vec::new(), Vec::new());
+        let mut rows = Vec::new();
+        let mut codes = Vec::new();
         let mut out = ColumnValueReader::new(meta);
         for range in selected_pages(selection) {
             let page = range.start as usize / PAGE_VALUES;

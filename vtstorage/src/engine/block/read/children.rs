@@ -132,7 +132,8 @@ impl BlockRows<'_> {
             return Ok(None);
         }
         let batch = self.read_rows(&ranges)?;
-        let (mut links, mut ids) = (Vec::new(), Vec::new());
+        let mut links = Vec::new();
+        let mut ids = Vec::new();
         for (link, number) in batch.links.iter().zip(0..) {
             if let Some(id) = id(link) {
                 links.push(number);

@@ -86,7 +86,8 @@ impl BlockRows<'_> {
         {
             return Ok(LoadedColumn { rows: ALL_ROWS, values });
         }
-        let (mut rows, mut out) = (LoadedRowsBuilder::default(), ColumnValueReader::new(meta));
+        let mut rows = LoadedRowsBuilder::default();
+        let mut out = ColumnValueReader::new(meta);
         for page in selected_pages(selection) {
             out.read(&mut self.pages, page.clone())?;
             rows.push_page(page);
@@ -106,7 +107,8 @@ impl BlockRows<'_> {
                 values: LoadedValues::TraceIds(ids),
             });
         }
-        let (mut rows, mut ids) = (LoadedRowsBuilder::default(), Vec::new());
+        let mut rows = LoadedRowsBuilder::default();
+        let mut ids = Vec::new();
         for page in pages {
             for trace in relations::traces_for_rows(self.block, &mut self.pages, page.clone())? {
                 let rows_in_page = trace.rows.start.max(page.start)..trace.rows.end.min(page.end);
@@ -121,7 +123,8 @@ impl BlockRows<'_> {
     }
 
     fn load_span_ids(&mut self, selection: &RowSet) -> Result<LoadedColumn, StorageError> {
-        let (mut rows, mut ids) = (LoadedRowsBuilder::default(), Vec::new());
+        let mut rows = LoadedRowsBuilder::default();
+        let mut ids = Vec::new();
         for page in selected_pages(selection) {
             let bytes = self
                 .pages
@@ -136,7 +139,8 @@ impl BlockRows<'_> {
     }
 
     fn load_parent_ids(&mut self, selection: &RowSet) -> Result<Option<LoadedColumn>, StorageError> {
-        let (mut rows, mut ids) = (Vec::new(), Vec::new());
+        let mut rows = Vec::new();
+        let mut ids = Vec::new();
         for page in selected_pages(selection) {
             // This reads all traces that overlap the page, because a parent can be any row of its trace.
             let batch = relations::page_parent_ids(self.block, &mut self.pages, page)?;

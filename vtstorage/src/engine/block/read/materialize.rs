@@ -99,10 +99,8 @@ impl<'p, 'b> RowMaterializer<'p, 'b> {
     /// Reads the resources and scopes that the rows refer to. The others stay empty.
     fn read_origins(&mut self) -> Result<(), StorageError> {
         let columns = &self.block.header.columns;
-        let (resources, scopes) = (
-            self.batch.rows.iter().map(|r| r.resource),
-            self.batch.rows.iter().map(|r| r.scope),
-        );
+        let resources = self.batch.rows.iter().map(|r| r.resource);
+        let scopes = self.batch.rows.iter().map(|r| r.scope);
         let streams = [
             (
                 &columns.resources,
@@ -150,9 +148,13 @@ impl<'p, 'b> RowMaterializer<'p, 'b> {
             let mut out = Vec::with_capacity(rows.len());
             self.cells.pages.read_ints(stream, rows.clone(), &mut out).map(|()| out)
         };
-        let (starts, durations) = (ints(&span.start)?, ints(&span.duration)?);
-        let (kinds, statuses) = (ints(&span.kind)?, ints(&span.status)?);
-        let (resources, scopes, parents) = (ints(&span.resource)?, ints(&span.scope)?, ints(&span.parent)?);
+        let starts = ints(&span.start)?;
+        let durations = ints(&span.duration)?;
+        let kinds = ints(&span.kind)?;
+        let statuses = ints(&span.status)?;
+        let resources = ints(&span.resource)?;
+        let scopes = ints(&span.scope)?;
+        let parents = ints(&span.parent)?;
         let traces = relations::traces_for_rows(self.block, self.cells.pages, rows.clone())?;
         let first_row = traces.first().map_or(rows.start, |t| t.rows.start);
         let ids = self

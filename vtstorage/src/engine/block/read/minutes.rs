@@ -50,7 +50,8 @@ impl BlockRows<'_> {
     /// count such spans in the previous minute need this to correct the header's counts.
     pub fn minute_boundary_starts(&mut self, tenant: TenantId) -> Result<CompactInts, StorageError> {
         let range = self.header().tenant_rows(tenant);
-        let (block, cache) = (self.block(), self.block().chunks.page_cache());
+        let block = self.block();
+        let cache = self.block().chunks.page_cache();
         let key = PageCacheKey::MinuteBoundaryStarts { first_row: range.start };
         if let Some(PageCacheEntry::AllInts(cached)) = cache.and_then(|cache| cache.get(block.id, key)) {
             return Ok(cached);

@@ -142,7 +142,8 @@ impl<'b> BlockRows<'b> {
             }
             return Ok((LoadedRows::Sparse(rows), out));
         }
-        let (mut rows, mut out) = (LoadedRowsBuilder::default(), Vec::new());
+        let mut rows = LoadedRowsBuilder::default();
+        let mut out = Vec::new();
         for page in selected_pages(selection) {
             self.pages.read_ints(stream, page.clone(), &mut out)?;
             rows.push_page(page);

@@ -60,10 +60,8 @@ pub(super) fn tenant_traces(
     let Some(tenant) = block.header.tenants.iter().find(|t| t.tenant == tenant.0) else {
         return Ok(Vec::new());
     };
-    let (trace, range) = (
-        &block.header.columns.trace,
-        tenant.first_trace..tenant.first_trace + tenant.traces,
-    );
+    let trace = &block.header.columns.trace;
+    let range = tenant.first_trace..tenant.first_trace + tenant.traces;
     let ids = pages.read_fixed(&trace.trace_id, range.clone())?;
     let mut ends = Vec::with_capacity(range.len());
     pages.read_ints(&trace.rows_end, range, &mut ends)?;
@@ -134,7 +132,9 @@ pub(super) fn add_trace_starts(
     let columns = &block.header.columns.trace;
     let ends = pages.whole_ints(&columns.rows_end)?;
     let trace_starts = pages.whole_ints(&columns.start)?;
-    let (mut trace, mut end, mut base) = (0, 0, 0);
+    let mut trace = 0;
+    let mut end = 0;
+    let mut base = 0;
     for (row, start) in rows.zip(starts) {
         if end <= u64::from(row) {
             trace = next_trace(&ends, trace, row);
@@ -153,7 +153,8 @@ pub(super) fn add_trace_starts(
 /// the end row of each trace.
 fn next_trace(ends: &CompactInts, from: usize, row: u32) -> usize {
     let is_before = |trace: usize| ends.get(trace).is_some_and(|end| end <= u64::from(row));
-    let (mut low, mut step) = (from, 1);
+    let mut low = from;
+    let mut step = 1;
     while is_before(low + step) {
         low += step;
         step *= 2;
@@ -161,9 +162,10 @@ fn next_trace(ends: &CompactInts, from: usize, row: u32) -> usize {
     let mut high = low + step;
     while low < high {
         let middle = low + (high - low) / 2;
-        match is_before(middle) {
-            true => low = middle + 1,
-            false => high = middle,
+        if is_before(middle) {
+            low = middle + 1
+        } else {
+            high = middle
         }
     }
     low
@@ -177,8 +179,11 @@ pub(super) fn lookup_trace_ids(
 ) -> Result<(Vec<u32>, Vec<TraceId>), StorageError> {
     let columns = &block.header.columns.trace;
     let ends = pages.whole_ints(&columns.rows_end)?;
-    let (mut rows, mut ids) = (Vec::new(), Vec::new());
-    let (mut trace, mut end, mut id) = (0, 0, TraceId([0; 16]));
+    let mut rows = Vec::new();
+    let mut ids = Vec::new();
+    let mut trace = 0;
+    let mut end = 0;
+    let mut id = TraceId([0; 16]);
     for row in selection.iter() {
         if end <= u64::from(row) {
             trace = next_trace(&ends, trace, row);
@@ -251,7 +256,8 @@ pub(super) fn page_rows_with_column(
     range: Range<u32>,
 ) -> Result<Vec<u32>, StorageError> {
     let shape_matches = pages.layout(table)?.shapes_containing(column);
-    let (mut codes, mut rows) = (Vec::with_capacity(range.len()), Vec::new());
+    let mut codes = Vec::with_capacity(range.len());
+    let mut rows = Vec::new();
     append_rows_with_shapes(pages, table, &shape_matches, range, &mut codes, &mut rows)?;
     Ok(rows)
 }

@@ -27,10 +27,8 @@ pub(super) fn load_slot_rows(
     {
         return Ok(cached);
     }
-    let (columns, traces) = (
-        &block.header.columns.trace,
-        rows.first_trace..rows.first_trace + rows.traces,
-    );
+    let columns = &block.header.columns.trace;
+    let traces = rows.first_trace..rows.first_trace + rows.traces;
     let ids = pages.read_fixed(&columns.trace_id, traces.clone())?;
     let mut ends = Vec::with_capacity(traces.len());
     pages.read_ints(&columns.rows_end, traces, &mut ends)?;

@@ -68,7 +68,8 @@ impl BlockRows<'_> {
         count: usize,
         visit: &mut UsageVisitor<'_>,
     ) -> Result<Vec<f64>, StorageError> {
-        let (items, block_bytes) = (usage_items(self.header()), self.header().bytes);
+        let items = usage_items(self.header());
+        let block_bytes = self.header().bytes;
         if items.len() != usage.item_bytes.len() {
             return Err(StorageError::Directory(
                 "the recorded size breakdown does not match the block".into(),
@@ -110,10 +111,8 @@ impl BlockRows<'_> {
                 .filter_map(|(row, _)| row_groups.get(row as usize).copied())
                 .collect())
         };
-        let (event_groups, link_groups) = (
-            child_groups(ColumnField::EventsEnd)?,
-            child_groups(ColumnField::LinksEnd)?,
-        );
+        let event_groups = child_groups(ColumnField::EventsEnd)?;
+        let link_groups = child_groups(ColumnField::LinksEnd)?;
         Ok(BlockGroups {
             spans: self.table_groups(BlockTable::Spans, row_groups, count)?,
             events: self.table_groups(BlockTable::Events, event_groups, count)?,
@@ -153,7 +152,8 @@ impl BlockRows<'_> {
         let sizes = match (item.sizes, large_item_bytes) {
             (ValueSizes::Strings(texts), Some(bytes)) => Some(self.pages.string_sizes(texts, bytes)?),
             (ValueSizes::Dict(dict, codes), Some(bytes)) => {
-                let (entries, codes) = (self.pages.string_sizes(dict, bytes)?, self.pages.whole_ints(codes)?);
+                let entries = self.pages.string_sizes(dict, bytes)?;
+                let codes = self.pages.whole_ints(codes)?;
                 let uses = sum_by_group(entries.len(), codes.iter().map(|code| (code as u32, 1.0)));
                 let size_per_use: Vec<f64> = entries
                     .iter()
@@ -165,7 +165,8 @@ impl BlockRows<'_> {
             }
             _ => None,
         };
-        let (header, count) = (self.header(), groups.traces.len());
+        let header = self.header();
+        let count = groups.traces.len();
         Ok(match (item.owners, sizes) {
             (ItemOwners::Traces, _) => groups.traces.clone(),
             (ItemOwners::Rows(table), None) => groups.table(table).rows.clone(),
@@ -179,10 +180,8 @@ impl BlockRows<'_> {
                 sum_by_group(count, shapes.map(|(_, group, rows)| (*group, *rows)))
             }
             (ItemOwners::Column(table, column), Some(sizes)) => {
-                let (rows, row_groups) = (
-                    self.pages.rows_with_column(table.meta(header), column)?,
-                    &groups.table(table).row_groups,
-                );
+                let rows = self.pages.rows_with_column(table.meta(header), column)?;
+                let row_groups = &groups.table(table).row_groups;
                 let value_groups = rows
                     .rows()
                     .iter()
@@ -261,7 +260,8 @@ impl BlockRows<'_> {
         };
         let resources = self.pages.whole_ints(&header.columns.span.resource)?;
         let mut rows = resources.iter().zip(row_hours);
-        let (mut hours, mut row_groups) = (Vec::new(), Vec::with_capacity(header.rows as usize));
+        let mut hours = Vec::new();
+        let mut row_groups = Vec::with_capacity(header.rows as usize);
         for (tenant, tenant_rows) in (0..).zip(&header.tenants) {
             let mut group_indexes: HashMap<u64, u32> = HashMap::new();
             for (resource, hour) in rows.by_ref().take(tenant_rows.rows as usize) {

@@ -17,7 +17,8 @@ pub(super) fn merge_duplicates(
     block: &mut PlannedBlock,
     max_columns: usize,
 ) -> Result<Vec<SourceRow>, StorageError> {
-    let (mut sources, mut merged) = (Vec::new(), Vec::new());
+    let mut sources = Vec::new();
+    let mut merged = Vec::new();
     let mut duplicates = block.duplicates.as_slice();
     for (block_row, row_ref) in (0..).zip(block.tenants.iter_mut().flat_map(|(_, rows)| rows)) {
         sources.push(row_ref.to_source_row(block_row));

@@ -116,12 +116,14 @@ impl<'a> BlockWriter<'a> {
     }
 
     fn push_tenant(&mut self, tenant: TenantId, rows: &[RowRef]) {
-        let (first_row, first_trace) = (self.row_count(), self.traces.len() as u32);
+        let first_row = self.row_count();
+        let first_trace = self.traces.len() as u32;
         let mut hash_ranges = vec![(0u32, 0u32); HASH_RANGES];
         let mut minutes = MinuteHistogram::default();
         let batches = self.batches;
         let id = |row_ref: &RowRef| resolve_row(batches, *row_ref).map(|(_, row)| row.trace_id);
-        let (mut rest, mut not_prefetched) = (rows, rows.len());
+        let mut rest = rows;
+        let mut not_prefetched = rows.len();
         while let Some(first) = rest.first().map(id) {
             if rest.len() <= not_prefetched {
                 not_prefetched = rest.len() - prefetch_rows(batches, rest);
@@ -224,7 +226,8 @@ impl<'a> BlockWriter<'a> {
     }
 
     fn push_events(&mut self, row: TraceRow<'a>) {
-        let (batch, events) = (row.batch, row.batch.row_events(row.row_index));
+        let batch = row.batch;
+        let events = row.batch.row_events(row.row_index);
         let Some([_, cells, _]) = self.column_maps.get_mut(row.batch_index as usize) else {
             return;
         };
@@ -278,7 +281,8 @@ impl<'a> BlockWriter<'a> {
 
     fn finish(self, block: &PlannedBlock, sources: Vec<SourceRow>) -> Result<EncodedBlock, StorageError> {
         let mut streams = BlockStreamWriter::new()?;
-        let (rows, traces) = (self.row_count(), self.traces.len() as u32);
+        let rows = self.row_count();
+        let traces = self.traces.len() as u32;
         let services = services(&self.resources.distinct)?;
         let names = self.names.encode(&mut streams)?;
         let catalog = catalog::entries(

@@ -143,7 +143,8 @@ fn split_into_blocks(
 ) {
     let total: usize = tenants.values().map(Vec::len).sum();
     let target = total.div_ceil(total.div_ceil(max_rows).max(1)).max(1);
-    let (mut block, mut block_rows) = (Vec::new(), 0);
+    let mut block = Vec::new();
+    let mut block_rows = 0;
     for (tenant, rows) in tenants {
         let mut rest = rows.as_slice();
         while !rest.is_empty() {

@@ -217,7 +217,8 @@ impl<'a> TableBuilder<'a> {
             }
         }
         let hash = shape_hash(&self.shape);
-        let (shapes, shape) = (&self.shapes, &self.shape);
+        let shapes = &self.shapes;
+        let shape = &self.shape;
         let found = self
             .by_shape
             .find(hash, |c| shapes.get(*c as usize).is_some_and(|s| s == shape))

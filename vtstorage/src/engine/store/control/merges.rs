@@ -110,7 +110,8 @@ impl MergeControl {
     pub(crate) fn next_task(&self) -> Option<MergeTask> {
         let mut state = self.state.lock();
         let (day, tasks) = state.tasks.iter_mut().next_back()?;
-        let (day, task) = (*day, tasks.pop());
+        let day = *day;
+        let task = tasks.pop();
         if tasks.is_empty() {
             state.tasks.remove(&day);
         }

@@ -173,7 +173,8 @@ mod tests {
 
     #[test]
     fn evicts_expired_entries_then_the_oldest_of_the_largest_tenant() {
-        let (waiting, start) = (PendingEventIndex::default(), Instant::now());
+        let waiting = PendingEventIndex::default();
+        let start = Instant::now();
         for tenant in [1, 1, 2, 2, 2, 2] {
             let number = waiting.next_number();
             waiting.add(PendingEventEntry {

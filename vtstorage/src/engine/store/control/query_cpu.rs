@@ -180,7 +180,8 @@ mod tests {
 
     #[test]
     fn compaction_bounds_accounts_and_preserves_cpu_time() {
-        let (cpu, queries) = (Arc::new(QueryCpuTracker::default()), MAX_ACCOUNTS as u64 + 10);
+        let cpu = Arc::new(QueryCpuTracker::default());
+        let queries = MAX_ACCOUNTS as u64 + 10;
         for query in 0..queries {
             let payer = cpu.payer(
                 UnixNanos(query * NANOS_PER_MINUTE / 10),

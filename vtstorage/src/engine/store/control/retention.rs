@@ -110,7 +110,9 @@ pub(crate) fn from_bytes(bytes: &[u8]) -> Option<FlagSetting<u64>> {
         .chunks_exact(8)
         .map(|value| value.try_into().map(u64::from_be_bytes));
     let mut next = || values.next()?.ok();
-    let (effective, flag, pending) = (next()?, next()?, next()?);
+    let effective = next()?;
+    let flag = next()?;
+    let pending = next()?;
     let non_zero = |value: u64| Some(value).filter(|value| *value > 0);
     non_zero(effective).map(|effective| FlagSetting {
         flag: non_zero(flag),

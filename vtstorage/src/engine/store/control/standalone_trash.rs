@@ -65,7 +65,8 @@ impl StandaloneTrash {
     /// Moves days into or out of the trash. `first_day_by_age` is the first day within the retention period, and
     /// `oldest` is the first day that has spans.
     pub(crate) fn apply_retention(&mut self, first_day_by_age: u32, oldest: Option<u32>, today: Option<u32>) {
-        let (record, oldest) = (&mut self.record, oldest.unwrap_or(u32::MAX));
+        let record = &mut self.record;
+        let oldest = oldest.unwrap_or(u32::MAX);
         if oldest >= record.first_day_with_space {
             // Those partitions have been deleted, so late spans for them are accepted again while there is free space.
             record.first_day_with_space = 0;
@@ -106,7 +107,8 @@ impl StandaloneTrash {
     /// True if the next start would otherwise miss a change. A later first day need not be persisted, because it is
     /// recomputed at startup.
     pub(crate) fn needs_persisting(&self, uptime: Duration) -> bool {
-        let ((persisted, tenants, since), record) = (&self.persisted, &self.record);
+        let (persisted, tenants, since) = &self.persisted;
+        let record = &self.record;
         let stored = |tenants: &TenantOverrides| {
             let entries = tenants.iter();
             entries

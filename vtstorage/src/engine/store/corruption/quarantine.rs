@@ -14,7 +14,8 @@ use std::sync::Arc;
 impl StoreInner {
     /// Hides a block from queries, if it is still visible.
     pub(crate) fn quarantine_block(&self, block: &Arc<StoredBlock>, error: &StorageError) {
-        let (day, id) = (block.day, block.id);
+        let day = block.day;
+        let id = block.id;
         let _commit = self.commit.lock();
         // After a failpoint has simulated a crash, the view may lag behind the disk. A process that really crashed
         // would not get here.
@@ -47,7 +48,9 @@ impl StoreInner {
     }
 
     fn record_corruption(&self, part: CorruptPart, block: Option<Arc<StoredBlock>>) {
-        let (day, id, why) = (part.day, part.block, part.reason.clone());
+        let day = part.day;
+        let id = part.block;
+        let why = part.reason.clone();
         let rows = block.as_ref().map(|block| block.summary.rows);
         if self.corruption.add(part, block) {
             tracing::error!(
@@ -67,7 +70,8 @@ impl StoreInner {
         let blocks = parts.iter().filter_map(|part| Some((part.day, BlockId(part.block?))));
         let blocks = blocks.collect::<Vec<_>>();
         let _commit = self.commit.lock();
-        let (meta, mut batch) = (self.rocks.family(families::META)?, WriteBatch::default());
+        let meta = self.rocks.family(families::META)?;
+        let mut batch = WriteBatch::default();
         for (day, id) in &blocks {
             let index = Partition::new(*day).index;
             if self.rocks.has_family(&index) {

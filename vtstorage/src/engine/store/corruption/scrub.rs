@@ -73,9 +73,10 @@ impl StoreInner {
     /// searching for a file that stopped RocksDB.
     fn scrub_rate(&self) -> Option<f64> {
         let bytes = self.config.storage_scrub_bytes_per_second.bytes();
-        match self.corruption.is_suspect() {
-            true => Some(f64::INFINITY),
-            false => Some(bytes as f64).filter(|bytes| *bytes > 0.0),
+        if self.corruption.is_suspect() {
+            Some(f64::INFINITY)
+        } else {
+            Some(bytes as f64).filter(|bytes| *bytes > 0.0)
         }
     }
 
@@ -182,10 +183,11 @@ impl StoreInner {
     }
 
     fn handle_read_error(&self, block: &Arc<StoredBlock>, error: &StorageError) {
-        match error.is_corruption() {
-            true => self.quarantine_block(block, error),
+        if error.is_corruption() {
+            self.quarantine_block(block, error)
+        } else {
             // A transient error, such as too many open files.
-            false => tracing::error!(error = %error, ?block, "a block is currently unreadable"),
+            tracing::error!(error = %error, ?block, "a block is currently unreadable")
         }
     }
 
@@ -201,7 +203,8 @@ impl StoreInner {
 
     /// Reads the header and all chunks of a block, bypassing the caches.
     fn verify_stored(&self, block: &StoredBlock) -> Result<(), StorageError> {
-        let (day, id) = (block.day, block.id);
+        let day = block.day;
+        let id = block.id;
         let expected = self.chunk_bytes(day, id);
         let found = self.chunks.read_header(day, id).and_then(|_| {
             let (from, to) = keys::chunk_range(id);
@@ -239,7 +242,8 @@ impl StoreInner {
             None => options.set_ignore_range_deletions(true),
         }
         let family = self.rocks.family(name)?;
-        let (mut bytes, mut keys) = (0, 0);
+        let mut bytes = 0;
+        let mut keys = 0;
         for entry in self.rocks.db().iterator_cf_opt(&family, options, IteratorMode::Start) {
             let (key, value) = entry?;
             (bytes, keys) = (bytes + value.len() as u64, keys + key.len() as u64);

@@ -63,7 +63,8 @@ async fn random_bit_flips_never_cause_silently_wrong_results() {
     let origin = tempfile::tempdir().unwrap();
     let all = populate_store(origin.path()).await;
     let mut rng = BitFlipRng(7);
-    let (mut opened, mut found) = (0, 0);
+    let mut opened = 0;
+    let mut found = 0;
     for round in 0..60 {
         let dir = tempfile::tempdir().unwrap();
         copy_dir(origin.path(), dir.path());

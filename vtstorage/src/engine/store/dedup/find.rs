@@ -276,8 +276,9 @@ fn read_required_field<T>(
     let indexed_rows = rows.row_numbers(values.len()).enumerate();
     let indexed_rows = indexed_rows.filter(|(_, row)| wanted.contains(*row));
     let found: Vec<T> = indexed_rows.filter_map(|(index, _)| value(&values, index)).collect();
-    match found.len() == wanted.count() as usize {
-        true => Ok(found),
-        false => Err(missing_value()),
+    if found.len() == wanted.count() as usize {
+        Ok(found)
+    } else {
+        Err(missing_value())
     }
 }

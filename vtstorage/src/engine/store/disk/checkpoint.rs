@@ -21,7 +21,8 @@ impl DataDirectory {
     fn copy_metadata_files(&self, target: &Path) -> Result<(), StorageError> {
         let corruption_file = Some(Self::CORRUPTION_FILE).filter(|name| self.data.join(name).exists());
         for name in Self::METADATA_FILES.into_iter().chain(corruption_file) {
-            let (from, to) = (self.data.join(name), target.join(name));
+            let from = self.data.join(name);
+            let to = target.join(name);
             let copied = std::fs::copy(&from, &to).and_then(|_| std::fs::File::open(&to)?.sync_all());
             copied.map_err(|e| StorageError::Directory(format!("{}: {e}", to.display())))?;
         }

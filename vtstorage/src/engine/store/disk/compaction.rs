@@ -11,14 +11,16 @@ use std::collections::BTreeSet;
 impl RocksStore {
     /// Records that the files of these partitions may contain erased data.
     pub(crate) fn mark_erased_data(&self, days: &[u32]) -> Result<(), StorageError> {
-        let (meta, mut batch) = (self.family(families::META)?, WriteBatch::default());
+        let meta = self.family(families::META)?;
+        let mut batch = WriteBatch::default();
         days.iter()
             .for_each(|day| batch.put_cf(&meta, keys::erased_data_marker(*day), []));
         self.write(batch)
     }
 
     pub(crate) fn clear_erased_data_markers(&self, days: &[u32]) -> Result<(), StorageError> {
-        let (meta, mut batch) = (self.family(families::META)?, WriteBatch::default());
+        let meta = self.family(families::META)?;
+        let mut batch = WriteBatch::default();
         days.iter()
             .for_each(|day| batch.delete_cf(&meta, keys::erased_data_marker(*day)));
         self.write(batch)
@@ -36,10 +38,12 @@ impl RocksStore {
 
     /// Records whether the files of a partition may contain spans that are past their tenant's retention.
     pub(crate) fn set_unreclaimed(&self, day: u32, is_unreclaimed: bool) -> Result<(), StorageError> {
-        let (meta, mut batch) = (self.family(families::META)?, WriteBatch::default());
-        match is_unreclaimed {
-            true => batch.put_cf(&meta, keys::unreclaimed_marker(day), []),
-            false => batch.delete_cf(&meta, keys::unreclaimed_marker(day)),
+        let meta = self.family(families::META)?;
+        let mut batch = WriteBatch::default();
+        if is_unreclaimed {
+            batch.put_cf(&meta, keys::unreclaimed_marker(day), [])
+        } else {
+            batch.delete_cf(&meta, keys::unreclaimed_marker(day))
         }
         self.write(batch)
     }
@@ -63,11 +67,12 @@ impl RocksStore {
         let failures = self.health().background_errors;
         self.db().compact_range_cf(&family, None::<&[u8]>, None::<&[u8]>);
         self.write_noop()?;
-        match self.health().background_errors == failures {
-            true => Ok(()),
-            false => Err(StorageError::RocksDb(format!(
+        if self.health().background_errors == failures {
+            Ok(())
+        } else {
+            Err(StorageError::RocksDb(format!(
                 "the files of {name} could not be rewritten"
-            ))),
+            )))
         }
     }
 

@@ -20,7 +20,8 @@ impl RocksStore {
         let mut sizes: BTreeMap<String, FileSizes> = BTreeMap::new();
         for file in self.db().live_files()? {
             let path = self.directory().data.join(file.name.trim_start_matches('/'));
-            let (size, links) = (file.size as u64, fs::metadata(path).map_or(1, |meta| meta.nlink()));
+            let size = file.size as u64;
+            let links = fs::metadata(path).map_or(1, |meta| meta.nlink());
             let sizes = sizes.entry(file.column_family_name).or_default();
             sizes.bytes += size;
             sizes.linked_bytes += if links > 1 { size } else { 0 };

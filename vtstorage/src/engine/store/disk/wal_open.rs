@@ -41,9 +41,10 @@ pub(crate) fn open(
             // A log that is truncated between two records, or is empty, looks intact.
             let last = read_marker(&db)?;
             let since = last.map_or(UnixNanos(0), |marker| marker.time);
-            let found = match reaches_synced_marker(&last) {
-                true => WalIntegrity::Intact,
-                false => WalIntegrity::Corrupt { since },
+            let found = if reaches_synced_marker(&last) {
+                WalIntegrity::Intact
+            } else {
+                WalIntegrity::Corrupt { since }
             };
             return Ok((db, found));
         }

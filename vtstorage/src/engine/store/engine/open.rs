@@ -158,11 +158,12 @@ fn open_database(
 /// Adds recovery instructions to a corruption error that prevents opening the directory, as opposed to one in a single
 /// block.
 fn explain_fatal_corruption(error: StorageError) -> StorageError {
-    match error.is_corruption() {
-        true => StorageError::Directory(format!(
+    if error.is_corruption() {
+        StorageError::Directory(format!(
             "damaged and cannot be opened: {error}. If other nodes have replicas, empty the directory and restart: the \
              node copies its data from them. Otherwise restore a backup. See docs/operate/disaster-recovery.md"
-        )),
-        false => error,
+        ))
+    } else {
+        error
     }
 }

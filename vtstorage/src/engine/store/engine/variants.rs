@@ -58,7 +58,8 @@ impl Engine {
     /// spans that start in `range` and belong to the extent are missing from it.
     pub fn view_for(&self, selector: VariantSelector, range: TimeRange, extent: Option<&Extent>) -> (StoreView, bool) {
         let corruption = &self.inner.corruption;
-        let (generation, was_incomplete) = (corruption.generation(), self.has_corruption_in(range, extent));
+        let generation = corruption.generation();
+        let was_incomplete = self.has_corruption_in(range, extent);
         let view = self.stored_view_for(selector);
         // Data that was quarantined or repaired in the meantime may be missing from just this view.
         (view, was_incomplete || corruption.generation() != generation)
@@ -67,12 +68,14 @@ impl Engine {
     /// Returns the span count and size of each variant, for each partition that must be on disk.
     pub fn variant_sizes_by_day(&self) -> BTreeMap<u32, PartitionVariantSizes> {
         let mut days = BTreeMap::<u32, PartitionVariantSizes>::new();
-        let (partitions, first_day) = (self.inner.heads.partitions(), self.first_day_stored());
+        let partitions = self.inner.heads.partitions();
+        let first_day = self.first_day_stored();
         for block in partitions.range(first_day..).flat_map(|(_, day)| &day.blocks) {
             let day = days.entry(block.day).or_default();
-            let size = match block.epoch().is_downsampled() {
-                true => &mut day.downsampled,
-                false => &mut day.full,
+            let size = if block.epoch().is_downsampled() {
+                &mut day.downsampled
+            } else {
+                &mut day.full
             };
             size.spans += u64::from(block.summary.rows).saturating_sub(block.superseded.len() as u64);
             size.bytes += block.summary.bytes;

@@ -64,7 +64,8 @@ impl StoreInner {
         if self.erasures.step(id).is_some() {
             return Ok(());
         }
-        let (meta, mut batch) = (self.rocks.family(families::META)?, WriteBatch::default());
+        let meta = self.rocks.family(families::META)?;
+        let mut batch = WriteBatch::default();
         batch.put_cf(&meta, keys::erasure_list(id), text);
         batch.put_cf(&meta, keys::erasure(id), to_bytes(ErasureProgress::default())?);
         self.rocks.write_synced(batch)?;
@@ -120,7 +121,8 @@ impl StoreInner {
     }
 
     fn put_progress(&self, ids: &[ErasureId], progress: &ErasureProgress) -> Result<(), StorageError> {
-        let (meta, mut batch) = (self.rocks.family(families::META)?, WriteBatch::default());
+        let meta = self.rocks.family(families::META)?;
+        let mut batch = WriteBatch::default();
         let record = to_bytes(progress.clone())?;
         ids.iter()
             .for_each(|id| batch.put_cf(&meta, keys::erasure(*id), &record));
@@ -136,7 +138,8 @@ impl StoreInner {
     }
 
     fn delete_erasures(&self, ids: &[ErasureId]) -> Result<(), StorageError> {
-        let (meta, mut batch) = (self.rocks.family(families::META)?, WriteBatch::default());
+        let meta = self.rocks.family(families::META)?;
+        let mut batch = WriteBatch::default();
         for id in ids {
             batch.delete_cf(&meta, keys::erasure(*id));
             batch.delete_cf(&meta, keys::erasure_list(*id));

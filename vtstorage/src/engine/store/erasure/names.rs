@@ -43,7 +43,8 @@ impl StoreInner {
         let _commit = self.commit.lock();
         let Some(view) = current_partition() else { return Ok(()) };
         self.exclude_used_names(&view, tenant, &mut unused, &mut visited)?;
-        let (index, mut batch) = (self.rocks.family(&view.partition.index)?, WriteBatch::default());
+        let index = self.rocks.family(&view.partition.index)?;
+        let mut batch = WriteBatch::default();
         for (service, name) in &unused {
             batch.delete_cf(&index, keys::name(tenant, service, name));
         }
@@ -91,15 +92,18 @@ fn read_block_names(block: &StoredBlock, tenant: TenantId) -> Result<ServiceSpan
             .load(&Column::Field(field), &tenant_rows)?
             .ok_or_else(missing_value_error)
     };
-    let (names, kinds) = (load(SpanField::Name)?, load(SpanField::Kind)?);
+    let names = load(SpanField::Name)?;
+    let kinds = load(SpanField::Kind)?;
     let origins = source.origins(AttrLevel::Resource, &tenant_rows)?;
     let row_values = value_indexes(&origins.rows, origins.indexes.len(), &rows)
         .zip(value_indexes(&names.rows, names.values.len(), &rows))
         .zip(value_indexes(&kinds.rows, kinds.values.len(), &rows));
-    let (mut distinct, mut count) = (HashSet::new(), 0);
+    let mut distinct = HashSet::new();
+    let mut count = 0;
     for ((origin, name), kind) in row_values {
         let origin = origins.indexes.get(origin).ok_or_else(missing_value_error)?;
-        let (name, kind) = (names.values.string(name), kinds.values.int(kind));
+        let name = names.values.string(name);
+        let kind = kinds.values.int(kind);
         distinct.insert((
             origin,
             name.ok_or_else(missing_value_error)?,

@@ -84,13 +84,15 @@ impl StoreInner {
             .flat_map(|partition| [partition.chunks, partition.index])
             .collect();
         family_names.extend([families::WAL, families::EVENTS].map(str::to_owned));
-        match self.erase_from_hints()? {
-            true => family_names.push(families::HINTS.to_owned()),
-            false => skipped.push("hints".to_owned()),
+        if self.erase_from_hints()? {
+            family_names.push(families::HINTS.to_owned())
+        } else {
+            skipped.push("hints".to_owned())
         }
-        match self.has_quarantined()? {
-            true => skipped.push("quarantined WAL records".to_owned()),
-            false => family_names.push(families::QUARANTINE.to_owned()),
+        if self.has_quarantined()? {
+            skipped.push("quarantined WAL records".to_owned())
+        } else {
+            family_names.push(families::QUARANTINE.to_owned())
         }
         self.compact_and_wait(&family_names)?;
         self.rocks.clear_erased_data_markers(&days)?;

@@ -11,7 +11,8 @@ impl StoreInner {
     /// later are filtered on arrival. A rewritten hint keeps its original size in the hint index. Returns true if all
     /// hints were readable.
     pub(crate) fn erase_from_hints(&self) -> Result<bool, StorageError> {
-        let (tombstones, mut all_readable) = (self.erasures.tombstones(), true);
+        let tombstones = self.erasures.tombstones();
+        let mut all_readable = true;
         let scanned = self.rocks.scan(families::HINTS, &[], |key, record| {
             self.ensure_open()?;
             match record::from_bytes(record).and_then(|write| self.filter_erased_write(&write, &tombstones)) {

@@ -151,10 +151,8 @@ impl StoreInner {
         // Held until the hint is written: see `ErasureControl::tombstones`.
         let tombstones = self.erasures.tombstones.read();
         let filtered = self.filter_erased_write(write, &tombstones)?;
-        let (key, record) = (
-            keys::hint(target, number),
-            record::to_bytes(filtered.as_ref().unwrap_or(write))?,
-        );
+        let key = keys::hint(target, number);
+        let record = record::to_bytes(filtered.as_ref().unwrap_or(write))?;
         let mut batch = WriteBatch::with_capacity_bytes(record.len() + 128);
         batch.put_cf(&self.rocks.family(families::HINTS)?, key, record);
         let index = keys::hint_entry(entry.bytes, entry.received);
@@ -201,10 +199,8 @@ impl StoreInner {
     }
 
     fn delete_hints(&self, target: NodeId, numbers: &[u64]) -> Result<(), StorageError> {
-        let (hints, index) = (
-            self.rocks.family(families::HINTS)?,
-            self.rocks.family(families::HINT_INDEX)?,
-        );
+        let hints = self.rocks.family(families::HINTS)?;
+        let index = self.rocks.family(families::HINT_INDEX)?;
         let mut batch = WriteBatch::default();
         for number in numbers {
             let key = keys::hint(target, *number);

@@ -79,7 +79,8 @@ fn block_rows_in_extent(block: &StoredBlock, extent: &Extent) -> Result<Option<R
 
 /// Reads the trace index entries of a block that is about to be deleted.
 fn index_entries(block: &StoredBlock) -> Result<TraceIndexEntries, StorageError> {
-    let (open, mut entries) = (block.open()?, TraceIndexEntries::new());
+    let open = block.open()?;
+    let mut entries = TraceIndexEntries::new();
     for tenant in open.header.tenants.iter().map(|entry| TenantId(entry.tenant)) {
         let traces = open.rows(CachePolicy::NoFill).traces(tenant)?;
         entries.extend(traces.iter().map(|(trace, _)| (tenant, trace.hash())));
@@ -116,7 +117,8 @@ impl StoreInner {
     /// from the index.
     pub(crate) fn drop_block(&self, block: Arc<StoredBlock>) -> Result<u64, StorageError> {
         let traces = index_entries(&block).inspect_err(|e| self.corruption.report_unreadable(&block, e))?;
-        let (day, rows) = (block.day, u64::from(block.summary.rows));
+        let day = block.day;
+        let rows = u64::from(block.summary.rows);
         let is_dropped = self.replace_blocks(day, &[(block, traces)], BlockSources::default())?;
         Ok(if is_dropped { rows } else { 0 })
     }
@@ -127,7 +129,9 @@ impl StoreInner {
         let mut sources = BlockSources::default();
         let traces = sources.add_block(&block, Some(rows));
         let traces = traces.inspect_err(|e| self.corruption.report_unreadable(&block, e))?;
-        let (day, id, dropped) = (block.day, block.id, u64::from(rows.count()));
+        let day = block.day;
+        let id = block.id;
+        let dropped = u64::from(rows.count());
         let replaced = self.replace_blocks(day, &[(block, traces)], sources)?;
         tracing::debug!(day = %Date(day), block = id.0, dropped, replaced, "dropped rows of a block");
         Ok(if replaced { dropped } else { 0 })

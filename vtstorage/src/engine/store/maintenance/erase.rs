@@ -59,11 +59,14 @@ impl StoreInner {
         lists: &[Arc<ErasureList>],
         report_progress: impl Fn(u64, u64),
     ) -> Result<(), StorageError> {
-        let (tombstones, mut clean) = (TombstoneSet::from_lists(lists), BTreeSet::new());
-        let (mut checked, mut replaced_bytes) = (0, 0);
+        let tombstones = TombstoneSet::from_lists(lists);
+        let mut clean = BTreeSet::new();
+        let mut checked = 0;
+        let mut replaced_bytes = 0;
         loop {
             let candidates = self.find_erasure_candidates(&self.heads.view(), lists, &clean)?;
-            let (total, mut is_clean) = (checked + candidates.len() as u64, true);
+            let total = checked + candidates.len() as u64;
+            let mut is_clean = true;
             for ErasureCandidate { block, traces } in candidates {
                 self.ensure_open()?;
                 let started = Instant::now();
@@ -153,7 +156,8 @@ fn plan_edit(
     traces: &BTreeMap<TenantId, Vec<TraceId>>,
     tombstones: &TombstoneSet,
 ) -> Result<BlockEdit, StorageError> {
-    let (open, row_count) = (block.open()?, block.summary.rows);
+    let open = block.open()?;
+    let row_count = block.summary.rows;
     let mut source = open.rows(CachePolicy::NoFill);
     let superseded = block.superseded.as_of(DedupRevision::LATEST, row_count);
     let mut edit = BlockEdit {

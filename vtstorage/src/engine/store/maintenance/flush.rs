@@ -190,7 +190,8 @@ impl StoreInner {
             changes.push((view.catalog.clone(), change));
         }
         let flushed = self.flushes.status.borrow().flushed;
-        let (meta, wal) = (self.rocks.family(families::META)?, self.rocks.family(families::WAL)?);
+        let meta = self.rocks.family(families::META)?;
+        let wal = self.rocks.family(families::WAL)?;
         if let Some(first) = new.first() {
             self.arrivals
                 .record((self.environment.now)(), first.id, &meta, &mut batch);

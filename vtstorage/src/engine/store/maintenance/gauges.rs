@@ -93,7 +93,8 @@ pub struct EngineStats {
 
 impl StoreInner {
     pub(crate) fn stats(&self) -> EngineStats {
-        let (partitions, heads) = (self.heads.partitions(), self.heads.head_stats());
+        let partitions = self.heads.partitions();
+        let heads = self.heads.head_stats();
         let blocks = || partitions.values().flat_map(|view| &view.blocks);
         let (active_merges, pending_merges) = self.merges.counts();
         let size = |name: &str| self.rocks.family_size(name);

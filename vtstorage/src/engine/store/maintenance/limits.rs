@@ -40,7 +40,8 @@ impl StoreInner {
     /// Persists the limits. On a full disk, they are persisted at a later start.
     fn persist_limits(&self, effective: DiskUsageLimits, trash_exempt_before: u32) -> Result<(), StorageError> {
         self.trash_exempt_before.store(trash_exempt_before, Ordering::Release);
-        let (mut batch, meta) = (WriteBatch::default(), self.rocks.family(families::META)?);
+        let mut batch = WriteBatch::default();
+        let meta = self.rocks.family(families::META)?;
         batch.put_cf(&meta, keys::DISK_LIMITS, effective.to_bytes());
         batch.put_cf(
             &meta,

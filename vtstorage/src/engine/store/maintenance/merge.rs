@@ -39,9 +39,10 @@ impl StoreInner {
 
     fn merge_until_stopped(&self) {
         loop {
-            let next = match self.has_space_to_merge() {
-                true => self.merges.next_task(),
-                false => None,
+            let next = if self.has_space_to_merge() {
+                self.merges.next_task()
+            } else {
+                None
             };
             let outcome = match next {
                 Some(task) => self.run_task(&task),
@@ -128,11 +129,12 @@ impl StoreInner {
         if forced.is_empty() {
             return Ok(());
         }
-        let mut outcome = match self.has_space_to_merge() {
-            true => Ok(()),
-            false => Err(StorageError::Directory(
+        let mut outcome = if self.has_space_to_merge() {
+            Ok(())
+        } else {
+            Err(StorageError::Directory(
                 "no merges while the disk is nearly full".into(),
-            )),
+            ))
         };
         let tasks = outcome.as_ref().map(|()| forced_tasks(&self.heads.partitions()));
         for task in tasks.unwrap_or_default() {

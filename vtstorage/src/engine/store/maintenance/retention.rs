@@ -33,9 +33,10 @@ impl StoreInner {
 
     /// Returns how many bytes of the trash must be freed, so that it does not cause spans to be rejected.
     fn bytes_needed_from_trash(&self, disk: DiskSpace) -> u64 {
-        match self.has_days_before(self.retention_floor.first_visible_day()) {
-            true => shortage(disk, self.disk_floor()),
-            false => 0,
+        if self.has_days_before(self.retention_floor.first_visible_day()) {
+            shortage(disk, self.disk_floor())
+        } else {
+            0
         }
     }
 
@@ -102,9 +103,10 @@ impl StoreInner {
                 .is_cluster_managed()
                 .then(|| self.eviction.lock().foreign_permille),
         };
-        let evicted = match has_limits {
-            true => self.partitions_over_limit(usage, limits.effective)?,
-            false => Vec::new(),
+        let evicted = if has_limits {
+            self.partitions_over_limit(usage, limits.effective)?
+        } else {
+            Vec::new()
         };
         if self.tiering.is_in_use() {
             self.skip_eviction_for_tiering(!evicted.is_empty());
@@ -156,7 +158,8 @@ impl StoreInner {
 
     /// True if partitions that are visible to some tenants use space for spans that are hidden from other tenants.
     fn has_hidden_tenant_rows(&self) -> Result<bool, StorageError> {
-        let (visible_from, partitions) = (self.retention_floor.visible_from(), self.heads.partitions());
+        let visible_from = self.retention_floor.visible_from();
+        let partitions = self.heads.partitions();
         let shared = partitions.range(visible_from.earliest()..visible_from.latest());
         let mut blocks = shared.flat_map(|(_, partition)| &partition.blocks);
         let is_hidden = |tenant: &TenantId, day| day < visible_from.for_tenant(*tenant);
@@ -209,10 +212,8 @@ impl StoreInner {
     /// space, because it is emptied before any slots are moved.
     pub(crate) fn disk_capacity(&self, max_percent: u8) -> DiskCapacity {
         let first_visible_day = self.retention_floor.first_visible_day();
-        let (trashed, data) = (
-            self.partition_bytes(&(0..first_visible_day)),
-            self.partition_bytes(&(first_visible_day..u32::MAX)),
-        );
+        let trashed = self.partition_bytes(&(0..first_visible_day));
+        let data = self.partition_bytes(&(first_visible_day..u32::MAX));
         let disk = self.disk.lock().after_freeing(trashed);
         let headroom = headroom(disk.total, max_percent);
         compute_capacity(disk, data, self.hint_bytes(), self.limits.lock().effective, headroom)

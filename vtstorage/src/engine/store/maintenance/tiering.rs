@@ -39,7 +39,8 @@ impl StoreInner {
 
     /// Persists the record with a sync, because partitions are evicted from disk based on it.
     pub(crate) fn write_standalone_cold_partitions(&self, days: Option<&TieringState>) -> Result<(), StorageError> {
-        let (meta, mut batch) = (self.rocks.family(families::META)?, WriteBatch::default());
+        let meta = self.rocks.family(families::META)?;
+        let mut batch = WriteBatch::default();
         match days {
             Some(days) => {
                 if days.on_disks_from > 0 {

@@ -63,7 +63,8 @@ impl StoreInner {
         change: impl FnOnce(&mut TenantOverrides, &DefaultRetention) -> Result<(), String>,
     ) -> Result<(), StorageError> {
         let mut standalone = self.standalone_trash.lock();
-        let (mut tenants, mut batch) = (standalone.tenants.clone(), WriteBatch::default());
+        let mut tenants = standalone.tenants.clone();
+        let mut batch = WriteBatch::default();
         change(&mut tenants, &standalone.default_retention(self.reference_day.today()))
             .map_err(StorageError::Config)?;
         // Persisted first: after a crash, the store must neither expect data that is deleted now, nor forget a longer
@@ -77,9 +78,10 @@ impl StoreInner {
 
     fn put_tenants(&self, batch: &mut WriteBatch, tenants: &TenantOverrides) -> Result<(), StorageError> {
         let meta = self.rocks.family(families::META)?;
-        match tenants.is_empty() {
-            true => batch.delete_cf(&meta, keys::TENANTS),
-            false => batch.put_cf(&meta, keys::TENANTS, standalone_tenants::to_json(tenants)),
+        if tenants.is_empty() {
+            batch.delete_cf(&meta, keys::TENANTS)
+        } else {
+            batch.put_cf(&meta, keys::TENANTS, standalone_tenants::to_json(tenants))
         }
         Ok(())
     }
@@ -99,7 +101,8 @@ impl StoreInner {
     /// Counts the spans of each non-empty day in the range, visible or not, for tenants with the default retention. For
     /// partitions that are only in object storage, it counts the spans of all tenants and nodes.
     pub(crate) fn spans_by_day(&self, days: &Range<u32>) -> BTreeMap<u32, u64> {
-        let (overrides, mut by_day) = (self.retention_floor.tenants(), BTreeMap::new());
+        let overrides = self.retention_floor.tenants();
+        let mut by_day = BTreeMap::new();
         for ((_, day), spans) in self.spans_by_tenant_and_day(days, |tenant| overrides.retention_days(tenant).is_none())
         {
             *by_day.entry(day).or_default() += spans;
@@ -119,10 +122,12 @@ impl StoreInner {
         days: &Range<u32>,
         include: impl Fn(TenantId) -> bool,
     ) -> BTreeMap<(TenantId, u32), u64> {
-        let (view, mut spans) = (self.view_for(VariantSelector::MostComplete), BTreeMap::new());
+        let view = self.view_for(VariantSelector::MostComplete);
+        let mut spans = BTreeMap::new();
         let within = view.partitions().filter(|partition| days.contains(&partition.day));
         for block in within.flat_map(|partition| &partition.blocks) {
-            let (summary, superseded) = (&block.summary, block.superseded.len() as u64);
+            let summary = &block.summary;
+            let superseded = block.superseded.len() as u64;
             let tenants = summary.tenants.iter().zip(&summary.tenant_rows);
             for (tenant, rows) in tenants.filter(|(tenant, _)| include(**tenant)) {
                 let rows = u64::from(*rows);

@@ -11,7 +11,8 @@ const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 impl StoreInner {
     /// Main loop of the sync thread: syncs the WAL when a writer waits for it, and otherwise every second.
     pub(crate) fn run_syncs(&self) {
-        let (mut last_marker, mut writes) = (Instant::now(), 0);
+        let mut last_marker = Instant::now();
+        let mut writes = 0;
         while self.syncer.signal.wait(SYNC_INTERVAL) {
             let is_marker_due =
                 last_marker.elapsed() >= SYNC_INTERVAL && self.syncer.write_count() > writes && !self.rocks.is_full();
@@ -28,9 +29,10 @@ impl StoreInner {
 
     /// Writes a sync marker if one is due, and syncs the WAL if the flags or a waiting writer require it.
     fn sync_wal(&self, is_marker_due: bool) -> Result<(), StorageError> {
-        let marker = match is_marker_due {
-            true => Some(self.sync_markers.write_marker(&self.rocks, (self.environment.now)())?),
-            false => None,
+        let marker = if is_marker_due {
+            Some(self.sync_markers.write_marker(&self.rocks, (self.environment.now)())?)
+        } else {
+            None
         };
         if self.config.storage_wal_sync == WalSync::Off && !self.syncer.has_waiters() {
             return Ok(());

@@ -194,9 +194,10 @@ impl HeadManager {
         let mut recent = self.insert_lock.lock();
         recent.rotate_if_full(|| self.head_stats().rows);
         let candidates = recent.add(&batch.batch);
-        let dedup_outcome = match candidates.spans.is_empty() {
-            true => DedupOutcome::default(),
-            false => deduplicate(&batch, &candidates),
+        let dedup_outcome = if candidates.spans.is_empty() {
+            DedupOutcome::default()
+        } else {
+            deduplicate(&batch, &candidates)
         };
         self.make_visible(&mut recent, Some(batch), wal_bytes, dedup_outcome)
     }
@@ -241,7 +242,8 @@ impl HeadManager {
     fn push(&self, batches: impl Iterator<Item = HeadBatch>, wal_bytes: u64, revision: DedupRevision) -> PushOutcome {
         let mut state = self.state.lock();
         state.revision = revision;
-        let (open, mut chunk) = (&mut state.open, None);
+        let open = &mut state.open;
+        let mut chunk = None;
         for batch in batches {
             let bytes = batch.batch.memory_bytes();
             self.memory_bytes.fetch_add(bytes, Ordering::Relaxed);
@@ -285,7 +287,8 @@ impl HeadManager {
     /// Replaces a chunk with its coalesced batches, unless the head was sealed in the meantime.
     fn replace_chunk(&self, head: u64, chunk_index: usize, chunk: &[HeadBatch], joined: HeadChunk) {
         let bytes = |chunk: &[HeadBatch]| chunk.iter().map(|head| head.batch.memory_bytes()).sum::<usize>();
-        let (before, after) = (bytes(chunk), bytes(&joined));
+        let before = bytes(chunk);
+        let after = bytes(&joined);
         let open = &mut self.state.lock().open;
         if open.number == head {
             open.list.replace(chunk_index, joined);

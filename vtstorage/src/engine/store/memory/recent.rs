@@ -79,7 +79,8 @@ impl RecentSpans {
     pub(crate) fn new(spans: usize, stored: impl Iterator<Item = RangeInclusive<u64>>) -> Self {
         let mut evicted = SecondBitmap::default();
         stored.for_each(|starts| evicted.insert_range(&starts));
-        let (mut newer, generation_size) = (SpanGeneration::default(), spans / 2);
+        let mut newer = SpanGeneration::default();
+        let generation_size = spans / 2;
         newer.reset(generation_size);
         Self {
             newer,
@@ -109,7 +110,8 @@ impl RecentSpans {
         self.newer.fingerprints.prefetch(&fingerprints);
         self.older.fingerprints.prefetch(&fingerprints);
         // Adjacent rows usually start in the same second.
-        let (mut second, mut is_evicted) = (None, false);
+        let mut second = None;
+        let mut is_evicted = false;
         for (row_index, (row, fingerprint)) in batch.rows.iter().zip(fingerprints).enumerate() {
             if second.replace(row.start / NANOS_PER_SECOND) != Some(row.start / NANOS_PER_SECOND) {
                 self.newer.seconds.insert(row.start);
@@ -232,9 +234,11 @@ impl SecondBitmap {
     }
 
     fn insert_range(&mut self, times: &RangeInclusive<u64>) {
-        let (first, last) = (times.start() / NANOS_PER_SECOND, times.end() / NANOS_PER_SECOND);
+        let first = times.start() / NANOS_PER_SECOND;
+        let last = times.end() / NANOS_PER_SECOND;
         for word in first / 64..=last / 64 {
-            let (low, high) = (first.max(word * 64) % 64, last.min(word * 64 + 63) % 64);
+            let low = first.max(word * 64) % 64;
+            let high = last.min(word * 64 + 63) % 64;
             *self.0.entry(word).or_default() |= (u64::MAX << low) & (u64::MAX >> (63 - high));
         }
     }

@@ -38,7 +38,8 @@ impl HeadBatch {
     /// concurrently.
     fn concat(heads: &[&Self]) -> Option<Self> {
         let batches: Vec<_> = heads.iter().map(|head| head.batch.clone()).collect();
-        let (combined, mut row_offset) = (Self::new(SpanBatch::concat(&batches)?), 0);
+        let combined = Self::new(SpanBatch::concat(&batches)?);
+        let mut row_offset = 0;
         for head in heads {
             let rows = head.batch.rows.len() as u32;
             if let Some(superseded) = head.superseded.as_of(DedupRevision::LATEST, rows) {

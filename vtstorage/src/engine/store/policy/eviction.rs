@@ -132,15 +132,18 @@ impl EvictionPlanner {
         if !usage.trash().is_empty() {
             return Ok(self.select_from_trash(usage, excess));
         }
-        let (mut freed, mut evicted, mut skipped) = (0, Vec::new(), Vec::new());
+        let mut freed = 0;
+        let mut evicted = Vec::new();
+        let mut skipped = Vec::new();
         for size in usage.droppable() {
             if excess == 0 {
                 break;
             }
             if size.linked_bytes > size.bytes / 2 {
-                match evicted.is_empty() {
-                    true => return Err(EvictionBlocker::HardLinked(Date(size.day))),
-                    false => break,
+                if evicted.is_empty() {
+                    return Err(EvictionBlocker::HardLinked(Date(size.day)));
+                } else {
+                    break;
                 }
             }
             // A partition without files is evicted only together with a later one that has some.
@@ -235,7 +238,8 @@ impl<'a> DiskUsageSnapshot<'a> {
 
     /// Returns the oldest trashed partitions that together free `bytes`, or all of them.
     fn oldest_in_trash(&self, bytes: u64) -> &'a [PartitionFileSize] {
-        let (trash, mut freed) = (self.trash(), 0_u64);
+        let trash = self.trash();
+        let mut freed = 0_u64;
         let needed = trash.iter().take_while(|size| {
             let is_needed = freed < bytes;
             freed = freed.saturating_add(size.reclaimable_bytes());

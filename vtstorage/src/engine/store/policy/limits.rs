@@ -29,15 +29,16 @@ impl DiskLimitState {
     /// the flags request. Looser limits, and any limits of an empty store, take effect immediately.
     pub(crate) fn at_startup(previous: Option<DiskUsageLimits>, requested: DiskUsageLimits, is_empty: bool) -> Self {
         let effective = previous.unwrap_or_default();
-        match is_empty || !requested.is_stricter_than(effective) {
-            true => Self {
+        if is_empty || !requested.is_stricter_than(effective) {
+            Self {
                 effective: requested,
                 pending: None,
-            },
-            false => Self {
+            }
+        } else {
+            Self {
                 effective,
                 pending: Some(requested),
-            },
+            }
         }
     }
 

@@ -93,7 +93,8 @@ pub(crate) fn plan(blocks: &[MergeCandidate], max_weight: u32, mode: MergeMode) 
 /// pays off.
 fn split_into_groups(class: &[MergeCandidate], max_weight: u32, wait: bool) -> Vec<Vec<BlockId>> {
     let mut groups = Vec::new();
-    let (mut group, mut weight) = (Vec::new(), 0);
+    let mut group = Vec::new();
+    let mut weight = 0;
     for block in class {
         if weight + block.weight > max_weight {
             groups.push((std::mem::take(&mut group), std::mem::take(&mut weight)));
@@ -113,7 +114,9 @@ fn split_into_groups(class: &[MergeCandidate], max_weight: u32, wait: bool) -> V
 
 /// Counts the values that two sorted lists have in common.
 pub(crate) fn count_shared<T: Ord>(a: &[T], b: &[T]) -> usize {
-    let (mut a, mut b, mut shared) = (a.iter().peekable(), b.iter().peekable(), 0);
+    let mut a = a.iter().peekable();
+    let mut b = b.iter().peekable();
+    let mut shared = 0;
     while let (Some(left), Some(right)) = (a.peek(), b.peek()) {
         match left.cmp(right) {
             std::cmp::Ordering::Less => drop(a.next()),

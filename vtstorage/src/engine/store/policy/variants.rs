@@ -147,7 +147,9 @@ mod tests {
 
     #[test]
     fn queries_see_one_variant_and_replication_all_that_can_become_active() {
-        let (full, downsampled, both) = ((true, false), (false, true), (true, true));
+        let full = (true, false);
+        let downsampled = (false, true);
+        let both = (true, true);
         for stage in [None, Some(DownsamplingStage::Undone), Some(DownsamplingStage::Again)] {
             assert_eq!(visibility(stage, false), [full; 3]);
             assert_eq!(visibility(stage, true), [downsampled, downsampled, both]);

@@ -56,9 +56,12 @@ impl WalReplay<'_> {
     /// Continues after an unreadable record with one point lookup per sequence number. A scan stops at a corrupt file,
     /// which also hides the records in intact files.
     fn replay_remaining_by_lookup(&mut self) -> Result<(), StorageError> {
-        let (store, since) = (self.store, self.last_received);
+        let store = self.store;
+        let since = self.last_received;
         let wal = store.rocks.family(families::WAL)?;
-        let (mut sequence, mut gap, mut has_lost_records) = (self.next_sequence, 0, false);
+        let mut sequence = self.next_sequence;
+        let mut gap = 0;
+        let mut has_lost_records = false;
         while gap < MAX_SEQUENCE_GAP {
             gap += 1;
             let found = store.rocks.db().get_pinned_cf(&wal, keys::sequence(sequence));
@@ -73,9 +76,10 @@ impl WalReplay<'_> {
             }
             sequence += 1;
         }
-        match has_lost_records {
-            true => store.corruption.record_wal_loss(since, (store.environment.now)()),
-            false => Ok(()),
+        if has_lost_records {
+            store.corruption.record_wal_loss(since, (store.environment.now)())
+        } else {
+            Ok(())
         }
     }
 }

@@ -57,7 +57,8 @@ pub struct UnresponsiveDisk {
 
 impl fmt::Display for UnresponsiveDisk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (path, seconds) = (self.path.display(), self.pending_for.as_secs());
+        let path = self.path.display();
+        let seconds = self.pending_for.as_secs();
         write!(f, "the disk of {path} has not responded for {seconds} s")
     }
 }
@@ -84,7 +85,8 @@ impl DiskWatchdog {
     /// # Errors
     /// If a thread cannot be spawned.
     pub(crate) fn start(path: &Path) -> io::Result<Self> {
-        let (probe_path, mut file) = (path.join("data").join(PROBE_FILE), None);
+        let probe_path = path.join("data").join(PROBE_FILE);
+        let mut file = None;
         Self::start_with(DEFAULT_TIMING, path, move || write_probe(&probe_path, &mut file))
     }
 
@@ -95,7 +97,8 @@ impl DiskWatchdog {
              it is taking longer"
         );
         let probe = Arc::<DiskProbeState>::default();
-        let (writer, watcher) = (Arc::downgrade(&probe), Arc::downgrade(&probe));
+        let writer = Arc::downgrade(&probe);
+        let watcher = Arc::downgrade(&probe);
         let watched = path.to_owned();
         let named = |name: &str| thread::Builder::new().name(name.to_owned());
         named("vt-disk-write").spawn(move || run_probe_loop(&writer, timing, write))?;
@@ -113,7 +116,9 @@ impl DiskWatchdog {
     /// # Errors
     /// If a thread cannot be spawned.
     pub(crate) fn exit_if_unresponsive(&self) -> io::Result<()> {
-        let (probe, timeout, path) = (self.probe.clone(), self.timeout, self.path.clone());
+        let probe = self.probe.clone();
+        let timeout = self.timeout;
+        let path = self.path.clone();
         let wait = move || {
             // Shutdown steps that need no disk run in the meantime: other nodes take over, and requests complete.
             thread::sleep(SHUTDOWN_GRACE_PERIOD);
@@ -172,7 +177,8 @@ fn run_probe_loop(probe: &Weak<DiskProbeState>, timing: ProbeTiming, mut write: 
 }
 
 fn run_monitor_loop(probe: &Weak<DiskProbeState>, timing: ProbeTiming, path: &Path) {
-    let (path, mut unresponsive_for) = (path.display(), Duration::ZERO);
+    let path = path.display();
+    let mut unresponsive_for = Duration::ZERO;
     while let Some(probe) = probe.upgrade() {
         let pending_for = probe.pending_for();
         let latency = pending_for.max(*probe.last_duration.lock());
@@ -244,7 +250,8 @@ mod tests {
     #[test]
     fn probe_is_written_once_the_directory_exists() {
         let root = tempfile::tempdir().unwrap();
-        let (path, mut file) = (root.path().join("data").join(PROBE_FILE), None);
+        let path = root.path().join("data").join(PROBE_FILE);
+        let mut file = None;
         write_probe(&path, &mut file);
         assert!(file.is_none());
         std::fs::create_dir(root.path().join("data")).unwrap();

@@ -122,7 +122,8 @@ pub(crate) fn write_sync_marker(engine: &Engine) {
 
 /// Returns the data directory of a store that was killed after many writes.
 pub(crate) async fn killed_store_dir(flags: &[&str]) -> TempDir {
-    let (dir, crash_image) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let crash_image = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), flags);
     for part in 0..WRITE_COUNT {
         write(&engine, message("shop", spans(part * 20, 20, 5))).await.unwrap();

@@ -11,7 +11,8 @@ async fn checkpoint_contains_all_previously_acknowledged_writes() {
     let engine = open(&dir.path().join("store"), &["--storage.maxHeadBytes=1MiB"]);
     let written = Arc::new(AtomicU64::new(0));
     let writing = tokio::spawn({
-        let (engine, written) = (engine.clone(), written.clone());
+        let engine = engine.clone();
+        let written = written.clone();
         async move {
             loop {
                 let first = written.load(Ordering::Acquire);
@@ -77,7 +78,8 @@ async fn checkpoint_waits_for_the_commit_lock() {
     let engine = open(&dir.path().join("store"), &[]);
     let copying = {
         let _commit = engine.inner.commit.lock();
-        let (engine, copy) = (engine.clone(), dir.path().join("copy"));
+        let engine = engine.clone();
+        let copy = dir.path().join("copy");
         let copying = tokio::spawn(async move { engine.checkpoint(copy).await });
         std::thread::sleep(std::time::Duration::from_millis(500));
         assert!(!copying.is_finished());

@@ -175,7 +175,8 @@ async fn block_with_unreadable_header_is_skipped() {
     drop((engine, rocks, block));
     let engine = open(dir.path(), &[]);
     assert_contains_exactly(&engine.view(), spans(10, 10, 2));
-    let (day_before, today) = (UnixNanos(noon().0 - NANOS_PER_DAY), noon());
+    let day_before = UnixNanos(noon().0 - NANOS_PER_DAY);
+    let today = noon();
     assert!(engine.has_corruption_in(TimeRange::ALL, None));
     assert!(engine.has_corruption_in(TimeRange::new(today, today), None));
     assert!(!engine.has_corruption_in(TimeRange::new(day_before, day_before), None));

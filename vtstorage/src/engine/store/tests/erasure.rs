@@ -213,10 +213,8 @@ async fn superseded_records_are_erased_too() {
 
 #[tokio::test]
 async fn partial_span_arriving_before_the_pass_does_not_inherit_erased_data() {
-    let (dir, target) = (
-        tempfile::tempdir().unwrap(),
-        attribute(AttributeOwner::Span, "password"),
-    );
+    let dir = tempfile::tempdir().unwrap();
+    let target = attribute(AttributeOwner::Span, "password");
     let engine = open(dir.path(), &[]);
     write_spans(&engine, &first_spans(9)).await;
     engine.force_flush().await.unwrap();
@@ -283,9 +281,13 @@ fn replica_write(parts: &[&[Span]]) -> ReplicaWrite {
 
 #[tokio::test]
 async fn hints_are_erased_and_stay_deliverable_even_if_empty() {
-    let (dir, target_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (engine, target) = (open(dir.path(), &[]), open(target_dir.path(), &[]));
-    let (hints, spans, node) = (engine.hints(1 << 30), first_spans(9), NodeId(2));
+    let dir = tempfile::tempdir().unwrap();
+    let target_dir = tempfile::tempdir().unwrap();
+    let engine = open(dir.path(), &[]);
+    let target = open(target_dir.path(), &[]);
+    let hints = engine.hints(1 << 30);
+    let spans = first_spans(9);
+    let node = NodeId(2);
     let fully_erased = ReplicaWrite {
         epoch: Epoch(2),
         ..replica_write(&[&spans[3..6]])
@@ -318,8 +320,10 @@ async fn hints_are_erased_and_stay_deliverable_even_if_empty() {
 #[tokio::test]
 async fn transfers_and_repairs_from_a_lagging_node_succeed_without_restoring_erased_data() {
     let [source_dir, dir] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let (source, engine) = (open(source_dir.path(), &[]), open(dir.path(), &[]));
-    let (write, extent) = (replica_write(&[&first_spans(9)]), common::cluster::Extent::all(8));
+    let source = open(source_dir.path(), &[]);
+    let engine = open(dir.path(), &[]);
+    let write = replica_write(&[&first_spans(9)]);
+    let extent = common::cluster::Extent::all(8);
     source.write_copy(write.clone(), 8).await.unwrap();
     let erasures = &source.inner.erasures;
     erasures.insert(
@@ -350,10 +354,8 @@ async fn transfers_and_repairs_from_a_lagging_node_succeed_without_restoring_era
 async fn erasure_resumes_after_a_crash_at_any_step_and_loses_no_other_data() {
     use Failpoint::{FlushChunks, FlushCommitted, MergeChunks, MergeCommitted, MergeDelete};
     for point in [FlushChunks, FlushCommitted, MergeChunks, MergeCommitted, MergeDelete] {
-        let (dir, target) = (
-            tempfile::tempdir().unwrap(),
-            attribute(AttributeOwner::Span, "password"),
-        );
+        let dir = tempfile::tempdir().unwrap();
+        let target = attribute(AttributeOwner::Span, "password");
         let failing = StoreEnvironment {
             failpoints: FailpointConfig::failing(point, 1),
             ..environment()

@@ -56,7 +56,9 @@ fn span_with_events(number: u64, contents: &[&str]) -> Span {
 #[tokio::test]
 async fn events_and_spans_are_joined_in_either_order_across_flush_and_restart() {
     for case in 0..8 {
-        let (is_span_first, flushes, restarts) = (case & 1 != 0, case & 2 != 0, case & 4 != 0);
+        let is_span_first = case & 1 != 0;
+        let flushes = case & 2 != 0;
+        let restarts = case & 4 != 0;
         let dir = tempfile::tempdir().unwrap();
         let mut engine = open(dir.path(), &[]);
         let mut requests = [
@@ -108,7 +110,8 @@ async fn concurrent_events_and_spans_are_joined() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), &[]);
     for number in 0..100 {
-        let (events, spans) = (detached_events(number, &["hello"]), [chat_span(number)]);
+        let events = detached_events(number, &["hello"]);
+        let spans = [chat_span(number)];
         tokio::join!(write_spans(&engine, &events), write_spans(&engine, &spans));
     }
     let expected: Vec<_> = (0..100).map(|number| span_with_events(number, &["hello"])).collect();

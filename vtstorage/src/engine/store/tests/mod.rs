@@ -127,7 +127,8 @@ async fn concurrent_identical_requests_are_stored_once() {
         for round in 0..20 {
             let otlp = message("shop", spans(round * 100, 100, 3));
             let writers = (0..8).map(|_| {
-                let (engine, otlp) = (engine.clone(), otlp.clone());
+                let engine = engine.clone();
+                let otlp = otlp.clone();
                 tokio::spawn(async move {
                     write(&engine, otlp).await.unwrap();
                     engine.view().batches().map(|b| b.batch.rows.len()).sum::<usize>()
@@ -151,7 +152,8 @@ async fn views_have_no_duplicate_or_missing_spans_during_flushes_and_merges() {
     let engine = open(dir.path(), &[]);
     let acknowledged = Arc::new(std::sync::atomic::AtomicU64::new(0));
     let writer = {
-        let (engine, acknowledged) = (engine.clone(), acknowledged.clone());
+        let engine = engine.clone();
+        let acknowledged = acknowledged.clone();
         tokio::spawn(async move {
             for round in 0..60 {
                 write(&engine, message("shop", spans(round * 50, 50, 7))).await.unwrap();
@@ -166,7 +168,8 @@ async fn views_have_no_duplicate_or_missing_spans_during_flushes_and_merges() {
         })
     };
     let reader = {
-        let (engine, acknowledged) = (engine.clone(), acknowledged.clone());
+        let engine = engine.clone();
+        let acknowledged = acknowledged.clone();
         tokio::task::spawn_blocking(move || {
             let mut checks = 0;
             while !writer.is_finished() {

@@ -178,7 +178,8 @@ async fn partition_being_dropped_can_be_recreated() {
 #[tokio::test]
 async fn wrong_clock_deletes_nothing() {
     for days in [30, 40_000] {
-        let (standalone, member) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let standalone = tempfile::tempdir().unwrap();
+        let member = tempfile::tempdir().unwrap();
         let env = SimulatedEnv::new();
         let standalone = env.open(standalone.path(), &[]);
         let member = env.open(member.path(), &[]);
@@ -364,7 +365,8 @@ async fn oldest_partitions_are_evicted_above_the_size_limit() {
 
 #[tokio::test]
 async fn cluster_nodes_evict_partitions_only_by_agreement() {
-    let (dir, other_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let other_dir = tempfile::tempdir().unwrap();
     let node = SimulatedEnv::new().open(dir.path(), &["--retention.maxDiskSpaceUsageBytes=1KB"]);
     let other = SimulatedEnv::new().open(other_dir.path(), &[]);
     for engine in [&node, &other] {

@@ -30,7 +30,8 @@ fn replica_write<S>(epoch: u32, parts: impl IntoIterator<Item = (u128, S, SlotSe
 where
     S: IntoIterator<Item = TestSpan>,
 {
-    let (mut otlp, mut request_parts) = (Vec::new(), Vec::new());
+    let mut otlp = Vec::new();
+    let mut request_parts = Vec::new();
     for (id, spans, slots) in parts {
         let part = message("shop", spans_in_slots(spans, &slots));
         request_parts.push(RequestPart {
@@ -110,9 +111,12 @@ fn half_moved() -> Placement {
         after_day: 0,
         lost: 0,
     };
-    let history = |slot| match slot < SLOT_COUNT / 2 {
-        true => vec![entry(1), entry(3)],
-        false => vec![entry(1)],
+    let history = |slot| {
+        if slot < SLOT_COUNT / 2 {
+            vec![entry(1), entry(3)]
+        } else {
+            vec![entry(1)]
+        }
     };
     Placement {
         slots: (0..SLOT_COUNT).map(history).collect(),
@@ -122,7 +126,8 @@ fn half_moved() -> Placement {
 #[tokio::test]
 async fn retried_request_is_stored_again_for_slots_whose_owners_changed() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut engine, placement) = (open(dir.path(), &[]), half_moved());
+    let mut engine = open(dir.path(), &[]);
+    let placement = half_moved();
     let sent = |epoch| replica_write(epoch, [(1, spans(0, 90, 2), SlotSet::all(SLOT_COUNT))]);
     let in_moved = spans_in_slots(spans(0, 90, 2), &slots(0..SLOT_COUNT / 2)).len() as u32;
     assert!((1..90).contains(&in_moved));
@@ -145,7 +150,8 @@ async fn retried_request_is_stored_again_for_slots_whose_owners_changed() {
 async fn each_slot_of_a_request_is_stored_once_across_splits_flushes_and_restarts() {
     let dir = tempfile::tempdir().unwrap();
     let mut engine = open(dir.path(), &[]);
-    let (first, second) = (spans(0, 90, 2), spans(90, 60, 2));
+    let first = spans(0, 90, 2);
+    let second = spans(90, 60, 2);
     let messages = [
         replica_write(1, [(1, first.clone(), slots(0..8)), (2, second.clone(), slots(0..4))]),
         // A pure duplicate.
@@ -209,12 +215,14 @@ async fn concurrent_overlapping_parts_are_stored_once() {
         for round in 0..10u64 {
             let all = spans(round * 100, 100, 3);
             for split in 0..8u16 {
-                let (first, second) = (slots(0..8 + split), slots(split..16));
+                let first = slots(0..8 + split);
+                let second = slots(split..16);
                 let parts = [
                     (u128::from(round), all.clone(), first),
                     (u128::from(round), all.clone(), second),
                 ];
-                let (engine, write) = (engine.clone(), replica_write(1, parts));
+                let engine = engine.clone();
+                let write = replica_write(1, parts);
                 writers.push(tokio::spawn(async move { store(&engine, &write).await }));
             }
         }
@@ -236,7 +244,8 @@ async fn no_acknowledged_span_is_lost_or_duplicated_at_any_failpoint() {
             failpoints,
             ..environment()
         };
-        let (mut acknowledged, mut attempted) = (Vec::new(), Vec::new());
+        let mut acknowledged = Vec::new();
+        let mut attempted = Vec::new();
         let write = |round: u64, slots: SlotSet| {
             replica_write(
                 1 + (round / 3) as u32,

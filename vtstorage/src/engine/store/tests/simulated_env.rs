@@ -44,7 +44,9 @@ impl SimulatedEnv {
     }
 
     pub(super) fn open(&self, dir: &Path, flags: &[&str]) -> Arc<Engine> {
-        let (clock, uptime, env) = (self.now.clone(), self.uptime.clone(), self.clone());
+        let clock = self.now.clone();
+        let uptime = self.uptime.clone();
+        let env = self.clone();
         let environment = StoreEnvironment {
             now: Arc::new(move || *clock.lock()),
             uptime: Arc::new(move || *uptime.lock()),

@@ -97,7 +97,8 @@ async fn expire_trash(env: &SimulatedEnv, engine: &Engine) {
 
 #[tokio::test]
 async fn each_tenant_sees_its_retention_and_rows_are_deleted_when_trash_expires() {
-    let (dir, env) = (tempfile::tempdir().unwrap(), SimulatedEnv::new());
+    let dir = tempfile::tempdir().unwrap();
+    let env = SimulatedEnv::new();
     let engine = open_populated(&env, dir.path(), 10).await;
     assert_eq!(
         (visible_counts(&engine).await, stored_rows(&engine).await),
@@ -128,7 +129,8 @@ async fn each_tenant_sees_its_retention_and_rows_are_deleted_when_trash_expires(
 
 #[tokio::test]
 async fn files_shrink_to_the_reported_usage_of_the_remaining_tenant() {
-    let (dir, env) = (tempfile::tempdir().unwrap(), SimulatedEnv::new());
+    let dir = tempfile::tempdir().unwrap();
+    let env = SimulatedEnv::new();
     let engine = open_populated(&env, dir.path(), 2_000).await;
     set_retention_days(&engine, DEFAULT_TENANT, 1).await;
     let file_bytes = || engine.inner.partition_sizes().unwrap()[0].bytes as f64;
@@ -151,7 +153,8 @@ async fn expiry_completes_after_a_crash_at_any_step() {
         Failpoint::MergeCommitted,
         Failpoint::MergeDelete,
     ] {
-        let (dir, env) = (tempfile::tempdir().unwrap(), SimulatedEnv::new());
+        let dir = tempfile::tempdir().unwrap();
+        let env = SimulatedEnv::new();
         drop(open_populated(&env, dir.path(), 10).await);
         let failing = StoreEnvironment {
             failpoints: FailpointConfig::failing(point, 1),
@@ -175,11 +178,10 @@ async fn expiry_completes_after_a_crash_at_any_step() {
 
 #[tokio::test]
 async fn exports_and_digests_match_before_and_after_expired_rows_are_deleted() {
-    let (dirs, env) = ([(); 2].map(|()| tempfile::tempdir().unwrap()), SimulatedEnv::new());
-    let (source, target) = (
-        open_populated(&env, dirs[0].path(), 10).await,
-        env.open(dirs[1].path(), &[]),
-    );
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let env = SimulatedEnv::new();
+    let source = open_populated(&env, dirs[0].path(), 10).await;
+    let target = env.open(dirs[1].path(), &[]);
     let digests = async |engine: &Engine| Leaf(engine).digest(Extent::all(16)).await.unwrap();
     let spans = async |engine: &Engine| digests(engine).await.values().map(|slot| slot.spans).sum::<u64>();
     assert_eq!(spans(&source).await, 120, "the bin counts");
@@ -228,7 +230,8 @@ async fn exports_and_digests_match_before_and_after_expired_rows_are_deleted() {
 
 #[tokio::test]
 async fn tenant_trash_is_evicted_before_any_visible_partition() {
-    let (dir, env) = (tempfile::tempdir().unwrap(), SimulatedEnv::new());
+    let dir = tempfile::tempdir().unwrap();
+    let env = SimulatedEnv::new();
     let limit = {
         let dir = tempfile::tempdir().unwrap();
         let sizes = open_populated(&env, dir.path(), 500)

@@ -58,7 +58,8 @@ async fn services(engine: &Engine) -> Vec<String> {
 
 #[tokio::test]
 async fn longer_retention_restores_partitions_even_after_restart() {
-    let (dir, env) = (tempfile::tempdir().unwrap(), SimulatedEnv::new());
+    let dir = tempfile::tempdir().unwrap();
+    let env = SimulatedEnv::new();
     let engine = open_populated(&env, dir.path(), &[], 10).await;
     engine.set_retention(SECONDS_PER_DAY).await.unwrap();
     assert_contains_exactly(&engine.view(), spans_over_days(2, 10));
@@ -108,7 +109,8 @@ async fn spans_in_heads_are_hidden_and_restored_like_flushed_spans() {
 
 #[tokio::test]
 async fn trash_period_counts_uptime_across_restarts_not_wall_clock_time() {
-    let (dir, env) = (tempfile::tempdir().unwrap(), SimulatedEnv::new());
+    let dir = tempfile::tempdir().unwrap();
+    let env = SimulatedEnv::new();
     let engine = open_populated(&env, dir.path(), &[], 10).await;
     engine.set_retention(SECONDS_PER_DAY).await.unwrap();
     *env.uptime.lock() += 7 * HOUR;
@@ -132,7 +134,8 @@ async fn trash_period_counts_uptime_across_restarts_not_wall_clock_time() {
 
 #[tokio::test]
 async fn partitions_are_restored_when_an_accepted_clock_jump_is_corrected() {
-    let (dir, env) = (tempfile::tempdir().unwrap(), SimulatedEnv::new());
+    let dir = tempfile::tempdir().unwrap();
+    let env = SimulatedEnv::new();
     let engine = open_populated(&env, dir.path(), &[], 10).await;
     env.set_day(TODAY + 30);
     let ahead = spans(900, 4, 4).map(|span| TestSpan {
@@ -148,7 +151,8 @@ async fn partitions_are_restored_when_an_accepted_clock_jump_is_corrected() {
 
 #[tokio::test]
 async fn trash_is_emptied_before_the_disk_is_full() {
-    let (dir, env) = (tempfile::tempdir().unwrap(), SimulatedEnv::new());
+    let dir = tempfile::tempdir().unwrap();
+    let env = SimulatedEnv::new();
     let engine = open_populated(&env, dir.path(), &[], 500).await;
     let initial_capacity = engine.disk_capacity(0);
     engine.set_retention(SECONDS_PER_DAY).await.unwrap();
@@ -166,7 +170,8 @@ async fn trash_is_emptied_before_the_disk_is_full() {
 
 #[tokio::test]
 async fn disk_limit_evicts_only_what_it_needs_from_trash_and_no_visible_partition() {
-    let (dir, env) = (tempfile::tempdir().unwrap(), SimulatedEnv::new());
+    let dir = tempfile::tempdir().unwrap();
+    let env = SimulatedEnv::new();
     let engine = open_populated(&env, dir.path(), &[], 500).await;
     engine.set_retention(2 * SECONDS_PER_DAY).await.unwrap();
     let limit = limit_for(&engine, 4);
@@ -189,7 +194,8 @@ async fn open_with_confirmed_limit(env: &SimulatedEnv, dir: &Path) -> (Arc<Engin
 
 #[tokio::test]
 async fn limit_confirmed_by_mistake_can_be_undone() {
-    let (dir, env) = (tempfile::tempdir().unwrap(), SimulatedEnv::new());
+    let dir = tempfile::tempdir().unwrap();
+    let env = SimulatedEnv::new();
     drop(open_with_confirmed_limit(&env, dir.path()).await);
     let engine = env.open(dir.path(), &[]);
     assert_eq!(visible_and_stored(&engine).await, (3, 6));
@@ -199,7 +205,8 @@ async fn limit_confirmed_by_mistake_can_be_undone() {
 
 #[tokio::test]
 async fn confirmed_limit_applies_to_trash_once_its_first_evictions_have_expired() {
-    let (dir, env) = (tempfile::tempdir().unwrap(), SimulatedEnv::new());
+    let dir = tempfile::tempdir().unwrap();
+    let env = SimulatedEnv::new();
     let (engine, limit) = open_with_confirmed_limit(&env, dir.path()).await;
     drop(engine);
     let engine = env.open(dir.path(), &[&limit]);
@@ -213,7 +220,8 @@ async fn confirmed_limit_applies_to_trash_once_its_first_evictions_have_expired(
 
 #[tokio::test]
 async fn cluster_node_replicates_its_trash_and_does_not_empty_it_on_its_own() {
-    let (dirs, env) = ([(); 2].map(|()| tempfile::tempdir().unwrap()), SimulatedEnv::new());
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let env = SimulatedEnv::new();
     let source = open_populated(&env, dirs[0].path(), &[], 10).await;
     let target = env.open(dirs[1].path(), &[]);
     let mut trash = TrashState::default();

@@ -46,7 +46,8 @@ async fn bit_flip_in_the_log_loses_only_affected_records() {
         let length = log.metadata().unwrap().len();
         flip_bit(&log, length * eighth / 8, eighth);
         let engine = open(copied.path(), &[]);
-        let (recovered, total) = (counts(&engine.view()), all_written_spans().count());
+        let recovered = counts(&engine.view());
+        let total = all_written_spans().count();
         assert!(
             recovered.len() < total && recovered.len() > total / 2,
             "{} of {total} are left",
@@ -62,7 +63,8 @@ async fn bit_flip_in_the_log_loses_only_affected_records() {
 
 #[tokio::test]
 async fn store_opens_despite_bit_flip_in_an_older_log() {
-    let (dir, crash_image) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let crash_image = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), &[]);
     for part in 0..WRITE_COUNT {
         write(&engine, message("shop", spans(part * 20, 20, 5))).await.unwrap();
@@ -131,7 +133,8 @@ async fn corrupt_wal_table_file_loses_only_affected_records() {
     drop(engine);
     flip_bit(&path, 100, 1);
     let engine = open(dir.path(), &[]);
-    let (recovered, total) = (counts(&engine.view()).len(), all_written_spans().count());
+    let recovered = counts(&engine.view()).len();
+    let total = all_written_spans().count();
     assert!(
         recovered < total && recovered > total / 2,
         "{recovered} of {total} are left"

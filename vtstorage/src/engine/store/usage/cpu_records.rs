@@ -19,7 +19,8 @@ const RETENTION_HOURS: u64 = 400 * 24;
 impl StoreInner {
     /// Adds the persisted records to the accounts, and deletes expired ones.
     pub(super) fn restore_query_cpu(&self) -> Result<(), StorageError> {
-        let (meta, mut old) = (self.rocks.family(families::META)?, WriteBatch::default());
+        let meta = self.rocks.family(families::META)?;
+        let mut old = WriteBatch::default();
         let mut hours = Vec::new();
         self.rocks.scan(families::META, &[keys::QUERY_CPU], |key, value| {
             hours.extend(keys::parse_query_cpu(key).zip(parse_record(value)));
@@ -28,11 +29,11 @@ impl StoreInner {
         // Counted from the newest record, because the clock may be wrong.
         let first_hour = hours.last().map_or(0, |(hour, _)| hour.saturating_sub(RETENTION_HOURS));
         for (hour, tenants) in hours {
-            match hour < first_hour {
-                true => old.delete_cf(&meta, keys::query_cpu(hour)),
-                false => self
-                    .query_cpu
-                    .restore(UnixNanos(hour.saturating_mul(NANOS_PER_HOUR)), &tenants),
+            if hour < first_hour {
+                old.delete_cf(&meta, keys::query_cpu(hour))
+            } else {
+                self.query_cpu
+                    .restore(UnixNanos(hour.saturating_mul(NANOS_PER_HOUR)), &tenants)
             }
         }
         self.write_if_possible(old)
@@ -40,7 +41,8 @@ impl StoreInner {
 
     /// Persists the hours that have changed.
     pub(super) fn save_query_cpu(&self) -> Result<(), StorageError> {
-        let (meta, mut batch) = (self.rocks.family(families::META)?, WriteBatch::default());
+        let meta = self.rocks.family(families::META)?;
+        let mut batch = WriteBatch::default();
         for (hour, tenants) in self.query_cpu.take_changed() {
             if let Ok(record) = postcard::to_extend(&tenants, vec![VERSION]) {
                 batch.put_cf(&meta, keys::query_cpu(hour.0 / NANOS_PER_HOUR), record);
@@ -51,9 +53,10 @@ impl StoreInner {
 
     /// Skips the write on a nearly full disk, whose remaining space is needed for more important data.
     fn write_if_possible(&self, batch: WriteBatch) -> Result<(), StorageError> {
-        match batch.is_empty() || self.read_only.load(Ordering::Relaxed) {
-            true => Ok(()),
-            false => self.rocks.write(batch),
+        if batch.is_empty() || self.read_only.load(Ordering::Relaxed) {
+            Ok(())
+        } else {
+            self.rocks.write(batch)
         }
     }
 }

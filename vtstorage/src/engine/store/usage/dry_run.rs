@@ -51,10 +51,12 @@ impl<'a> DryRunWriter<'a> {
         self.context.reserve(batch.memory_bytes(), MEMORY_PURPOSE)?;
         self.head_bytes += batch.memory_bytes();
         self.head.push(Arc::new(batch));
-        let (rows, limits) = (self.head.iter().map(|batch| batch.rows.len()), self.store.heads.limits);
-        match rows.sum::<usize>() >= limits.rows || self.head_bytes >= limits.bytes {
-            true => self.flush(),
-            false => Ok(()),
+        let rows = self.head.iter().map(|batch| batch.rows.len());
+        let limits = self.store.heads.limits;
+        if rows.sum::<usize>() >= limits.rows || self.head_bytes >= limits.bytes {
+            self.flush()
+        } else {
+            Ok(())
         }
     }
 
@@ -78,7 +80,8 @@ impl<'a> DryRunWriter<'a> {
 
     fn add_block(&mut self, block: EncodedBlock) -> Result<(), StorageError> {
         self.blocks += 1;
-        let (id, size) = (BlockId(self.blocks), block.chunks.iter().map(|(_, bytes)| bytes.len()));
+        let id = BlockId(self.blocks);
+        let size = block.chunks.iter().map(|(_, bytes)| bytes.len());
         let chunk_bytes = u32::try_from(size.sum::<usize>()).unwrap_or(u32::MAX);
         self.spans += u64::from(block.header.rows);
         self.chunk_bytes += u64::from(chunk_bytes);

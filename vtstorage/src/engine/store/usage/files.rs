@@ -20,14 +20,17 @@ impl StoreInner {
         let size = |family: &str| self.rocks.family_size(family);
         // Small blocks and new headers are temporarily only in RocksDB's log. They count as blocks, so they are
         // subtracted from the log.
-        let (mut replaced, mut only_logged) = (0, 0);
+        let mut replaced = 0;
+        let mut only_logged = 0;
         for partition in view.partitions() {
-            let (files, chunks) = (size(&partition.partition.chunks), bytes_in_chunks(partition));
+            let files = size(&partition.partition.chunks);
+            let chunks = bytes_in_chunks(partition);
             replaced += files.saturating_sub(chunks);
             only_logged += chunks.saturating_sub(files);
             only_logged += bytes_in_headers(partition).saturating_sub(size(&partition.partition.index));
         }
-        let (root, mut files) = (&self.config.storage_data_path, FileSizeCounter::default());
+        let root = &self.config.storage_data_path;
+        let mut files = FileSizeCounter::default();
         let data = files.measure(&self.rocks.directory().data, MAX_DEPTH);
         let log = (files.log_bytes + size(WAL) + size(SEEN)).saturating_sub(only_logged);
         let hints = size(HINTS) + size(HINT_INDEX);

@@ -59,19 +59,21 @@ impl UsageMeter {
 
     /// Returns a breakdown of everything in the data directory. Blocks the calling thread.
     pub fn disk_usage(&self) -> Result<BTreeMap<DiskUsageKey, UsageTotals>, StorageError> {
-        let (store, view) = (&self.0, self.0.heads.view());
+        let store = &self.0;
+        let view = self.0.heads.view();
         let visible_from = store.retention_floor.visible_from();
         let mut breakdown: BTreeMap<DiskUsageKey, UsageTotals> = BTreeMap::new();
         let mut add = |part, tenant: TenantId, day: u32, used: UsageTotals| {
-            let key = match part == DiskCategory::Trash || day < visible_from.for_tenant(tenant) {
-                true => DiskUsageKey {
+            let key = if part == DiskCategory::Trash || day < visible_from.for_tenant(tenant) {
+                DiskUsageKey {
                     part: DiskCategory::Trash,
                     owner: None,
-                },
-                false => DiskUsageKey {
+                }
+            } else {
+                DiskUsageKey {
                     part,
                     owner: Some((tenant, day)),
-                },
+                }
             };
             breakdown.entry(key).or_default().add(used);
         };
@@ -82,7 +84,8 @@ impl UsageMeter {
         let variants = store.variants.get();
         let is_visible = |block: &StoredBlock| variants.includes(VariantSelector::Visible, block.day, block.epoch());
         for partition in view.partitions() {
-            let (day, per_trace) = (partition.day, store.index_bytes_per_trace(partition));
+            let day = partition.day;
+            let per_trace = store.index_bytes_per_trace(partition);
             let blocks = || partition.blocks.iter();
             // A hidden variant waits to be restored or deleted, like a partition in the trash.
             for (tenant, usage) in usage_by_tenant(&view, blocks().filter(|block| !is_visible(block)))? {
@@ -137,7 +140,8 @@ impl UsageMeter {
 impl StoreInner {
     /// Returns the size of each tenant's blocks and index for all partitions on disk. Blocks the calling thread.
     pub(crate) fn stored_bytes(&self) -> Result<StoredBytes, StorageError> {
-        let (view, mut stored) = (self.view_for(VariantSelector::MostComplete), StoredBytes::new());
+        let view = self.view_for(VariantSelector::MostComplete);
+        let mut stored = StoredBytes::new();
         for partition in view.partitions() {
             let per_trace = self.index_bytes_per_trace(partition).min(MAX_INDEX_BYTES_PER_TRACE);
             for (tenant, usage) in usage_by_tenant(&view, partition.blocks.iter())? {
@@ -197,7 +201,8 @@ fn current_block_usage(view: &StoreView, block: &StoredBlock) -> Result<Vec<Span
         usages => usages?.to_vec(),
     };
     if let Some(superseded) = block.superseded.as_of(view.revision, block.summary.rows) {
-        let (mut rows, mut end) = (superseded.iter().peekable(), 0);
+        let mut rows = superseded.iter().peekable();
+        let mut end = 0;
         for usage in &mut usages {
             end += usage.spans;
             while rows.next_if(|row| u64::from(*row) < end).is_some() {
@@ -212,8 +217,10 @@ fn current_block_usage(view: &StoreView, block: &StoredBlock) -> Result<Vec<Span
 fn count_head_spans(view: &StoreView) -> BTreeMap<(TenantId, u32), u64> {
     let mut spans = BTreeMap::new();
     for head in view.batches() {
-        let (current, tenant) = (view.current_rows_of_head(head), head.batch.tenant);
-        let (first, last) = (UnixNanos(head.min_start).day(), UnixNanos(head.max_start).day());
+        let current = view.current_rows_of_head(head);
+        let tenant = head.batch.tenant;
+        let first = UnixNanos(head.min_start).day();
+        let last = UnixNanos(head.max_start).day();
         if current.is_none() && first == last {
             *spans.entry((tenant, first)).or_default() += head.batch.rows.len() as u64;
             continue;

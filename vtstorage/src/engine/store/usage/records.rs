@@ -37,7 +37,9 @@ impl StoreInner {
         background::lower_thread_priority();
         let mut saved = Instant::now();
         let first_new = BlockId(self.next_block.load(Ordering::Relaxed));
-        let (mut queue, mut next_unseen, mut pause) = (BTreeMap::new(), BlockId(0), POLL_INTERVAL);
+        let mut queue = BTreeMap::new();
+        let mut next_unseen = BlockId(0);
+        let mut pause = POLL_INTERVAL;
         while self.usage_signal.wait(pause) {
             if saved.elapsed() >= CPU_SAVE_INTERVAL {
                 warn_on_error(self.save_query_cpu());
@@ -62,7 +64,8 @@ impl StoreInner {
     /// Returns the large blocks from `next_unseen` on, with their days, and advances it past them. Blocks become
     /// visible in the order of their ids.
     fn large_blocks_from(&self, next_unseen: &mut BlockId) -> Vec<(BlockId, u32)> {
-        let (from, mut found) = (*next_unseen, Vec::new());
+        let from = *next_unseen;
+        let mut found = Vec::new();
         for view in self.heads.partitions().values() {
             for (id, bytes) in view.chunk_bytes.range(from..) {
                 *next_unseen = (*next_unseen).max(BlockId(id.0 + 1));
@@ -81,7 +84,8 @@ impl StoreInner {
         {
             return Ok(());
         }
-        let (header, chunks) = (self.chunks.read_header(day, id)?, self.chunks.clone());
+        let header = self.chunks.read_header(day, id)?;
+        let chunks = self.chunks.clone();
         let block = Block {
             id,
             day,

@@ -128,9 +128,10 @@ fn zstd_error(e: std::io::Error) -> StorageError {
 fn decompress(frames: &[u8], length: u32) -> Result<Vec<u8>, StorageError> {
     let decompressed = Decompressor::new().and_then(|mut d| d.decompress(frames, length as usize));
     let decompressed = decompressed.map_err(zstd_error)?;
-    match decompressed.len() == length as usize {
-        true => Ok(decompressed),
-        false => Err(corrupt("length")),
+    if decompressed.len() == length as usize {
+        Ok(decompressed)
+    } else {
+        Err(corrupt("length"))
     }
 }
 
@@ -159,9 +160,10 @@ pub(crate) fn decode_record(record: &[u8]) -> Result<(WalHeader, WalPayload<'_>)
         }
         form => return Err(corrupt(&format!("form {form}"))),
     };
-    match message.len() == length as usize {
-        true => Ok((header, WalPayload::Message(message.into()))),
-        false => Err(corrupt("length")),
+    if message.len() == length as usize {
+        Ok((header, WalPayload::Message(message.into())))
+    } else {
+        Err(corrupt("length"))
     }
 }
 
@@ -222,7 +224,8 @@ mod tests {
 
     #[test]
     fn batch_records_round_trip() {
-        let (encoder, batch) = (WalEncoder::default(), SpanBatch::default());
+        let encoder = WalEncoder::default();
+        let batch = SpanBatch::default();
         let [mut texts, mut rows] = [Vec::new(), Vec::new()];
         batch.write_record(&mut texts, &mut rows);
         for _ in 0..2 {

@@ -300,7 +300,8 @@ impl StoreInner {
             *merged = HeadBatch::new(filtered);
         }
         let record = self.encode_derived_record(&merged.batch, now)?;
-        let (mut batch, key) = (WriteBatch::default(), keys::sequence(self.heads.next_sequence()));
+        let mut batch = WriteBatch::default();
+        let key = keys::sequence(self.heads.next_sequence());
         batch.put_cf(&self.rocks.family(families::WAL)?, key, &record);
         self.rocks.write(batch)?;
         Ok(record.len() as u64)

@@ -81,7 +81,8 @@ impl StoreInner {
         if matches!(dedup_mode, DedupMode::Identical) {
             return Ok(None);
         }
-        let (batch, first_day) = (&head.batch, UnixNanos(head.min_start).day());
+        let batch = &head.batch;
+        let first_day = UnixNanos(head.min_start).day();
         let read_only_before = self.variants.get().downsampling.closed_at(batch.epoch);
         if first_day >= read_only_before {
             return Ok(None);
@@ -120,11 +121,11 @@ impl StoreInner {
             return Ok(None);
         }
         let filter_parts = |otlp: &[u8]| self.filter_erased_parts(write, otlp, tombstones);
-        match write.compressed {
-            true => self
-                .decompressor
-                .read(&write.payload, write.length as usize, filter_parts)?,
-            false => filter_parts(&write.payload),
+        if write.compressed {
+            self.decompressor
+                .read(&write.payload, write.length as usize, filter_parts)?
+        } else {
+            filter_parts(&write.payload)
         }
     }
 
@@ -136,7 +137,9 @@ impl StoreInner {
     ) -> Result<Option<ReplicaWrite>, StorageError> {
         let length =
             |bytes: &[u8]| u32::try_from(bytes.len()).map_err(|_| StorageError::corrupt("message", "too long"));
-        let (mut parts, mut otlp_out, mut is_changed) = (write.parts.clone(), Vec::new(), false);
+        let mut parts = write.parts.clone();
+        let mut otlp_out = Vec::new();
+        let mut is_changed = false;
         for part in &mut parts {
             let (part_otlp, tail) = otlp
                 .split_at_checked(part.bytes as usize)

@@ -169,15 +169,16 @@ impl StoreInner {
         let listed_slots = granted_slots(granted);
         // A span outside the listed slots would break request deduplication: spans could be considered stored when they
         // are not.
-        match batch
+        if batch
             .rows
             .iter()
             .all(|row| listed_slots.contains(Slot::for_hash(row.hash, slot_count)))
         {
-            true => Ok(HeadBatch::new(batch)),
-            false => Err(WriteError::Invalid(
+            Ok(HeadBatch::new(batch))
+        } else {
+            Err(WriteError::Invalid(
                 "a span belongs to a slot that the message does not list".into(),
-            )),
+            ))
         }
     }
 

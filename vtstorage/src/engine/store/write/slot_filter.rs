@@ -60,9 +60,10 @@ pub(crate) fn restrict_to_slots(
     slot_count: u16,
 ) -> Result<ReplicaWrite, StorageError> {
     let restrict = |otlp: &[u8]| restrict_parts(&write.parts, otlp, keep, slot_count);
-    let (parts, otlp) = match write.compressed {
-        true => MessageDecompressor::default().read(&write.payload, write.length as usize, restrict)??,
-        false => restrict(&write.payload)?,
+    let (parts, otlp) = if write.compressed {
+        MessageDecompressor::default().read(&write.payload, write.length as usize, restrict)??
+    } else {
+        restrict(&write.payload)?
     };
     Ok(ReplicaWrite {
         tenant: write.tenant,
@@ -80,7 +81,8 @@ fn restrict_parts(
     keep: &SlotSet,
     slot_count: u16,
 ) -> Result<(Vec<RequestPart>, Vec<u8>), StorageError> {
-    let (mut kept, mut payload) = (Vec::new(), Vec::new());
+    let mut kept = Vec::new();
+    let mut payload = Vec::new();
     for part in parts {
         let (part_otlp, rest) = otlp
             .split_at_checked(part.bytes as usize)
@@ -129,7 +131,8 @@ mod tests {
     #[test]
     fn message_is_split_by_slot() {
         let whole = [message("shop", spans(0, 40, 3)), message("cart", spans(40, 20, 3))].concat();
-        let (mut rows, mut services) = (0, std::collections::BTreeSet::new());
+        let mut rows = 0;
+        let mut services = std::collections::BTreeSet::new();
         for slot in (0..8).map(Slot) {
             let mut out = MessageWriter::default();
             copy_spans_in_slots(&whole, &[slot].into_iter().collect(), 8, &mut out).unwrap();

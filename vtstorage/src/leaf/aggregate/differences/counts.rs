@@ -94,9 +94,10 @@ impl FieldCounts {
         let previous_cost = self.field_costs.get(&field).copied().unwrap_or_default();
         let cost =
             previous_cost + self.add_up_to(MAX_GROUPS_PER_FIELD - previous_cost, &field, tally, suffixes, weight);
-        match cost > MAX_GROUPS_PER_FIELD {
-            true => _ = self.dropped_fields.insert(field),
-            false => _ = self.field_costs.insert(field, cost),
+        if cost > MAX_GROUPS_PER_FIELD {
+            _ = self.dropped_fields.insert(field)
+        } else {
+            _ = self.field_costs.insert(field, cost)
         }
     }
 
@@ -109,7 +110,8 @@ impl FieldCounts {
         suffixes: &KeyList,
         weight: u32,
     ) -> usize {
-        let (mut key, mut added_cost) = (field.to_vec(), 0);
+        let mut key = field.to_vec();
+        let mut added_cost = 0;
         for pair in &tally.entries {
             key.truncate(field.len());
             key.extend_from_slice(tally.values.get(pair.value as usize));

@@ -122,7 +122,8 @@ fn count_sources<C: FieldCounter>(
     new_counter: impl Fn(&PreparedDifferences) -> C + Send + Sync + 'static,
 ) -> Result<Vec<(u32, C)>, StorageError> {
     let idle: Arc<Mutex<Vec<(u32, C)>>> = Arc::default();
-    let (prepared, counters) = (prepared.clone(), idle.clone());
+    let prepared = prepared.clone();
+    let counters = idle.clone();
     scan::for_each(query, scan::candidate_sources(query)?, move |query, reader| {
         let Some(matching) = query
             .filter
@@ -210,7 +211,8 @@ impl PreparedDifferences {
             None => CodedColumn::without_values(matched.len),
             Some(key) => {
                 let loaded = source.load(&key.column, matched.rows)?;
-                let (column, loaded) = (&key.column, loaded.as_ref());
+                let column = &key.column;
+                let loaded = loaded.as_ref();
                 CodedColumn::from_key(key, ColumnWithValues { column, loaded }, matched)
             }
         };

@@ -41,7 +41,8 @@ impl FieldTally {
         }
         // Treat the counted values as the rows. For events and links, only the first value of each span is counted.
         let count = loaded.values.len();
-        let (mut counted, mut counted_suffixes) = (RowSet::empty(count as u32), Vec::with_capacity(count));
+        let mut counted = RowSet::empty(count as u32);
+        let mut counted_suffixes = Vec::with_capacity(count);
         let mut last_position = None;
         matched.for_each_index(&loaded.rows, count, |position, value| {
             if last_position.replace(position) != Some(position) {
@@ -82,7 +83,8 @@ impl FieldTally {
         matched: &MatchedRows<'_>,
         suffixes: &CodedColumn,
     ) -> BTreeMap<Arc<str>, Self> {
-        let (mut origin_indexes, base) = (vec![0; matched.len], origins.indexes.base());
+        let mut origin_indexes = vec![0; matched.len];
+        let base = origins.indexes.base();
         with_offsets!(origins.indexes, offsets => matched.for_each_value(&origins.rows, offsets, |position, offset| {
             if let Some(origin_index) = origin_indexes.get_mut(position) {
                 *origin_index = base.wrapping_add(offset.to_u64()) as u32;
@@ -95,7 +97,8 @@ impl FieldTally {
                 .zip(&suffixes.codes)
                 .map(|(origin, suffix)| (*origin, *suffix, 1)),
         );
-        let (mut tallies, mut text) = (BTreeMap::new(), String::new());
+        let mut tallies = BTreeMap::new();
+        let mut text = String::new();
         // Use any attribute column: as for all attributes, empty strings and zeros count as values.
         let column = Column::span("");
         for entries in table.into_entries().chunk_by(|a, b| a.value == b.value) {
@@ -165,7 +168,8 @@ fn dedup_codes(coded: CodedColumn) -> CodedColumn {
     if coded.values.len() < MIN_CODES_TO_DEDUP {
         return coded;
     }
-    let (mut codes_by_value, mut values) = (HashMap::new(), KeyList::default());
+    let mut codes_by_value = HashMap::new();
+    let mut values = KeyList::default();
     let mut code = |value| {
         *codes_by_value.entry(value).or_insert_with(|| {
             values.push(value);

@@ -130,7 +130,8 @@ impl TimeSeriesCounts {
         mut threads: Vec<(u32, Self)>,
         top_values: usize,
     ) -> Result<FieldCounts, QueryError> {
-        let (mut total, mut totals_only) = (FieldCounts::new(query), HashSet::new());
+        let mut total = FieldCounts::new(query);
+        let mut totals_only = HashSet::new();
         for (weight, thread) in &mut threads {
             thread.counts.scale(*weight);
             total.merge(std::mem::replace(&mut thread.counts, FieldCounts::new(query)))?;
@@ -286,7 +287,8 @@ impl FieldTimeSeries {
 
     /// Returns the time series of `tracked_values`, plus one for all other values combined.
     fn restrict_to(&mut self, tracked_values: &[Vec<u8>]) -> FieldTally {
-        let (mut values, mut pairs) = (KeyList::default(), Vec::new());
+        let mut values = KeyList::default();
+        let mut pairs = Vec::new();
         let mut others: Vec<u32> = self.spans.iter().map(|row| row.iter().sum()).collect();
         for (tracked, value) in tracked_values.iter().zip(0..) {
             values.push(tracked);
@@ -316,7 +318,8 @@ mod tests {
 
     /// Adds two spans for each of three values, in the given minute, either inside or outside the selection.
     fn add(counts: &mut TimeSeriesCounts, column: &Column, minute: i64, is_selected: bool) {
-        let (mut values, mut suffixes) = (KeyList::default(), KeyList::default());
+        let mut values = KeyList::default();
+        let mut suffixes = KeyList::default();
         (0..3).for_each(|value| values.push_with(|bytes| GroupKeyValue::Int(value).write(bytes)));
         suffixes.push_with(|bytes| {
             GroupKeyValue::Int(minute).write(bytes);
@@ -360,8 +363,10 @@ mod tests {
 
     #[test]
     fn field_over_one_threads_memory_limit_keeps_totals_but_no_time_series() {
-        let (query, context) = (DifferencesQuery::new(SpanFilter::None), QueryContext::unlimited());
-        let (large, small) = (Column::span("large"), Column::span("small"));
+        let query = DifferencesQuery::new(SpanFilter::None);
+        let context = QueryContext::unlimited();
+        let large = Column::span("large");
+        let small = Column::span("small");
         let mut over_limit = TimeSeriesCounts::new(&query, Arc::new(AtomicUsize::new(MAX_TABLE_BYTES)));
         let mut other = TimeSeriesCounts::new(&query, Arc::default());
         for minute in 0..4 {

@@ -51,7 +51,8 @@ impl<'s> CallCollector<'s> {
         let server = call.server.and_then(&locate);
         let span_stats =
             |span: Option<(&GraphSpanList, usize)>| span.and_then(|(spans, span)| spans.stats.get(span).copied());
-        let (client_stats, server_stats) = (span_stats(client), span_stats(server));
+        let client_stats = span_stats(client);
+        let server_stats = span_stats(server);
         let Some(call_stats) = server_stats.or(client_stats).filter(|stats| stats.is_matching) else {
             return;
         };

@@ -20,7 +20,9 @@ pub(super) fn separate_in_block(
     rows: &mut BlockRows<'_>,
     traces: &[Range<u32>],
 ) -> Result<(), StorageError> {
-    let (mut detector, mut candidates, mut first) = (SharedIdDetector::default(), Vec::new(), 0);
+    let mut detector = SharedIdDetector::default();
+    let mut candidates = Vec::new();
+    let mut first = 0;
     let mut rows_to_load = RowSet::empty(rows.row_count());
     for trace in traces {
         let positions = first..first + trace.len();

@@ -74,7 +74,8 @@ fn with_peer_attributes(spans: Vec<Span>, names: &[usize]) -> Vec<Span> {
 /// Adds a server span with the id of one span of each trace, as Zipkin clients do.
 fn with_shared_ids(mut spans: Vec<Span>) -> Vec<Span> {
     let resources: Vec<_> = spans.iter().rev().map(|span| span.resource.clone()).collect();
-    let (mut traces, mut servers) = (HashSet::new(), Vec::new());
+    let mut traces = HashSet::new();
+    let mut servers = Vec::new();
     for (span, resource) in spans.iter_mut().zip(resources) {
         let has_parent = span.parent_span_id.is_some_and(|parent| parent != span.span_id);
         if has_parent && traces.insert(span.trace_id) {

@@ -149,7 +149,9 @@ pub(in crate::leaf) fn group_spans(
     let mut total = aggregation.new_accumulator();
     let roots = TraceRoots::find(query, traces, root_blocks)?;
     let idle: Arc<Mutex<Vec<GroupAccumulator>>> = Arc::default();
-    let (aggregation, shared_roots, accumulators) = (aggregation.clone(), roots.clone(), idle.clone());
+    let aggregation = aggregation.clone();
+    let shared_roots = roots.clone();
+    let accumulators = idle.clone();
     scan::for_each(query, counted_sources, move |query, reader| {
         let accumulator = idle.lock().pop();
         let mut accumulator = accumulator.unwrap_or_else(|| aggregation.new_accumulator());
@@ -213,7 +215,8 @@ impl RootedGroupKey {
             Self::Missing => CodedColumn::without_values(matched.len),
             Self::Column(key) => {
                 let loaded = source.load(&key.column, matched.rows)?;
-                let (column, loaded) = (&key.column, loaded.as_ref());
+                let column = &key.column;
+                let loaded = loaded.as_ref();
                 CodedColumn::from_key(key, ColumnWithValues { column, loaded }, matched)
             }
             Self::Root(field) => roots.encode_field(*field, matched),

@@ -92,7 +92,8 @@ impl TraceRoots {
                 .root_indexes
                 .extend(chunk.iter().map(|trace| (*trace, NO_ROOT.into())));
         }
-        let (roots, without_parent) = (Arc::new(roots), RowFilter::compile(&SpanFilter::without_parent())?);
+        let roots = Arc::new(roots);
+        let without_parent = RowFilter::compile(&SpanFilter::without_parent())?;
         let shared = roots.clone();
         scan::for_each(query, scan::heads_and_blocks(query, blocks), move |query, reader| {
             if let Some(rows) = without_parent.select(reader.source(), query.tenant(), &[])? {
@@ -213,7 +214,8 @@ impl SourceRoots {
 
     /// Encodes a root field for each matched row.
     pub(super) fn encode_field(&self, field: TraceField, matched: &MatchedRows<'_>) -> CodedColumn {
-        let (mut coded, mut text) = (CodedColumn::without_values(matched.len), String::new());
+        let mut coded = CodedColumn::without_values(matched.len);
+        let mut text = String::new();
         // Use any attribute column: as for all computed values, empty strings count as values.
         let column = Column::span("");
         let mut codes_by_value: HashMap<Vec<u8>, u32> = HashMap::new();

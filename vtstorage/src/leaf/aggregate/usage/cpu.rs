@@ -66,7 +66,8 @@ pub(super) fn add_cpu_time(
     meter: &UsageMeter,
     groups: &mut AggregateGroups,
 ) {
-    let (required, mut accounts) = (required_values(&query.plan.filter), meter.query_cpu(query.plan.range));
+    let required = required_values(&query.plan.filter);
+    let mut accounts = meter.query_cpu(query.plan.range);
     accounts.retain(|(account, _)| {
         account.tenant == query.tenant() && required.hashes().all(|hash| account.filter_values.contains(hash))
     });

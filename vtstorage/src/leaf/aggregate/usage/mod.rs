@@ -86,7 +86,8 @@ struct UsageAccumulator {
 
 impl PreparedUsageQuery {
     fn new(query: &Arc<LeafQuery>, usage_query: &SpanUsageQuery) -> Result<Self, StorageError> {
-        let (plan, mut columns) = (&query.plan, usage_query.by.clone());
+        let plan = &query.plan;
+        let mut columns = usage_query.by.clone();
         plan.filter.for_each_column(&mut |column| columns.push(column.clone()));
         let by = usage_query
             .by
@@ -108,9 +109,11 @@ impl PreparedUsageQuery {
     }
 
     fn add_blocks(self: &Arc<Self>, meter: &UsageMeter, groups: &mut AggregateGroups) -> Result<(), StorageError> {
-        let (query, blocks) = (&self.query, self.blocks(meter));
+        let query = &self.query;
+        let blocks = self.blocks(meter);
         let total = Arc::new(Mutex::new(UsageAccumulator::default()));
-        let (prepared, shared) = (self.clone(), total.clone());
+        let prepared = self.clone();
+        let shared = total.clone();
         fanout::for_each(&query.pool, query.pool.threads(), blocks.len(), move |block_index| {
             if let Some((block, index_bytes_per_trace)) = blocks.get(block_index) {
                 let found = prepared.block_usage(block)?;
@@ -135,7 +138,8 @@ impl PreparedUsageQuery {
 
     /// Returns the tenant's blocks in the time range, each with the index bytes per trace of its partition.
     fn blocks(&self, meter: &UsageMeter) -> Vec<(Arc<StoredBlock>, f64)> {
-        let (query, mut found) = (&self.query, Vec::new());
+        let query = &self.query;
+        let mut found = Vec::new();
         let is_relevant = |block: &&Arc<StoredBlock>| {
             let summary = &block.summary;
             query
@@ -173,8 +177,11 @@ impl PreparedUsageQuery {
 
     /// Returns a hash of all inputs that a block's result depends on.
     fn cache_key(&self, block: &StoredBlock) -> u128 {
-        let (summary, range, usage_query) = (&block.summary, self.query.plan.range, &self.usage_query);
-        let (first, last) = (range.start.0.max(summary.min_start), range.end.0.min(summary.max_start));
+        let summary = &block.summary;
+        let range = self.query.plan.range;
+        let usage_query = &self.usage_query;
+        let first = range.start.0.max(summary.min_start);
+        let last = range.end.0.min(summary.max_start);
         let bounds = usage_query
             .bounds
             .get(usage_query.interval_index(first).saturating_sub(1)..usage_query.interval_index(last));
@@ -187,7 +194,8 @@ impl PreparedUsageQuery {
 
     /// Counts the spans that are not in a block yet. Their bytes are attributed to the WAL.
     fn add_heads(&self, groups: &mut AggregateGroups) -> Result<(), StorageError> {
-        let (query, mut reserved) = (&self.query, 0);
+        let query = &self.query;
+        let mut reserved = 0;
         for head in query.heads() {
             let Some((_, grouping)) = self.group_matching_rows(&mut query.unrestricted_head_rows(head)?)? else {
                 continue;

@@ -75,12 +75,14 @@ impl PreparedUsageQuery {
         else {
             return Ok(None);
         };
-        let resources = match by_service {
-            true => header.services.iter().map(|name| service_resource(name)).collect(),
-            false => rows.resources()?,
+        let resources = if by_service {
+            header.services.iter().map(|name| service_resource(name)).collect()
+        } else {
+            rows.resources()?
         };
         let keys = self.resource_keys(resources);
-        let (mut found, mut bytes_by_category) = (GroupedUsage::default(), BTreeMap::new());
+        let mut found = GroupedUsage::default();
+        let mut bytes_by_category = BTreeMap::new();
         for ((time_bucket, origin), usage) in origins {
             let Some(Some(key)) = keys.get(origin as usize) else {
                 continue;
@@ -115,7 +117,9 @@ impl PreparedUsageQuery {
         tenant: u32,
         by_service: bool,
     ) -> Option<UsageByOrigin> {
-        let (header, range, mut found) = (&block.header, self.query.plan.range, UsageByOrigin::new());
+        let header = &block.header;
+        let range = self.query.plan.range;
+        let mut found = UsageByOrigin::new();
         for hour in record.hours.iter().filter(|hour| hour.tenant == tenant) {
             let start = u64::from(block.day) * NANOS_PER_DAY + u64::from(hour.hour) * NANOS_PER_HOUR;
             let first = UnixNanos(start.max(header.min_start));
@@ -128,9 +132,10 @@ impl PreparedUsageQuery {
             {
                 return None;
             }
-            let origin = match by_service {
-                true => *header.resource_services.get(hour.resource as usize)?,
-                false => hour.resource,
+            let origin = if by_service {
+                *header.resource_services.get(hour.resource as usize)?
+            } else {
+                hour.resource
             };
             found.entry((time_bucket, origin)).or_default().add(hour.usage());
         }

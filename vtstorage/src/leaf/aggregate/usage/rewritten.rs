@@ -23,7 +23,8 @@ pub(super) fn rewritten_usage(
     meter: &UsageMeter,
     traces: &[(TenantId, TraceId)],
 ) -> Result<UsageTotals, StorageError> {
-    let (selected_traces, mut dry_run) = (traces.iter().copied().collect(), meter.dry_run_writer(&query.context));
+    let selected_traces = traces.iter().copied().collect();
+    let mut dry_run = meter.dry_run_writer(&query.context);
     for ((_, tenant), block) in find_blocks(query, traces)? {
         query.read_unrestricted_block_with(&block, CachePolicy::NoFill, |rows| {
             let kept = selected_rows(query, (&block, tenant), rows, &selected_traces)?;
@@ -43,7 +44,8 @@ pub(super) fn rewritten_usage(
 type BlocksByTenant = BTreeMap<(BlockId, TenantId), Arc<StoredBlock>>;
 
 fn find_blocks(query: &LeafQuery, traces: &[(TenantId, TraceId)]) -> Result<BlocksByTenant, StorageError> {
-    let (mut hashes, mut found) = (BTreeMap::<TenantId, Vec<u64>>::new(), BlocksByTenant::new());
+    let mut hashes = BTreeMap::<TenantId, Vec<u64>>::new();
+    let mut found = BlocksByTenant::new();
     for (tenant, trace) in traces {
         hashes.entry(*tenant).or_default().push(trace.hash());
     }

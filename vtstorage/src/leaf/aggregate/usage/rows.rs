@@ -31,7 +31,8 @@ impl PreparedUsageQuery {
                 *slot = *group;
             }
         }
-        let (scale, by_part) = (self.superseded_overhead_factor(rows), self.usage_query.by_part);
+        let scale = self.superseded_overhead_factor(rows);
+        let by_part = self.usage_query.by_part;
         let mut bytes = vec![0.0; grouping.len()];
         let traces = rows.attribute_usage(record, row_groups, grouping.len(), &mut |category, shares| {
             if !by_part {
@@ -76,7 +77,8 @@ impl PreparedUsageQuery {
         &self,
         source: &mut dyn RowSource,
     ) -> Result<Option<(RowSet, RowGrouping)>, StorageError> {
-        let (query, mut reusable_columns) = (&self.query, ColumnReuse::new(&self.keys.columns));
+        let query = &self.query;
+        let mut reusable_columns = ColumnReuse::new(&self.keys.columns);
         let found = query.filter.select_with_reuse(
             source,
             query.tenant(),
@@ -105,9 +107,12 @@ impl PreparedUsageQuery {
 
     /// Encodes the time bucket of each matched row.
     fn time_buckets(&self, source: &mut dyn RowSource, matched: &MatchedRows<'_>) -> Result<CodedColumn, StorageError> {
-        let (usage_query, (earliest, latest)) = (&self.usage_query, source.start_range());
-        let (first, last) = (usage_query.interval_index(earliest), usage_query.interval_index(latest));
-        let (mut codes, mut values) = (vec![0; matched.len], KeyList::default());
+        let usage_query = &self.usage_query;
+        let (earliest, latest) = source.start_range();
+        let first = usage_query.interval_index(earliest);
+        let last = usage_query.interval_index(latest);
+        let mut codes = vec![0; matched.len];
+        let mut values = KeyList::default();
         (first..=last).for_each(|time_bucket| values.push_with(|key| usage_query.time_key(time_bucket).write(key)));
         if first < last {
             let column = &Column::Field(SpanField::Start);

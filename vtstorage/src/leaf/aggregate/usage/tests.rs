@@ -106,7 +106,8 @@ async fn groups(
     filter: SpanFilter,
     query: UsageQuery,
 ) -> (AggregateGroups, ScanStats) {
-    let (range, shape) = (TimeRange::ALL, QueryShape::Usage(query));
+    let range = TimeRange::ALL;
+    let shape = QueryShape::Usage(query);
     let plan = QueryPlan {
         tenant,
         range,
@@ -289,10 +290,8 @@ async fn usage_records_are_persisted_and_contain_no_names() {
         assert!(Instant::now() < deadline, "the block is not weighed");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    let (recorded, fresh) = (
-        block.recorded_usage().unwrap(),
-        block.rows(CachePolicy::NoFill).compute_usage().unwrap(),
-    );
+    let recorded = block.recorded_usage().unwrap();
+    let fresh = block.rows(CachePolicy::NoFill).compute_usage().unwrap();
     assert_eq!(recorded.hours.len(), 6);
     assert_eq!(recorded, fresh);
     let record = String::from_utf8_lossy(&recorded.to_bytes().unwrap()).into_owned();

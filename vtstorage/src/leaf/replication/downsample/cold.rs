@@ -65,7 +65,8 @@ impl Leaf<'_> {
         let context = rule_query_context();
         let _cancel_guard = context.cancel_on_drop();
         let cold = load_blocks(plan.clone(), context.clone()).await?;
-        let (index, pool) = (Arc::new(self.0.block_finder()), self.0.query_pool().clone());
+        let index = Arc::new(self.0.block_finder());
+        let pool = self.0.query_pool().clone();
         // Bypasses the usual query preparation, which would hide a partition in the trash. The rules would then match
         // nothing, and even its error traces would be dropped.
         let mut query = LeafQuery::new(plan, context.clone(), self.0.stored_view(), index, pool)?;
@@ -76,7 +77,8 @@ impl Leaf<'_> {
 
 /// Returns all traces of a block.
 pub(crate) fn traces_in_block(block: &Block) -> Result<Vec<(TenantId, TraceId)>, StorageError> {
-    let (mut rows, mut all) = (block.rows(CachePolicy::NoFill), Vec::new());
+    let mut rows = block.rows(CachePolicy::NoFill);
+    let mut all = Vec::new();
     for tenant in block.header.tenants.iter().map(|entry| TenantId(entry.tenant)) {
         let traces = trace_row_ranges(&mut rows, tenant)?.into_iter();
         all.extend(traces.map(|(trace, _)| (tenant, trace)));
@@ -92,9 +94,11 @@ pub(crate) fn downsample_block(
     one_in: u32,
     epoch: Epoch,
 ) -> Result<Vec<SpanBatch>, StorageError> {
-    let (mut rows, mut batches) = (block.rows(CachePolicy::NoFill), Vec::new());
+    let mut rows = block.rows(CachePolicy::NoFill);
+    let mut batches = Vec::new();
     for tenant in block.header.tenants.iter().map(|entry| TenantId(entry.tenant)) {
-        let (mut by_weight, row_count) = (BTreeMap::new(), rows.row_count());
+        let mut by_weight = BTreeMap::new();
+        let row_count = rows.row_count();
         for (trace, run) in trace_row_ranges(&mut rows, tenant)? {
             if let Some(weight) = sampling_weight(&trace, always_retained.contains(&(tenant, trace)), one_in) {
                 let kept = by_weight.entry(weight).or_insert_with(|| RowSet::empty(row_count));
@@ -114,9 +118,10 @@ fn trace_row_ranges(rows: &mut BlockRows<'_>, tenant: TenantId) -> Result<Vec<(T
     let tenant_rows = rows.tenant_rows(tenant);
     let traces = rows.trace_runs(tenant, &RowSet::from_range(rows.row_count(), tenant_rows.clone()))?;
     // A row that was never evaluated would be lost when the full variant is deleted.
-    match traces.iter().map(|(_, run)| run.len()).sum::<usize>() == tenant_rows.len() {
-        true => Ok(traces),
-        false => Err(StorageError::corrupt("block", "a span has no trace")),
+    if traces.iter().map(|(_, run)| run.len()).sum::<usize>() == tenant_rows.len() {
+        Ok(traces)
+    } else {
+        Err(StorageError::corrupt("block", "a span has no trace"))
     }
 }
 
@@ -130,11 +135,12 @@ fn with_weight(batch: SpanBatch, weight: u32, epoch: Epoch) -> Result<SpanBatch,
         encode_with_weight(&batch, weight)?,
         DecodeLimits::default(),
     )?;
-    match weighted_batch.rows.len() == batch.rows.len() {
-        true => Ok(weighted_batch),
-        false => Err(StorageError::corrupt(
+    if weighted_batch.rows.len() == batch.rows.len() {
+        Ok(weighted_batch)
+    } else {
+        Err(StorageError::corrupt(
             "downsampled copy",
             "a span was lost while its sampling weight was set",
-        )),
+        ))
     }
 }

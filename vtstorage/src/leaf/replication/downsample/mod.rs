@@ -71,7 +71,8 @@ impl Leaf<'_> {
     ) -> Result<BTreeMap<u16, SlotTally>, WriteError> {
         request.check_aborted()?;
         self.0.clear_downsampled_variant(request.day).await?;
-        let (tombstones, slots) = (self.0.tombstones(), request.extent.slot_set());
+        let tombstones = self.0.tombstones();
+        let slots = request.extent.slot_set();
         let mut progress = DownsampleProgress {
             tallies: slots.iter().map(|slot| (slot.0, SlotTally::default())).collect(),
             nonce: UnixNanos::now().0,
@@ -114,15 +115,16 @@ impl Leaf<'_> {
         }
         // Happens when a late event was attached to a span, which now exists only in a head.
         let is_within = |head: &HeadBatch| range.overlaps(UnixNanos(head.min_start), UnixNanos(head.max_start));
-        match view
+        if view
             .batches()
             .any(|head| !head.batch.epoch.is_downsampled() && is_within(head))
         {
-            true => Err(StorageError::corrupt(
+            Err(StorageError::corrupt(
                 "downsampled copy",
                 "a span changed during downsampling",
-            )),
-            false => Ok(view.blocks_in_range(range)),
+            ))
+        } else {
+            Ok(view.blocks_in_range(range))
         }
     }
 
@@ -133,7 +135,8 @@ impl Leaf<'_> {
         tombstones: &Arc<TombstoneSet>,
         progress: &mut DownsampleProgress,
     ) -> Result<(), WriteError> {
-        let (day, slots) = (request.day, extent.slots);
+        let day = request.day;
+        let slots = extent.slots;
         // Each pass takes its own view, because a view keeps erased and merged blocks on disk while it is held.
         let three_day_view =
             self.complete_view(VariantSelector::MostComplete, day_range(day.saturating_sub(1), day + 1))?;
@@ -152,10 +155,12 @@ impl Leaf<'_> {
             finder: self.0.block_finder(),
             tombstones: tombstones.clone(),
         });
-        let (mut identities, mut weights) = (HashesBySlot::new(), HashesBySlot::new());
+        let mut identities = HashesBySlot::new();
+        let mut weights = HashesBySlot::new();
         for block in view.blocks().cloned().collect::<Vec<_>>() {
             request.check_aborted()?;
-            let (selector, started) = (selector.clone(), Instant::now());
+            let selector = selector.clone();
+            let started = Instant::now();
             let selected: SelectedSpans = background::run(move || selector.select_from_block(&block)).await?;
             for (slot, rows) in selected.evaluated_rows {
                 progress.tallies.entry(slot.0).or_default().before += rows;
@@ -214,27 +219,30 @@ impl Leaf<'_> {
         expected: &BTreeMap<Slot, SlotDigest>,
     ) -> Result<(), StorageError> {
         let view = self.complete_view(VariantSelector::Downsampled, day_range(request.day, request.day))?;
-        let (extent, finder) = (request.extent.clone(), self.0.block_finder());
+        let extent = request.extent.clone();
+        let finder = self.0.block_finder();
         let read = move || {
             digest_with_distinct_variants(&view, &extent, &tombstones, &|block, error| {
                 finder.report_unreadable(block, error)
             })
         };
-        match background::run(read).await? == *expected {
-            true => Ok(()),
-            false => Err(StorageError::corrupt(
+        if background::run(read).await? == *expected {
+            Ok(())
+        } else {
+            Err(StorageError::corrupt(
                 "downsampled copy",
                 "the stored spans differ from the selected spans",
-            )),
+            ))
         }
     }
 }
 
 impl DownsampleRequest<'_> {
     fn check_aborted(&self) -> Result<(), WriteError> {
-        match (self.should_continue)() {
-            true => Ok(()),
-            false => Err(WriteError::Unavailable("the attempt was aborted".to_owned())),
+        if (self.should_continue)() {
+            Ok(())
+        } else {
+            Err(WriteError::Unavailable("the attempt was aborted".to_owned()))
         }
     }
 }

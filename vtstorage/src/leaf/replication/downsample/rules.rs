@@ -61,16 +61,19 @@ impl Leaf<'_> {
         extent: &Extent,
         matched: &mut TenantTraceSet,
     ) -> Result<(), QueryError> {
-        let (context, corruption) = (rule_query_context(), CorruptionFlag::default());
+        let context = rule_query_context();
+        let corruption = CorruptionFlag::default();
         let _cancel_guard = context.cancel_on_drop();
-        let (index, pool) = (Arc::new(self.0.block_finder()), self.0.query_pool().clone());
+        let index = Arc::new(self.0.block_finder());
+        let pool = self.0.query_pool().clone();
         let query = LeafQuery::new(plan, context.clone(), view.clone(), index, pool)?;
         collect_matched_traces(query.restrict(extent.clone(), corruption.clone()), matched).await?;
-        match corruption.is_set() {
-            true => Err(QueryError::Unavailable(
+        if corruption.is_set() {
+            Err(QueryError::Unavailable(
                 "part of the partition cannot be read".to_owned(),
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 }

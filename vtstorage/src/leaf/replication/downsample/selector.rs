@@ -56,7 +56,8 @@ pub(super) struct SelectedSpans {
 
 impl DownsampleSelector {
     pub(super) fn select_from_block(&self, block: &StoredBlock) -> Result<SelectedSpans, StorageError> {
-        let (open, mut selected) = (block.open(), SelectedSpans::default());
+        let open = block.open();
+        let mut selected = SelectedSpans::default();
         let open = open.inspect_err(|error| self.finder.report_unreadable(block, error))?;
         let tenants = block.summary.tenants.iter().copied();
         for tenant in tenants.filter(|tenant| self.view.retains(*tenant, block.day)) {
@@ -103,9 +104,10 @@ impl DownsampleSelector {
             }
         }
         // A row that was never evaluated would be lost when the full variant is deleted.
-        match traces.values().map(Vec::len).sum::<usize>() == selection.count() as usize {
-            true => Ok(traces),
-            false => Err(StorageError::corrupt("block", "a span has no trace")),
+        if traces.values().map(Vec::len).sum::<usize>() == selection.count() as usize {
+            Ok(traces)
+        } else {
+            Err(StorageError::corrupt("block", "a span has no trace"))
         }
     }
 
@@ -119,7 +121,8 @@ impl DownsampleSelector {
     ) -> Result<BTreeMap<u32, RowSet>, StorageError> {
         let matches_rule = |trace: &TraceId| self.matched_traces.contains(&(tenant, *trace));
         let unmatched: Vec<TraceId> = traces.keys().copied().filter(|trace| !matches_rule(trace)).collect();
-        let (crossing_midnight, mut by_weight) = (self.traces_crossing_midnight(tenant, &unmatched)?, BTreeMap::new());
+        let crossing_midnight = self.traces_crossing_midnight(tenant, &unmatched)?;
+        let mut by_weight = BTreeMap::new();
         for (trace, rows) in traces {
             let slot = Slot::for_trace(*trace, self.slots);
             *selected.evaluated_rows.entry(slot).or_default() += rows.len() as u64;
@@ -140,7 +143,8 @@ impl DownsampleSelector {
 
     /// Returns the subset of `traces` that have a span on an adjacent day.
     fn traces_crossing_midnight(&self, tenant: TenantId, traces: &[TraceId]) -> Result<HashSet<TraceId>, StorageError> {
-        let (hashes, mut crossing): (Vec<u64>, _) = (traces.iter().map(TraceId::hash).collect(), HashSet::new());
+        let hashes: Vec<u64> = traces.iter().map(TraceId::hash).collect();
+        let mut crossing = HashSet::new();
         for view in &self.adjacent_views {
             let mut candidates = BTreeMap::<BlockId, (Arc<StoredBlock>, Vec<TraceId>)>::new();
             for (trace, blocks) in traces.iter().zip(self.finder.blocks_of_traces(view, tenant, &hashes)?) {
@@ -183,7 +187,9 @@ fn traces_present_in(
     tenant: TenantId,
     traces: Vec<TraceId>,
 ) -> Result<Vec<TraceId>, StorageError> {
-    let (open, current, mut present) = (block.open()?, view.current_rows_of_block(block), Vec::new());
+    let open = block.open()?;
+    let current = view.current_rows_of_block(block);
+    let mut present = Vec::new();
     let mut rows = open.rows(CachePolicy::NoFill);
     for trace in traces {
         let is_current = |row: &u32| current.as_ref().is_none_or(|current| current.contains(*row));
@@ -196,9 +202,10 @@ fn traces_present_in(
 
 /// Returns the sampling weight of a trace's spans in the downsampled variant, or `None` if the trace is dropped.
 pub(super) fn sampling_weight(trace: &TraceId, is_always_retained: bool, one_in: u32) -> Option<u32> {
-    match is_always_retained {
-        true => Some(1),
-        false => is_in_sample(trace, one_in).then_some(one_in),
+    if is_always_retained {
+        Some(1)
+    } else {
+        is_in_sample(trace, one_in).then_some(one_in)
     }
 }
 

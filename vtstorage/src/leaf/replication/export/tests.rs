@@ -61,8 +61,10 @@ async fn move_to(target: &Engine, from: &Engine, extent: Extent) -> usize {
 
 #[tokio::test]
 async fn transferred_spans_are_identical_and_dropped_spans_stay_deleted() {
-    let (a, b) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (mut from, to) = (open(a.path(), &[]), open(b.path(), &[]));
+    let a = tempfile::tempdir().unwrap();
+    let b = tempfile::tempdir().unwrap();
+    let mut from = open(a.path(), &[]);
+    let to = open(b.path(), &[]);
     fill(&from).await;
     let everything = Leaf(&from).digest(Extent::all(SLOTS)).await.unwrap();
     let moved = extent((1, 3), 3..9);

@@ -23,7 +23,8 @@ async fn begin_first_day(service: &DownsamplingService) {
 }
 
 async fn erase_trace(engine: &Engine, span: &Span) {
-    let (id, mut list) = (ErasureId(1), ErasureList::new(TenantId(0), ErasureTarget::Traces));
+    let id = ErasureId(1);
+    let mut list = ErasureList::new(TenantId(0), ErasureTarget::Traces);
     list.add(span.trace_id, ListedSpan::from_span(span));
     let text = list.to_text();
     let request = ErasureRequest {
@@ -126,7 +127,8 @@ async fn full_disk_blocks_downsampling_but_not_deleting_a_full_variant() {
     service.engine.shutdown().await.unwrap();
     drop(service);
 
-    let (total, free) = (1 << 40, 0);
+    let total = 1 << 40;
+    let free = 0;
     let full = StoreEnvironment {
         disk: Arc::new(move |_| Ok(DiskSpace { total, free })),
         ..environment()

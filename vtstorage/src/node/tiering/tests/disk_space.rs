@@ -25,7 +25,8 @@ async fn a_quota_does_not_count_the_large_spans_of_another_tenant() {
         .engine
         .with_tiering_status(|findings| findings.tenant_usage.clone());
     for (tenant, days) in on_disk {
-        let (before, after) = (days[&FIRST_DAY], in_bucket[&tenant][&FIRST_DAY]);
+        let before = days[&FIRST_DAY];
+        let after = in_bucket[&tenant][&FIRST_DAY];
         assert_eq!(before.spans, after.spans);
         assert!(
             after.bytes < 2 * before.bytes && after.bytes > 0,
@@ -43,7 +44,8 @@ async fn disk_limit_deletes_no_partition_that_is_waiting_to_move() {
     assert!(tiering.folder.is_some() && tiering.days.is_empty());
     store.close().await;
 
-    let (path, limit) = (root.path().join("store"), "--retention.maxDiskSpaceUsageBytes=1KB");
+    let path = root.path().join("store");
+    let limit = "--retention.maxDiskSpaceUsageBytes=1KB";
     let engine = open_with(&path, &["--retentionPeriod=30d", limit], environment());
     let has_first_day = async || {
         engine.maintain().await.unwrap();

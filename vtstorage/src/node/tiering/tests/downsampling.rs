@@ -24,10 +24,8 @@ async fn later_rules_downsample_cold_partitions_and_undo_restores_no_erased_span
     store.submit(rules(4)).await;
     store.run_until_downsampled(&DUE_DAYS).await;
     assert!(expected(&DUE_DAYS).len() < expected(&[]).len() * 9 / 10);
-    let (record, tiering) = (
-        store.engine.downsampling().days[&FIRST_DAY],
-        store.engine.cold_partitions(),
-    );
+    let record = store.engine.downsampling().days[&FIRST_DAY];
+    let tiering = store.engine.cold_partitions();
     let size = tiering.days[&FIRST_DAY].size(Some(&record), false);
     assert_eq!(record.spans_before, tiering.days[&FIRST_DAY].spans());
     assert!(size.spans == record.spans_after && size.spans < record.spans_before && size.hidden_bytes > 0);

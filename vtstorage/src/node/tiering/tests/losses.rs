@@ -30,7 +30,8 @@ async fn local_copy_is_not_released_if_an_object_is_lost() {
 async fn erasure_finishes_after_lost_objects_are_discarded() {
     let root = tempfile::tempdir().unwrap();
     let store = TieringFixture::with_cold_partitions(root.path()).await;
-    let (missing, corrupt) = (FIRST_DAY, FIRST_DAY + 1);
+    let missing = FIRST_DAY;
+    let corrupt = FIRST_DAY + 1;
     std::fs::remove_file(&store.objects(missing)[0]).unwrap();
     flip_a_byte(&store.objects(corrupt)[0]);
     store.close().await;
@@ -83,12 +84,12 @@ async fn full_variant_is_kept_if_the_downsampled_one_is_lost() {
 async fn store_leaves_its_folder_if_a_clone_started_the_same_job() {
     let root = tempfile::tempdir().unwrap();
     let mut store = TieringFixture::with_cold_partitions(root.path()).await;
-    let (tiering, objects) = (store.engine.cold_partitions(), store.objects(FIRST_DAY));
-    let (generation, token) = (tiering.generation, tiering.token.wrapping_add(1));
-    let (bucket, folder) = (
-        store.service.bucket.clone().unwrap(),
-        &tiering.folder.as_ref().unwrap().name,
-    );
+    let tiering = store.engine.cold_partitions();
+    let objects = store.objects(FIRST_DAY);
+    let generation = tiering.generation;
+    let token = tiering.token.wrapping_add(1);
+    let bucket = store.service.bucket.clone().unwrap();
+    let folder = &tiering.folder.as_ref().unwrap().name;
     let stored = FolderMarker::read(&bucket, folder).await.unwrap().unwrap();
     let marker = FolderMarker::new(JobId { generation, token });
     marker.write(&bucket, folder, Some(&stored.object)).await.unwrap();

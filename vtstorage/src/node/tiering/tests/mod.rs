@@ -119,7 +119,8 @@ fn rule(tenants: Vec<RuleTenants>, filter: SpanFilter, stages: Vec<SpanSetStage>
 /// Retention rules that keep failed traces of the first tenant only, and traces of more than three spans, of which
 /// there are none.
 fn rules(full_days: u32) -> DownsamplingRequest {
-    let (account, project) = (0, None);
+    let account = 0;
+    let project = None;
     let failed = SpanFilter::text_equals(Column::Field(SpanField::Name), "failed");
     let long = SpanSetStage::Where {
         left: SpanSetScalar::Aggregate(SpanSetAggregate::Count, "count".into()),
@@ -182,7 +183,8 @@ impl TieringFixture {
     }
 
     async fn open_with_flags(root: &Path, name: &str, flags: &TieringConfig, failpoints: FailpointConfig) -> Self {
-        let (path, bucket) = (root.join(name), root.join("bucket"));
+        let path = root.join(name);
+        let bucket = root.join("bucket");
         std::fs::create_dir_all(&bucket).unwrap();
         let environment = StoreEnvironment {
             failpoints,
@@ -224,7 +226,8 @@ impl TieringFixture {
     }
 
     async fn write(&self, tenant: TenantId, otlp: Vec<u8>) {
-        let (request_id, otlp) = (RequestId::from_body(tenant, &otlp), otlp.into());
+        let request_id = RequestId::from_body(tenant, &otlp);
+        let otlp = otlp.into();
         let batch = BatchWrite {
             tenant,
             request_id,
@@ -371,7 +374,8 @@ impl TieringFixture {
 
     /// Asserts that queries see the expected spans, unless a local partition was downsampled meanwhile.
     async fn assert_visible_spans(&self) {
-        let (downsampled, visible) = (self.downsampled_days(), self.visible_spans().await.unwrap());
+        let downsampled = self.downsampled_days();
+        let visible = self.visible_spans().await.unwrap();
         let mut expected = expected(&downsampled);
         let is_removed = |span: &(_, _, _, _)| {
             self.removed_spans
@@ -413,7 +417,8 @@ impl TieringFixture {
 
     /// Submits an erasure request for these traces of the first tenant.
     async fn erase(&mut self, traces: &[u64]) {
-        let (id, tenant) = (ErasureId(1), TENANTS[0]);
+        let id = ErasureId(1);
+        let tenant = TENANTS[0];
         let ids: Vec<TraceId> = traces.iter().map(|trace| trace_id(*trace)).collect();
         let list = ErasureList::from_traces(tenant, ids.clone()).to_text();
         let request = ErasureRequest {

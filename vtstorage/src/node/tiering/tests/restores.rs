@@ -184,7 +184,8 @@ async fn an_erasure_is_not_done_before_the_takeover_and_reaches_all_objects_afte
 
     // The predecessor was not gone after all. It leaves the folder and reads its current contents.
     let mut former = open(root.path(), "store").await;
-    let (folder, objects) = (former.folder(), files_below(&former.bucket));
+    let folder = former.folder();
+    let objects = files_below(&former.bucket);
     former.removed_spans = removed_spans;
     former.run_until_adopted().await;
     former.assert_visible_spans().await;
@@ -256,7 +257,8 @@ async fn clone_deletes_nothing_and_cannot_take_over_a_running_original() {
         .await
         .unwrap();
     store.spawn_lease_renewal();
-    let (folder, objects) = (store.folder(), store.all_objects(FIRST_DAY));
+    let folder = store.folder();
+    let objects = store.all_objects(FIRST_DAY);
 
     let mut clone = open(root.path(), "clone").await;
     clone.erase(&[0]).await;

@@ -160,15 +160,19 @@ impl DownsamplingModel {
     fn delete(&mut self, node: u64) {
         let (has_full, has_downsampled) = self.live_variants();
         let is_being_built = self.model.state().downsampling.current_attempt.is_some();
-        let stays = |span: &ModelSpan| match span.1.is_downsampled() {
-            true => has_downsampled || is_being_built,
-            false => has_full || span.1 >= self.closing_epoch,
+        let stays = |span: &ModelSpan| {
+            if span.1.is_downsampled() {
+                has_downsampled || is_being_built
+            } else {
+                has_full || span.1 >= self.closing_epoch
+            }
         };
         self.model.held.entry(NodeId(node)).or_default().retain(stays);
     }
 
     fn check(&self) {
-        let (model, (has_full, has_downsampled)) = (&self.model, self.live_variants());
+        let model = &self.model;
+        let (has_full, has_downsampled) = self.live_variants();
         let surviving = model.written.difference(&model.lost);
         for span in surviving.filter(|span| span.1 < self.closing_epoch) {
             let kept = (has_downsampled && is_kept(span)).then(|| downsampled(*span));

@@ -38,7 +38,8 @@ impl PipeExec for FullSortExec {
     }
 
     fn finish(&mut self, out: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
-        let (parts, width) = (std::mem::take(&mut self.key_parts), self.order.width());
+        let parts = std::mem::take(&mut self.key_parts);
+        let width = self.order.width();
         let key = |row: &usize| parts.get(row * width..(row + 1) * width);
         let mut order: Vec<usize> = (0..self.store.len()).collect();
         order.sort_by(|a, b| key(a).cmp(&key(b)));

@@ -119,7 +119,8 @@ impl StoreInner {
         starts: &BTreeMap<SpanKey, CandidateStarts>,
         traces: impl Iterator<Item = TraceId>,
     ) -> Result<FoundRecords, StorageError> {
-        let (view, wanted) = (self.heads.view(), Vec::from_iter(starts));
+        let view = self.heads.view();
+        let wanted = Vec::from_iter(starts);
         RecordLookup::new(self, &view, tenant, epoch, &wanted).find_stored(traces)
     }
 
@@ -142,7 +143,8 @@ impl StoreInner {
 
 /// Returns how many leading entries to join in one batch: at least one.
 fn next_batch_len(entries: &[PendingEventEntry]) -> usize {
-    let ((max_entries, max_bytes), mut bytes) = (JOIN_BATCH_LIMITS, 0);
+    let (max_entries, max_bytes) = JOIN_BATCH_LIMITS;
+    let mut bytes = 0;
     let fits = |entry: &&PendingEventEntry| {
         let is_below_limit = bytes < max_bytes;
         bytes += entry.bytes;
@@ -162,7 +164,8 @@ fn attach_events(
     // If a client span and a server span share an id, the events belong to the client span, which called the model.
     records.sort_by_key(|(span, _)| (ids(span), span.kind != SpanKind::CLIENT, span.start));
     records.dedup_by_key(|(span, _)| ids(span));
-    let (mut spans, mut dedup_outcome) = (Vec::new(), DedupOutcome::default());
+    let mut spans = Vec::new();
+    let mut dedup_outcome = DedupOutcome::default();
     for (mut span, row) in records {
         let Some(arrivals) = events.get(&ids(&span)) else {
             continue;

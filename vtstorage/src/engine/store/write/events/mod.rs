@@ -35,7 +35,8 @@ impl StoreInner {
         if rows.is_empty() {
             return Ok(None);
         }
-        let (mut reader, mut by_span) = (SpanReader::new(batch), BTreeMap::<(TraceId, SpanId), Span>::new());
+        let mut reader = SpanReader::new(batch);
+        let mut by_span = BTreeMap::<(TraceId, SpanId), Span>::new();
         for (row, _) in &rows {
             let detached = reader.span(*row)?;
             // The other fields are never used, so they are not stored.

@@ -19,7 +19,8 @@ impl StoreInner {
         tenant: TenantId,
         detached_events: impl IntoIterator<Item = &'s Span>,
     ) -> Result<Vec<PendingEventEntry>, StorageError> {
-        let (family, mut batch) = (self.rocks.family(families::EVENTS)?, WriteBatch::default());
+        let family = self.rocks.family(families::EVENTS)?;
+        let mut batch = WriteBatch::default();
         let mut entries = Vec::new();
         for detached in detached_events {
             let number = self.pending_events.next_number();
@@ -46,7 +47,8 @@ impl StoreInner {
 
     fn delete_event_records(&self, entries: &[PendingEventEntry]) -> Result<u64, StorageError> {
         if !entries.is_empty() {
-            let (family, mut batch) = (self.rocks.family(families::EVENTS)?, WriteBatch::default());
+            let family = self.rocks.family(families::EVENTS)?;
+            let mut batch = WriteBatch::default();
             for entry in entries {
                 batch.delete_cf(&family, keys::sequence(entry.number));
             }
@@ -68,9 +70,10 @@ impl StoreInner {
     /// compactions do that.
     pub(crate) fn reclaim_events(&self) -> Result<(), StorageError> {
         let is_idle = self.pending_events.bytes() == 0 && !self.corruption.is_suspect();
-        match is_idle && self.rocks.family_size(families::EVENTS) > 0 {
-            true => self.rocks.reclaim(families::EVENTS),
-            false => Ok(()),
+        if is_idle && self.rocks.family_size(families::EVENTS) > 0 {
+            self.rocks.reclaim(families::EVENTS)
+        } else {
+            Ok(())
         }
     }
 
