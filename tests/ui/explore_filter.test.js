@@ -2,13 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { join, parse, part, write } from '../../vtselect/ui/filter/parse.js';
-import { spoken } from '../../vtselect/ui/filter/spoken.js';
-import { compared, conditionOf, fieldOf, queryOf } from '../../vtselect/ui/filter/typed.js';
-import { anyHasWord, hasWord } from '../../vtselect/ui/filter/word.js';
+import { joinTerms, parseFilter, parseTerm, formatCondition } from '../../vtselect/ui/filter/parse.js';
+import { describeTerm } from '../../vtselect/ui/filter/describe.js';
+import { matchComparison, buildCondition, findField, parseLabeledTerm } from '../../vtselect/ui/filter/input.js';
+import { anyContainsWord, containsWord } from '../../vtselect/ui/filter/word.js';
 
 /** @param {string} query */
-const conditions = (query) => parse(query).parts.map((one) => one.condition);
+const conditions = (query) => parseFilter(query).parts.map((one) => one.condition);
 
 test('conditions are read and written back', () => {
   const queries = [
@@ -23,9 +23,9 @@ test('conditions are read and written back', () => {
     '!"span_attr:http.route":*',
   ];
   for (const query of queries) {
-    const [one] = parse(query).parts;
+    const [one] = parseFilter(query).parts;
     assert.ok(one?.condition, query);
-    assert.equal(write(one.condition), query);
+    assert.equal(formatCondition(one.condition), query);
   }
 });
 
@@ -37,7 +37,7 @@ test('all ways to say no are one', () => {
 });
 
 test('a filter is cut where its parts end', () => {
-  const texts = (/** @type {string} */ query) => parse(query).parts.map((one) => one.text);
+  const texts = (/** @type {string} */ query) => parseFilter(query).parts.map((one) => one.text);
   assert.deepEqual(texts('name:="a b" and duration:> 5ms  kind:in(2, 5)'), ['name:="a b"', 'duration:>5ms', 'kind:in(2, 5)']);
   assert.deepEqual(texts('(a:=1 or b:=2) c:=3'), ['(a:=1 or b:=2)', 'c:=3']);
   assert.deepEqual(texts('a:=1 or b:=2'), ['a:=1 or b:=2']);
@@ -50,20 +50,20 @@ test('what chips cannot show stays text', () => {
 });
 
 test('comments are left out, as more is written behind the filter', () => {
-  const texts = (/** @type {string} */ query) => parse(query).parts.map((one) => one.text);
+  const texts = (/** @type {string} */ query) => parseFilter(query).parts.map((one) => one.text);
   assert.deepEqual(texts('name:="a # b" # hello "\nkind:=2#c'), ['name:="a # b"', 'kind:=2']);
   assert.deepEqual(texts('a:=1 or b:=2 # hello'), ['a:=1 or b:=2']);
   assert.deepEqual(texts('# hello'), []);
-  assert.deepEqual(parse('a:=1 # | limit 1\n| stats count() # all'), { parts: [part('a:=1')], pipes: 'stats count()' });
-  assert.equal(part('a:=1 # typed').text, 'a:=1');
+  assert.deepEqual(parseFilter('a:=1 # | limit 1\n| stats count() # all'), { parts: [parseTerm('a:=1')], pipes: 'stats count()' });
+  assert.equal(parseTerm('a:=1 # typed').text, 'a:=1');
 });
 
 test('pipes are kept, also with a | in a text', () => {
-  const { parts, pipes } = parse('name:="a|b" | stats count() | limit 5');
+  const { parts, pipes } = parseFilter('name:="a|b" | stats count() | limit 5');
   assert.equal(pipes, 'stats count() | limit 5');
-  assert.equal(join(parts, pipes), 'name:="a|b" | stats count() | limit 5');
-  assert.equal(join([], 'limit 5'), '* | limit 5');
-  assert.equal(join([part('a:=1 or b:=2'), part('c:=3')]), '(a:=1 or b:=2) c:=3');
+  assert.equal(joinTerms(parts, pipes), 'name:="a|b" | stats count() | limit 5');
+  assert.equal(joinTerms([], 'limit 5'), '* | limit 5');
+  assert.equal(joinTerms([parseTerm('a:=1 or b:=2'), parseTerm('c:=3')]), '(a:=1 or b:=2) c:=3');
 });
 
 const KNOWN = [
@@ -89,8 +89,8 @@ test('what people type is what they mean', () => {
     ['name = GET /a.b*', 'name:~"^GET /a\\\\.b.*$"'],
     ['name != "GET*"', '!name:="GET*"'],
   ]) {
-    const [, name = '', sign = '', value = ''] = compared(typed ?? '') ?? [];
-    assert.equal(write(conditionOf(fieldOf(name, KNOWN) ?? '', sign, value, KNOWN)), query, typed);
+    const [, name = '', sign = '', value = ''] = matchComparison(typed ?? '') ?? [];
+    assert.equal(formatCondition(buildCondition(findField(name, KNOWN) ?? '', sign, value, KNOWN)), query, typed);
   }
 });
 
@@ -103,18 +103,18 @@ test('LogsQL may have the names that the pages give to fields', () => {
     ['"span_attr:other.one":=1', '"span_attr:other.one":=1'],
     ['kind:in(2, 5)', 'kind:in(2, 5)'],
   ])
-    assert.equal(queryOf(typed, KNOWN).text, query, typed);
+    assert.equal(parseLabeledTerm(typed, KNOWN).text, query, typed);
 });
 
 test('a word in any field is one chip, whatever signs it has', () => {
   for (const word of ['timeout', 'a or b', 'say "x" or "y"', 'c:\\temp (1) | *', '库存 #1']) {
-    const text = anyHasWord(['name', 'span_attr:a or b'], word);
-    assert.deepEqual(parse(`${text} !${text} ${hasWord('name', word)}`).parts.map(spoken), [
+    const text = anyContainsWord(['name', 'span_attr:a or b'], word);
+    assert.deepEqual(parseFilter(`${text} !${text} ${containsWord('name', word)}`).parts.map(describeTerm), [
       `text contains ${word}`,
       `text does not contain ${word}`,
       `name contains ${word}`,
     ]);
   }
   for (const other of ['(name:~"(?i)a" or kind:~"(?i)b")', '(name:~"(?i)a" kind:~"(?i)a")', '(name:~"(?i)a.*" or kind:~"(?i)a.*")'])
-    assert.deepEqual(parse(other).parts.map(spoken), [other]);
+    assert.deepEqual(parseFilter(other).parts.map(describeTerm), [other]);
 });

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { idsIn } from '../../vtselect/ui/frame/ids.js';
-import { translate } from '../../vtselect/ui/frame/old_links.js';
+import { extractIds } from '../../vtselect/ui/frame/ids.js';
+import { translateLegacyUrl } from '../../vtselect/ui/frame/old_links.js';
 
 // Times without a zone would be those of this place.
 process.env['TZ'] = 'Europe/Berlin';
@@ -22,31 +22,31 @@ test('a trace id is found in all its forms', () => {
     `https://jaeger.example/trace/${TRACE}?uiFind=x`,
     `https://grafana.example/explore?left=%7B%22query%22:%22${TRACE}%22%7D`,
   ];
-  for (const text of forms) assert.deepEqual(idsIn(text), [{ trace: TRACE, span: '' }], text);
+  for (const text of forms) assert.deepEqual(extractIds(text), [{ trace: TRACE, span: '' }], text);
 });
 
 test('a span is kept with its trace', () => {
   const whole = [{ trace: TRACE, span: SPAN }];
-  assert.deepEqual(idsIn(`traceparent: 00-${TRACE}-${SPAN}-01`), whole);
-  assert.deepEqual(idsIn(`trace=${TRACE} span=${SPAN}`), whole);
+  assert.deepEqual(extractIds(`traceparent: 00-${TRACE}-${SPAN}-01`), whole);
+  assert.deepEqual(extractIds(`trace=${TRACE} span=${SPAN}`), whole);
 });
 
 test('several ids are all found, and a short one may be either', () => {
   const other = 'a'.repeat(32);
   assert.deepEqual(
-    idsIn(`${TRACE}\n${other}\n${TRACE}`).map((id) => id.trace),
+    extractIds(`${TRACE}\n${other}\n${TRACE}`).map((id) => id.trace),
     [TRACE, other],
   );
-  assert.deepEqual(idsIn(SPAN), [{ trace: '', span: SPAN }]);
+  assert.deepEqual(extractIds(SPAN), [{ trace: '', span: SPAN }]);
 });
 
 test('other texts have no id', () => {
   for (const text of ['', 'checkout', 'at 2026-01-31 14:00', '0'.repeat(32), `${TRACE}ab`, 'order 1234567890123456 paid'])
-    assert.deepEqual(idsIn(text), [], text);
+    assert.deepEqual(extractIds(text), [], text);
 });
 
 test('links of Jaeger go on working', () => {
-  const search = translate(
+  const search = translateLegacyUrl(
     'search',
     '?service=shop&operation=GET%20%2F&tags=%7B%22error%22%3A%22true%22%7D&minDuration=5ms&lookback=2h',
     '',
@@ -56,23 +56,23 @@ test('links of Jaeger go on working', () => {
   assert.equal(asked.get('range'), '2h');
   const tags = encodeURIComponent(JSON.stringify({ 'span.kind': 'server', 'otel.status_code': 'ERROR', zone: 'a' }));
   assert.equal(
-    new URLSearchParams(translate('search', `?tags=${tags}`, '') ?? '').get('q'),
+    new URLSearchParams(translateLegacyUrl('search', `?tags=${tags}`, '') ?? '').get('q'),
     'kind:="server" status_code:="ERROR" ("span_attr:zone":="a" or "resource_attr:zone":="a")',
   );
-  assert.equal(translate(`trace/${TRACE}`, '?uiFind=stock', ''), `trace/${TRACE}?find=stock`);
-  assert.equal(translate(`trace/${TRACE}`, '?span=1', ''), null);
+  assert.equal(translateLegacyUrl(`trace/${TRACE}`, '?uiFind=stock', ''), `trace/${TRACE}?find=stock`);
+  assert.equal(translateLegacyUrl(`trace/${TRACE}`, '?span=1', ''), null);
 });
 
 test('links of VictoriaTraces go on working', () => {
   const asked = new URLSearchParams(
-    translate('', '', '#/?query=name%3A%3Dx&g0.range_input=30m&g0.end_input=2026-01-31T14:00:00Z&g0.relative_time=none') ?? '',
+    translateLegacyUrl('', '', '#/?query=name%3A%3Dx&g0.range_input=30m&g0.end_input=2026-01-31T14:00:00Z&g0.relative_time=none') ?? '',
   );
   assert.deepEqual([asked.get('q'), asked.get('from'), asked.get('to')], ['name:=x', '2026-01-31T13:30:00Z', '2026-01-31T14:00:00Z']);
 });
 
 test('links of VictoriaTraces keep their time, which is UTC, and their tenant', () => {
   const link = '#/?query=name%3A%3Dx&g0.range_input=30m&g0.end_input=2026-01-31T14:00:00&accountID=3&projectID=4';
-  const asked = new URLSearchParams(translate('', '', link) ?? '');
+  const asked = new URLSearchParams(translateLegacyUrl('', '', link) ?? '');
   assert.deepEqual([asked.get('to'), asked.get('tenant')], ['2026-01-31T14:00:00Z', '3:4']);
-  assert.equal(translate('', '', `#/?trace_id=${TRACE}&accountID=3`), `trace/${TRACE}?tenant=3%3A0`);
+  assert.equal(translateLegacyUrl('', '', `#/?trace_id=${TRACE}&accountID=3`), `trace/${TRACE}?tenant=3%3A0`);
 });

@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { timeTicks } from '../../vtselect/ui/shared/chart.js';
-import { dealColours, place, places } from '../../vtselect/ui/shared/colour.js';
-import { count, duration, rate, readDuration, share, writeDuration } from '../../vtselect/ui/shared/format.js';
-import { all, is } from '../../vtselect/ui/shared/logsql.js';
-import { set } from '../../vtselect/ui/shared/settings.js';
-import { clock, iso, mistake, moment, readRange } from '../../vtselect/ui/shared/time.js';
+import { assignColors, colorIndex, colorIndexes } from '../../vtselect/ui/shared/color.js';
+import { count, duration, rate, parseDuration, formatPercent, serializeDuration } from '../../vtselect/ui/shared/format.js';
+import { allOf, fieldEquals } from '../../vtselect/ui/shared/logsql.js';
+import { setSetting } from '../../vtselect/ui/shared/settings.js';
+import { formatClock, toIso, rangeError, parseTime, parseRange } from '../../vtselect/ui/shared/time.js';
 
-set('utc', 'yes');
+setSetting('utc', 'yes');
 const now = Date.parse('2026-01-31T15:00:00Z');
 
 test('durations have three digits and the unit that fits', () => {
@@ -32,34 +32,34 @@ test('durations have three digits and the unit that fits', () => {
 });
 
 test('durations are read and written without loss', () => {
-  assert.deepEqual(['500ms', '1.5 s', '1h30m', '10µs', '5', '', 'x5s'].map(readDuration), [5e8, 1.5e9, 5400e9, 10_000, NaN, NaN, NaN]);
-  assert.deepEqual([60e9, 1.5e9, 1_234, 5].map(writeDuration), ['60s', '1500ms', '1234ns', '5ns']);
+  assert.deepEqual(['500ms', '1.5 s', '1h30m', '10µs', '5', '', 'x5s'].map(parseDuration), [5e8, 1.5e9, 5400e9, 10_000, NaN, NaN, NaN]);
+  assert.deepEqual([60e9, 1.5e9, 1_234, 5].map(serializeDuration), ['60s', '1500ms', '1234ns', '5ns']);
 });
 
 test('counts are grouped, and little is not nothing', () => {
   assert.equal(count(12480), '12,480');
   assert.equal(count(1234567n), '1,234,567');
-  assert.deepEqual([0, 0.0002, 0.031, 0.5, 0.9999, 1].map(share), ['0 %', '<0.1 %', '3.1 %', '50 %', '>99.9 %', '100 %']);
+  assert.deepEqual([0, 0.0002, 0.031, 0.5, 0.9999, 1].map(formatPercent), ['0 %', '<0.1 %', '3.1 %', '50 %', '>99.9 %', '100 %']);
   assert.deepEqual([0, 0.001, 0.5, 41.26, 1234].map(rate), ['0', '<0.01', '0.50', '41.3', '1,234']);
 });
 
 test('moments keep their nanoseconds', () => {
   const exact = 1_767_225_600_123_456_789n;
-  assert.equal(moment('2026-01-01T00:00:00.123456789Z'), exact);
-  assert.equal(iso(exact), '2026-01-01T00:00:00.123456789Z');
-  assert.equal(moment('2026-01-01T02:00:00+02:00'), 1_767_225_600_000_000_000n);
+  assert.equal(parseTime('2026-01-01T00:00:00.123456789Z'), exact);
+  assert.equal(toIso(exact), '2026-01-01T00:00:00.123456789Z');
+  assert.equal(parseTime('2026-01-01T02:00:00+02:00'), 1_767_225_600_000_000_000n);
   for (const unix of ['1767225600', '1767225600000', '1767225600000000', '1767225600000000000'])
-    assert.equal(moment(unix), 1_767_225_600_000_000_000n, unix);
-  assert.equal(moment('now-5m', now), BigInt(now - 300_000) * 1_000_000n);
-  for (const bad of ['', 'yesterday', '25:99', 'now-soon']) assert.equal(moment(bad, now), null, bad);
-  assert.equal(clock(exact, 3), '00:00:00.123');
-  for (const long of ['99999d', '999999999999d', `${'9'.repeat(400)}d`]) assert.equal(moment(`now-${long}`, now), 0n, long);
-  assert.equal(iso(-(10n ** 30n)), '1970-01-01T00:00:00Z');
+    assert.equal(parseTime(unix), 1_767_225_600_000_000_000n, unix);
+  assert.equal(parseTime('now-5m', now), BigInt(now - 300_000) * 1_000_000n);
+  for (const bad of ['', 'yesterday', '25:99', 'now-soon']) assert.equal(parseTime(bad, now), null, bad);
+  assert.equal(formatClock(exact, 3), '00:00:00.123');
+  for (const long of ['99999d', '999999999999d', `${'9'.repeat(400)}d`]) assert.equal(parseTime(`now-${long}`, now), 0n, long);
+  assert.equal(toIso(-(10n ** 30n)), '1970-01-01T00:00:00Z');
 });
 
 test('time ranges are read as people write them', () => {
-  assert.deepEqual(readRange('2h', now), { range: '2h' });
-  assert.deepEqual(readRange('last 30 min', now), { range: '30min' });
+  assert.deepEqual(parseRange('2h', now), { range: '2h' });
+  assert.deepEqual(parseRange('last 30 min', now), { range: '30min' });
   const between = { from: '2026-01-31T14:00:00Z', to: '2026-01-31T14:20:00Z' };
   for (const text of [
     '14:00 - 14:20',
@@ -69,26 +69,26 @@ test('time ranges are read as people write them', () => {
     '2026-01-31T14:00Z - 2026-01-31T14:20Z',
     '2026-01-31T14:00:00Z..2026-01-31T14:20:00Z',
   ]) {
-    assert.deepEqual(readRange(text, now), between, text);
+    assert.deepEqual(parseRange(text, now), between, text);
   }
-  assert.deepEqual(readRange('23:50 - 00:10', now), { from: '2026-01-30T23:50:00Z', to: '2026-01-31T00:10:00Z' });
-  assert.deepEqual(readRange('14:03', now), { from: '2026-01-31T13:58:00Z', to: '2026-01-31T14:08:00Z' });
+  assert.deepEqual(parseRange('23:50 - 00:10', now), { from: '2026-01-30T23:50:00Z', to: '2026-01-31T00:10:00Z' });
+  assert.deepEqual(parseRange('14:03', now), { from: '2026-01-31T13:58:00Z', to: '2026-01-31T14:08:00Z' });
   // At night, it was before midnight.
-  assert.deepEqual(readRange('23:50', now), { from: '2026-01-30T23:45:00Z', to: '2026-01-30T23:55:00Z' });
+  assert.deepEqual(parseRange('23:50', now), { from: '2026-01-30T23:45:00Z', to: '2026-01-30T23:55:00Z' });
   for (const [text = '', range] of [
     ['last 2 hours', '2h'],
     ['15 minutes', '15m'],
     ['last hour', '1h'],
     ['3 Days', '3d'],
   ])
-    assert.deepEqual(readRange(text, now), { range }, text);
-  const end = iso(BigInt(now) * 1_000_000n);
+    assert.deepEqual(parseRange(text, now), { range }, text);
+  const end = toIso(BigInt(now) * 1_000_000n);
   for (const text of ['since 14:00', '14:00 - now'])
-    assert.deepEqual(readRange(text, now), { from: '2026-01-31T14:00:00Z', to: end }, text);
-  assert.deepEqual(readRange('today', now), { from: '2026-01-31T00:00:00Z', to: end });
+    assert.deepEqual(parseRange(text, now), { from: '2026-01-31T14:00:00Z', to: end }, text);
+  assert.deepEqual(parseRange('today', now), { from: '2026-01-31T00:00:00Z', to: end });
   for (const text of ['yesterday', '2026-01-30'])
-    assert.deepEqual(readRange(text, now), { from: '2026-01-30T00:00:00Z', to: '2026-01-31T00:00:00Z' }, text);
-  for (const bad of ['', 'soon', '14:20 to', '2026-01-31T15:00Z - 2026-01-31T14:00Z']) assert.equal(readRange(bad, now), null, bad);
+    assert.deepEqual(parseRange(text, now), { from: '2026-01-30T00:00:00Z', to: '2026-01-31T00:00:00Z' }, text);
+  for (const bad of ['', 'soon', '14:20 to', '2026-01-31T15:00Z - 2026-01-31T14:00Z']) assert.equal(parseRange(bad, now), null, bad);
 });
 
 test('of a time that is typed wrongly, the mistake is named', () => {
@@ -101,27 +101,27 @@ test('of a time that is typed wrongly, the mistake is named', () => {
     ['2062-01-31', 'This time is in the future.'],
     ['', 'A time is missing.'],
   ])
-    assert.equal(mistake(typed, now), said, typed);
+    assert.equal(rangeError(typed, now), said, typed);
 });
 
 test('yesterday is the day before, also where it has 23 or 25 hours', () => {
   process.env['TZ'] = 'Europe/Berlin';
-  set('utc', 'no');
+  setSetting('utc', 'no');
   // Clocks went on at 2:00 of this day, and back at 3:00 of the other one.
   const [spring, autumn] = [Date.parse('2026-03-29T10:00:00+02:00'), Date.parse('2026-10-25T23:30:00+01:00')];
   const afternoon = { from: '2026-03-28T13:00:00Z', to: '2026-03-28T13:20:00Z' };
-  assert.deepEqual(readRange('14:00 - 14:20', spring), afternoon);
-  assert.deepEqual(readRange('14:10', spring), { from: '2026-03-28T13:05:00Z', to: '2026-03-28T13:15:00Z' });
-  assert.deepEqual(readRange('23:50 - 00:10', spring), { from: '2026-03-28T22:50:00Z', to: '2026-03-28T23:10:00Z' });
-  assert.deepEqual(readRange('yesterday', autumn), { from: '2026-10-23T22:00:00Z', to: '2026-10-24T22:00:00Z' });
-  set('utc', 'yes');
+  assert.deepEqual(parseRange('14:00 - 14:20', spring), afternoon);
+  assert.deepEqual(parseRange('14:10', spring), { from: '2026-03-28T13:05:00Z', to: '2026-03-28T13:15:00Z' });
+  assert.deepEqual(parseRange('23:50 - 00:10', spring), { from: '2026-03-28T22:50:00Z', to: '2026-03-28T23:10:00Z' });
+  assert.deepEqual(parseRange('yesterday', autumn), { from: '2026-10-23T22:00:00Z', to: '2026-10-24T22:00:00Z' });
+  setSetting('utc', 'yes');
 });
 
 test('an axis has each day once, and at its begin, also where clocks are changed', () => {
   process.env['TZ'] = 'Europe/Berlin';
-  set('utc', 'no');
+  setSetting('utc', 'no');
   const texts = (/** @type {string} */ from, /** @type {string} */ to, /** @type {number} */ count) => {
-    const range = { from: moment(from) ?? 0n, to: moment(to) ?? 0n };
+    const range = { from: parseTime(from) ?? 0n, to: parseTime(to) ?? 0n };
     return timeTicks(range, count)
       .map((tick) => tick.text)
       .join(' ');
@@ -130,31 +130,31 @@ test('an axis has each day once, and at its begin, also where clocks are changed
   assert.equal(texts('2026-03-26T12:00', '2026-04-02T12:00', 9), '03-27 03-28 03-29 03-30 03-31 04-01 04-02');
   assert.equal(texts('2026-10-24T21:00', '2026-10-25T21:00', 5), '00:00 06:00 12:00 18:00');
   assert.equal(texts('2026-10-25T01:30', '2026-10-25T04:30', 6), '02:00 02:00 03:00 04:00');
-  set('utc', 'yes');
+  setSetting('utc', 'yes');
 });
 
 test('services have the same colours beside whichever others, and twelve all differ', () => {
   const all = Array.from({ length: 12 }, (_, at) => `service-${at}`);
-  dealColours(all);
-  const colours = all.map(place);
+  assignColors(all);
+  const colours = all.map(colorIndex);
   assert.equal(new Set(colours).size, 12);
-  dealColours(all.toReversed());
+  assignColors(all.toReversed());
   assert.deepEqual(
-    all.map((service) => places([service, 'of a file']).get(service)),
+    all.map((service) => colorIndexes([service, 'of a file']).get(service)),
     colours,
   );
 });
 
 test('LogsQL gets quotes where it needs them', () => {
-  assert.equal(is('resource_attr:service.name', 'shop'), '"resource_attr:service.name":=shop');
-  assert.equal(is('name', 'GET "/"'), 'name:="GET \\"/\\""');
-  assert.equal(is('name', 'and'), 'name:=and');
-  assert.equal(all('', 'a or b', '*', 'c'), '(a or b) c');
-  assert.equal(all(null, '*'), '*');
+  assert.equal(fieldEquals('resource_attr:service.name', 'shop'), '"resource_attr:service.name":=shop');
+  assert.equal(fieldEquals('name', 'GET "/"'), 'name:="GET \\"/\\""');
+  assert.equal(fieldEquals('name', 'and'), 'name:=and');
+  assert.equal(allOf('', 'a or b', '*', 'c'), '(a or b) c');
+  assert.equal(allOf(null, '*'), '*');
 });
 
 test('what else must hold does so for both sides of an or', () => {
   for (const either of ['a:=1 or b:=2', '(a:=1)or(b:=2)', 'a:="1"or"2"', 'a:=1 OR !b:=2', 'a:=1\nor b:=2'])
-    assert.equal(all(either, 'status_code:=2'), `(${either}) status_code:=2`);
-  assert.equal(all('name:=for-orders', 'c:=3'), 'name:=for-orders c:=3');
+    assert.equal(allOf(either, 'status_code:=2'), `(${either}) status_code:=2`);
+  assert.equal(allOf('name:=for-orders', 'c:=3'), 'name:=for-orders c:=3');
 });

@@ -2,24 +2,24 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PER_DECADE, axis, bucketFrom, durations, quantile } from '../../vtselect/ui/explore/course.js';
-import { readSelection, writeSelection } from '../../vtselect/ui/explore/question.js';
-import { lookedAt } from '../../vtselect/ui/explore/standing_out.js';
+import { PER_DECADE, durationAxis, bucketStart, countsPerRow, quantile } from '../../vtselect/ui/explore/series.js';
+import { readSelection, writeSelection } from '../../vtselect/ui/explore/query.js';
+import { describeCoverage } from '../../vtselect/ui/explore/anomalies.js';
 
 test('rows of durations span what there is, and their numbers add up', () => {
-  const found = axis(9_800_000, 4_900_000_000);
+  const found = durationAxis(9_800_000, 4_900_000_000);
   const { low, high, size } = found;
-  assert.ok(bucketFrom(low) <= 9_800_000 && bucketFrom(high) > 4_900_000_000 && (high - low) / size <= 31);
-  assert.deepEqual(axis(Infinity, 0), axis(1e6, 9.9e8));
+  assert.ok(bucketStart(low) <= 9_800_000 && bucketStart(high) > 4_900_000_000 && (high - low) / size <= 31);
+  assert.deepEqual(durationAxis(Infinity, 0), durationAxis(1e6, 9.9e8));
   const whole = { low: 6 * PER_DECADE, high: 7 * PER_DECADE, size: 6 };
   assert.deepEqual(
-    [...durations({ total: '9', d0: '2', d1: '2' }, whole)],
+    [...countsPerRow({ total: '9', d0: '2', d1: '2' }, whole)],
     [
       [108, 2],
       [120, 7],
     ],
   );
-  const step = { at: 0, all: 9, failed: 0, durations: durations({ total: '9', d0: '2', d1: '2' }, whole) };
+  const step = { at: 0, all: 9, failed: 0, durations: countsPerRow({ total: '9', d0: '2', d1: '2' }, whole) };
   assert.deepEqual(
     [0.1, 0.5].map((part) => Math.log10(quantile(step, part, whole)).toFixed(2)),
     ['6.33', '7.00'],
@@ -41,12 +41,12 @@ test('a selection survives the address', () => {
 
 test('where nothing stands out, no more is said to be fine than was looked at', () => {
   const range = { from: 0n, to: 3_600_000_000_000n };
-  const found = { findings: [], more: 0, from: '0', judged: 8, unknown: 0, lacks_waits: false, isAll: true, partial: false };
-  assert.match(lookedAt(found, range), /^No significant increase in latency or errors: 8 operations since [\d:]+\.$/);
-  assert.match(lookedAt({ ...found, isAll: false }, range), /^No anomalies so far/);
+  const found = { findings: [], more: 0, from: '0', judged: 8, unknown: 0, lacks_waits: false, isFullAnalysis: true, partial: false };
+  assert.match(describeCoverage(found, range), /^No significant increase in latency or errors: 8 operations since [\d:]+\.$/);
+  assert.match(describeCoverage({ ...found, isFullAnalysis: false }, range), /^No anomalies so far/);
   assert.match(
-    lookedAt({ ...found, unknown: 2, lacks_waits: true }, range),
+    describeCoverage({ ...found, unknown: 2, lacks_waits: true }, range),
     /Not evaluated: 2 operations .* Not evaluated: queue wait times/,
   );
-  assert.match(lookedAt({ ...found, judged: 0 }, range), /^No baseline/);
+  assert.match(describeCoverage({ ...found, judged: 0 }, range), /^No baseline/);
 });

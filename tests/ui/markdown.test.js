@@ -2,15 +2,15 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { markdown } from '../../vtselect/ui/conversation/markdown.js';
-import { money } from '../../vtselect/ui/conversation/usage.js';
-import { laidOut, laidOutBeginning } from '../../vtselect/ui/trace/laid_out.js';
+import { parseMarkdown } from '../../vtselect/ui/conversation/markdown.js';
+import { formatCost } from '../../vtselect/ui/conversation/usage.js';
+import { prettyJson, prettyJsonPrefix } from '../../vtselect/ui/trace/pretty_json.js';
 
-/** @param {import('../../vtselect/ui/conversation/types.js').Prose} prose @returns {string} */
+/** @param {import('../../vtselect/ui/conversation/types.js').MarkdownNode} prose @returns {string} */
 const written = (prose) =>
   typeof prose === 'string' ? prose : `${prose.tag}${prose.props?.['value'] ?? ''}{${prose.children.map(written).join('')}}`;
 /** @param {string} text */
-const read = (text) => markdown(text).map(written).join('');
+const read = (text) => parseMarkdown(text).map(written).join('');
 
 test('Markdown becomes elements', () => {
   for (const [text = '', expected] of [
@@ -41,14 +41,20 @@ test('long runs of signs are read to their end', () => {
 
 test('JSON within JSON, and JSON that is cut anywhere, are shown without escapes', () => {
   const text = JSON.stringify({ a: JSON.stringify({ b: 'c\n"d"' }), e: ['f\ng', '\u0001'] });
-  assert.doesNotMatch(laidOut(text), /\\/);
+  assert.doesNotMatch(prettyJson(text), /\\/);
   const flat = JSON.stringify({ a: 'c\n"d"', e: ['f\ng', '\u0001'] });
-  for (let end = 2; end < flat.length; end++) assert.doesNotMatch(laidOutBeginning(flat.slice(0, end)), /\\/, String(end));
+  for (let end = 2; end < flat.length; end++) assert.doesNotMatch(prettyJsonPrefix(flat.slice(0, end)), /\\/, String(end));
 });
 
 test('small amounts keep their digits', () => {
   assert.deepEqual(
-    [money(0.0022375, 'USD', 5), money(0.0022375, 'EUR', 2), money(0.5, 'USD', 5), money(1234.567, 'CHF', 5), money(0, 'USD', 2)],
+    [
+      formatCost(0.0022375, 'USD', 5),
+      formatCost(0.0022375, 'EUR', 2),
+      formatCost(0.5, 'USD', 5),
+      formatCost(1234.567, 'CHF', 5),
+      formatCost(0, 'USD', 2),
+    ],
     ['$0.0022375', '€0.0022', '$0.50', '1,234.57 CHF', '$0.00'],
   );
 });

@@ -2,17 +2,17 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { againstOlder, changesOf } from '../../vtselect/ui/services/changes.js';
-import { set } from '../../vtselect/ui/shared/settings.js';
+import { compareWithOlderVersion, detectChanges } from '../../vtselect/ui/services/changes.js';
+import { setSetting } from '../../vtselect/ui/shared/settings.js';
 
-/** @typedef {import('../../vtselect/ui/services/measures.js').Numbers} Numbers */
+/** @typedef {import('../../vtselect/ui/services/measures.js').RequestStats} RequestStats */
 /** @typedef {import('../../vtselect/ui/shared/marks.js').Mark} Mark */
 
-set('utc', 'yes');
+setSetting('utc', 'yes');
 
-/** @param {Partial<Numbers>} [more] @returns {Numbers} */
+/** @param {Partial<RequestStats>} [more] @returns {RequestStats} */
 const numbers = (more = {}) => ({ count: 1000, rate: 1, failed: 0.01, p50: 5e6, p95: 1e7, ...more });
-/** @param {string} value @param {Partial<Numbers>} now @param {Partial<Numbers> | null} before @param {number[]} [steps] */
+/** @param {string} value @param {Partial<RequestStats>} now @param {Partial<RequestStats> | null} before @param {number[]} [steps] */
 const measured = (value, now, before, steps = [1, 1]) => ({
   value,
   now: numbers(now),
@@ -23,8 +23,8 @@ const measured = (value, now, before, steps = [1, 1]) => ({
 const said = (changes) => changes.map(({ text }) => text).join(', ');
 
 test('what differs by chance has not changed', () => {
-  const of = (/** @type {Partial<Numbers>} */ now, /** @type {Partial<Numbers>} */ before = {}) =>
-    said(changesOf(measured('a', now, before), []));
+  const of = (/** @type {Partial<RequestStats>} */ now, /** @type {Partial<RequestStats>} */ before = {}) =>
+    said(detectChanges(measured('a', now, before), []));
   assert.equal(of({ count: 1100, failed: 0.016, p95: 1.3e7 }), '');
   assert.equal(of({ count: 40, failed: 0.05, p95: 2e7 }, { count: 25, failed: 0 }), '');
   assert.equal(of({ failed: 0.5, p95: 2.5e7 }), 'more errors, 2.5× slower');
@@ -35,14 +35,14 @@ test('what differs by chance has not changed', () => {
 test('a jump counts before it moves the numbers of the whole range, and until it is over', () => {
   /** @param {Mark['kind']} kind @param {bigint} minute @returns {Mark} */
   const mark = (kind, minute) => ({ kind, at: minute * 60_000_000_000n, service: 'a', name: 'get', version: '' });
-  const of = (/** @type {Mark[]} */ marks) => said(changesOf(measured('a', {}, {}), marks));
+  const of = (/** @type {Mark[]} */ marks) => said(detectChanges(measured('a', {}, {}), marks));
   assert.equal(of([mark('slower', 14n)]), 'slower since 00:14');
   assert.equal(of([mark('slower', 14n), mark('recovered', 20n)]), '');
   assert.equal(of([mark('failing', 14n), mark('recovered', 20n), mark('failing', 30n)]), 'more errors since 00:30');
 });
 
 test('a version is held against the one before it, whatever they are called', () => {
-  const each = (/** @type {ReturnType<typeof measured>[]} */ all) => all.map((one) => said(againstOlder(one, all)));
+  const each = (/** @type {ReturnType<typeof measured>[]} */ all) => all.map((one) => said(compareWithOlderVersion(one, all)));
   const slow = { p95: 7e8 };
   assert.deepEqual(each([measured('f00', {}, {}), measured('abc', slow, null, [0, 1])]), ['', '70× slower than f00']);
   assert.deepEqual(each([measured('1.9', {}, {}), measured('1.10', { failed: 0.4 }, {})]), ['', 'more errors than 1.9']);

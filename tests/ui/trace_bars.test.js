@@ -2,23 +2,23 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cover, boxes, strips, ticks } from '../../vtselect/ui/trace/bars.js';
+import { PixelCoverage, boxPath, stripedPath, ticks } from '../../vtselect/ui/trace/bars.js';
 
 const scale = { from: 0, to: 1000, width: 100 };
 
 test('what is short stays two pixels wide, and what lies outside is not drawn', () => {
-  assert.equal(boxes(scale, [[100, 101]], 5, 8), 'M10 5h2v8h-2z');
-  assert.equal(boxes(scale, [[2000, 3000]], 5, 8), '');
-  assert.equal(boxes({ from: 400, to: 500, width: 100 }, [[0, 1000]], 5, 8), 'M-4 5h108v8h-108z');
+  assert.equal(boxPath(scale, [[100, 101]], 5, 8), 'M10 5h2v8h-2z');
+  assert.equal(boxPath(scale, [[2000, 3000]], 5, 8), '');
+  assert.equal(boxPath({ from: 400, to: 500, width: 100 }, [[0, 1000]], 5, 8), 'M-4 5h108v8h-108z');
 });
 
 test('repeated calls that lie close are strips', () => {
   const calls = Array.from({ length: 20 }, (_, at) => /** @type {[number, number]} */ ([at * 10, at * 10 + 9]));
-  assert.equal(strips(scale, calls, 5, 8).split('M').length - 1, 5);
+  assert.equal(stripedPath(scale, calls, 5, 8).split('M').length - 1, 5);
 });
 
 test('parts in any order cover pixels once', () => {
-  const cover = new Cover(scale);
+  const cover = new PixelCoverage(scale);
   for (const [from, to] of /** @type {const} */ ([
     [200, 400],
     [150, 200],

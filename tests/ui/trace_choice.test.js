@@ -2,27 +2,27 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { findText, isFilter, nextOf } from '../../vtselect/ui/trace/find.js';
-import { Model } from '../../vtselect/ui/trace/model.js';
+import { findText, isFilter, nextMatchIndex } from '../../vtselect/ui/trace/find.js';
+import { TraceModel } from '../../vtselect/ui/trace/model.js';
 import { nameOf } from '../../vtselect/ui/trace/outline.js';
-import { changeLevel, openAtFirst, reveal, rowsOf, withAncestors } from '../../vtselect/ui/trace/rows.js';
+import { changeLevel, initialExpansion, reveal, computeRows, withAncestors } from '../../vtselect/ui/trace/rows.js';
 import { at, made, repeat } from './trace_made.js';
 
 /** @typedef {import('../../vtselect/ui/trace/types.js').Trace} Trace */
 /** @typedef {import('./trace_made.js').Made} Made */
 
-/** @param {Trace} trace @param {Partial<import('../../vtselect/ui/trace/rows.js').Shown>} [change] */
+/** @param {Trace} trace @param {Partial<import('../../vtselect/ui/trace/rows.js').RowVisibility>} [change] */
 function view(trace, change = {}) {
-  const { tree, repeated } = new Model(trace);
-  const shown = { ...openAtFirst(trace, tree), keep: null, hidden: new Uint8Array(trace.services.length), root: -1, ...change };
+  const { tree, repeated } = new TraceModel(trace);
+  const shown = { ...initialExpansion(trace, tree), keep: null, hidden: new Uint8Array(trace.services.length), root: -1, ...change };
   const rows = () => {
-    const found = rowsOf(trace, tree, repeated, shown);
+    const found = computeRows(trace, tree, repeated, shown);
     return [...found.id].map((row) => {
       const members = repeated.groups[row - trace.count]?.members;
       return `${found.depth[row]} ${nameOf(trace, members?.[0] ?? row)}${members ? ` ×${members.length}` : ''}`;
     });
   };
-  return { tree, repeated, shown, rows, found: () => rowsOf(trace, tree, repeated, shown) };
+  return { tree, repeated, shown, rows, found: () => computeRows(trace, tree, repeated, shown) };
 }
 
 const shop = () => made(['shop root', 0, 100, ['cart get', 5, 90, ...repeat('price read', 6, 10, 10)], ['shop draw', 92, 99]]);
@@ -91,5 +91,8 @@ test('find takes words in any order, and knows a filter', () => {
     false,
     false,
   ]);
-  assert.deepEqual([nextOf([2, 5], 2, 1), nextOf([2, 5], 5, 1), nextOf([2, 5], 2, -1), nextOf([], 0, 1)], [1, 0, 1, -1]);
+  assert.deepEqual(
+    [nextMatchIndex([2, 5], 2, 1), nextMatchIndex([2, 5], 5, 1), nextMatchIndex([2, 5], 2, -1), nextMatchIndex([], 0, 1)],
+    [1, 0, 1, -1],
+  );
 });

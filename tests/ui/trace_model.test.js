@@ -2,16 +2,16 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { joined } from '../../vtselect/ui/trace/join.js';
-import { Model } from '../../vtselect/ui/trace/model.js';
+import { joinTraces } from '../../vtselect/ui/trace/join.js';
+import { TraceModel } from '../../vtselect/ui/trace/model.js';
 import { nameOf, serviceOf } from '../../vtselect/ui/trace/outline.js';
-import { treeOf } from '../../vtselect/ui/trace/tree.js';
-import { View } from '../../vtselect/ui/trace/view.js';
+import { buildTree } from '../../vtselect/ui/trace/tree.js';
+import { TraceView } from '../../vtselect/ui/trace/view.js';
 import { at, made, repeat } from './trace_made.js';
 
 test('a tree has each span before its children, and counts what is below', () => {
   const trace = made(['shop a', 0, 100, ['shop b', 10, 50, ['db c !', 20, 30]], ['shop d', 60, 90]]);
-  const tree = treeOf(trace);
+  const tree = buildTree(trace);
   assert.deepEqual(
     [...tree.order].map((span) => nameOf(trace, span)),
     ['a', 'b', 'c', 'd'],
@@ -20,7 +20,7 @@ test('a tree has each span before its children, and counts what is below', () =>
 });
 
 test('parts of the critical path are found for a span, and for all below it', () => {
-  const model = new Model(
+  const model = new TraceModel(
     made(['s root =', 0, 100, ['s early =', 10, 40, ['s inner =', 15, 20]], ['s beside', 20, 60], ['s late =', 50, 130]]),
   );
   /** @param {string} name @param {boolean} whole */
@@ -38,12 +38,12 @@ test('parts of the critical path are found for a span, and for all below it', ()
 
 test('a newer state of a trace keeps the selected row, also one of repeated calls', () => {
   const calls = repeat('price read', 6, 10, 10);
-  const view = new View(new Model(made(['shop root', 0, 100, ...calls])));
+  const view = new TraceView(new TraceModel(made(['shop root', 0, 100, ...calls])));
   view.selectRow(view.model.trace.count);
-  view.renew(new Model(made(['shop root', 0, 100, ...calls, ['cart came later', 5, 6]])));
+  view.updateModel(new TraceModel(made(['shop root', 0, 100, ...calls, ['cart came later', 5, 6]])));
   assert.deepEqual([view.group(view.row)?.members.length, nameOf(view.model.trace, view.selected)], [6, 'read']);
   view.select(at(view.model.trace, 'came later'));
-  view.renew(view.model);
+  view.updateModel(view.model);
   assert.equal(view.row, view.selected);
 });
 
@@ -51,12 +51,12 @@ test('a newer state of a trace keeps the selected end of a call, also where both
   const call = () => {
     const trace = made(['shop ask >', 0, 10, ['cart answer', 1, 9]]);
     trace.id[1] = trace.id[0] ?? '';
-    return new Model(trace);
+    return new TraceModel(trace);
   };
-  const view = new View(call());
+  const view = new TraceView(call());
   for (const end of [0, 1]) {
     view.select(end);
-    view.renew(call());
+    view.updateModel(call());
     assert.equal(view.selected, end);
   }
 });
@@ -64,8 +64,8 @@ test('a newer state of a trace keeps the selected end of a call, also where both
 test('another trace lies below the span that names it, at its own time', () => {
   const trace = made(['shop send', 0, 10]);
   const other = { ...made(['mail receive', 0, 5, ['mail render', 1, 2]]), origin: trace.origin - 20_000_000n, traceId: 'ff' };
-  const both = joined(trace, other, trace.id[0]);
-  const tree = treeOf(both);
+  const both = joinTraces(trace, other, trace.id[0]);
+  const tree = buildTree(both);
   assert.deepEqual(
     [...tree.order].map((span) => `${serviceOf(both, span)} ${nameOf(both, span)} ${both.start[span] / 1e6}`),
     ['shop send 20', 'mail receive 0', 'mail render 1'],
@@ -75,9 +75,9 @@ test('another trace lies below the span that names it, at its own time', () => {
 
 test('the groups of another trace stay apart from the own ones', () => {
   const trace = made(['shop root', 0, 100, ...repeat('db read', 5, 0, 10)]);
-  const both = joined(trace, made(['mail root', 0, 100, ...repeat('db read', 6, 0, 10)]), trace.id[0]);
+  const both = joinTraces(trace, made(['mail root', 0, 100, ...repeat('db read', 6, 0, 10)]), trace.id[0]);
   assert.deepEqual(
-    new Model(both).repeated.groups.map(({ members }) => members.length),
+    new TraceModel(both).repeated.groups.map(({ members }) => members.length),
     [5, 6],
   );
 });

@@ -4,10 +4,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { eventsOf } from '../../vtselect/ui/trace/events.js';
 import { jaegerOutline, jaegerSpan } from '../../vtselect/ui/trace/jaeger.js';
-import { laidOut } from '../../vtselect/ui/trace/laid_out.js';
+import { prettyJson } from '../../vtselect/ui/trace/pretty_json.js';
 import { readOtlp } from '../../vtselect/ui/trace/otlp.js';
 import { readOutline, serviceOf } from '../../vtselect/ui/trace/outline.js';
-import { address, linksOn } from '../../vtselect/ui/trace/templates.js';
+import { expandTemplate, externalLinksFor } from '../../vtselect/ui/trace/templates.js';
 
 test('values of OTLP keep what they were', () => {
   const attributes = [
@@ -99,8 +99,8 @@ test('a trace of Jaeger is read with parents, failures and links', () => {
 test('JSON is laid out with its numbers as they are, and other texts stay', () => {
   const text = String.raw`{"id":9007199254740993,"none":{},"list":[1.0,"]"],"of":[{"say":"a\nb \u00e4\\n"}]}`;
   const lines = ['{', '  "id": 9007199254740993,', '  "none": {},', '  "list": [1.0, "]"],', '  "of": [', '    {', '      "say": "a'];
-  assert.equal(laidOut(text), [...lines, '        b ä\\n"', '    }', '  ]', '}'].join('\n'));
-  for (const other of ['{cut: off', '[INFO] started', '"text"']) assert.equal(laidOut(other), other);
+  assert.equal(prettyJson(text), [...lines, '        b ä\\n"', '    }', '  ]', '}'].join('\n'));
+  for (const other of ['{cut: off', '[INFO] started', '"text"']) assert.equal(prettyJson(other), other);
 });
 
 test('events are put together from the fields of a row', () => {
@@ -130,14 +130,14 @@ test('links to other systems are escaped, and left out where a value is missing'
     attributes: new Map([['service.name', 'a&b']]),
   };
   assert.equal(
-    address('https://logs.example/?q={trace_id}&s={service.name}&from={start-5s}&to={end.ms}', known),
+    expandTemplate('https://logs.example/?q={trace_id}&s={service.name}&from={start-5s}&to={end.ms}', known),
     'https://logs.example/?q=ab&s=a%26b&from=2025-11-13T02%3A13%3A15Z&to=1763000001000',
   );
-  assert.equal(address('https://logs.example/{span_id}', known), null);
-  assert.equal(address('javascript:alert({trace_id})', known), null);
+  assert.equal(expandTemplate('https://logs.example/{span_id}', known), null);
+  assert.equal(expandTemplate('javascript:alert({trace_id})', known), null);
   const templates = [
     { name: 'Logs', on: 'trace', url: 'https://x/{trace_id}' },
     { name: 'Host', on: 'host', url: 'https://y/' },
   ];
-  assert.deepEqual(linksOn(templates, 'trace', known), [{ name: 'Logs', href: 'https://x/ab' }]);
+  assert.deepEqual(externalLinksFor(templates, 'trace', known), [{ name: 'Logs', href: 'https://x/ab' }]);
 });

@@ -1,20 +1,20 @@
-// Begins the page: the frame, and below it the page that the address names. A page is loaded when it is first needed.
+// Entry point: renders the app frame and the page selected by the URL. Pages are loaded on first use.
 
-import { about, services } from './shared/about.js';
-import { onUnknownUser } from './shared/api.js';
-import { base, go, path, watch } from './shared/address.js';
-import { fill, make, style } from './shared/dom.js';
-import { estimatesNote, notLoaded, notice } from './shared/notice.js';
-import { renew } from './shared/time.js';
-import { bar } from './frame/bar.js';
-import { modernise } from './frame/old_links.js';
+import { serverInfo, serviceNames } from './shared/about.js';
+import { onUnauthorized } from './shared/api.js';
+import { basePath, navigate, pagePath, onUrlChange } from './shared/address.js';
+import { setChildren, make, loadStyle } from './shared/dom.js';
+import { estimatesNote, loadFailedNotice, notice } from './shared/notice.js';
+import { refreshNow } from './shared/time.js';
+import { topBar } from './frame/bar.js';
+import { redirectLegacyUrl } from './frame/old_links.js';
 import { rangeNote } from './frame/range.js';
-import { placeOnPage, scrollTo } from './frame/scroll.js';
+import { trackScrollPosition, restoreScroll } from './frame/scroll.js';
 
-/** @typedef {import('./shared/types.js').Page} Page */
-/** @typedef {{ open: (root: HTMLElement, page: Page) => (() => void) | void }} PageModule */
+/** @typedef {import('./shared/types.js').PageContext} PageContext */
+/** @typedef {{ open: (root: HTMLElement, page: PageContext) => (() => void) | void }} PageModule */
 
-/** Pages by the first part of their path. Each has a style sheet of its own beside its module. */
+/** Page folders by first path segment. Each has a style sheet next to its module. */
 const PAGES = /** @type {Record<string, string>} */ ({
   '': 'explore',
   trace: 'trace',
@@ -28,104 +28,108 @@ const PAGES = /** @type {Record<string, string>} */ ({
   usage: 'usage',
 });
 
-const forever = new AbortController().signal;
+const appSignal = new AbortController().signal;
 const main = make('main', { id: 'main', tabindex: '-1' });
 /** The path of the page that is open, or that is being loaded. @type {string | null} */
-let shown = null;
-let loads = 0;
+let openPath = null;
+let latestLoad = 0;
 let close = () => {};
 
-// The base may be relative to the address that the page began with, which changes from now on.
-document.querySelector('base')?.setAttribute('href', base());
-modernise();
-onUnknownUser(async () => (await import('./frame/sign_in.js')).signIn());
-fill(
+// Make the base absolute: it may be relative to the initial URL, which changes from now on.
+document.querySelector('base')?.setAttribute('href', basePath());
+redirectLegacyUrl();
+onUnauthorized(async () => (await import('./frame/sign_in.js')).signIn());
+setChildren(
   document.body,
-  make('a', { class: 'skip', href: '#main', onclick: skip }, 'Skip to content'),
-  bar(forever),
-  rangeNote(forever),
+  make('a', { class: 'skip', href: '#main', onclick: skipToContent }, 'Skip to content'),
+  topBar(appSignal),
+  rangeNote(appSignal),
   estimatesNote(),
   main,
 );
-document.addEventListener('click', follow);
-watch(() => void open(), forever);
+document.addEventListener('click', handleLinkClick);
+onUrlChange(() => void open(), appSignal);
 void open();
 
-/** Opens the page of the address, unless it is open: then it watches the address itself. */
+/** Opens the page for the URL. A page that is already open handles URL changes itself. */
 async function open() {
-  const here = path();
-  let place = placeOnPage(here !== shown);
-  if (here === shown) return;
-  shown = here;
-  // Who leaves a page that is being loaded, and comes back to it, gets it once.
-  const own = ++loads;
-  renew();
-  const [name = '', ...rest] = here.split('/');
+  const nextPath = pagePath();
+  let scrollPosition = trackScrollPosition(nextPath !== openPath);
+  if (nextPath === openPath) return;
+  openPath = nextPath;
+  // If the user leaves a loading page and returns, only the latest load opens it.
+  const loadId = ++latestLoad;
+  refreshNow();
+  const [name = '', ...rest] = nextPath.split('/');
   const folder = PAGES[name];
-  // Live pauses where it is scrolled.
-  if (folder === 'live') place = 0;
+  // Live pauses when it is scrolled down.
+  if (folder === 'live') scrollPosition = 0;
   close();
   close = () => {};
   if (!folder) {
-    fill(main, notice('Page not found', make('p', {}, make('a', { href: base() }, 'Explore'))));
+    setChildren(main, notice('Page not found', make('p', {}, make('a', { href: basePath() }, 'Explore'))));
     return;
   }
   try {
     const [module] = await Promise.all([
       /** @type {Promise<PageModule>} */ (import(`./${folder}/page.js`)),
-      style(`${folder}/style.css`),
-      dealColours(),
+      loadStyle(`${folder}/style.css`),
+      loadServiceColors(),
     ]);
-    if (own === loads) begin(module, { rest: decodeURIComponent(rest.join('/')) }, place);
+    if (loadId === latestLoad) mountPage(module, { rest: decodeURIComponent(rest.join('/')) }, scrollPosition);
   } catch (error) {
-    if (own === loads) fill(main, notLoaded('This page', error));
+    if (loadId === latestLoad) setChildren(main, loadFailedNotice('This page', error));
   }
-  if (own === loads) main.dataset.page = folder;
-  const { refusal } = await about();
-  // These take another right than spans do.
-  if (refusal && folder !== 'status' && folder !== 'retention') await refuse(refusal, own);
+  if (loadId === latestLoad) main.dataset.page = folder;
+  const { refusal } = await serverInfo();
+  // These pages need the admin permission, not the one for reading spans.
+  if (refusal && folder !== 'status' && folder !== 'retention') await showAccessDenied(refusal, loadId);
 }
 
-/** One message in place of a page all of whose parts would be refused. @param {string} refusal @param {number} own The load of the page */
-async function refuse(refusal, own) {
-  const { refused } = await import('./frame/sign_in.js');
-  if (own !== loads) return;
+/**
+ * Replaces the page with one notice if all its requests would be denied.
+ * @param {string} refusal
+ * @param {number} loadId ID of the page load
+ */
+async function showAccessDenied(refusal, loadId) {
+  const { accessDeniedNotice: refused } = await import('./frame/sign_in.js');
+  if (loadId !== latestLoad) return;
   close();
   close = () => {};
-  fill(main, refused(refusal));
+  setChildren(main, refused(refusal));
 }
 
-/** @param {PageModule} module @param {{ rest: string }} what @param {number} place How far down it is to be scrolled */
-function begin(module, what, place) {
-  const life = new AbortController();
-  fill(main);
+/** @param {PageModule} module @param {{ rest: string }} route @param {number} scrollPosition Scroll position to restore */
+function mountPage(module, route, scrollPosition) {
+  const lifetime = new AbortController();
+  setChildren(main);
   window.scrollTo(0, 0);
-  const end = module.open(main, { ...what, signal: life.signal });
-  if (place > 0) scrollTo(main, place, life.signal);
+  const cleanup = module.open(main, { ...route, signal: lifetime.signal });
+  if (scrollPosition > 0) restoreScroll(main, scrollPosition, lifetime.signal);
   close = () => {
-    life.abort();
-    end?.();
+    lifetime.abort();
+    cleanup?.();
   };
 }
 
-/** Colours depend on which services there are: that has to be known before a page is drawn. */
-async function dealColours() {
-  const [colour, all] = await Promise.all([import('./shared/colour.js'), services()]);
-  colour.dealColours(all);
+/** Colors depend on the set of services, so they are assigned before a page is drawn. */
+async function loadServiceColors() {
+  const [color, all] = await Promise.all([import('./shared/color.js'), serviceNames()]);
+  color.assignColors(all);
 }
 
-/** Links to pages change the address without loading all anew. @param {MouseEvent} event */
-function follow(event) {
+/** Handles internal links without a full page load. @param {MouseEvent} event */
+function handleLinkClick(event) {
   const link = event.target instanceof Element ? event.target.closest('a') : null;
   if (!link || event.defaultPrevented || event.button !== 0 || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
   const to = new URL(link.href, location.href);
-  if (link.target || link.download || to.origin !== location.origin || !to.pathname.startsWith(base()) || to.hash) return;
+  if (link.target || link.download || to.origin !== location.origin || !to.pathname.startsWith(basePath()) || to.hash) return;
   event.preventDefault();
-  go(to.pathname + to.search);
+  navigate(to.pathname + to.search);
 }
 
-/** With a base, a link to a part of the page would load the base. @param {Event} event */
-function skip(event) {
+/** Because of `<base>`, following a fragment link would load the base URL. @param {Event} event */
+function skipToContent(event) {
   event.preventDefault();
   main.focus();
 }

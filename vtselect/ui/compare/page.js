@@ -1,123 +1,136 @@
-// Two traces side by side, or one against what is usual: which step made the difference.
+// Compares two traces, or one trace with its baseline, to show which step caused the difference.
 
-import { change, get, go, link, watch } from '../shared/address.js';
-import { json } from '../shared/api.js';
-import { places } from '../shared/colour.js';
-import { fill, make } from '../shared/dom.js';
-import { counted, duration } from '../shared/format.js';
+import { setParams, getParam, navigate, pageUrl, onUrlChange } from '../shared/address.js';
+import { fetchJson } from '../shared/api.js';
+import { colorIndexes } from '../shared/color.js';
+import { setChildren, make } from '../shared/dom.js';
+import { pluralize, duration } from '../shared/format.js';
 import { notice } from '../shared/notice.js';
-import { Part } from '../shared/part.js';
-import { walkRows } from '../shared/rows.js';
-import { onClock } from '../shared/settings.js';
-import { when } from '../shared/time.js';
+import { AsyncPanel } from '../shared/panel.js';
+import { bindRowKeys } from '../shared/rows.js';
+import { onTimeZoneChange } from '../shared/settings.js';
+import { formatDateTime } from '../shared/time.js';
 import { stepTable } from './table.js';
-import { firstValues, valueTable } from './values.js';
+import { topDifferenceCards, valueTable } from './values.js';
 
-/** @typedef {import('../shared/types.js').Page} Page */
+/** @typedef {import('../shared/types.js').PageContext} PageContext */
 /** @typedef {import('./types.js').Comparison} Comparison */
-/** @typedef {import('./types.js').Head} Head */
+/** @typedef {import('./types.js').TraceSummary} TraceSummary */
 
-const USUAL = 'usual';
+const BASELINE = 'usual';
 const VIEWS = [
   ['', 'Largest difference'],
   ['tree', 'Tree'],
   ['attributes', 'Attributes'],
 ];
 
-/** @param {HTMLElement} root @param {Page} page */
+/** @param {HTMLElement} root @param {PageContext} page */
 export function open(root, page) {
   document.title = 'Compare · vt';
   const element = make('div', { class: 'compare' });
-  fill(root, element);
-  const part = new Part(element, page.signal);
-  // The first time of each step: a step that only the other trace has is a dash in this one.
-  walkRows(element, '.steps td:nth-child(2) > a, .steps td:nth-child(2):not(:has(a)) + td > a', page.signal);
-  let shown = '';
-  /** Shows the steps in the order that the address names. */
-  let order = () => {};
-  const ask = () => {
-    const [a, b] = [get('a').toLowerCase(), get('b').toLowerCase() || USUAL];
-    if (`${a} ${b}` === shown) return order();
-    shown = `${a} ${b}`;
-    order = () => {};
+  setChildren(root, element);
+  const panel = new AsyncPanel(element, page.signal);
+  // Keyboard navigation goes to the first linked duration of each step. A step that only the other trace has shows a dash for this one.
+  bindRowKeys(element, '.steps td:nth-child(2) > a, .steps td:nth-child(2):not(:has(a)) + td > a', page.signal);
+  let shownKey = '';
+  /** Renders the view selected in the URL. */
+  let renderView = () => {};
+  const load = () => {
+    const [a, b] = [getParam('a').toLowerCase(), getParam('b').toLowerCase() || BASELINE];
+    if (`${a} ${b}` === shownKey) return renderView();
+    shownKey = `${a} ${b}`;
+    renderView = () => {};
     if (!a) {
-      // Back may have left traces that are still being read.
-      part.cancel();
-      return fill(part.body, notice('Choose two traces to compare', form('', '')));
+      // After Back, a request for the previous traces may still be running.
+      panel.cancel();
+      return setChildren(panel.body, notice('Choose two traces to compare', idForm('', '')));
     }
-    void part.show(
-      (signal) => json('ui/compare', { a, b }, { signal }),
+    void panel.show(
+      (signal) => fetchJson('ui/compare', { a, b }, { signal }),
       ({ value }, body) => {
-        if (value.missing) fill(body, missing(value.missing, a, b));
-        else order = draw(body, a, b, value);
+        if (value.missing) setChildren(body, missingNotice(value.missing, a, b));
+        else renderView = draw(body, a, b, value);
       },
     );
   };
-  ask();
-  watch(ask, page.signal);
-  onClock(() => {
-    shown = '';
-    ask();
+  load();
+  onUrlChange(load, page.signal);
+  onTimeZoneChange(() => {
+    shownKey = '';
+    load();
   }, page.signal);
 }
 
-/** @param {'a' | 'b' | 'usual'} what @param {string} a @param {string} b */
-function missing(what, a, b) {
-  if (what === USUAL)
+/** @param {'a' | 'b' | 'usual'} missingSide @param {string} a @param {string} b */
+function missingNotice(missingSide, a, b) {
+  if (missingSide === BASELINE)
     return notice(
       'Nothing to compare with',
       make('p', {}, 'No other request of this operation was found in the hour before this trace.'),
-      form(a, ''),
+      idForm(a, ''),
     );
-  return notice('Trace not found', make('p', { class: 'server' }, what === 'a' ? a : b), what === 'a' ? form('', b) : form(a, ''));
+  return notice(
+    'Trace not found',
+    make('p', { class: 'server' }, missingSide === 'a' ? a : b),
+    missingSide === 'a' ? idForm('', b) : idForm(a, ''),
+  );
 }
 
 /**
- * @param {HTMLElement} body @param {string} a @param {string} b @param {Comparison} found
- * @returns {() => void} Shows the view that the address names
+ * @param {HTMLElement} body
+ * @param {string} a
+ * @param {string} b
+ * @param {Comparison} comparison
+ * @returns {() => void} Renders the view selected in the URL
  */
-function draw(body, a, b, found) {
-  const usual = b === USUAL;
-  const how = {
-    usual,
-    names: { a: 'This trace', b: usual ? 'Baseline' : 'Other trace' },
-    colours: places(found.steps.map((step) => step.service)),
+function draw(body, a, b, comparison) {
+  const isBaseline = b === BASELINE;
+  const options = {
+    usual: isBaseline,
+    names: { a: 'This trace', b: isBaseline ? 'Baseline' : 'Other trace' },
+    colors: colorIndexes(comparison.steps.map((step) => step.service)),
   };
   const list = make('div', { class: 'scroll' });
-  const more = found.a.duration - found.b.duration;
+  const difference = comparison.a.duration - comparison.b.duration;
   const views = make(
     'nav',
     { class: 'tabs', 'aria-label': 'Comparison views' },
-    VIEWS.map(([view = '', title]) => make('button', { type: 'button', 'data-view': view, onclick: () => change({ view }) }, title)),
+    VIEWS.map(([view = '', title]) => make('button', { type: 'button', 'data-view': view, onclick: () => setParams({ view }) }, title)),
   );
   const show = () => {
     for (const tab of views.children) {
-      if (tab.getAttribute('data-view') === get('view')) tab.setAttribute('aria-current', 'true');
+      if (tab.getAttribute('data-view') === getParam('view')) tab.setAttribute('aria-current', 'true');
       else tab.removeAttribute('aria-current');
     }
-    fill(list, get('view') === 'attributes' ? valueTable(found, how) : stepTable(found, { ...how, tree: get('view') === 'tree' }));
+    setChildren(
+      list,
+      getParam('view') === 'attributes'
+        ? valueTable(comparison, options)
+        : stepTable(comparison, { ...options, tree: getParam('view') === 'tree' }),
+    );
   };
-  fill(
+  setChildren(
     body,
     make(
       'header',
       { class: 'sides' },
-      side(how.names.a, found.a),
-      usual ? usualSide(found) : side(how.names.b, found.b),
+      traceSummary(options.names.a, comparison.a),
+      isBaseline ? baselineSummary(comparison) : traceSummary(options.names.b, comparison.b),
       make(
         'p',
         { class: 'compared-sum' },
-        make('b', { class: more > found.b.duration / 2 ? 'warning' : null }, duration(Math.abs(more))),
-        more >= 0 ? ' slower' : ' faster',
-        !usual && make('button', { type: 'button', class: 'act', onclick: () => go(link('compare', { a: b, b: a })) }, 'Swap'),
+        make('b', { class: difference > comparison.b.duration / 2 ? 'warning' : null }, duration(Math.abs(difference))),
+        difference >= 0 ? ' slower' : ' faster',
+        !isBaseline &&
+          make('button', { type: 'button', class: 'act', onclick: () => navigate(pageUrl('compare', { a: b, b: a })) }, 'Swap'),
       ),
     ),
-    firstValues(found, how),
+    topDifferenceCards(comparison, options),
     make(
       'div',
       { class: 'line' },
       views,
-      make('span', { class: 'push second small' }, usual ? 'Baseline calls and durations are medians.' : ''),
+      make('span', { class: 'push second small' }, isBaseline ? 'Baseline calls and durations are medians.' : ''),
     ),
     list,
   );
@@ -125,39 +138,39 @@ function draw(body, a, b, found) {
   return show;
 }
 
-/** @param {string} title @param {Head} trace */
-function side(title, trace) {
+/** @param {string} title @param {TraceSummary} trace */
+function traceSummary(title, trace) {
   return make(
     'a',
-    { class: 'compared', href: link(`trace/${trace.trace_id}`) },
+    { class: 'compared', href: pageUrl(`trace/${trace.trace_id}`) },
     make('span', { class: 'second small' }, title),
     make('span', { class: 'cut' }, trace.service, ' ', make('b', {}, trace.name)),
-    numbers(trace, `  ·  ${when(BigInt(trace.start))}`),
+    traceStats(trace, `  ·  ${formatDateTime(BigInt(trace.start))}`),
   );
 }
 
 /** @param {Comparison} found */
-function usualSide({ b, others }) {
+function baselineSummary({ b, others }) {
   return make(
     'div',
     { class: 'compared' },
     make('span', { class: 'second small' }, 'Baseline'),
-    make('span', { class: 'cut' }, `Median of ${counted(others, 'trace')} from the preceding hour`),
-    numbers(b),
+    make('span', { class: 'cut' }, `Median of ${pluralize(others, 'trace')} from the preceding hour`),
+    traceStats(b),
   );
 }
 
-/** @param {Head} trace @param {string} [more] */
-const numbers = (trace, more = '') =>
+/** @param {TraceSummary} trace @param {string} [suffix] */
+const traceStats = (trace, suffix = '') =>
   make(
     'span',
     {},
     make('b', {}, duration(trace.duration)),
-    make('span', { class: 'second' }, `  ·  ${counted(trace.spans, 'span')}${more}`),
+    make('span', { class: 'second' }, `  ·  ${pluralize(trace.spans, 'span')}${suffix}`),
   );
 
 /** @param {string} a @param {string} b */
-function form(a, b) {
+function idForm(a, b) {
   const field = (/** @type {string} */ name, /** @type {string} */ label, /** @type {string} */ value) =>
     make(
       'label',
@@ -171,13 +184,13 @@ function form(a, b) {
       class: 'ids',
       onsubmit: (/** @type {SubmitEvent} */ event) => {
         event.preventDefault();
-        const typed = new FormData(/** @type {HTMLFormElement} */ (event.target));
-        const id = (/** @type {string} */ name) => String(typed.get(name)).trim().toLowerCase().replaceAll('-', '');
-        change({ a: id('a'), b: id('b') || USUAL });
+        const formData = new FormData(/** @type {HTMLFormElement} */ (event.target));
+        const id = (/** @type {string} */ name) => String(formData.get(name)).trim().toLowerCase().replaceAll('-', '');
+        setParams({ a: id('a'), b: id('b') || BASELINE });
       },
     },
     field('a', 'this trace', a),
-    field('b', 'another trace, or “usual”', b || USUAL),
+    field('b', 'another trace, or “usual”', b || BASELINE),
     make('button', { class: 'button' }, 'Compare'),
   );
 }

@@ -1,9 +1,9 @@
-// What the server says of two traces, or of one and the usual ones. Times are nanoseconds.
+// The server's comparison of two traces, or of a trace and its baseline. Times are in nanoseconds.
 
-/** What one side knows of a step. */
-export interface Side {
+/** Statistics of a step on one side of the comparison. */
+export interface StepStats {
   calls: number;
-  /** Of all calls; `own` is without the time that children cover. */
+  /** Total over all calls. `own` is the self time, which excludes time covered by children. */
   time: number;
   own: number;
   /** An example: the longest call. */
@@ -14,16 +14,16 @@ export interface Side {
 export interface Step {
   service: string;
   name: string;
-  /** Not the operation, but how long its messages waited before it. */
+  /** True if the step is the queue wait before the operation, not the operation itself. */
   wait: boolean;
-  /** The place of another step. */
+  /** Index of the parent step. */
   parent: number | null;
-  a: Side;
-  b: Side;
+  a: StepStats;
+  b: StepStats;
 }
 
-/** A trace by its root. */
-export interface Head {
+/** Summary of a trace, named after its root span. */
+export interface TraceSummary {
   trace_id: string;
   start: string;
   service: string;
@@ -33,35 +33,35 @@ export interface Head {
 }
 
 /** An attribute of a step's span, or of its resource, that differs. */
-export interface Value {
+export interface AttributeDifference {
   step: number;
   key: string;
   of_resource: boolean;
   a: string | null;
   b: string | null;
-  /** So many of the other `traces` have `b`. */
+  /** Number of the baseline `traces` that have the value `b`. */
   agreeing: number;
   traces: number;
   more_services: number;
-  /** Its service has a step that makes much of the difference. */
+  /** True if its service has a step that accounts for much of the difference. */
   near: boolean;
 }
 
 export interface Comparison {
-  a: Head;
-  /** Of the usual ones, that in the middle. */
-  b: Head;
+  a: TraceSummary;
+  /** For a baseline, the median trace. */
+  b: TraceSummary;
   others: number;
-  /** Each before its children. */
+  /** Parents come before their children. */
   steps: Step[];
   by_difference: number[];
-  values: Value[];
+  values: AttributeDifference[];
   steps_with_values: number;
 }
 
-/** What the tables have in common. */
-export interface How {
+/** Options shared by the tables. */
+export interface CompareOptions {
   names: { a: string; b: string };
-  colours: Map<string, number>;
+  colors: Map<string, number>;
   usual: boolean;
 }

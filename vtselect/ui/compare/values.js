@@ -1,32 +1,37 @@
-// Attributes that differ: the first few above the steps, and all as a table.
+// Attributes that differ: the top few as cards above the steps, and all of them as a table.
 
-import { link } from '../shared/address.js';
-import { showAnswers } from '../shared/answers.js';
+import { pageUrl } from '../shared/address.js';
+import { showInsights } from '../shared/insights.js';
 import { make } from '../shared/dom.js';
-import { count, counted } from '../shared/format.js';
+import { count, pluralize } from '../shared/format.js';
 import { table } from '../shared/table.js';
 
 /** @typedef {import('./types.js').Comparison} Comparison */
-/** @typedef {import('./types.js').Value} Value */
+/** @typedef {import('./types.js').AttributeDifference} AttributeDifference */
 /** @typedef {import('./types.js').Step} Step */
-/** @typedef {import('./types.js').How} How */
+/** @typedef {import('./types.js').CompareOptions} CompareOptions */
 
-const FIRST = 3;
-/** Letters of both values that fit on a card. */
-const SHORT = 40;
-const MOST = 200;
+const MAX_CARDS = 3;
+/** Number of characters of both values that fit on a card. */
+const CARD_CHARS = 40;
+const MAX_ROWS = 200;
 
 /** @param {string | null} value */
-const text = (value) => make('bdi', {}, value === null ? 'none' : value || 'empty');
+const valueText = (value) => make('bdi', {}, value === null ? 'none' : value || 'empty');
 
-/** @param {Value[]} values @param {Step[]} steps @returns {[Value, Step][]} */
+/** @param {AttributeDifference[]} values @param {Step[]} steps @returns {[AttributeDifference, Step][]} */
 const withSteps = (values, steps) => values.map((value) => [value, /** @type {Step} */ (steps[value.step])]);
 
 /** @param {Step} step */
-const spanOf = (step) => link(`trace/${step.a.trace}`, { span: step.a.span });
+const spanUrl = (step) => pageUrl(`trace/${step.a.trace}`, { span: step.a.span });
 
-/** Whose attribute it is. @param {Value} value @param {Step} step @param {string} [name] Of the span */
-const owner = (value, step, name) => [
+/**
+ * The service and span that the attribute belongs to.
+ * @param {AttributeDifference} value
+ * @param {Step} step
+ * @param {string} [name] Span name
+ */
+const ownerLabel = (value, step, name) => [
   make('span', { class: 'mark' }),
   make('bdi', { class: 'second' }, step.service),
   name && ' ',
@@ -34,62 +39,67 @@ const owner = (value, step, name) => [
   value.more_services > 0 && make('span', { class: 'second' }, ` and ${count(value.more_services)} more`),
 ];
 
-/** @param {Value} value @param {How} how */
-const agreeing = (value, how) => how.usual && make('span', { class: 'second small' }, ` in ${value.agreeing} of ${value.traces}`);
+/** @param {AttributeDifference} value @param {CompareOptions} options */
+const agreementLabel = (value, options) =>
+  options.usual && make('span', { class: 'second small' }, ` in ${value.agreeing} of ${value.traces}`);
 
-/** @param {Comparison} found @param {How} how */
-export function firstValues(found, how) {
-  // Of long values a card would show only the beginning, which is often the same.
-  const isLong = (/** @type {Value} */ { a, b }) => Number(`${a}${b}`.length > SHORT);
-  const near = found.values.filter((value) => value.near).sort((one, other) => isLong(one) - isLong(other));
-  if (near.length === 0) return null;
+/** @param {Comparison} comparison @param {CompareOptions} options */
+export function topDifferenceCards(comparison, options) {
+  // A card shows only the start of long values, which is often identical.
+  const isLong = (/** @type {AttributeDifference} */ { a, b }) => Number(`${a}${b}`.length > CARD_CHARS);
+  const relevant = comparison.values.filter((value) => value.near).sort((left, right) => isLong(left) - isLong(right));
+  if (relevant.length === 0) return null;
   const element = make('section', { class: 'answers', 'aria-label': 'Attributes that differ' });
-  const card = (/** @type {[Value, Step]} */ [value, step]) =>
+  const card = (/** @type {[AttributeDifference, Step]} */ [value, step]) =>
     make(
       'a',
-      { class: `answer s${how.colours.get(step.service) ?? 0}`, href: spanOf(step) },
-      make('span', { class: 'cut' }, owner(value, step), ' ', make('b', {}, value.key)),
+      { class: `answer s${options.colors.get(step.service) ?? 0}`, href: spanUrl(step) },
+      make('span', { class: 'cut' }, ownerLabel(value, step), ' ', make('b', {}, value.key)),
       make(
         'span',
         { class: 'cut' },
-        make('b', {}, text(value.a)),
-        how.usual ? ', usually ' : ', other trace: ',
-        text(value.b),
-        agreeing(value, how),
+        make('b', {}, valueText(value.a)),
+        options.usual ? ', usually ' : ', other trace: ',
+        valueText(value.b),
+        agreementLabel(value, options),
       ),
     );
-  const cards = withSteps(near.slice(0, FIRST), found.steps).map(card);
-  showAnswers(
+  const cards = withSteps(relevant.slice(0, MAX_CARDS), comparison.steps).map(card);
+  showInsights(
     element,
-    { title: 'Other differences', against: `${cards.length} of ${counted(found.values.length, 'attribute')}`, nothing: [] },
+    { title: 'Other differences', against: `${cards.length} of ${pluralize(comparison.values.length, 'attribute')}`, nothing: [] },
     cards,
   );
   return element;
 }
 
-/** @param {Comparison} found @param {How} how */
-export function valueTable(found, how) {
-  const line = (/** @type {[Value, Step]} */ [value, step]) =>
+/** @param {Comparison} comparison @param {CompareOptions} options */
+export function valueTable(comparison, options) {
+  const row = (/** @type {[AttributeDifference, Step]} */ [value, step]) =>
     make(
       'tr',
-      { class: `s${how.colours.get(step.service) ?? 0}` },
-      make('td', {}, make('a', { href: spanOf(step) }, owner(value, step, value.of_resource ? '' : step.name))),
+      { class: `s${options.colors.get(step.service) ?? 0}` },
+      make('td', {}, make('a', { href: spanUrl(step) }, ownerLabel(value, step, value.of_resource ? '' : step.name))),
       make('td', {}, value.key),
-      make('td', { class: value.a ? null : 'second' }, text(value.a)),
-      make('td', { class: value.b ? null : 'second' }, text(value.b), agreeing(value, how)),
+      make('td', { class: value.a ? null : 'second' }, valueText(value.a)),
+      make('td', { class: value.b ? null : 'second' }, valueText(value.b), agreementLabel(value, options)),
     );
-  const { values, steps_with_values: read } = found;
-  const said = [
-    values.length === 0 && read > 0 && 'No attribute differs.',
-    values.length > MOST && `Showing the first ${MOST} of ${count(values.length)}.`,
-    read > 0
-      ? `Compared: the longest call in each of the ${counted(read, 'common step')} that differ most.`
+  const { values, steps_with_values: comparedSteps } = comparison;
+  const notes = [
+    values.length === 0 && comparedSteps > 0 && 'No attribute differs.',
+    values.length > MAX_ROWS && `Showing the first ${MAX_ROWS} of ${count(values.length)}.`,
+    comparedSteps > 0
+      ? `Compared: the longest call in each of the ${pluralize(comparedSteps, 'common step')} that differ most.`
       : 'The traces have no step in common.',
-    how.usual && 'A value is the baseline if more than half of the traces have it.',
+    options.usual && 'A value is the baseline if more than half of the traces have it.',
   ];
   return [
     values.length > 0 &&
-      table('values fixed', ['Step', 'Attribute', how.names.a, how.names.b], withSteps(values.slice(0, MOST), found.steps).map(line)),
-    make('p', { class: 'note' }, said.filter(Boolean).join(' ')),
+      table(
+        'values fixed',
+        ['Step', 'Attribute', options.names.a, options.names.b],
+        withSteps(values.slice(0, MAX_ROWS), comparison.steps).map(row),
+      ),
+    make('p', { class: 'note' }, notes.filter(Boolean).join(' ')),
   ];
 }

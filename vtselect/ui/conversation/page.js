@@ -1,59 +1,59 @@
-// The page of a conversation: its traces in their order as one transcript, each with what it cost and whether it failed.
+// The conversation page: its traces in order as one transcript, each with its cost and failure status.
 
-import { change, get, link, watch } from '../shared/address.js';
-import { json } from '../shared/api.js';
-import { place } from '../shared/colour.js';
-import { fill, icon, make } from '../shared/dom.js';
-import { count, counted, duration } from '../shared/format.js';
+import { setParams, getParam, pageUrl, onUrlChange } from '../shared/address.js';
+import { fetchJson } from '../shared/api.js';
+import { colorIndex } from '../shared/color.js';
+import { setChildren, icon, make } from '../shared/dom.js';
+import { count, pluralize, duration } from '../shared/format.js';
 import { button, notice } from '../shared/notice.js';
-import { Part } from '../shared/part.js';
-import { announce } from '../shared/say.js';
-import { onClock } from '../shared/settings.js';
-import { when, zone } from '../shared/time.js';
-import { byTurn, entryList, leftOut, withoutContent } from './transcript.js';
-import { brief, dotted, sums } from './usage.js';
+import { AsyncPanel } from '../shared/panel.js';
+import { announce } from '../shared/toast.js';
+import { onTimeZoneChange } from '../shared/settings.js';
+import { formatDateTime, formatZone } from '../shared/time.js';
+import { entriesByTurn, entryList, omittedEntriesNote, missingContentNote } from './transcript.js';
+import { formatUsage, joinWithDots, usageTotals } from './usage.js';
 
 /** @typedef {import('./types.js').Transcript} Transcript */
 /** @typedef {import('./types.js').Turn} Turn */
-/** @typedef {import('./transcript.js').Nested} Nested */
+/** @typedef {import('./transcript.js').NestedEntry} NestedEntry */
 
-/** @param {HTMLElement} root @param {import('../shared/types.js').Page} page */
+/** @param {HTMLElement} root @param {import('../shared/types.js').PageContext} page */
 export function open(root, { signal }) {
-  const part = new Part(make('div', { class: 'conversation-page' }), signal);
-  fill(root, part.element);
-  let shown = '';
-  const goToTurn = () => document.getElementById(`turn-${get('turn')}`)?.scrollIntoView();
+  const panel = new AsyncPanel(make('div', { class: 'conversation-page' }), signal);
+  setChildren(root, panel.element);
+  let shownKey = '';
+  const goToTurn = () => document.getElementById(`turn-${getParam('turn')}`)?.scrollIntoView();
   const show = () => {
-    const [id, until] = [get('id'), get('until')];
-    const asked = JSON.stringify([id, until, get('tenant')]);
-    if (asked === shown) return goToTurn();
-    shown = asked;
+    const [id, until] = [getParam('id'), getParam('until')];
+    const key = JSON.stringify([id, until, getParam('tenant')]);
+    if (key === shownKey) return goToTurn();
+    shownKey = key;
     document.title = `Conversation ${id} · vt`;
     if (!id) {
-      part.cancel();
-      return fill(
-        part.body,
+      panel.cancel();
+      return setChildren(
+        panel.body,
         notice('No conversation selected', make('p', {}, 'Open a conversation from a trace whose spans have a conversation ID.')),
       );
     }
-    void part.show(
-      async (stop) => {
-        const { value, partial } = await json('ui/conversation', { id, until: until || null }, { signal: stop });
+    void panel.show(
+      async (requestSignal) => {
+        const { value, partial } = await fetchJson('ui/conversation', { id, until: until || null }, { signal: requestSignal });
         return /** @type {Transcript} */ ({ ...value, partial, hasMessages: true });
       },
       (transcript, body) => {
-        fill(body, transcript.turns.length > 0 ? whole(id, transcript, signal) : unknown(id));
-        announce(`Conversation with ${counted(transcript.turns.length, 'turn')}`);
+        setChildren(body, transcript.turns.length > 0 ? conversationView(id, transcript, signal) : notFoundNotice(id));
+        announce(`Conversation with ${pluralize(transcript.turns.length, 'turn')}`);
         goToTurn();
       },
     );
   };
   show();
-  watch(show, signal);
+  onUrlChange(show, signal);
 }
 
 /** @param {string} id */
-const unknown = (id) =>
+const notFoundNotice = (id) =>
   notice(
     'Conversation not found',
     make('p', { class: 'server' }, id),
@@ -65,14 +65,14 @@ const unknown = (id) =>
   );
 
 /** @param {string} id @param {Transcript} transcript @param {AbortSignal} signal */
-function whole(id, transcript, signal) {
+function conversationView(id, transcript, signal) {
   const { turns, currency, earlierUntil } = transcript;
-  const entries = byTurn(transcript);
+  const entries = entriesByTurn(transcript);
   const failed = turns.filter((turn) => turn.failed).length;
-  const some = (earlierUntil || get('until')) && [
+  const pager = (earlierUntil || getParam('until')) && [
     make('span', { class: 'second' }, 'This conversation has more turns. The totals cover only the turns shown.'),
-    earlierUntil && button('Earlier turns', () => change({ until: earlierUntil, turn: null }), 'act'),
-    get('until') && button('Latest turns', () => change({ until: null, turn: null }), 'act'),
+    earlierUntil && button('Earlier turns', () => setParams({ until: earlierUntil, turn: null }), 'act'),
+    getParam('until') && button('Latest turns', () => setParams({ until: null, turn: null }), 'act'),
   ];
   return [
     make(
@@ -82,17 +82,17 @@ function whole(id, transcript, signal) {
       make(
         'p',
         {},
-        dotted([
-          counted(turns.length, 'turn'),
+        joinWithDots([
+          pluralize(turns.length, 'turn'),
           failed > 0 && make('span', { class: 'failed' }, `${count(failed)} failed`),
-          sums(transcript),
+          usageTotals(transcript),
         ]),
       ),
-      some &&
+      pager &&
         make(
           'p',
           { class: 'row' },
-          some.map((one) => one || null),
+          pager.map((item) => item || null),
         ),
     ),
     make(
@@ -101,58 +101,66 @@ function whole(id, transcript, signal) {
       make(
         'nav',
         { class: 'turns', 'aria-label': 'Turns' },
-        turns.map((turn, at) => inOverview(turn, at, entries[at] ?? [], currency)),
+        turns.map((turn, index) => turnLink(turn, index, entries[index] ?? [], currency)),
       ),
       make(
         'div',
         { class: 'transcript' },
-        withoutContent(transcript),
-        turns.map((turn, at) => section(turn, at, entries[at] ?? [], { currency, signal })),
+        missingContentNote(transcript),
+        turns.map((turn, index) => turnSection(turn, index, entries[index] ?? [], { currency, signal })),
       ),
     ),
   ];
 }
 
-/** A cost that lacks some calls would look like the whole. @param {Turn} turn @param {string} currency */
-const briefOf = ({ usage }, currency) => brief({ ...usage, cost: usage.unpricedCalls > 0 ? null : usage.cost }, currency);
+/**
+ * Omits the cost if some calls have no price, because a partial sum would look like the total.
+ * @param {Turn} turn
+ * @param {string} currency
+ */
+const turnUsage = ({ usage }, currency) => formatUsage({ ...usage, cost: usage.unpricedCalls > 0 ? null : usage.cost }, currency);
 
 /** @param {Turn} turn */
-function trouble({ failed, usage }) {
-  const text = failed ? 'failed' : usage.failedToolCalls > 0 && `${counted(usage.failedToolCalls, 'tool call')} failed`;
+function failureLabel({ failed, usage }) {
+  const text = failed ? 'failed' : usage.failedToolCalls > 0 && `${pluralize(usage.failedToolCalls, 'tool call')} failed`;
   return text && make('span', { class: 'failed' }, icon('fail'), text);
 }
 
-/** @param {Turn} turn @param {number} at @param {Nested[]} entries @param {string} currency */
-function inOverview(turn, at, entries, currency) {
-  const asked = entries.findLast((entry) => entry.kind === 'text' && entry.speaker === 'user' && !entry.earlier);
-  const begins = asked && 'said' in asked ? asked.said.text.slice(0, 100).replace(/\s+/g, ' ') : turn.name;
+/** @param {Turn} turn @param {number} index @param {NestedEntry[]} entries @param {string} currency */
+function turnLink(turn, index, entries, currency) {
+  const userMessage = entries.findLast((entry) => entry.kind === 'text' && entry.speaker === 'user' && !entry.earlier);
+  const preview = userMessage && 'said' in userMessage ? userMessage.said.text.slice(0, 100).replace(/\s+/g, ' ') : turn.name;
   return make(
     'button',
-    { type: 'button', class: 'turn-link', onclick: () => change({ turn: turn.traceId }, { replace: true }) },
-    make('span', { class: 'cut', 'data-begins': begins }, make('span', { class: 'second' }, at + 1)),
-    make('span', { class: 'cut second small' }, dotted([trouble(turn), briefOf(turn, currency), duration(turn.duration)])),
+    { type: 'button', class: 'turn-link', onclick: () => setParams({ turn: turn.traceId }, { replace: true }) },
+    make('span', { class: 'cut', 'data-begins': preview }, make('span', { class: 'second' }, index + 1)),
+    make('span', { class: 'cut second small' }, joinWithDots([failureLabel(turn), turnUsage(turn, currency), duration(turn.duration)])),
   );
 }
 
-/** @param {Turn} turn @param {number} at @param {Nested[]} entries @param {{ currency: string, signal: AbortSignal }} how */
-function section(turn, at, entries, { currency, signal }) {
+/** @param {Turn} turn @param {number} index @param {NestedEntry[]} entries @param {{ currency: string, signal: AbortSignal }} options */
+function turnSection(turn, index, entries, { currency, signal }) {
   const trace = `trace/${turn.traceId}`;
-  const href = (/** @type {string} */ span, alone = false) => link(trace, { span, root: alone ? span : null });
-  const began = make('span', {});
-  const tell = () => fill(began, `${when(BigInt(turn.start))} ${zone(BigInt(turn.start))}`);
-  tell();
-  onClock(tell, signal);
+  const href = (/** @type {string} */ span, subtreeOnly = false) => pageUrl(trace, { span, root: subtreeOnly ? span : null });
+  const startLabel = make('span', {});
+  const renderStart = () => setChildren(startLabel, `${formatDateTime(BigInt(turn.start))} ${formatZone(BigInt(turn.start))}`);
+  renderStart();
+  onTimeZoneChange(renderStart, signal);
   return make(
     'section',
     { class: 'turn', id: `turn-${turn.traceId}` },
     make(
       'header',
       {},
-      make('h2', {}, `Turn ${at + 1}`),
-      make('span', { class: 'second small' }, dotted([began, duration(turn.duration), briefOf(turn, currency), trouble(turn)])),
+      make('h2', {}, `Turn ${index + 1}`),
+      make(
+        'span',
+        { class: 'second small' },
+        joinWithDots([startLabel, duration(turn.duration), turnUsage(turn, currency), failureLabel(turn)]),
+      ),
       make(
         'a',
-        { class: `act small push cut s${place(turn.service)}`, href: link(trace), title: 'Open trace' },
+        { class: `act small push cut s${colorIndex(turn.service)}`, href: pageUrl(trace), title: 'Open trace' },
         make('span', { class: 'mark' }),
         turn.service,
         ' ',
@@ -160,6 +168,6 @@ function section(turn, at, entries, { currency, signal }) {
       ),
     ),
     entryList(entries, { currency, href, signal }),
-    leftOut(turn),
+    omittedEntriesNote(turn),
   );
 }

@@ -1,29 +1,30 @@
-// A tool call: its arguments, what happened behind it, and its result.
+// Renders a tool call: its arguments, child spans and result.
 
-import { place } from '../shared/colour.js';
+import { colorIndex } from '../shared/color.js';
 import { icon, make } from '../shared/dom.js';
-import { counted, duration } from '../shared/format.js';
-import { inOneLine } from '../trace/laid_out.js';
-import { FORMS, fitsLine, said } from './said.js';
+import { pluralize, duration } from '../shared/format.js';
+import { oneLineJson } from '../trace/pretty_json.js';
+import { MESSAGE_FORMATS, fitsLine, messageBody } from './message_body.js';
 
 /** @typedef {import('./types.js').ToolCall} ToolCall */
-/** @typedef {import('./types.js').SpanBehind} SpanBehind */
-/** @typedef {import('./types.js').Setting} Setting */
+/** @typedef {import('./types.js').ChildSpan} ChildSpan */
+/** @typedef {import('./types.js').RenderContext} RenderContext */
 /** @typedef {import('../shared/dom.js').Child} Child */
 
-/** Arguments of up to so many letters stand beside the name. */
-const BESIDE_NAME = 80;
+/** Arguments of up to this many characters are shown next to the name. */
+const MAX_INLINE_ARGUMENT_CHARS = 80;
 
-/** @param {string} why Empty where the span does not say */
-export const failureLine = (why) => make('p', { class: 'failed why' }, icon('fail'), why || 'Failed');
+/** @param {string} reason Empty if the span gives no reason */
+export const failureLine = (reason) => make('p', { class: 'failed why' }, icon('fail'), reason || 'Failed');
 
-/** @param {ToolCall} tool @param {HTMLElement | null} within What agents and models said during it @param {Setting} setting */
-export function toolCall(tool, within, setting) {
-  const { href, signal } = setting;
+/** @param {ToolCall} tool @param {HTMLElement | null} nested Agent and model messages nested in the call @param {RenderContext} context */
+export function toolCall(tool, nested, context) {
+  const { href, signal } = context;
   const name = tool.name || 'a tool';
-  const short = tool.arguments && fitsLine(tool.arguments, BESIDE_NAME) ? inOneLine(tool.arguments) : null;
+  const inlineArguments = tool.arguments && fitsLine(tool.arguments, MAX_INLINE_ARGUMENT_CHARS) ? oneLineJson(tool.arguments) : null;
   /** @param {string} title @param {import('./types.js').Excerpt | null} text */
-  const data = (title, text) => text && part(title, text.text.trim() ? said(text, FORMS.data, signal) : note('empty'));
+  const dataSection = (title, text) =>
+    text && section(title, text.text.trim() ? messageBody(text, MESSAGE_FORMATS.data, signal) : note('empty'));
   return make(
     'div',
     { class: `tool${tool.failure === null ? '' : ' broken'}` },
@@ -32,29 +33,29 @@ export function toolCall(tool, within, setting) {
       { class: 'tool-head' },
       tool.duration === null ? make('b', {}, name) : make('a', { href: href(tool.span), 'data-span': tool.span }, make('b', {}, name)),
       ' ',
-      short && make('code', {}, short),
+      inlineArguments && make('code', {}, inlineArguments),
       ' ',
       tool.duration !== null && make('span', { class: 'second small push' }, duration(tool.duration)),
     ),
-    short === null && data('Arguments', tool.arguments),
-    tool.failure !== null && part('Failed', [failureLine(tool.failure), tool.cause && cause(tool.cause, setting)]),
-    tool.spans.length > 0 && part('Child spans', behind(tool, setting)),
-    within,
-    tool.resultIsAnswer && part('Result', note('the response above')),
-    tool.result?.text !== tool.failure && data('Result', tool.result),
-    data('To model', tool.told),
+    inlineArguments === null && dataSection('Arguments', tool.arguments),
+    tool.failure !== null && section('Failed', [failureLine(tool.failure), tool.cause && causeLink(tool.cause, context)]),
+    tool.spans.length > 0 && section('Child spans', childSpanRows(tool, context)),
+    nested,
+    tool.resultIsAnswer && section('Result', note('the response above')),
+    tool.result?.text !== tool.failure && dataSection('Result', tool.result),
+    dataSection('To model', tool.told),
   );
 }
 
 /** @param {string} title @param {Child | Child[]} content */
-const part = (title, content) =>
+const section = (title, content) =>
   make('div', { class: 'tool-part' }, make('span', { class: 'key' }, title), make('div', { class: 'tool-value' }, content));
 
 /** @param {string} text */
 const note = (text) => make('p', { class: 'second' }, text);
 
-/** @param {SpanBehind} span @param {Setting} setting */
-const cause = ({ span, service, name }, { href }) =>
+/** @param {ChildSpan} span @param {RenderContext} setting */
+const causeLink = ({ span, service, name }, { href }) =>
   make(
     'a',
     { class: 'act cause', href: href(span), 'data-span': span },
@@ -64,23 +65,23 @@ const cause = ({ span, service, name }, { href }) =>
     make('b', {}, name),
   );
 
-/** @param {ToolCall} tool @param {Setting} setting */
-function behind(tool, { href }) {
-  const line = (/** @type {SpanBehind} */ one) =>
+/** @param {ToolCall} tool @param {RenderContext} setting */
+function childSpanRows(tool, { href }) {
+  const line = (/** @type {ChildSpan} */ child) =>
     make(
       'a',
-      { class: `behind s${place(one.service)}`, href: href(one.span), 'data-span': one.span, style: { '--depth': one.depth } },
-      make('span', { class: 'cut' }, make('span', { class: 'mark' }), make('span', { class: 'second' }, one.service), ' ', one.name),
+      { class: `behind s${colorIndex(child.service)}`, href: href(child.span), 'data-span': child.span, style: { '--depth': child.depth } },
+      make('span', { class: 'cut' }, make('span', { class: 'mark' }), make('span', { class: 'second' }, child.service), ' ', child.name),
       ' ',
-      make('span', { class: `cut small remark ${one.failed ? 'failed' : 'second'}` }, one.failed && icon('fail'), remark(one)),
+      make('span', { class: `cut small remark ${child.failed ? 'failed' : 'second'}` }, child.failed && icon('fail'), remarkText(child)),
       ' ',
-      make('span', { class: 'second small' }, duration(one.duration)),
+      make('span', { class: 'second small' }, duration(child.duration)),
     );
   return [
     ...tool.spans.map(line),
-    tool.moreSpans > 0 && make('a', { class: 'act small behind', href: href(tool.span, true) }, counted(tool.moreSpans, 'more span')),
+    tool.moreSpans > 0 && make('a', { class: 'act small behind', href: href(tool.span, true) }, pluralize(tool.moreSpans, 'more span')),
   ];
 }
 
-/** @param {SpanBehind} span */
-const remark = ({ failed, remark }) => (failed ? ['failed', remark].filter(Boolean).join(': ') : remark);
+/** @param {ChildSpan} span */
+const remarkText = ({ failed, remark: remarkText }) => (failed ? ['failed', remarkText].filter(Boolean).join(': ') : remarkText);

@@ -1,140 +1,146 @@
-// The entries of one trace, from top to bottom: who speaks stands at the left, and what is said beside it.
+// Renders the entries of one trace in order, with the speaker on the left and the content on the right.
 
 import { make } from '../shared/dom.js';
-import { counted, duration } from '../shared/format.js';
-import { FORMS, said } from './said.js';
+import { pluralize, duration } from '../shared/format.js';
+import { MESSAGE_FORMATS, messageBody } from './message_body.js';
 import { failureLine, toolCall } from './tool.js';
-import { brief, dotted, tokensInWords } from './usage.js';
+import { formatUsage, joinWithDots, describeTokens } from './usage.js';
 
 /** @typedef {import('./types.js').Transcript} Transcript */
 /** @typedef {import('./types.js').Entry} Entry */
 /** @typedef {import('./types.js').Message} Message */
 /** @typedef {import('./types.js').ModelCall} ModelCall */
-/** @typedef {import('./types.js').Setting} Setting */
+/** @typedef {import('./types.js').RenderContext} RenderContext */
 /** @typedef {import('../shared/dom.js').Child} Child */
-/** @typedef {Entry & { inner: Nested[] }} Nested With what happened during it */
+/** @typedef {Entry & { inner: NestedEntry[] }} NestedEntry An entry with the entries nested in it */
 
 const SPEAKERS = { system: 'System', user: 'User', assistant: 'Assistant', tool: 'Tool' };
-/** Of a folded text, so many letters are its title. */
-const TITLE = 200;
+/** Number of characters of a collapsed text that serve as its preview. */
+const PREVIEW_CHARS = 200;
 
-/** The entries of each turn. @param {Transcript} transcript @returns {Nested[][]} */
-export function byTurn({ turns, entries }) {
-  const nested = entries.map((entry) => /** @type {Nested} */ ({ ...entry, inner: [] }));
-  const found = turns.map(() => /** @type {Nested[]} */ ([]));
+/** The entries of each turn. @param {Transcript} transcript @returns {NestedEntry[][]} */
+export function entriesByTurn({ turns, entries }) {
+  const nested = entries.map((entry) => /** @type {NestedEntry} */ ({ ...entry, inner: [] }));
+  const found = turns.map(() => /** @type {NestedEntry[]} */ ([]));
   for (const entry of nested) (nested[entry.within ?? -1]?.inner ?? found[entry.turn])?.push(entry);
   return found;
 }
 
-/** @param {Nested[]} entries @param {Setting} setting @returns {HTMLElement} */
-export function entryList(entries, setting) {
-  const runs = runsOf(entries);
+/** @param {NestedEntry[]} entries @param {RenderContext} context @returns {HTMLElement} */
+export function entryList(entries, context) {
+  const groups = groupEntries(entries);
   const firstAgent = entries.find((entry) => entry.kind === 'agent');
-  // The first agent is named beside its answers.
-  const shown = runs.filter(([first]) => first !== firstAgent);
+  // The first agent needs no row: it is named next to its responses.
+  const shown = groups.filter(([first]) => first !== firstAgent);
   return make(
     'ol',
     { class: 'entries' },
-    shown.map((run) => (run[0].earlier ? earlier(run, setting) : item(run, setting))),
+    shown.map((group) => (group[0].earlier ? historyRow(group, context) : groupRow(group, context))),
   );
 }
 
-/** Entries that stand together: all of a history, and what one speaker says in one span. @param {Nested[]} entries */
-function runsOf(entries) {
-  const voice = (/** @type {Entry} */ entry) => (entry.kind === 'call' ? 'assistant' : 'speaker' in entry && entry.speaker);
-  /** @type {[Nested, ...Nested[]][]} */
-  const runs = [];
+/** Groups consecutive entries: all earlier history, or the messages of one speaker in one span. @param {NestedEntry[]} entries */
+function groupEntries(entries) {
+  const speakerOf = (/** @type {Entry} */ entry) => (entry.kind === 'call' ? 'assistant' : 'speaker' in entry && entry.speaker);
+  /** @type {[NestedEntry, ...NestedEntry[]][]} */
+  const groups = [];
   for (const entry of entries) {
-    const run = runs.at(-1);
-    const [first] = run ?? [];
-    const goesOn = !first?.earlier && entry.kind !== 'call' && first?.span === entry.span && voice(entry) && voice(entry) === voice(first);
-    if (run && (entry.earlier ? first?.earlier : goesOn)) run.push(entry);
-    else runs.push([entry]);
+    const group = groups.at(-1);
+    const [first] = group ?? [];
+    const continuesGroup =
+      !first?.earlier && entry.kind !== 'call' && first?.span === entry.span && speakerOf(entry) && speakerOf(entry) === speakerOf(first);
+    if (group && (entry.earlier ? first?.earlier : continuesGroup)) group.push(entry);
+    else groups.push([entry]);
   }
-  return runs;
+  return groups;
 }
 
-/** @param {string} kind @param {string} who @param {string | null} span @param {...(Child | Child[])} what */
-const row = (kind, who, span, ...what) =>
-  make('li', { class: `entry by-${kind}`, 'data-of': span }, make('span', { class: 'who' }, who), make('div', { class: 'what' }, ...what));
+/** @param {string} kind @param {string} speakerLabel @param {string | null} span @param {...(Child | Child[])} content */
+const row = (kind, speakerLabel, span, ...content) =>
+  make(
+    'li',
+    { class: `entry by-${kind}`, 'data-of': span },
+    make('span', { class: 'who' }, speakerLabel),
+    make('div', { class: 'what' }, ...content),
+  );
 
-/** @param {Nested[]} run @param {Setting} setting */
-function earlier(run, setting) {
-  const entries = run.map(({ earlier: _, ...entry }) => /** @type {Nested} */ (entry));
-  const results = run.filter((entry) => entry.kind === 'tool' && entry.result).length;
-  const summary = make('summary', {}, `${counted(run.length + results, 'earlier message')}`);
-  return row('history', 'Earlier', null, make('details', {}, summary, entryList(entries, setting)));
+/** @param {NestedEntry[]} group @param {RenderContext} context */
+function historyRow(group, context) {
+  const entries = group.map(({ earlier: _, ...entry }) => /** @type {NestedEntry} */ (entry));
+  const results = group.filter((entry) => entry.kind === 'tool' && entry.result).length;
+  const summary = make('summary', {}, `${pluralize(group.length + results, 'earlier message')}`);
+  return row('history', 'Earlier', null, make('details', {}, summary, entryList(entries, context)));
 }
 
-/** @param {[Nested, ...Nested[]]} run @param {Setting} setting */
-function item(run, setting) {
-  const [first] = run;
-  const messages = () => run.map((entry) => 'said' in entry && message(entry, setting));
+/** @param {[NestedEntry, ...NestedEntry[]]} group @param {RenderContext} context */
+function groupRow(group, context) {
+  const [first] = group;
+  const messages = () => group.map((entry) => 'said' in entry && message(entry, context));
   switch (first.kind) {
     case 'agent':
       return row(
         'agent',
         'Agent',
         first.span,
-        make('a', { href: setting.href(first.span), 'data-span': first.span }, make('b', {}, first.name), ' takes over'),
+        make('a', { href: context.href(first.span), 'data-span': first.span }, make('b', {}, first.name), ' takes over'),
       );
     case 'failure':
       return row(
         'failure',
         'Agent',
         first.span,
-        make('a', { href: setting.href(first.span), 'data-span': first.span }, failureLine(first.failure)),
+        make('a', { href: context.href(first.span), 'data-span': first.span }, failureLine(first.failure)),
       );
     case 'tool': {
-      const within = first.inner.length > 0 ? entryList(first.inner, setting) : null;
-      return row('tool', SPEAKERS.tool, first.duration === null ? null : first.span, toolCall(first, within, setting));
+      const nested = first.inner.length > 0 ? entryList(first.inner, context) : null;
+      return row('tool', SPEAKERS.tool, first.duration === null ? null : first.span, toolCall(first, nested, context));
     }
     case 'call':
-      return row('assistant', first.agent ?? SPEAKERS.assistant, first.span, callLine(first, setting), messages(), endOfCall(first));
+      return row('assistant', first.agent ?? SPEAKERS.assistant, first.span, callLine(first, context), messages(), callWarnings(first));
     default: {
-      // Within a tool it is an agent that asks.
-      const who = first.speaker === 'user' && first.within !== undefined ? 'Task' : SPEAKERS[first.speaker];
-      return row(first.speaker, who, null, messages());
+      // Inside a tool call, the "user" is the calling agent.
+      const speakerLabel = first.speaker === 'user' && first.within !== undefined ? 'Task' : SPEAKERS[first.speaker];
+      return row(first.speaker, speakerLabel, null, messages());
     }
   }
 }
 
-/** @param {Message} entry @param {Setting} setting */
+/** @param {Message} entry @param {RenderContext} setting */
 function message({ kind, speaker, said: excerpt }, { signal }) {
   if (kind === 'attachment') return make('p', { class: 'second attachment' }, `Attached: ${excerpt.text}`);
-  const text = said(excerpt, FORMS.message, signal);
+  const text = messageBody(excerpt, MESSAGE_FORMATS.message, signal);
   if (kind === 'text' && speaker !== 'system') return text;
-  // The beginning is drawn by the style sheet: so the text is on the page once, also for those who search or hear it.
+  // CSS renders the preview, so that find-in-page and screen readers see the text only once.
   const title = make(
     'summary',
-    { 'data-begins': excerpt.text.slice(0, TITLE).replace(/\s+/g, ' ') },
+    { 'data-begins': excerpt.text.slice(0, PREVIEW_CHARS).replace(/\s+/g, ' ') },
     kind === 'text' ? 'Instructions' : 'Reasoning',
   );
   return make('details', { class: 'folded' }, title, text);
 }
 
-/** @param {ModelCall} call @param {Setting} setting */
+/** @param {ModelCall} call @param {RenderContext} setting */
 function callLine(call, { href, currency }) {
   const facts = [
-    ...tokensInWords(call.tokens),
+    ...describeTokens(call.tokens),
     call.firstTokenSeconds !== null && `first token after ${duration(call.firstTokenSeconds * 1e9)}`,
-    call.repeated > 0 && `${counted(call.repeated, 'earlier message')} resent as context`,
+    call.repeated > 0 && `${pluralize(call.repeated, 'earlier message')} resent as context`,
   ].filter(Boolean);
   return make(
     'a',
     { class: 'call second small', href: href(call.span), 'data-span': call.span, title: facts.join('\n') || null },
-    dotted([
+    joinWithDots([
       call.model ?? 'a model',
       call.operation === 'embeddings' && 'embeddings',
-      brief(call, currency),
+      formatUsage(call, currency),
       duration(call.duration),
-      call.repeated > 0 && `${counted(call.repeated, 'earlier message')} as context`,
+      call.repeated > 0 && `${pluralize(call.repeated, 'earlier message')} as context`,
     ]),
   );
 }
 
-/** What went wrong. @param {ModelCall} call */
-function endOfCall({ failure, finishReason, isCut }) {
+/** Failure and truncation notes for a model call. @param {ModelCall} call */
+function callWarnings({ failure, finishReason, isCut }) {
   const warning = (/** @type {string} */ text) => make('p', { class: 'warning small' }, text);
   return [
     failure !== null && failureLine(failure),
@@ -144,8 +150,8 @@ function endOfCall({ failure, finishReason, isCut }) {
   ];
 }
 
-/** Says how to have messages recorded, where no call has any. @param {Transcript} transcript */
-export function withoutContent({ entries }) {
+/** Explains how to enable message recording, if no call has messages. @param {Transcript} transcript */
+export function missingContentNote({ entries }) {
   const isChat = (/** @type {Entry} */ entry) => entry.kind === 'call' && entry.operation !== 'embeddings';
   if (!entries.some(isChat) || entries.some((entry) => 'said' in entry || (entry.kind === 'call' && entry.hasContent))) return null;
   return make(
@@ -158,6 +164,10 @@ export function withoutContent({ entries }) {
 }
 
 /** @param {import('./types.js').Turn} turn */
-export const leftOut = ({ leftOut }) =>
-  leftOut > 0 &&
-  make('p', { class: 'warning small no-content' }, `${counted(leftOut, 'more entry', 'more entries')} not shown. The totals include them.`);
+export const omittedEntriesNote = ({ leftOut: omittedEntriesNote }) =>
+  omittedEntriesNote > 0 &&
+  make(
+    'p',
+    { class: 'warning small no-content' },
+    `${pluralize(omittedEntriesNote, 'more entry', 'more entries')} not shown. The totals include them.`,
+  );

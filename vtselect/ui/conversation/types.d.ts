@@ -1,18 +1,18 @@
-// The answer of `/select/ui/conversation`. Durations are nanoseconds.
+// The response of `/select/ui/conversation`. Durations are in nanoseconds.
 
 export interface Transcript {
   currency: string;
   usage: Usage;
   turns: Turn[];
   entries: Entry[];
-  /** Where the conversation has earlier turns than these: the time up to which they are. */
+  /** If the conversation has earlier turns, the `until` value that fetches them. */
   earlierUntil: string | null;
   partial: boolean;
-  /** Whether it was asked for with them. */
+  /** True if the request asked for messages. */
   hasMessages: boolean;
 }
 
-/** Null where none was sent. `input` includes `cached` and `written`, and `output` includes `reasoning`. */
+/** Null if not reported. `input` includes `cached` and `written`, and `output` includes `reasoning`. */
 export interface Tokens {
   input: number | null;
   cached: number | null;
@@ -23,7 +23,7 @@ export interface Tokens {
 
 export interface Usage {
   modelCalls: number;
-  /** Calls whose cost `cost` lacks. */
+  /** Number of calls that are not included in `cost`. */
   unpricedCalls: number;
   toolCalls: number;
   failedToolCalls: number;
@@ -42,33 +42,33 @@ export interface Turn {
   failed: boolean;
   usage: Usage;
   conversations: string[];
-  /** Entries that the answer had no room for. */
+  /** Number of entries omitted because of the response size limit. */
   leftOut: number;
 }
 
 export type Entry = Agent | Message | ModelCall | ToolCall | Failure;
 
-interface Placed {
+interface EntryBase {
   turn: number;
   span: string;
-  /** The entry of the tool during which it happened. */
+  /** Index of the tool call entry that this entry is nested in. */
   within?: number;
-  /** It is known only as the history that a call brings along. */
+  /** True if the entry is known only from the history sent with a call. */
   earlier?: true;
 }
 
-export interface Agent extends Placed {
+export interface Agent extends EntryBase {
   kind: 'agent';
   name: string;
 }
 
-export interface Message extends Placed {
+export interface Message extends EntryBase {
   kind: 'text' | 'reasoning' | 'attachment';
   speaker: 'system' | 'user' | 'assistant' | 'tool';
   said: Excerpt;
 }
 
-export interface ModelCall extends Placed {
+export interface ModelCall extends EntryBase {
   kind: 'call';
   operation: string | null;
   model: string | null;
@@ -77,38 +77,38 @@ export interface ModelCall extends Placed {
   cost: number | null;
   duration: number;
   firstTokenSeconds: number | null;
-  /** Parts of its input that stand further up. */
+  /** Number of input parts that already appear earlier in the transcript. */
   repeated: number;
   hasContent: boolean;
   isCut: boolean;
   finishReason: string | null;
-  /** Empty where it failed without saying why. */
+  /** Empty if the call failed without a message. */
   failure: string | null;
 }
 
-export interface ToolCall extends Placed {
+export interface ToolCall extends EntryBase {
   kind: 'tool';
   name: string;
   arguments: Excerpt | null;
   result: Excerpt | null;
-  /** What the model was given, if that is not the result. */
+  /** The text passed to the model, if it differs from the result. */
   told: Excerpt | null;
   resultIsAnswer: boolean;
   /** Null where it has no span of its own. */
   duration: number | null;
   failure: string | null;
-  spans: SpanBehind[];
+  spans: ChildSpan[];
   moreSpans: number;
-  /** The span with which its failure began. */
-  cause: SpanBehind | null;
+  /** The span in which the failure originated. */
+  cause: ChildSpan | null;
 }
 
-export interface Failure extends Placed {
+export interface Failure extends EntryBase {
   kind: 'failure';
   failure: string;
 }
 
-export interface SpanBehind {
+export interface ChildSpan {
   span: string;
   service: string;
   name: string;
@@ -118,25 +118,25 @@ export interface SpanBehind {
   depth: number;
 }
 
-/** A text, or its beginning and how to ask for all of it. */
+/** A text, or its beginning with the reference needed to fetch the rest. */
 export interface Excerpt {
   text: string;
   whole?: { traceId: string; spanId: string; hash: string; bytes: number };
 }
 
-/** What entries are drawn with. */
-export interface Setting {
+/** Context for rendering entries. */
+export interface RenderContext {
   currency: string;
-  /** The address of a span of the turn. `alone`: in the timeline, with only what is below it. */
-  href(span: string, alone?: boolean): string;
+  /** URL of a span of the turn. With `subtreeOnly`, opens the timeline with only that span's subtree. */
+  href(span: string, subtreeOnly?: boolean): string;
   signal: AbortSignal;
 }
 
-/** Markdown as it is read: a text, or an element of a few harmless kinds. */
-export type Prose = string | ProseElement;
+/** Parsed Markdown: a string, or an element from a small set of safe tags. */
+export type MarkdownNode = string | MarkdownElement;
 
-export interface ProseElement {
+export interface MarkdownElement {
   tag: 'p' | 'b' | 'em' | 's' | 'code' | 'pre' | 'a' | 'ul' | 'ol' | 'li' | 'blockquote' | 'hr' | 'table' | 'tr' | 'th' | 'td';
   props?: Record<string, string | number>;
-  children: Prose[];
+  children: MarkdownNode[];
 }

@@ -1,49 +1,49 @@
-// Erases in three steps: a count, a question that is answered by typing its number, and the progress by node.
+// The erasure dialog has three steps: count the matches, confirm by typing the count, and follow the progress per node.
 
-import { forget } from '../frame/recent.js';
+import { clearRecent } from '../frame/recent.js';
 import { ApiError } from '../shared/api.js';
-import { fill, make, style } from '../shared/dom.js';
-import { button, sentence } from '../shared/notice.js';
-import { call } from './calls.js';
-import { progress, question } from './told.js';
-import { fields, labelled, wishOf } from './wish.js';
+import { setChildren, make, loadStyle } from '../shared/dom.js';
+import { button, toSentence } from '../shared/notice.js';
+import { eraseRequest } from './api.js';
+import { progressSummary, confirmationSummary } from './summary.js';
+import { formFields, labeledField, readForm } from './form.js';
 
-/** @typedef {import('./types.js').Counted} Counted */
+/** @typedef {import('./types.js').ErasureEstimate} ErasureEstimate */
 /** @typedef {import('./types.js').Erasure} Erasure */
-/** @typedef {import('./types.js').Subject} Subject */
-/** @typedef {import('./types.js').Wish} Wish */
+/** @typedef {import('./types.js').EraseTarget} EraseTarget */
+/** @typedef {import('./types.js').EraseParams} EraseParams */
 
 const POLL_MS = 500;
 
-const styled = style('erase/style.css');
+const stylesLoaded = loadStyle('erase/style.css');
 
-/** @param {Subject} subject */
+/** @param {EraseTarget} subject */
 export async function showDialog(subject) {
-  const [{ needs_token: needsToken }] = await Promise.all([call('').then((answer) => answer.json()), styled]);
-  if (!document.querySelector('dialog.erase')) new Dialog(subject, needsToken).ask();
+  const [{ needs_token: needsToken }] = await Promise.all([eraseRequest('').then((response) => response.json()), stylesLoaded]);
+  if (!document.querySelector('dialog.erase')) new EraseDialog(subject, needsToken).showForm();
 }
 
-class Dialog {
+class EraseDialog {
   #body = make('div', {});
   #error = make('p', { class: 'failed', role: 'alert' });
   #token = make('input', { type: 'password', autocomplete: 'off', required: true });
   #element;
-  #wishes;
+  #paramsForm;
   #isBusy = false;
-  #hasOrdered = false;
+  #hasSubmitted = false;
 
-  /** @param {Subject} subject @param {boolean} needsToken */
+  /** @param {EraseTarget} subject @param {boolean} needsToken */
   constructor(subject, needsToken) {
     const title = 'trace' in subject ? 'Erase this trace' : 'Erase by this filter';
-    this.#wishes = this.#form(
-      () => this.#count(wishOf(subject, this.#wishes)),
-      ...fields(subject),
-      needsToken && labelled('Admin token, from the token file on the server', this.#token),
+    this.#paramsForm = this.#form(
+      () => this.#count(readForm(subject, this.#paramsForm)),
+      ...formFields(subject),
+      needsToken && labeledField('Admin token, from the token file on the server', this.#token),
       this.#buttons(make('button', { class: 'button' }, 'Count')),
     );
     this.#element = make(
       'dialog',
-      { class: 'erase', 'aria-label': title, onclose: () => this.#closed() },
+      { class: 'erase', 'aria-label': title, onclose: () => this.#onClose() },
       make('h1', {}, title),
       this.#body,
       this.#error,
@@ -51,100 +51,102 @@ class Dialog {
     document.body.append(this.#element);
   }
 
-  /** The first step, with the fields as they were left. */
-  ask() {
-    fill(this.#body, this.#wishes);
+  /** Shows the first step, keeping the entered values. */
+  showForm() {
+    setChildren(this.#body, this.#paramsForm);
     if (!this.#element.open) this.#element.showModal();
-    this.#wishes.querySelector('input')?.focus();
+    this.#paramsForm.querySelector('input')?.focus();
   }
 
-  /** @param {Wish} wish */
-  async #count(wish) {
-    /** @type {Counted} */
-    const found = await (await this.#post('/count', wish)).json();
-    if (found.count === 0) return fill(this.#error, 'Nothing matches, so there is nothing to erase.');
-    const order = make('button', { class: 'button failed', disabled: true }, 'Erase');
-    const typed = make('input', {
+  /** @param {EraseParams} params */
+  async #count(params) {
+    /** @type {ErasureEstimate} */
+    const estimate = await (await this.#post('/count', params)).json();
+    if (estimate.count === 0) return setChildren(this.#error, 'Nothing matches, so there is nothing to erase.');
+    const eraseSubmit = make('button', { class: 'button failed', disabled: true }, 'Erase');
+    const confirmation = make('input', {
       autocomplete: 'off',
       inputmode: 'numeric',
-      oninput: () => (order.disabled = typed.value.replace(/[\s,.]/g, '') !== String(found.count)),
+      oninput: () => (eraseSubmit.disabled = confirmation.value.replace(/[\s,.]/g, '') !== String(estimate.count)),
     });
     const form = this.#form(
-      () => this.#order({ ...wish, count: String(found.count), list: found.list }),
-      ...question(found, wish['key']),
-      labelled(`To confirm, type the number of ${found.what === 'traces' ? 'traces' : 'spans'}`, typed),
+      () => this.#submit({ ...params, count: String(estimate.count), list: estimate.list }),
+      ...confirmationSummary(estimate, params['key']),
+      labeledField(`To confirm, type the number of ${estimate.what === 'traces' ? 'traces' : 'spans'}`, confirmation),
       this.#buttons(
-        button('Back', () => this.ask()),
-        button('Export the spans first', () => void this.#attempt(() => this.#save(wish))),
-        order,
+        button('Back', () => this.showForm()),
+        button('Export the spans first', () => void this.#runExclusive(() => this.#exportSpans(params))),
+        eraseSubmit,
       ),
     );
-    fill(this.#body, form);
-    typed.focus();
+    setChildren(this.#body, form);
+    confirmation.focus();
   }
 
-  /** @param {Wish} wish */
-  async #save(wish) {
-    const href = URL.createObjectURL(await (await this.#post('/spans', wish)).blob());
+  /** @param {EraseParams} params */
+  async #exportSpans(params) {
+    const href = URL.createObjectURL(await (await this.#post('/spans', params)).blob());
     make('a', { href, download: 'spans.json' }).click();
     setTimeout(() => URL.revokeObjectURL(href), 10_000);
   }
 
-  /** @param {Wish} order */
-  async #order(order) {
-    // From here on it may be carried out, whatever becomes of the answer.
-    this.#hasOrdered = true;
+  /** @param {EraseParams} params */
+  async #submit(params) {
+    // From here on the server may execute the request, even if the response is lost.
+    this.#hasSubmitted = true;
     try {
-      void this.#follow(await (await this.#post('', order)).json());
+      void this.#pollProgress(await (await this.#post('', params)).json());
     } catch (error) {
       if (!(error instanceof ApiError) || error.status < 400 || error.status >= 500) {
-        throw new Error(`${sentence(said(error))} The erasure request may or may not have been accepted: count again`, { cause: error });
+        throw new Error(`${toSentence(errorMessage(error))} The erasure request may or may not have been accepted: count again`, {
+          cause: error,
+        });
       }
-      this.#hasOrdered = false;
-      if (error.status === 409) this.ask();
+      this.#hasSubmitted = false;
+      if (error.status === 409) this.showForm();
       throw error;
     }
   }
 
   /** @param {Erasure} erasure */
-  async #follow(erasure) {
+  async #pollProgress(erasure) {
     const status = make('div', { class: 'steps', role: 'status' });
     const close = button('Close', () => this.#element.close());
-    fill(this.#body, make('div', { class: 'steps' }, status, make('p', { class: 'row ends' }, close)));
+    setChildren(this.#body, make('div', { class: 'steps' }, status, make('p', { class: 'row ends' }, close)));
     close.focus();
     for (let shown = ''; this.#element.open;) {
-      // Screen readers say it again each time that it is filled.
-      if (shown !== JSON.stringify(erasure)) fill(status, progress(erasure));
+      // Screen readers announce the status on every update, so skip updates without a change.
+      if (shown !== JSON.stringify(erasure)) setChildren(status, progressSummary(erasure));
       shown = JSON.stringify(erasure);
       if (erasure.state === 'done') return;
       await new Promise((done) => setTimeout(done, POLL_MS));
       try {
-        erasure = await (await call(`/${erasure.number}`)).json();
-        fill(this.#error);
+        erasure = await (await eraseRequest(`/${erasure.number}`)).json();
+        setChildren(this.#error);
       } catch (error) {
-        fill(this.#error, `${sentence(said(error))} Retrying.`);
+        setChildren(this.#error, `${toSentence(errorMessage(error))} Retrying.`);
       }
     }
   }
 
-  /** The page and the list of what was opened last still have what was erased. */
-  #closed() {
+  /** After an erasure, reloads the page and clears the recently opened list: both still hold erased data. */
+  #onClose() {
     this.#element.remove();
-    if (!this.#hasOrdered) return;
-    forget();
+    if (!this.#hasSubmitted) return;
+    clearRecent();
     location.reload();
   }
 
-  /** @param {string} path @param {Wish} form */
+  /** @param {string} path @param {EraseParams} form */
   #post(path, form) {
-    return call(path, { form, token: this.#token.value.trim() });
+    return eraseRequest(path, { form, token: this.#token.value.trim() });
   }
 
   /** @param {() => Promise<void>} submit @param {import('../shared/dom.js').Child[]} children */
   #form(submit, ...children) {
     const onsubmit = (/** @type {Event} */ event) => {
       event.preventDefault();
-      void this.#attempt(submit);
+      void this.#runExclusive(submit);
     };
     return make('form', { class: 'steps', onsubmit }, children);
   }
@@ -159,17 +161,17 @@ class Dialog {
     );
   }
 
-  /** One at a time: a second click orders nothing twice. @param {() => Promise<void>} work */
-  async #attempt(work) {
+  /** Runs one action at a time, so that a double click does not submit twice. @param {() => Promise<void>} work */
+  async #runExclusive(work) {
     if (this.#isBusy) return;
     this.#isBusy = true;
     this.#body.setAttribute('aria-busy', 'true');
-    fill(this.#error);
-    await work().catch((error) => fill(this.#error, sentence(said(error))));
+    setChildren(this.#error);
+    await work().catch((error) => setChildren(this.#error, toSentence(errorMessage(error))));
     this.#body.removeAttribute('aria-busy');
     this.#isBusy = false;
   }
 }
 
 /** @param {unknown} error */
-const said = (error) => (error instanceof Error ? error.message : String(error));
+const errorMessage = (error) => (error instanceof Error ? error.message : String(error));

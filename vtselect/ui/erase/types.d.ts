@@ -1,27 +1,27 @@
-import type { Range } from '../shared/time.js';
+import type { TimeRange } from '../shared/time.js';
 
-/** What a page shows, and so offers to erase. */
-export type Subject =
+/** The data that a page shows and offers to erase. */
+export type EraseTarget =
   | { trace: string }
   | {
       /** LogsQL */
       filter: string;
-      /** Where the page counts some spans only: what it calls them, and their filter */
+      /** Name and filter of the span type, if the page counts only some spans */
       among: { name: string; filter: string } | null;
-      range: Range;
+      range: TimeRange;
     };
 
-/** The parameters of a count, which its order repeats. */
-export type Wish = Record<string, string>;
+/** Parameters of a count request. The erasure request repeats them. */
+export type EraseParams = Record<string, string>;
 
 export interface Snapshot {
   node: string;
   name: string;
 }
 
-interface Numbers {
+interface ErasureCounts {
   what: 'traces' | 'spans' | 'attribute';
-  /** Traces where whole ones are erased, otherwise spans */
+  /** Number of traces if whole traces are erased, otherwise of spans */
   count: number;
   traces: number;
   spans: number;
@@ -30,16 +30,16 @@ interface Numbers {
   snapshots: Snapshot[];
 }
 
-export interface Counted extends Numbers {
+export interface ErasureEstimate extends ErasureCounts {
   examples: string[];
-  /** A hash of what was found */
+  /** Hash of the matches */
   list: string;
   away: string[];
-  /** Its address, if some of the days are there */
+  /** URL of the bucket, if some partitions are in object storage */
   bucket?: string;
 }
 
-export interface Erasure extends Numbers {
+export interface Erasure extends ErasureCounts {
   number: number;
   state: 'erasing' | 'done';
   key: string | null;

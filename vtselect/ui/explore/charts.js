@@ -1,185 +1,197 @@
-// The two charts of Explore on one time axis: requests with their failures, and durations. Dragging over the first sets the
-// time, over the second it selects; a click lists the traces of a cell.
+// Explore's two charts on a shared time axis: requests with failures, and a duration heatmap. Dragging on the first sets the time range,
+// dragging on the second selects an area, and a click lists the traces of a cell.
 
-import { change } from '../shared/address.js';
-import { timeTicks, top } from '../shared/chart.js';
-import { fill, icon, make, svg } from '../shared/dom.js';
-import { count, counted, duration } from '../shared/format.js';
-import { between, clock, fromMs, iso, minute, toMs } from '../shared/time.js';
-import { PER_DECADE, bucketFrom } from './course.js';
-import { percent, point } from './pointer.js';
-import { KINDS, slowFrom, writeSelection } from './question.js';
+import { setParams } from '../shared/address.js';
+import { timeTicks, axisMax } from '../shared/chart.js';
+import { setChildren, icon, make, svg } from '../shared/dom.js';
+import { count, pluralize, duration } from '../shared/format.js';
+import { formatRange, formatClock, fromMs, toIso, formatMinute, toMs } from '../shared/time.js';
+import { PER_DECADE, bucketStart } from './series.js';
+import { percent, attachPointer } from './pointer.js';
+import { SPAN_TYPES, slowThreshold, writeSelection } from './query.js';
 
-/** @typedef {import('./course.js').Course} Course */
-/** @typedef {import('./question.js').Question} Question */
-/** @typedef {import('./question.js').Selection} Selection */
-/** @typedef {{ asked: Question, course: Course, from: number, length: number, low: number, high: number, size: number }} View Times in milliseconds, durations in buckets */
-/** @typedef {{ upper: HTMLElement, lower: HTMLElement, tools: HTMLElement }} Beside Marks on both charts, and what stands between them */
+/** @typedef {import('./series.js').TimeSeries} TimeSeries */
+/** @typedef {import('./query.js').ExploreQuery} ExploreQuery */
+/** @typedef {import('./query.js').Selection} Selection */
+/**
+ * @typedef {{ query: ExploreQuery, series: TimeSeries, from: number, length: number, low: number, high: number, size: number }} ChartView
+ *   Times in milliseconds, durations as bucket indexes
+ */
+/**
+ * @typedef {{ upper: HTMLElement, lower: HTMLElement, tools: HTMLElement }} ChartOverlays Marker overlays for both charts, and the
+ *   toolbar between them
+ */
 
 const SHADES = 9;
 
-/** @param {Question} asked @param {Course} course @returns {View} */
-const viewOf = (asked, course) => ({
-  asked,
-  course,
-  from: toMs(asked.range.from),
-  length: toMs(asked.range.to) - toMs(asked.range.from),
-  low: course.low,
-  high: course.high,
-  size: course.size,
+/** @param {ExploreQuery} query @param {TimeSeries} series @returns {ChartView} */
+const createView = (query, series) => ({
+  query,
+  series,
+  from: toMs(query.range.from),
+  length: toMs(query.range.to) - toMs(query.range.from),
+  low: series.low,
+  high: series.high,
+  size: series.size,
 });
 
-/** The upper chart alone, until the durations are there. @param {HTMLElement} body @param {Question} asked @param {Course} found */
-export function drawRequests(body, asked, found) {
-  fill(body, requests(viewOf(asked, found)));
+/**
+ * Draws only the upper chart, while the durations are loading.
+ * @param {HTMLElement} body
+ * @param {ExploreQuery} query
+ * @param {TimeSeries} series
+ */
+export function drawRequests(body, query, series) {
+  setChildren(body, requestChart(createView(query, series)));
 }
 
-/** @param {HTMLElement} body @param {Question} asked @param {Course} found @param {Beside} beside */
-export function drawCharts(body, asked, found, { upper, lower, tools }) {
-  const view = viewOf(asked, found);
-  const [numbers, durations] = [requests(view), heat(view)];
-  numbers.append(upper);
+/** @param {HTMLElement} body @param {ExploreQuery} query @param {TimeSeries} series @param {ChartOverlays} beside */
+export function drawCharts(body, query, series, { upper, lower, tools }) {
+  const view = createView(query, series);
+  const [requestsElement, durations] = [requestChart(view), heatmap(view)];
+  requestsElement.append(upper);
   durations.append(lower);
-  fill(body, numbers, tools, durations);
-  if (asked.select?.kind === 'slowest') {
-    slowFrom(asked).then(
-      (least) => fill(durations.cells, cells(view, { kind: 'area', from: asked.range.from, to: asked.range.to, least, most: Infinity })),
+  setChildren(body, requestsElement, tools, durations);
+  if (query.select?.kind === 'slowest') {
+    slowThreshold(query).then(
+      (min) =>
+        setChildren(durations.cells, cells(view, { kind: 'area', from: query.range.from, to: query.range.to, least: min, most: Infinity })),
       () => {},
     );
   }
 }
 
-/** Where a moment lies on the time axis, from 0 to 1. @param {View} view @param {number} at */
-const x = (view, at) => (at - view.from) / view.length;
-/** Where a duration lies, from 0 at the top to 1. @param {View} view @param {number} nanos */
+/** Position of a time on the x axis, from 0 to 1. @param {ChartView} view @param {number} time */
+const x = (view, time) => (time - view.from) / view.length;
+/** Position of a duration on the y axis, from 0 at the top to 1. @param {ChartView} view @param {number} nanos */
 const y = (view, nanos) => 1 - Math.min(1, Math.max(0, (Math.log10(Math.max(nanos, 1)) * PER_DECADE - view.low) / (view.high - view.low)));
 
-/** @param {View} view */
-function requests(view) {
-  const { steps, step } = view.course;
-  const most = top(Math.max(...steps.map((one) => one.all), 1));
-  /** @param {(one: import('./course.js').Step) => [number, number]} part */
-  const bars = (part) =>
+/** @param {ChartView} view */
+function requestChart(view) {
+  const { steps, step } = view.series;
+  const max = axisMax(Math.max(...steps.map((step) => step.all), 1));
+  /** @param {(one: import('./series.js').SeriesStep) => [number, number]} bounds */
+  const bars = (bounds) =>
     steps
-      .map((one) => {
-        const [low, high] = part(one);
-        const [left, right] = [Math.max(0, x(view, one.at)), Math.min(1, x(view, one.at + step * 0.86))];
+      .map((item) => {
+        const [low, high] = bounds(item);
+        const [left, right] = [Math.max(0, x(view, item.at)), Math.min(1, x(view, item.at + step * 0.86))];
         return high > low && right > left
-          ? `M${left * 1000} ${(1 - high / most) * 1000}H${right * 1000}V${(1 - low / most) * 1000}H${left * 1000}z`
+          ? `M${left * 1000} ${(1 - high / max) * 1000}H${right * 1000}V${(1 - low / max) * 1000}H${left * 1000}z`
           : '';
       })
       .join('');
-  const what = KINDS[view.asked.of].name.toLowerCase();
-  const per =
+  const noun = SPAN_TYPES[view.query.of].name.toLowerCase();
+  const intervalLabel =
     step >= 60_000
       ? `per ${step / 60_000 === 1 ? 'min' : duration(step * 1e6).replace(/ 00 s$/, '')}`
       : `per ${duration(step * 1e6).replace(/\.0+ /, ' ')}`;
-  const total = steps.reduce((sum, one) => sum + one.all, 0);
+  const total = steps.reduce((sum, step) => sum + step.all, 0);
   const chart = make(
     'div',
-    { class: 'chart bars', role: 'img', 'aria-label': `${count(total)} ${what} over time, failures on top` },
-    rule(0),
-    rule(1),
+    { class: 'chart bars', role: 'img', 'aria-label': `${count(total)} ${noun} over time, failures on top` },
+    gridLine(0),
+    gridLine(1),
     svg(
       'svg',
       { viewBox: '0 0 1000 1000', preserveAspectRatio: 'none', 'aria-hidden': 'true' },
-      svg('path', { class: 'all', d: bars((one) => [0, one.all - one.failed]) }),
-      svg('path', { class: 'bad', d: bars((one) => [one.all - one.failed, one.all]) }),
+      svg('path', { class: 'all', d: bars((step) => [0, step.all - step.failed]) }),
+      svg('path', { class: 'bad', d: bars((step) => [step.all - step.failed, step.all]) }),
     ),
-    label(0, count(most)),
-    label(0.5, per),
-    label(1, '0'),
+    axisLabel(0, count(max)),
+    axisLabel(0.5, intervalLabel),
+    axisLabel(1, '0'),
   );
-  point(chart, {
-    tell: (at) => {
-      const one = stepAt(view, at.x);
-      return one
-        ? `${clockOf(view, one.at)}   ${counted(one.all, KINDS[view.asked.of].one)}${one.failed ? `, ${count(one.failed)} failed` : ''}`
+  attachPointer(chart, {
+    tooltip: (position) => {
+      const step = stepAt(view, position.x);
+      return step
+        ? `${formatStepTime(view, step.at)}   ${pluralize(step.all, SPAN_TYPES[view.query.of].one)}${step.failed ? `, ${count(step.failed)} failed` : ''}`
         : '';
     },
-    click: (at) => {
-      const one = stepAt(view, at.x);
-      if (one) choose({ kind: 'area', from: fromMs(one.at), to: fromMs(one.at + step), least: 0, most: Infinity }, 'traces');
+    click: (position) => {
+      const item = stepAt(view, position.x);
+      if (item) applySelection({ kind: 'area', from: fromMs(item.at), to: fromMs(item.at + step), least: 0, most: Infinity }, 'traces');
     },
-    drag: (from, to) => change({ range: null, select: null, from: iso(moments(view, from.x)), to: iso(moments(view, to.x)) }),
-    tall: false,
+    drag: (from, to) => setParams({ range: null, select: null, from: toIso(timeAt(view, from.x)), to: toIso(timeAt(view, to.x)) }),
+    selectsArea: false,
   });
   return chart;
 }
 
-/** @param {View} view */
-function heat(view) {
-  const drawn = svg(
+/** @param {ChartView} view */
+function heatmap(view) {
+  const cellLayer = svg(
     'svg',
     { viewBox: `0 0 1000 ${view.high - view.low}`, preserveAspectRatio: 'none', 'aria-hidden': 'true' },
-    cells(view, view.asked.select),
+    cells(view, view.query.select),
   );
   const decades = [];
-  for (let at = Math.ceil(view.low / PER_DECADE); at * PER_DECADE <= view.high; at++) decades.push(at);
-  const wide = window.innerWidth < 760 ? 4 : 9;
+  for (let decade = Math.ceil(view.low / PER_DECADE); decade * PER_DECADE <= view.high; decade++) decades.push(decade);
+  const tickCount = window.innerWidth < 760 ? 4 : 9;
   const chart = make(
     'div',
     { class: 'chart durations', role: 'img', 'aria-label': 'Duration heatmap: darker means more spans' },
-    decades.map((at) => rule(y(view, 10 ** at))),
-    drawn,
-    decades.map((at) => label(y(view, 10 ** at), duration(10 ** at).replace(/\.0+ /, ' '))),
-    timeTicks(view.asked.range, wide).map((tick) => make('span', { class: 'x', style: { left: percent(tick.at) } }, tick.text)),
-    frameOf(view),
+    decades.map((decade) => gridLine(y(view, 10 ** decade))),
+    cellLayer,
+    decades.map((decade) => axisLabel(y(view, 10 ** decade), duration(10 ** decade).replace(/\.0+ /, ' '))),
+    timeTicks(view.query.range, tickCount).map((tick) => make('span', { class: 'x', style: { left: percent(tick.at) } }, tick.text)),
+    selectionOutline(view),
   );
-  point(chart, {
-    tell: (at) => tellCell(view, at),
-    click: (at) => {
-      const one = stepAt(view, at.x);
-      const row = rowAt(view, at.y);
-      if (one)
-        choose(
+  attachPointer(chart, {
+    tooltip: (position) => cellTooltip(view, position),
+    click: (position) => {
+      const step = stepAt(view, position.x);
+      const row = rowAt(view, position.y);
+      if (step)
+        applySelection(
           {
             kind: 'area',
-            from: fromMs(one.at),
-            to: fromMs(one.at + view.course.step),
-            least: leastOf(view, row),
-            most: roundFrom(row + view.size),
+            from: fromMs(step.at),
+            to: fromMs(step.at + view.series.step),
+            least: rowLowerBound(view, row),
+            most: roundedBound(row + view.size),
           },
           'traces',
         );
     },
     drag: (from, to) =>
-      choose(
+      applySelection(
         {
           kind: 'area',
-          from: moments(view, from.x),
-          to: moments(view, to.x),
-          least: leastOf(view, rowAt(view, to.y)),
-          most: roundFrom(rowAt(view, from.y) + view.size),
+          from: timeAt(view, from.x),
+          to: timeAt(view, to.x),
+          least: rowLowerBound(view, rowAt(view, to.y)),
+          most: roundedBound(rowAt(view, from.y) + view.size),
         },
         'differs',
       ),
-    tall: true,
+    selectsArea: true,
   });
-  return Object.assign(chart, { cells: drawn });
+  return Object.assign(chart, { cells: cellLayer });
 }
 
-/** A duration as people would type it: the borders of rows have many digits. @param {number} bucket */
-const roundFrom = (bucket) => Number(bucketFrom(bucket).toPrecision(3));
+/** The lower bound of a bucket, rounded to three significant digits. @param {number} bucket */
+const roundedBound = (bucket) => Number(bucketStart(bucket).toPrecision(3));
 
-/** The lowest row has all that is shorter, too. @param {View} view @param {number} row */
-const leastOf = (view, row) => (row <= view.low ? 0 : roundFrom(row));
+/** Lower bound of a row. The lowest row also holds all shorter durations. @param {ChartView} view @param {number} row */
+const rowLowerBound = (view, row) => (row <= view.low ? 0 : roundedBound(row));
 
-/** @param {Selection} select @param {string} tab */
-const choose = (select, tab) => change({ select: writeSelection(select), tab, only: null });
+/** @param {Selection} selection @param {string} tab */
+const applySelection = (selection, tab) => setParams({ select: writeSelection(selection), tab, only: null });
 
-/** Cells of one shade are one path; those in the selection are blue. @param {View} view @param {Selection | null} select */
-function cells(view, select) {
-  const { steps, step } = view.course;
+/** Draws one path per shade. Selected cells are blue. @param {ChartView} view @param {Selection | null} selection */
+function cells(view, selection) {
+  const { steps, step } = view.series;
   const paths = new Map();
-  const rows = steps.map((one) => one.durations);
-  const most = Math.max(1, ...rows.flatMap((row) => [...row.values()]));
-  steps.forEach((one, at) => {
-    const [left, right] = [Math.max(0, x(view, one.at)) * 1000, Math.min(1, x(view, one.at + step)) * 1000];
-    for (const [row, hits] of rows[at] ?? []) {
-      // Few among many must still be seen.
-      const shade = Math.max(1, Math.round((Math.log1p(hits) / Math.log1p(most)) * SHADES));
-      const key = `k${shade}${isIn(select, one.at, step, bucketFrom(row), bucketFrom(row + view.size)) ? ' in' : ''}`;
+  const rows = steps.map((step) => step.durations);
+  const max = Math.max(1, ...rows.flatMap((row) => [...row.values()]));
+  steps.forEach((item, index) => {
+    const [left, right] = [Math.max(0, x(view, item.at)) * 1000, Math.min(1, x(view, item.at + step)) * 1000];
+    for (const [row, hits] of rows[index] ?? []) {
+      // A logarithmic scale keeps small counts visible next to large ones.
+      const shade = Math.max(1, Math.round((Math.log1p(hits) / Math.log1p(max)) * SHADES));
+      const key = `k${shade}${isSelected(selection, item.at, step, bucketStart(row), bucketStart(row + view.size)) ? ' in' : ''}`;
       const from = view.high - row - view.size;
       paths.set(key, `${paths.get(key) ?? ''}M${left.toFixed(2)} ${from}H${right.toFixed(2)}v${view.size}H${left.toFixed(2)}z`);
     }
@@ -187,23 +199,23 @@ function cells(view, select) {
   return [...paths].map(([key, d]) => svg('path', { class: key, d }));
 }
 
-/** @param {Selection | null} select @param {number} at @param {number} step @param {number} least @param {number} most */
-function isIn(select, at, step, least, most) {
-  if (select?.kind !== 'area') return false;
-  // Its middle counts, as the borders of a selection are rounded.
-  const middle = fromMs(at + step / 2);
-  const lasts = Math.sqrt(least * most);
-  return middle >= select.from && middle < select.to && lasts >= select.least && lasts < select.most;
+/** @param {Selection | null} selection @param {number} time @param {number} step @param {number} min @param {number} max */
+function isSelected(selection, time, step, min, max) {
+  if (selection?.kind !== 'area') return false;
+  // Test the center of the cell, because selection bounds are rounded.
+  const middle = fromMs(time + step / 2);
+  const centerDuration = Math.sqrt(min * max);
+  return middle >= selection.from && middle < selection.to && centerDuration >= selection.least && centerDuration < selection.most;
 }
 
-/** The border of what is selected, with its numbers. @param {View} view */
-function frameOf(view) {
-  const { select } = view.asked;
+/** The outline of the selection, with a label of its bounds. @param {ChartView} view */
+function selectionOutline(view) {
+  const { select } = view.query;
   if (select?.kind !== 'area') return null;
   const [left, right] = [Math.max(0, x(view, toMs(select.from))), Math.min(1, x(view, toMs(select.to)))];
   if (right <= left) return null;
   const [high, low] = [select.most === Infinity ? 0 : y(view, select.most), select.least ? y(view, select.least) : 1];
-  const lasting =
+  const durationRange =
     select.least || select.most < Infinity
       ? `, ${duration(select.least)} – ${select.most < Infinity ? duration(select.most) : 'longest'}`
       : '';
@@ -215,32 +227,32 @@ function frameOf(view) {
     },
     make(
       'button',
-      { type: 'button', 'aria-label': 'Clear the selection', onclick: () => change({ select: null, only: null }) },
-      `${between(select).replace(/ \S+$/, '')}${lasting}`,
+      { type: 'button', 'aria-label': 'Clear the selection', onclick: () => setParams({ select: null, only: null }) },
+      `${formatRange(select).replace(/ \S+$/, '')}${durationRange}`,
       icon('close'),
     ),
   );
 }
 
-/** @param {View} view @param {{ x: number, y: number }} at */
-function tellCell(view, at) {
-  const one = stepAt(view, at.x);
-  if (!one) return '';
-  const row = rowAt(view, at.y);
-  const hits = one.durations.get(row) ?? 0;
-  return `${clockOf(view, one.at)}   ${duration(leastOf(view, row))} – ${duration(bucketFrom(row + view.size))}   ${counted(hits, KINDS[view.asked.of].one)}`;
+/** @param {ChartView} view @param {{ x: number, y: number }} position */
+function cellTooltip(view, position) {
+  const step = stepAt(view, position.x);
+  if (!step) return '';
+  const row = rowAt(view, position.y);
+  const hits = step.durations.get(row) ?? 0;
+  return `${formatStepTime(view, step.at)}   ${duration(rowLowerBound(view, row))} – ${duration(bucketStart(row + view.size))}   ${pluralize(hits, SPAN_TYPES[view.query.of].one)}`;
 }
 
-/** @param {View} view @param {number} part */
-const stepAt = (view, part) => view.course.steps.findLast((one) => one.at <= view.from + part * view.length);
-/** @param {View} view @param {number} part */
-const rowAt = (view, part) => Math.floor((view.low + (1 - part) * (view.high - view.low) - 1e-6) / view.size) * view.size;
-/** @param {View} view @param {number} part */
-const moments = (view, part) => fromMs(view.from + part * view.length);
-/** @param {View} view @param {number} at */
-const clockOf = (view, at) => (view.course.step < 60_000 ? clock : minute)(fromMs(at));
+/** @param {ChartView} view @param {number} fraction */
+const stepAt = (view, fraction) => view.series.steps.findLast((step) => step.at <= view.from + fraction * view.length);
+/** @param {ChartView} view @param {number} fraction */
+const rowAt = (view, fraction) => Math.floor((view.low + (1 - fraction) * (view.high - view.low) - 1e-6) / view.size) * view.size;
+/** @param {ChartView} view @param {number} fraction */
+const timeAt = (view, fraction) => fromMs(view.from + fraction * view.length);
+/** @param {ChartView} view @param {number} time */
+const formatStepTime = (view, time) => (view.series.step < 60_000 ? formatClock : formatMinute)(fromMs(time));
 
-/** @param {number} at */
-const rule = (at) => make('span', { class: 'rule', style: { top: percent(at) } });
-/** @param {number} at @param {string} text */
-const label = (at, text) => make('span', { class: 'y', style: { top: percent(at) } }, text);
+/** @param {number} fraction */
+const gridLine = (fraction) => make('span', { class: 'rule', style: { top: percent(fraction) } });
+/** @param {number} fraction @param {string} text */
+const axisLabel = (fraction, text) => make('span', { class: 'y', style: { top: percent(fraction) } }, text);

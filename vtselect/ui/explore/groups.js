@@ -1,86 +1,86 @@
-// The tab Groups: rate, failures and durations by any one or two fields. A query with pipes of its own shows its result here.
+// The Groups tab: rate, failures and durations by one or two fields. It also shows the result of a query with pipes.
 
-import { rows } from '../shared/api.js';
-import { change, get, listed, several } from '../shared/address.js';
-import { course as drawCourse, durationCourse, timeStep } from '../shared/chart.js';
-import { place } from '../shared/colour.js';
-import { OF_STEPS, coursesOf, keyOf } from '../shared/courses.js';
-import { fill, icon, make } from '../shared/dom.js';
-import { count, counted, duration, rate, share, writeDuration } from '../shared/format.js';
+import { queryRows } from '../shared/api.js';
+import { setParams, getParam, encodeList, decodeList } from '../shared/address.js';
+import { countSparkline, durationSparkline, timeStep } from '../shared/chart.js';
+import { colorIndex } from '../shared/color.js';
+import { SERIES_STATS, seriesByGroup, groupKey } from '../shared/series.js';
+import { setChildren, icon, make } from '../shared/dom.js';
+import { count, pluralize, duration, rate, formatPercent, serializeDuration } from '../shared/format.js';
 import { SERVICE, quote } from '../shared/logsql.js';
 import { button } from '../shared/notice.js';
-import { Part } from '../shared/part.js';
-import { walkRows } from '../shared/rows.js';
-import { copy } from '../shared/say.js';
-import { seconds, times, toMs } from '../shared/time.js';
+import { AsyncPanel } from '../shared/panel.js';
+import { bindRowKeys } from '../shared/rows.js';
+import { copyText } from '../shared/toast.js';
+import { rangeSeconds, rangeParams, toMs } from '../shared/time.js';
 import { addCondition } from '../filter/bar.js';
 import { fieldPicker } from '../filter/field_picker.js';
-import { label, shownValue } from '../filter/fields.js';
-import { copyQuery } from '../shared/copy_query.js';
-import { numeric, table } from '../shared/table.js';
-import { nothing } from './nothing.js';
-import { narrowed } from './question.js';
+import { fieldLabel, formatValue } from '../filter/fields.js';
+import { copyQueryButton } from '../shared/copy_query.js';
+import { numericColumns, table } from '../shared/table.js';
+import { emptyState } from './empty_state.js';
+import { listFilter } from './query.js';
 
-/** @typedef {import('./question.js').Question} Question */
+/** @typedef {import('./query.js').ExploreQuery} ExploreQuery */
 /** @typedef {Record<string, string>} Row */
-/** @typedef {import('../shared/courses.js').Step} Step */
+/** @typedef {import('../shared/series.js').SeriesStep} SeriesStep */
 
-const MOST = 200;
-const STEPS = 30;
+const MAX_GROUPS = 200;
+const SPARKLINE_STEPS = 30;
 
-/** @param {HTMLElement} root @param {AbortSignal} signal @returns {(asked: Question) => void} */
+/** @param {HTMLElement} root @param {AbortSignal} signal @returns {(query: ExploreQuery) => void} */
 export function tab(root, signal) {
-  const part = new Part(root, signal);
-  walkRows(part.element, 'tr:not([hidden]) > .acts > :first-child', signal);
-  return (asked) => {
-    if (asked.pipes)
-      void part.show(
-        (stop) => piped(asked, stop),
-        (found, body) => drawRows(body, asked, found, signal),
+  const panel = new AsyncPanel(root, signal);
+  bindRowKeys(panel.element, 'tr:not([hidden]) > .acts > :first-child', signal);
+  return (query) => {
+    if (query.pipes)
+      void panel.show(
+        (requestSignal) => fetchPipedRows(query, requestSignal),
+        (found, body) => drawRows(body, query, found, signal),
       );
     else
-      void part.show(
-        (stop) => grouped(asked, stop),
-        (found, body) => drawGroups(body, asked, found, signal),
+      void panel.show(
+        (requestSignal) => fetchGroups(query, requestSignal),
+        (found, body) => drawGroups(body, query, found, signal),
       );
   };
 }
 
-const fieldsBy = () => several(get('by') || `${SERVICE},name`).slice(0, 2);
+const groupByFields = () => decodeList(getParam('by') || `${SERVICE},name`).slice(0, 2);
 
-/** @param {Question} asked */
-async function groupQuery(asked) {
-  const by = fieldsBy().map(quote).join(', ');
-  return `${await narrowed(asked)} | stats by (${by}) ${OF_STEPS} | sort by (total desc) limit ${MOST}`;
+/** @param {ExploreQuery} query */
+async function groupQuery(query) {
+  const by = groupByFields().map(quote).join(', ');
+  return `${await listFilter(query)} | stats by (${by}) ${SERIES_STATS} | sort by (total desc) limit ${MAX_GROUPS}`;
 }
 
-/** @param {Question} asked @param {AbortSignal} signal */
-async function grouped(asked, signal) {
-  const step = timeStep(toMs(asked.range.to) - toMs(asked.range.from), STEPS);
-  const fields = fieldsBy();
-  const steps = `${await narrowed(asked)} | stats by (_time:${writeDuration(step * 1e6)}, ${fields.map(quote).join(', ')}) ${OF_STEPS} | limit 20000`;
-  const [groups, courses] = await Promise.all([
-    rows(await groupQuery(asked), times(asked.range), { signal }),
-    rows(steps, times(asked.range), { signal }),
+/** @param {ExploreQuery} query @param {AbortSignal} signal */
+async function fetchGroups(query, signal) {
+  const step = timeStep(toMs(query.range.to) - toMs(query.range.from), SPARKLINE_STEPS);
+  const fields = groupByFields();
+  const seriesQuery = `${await listFilter(query)} | stats by (_time:${serializeDuration(step * 1e6)}, ${fields.map(quote).join(', ')}) ${SERIES_STATS} | limit 20000`;
+  const [groups, seriesRows] = await Promise.all([
+    queryRows(await groupQuery(query), rangeParams(query.range), { signal }),
+    queryRows(seriesQuery, rangeParams(query.range), { signal }),
   ]);
-  return { groups: groups.rows, courses: coursesOf(courses.rows, fields, step, asked.range), partial: groups.partial };
+  return { groups: groups.rows, courses: seriesByGroup(seriesRows.rows, fields, step, query.range), partial: groups.partial };
 }
 
-/** @param {HTMLElement} body @param {Question} asked @param {{ groups: Row[], courses: Map<string, Step[]>, partial: boolean }} found @param {AbortSignal} signal */
-function drawGroups(body, asked, { groups, courses, partial }, signal) {
-  const fields = fieldsBy();
-  const within = () => ({ query: asked.filter, range: asked.range });
-  const pickers = fields.map((field, at) =>
-    fieldPicker(make('button', { type: 'button', class: 'quiet' }, make('b', {}, label(field)), icon('down')), within, (other) =>
-      change({ by: listed(fields.with(at, other)) }),
+/** @param {HTMLElement} body @param {ExploreQuery} query @param {{ groups: Row[], courses: Map<string, SeriesStep[]>, partial: boolean }} found @param {AbortSignal} signal */
+function drawGroups(body, query, { groups, courses, partial }, signal) {
+  const fields = groupByFields();
+  const scope = () => ({ query: query.filter, range: query.range });
+  const pickers = fields.map((field, index) =>
+    fieldPicker(make('button', { type: 'button', class: 'quiet' }, make('b', {}, fieldLabel(field)), icon('down')), scope, (other) =>
+      setParams({ by: encodeList(fields.with(index, other)) }),
     ),
   );
-  const second =
+  const secondFieldControl =
     fields.length < 2
-      ? fieldPicker(make('button', { type: 'button', class: 'quiet act' }, icon('plus'), 'and by'), within, (other) =>
-          change({ by: listed([...fields, other]) }),
+      ? fieldPicker(make('button', { type: 'button', class: 'quiet act' }, icon('plus'), 'and by'), scope, (other) =>
+          setParams({ by: encodeList([...fields, other]) }),
         )
-      : button('Remove second field', () => change({ by: listed(fields.slice(0, 1)) }), 'quiet act');
+      : button('Remove second field', () => setParams({ by: encodeList(fields.slice(0, 1)) }), 'quiet act');
   const head = make(
     'div',
     { class: 'tab-line' },
@@ -88,13 +88,13 @@ function drawGroups(body, asked, { groups, courses, partial }, signal) {
     pickers[0],
     pickers[1] && make('span', { class: 'second' }, 'and'),
     pickers[1],
-    second,
-    groups.length === MOST && make('span', { class: 'second' }, `top ${MOST}`),
+    secondFieldControl,
+    groups.length === MAX_GROUPS && make('span', { class: 'second' }, `top ${MAX_GROUPS}`),
     make('span', { class: 'push' }),
-    copyQuery(async () => ({ query: await groupQuery(asked), asked })),
+    copyQueryButton(async () => ({ query: await groupQuery(query), scope: query })),
   );
-  if (groups.length === 0) return fill(body, head, nothing(asked, signal, partial));
-  return fill(
+  if (groups.length === 0) return setChildren(body, head, emptyState(query, signal, partial));
+  return setChildren(
     body,
     head,
     make(
@@ -103,22 +103,22 @@ function drawGroups(body, asked, { groups, courses, partial }, signal) {
       table(
         'groups',
         [
-          ...fields.map(label),
-          ...numeric('Count', 'Per second', 'Failed', 'p50', 'p95'),
+          ...fields.map(fieldLabel),
+          ...numericColumns('Count', 'Per second', 'Failed', 'p50', 'p95'),
           ['Count over time', 'course-cell'],
           ['Durations', 'course-cell'],
           '',
         ],
-        groups.map((row) => groupRow(row, fields, asked, courses.get(keyOf(row, fields)) ?? [])),
+        groups.map((row) => groupRow(row, fields, query, courses.get(groupKey(row, fields)) ?? [])),
       ),
     ),
   );
 }
 
-/** @param {Row} row @param {string[]} fields @param {Question} asked @param {Step[]} steps */
-function groupRow(row, fields, asked, steps) {
+/** @param {Row} row @param {string[]} fields @param {ExploreQuery} query @param {SeriesStep[]} steps */
+function groupRow(row, fields, query, steps) {
   const [total, failed] = [Number(row.total), Number(row.failed)];
-  const keep = () => {
+  const includeInFilter = () => {
     for (const field of fields) addCondition({ field, comparison: row[field] ? '=' : 'exists', value: row[field] ?? '', not: !row[field] });
   };
   return make(
@@ -128,40 +128,46 @@ function groupRow(row, fields, asked, steps) {
       make(
         'td',
         { class: 'cut' },
-        field === SERVICE && make('span', { class: `mark s${place(row[field] ?? '')}` }),
-        shownValue(field, row[field] ?? ''),
+        field === SERVICE && make('span', { class: `mark s${colorIndex(row[field] ?? '')}` }),
+        formatValue(field, row[field] ?? ''),
       ),
     ),
     make('td', { class: 'n' }, count(total)),
-    make('td', { class: 'n' }, rate(total / seconds(asked.range))),
-    make('td', { class: `n ${failed ? 'failed' : 'second'}` }, share(failed / total)),
+    make('td', { class: 'n' }, rate(total / rangeSeconds(query.range))),
+    make('td', { class: `n ${failed ? 'failed' : 'second'}` }, formatPercent(failed / total)),
     make('td', { class: 'n' }, duration(row.p50 ?? '')),
     make('td', { class: 'n' }, duration(row.p95 ?? '')),
-    make('td', { class: 'course-cell' }, drawCourse(steps, `${count(total)} over time`)),
-    make('td', { class: 'course-cell' }, durationCourse(steps)),
-    make('td', { class: 'acts' }, button('Include', keep, 'over')),
+    make('td', { class: 'course-cell' }, countSparkline(steps, `${count(total)} over time`)),
+    make('td', { class: 'course-cell' }, durationSparkline(steps)),
+    make('td', { class: 'acts' }, button('Include', includeInFilter, 'over')),
   );
 }
 
-/** @param {Question} asked @param {AbortSignal} signal */
-async function piped(asked, signal) {
-  return rows(`${asked.filter} | ${asked.pipes}`, { ...times(asked.range), limit: 1000 }, { signal });
+/** @param {ExploreQuery} query @param {AbortSignal} signal */
+async function fetchPipedRows(query, signal) {
+  return queryRows(`${query.filter} | ${query.pipes}`, { ...rangeParams(query.range), limit: 1000 }, { signal });
 }
 
-/** What a query with pipes gives, as it is. @param {HTMLElement} body @param {Question} asked @param {{ rows: Row[], partial: boolean }} result @param {AbortSignal} signal */
-function drawRows(body, asked, { rows: found, partial }, signal) {
-  if (found.length === 0) return fill(body, nothing(asked, signal, partial));
+/**
+ * Shows the raw result of a query with pipes.
+ * @param {HTMLElement} body
+ * @param {ExploreQuery} query
+ * @param {{ rows: Row[], partial: boolean }} result
+ * @param {AbortSignal} signal
+ */
+function drawRows(body, query, { rows: found, partial }, signal) {
+  if (found.length === 0) return setChildren(body, emptyState(query, signal, partial));
   const columns = [...new Set(found.flatMap((row) => Object.keys(row)))];
   const json = found.map((row) => JSON.stringify(row)).join('\n');
   const head = make(
     'div',
     { class: 'tab-line' },
-    make('span', { class: 'second' }, `${counted(found.length, 'row')} returned${found.length === 1000 ? '; there may be more' : ''}`),
-    button('Copy as JSON', () => void copy(json, 'the rows'), 'quiet act'),
+    make('span', { class: 'second' }, `${pluralize(found.length, 'row')} returned${found.length === 1000 ? '; there may be more' : ''}`),
+    button('Copy as JSON', () => void copyText(json, 'the rows'), 'quiet act'),
     make('span', { class: 'push' }),
-    copyQuery(async () => ({ query: `${asked.filter} | ${asked.pipes}`, asked })),
+    copyQueryButton(async () => ({ query: `${query.filter} | ${query.pipes}`, scope: query })),
   );
-  return fill(
+  return setChildren(
     body,
     head,
     make(
@@ -169,7 +175,7 @@ function drawRows(body, asked, { rows: found, partial }, signal) {
       { class: 'scroll' },
       table(
         null,
-        columns.map(label),
+        columns.map(fieldLabel),
         found.map((row) =>
           make(
             'tr',

@@ -1,298 +1,308 @@
-// Explore: which requests there were, how many failed, how long they took, and what the odd ones have in common.
+// The Explore page: request counts, failures and durations, and what the outliers have in common.
 
-import { ApiError, json } from '../shared/api.js';
-import { change, get, watch } from '../shared/address.js';
-import { fill, icon, make } from '../shared/dom.js';
-import { bind } from '../shared/keys.js';
-import { button, notLoaded } from '../shared/notice.js';
-import { choice, popup } from '../shared/popup.js';
-import { Part } from '../shared/part.js';
-import { changed } from '../shared/settings.js';
-import { renew } from '../shared/time.js';
+import { ApiError, fetchJson } from '../shared/api.js';
+import { setParams, getParam, onUrlChange } from '../shared/address.js';
+import { setChildren, icon, make } from '../shared/dom.js';
+import { bindKeys } from '../shared/keys.js';
+import { button, loadFailedNotice } from '../shared/notice.js';
+import { popupItem, popup } from '../shared/popup.js';
+import { AsyncPanel } from '../shared/panel.js';
+import { settingsEvents } from '../shared/settings.js';
+import { refreshNow } from '../shared/time.js';
 import { filterBar } from '../filter/bar.js';
-import { proposalIn } from '../filter/meant.js';
+import { splitSuggestion } from '../filter/corrections.js';
 import { queryBox } from '../filter/query_box.js';
 import { drawCharts, drawRequests } from './charts.js';
-import { copyQuery } from '../shared/copy_query.js';
-import { counts, course, courseQuery } from './course.js';
-import { erasing } from './erasing.js';
-import { facts, factsLine, selectLine } from './facts.js';
-import { Noticed } from './noticed.js';
-import { KINDS, question } from './question.js';
-import { runsFinder } from './runs.js';
-import { wordWithField } from './words.js';
+import { copyQueryButton } from '../shared/copy_query.js';
+import { fetchCounts, fetchDurations, seriesQuery } from './series.js';
+import { eraseControl } from './erase_control.js';
+import { fetchSummary, summaryLine, selectLine } from './summary.js';
+import { AnomalyPanel } from './anomaly_panel.js';
+import { SPAN_TYPES, currentQuery } from './query.js';
+import { createRunDetector } from './runs.js';
+import { wordSuggestions } from './word_suggestions.js';
 
-/** @typedef {import('../shared/types.js').Page} Page */
-/** @typedef {import('./question.js').Question} Question */
-/** @typedef {{ tab: (root: HTMLElement, signal: AbortSignal) => (asked: Question) => void }} TabModule */
+/** @typedef {import('../shared/types.js').PageContext} PageContext */
+/** @typedef {import('./query.js').ExploreQuery} ExploreQuery */
+/** @typedef {{ tab: (root: HTMLElement, signal: AbortSignal) => (query: ExploreQuery) => void }} TabModule */
 
 const TABS = /** @type {Record<string, { name: string, load: () => Promise<TabModule> }>} */ ({
   traces: { name: 'Traces', load: () => import('./traces.js') },
-  differs: { name: 'Differences', load: () => import('./differs.js') },
+  differs: { name: 'Differences', load: () => import('./differences.js') },
   errors: { name: 'Errors', load: () => import('./errors.js') },
-  time: { name: 'Time breakdown', load: () => import('./time_goes.js') },
+  time: { name: 'Time breakdown', load: () => import('./time_breakdown.js') },
   groups: { name: 'Groups', load: () => import('./groups.js') },
 });
 
-/** @param {HTMLElement} root @param {Page} page */
+/** @param {HTMLElement} root @param {PageContext} page */
 export function open(root, { signal }) {
   const top = make('div', { class: 'line filter-line' });
-  const numbers = new Part(make('div', { class: 'facts-numbers' }), signal);
+  const summaryPanel = new AsyncPanel(make('div', { class: 'facts-numbers' }), signal);
   const select = make('div', { class: 'facts-select small' });
-  const charts = new Part(make('div', { class: 'charts' }), signal);
-  const noticed = new Noticed(signal);
-  const beside = { ...noticed.marks, tools: chartTools() };
+  const charts = new AsyncPanel(make('div', { class: 'charts' }), signal);
+  const anomalies = new AnomalyPanel(signal);
+  const overlays = { ...anomalies.marks, tools: chartTools() };
   const tabs = make('nav', { class: 'line tabs explore-tabs', 'aria-label': 'Views' });
   const view = make('section', { class: 'view' });
-  const refused = make('pre', { class: 'refused mono', role: 'alert' });
-  fill(
+  const errorBox = make('pre', { class: 'refused mono', role: 'alert' });
+  setChildren(
     root,
     top,
-    refused,
-    make('div', { class: 'line facts' }, numbers.element, select),
-    noticed.cards.element,
+    errorBox,
+    make('div', { class: 'line facts' }, summaryPanel.element, select),
+    anomalies.cards.element,
     charts.element,
     tabs,
     view,
   );
-  drawTop(top, signal);
-  const showTab = tabShower(view, signal);
-  const findRuns = runsFinder(signal);
-  /** @type {Record<string, string>} What each part shows now: it asks anew only where that changes */
-  const shown = {};
-  /** @param {string} part @param {unknown[]} what @param {() => void} show */
-  const ifChanged = (part, what, show) => {
-    const key = keyOf(what);
-    if (shown[part] === key) return;
-    shown[part] = key;
+  drawFilterLine(top, signal);
+  const showTab = createTabSwitcher(view, signal);
+  const findRuns = createRunDetector(signal);
+  /** @type {Record<string, string>} Key of the content of each part. A part reloads only when its key changes */
+  const shownKeys = {};
+  /** @param {string} part @param {unknown[]} dependencies @param {() => void} show */
+  const ifChanged = (part, dependencies, show) => {
+    const key = keyOf(dependencies);
+    if (shownKeys[part] === key) return;
+    shownKeys[part] = key;
     show();
   };
-  /** What stands out is asked for last: the numbers are wanted first. @type {Promise<unknown>} */
-  let known = Promise.resolve();
+  /** Resolves once the summary is loaded. Anomalies are requested after it. @type {Promise<unknown>} */
+  let summaryLoaded = Promise.resolve();
   const draw = () => {
-    const asked = question();
-    document.title = titleOf(asked);
-    const base = [asked.filter, asked.range];
+    const query = currentQuery();
+    document.title = titleOf(query);
+    const base = [query.filter, query.range];
     ifChanged(
       'facts',
       base,
       () =>
-        void (known = numbers.show(
-          (stop) => checked(asked, stop, refused),
+        void (summaryLoaded = summaryPanel.show(
+          (requestSignal) => fetchSummaryOrExplain(query, requestSignal, errorBox),
           (found, body) => {
-            fill(body, factsLine(asked, found));
-            // Empty charts would only stand in front of the reason.
+            setChildren(body, summaryLine(query, found));
+            // Hide the empty charts, which would push the explanation down.
             charts.element.hidden = select.hidden = found.total === 0;
-            findRuns(asked, found.total);
+            findRuns(query, found.total);
           },
         )),
     );
-    ifChanged('select', [base, asked.select], () => fill(select, selectLine(asked)));
-    drawCourse(charts, asked, ifChanged, base, beside);
-    ifChanged('noticed', [asked.range, asked.typed], () => noticed.show(asked, known));
+    ifChanged('select', [base, query.select], () => setChildren(select, selectLine(query)));
+    loadCharts(charts, query, ifChanged, base, overlays);
+    ifChanged('noticed', [query.range, query.typed], () => anomalies.show(query, summaryLoaded));
     ifChanged('tabs', [location.search], () => drawTabs(tabs));
     ifChanged(
       'tab',
-      [base, asked.pipes, asked.select, asked.only, ...['tab', 'sort', 'columns', 'by', 'kind'].map(get)],
-      () => void showTab(asked),
+      [base, query.pipes, query.select, query.only, ...['tab', 'sort', 'columns', 'by', 'kind'].map(getParam)],
+      () => void showTab(query),
     );
   };
   draw();
-  watch(draw, signal);
-  // A narrow window has room for fewer times below the charts.
-  const redraw = () => last && charts.body.hasChildNodes() && drawCharts(charts.body, question(), last.found, beside);
+  onUrlChange(draw, signal);
+  // A narrow window fits fewer time labels.
+  const redraw = () => cachedSeries && charts.body.hasChildNodes() && drawCharts(charts.body, currentQuery(), cachedSeries.found, overlays);
   matchMedia('(max-width: 760px)').addEventListener('change', redraw, { signal });
-  bind(
+  bindKeys(
     'Explore',
-    [{ keys: 'Escape', does: 'Clear the selection', run: () => get('select') && change({ select: null, only: null }) }],
+    [{ keys: 'Escape', description: 'Clear the selection', run: () => getParam('select') && setParams({ select: null, only: null }) }],
     signal,
   );
-  changed.addEventListener(
+  settingsEvents.addEventListener(
     'change',
     () => {
-      // Times are written anew.
-      for (const part of Object.keys(shown)) delete shown[part];
+      // Redraw everything, because the time format may have changed.
+      for (const part of Object.keys(shownKeys)) delete shownKeys[part];
       draw();
     },
     { signal },
   );
 }
 
-/** A text that is another one where any of these is. JSON has neither large whole numbers nor an infinite one. @param {unknown[]} what */
-const keyOf = (what) =>
-  JSON.stringify(what, (_, value) => {
+/** A cache key for the values. JSON supports neither BigInt nor Infinity. @param {unknown[]} dependencies */
+const keyOf = (dependencies) =>
+  JSON.stringify(dependencies, (_, value) => {
     if (typeof value === 'bigint') return String(value);
     return value === Infinity ? 'any' : value;
   });
 
 /**
- * The numbers. A query that the server does not understand is told once, below the query, and hides all that would fail by it.
- * @param {Question} asked @param {AbortSignal} signal @param {HTMLElement} refused
+ * Fetches the summary. A syntax error is shown once, below the query, and hides the parts that would fail with it.
+ * @param {ExploreQuery} query
+ * @param {AbortSignal} signal
+ * @param {HTMLElement} errorBox
  */
-async function checked(asked, signal, refused) {
+async function fetchSummaryOrExplain(query, signal, errorBox) {
   try {
-    const found = await facts(asked, signal);
-    fill(refused);
+    const found = await fetchSummary(query, signal);
+    setChildren(errorBox);
     return found;
   } catch (error) {
-    // Asked alone, the place of the error is that in the text as typed.
+    // Send the user's query alone, so that the error position refers to the text as typed.
     if (error instanceof ApiError && error.status === 400) {
-      const own = await json('logsql/query_time_range', { query: get('q') }, { signal, post: true }).then(
+      const queryError = await fetchJson('logsql/query_time_range', { query: getParam('q') }, { signal, post: true }).then(
         () => error,
         (other) => other,
       );
       signal.throwIfAborted();
-      const { said, meant } = proposalIn(own.message);
-      fill(refused, said);
-      // The error may be that of the page's longer query, which is not what the user has to ask for.
-      if (meant && own !== error)
-        refused.append(
+      const { said, meant } = splitSuggestion(queryError.message);
+      setChildren(errorBox, said);
+      // Offer a correction only for the user's own query, not for the longer one that the page built.
+      if (meant && queryError !== error)
+        errorBox.append(
           '\n',
-          button(`Search for ${meant}`, () => change({ q: meant })),
+          button(`Search for ${meant}`, () => setParams({ q: meant })),
         );
-      else void withField(asked, signal, refused);
+      else void suggestWordFields(query, signal, errorBox);
     }
     throw error;
   }
 }
 
-/** A word without a field, with the fields that have it. @param {Question} asked @param {AbortSignal} signal @param {HTMLElement} refused */
-async function withField(asked, signal, refused) {
-  const typed = get('q');
-  const ways = await wordWithField(asked, signal);
-  if (ways.length && get('q') === typed && !signal.aborted) refused.append('\n', ...ways);
+/**
+ * For a bare word, suggests the fields that contain it.
+ * @param {ExploreQuery} query
+ * @param {AbortSignal} signal
+ * @param {HTMLElement} errorBox
+ */
+async function suggestWordFields(query, signal, errorBox) {
+  const typed = getParam('q');
+  const alternatives = await wordSuggestions(query, signal);
+  if (alternatives.length && getParam('q') === typed && !signal.aborted) errorBox.append('\n', ...alternatives);
 }
 
-/** @param {Question} asked */
-function titleOf(asked) {
-  return asked.typed === '*' ? 'Explore' : `${asked.typed.replace(/("?)[\w:]*service\.name\1:=/, '').slice(0, 60)} · Explore`;
+/** @param {ExploreQuery} query */
+function titleOf(query) {
+  return query.typed === '*' ? 'Explore' : `${query.typed.replace(/("?)[\w:]*service\.name\1:=/, '').slice(0, 60)} · Explore`;
 }
 
-/** @type {{ key: string, found: import('./course.js').Course } | null} */
-let last = null;
+/** @type {{ key: string, found: import('./series.js').TimeSeries } | null} */
+let cachedSeries = null;
 
-/** The numbers of the charts, to read and to take along. */
+/** Buttons that show the chart data as a table and copy its query. */
 function chartTools() {
   const showNumbers = async () => {
-    const { showTable } = await import('./course_table.js');
-    if (last) showTable(question(), last.found);
+    const { showTable } = await import('./series_table.js');
+    if (cachedSeries) showTable(currentQuery(), cachedSeries.found);
   };
-  const query = async () => ({ query: courseQuery(question()), asked: question() });
-  return make('div', { class: 'chart-tools small' }, button('Table', showNumbers, 'quiet second'), copyQuery(query));
+  const getQuery = async () => ({ query: seriesQuery(currentQuery()), scope: currentQuery() });
+  return make('div', { class: 'chart-tools small' }, button('Table', showNumbers, 'quiet second'), copyQueryButton(getQuery));
 }
 
 /**
- * A selection is drawn on what is there; only another filter or time asks the server.
- * @param {Part} charts @param {Question} asked @param {(part: string, what: unknown[], show: () => void) => void} ifChanged @param {unknown[]} base
- * @param {import('./charts.js').Beside} beside
+ * A new selection is drawn on the cached data. Only a new filter or time range causes a request.
+ * @param {AsyncPanel} charts
+ * @param {ExploreQuery} query
+ * @param {(part: string, what: unknown[], show: () => void) => void} ifChanged
+ * @param {unknown[]} base
+ * @param {import('./charts.js').ChartOverlays} overlays
  */
-function drawCourse(charts, asked, ifChanged, base, beside) {
+function loadCharts(charts, query, ifChanged, base, overlays) {
   const key = keyOf(base);
-  ifChanged('charts', [base, asked.select], () => {
-    const known = last?.key === key && charts.body.hasChildNodes() ? last.found : null;
+  ifChanged('charts', [base, query.select], () => {
+    const cached = cachedSeries?.key === key && charts.body.hasChildNodes() ? cachedSeries.found : null;
     void charts.show(
-      async (stop) => {
-        // An answer as any other: it takes the place of one that is still on its way.
-        if (known) return known;
-        const counted = await counts(asked, stop);
+      async (requestSignal) => {
+        // Cached data takes the same path as a response, so that it cancels a pending request.
+        if (cached) return cached;
+        const counts = await fetchCounts(query, requestSignal);
         // The upper chart need not wait for the durations.
-        if (!stop.aborted && !charts.body.hasChildNodes()) {
-          drawRequests(charts.body, asked, counted);
+        if (!requestSignal.aborted && !charts.body.hasChildNodes()) {
+          drawRequests(charts.body, query, counts);
           charts.element.removeAttribute('aria-busy');
         }
-        return course(asked, stop, counted);
+        return fetchDurations(query, requestSignal, counts);
       },
       (found, body) => {
-        last = { key, found };
-        drawCharts(body, question(), found, beside);
+        cachedSeries = { key, found };
+        drawCharts(body, currentQuery(), found, overlays);
       },
     );
   });
 }
 
-/** The filter, as chips or as text, and what is counted. @param {HTMLElement} top @param {AbortSignal} signal */
-function drawTop(top, signal) {
-  const within = () => {
-    const asked = question();
-    return { query: asked.filter, range: asked.range };
+/** Draws the filter, as chips or as text, and the span type selector. @param {HTMLElement} top @param {AbortSignal} signal */
+function drawFilterLine(top, signal) {
+  const scope = () => {
+    const query = currentQuery();
+    return { query: query.filter, range: query.range };
   };
-  const chips = filterBar({ within, hint: 'Filter by a word, service, name or any field' }, signal);
-  const of = make('button', { type: 'button', class: 'quiet' });
+  const chips = filterBar({ within: scope, hint: 'Filter by a word, service, name or any field' }, signal);
+  const spanTypeButton = make('button', { type: 'button', class: 'quiet' });
   const asText = make('button', { type: 'button', class: 'quiet act', onclick: () => showText() }, 'Edit as query');
   popup(
-    of,
+    spanTypeButton,
     (close) =>
-      Object.entries(KINDS).map(([kind, { name }]) =>
-        choice(
+      Object.entries(SPAN_TYPES).map(([kind, { name }]) =>
+        popupItem(
           name,
           () => {
             close();
-            renew();
-            change({ of: kind });
+            refreshNow();
+            setParams({ of: kind });
           },
-          { on: question().of === kind },
+          { on: currentQuery().of === kind },
         ),
       ),
     'Span type',
   );
-  const erase = erasing(signal);
-  const showChips = () => fill(top, chips, of, asText, erase);
+  const erase = eraseControl(signal);
+  const showChips = () => setChildren(top, chips, spanTypeButton, asText, erase);
   const showText = () => {
-    const box = queryBox(within, showChips, signal);
-    fill(top, box, of, erase);
+    const box = queryBox(scope, showChips, signal);
+    setChildren(top, box, spanTypeButton, erase);
     box.querySelector('textarea')?.focus();
   };
-  const name = () => fill(of, KINDS[question().of].name, icon('down'));
-  name();
-  watch(name, signal);
+  const drawSpanType = () => setChildren(spanTypeButton, SPAN_TYPES[currentQuery().of].name, icon('down'));
+  drawSpanType();
+  onUrlChange(drawSpanType, signal);
   // Pipes cannot be shown as chips.
-  if (question().pipes) showText();
+  if (currentQuery().pipes) showText();
   else showChips();
 }
 
 /** @param {HTMLElement} tabs */
 function drawTabs(tabs) {
-  const now = tabNow();
-  fill(
+  const current = currentTab();
+  setChildren(
     tabs,
     Object.entries(TABS).map(([id, { name }]) => {
       const to = new URL(location.href);
       to.searchParams.set('tab', id);
-      return make('a', { href: to.href, 'aria-current': id === now ? 'page' : null }, name);
+      return make('a', { href: to.href, 'aria-current': id === current ? 'page' : null }, name);
     }),
   );
 }
 
-function tabNow() {
-  const named = get('tab');
-  if (named in TABS) return named;
-  return question().pipes ? 'groups' : 'traces';
+function currentTab() {
+  const param = getParam('tab');
+  if (param in TABS) return param;
+  return currentQuery().pipes ? 'groups' : 'traces';
 }
 
 /** @param {HTMLElement} view @param {AbortSignal} signal */
-function tabShower(view, signal) {
-  let open = '';
-  let life = new AbortController();
-  /** @type {(asked: Question) => void} */
+function createTabSwitcher(view, signal) {
+  let openTab = '';
+  let lifetime = new AbortController();
+  /** @type {(query: ExploreQuery) => void} */
   let show = () => {};
-  signal.addEventListener('abort', () => life.abort());
-  return async (/** @type {Question} */ asked) => {
-    const now = tabNow();
-    if (now !== open) {
-      open = now;
-      life.abort();
-      life = new AbortController();
-      const own = life.signal;
+  signal.addEventListener('abort', () => lifetime.abort());
+  return async (/** @type {ExploreQuery} */ query) => {
+    const current = currentTab();
+    if (current !== openTab) {
+      openTab = current;
+      lifetime.abort();
+      lifetime = new AbortController();
+      const tabSignal = lifetime.signal;
       show = () => {};
-      const module = await TABS[now]?.load().catch((error) => {
-        if (!own.aborted) fill(view, notLoaded('This view', error));
+      const module = await TABS[current]?.load().catch((error) => {
+        if (!tabSignal.aborted) setChildren(view, loadFailedNotice('This view', error));
         return undefined;
       });
-      if (!module || own.aborted) return;
+      if (!module || tabSignal.aborted) return;
       const root = make('div', {});
-      fill(view, root);
-      show = module.tab(root, own);
-      show(question());
-    } else show(asked);
+      setChildren(view, root);
+      show = module.tab(root, tabSignal);
+      show(currentQuery());
+    } else show(query);
   };
 }

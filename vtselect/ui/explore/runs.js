@@ -1,28 +1,29 @@
-// Runs of agents, jobs and scripts begin without a request. Unless somebody has chosen what is counted, Explore counts them too where it
-// would hide them: where there are spans of models or agents, and where the filter finds roots but no request.
+// Runs of agents, jobs and scripts do not start with a request. Unless the user chose a span type, Explore includes runs if they would
+// otherwise be hidden: when there are LLM spans, or when the filter matches root spans but no requests.
 
-import { change, get } from '../shared/address.js';
-import { rows } from '../shared/api.js';
-import { all } from '../shared/logsql.js';
-import { times } from '../shared/time.js';
-import { KINDS } from './question.js';
+import { setParams, getParam } from '../shared/address.js';
+import { queryRows } from '../shared/api.js';
+import { allOf } from '../shared/logsql.js';
+import { rangeParams } from '../shared/time.js';
+import { SPAN_TYPES } from './query.js';
 
-/** @param {AbortSignal} signal @returns {(asked: import('./question.js').Question, requests: number) => void} */
-export function runsFinder(signal) {
-  let asking = new AbortController();
-  return (asked, requests) => {
-    asking.abort();
-    asking = new AbortController();
-    if (get('of')) return;
-    const stop = AbortSignal.any([signal, asking.signal]);
-    const any = async (/** @type {string} */ filter) =>
-      (await rows(`${filter} | limit 1 | fields _time`, times(asked.range), { signal: stop })).rows.length > 0;
-    const find = async () => {
-      const hides =
-        (requests === 0 || (await any('genai:operation:*'))) && (await any(all(asked.typed, KINDS.roots.filter, '!kind:in(2,5)')));
-      if (hides && !stop.aborted && !get('of')) change({ of: 'runs' }, { replace: true });
+/** @param {AbortSignal} signal @returns {(query: import('./query.js').ExploreQuery, requests: number) => void} */
+export function createRunDetector(signal) {
+  let controller = new AbortController();
+  return (query, requests) => {
+    controller.abort();
+    controller = new AbortController();
+    if (getParam('of')) return;
+    const requestSignal = AbortSignal.any([signal, controller.signal]);
+    const hasMatch = async (/** @type {string} */ filter) =>
+      (await queryRows(`${filter} | limit 1 | fields _time`, rangeParams(query.range), { signal: requestSignal })).rows.length > 0;
+    const detect = async () => {
+      const hidesRuns =
+        (requests === 0 || (await hasMatch('genai:operation:*'))) &&
+        (await hasMatch(allOf(query.typed, SPAN_TYPES.roots.filter, '!kind:in(2,5)')));
+      if (hidesRuns && !requestSignal.aborted && !getParam('of')) setParams({ of: 'runs' }, { replace: true });
     };
-    // The page is good without it.
-    find().catch(() => {});
+    // The page works without this check.
+    detect().catch(() => {});
   };
 }

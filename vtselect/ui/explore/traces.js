@@ -1,176 +1,183 @@
-// The tab Traces: newest or slowest first, with the services of each and what matched.
+// The Traces tab: newest or slowest first, with the services and the matching span of each trace.
 
-import { json } from '../shared/api.js';
-import { change, get, link, listed, several } from '../shared/address.js';
-import { places } from '../shared/colour.js';
-import { beside, fill, icon, make } from '../shared/dom.js';
-import { count, counted, duration, isolated } from '../shared/format.js';
+import { fetchJson } from '../shared/api.js';
+import { setParams, getParam, pageUrl, encodeList, decodeList } from '../shared/address.js';
+import { colorIndexes } from '../shared/color.js';
+import { isolatedNames, setChildren, icon, make } from '../shared/dom.js';
+import { count, pluralize, duration, bidiIsolate } from '../shared/format.js';
 import { button } from '../shared/notice.js';
-import { Part } from '../shared/part.js';
-import { walkRows } from '../shared/rows.js';
-import { announce } from '../shared/say.js';
-import { times, when, zone } from '../shared/time.js';
+import { AsyncPanel } from '../shared/panel.js';
+import { bindRowKeys } from '../shared/rows.js';
+import { announce } from '../shared/toast.js';
+import { rangeParams, formatDateTime, formatZone } from '../shared/time.js';
 import { fieldPicker } from '../filter/field_picker.js';
-import { label, shownValue } from '../filter/fields.js';
-import { copyQuery } from '../shared/copy_query.js';
-import { titles } from '../shared/table.js';
-import { nothing } from './nothing.js';
-import { countTraces, describeTraceCount, narrowed } from './question.js';
+import { fieldLabel, formatValue } from '../filter/fields.js';
+import { copyQueryButton } from '../shared/copy_query.js';
+import { tableHead } from '../shared/table.js';
+import { emptyState } from './empty_state.js';
+import { countTraces, describeTraceCount, listFilter } from './query.js';
 
-/** @typedef {import('./question.js').Question} Question */
-/** @typedef {import('./types.js').ListedTrace} Listed */
-/** @typedef {{ traces: Listed[], more: boolean, next: string | null, partial: boolean }} Page */
+/** @typedef {import('./query.js').ExploreQuery} ExploreQuery */
+/** @typedef {import('./types.js').ListedTrace} ListedTrace */
+/** @typedef {{ traces: ListedTrace[], more: boolean, next: string | null, partial: boolean }} TracePage */
 
-const AT_ONCE = 50;
-/** A whole trace that takes so many times as long as the span that matched is said to. */
-const LONGER = 1.5;
+const PAGE_SIZE = 50;
+/** The duration of the whole trace is shown if it exceeds that of the matching span by this factor. */
+const LONG_TRACE_FACTOR = 1.5;
 
-/** What the span took that gave the trace its place: the server sorts by that. @param {Listed} one */
-const took = (one) => one.match?.duration ?? whole(one);
-/** @param {Listed} one */
-const whole = (one) => Number(BigInt(one.end) - BigInt(one.start));
+/** Duration of the matching span, which the server sorts by. @param {ListedTrace} trace */
+const matchDuration = (trace) => trace.match?.duration ?? traceDuration(trace);
+/** @param {ListedTrace} trace */
+const traceDuration = (trace) => Number(BigInt(trace.end) - BigInt(trace.start));
 
-/** @param {HTMLElement} root @param {AbortSignal} signal @returns {(asked: Question) => void} */
+/** @param {HTMLElement} root @param {AbortSignal} signal @returns {(query: ExploreQuery) => void} */
 export function tab(root, signal) {
   const head = make('div', { class: 'tab-line' });
-  const list = new Part(make('div', {}), signal);
-  fill(root, head, list.element);
-  walkRows(list.element, 'a.whole', signal);
-  return (asked) => {
-    const state = new List(head, asked, signal);
+  const list = new AsyncPanel(make('div', {}), signal);
+  setChildren(root, head, list.element);
+  bindRowKeys(list.element, 'a.whole', signal);
+  return (query) => {
+    const state = new TraceList(head, query, signal);
     void list.show(
-      (stop) => state.read(stop),
+      (requestSignal) => state.read(requestSignal),
       (page, body) => state.draw(page, body),
     );
   };
 }
 
-/** The order and columns that the address names. @param {Question} asked */
-function wanted(asked) {
-  const order = get('sort') || (asked.select?.kind === 'slowest' ? 'slowest' : 'newest');
-  return { order, columns: several(get('columns')) };
+/** The sort order and columns selected in the URL. @param {ExploreQuery} query */
+function listOptions(query) {
+  const order = getParam('sort') || (query.select?.kind === 'slowest' ? 'slowest' : 'newest');
+  return { order, columns: decodeList(getParam('columns')) };
 }
 
-class List {
-  /** @type {Set<string>} Traces to compare */
-  #ticked = new Set();
+class TraceList {
+  /** @type {Set<string>} Traces selected for comparison */
+  #checked = new Set();
   #shown = 0;
   #total = 0;
   #longest = 1;
 
-  /** @param {HTMLElement} head @param {Question} asked @param {AbortSignal} signal */
-  constructor(head, asked, signal) {
+  /** @param {HTMLElement} head @param {ExploreQuery} query @param {AbortSignal} signal */
+  constructor(head, query, signal) {
     this.head = head;
-    this.asked = asked;
+    this.query = query;
     this.signal = signal;
-    this.wanted = wanted(asked);
+    this.options = listOptions(query);
   }
 
-  /** @param {AbortSignal} signal @param {string | null} [before] @returns {Promise<Page>} */
+  /** @param {AbortSignal} signal @param {string | null} [before] @returns {Promise<TracePage>} */
   async read(signal, before = null) {
-    const query = await narrowed(this.asked);
-    const { value, partial } = await json(
+    const filter = await listFilter(this.query);
+    const { value, partial } = await fetchJson(
       'logsql/traces',
-      { query, ...times(this.asked.range), order: this.wanted.order, limit: AT_ONCE, before, column: this.wanted.columns },
+      {
+        query: filter,
+        ...rangeParams(this.query.range),
+        order: this.options.order,
+        limit: PAGE_SIZE,
+        before,
+        column: this.options.columns,
+      },
       { signal },
     );
-    if (!before) void this.#count(query, signal);
+    if (!before) void this.#count(filter, signal);
     return { ...value, partial };
   }
 
-  /** The number comes later: the list need not wait for it. @param {string} query @param {AbortSignal} signal */
-  async #count(query, signal) {
+  /** Fetches the total separately, so that the list need not wait for it. @param {string} filter @param {AbortSignal} signal */
+  async #count(filter, signal) {
     try {
-      this.#total = await countTraces(query, this.asked, signal);
+      this.#total = await countTraces(filter, this.query, signal);
       if (this.#shown) this.#drawHead();
     } catch {
-      // The list is good without it.
+      // The list works without the total.
     }
   }
 
-  /** @param {Page} page @param {HTMLElement} body */
+  /** @param {TracePage} page @param {HTMLElement} body */
   draw(page, body) {
     if (page.traces.length === 0) {
-      fill(this.head);
-      fill(body, nothing(this.asked, this.signal, page.partial));
+      setChildren(this.head);
+      setChildren(body, emptyState(this.query, this.signal, page.partial));
       return;
     }
-    const rest = make('div', { class: 'more' });
+    const footer = make('div', { class: 'more' });
     const table = make('tbody', {});
-    const style = { '--columns': this.wanted.columns.length };
-    fill(body, make('div', { class: 'scroll' }, make('table', { class: 'traces', style }, this.#titles(), table)), rest);
-    this.#append(page, table, rest);
+    const style = { '--columns': this.options.columns.length };
+    setChildren(body, make('div', { class: 'scroll' }, make('table', { class: 'traces', style }, this.#header(), table)), footer);
+    this.#append(page, table, footer);
     announce(`${this.#shown} traces`);
   }
 
-  /** @param {Page} page @param {HTMLElement} table @param {HTMLElement} rest */
-  #append(page, table, rest) {
-    const longest = Math.max(...page.traces.map(took), 1);
+  /** @param {TracePage} page @param {HTMLElement} table @param {HTMLElement} footer */
+  #append(page, table, footer) {
+    const longest = Math.max(...page.traces.map(matchDuration), 1);
     this.#longest = this.#shown ? Math.max(this.#longest, longest) : longest;
     this.#shown += page.traces.length;
-    // The server goes by the last span that matches; people read the starts.
-    const inOrder = (/** @type {Listed} */ a, /** @type {Listed} */ b) => Number(BigInt(b.start) - BigInt(a.start));
-    const traces = this.wanted.order === 'newest' ? page.traces.toSorted(inOrder) : page.traces;
-    table.append(...traces.map((one) => this.#row(one)));
+    // The server sorts by the last matching span, but the list shows trace start times.
+    const byStartDescending = (/** @type {ListedTrace} */ a, /** @type {ListedTrace} */ b) => Number(BigInt(b.start) - BigInt(a.start));
+    const traces = this.options.order === 'newest' ? page.traces.toSorted(byStartDescending) : page.traces;
+    table.append(...traces.map((trace) => this.#row(trace)));
     this.#drawHead();
     const more = button('More', async () => {
       more.disabled = true;
       try {
         const next = await this.read(this.signal, page.next);
-        // Another list may have taken the place of this one, and its line above.
-        if (table.isConnected) this.#append(next, table, rest);
+        // Another list may have replaced this one and its header.
+        if (table.isConnected) this.#append(next, table, footer);
       } catch (error) {
-        fill(rest, make('p', { class: 'note failed' }, String(error instanceof Error ? error.message : error)), more);
+        setChildren(footer, make('p', { class: 'note failed' }, String(error instanceof Error ? error.message : error)), more);
         more.disabled = false;
       }
     });
-    fill(rest, page.more && more);
+    setChildren(footer, page.more && more);
   }
 
   #drawHead() {
-    const [a, b] = [...this.#ticked];
-    fill(
+    const [a, b] = [...this.#checked];
+    setChildren(
       this.head,
       make(
         'span',
         { class: 'second' },
-        this.#total > this.#shown ? `${count(this.#shown)} of ${describeTraceCount(this.#total)}` : counted(this.#shown, 'trace'),
+        this.#total > this.#shown ? `${count(this.#shown)} of ${describeTraceCount(this.#total)}` : pluralize(this.#shown, 'trace'),
       ),
-      this.asked.only &&
+      this.query.only &&
         make(
           'button',
-          { type: 'button', class: 'quiet', onclick: () => change({ only: null }) },
-          make('span', { class: 'mono cut' }, this.asked.only),
+          { type: 'button', class: 'quiet', onclick: () => setParams({ only: null }) },
+          make('span', { class: 'mono cut' }, this.query.only),
           icon('close'),
         ),
-      this.asked.select && button('Include unselected traces', () => change({ select: null, only: null }), 'quiet act'),
+      this.query.select && button('Include unselected traces', () => setParams({ select: null, only: null }), 'quiet act'),
       b
-        ? make('a', { class: 'button', href: link('compare', { a, b }) }, 'Compare')
+        ? make('a', { class: 'button', href: pageUrl('compare', { a, b }) }, 'Compare')
         : a && make('span', { class: 'second' }, 'Select a second trace to compare'),
       make('span', { class: 'push' }),
-      copyQuery(async () => ({ query: await narrowed(this.asked), asked: this.asked })),
+      copyQueryButton(async () => ({ query: await listFilter(this.query), scope: this.query })),
     );
   }
 
-  #titles() {
-    const { order, columns } = this.wanted;
-    /** @param {string} kind @param {string} text @param {string} name */
-    const sorted = (kind, text, name) =>
+  #header() {
+    const { order, columns } = this.options;
+    /** @param {string} kind @param {string} text @param {string} className */
+    const sortableHeader = (kind, text, className) =>
       make(
         'th',
-        { class: name, 'aria-sort': order === kind ? 'descending' : null },
-        make('button', { type: 'button', onclick: () => change({ sort: kind }) }, text, order === kind && icon('down')),
+        { class: className, 'aria-sort': order === kind ? 'descending' : null },
+        make('button', { type: 'button', onclick: () => setParams({ sort: kind }) }, text, order === kind && icon('down')),
       );
     const add = fieldPicker(
       make('button', { type: 'button', class: 'act', 'aria-label': 'Add a column' }, icon('plus'), ' Column'),
-      () => ({ query: this.asked.filter, range: this.asked.range }),
-      (field) => change({ columns: listed([...new Set([...columns, field])]) }),
+      () => ({ query: this.query.filter, range: this.query.range }),
+      (field) => setParams({ columns: encodeList([...new Set([...columns, field])]) }),
     );
-    return titles([
+    return tableHead([
       make('th', { class: 'tick' }, make('span', { class: 'unseen' }, 'Compare')),
-      sorted('newest', `Start ${zone(this.asked.range.to)}`, 'start'),
+      sortableHeader('newest', `Start ${formatZone(this.query.range.to)}`, 'start'),
       ['Trace', 'what'],
-      sorted('slowest', 'Duration', 'n took'),
+      sortableHeader('slowest', 'Duration', 'n took'),
       ['', 'bar-cell'],
       ['Spans', 'n spans'],
       make('th', { class: 'n failed' }, make('span', { class: 'second' }, 'Failed')),
@@ -179,14 +186,14 @@ class List {
         make(
           'th',
           { class: 'column' },
-          label(field),
+          fieldLabel(field),
           ' ',
           make(
             'button',
             {
               type: 'button',
-              'aria-label': `Remove the column ${label(field)}`,
-              onclick: () => change({ columns: listed(columns.filter((one) => one !== field)) }),
+              'aria-label': `Remove the column ${fieldLabel(field)}`,
+              onclick: () => setParams({ columns: encodeList(columns.filter((column) => column !== field)) }),
             },
             icon('close'),
           ),
@@ -196,64 +203,70 @@ class List {
     ]);
   }
 
-  /** @param {Listed} one */
-  #row(one) {
-    const start = BigInt(one.start);
-    const lasted = took(one);
-    const colours = places(one.services.map((service) => service.name));
-    const mark = (/** @type {string} */ service) => make('span', { class: `mark s${colours.get(service) ?? 0}` });
-    const root = one.root ?? { service: one.match?.service ?? '', name: 'root span missing' };
-    const other = one.match && !(one.match.service === root.service && one.match.name === root.name) ? one.match : null;
-    const tick = make('input', { type: 'checkbox', 'aria-label': `Compare ${root.name}`, onchange: () => this.#tick(one.trace_id, tick) });
+  /** @param {ListedTrace} trace */
+  #row(trace) {
+    const start = BigInt(trace.start);
+    const elapsed = matchDuration(trace);
+    const colors = colorIndexes(trace.services.map((service) => service.name));
+    const mark = (/** @type {string} */ service) => make('span', { class: `mark s${colors.get(service) ?? 0}` });
+    const root = trace.root ?? { service: trace.match?.service ?? '', name: 'root span missing' };
+    const other = trace.match && !(trace.match.service === root.service && trace.match.name === root.name) ? trace.match : null;
+    const checkbox = make('input', {
+      type: 'checkbox',
+      'aria-label': `Compare ${root.name}`,
+      onchange: () => this.#onCheck(trace.trace_id, checkbox),
+    });
     return make(
       'tr',
       {},
-      make('td', { class: 'tick' }, tick),
-      make('td', { class: 'start second' }, when(start, 3)),
+      make('td', { class: 'tick' }, checkbox),
+      make('td', { class: 'start second' }, formatDateTime(start, 3)),
       make(
         'td',
         { class: 'what cut' },
         make(
           'a',
-          { class: 'whole', href: link(`trace/${one.trace_id}`, { span: one.match?.span_id, from: null }) },
+          { class: 'whole', href: pageUrl(`trace/${trace.trace_id}`, { span: trace.match?.span_id, from: null }) },
           mark(root.service),
           make('span', { class: 'second' }, root.service),
           ' ',
           make('b', {}, root.name),
-          other && make('span', { class: 'second' }, ' › ', beside(...(other.service === root.service ? [] : [other.service]), other.name)),
+          other &&
+            make('span', { class: 'second' }, ' › ', isolatedNames(...(other.service === root.service ? [] : [other.service]), other.name)),
         ),
-        whole(one) > LONGER * lasted && make('span', { class: 'second small' }, ` · whole trace ${duration(whole(one))}`),
+        traceDuration(trace) > LONG_TRACE_FACTOR * elapsed &&
+          make('span', { class: 'second small' }, ` · whole trace ${duration(traceDuration(trace))}`),
       ),
-      make('td', { class: 'n took' }, duration(lasted)),
-      make('td', { class: 'bar-cell' }, make('i', { class: 'length', style: { width: `${(lasted / this.#longest) * 100}%` } })),
-      make('td', { class: 'n second spans' }, count(one.spans)),
-      make('td', { class: 'n failed' }, one.failed > 0 && [icon('fail'), count(one.failed)]),
-      make('td', { class: 'services' }, strip(one, colours)),
-      this.wanted.columns.map((field) => make('td', { class: 'cut column' }, shownValue(field, one.match?.columns[field] ?? ''))),
+      make('td', { class: 'n took' }, duration(elapsed)),
+      make('td', { class: 'bar-cell' }, make('i', { class: 'length', style: { width: `${(elapsed / this.#longest) * 100}%` } })),
+      make('td', { class: 'n second spans' }, count(trace.spans)),
+      make('td', { class: 'n failed' }, trace.failed > 0 && [icon('fail'), count(trace.failed)]),
+      make('td', { class: 'services' }, serviceBar(trace, colors)),
+      this.options.columns.map((field) => make('td', { class: 'cut column' }, formatValue(field, trace.match?.columns[field] ?? ''))),
       make('td', {}),
     );
   }
 
-  /** @param {string} id @param {HTMLInputElement} tick */
-  #tick(id, tick) {
-    if (!tick.checked) this.#ticked.delete(id);
-    else if (this.#ticked.size < 2) this.#ticked.add(id);
-    else tick.checked = false;
+  /** @param {string} id @param {HTMLInputElement} checkbox */
+  #onCheck(id, checkbox) {
+    if (!checkbox.checked) this.#checked.delete(id);
+    else if (this.#checked.size < 2) this.#checked.add(id);
+    else checkbox.checked = false;
     this.#drawHead();
   }
 }
 
-/** Services as parts as wide as their number of spans. @param {Listed} one @param {Map<string, number>} colours */
-function strip(one, colours) {
-  const names = one.services.map(({ name, spans }) => `${isolated(name)} ${spans}`).join(', ');
+/** A bar with one segment per service, sized by span count. @param {ListedTrace} trace @param {Map<string, number>} colors */
+function serviceBar(trace, colors) {
+  const names = trace.services.map(({ name, spans }) => `${bidiIsolate(name)} ${spans}`).join(', ');
   return make(
     'span',
     { class: 'strip', title: names },
     make(
       'span',
       { class: 'parts', 'aria-hidden': 'true' },
-      one.services.map(({ name, spans }) => make('i', { class: `s${colours.get(name) ?? 0}`, style: { 'flex-grow': Math.sqrt(spans) } })),
+      trace.services.map(({ name, spans }) => make('i', { class: `s${colors.get(name) ?? 0}`, style: { 'flex-grow': Math.sqrt(spans) } })),
     ),
-    make('span', { class: 'second small' }, counted(one.services.length, 'service')),
+    make('span', { class: 'second small' }, pluralize(trace.services.length, 'service')),
   );
 }

@@ -1,6 +1,6 @@
-// Forms of the server's answers that Explore reads.
+// Server responses used by Explore.
 
-/** A trace of `/select/logsql/traces`. Times are nanoseconds since 1970 as texts. */
+/** A trace of `/select/logsql/traces`. Times are nanoseconds since 1970, as strings. */
 export interface ListedTrace {
   trace_id: string;
   start: string;
@@ -30,14 +30,14 @@ export interface Differences {
 
 export interface DifferingField {
   name: string;
-  /** How many values there are; `null` if too many to be counted. */
+  /** Number of distinct values; `null` if there are too many to count. */
   values: number | null;
-  /** No value is frequent: ids, say. */
+  /** True if no value is frequent, as with IDs. */
   spread: boolean;
   top: { value: string; selected: number; rest: number; difference: number }[];
 }
 
-/** Some of all. */
+/** A count and the total that it is part of. */
 export interface Share {
   hits: number;
   all: number;
@@ -56,7 +56,7 @@ export interface Example {
 }
 
 /** `/select/logsql/findings`. */
-export interface StandingOut {
+export interface FindingsResponse {
   findings: Finding[];
   more: number;
   from: string;
@@ -71,7 +71,7 @@ export interface Finding {
   within: { field: string; value: string } | null;
   since: string;
   until: string | null;
-  /** A share, nanoseconds or calls, by the symptom. */
+  /** A fraction, nanoseconds or a call count, depending on the symptom. */
   now: number;
   usual: number;
   border: number;
@@ -92,8 +92,8 @@ export interface TraceDifferences {
   values: { service: string; also: number; of: { field: string; value: string }; selected: Share; rest: Share }[];
 }
 
-/** `/select/logsql/time_goes`. Times are nanoseconds of a trace. */
-export interface TimeGoes {
+/** `/select/logsql/time_goes`. Times are nanoseconds per trace. */
+export interface TimeBreakdown {
   traces: number;
   too_large: number;
   usual_traces: number;
@@ -109,7 +109,7 @@ export interface PerTrace {
 }
 
 /** `/select/logsql/errors`. */
-export interface Errors {
+export interface ErrorsResponse {
   kinds: {
     operation: Operation;
     exception: string;

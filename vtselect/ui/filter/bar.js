@@ -1,117 +1,123 @@
-// The filter of a page as chips, and a field that suggests more of them. It lives in the address: `q`, and `off` for what is switched off.
+// The filter of a page as chips, with an input that suggests more. It is stored in the URL: `q`, and `off` for disabled filters.
 
-import { change, get, path, watch } from '../shared/address.js';
-import { fill, icon, make } from '../shared/dom.js';
-import { bind } from '../shared/keys.js';
-import { choice, popup } from '../shared/popup.js';
-import { renew } from '../shared/time.js';
-import { label } from './fields.js';
+import { setParams, getParam, pagePath, onUrlChange } from '../shared/address.js';
+import { setChildren, icon, make } from '../shared/dom.js';
+import { bindKeys } from '../shared/keys.js';
+import { popupItem, popup } from '../shared/popup.js';
+import { refreshNow } from '../shared/time.js';
+import { fieldLabel } from './fields.js';
 import { FilterField } from './field.js';
-import { join, parse, part, write } from './parse.js';
-import { spoken, wordsOf } from './spoken.js';
-import { wordSearch } from './word.js';
+import { joinTerms, parseFilter, parseTerm, formatCondition } from './parse.js';
+import { describeTerm, termLabels } from './describe.js';
+import { parseWordSearch } from './word.js';
 
-/** @typedef {import('./parse.js').Part} Part */
+/** @typedef {import('./parse.js').FilterTerm} FilterTerm */
 /** @typedef {import('./parse.js').Condition} Condition */
-/** @typedef {import('./suggest.js').Within} Within */
+/** @typedef {import('./suggest.js').SuggestionScope} SuggestionScope */
 
-/** The parts that hold, those that are switched off, and the pipes. */
-export function filter() {
-  const { parts, pipes } = parse(get('q'));
-  return { parts, off: parse(get('off')).parts, pipes };
-}
-
-/** @param {Part[]} parts @param {Part[]} [off] @param {import('../shared/address.js').Changes} [more] What changes with it */
-export function setFilter(parts, off = filter().off, more = {}) {
-  renew();
-  change({ q: join(parts, filter().pipes), off: join(off), ...more });
-}
-
-/** Adds a condition to the address' filter, unless it is there. @param {Condition} condition */
-export function addCondition(condition) {
-  const { parts } = filter();
-  const text = write(condition);
-  if (!parts.some((one) => one.text === text)) setFilter([...parts, part(text)]);
+/** The active terms, the disabled terms and the pipes. */
+export function currentFilter() {
+  const { parts, pipes } = parseFilter(getParam('q'));
+  return { parts, off: parseFilter(getParam('off')).parts, pipes };
 }
 
 /**
- * @param {{ within: () => Within, hint: string }} about `within`: what suggestions are for
+ * @param {FilterTerm[]} parts
+ * @param {FilterTerm[]} [off]
+ * @param {import('../shared/address.js').ParamChanges} [extraParams] Other URL parameters to change at the same time
+ */
+export function setFilter(parts, off = currentFilter().off, extraParams = {}) {
+  refreshNow();
+  setParams({ q: joinTerms(parts, currentFilter().pipes), off: joinTerms(off), ...extraParams });
+}
+
+/** Adds a condition to the filter in the URL, unless it is already there. @param {Condition} condition */
+export function addCondition(condition) {
+  const { parts } = currentFilter();
+  const text = formatCondition(condition);
+  if (!parts.some((term) => term.text === text)) setFilter([...parts, parseTerm(text)]);
+}
+
+/**
+ * @param {{ within: () => SuggestionScope, hint: string }} config `within`: the scope of suggestions
  * @param {AbortSignal} signal
  */
-export function filterBar(about, signal) {
+export function filterBar(config, signal) {
   const chips = make('div', { class: 'chips' });
   const field = new FilterField(
-    { ...about, typed: () => join(filter().parts) || '*' },
-    (added, before, isBeyondRequests) => {
-      const { parts, off } = filter();
-      const at = parts.findIndex((one) => one.text === before?.text);
-      // Explore counts requests, and would not show what was found.
-      const more = isBeyondRequests && path() === '' ? { of: 'spans' } : {};
-      setFilter(at < 0 ? [...parts, added] : parts.with(at, added), off, more);
+    { ...config, typed: () => joinTerms(currentFilter().parts) || '*' },
+    (added, replaced, matchesNonRequests) => {
+      const { parts, off } = currentFilter();
+      const index = parts.findIndex((term) => term.text === replaced?.text);
+      // Explore counts only requests by default, which would hide the match.
+      const extraParams = matchesNonRequests && pagePath() === '' ? { of: 'spans' } : {};
+      setFilter(index < 0 ? [...parts, added] : parts.with(index, added), off, extraParams);
     },
     () => {
-      const { parts } = filter();
+      const { parts } = currentFilter();
       if (parts.length) setFilter(parts.slice(0, -1));
     },
   );
   const draw = () => {
-    const { parts, off } = filter();
-    fill(
+    const { parts, off } = currentFilter();
+    setChildren(
       chips,
-      parts.map((one, at) =>
-        chip(one, {
-          replace: (other) => setFilter(other ? parts.with(at, other) : parts.toSpliced(at, 1)),
-          turnOff: () => setFilter(parts.toSpliced(at, 1), [...off, one]),
-          edit: () => field.edit(one),
+      parts.map((term, index) =>
+        chip(term, {
+          replace: (other) => setFilter(other ? parts.with(index, other) : parts.toSpliced(index, 1)),
+          turnOff: () => setFilter(parts.toSpliced(index, 1), [...off, term]),
+          edit: () => field.edit(term),
         }),
       ),
-      off.map((one, at) =>
-        offChip(
-          one,
-          () => setFilter([...parts, one], off.toSpliced(at, 1)),
-          () => setFilter(parts, off.toSpliced(at, 1)),
+      off.map((term, index) =>
+        disabledChip(
+          term,
+          () => setFilter([...parts, term], off.toSpliced(index, 1)),
+          () => setFilter(parts, off.toSpliced(index, 1)),
         ),
       ),
     );
   };
   draw();
-  watch(draw, signal);
-  bind('Filter', [{ keys: '/', does: 'Add a filter', run: () => field.input.focus() }], signal);
+  onUrlChange(draw, signal);
+  bindKeys('Filter', [{ keys: '/', description: 'Add a filter', run: () => field.input.focus() }], signal);
   return make('div', { class: 'filter' }, chips, field.element);
 }
 
-/** @param {Part} one */
-function said(one) {
-  const words = wordsOf(one);
-  if (!words) return [make('span', { class: 'mono cut' }, one.text)];
+/** @param {FilterTerm} term */
+function chipLabel(term) {
+  const words = termLabels(term);
+  if (!words) return [make('span', { class: 'mono cut' }, term.text)];
   return [make('span', { class: 'second' }, words.name), words.sign, words.value && make('b', { class: 'cut' }, words.value)];
 }
 
 /**
- * @param {Part} one
- * @param {{ replace: (other: Part | null) => void, turnOff: () => void, edit: () => void }} acts
+ * @param {FilterTerm} term
+ * @param {{ replace: (other: FilterTerm | null) => void, turnOff: () => void, edit: () => void }} actions
  */
-function chip(one, acts) {
-  const { condition } = one;
-  const search = wordSearch(one.text);
-  const turned = condition ? write({ ...condition, not: !condition.not }) : search && (search.not ? one.text.slice(1) : `!${one.text}`);
-  const text = make('button', { type: 'button', title: one.text }, said(one));
+function chip(term, actions) {
+  const { condition } = term;
+  const search = parseWordSearch(term.text);
+  const negated = condition
+    ? formatCondition({ ...condition, not: !condition.not })
+    : search && (search.not ? term.text.slice(1) : `!${term.text}`);
+  const text = make('button', { type: 'button', title: term.text }, chipLabel(term));
   popup(
     text,
     (close) => [
-      search && make('p', { class: 'popup-title searched' }, `In ${search.fields.map(label).join(', ')}`),
-      turned &&
-        choice((condition ?? search)?.not ? 'Include matches' : 'Exclude matches', () => {
+      search && make('p', { class: 'popup-title searched' }, `In ${search.fields.map(fieldLabel).join(', ')}`),
+      negated &&
+        popupItem((condition ?? search)?.not ? 'Include matches' : 'Exclude matches', () => {
           close();
-          acts.replace(part(turned));
+          actions.replace(parseTerm(negated));
         }),
-      choice('Edit', () => {
+      popupItem('Edit', () => {
         close();
-        acts.edit();
+        actions.edit();
       }),
-      choice('Disable', () => {
+      popupItem('Disable', () => {
         close();
-        acts.turnOff();
+        actions.turnOff();
       }),
     ],
     'Edit this filter',
@@ -122,18 +128,18 @@ function chip(one, acts) {
     text,
     make(
       'button',
-      { type: 'button', class: 'second', 'aria-label': `Remove ${spoken(one)}`, onclick: () => acts.replace(null) },
+      { type: 'button', class: 'second', 'aria-label': `Remove ${describeTerm(term)}`, onclick: () => actions.replace(null) },
       icon('close'),
     ),
   );
 }
 
-/** @param {Part} one @param {() => void} turnOn @param {() => void} remove */
-function offChip(one, turnOn, remove) {
+/** @param {FilterTerm} term @param {() => void} turnOn @param {() => void} remove */
+function disabledChip(term, turnOn, remove) {
   return make(
     'span',
     { class: 'chip off' },
-    make('button', { type: 'button', title: 'Enable', onclick: turnOn }, said(one), make('span', { class: 'unseen' }, 'is disabled')),
-    make('button', { type: 'button', class: 'second', 'aria-label': `Remove ${spoken(one)}`, onclick: remove }, icon('close')),
+    make('button', { type: 'button', title: 'Enable', onclick: turnOn }, chipLabel(term), make('span', { class: 'unseen' }, 'is disabled')),
+    make('button', { type: 'button', class: 'second', 'aria-label': `Remove ${describeTerm(term)}`, onclick: remove }, icon('close')),
   );
 }

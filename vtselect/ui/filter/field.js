@@ -1,66 +1,74 @@
-// The field that makes chips: first a field of spans or a value of the usual ones, then how it compares, then the value. Or a word, in
-// whatever field it is.
+// The input that creates chips. The user picks a field or a common value, then an operator, then a value, or types a word to search for in
+// all fields.
 
-import { go, link } from '../shared/address.js';
+import { navigate, pageUrl } from '../shared/address.js';
 import { icon, make } from '../shared/dom.js';
 import { count } from '../shared/format.js';
 import { SERVICE } from '../shared/logsql.js';
-import { Options } from '../shared/options.js';
-import { say } from '../shared/say.js';
-import { idsIn } from '../frame/ids.js';
-import { isCoded, label, level, shownValue } from './fields.js';
-import { corrected, fieldMeant } from './meant.js';
-import { part, write } from './parse.js';
-import { fields, values } from './suggest.js';
-import { compared, conditionOf, queryOf } from './typed.js';
-import { WORDED, anyHasWord, hasWord, wordOf, wordSearch } from './word.js';
-import { placesOf } from './word_places.js';
+import { OptionList } from '../shared/options.js';
+import { showToast } from '../shared/toast.js';
+import { extractIds } from '../frame/ids.js';
+import { isEnumField, fieldLabel, attributeLevel, formatValue } from './fields.js';
+import { correctQuery, resolveField } from './corrections.js';
+import { parseTerm, formatCondition } from './parse.js';
+import { fetchFields, fetchValues } from './suggest.js';
+import { matchComparison, buildCondition, parseLabeledTerm } from './input.js';
+import { DEFAULT_TEXT_FIELDS, anyContainsWord, containsWord, wordFromRegExp, parseWordSearch } from './word.js';
+import { findWordFields } from './word_fields.js';
 
-/** @typedef {import('./parse.js').Part} Part */
+/** @typedef {import('./parse.js').FilterTerm} FilterTerm */
 /** @typedef {import('./parse.js').Condition} Condition */
-/** @typedef {{ added: Part, isBeyondRequests?: boolean }} Read `isBeyondRequests`: it was found in spans that are no requests */
-/** @typedef {{ field: string } | { condition: Condition } | Read | { word: string } | { href: string }} Pick A field wants a value; a word has to be found; a trace opens */
-/** @typedef {import('../shared/options.js').Option<Pick>} PickOption */
+/**
+ * @typedef {{ added: FilterTerm, matchesNonRequests?: boolean }} ParsedInput `matchesNonRequests`: true if it matches spans that are not
+ *   requests
+ */
+/**
+ * @typedef {{ field: string } | { condition: Condition } | ParsedInput | { word: string } | { href: string }} Suggestion
+ *   A field still needs a value, a word needs a search, and a link opens a trace
+ */
+/** @typedef {import('../shared/options.js').Option<Suggestion>} SuggestionOption */
 
-/** Milliseconds without a key until the server is asked. */
-const PAUSE = 120;
-/** Fewer letters are everywhere, and not worth reading all fields while somebody types. */
-const SHORTEST_WORD = 3;
+/** Milliseconds after the last keystroke until suggestions are requested. */
+const DEBOUNCE_MS = 120;
+/** Shorter words match almost everywhere, and are not worth a scan of all fields while the user types. */
+const MIN_WORD_LENGTH = 3;
 
-/** It has a colon behind the field. */
-const LOGSQL = /^[!-]?(("[^"]+"|[\w.]+):\S|[({])/;
+/** LogsQL is recognized by the colon after the field. */
+const LOGSQL_PATTERN = /^[!-]?(("[^"]+"|[\w.]+):\S|[({])/;
 
 export class FilterField {
-  #turn = 0;
-  /** The field that was chosen: several can have the same label. */
+  #requestId = 0;
+  /** The chosen field. Several fields can have the same label. */
   #chosen = '';
-  /** @type {Part | null} The chip that is being changed */
-  #changed = null;
-  /** Ends the search for the word that was typed before. */
+  /** @type {FilterTerm | null} The chip being edited */
+  #editing = null;
+  /** Cancels the search for the previous word. */
   #searching = new AbortController();
 
   /**
-   * @param {{ within: () => import('./suggest.js').Within, typed: () => string, hint: string }} about `typed`: the filter, of any kind of span
-   * @param {(added: Part, before: Part | null, isBeyondRequests: boolean) => void} add Takes the place of the chip `before`
+   * @param {{ within: () => import('./suggest.js').SuggestionScope, typed: () => string, hint: string }} config
+   *   `typed`: the filter, without the span type
+   * @param {(added: FilterTerm, before: FilterTerm | null, isBeyondRequests: boolean) => void} add
+   *   Replaces the chip `before`, if there is one
    * @param {() => void} removeLast
    */
-  constructor(about, add, removeLast) {
-    this.about = about;
+  constructor(config, add, removeLast) {
+    this.config = config;
     this.add = add;
-    this.input = make('input', { 'aria-label': about.hint, placeholder: about.hint });
-    this.options = /** @type {Options<Pick>} */ (new Options(this.input, (pick) => this.#pick(pick), 'Suggestions'));
+    this.input = make('input', { 'aria-label': config.hint, placeholder: config.hint });
+    this.options = /** @type {OptionList<Suggestion>} */ (new OptionList(this.input, (pick) => this.#pick(pick), 'Suggestions'));
     this.options.list.classList.add('below');
     this.element = make('label', { class: 'field' }, icon('plus'), this.input, make('span', { class: 'key' }, '/'), this.options.list);
     this.input.addEventListener('input', () => {
-      // What is typed into the empty field is a new chip.
-      if (!this.input.value) this.#changed = null;
+      // Clearing the input ends editing: the next input creates a new chip.
+      if (!this.input.value) this.#editing = null;
       this.options.unselect();
       void this.#suggest();
     });
     this.input.addEventListener('focus', () => void this.#suggest());
     this.input.addEventListener('blur', () => this.#close());
     this.input.addEventListener('keydown', (event) => {
-      if (event.key === 'Escape' && this.#changed) this.#clear();
+      if (event.key === 'Escape' && this.#editing) this.#clear();
       if (event.defaultPrevented) return;
       if (event.key === 'Enter' && this.input.value.trim()) this.#enter();
       else if (event.key === 'Backspace' && !this.input.value) removeLast();
@@ -68,19 +76,19 @@ export class FilterField {
     });
   }
 
-  /** Puts a chip back into the field. It stays until another one takes its place. @param {Part} one */
-  edit(one) {
-    const { condition } = one;
-    const sign = condition && signOf(condition);
+  /** Loads a chip into the input for editing. The chip stays until it is replaced. @param {FilterTerm} term */
+  edit(term) {
+    const { condition } = term;
+    const operator = condition && operatorOf(condition);
     this.#chosen = condition?.field ?? '';
-    const word = wordSearch(one.text)?.word ?? (condition?.comparison === '~' ? wordOf(condition.value) : '');
-    this.input.value = word || (sign ? `${label(condition.field)} ${sign} ` : one.text);
-    this.#changed = one;
+    const word = parseWordSearch(term.text)?.word ?? (condition?.comparison === '~' ? wordFromRegExp(condition.value) : '');
+    this.input.value = word || (operator ? `${fieldLabel(condition.field)} ${operator} ` : term.text);
+    this.#editing = term;
     this.input.focus();
   }
 
   #clear() {
-    this.#changed = null;
+    this.#editing = null;
     this.#chosen = '';
     this.input.value = '';
     this.#close();
@@ -91,194 +99,212 @@ export class FilterField {
     this.options.close();
   }
 
-  /** @param {Read | Promise<Read>} read */
-  async #done(read) {
-    const before = this.#changed;
-    // What is typed from now on is the next filter, also while the server is asked which fields there are.
+  /** @param {ParsedInput | Promise<ParsedInput>} parsed */
+  async #commit(parsed) {
+    const before = this.#editing;
+    // Clear now, so that the user can type the next filter while the field names are still loading.
     this.#clear();
-    const { added, isBeyondRequests = false } = await read;
-    this.add(added, before, isBeyondRequests);
+    const { added, matchesNonRequests = false } = await parsed;
+    this.add(added, before, matchesNonRequests);
   }
 
-  /** @param {Pick} pick */
+  /** @param {Suggestion} pick */
   #pick(pick) {
-    if ('href' in pick) return go(pick.href);
-    if ('condition' in pick) return void this.#done({ added: part(write(pick.condition)) });
-    if ('added' in pick) return void this.#done(pick);
-    if ('word' in pick) return void this.#done(this.#anywhere(pick.word));
+    if ('href' in pick) return navigate(pick.href);
+    if ('condition' in pick) return void this.#commit({ added: parseTerm(formatCondition(pick.condition)) });
+    if ('added' in pick) return void this.#commit(pick);
+    if ('word' in pick) return void this.#commit(this.#searchAllFields(pick.word));
     this.#chosen = pick.field;
-    this.input.value = `${label(pick.field)} ${pick.field === 'duration' ? '>' : '='} `;
+    this.input.value = `${fieldLabel(pick.field)} ${pick.field === 'duration' ? '>' : '='} `;
     return void this.#suggest();
   }
 
-  /** Enter without a choice: what was typed counts. */
+  /** Handles Enter without a selected option: uses the typed text. */
   #enter() {
     const text = this.input.value.trim();
-    const trace = traceIn(text);
-    if (trace) return go(trace);
-    return void this.#done(this.#read(text, this.#chosen));
+    const trace = traceUrlIn(text);
+    if (trace) return navigate(trace);
+    return void this.#commit(this.#parse(text, this.#chosen));
   }
 
-  /** @param {string} text @param {string} chosen The field that was chosen, if one was @returns {Promise<Read>} */
-  async #read(text, chosen) {
-    if (LOGSQL.test(text)) return { added: part(await corrected(queryOf(text, await this.#known()).text)) };
-    const typed = compared(text);
-    if (typed) return { added: part(write(await this.#conditionOf(typed, chosen))) };
-    if (text.includes('*')) return { added: part(write(conditionOf('name', '=', text, []))) };
-    return this.#anywhere(unquoted(text));
+  /** @param {string} text @param {string} chosen The chosen field, or '' @returns {Promise<ParsedInput>} */
+  async #parse(text, chosen) {
+    if (LOGSQL_PATTERN.test(text)) return { added: parseTerm(await correctQuery(parseLabeledTerm(text, await this.#fieldNames()).text)) };
+    const typed = matchComparison(text);
+    if (typed) return { added: parseTerm(formatCondition(await this.#conditionOf(typed, chosen))) };
+    if (text.includes('*')) return { added: parseTerm(formatCondition(buildCondition('name', '=', text, []))) };
+    return this.#searchAllFields(unquoted(text));
   }
 
   /** @param {string} word @param {AbortSignal} signal */
-  #placesOf(word, signal) {
-    return placesOf({ query: this.#changed ? '*' : this.about.typed(), range: this.about.within().range }, word, signal);
+  #findWordFields(word, signal) {
+    return findWordFields({ query: this.#editing ? '*' : this.config.typed(), range: this.config.within().range }, word, signal);
   }
 
-  /** The word in the usual fields, and in all others that have it now. @param {string} word @returns {Promise<Read>} */
-  async #anywhere(word) {
-    const found = await this.#placesOf(word, new AbortController().signal).catch(() => null);
-    if (!found) say('Not all fields could be read in time. Searching for the word in names, messages and events.');
-    const having = new Set([...WORDED, ...(found?.fields ?? []).map(({ field }) => field)]);
-    return { added: part(anyHasWord([...having], word)), isBeyondRequests: !found || found.spans > found.requests };
+  /**
+   * Searches for the word in the default text fields, and in all others that currently contain it.
+   * @param {string} word
+   * @returns {Promise<ParsedInput>}
+   */
+  async #searchAllFields(word) {
+    const found = await this.#findWordFields(word, new AbortController().signal).catch(() => null);
+    if (!found) showToast('Not all fields could be read in time. Searching for the word in names, messages and events.');
+    const searchFields = new Set([...DEFAULT_TEXT_FIELDS, ...(found?.fields ?? []).map(({ field }) => field)]);
+    return { added: parseTerm(anyContainsWord([...searchFields], word)), matchesNonRequests: !found || found.spans > found.requests };
   }
 
-  /** Fields that spans have, those of most first. */
-  async #known() {
-    const found = await fields(this.about.within()).catch(() => []);
+  /** The fields of the spans, most frequent first. */
+  async #fieldNames() {
+    const found = await fetchFields(this.config.within()).catch(() => []);
     return found.map(({ value }) => value);
   }
 
   /** @param {RegExpExecArray} typed @param {string} chosen */
-  async #conditionOf([, name = '', sign = '', value = ''], chosen) {
-    const known = await this.#known();
-    const field = chosen && label(chosen) === name ? chosen : await fieldMeant(name, known);
-    return conditionOf(field, sign, value, known);
+  async #conditionOf([, name = '', operator = '', value = ''], chosen) {
+    const known = await this.#fieldNames();
+    const field = chosen && fieldLabel(chosen) === name ? chosen : await resolveField(name, known);
+    return buildCondition(field, operator, value, known);
   }
 
   async #suggest() {
-    const turn = ++this.#turn;
+    const requestId = ++this.#requestId;
     this.#searching.abort();
-    // Who types fast does not want what the first letters would give.
-    await new Promise((done) => setTimeout(done, PAUSE));
-    if (turn !== this.#turn) return;
+    // Debounce: skip intermediate input while the user types.
+    await new Promise((done) => setTimeout(done, DEBOUNCE_MS));
+    if (requestId !== this.#requestId) return;
     const text = this.input.value;
-    const typed = compared(text);
+    const typed = matchComparison(text);
     try {
-      const found = typed ? await this.#values(typed) : await this.#anything(text.trim());
-      if (turn !== this.#turn || document.activeElement !== this.input || text !== this.input.value) return;
+      const found = typed ? await this.#suggestValues(typed) : await this.#suggestAny(text.trim());
+      if (requestId !== this.#requestId || document.activeElement !== this.input || text !== this.input.value) return;
       this.options.show(found.options, { first: text.trim() !== '' && found.options.length > 0 && found.sure, hint: found.hint });
-      await this.#addPlaces(found.options);
+      await this.#addWordFields(found.options);
     } catch {
-      // Suggestions are a help; the filter works without.
-      if (turn === this.#turn) this.options.close();
+      // The filter works without suggestions.
+      if (requestId === this.#requestId) this.options.close();
     }
   }
 
-  /** Adds where the word among the options is, which takes longer than all else. @param {PickOption[]} options */
-  async #addPlaces(options) {
-    const at = options.findIndex(({ value }) => 'word' in value);
-    const anywhere = options[at];
-    const word = anywhere && 'word' in anywhere.value ? anywhere.value.word : '';
-    if (!anywhere || word.length < SHORTEST_WORD) return;
+  /** Adds the fields that contain the typed word. This is the slowest request, so it comes last. @param {SuggestionOption[]} options */
+  async #addWordFields(options) {
+    const index = options.findIndex(({ value }) => 'word' in value);
+    const wordEntry = options[index];
+    const word = wordEntry && 'word' in wordEntry.value ? wordEntry.value.word : '';
+    if (!wordEntry || word.length < MIN_WORD_LENGTH) return;
     const { signal } = (this.#searching = new AbortController());
-    const found = await this.#placesOf(word, signal).catch(() => null);
+    const found = await this.#findWordFields(word, signal).catch(() => null);
     if (!found || signal.aborted || !this.options.open) return;
-    const places = found.fields.slice(0, 6).map(({ field, spans, requests }) => ({
-      ...wordOption(label(field), word, { added: part(hasWord(field, word)), isBeyondRequests: spans > requests }),
+    const fieldOptions = found.fields.slice(0, 6).map(({ field, spans, requests }) => ({
+      ...wordOption(fieldLabel(field), word, { added: parseTerm(containsWord(field, word)), matchesNonRequests: spans > requests }),
       hint: count(spans),
     }));
-    this.options.show(options.toSpliced(at, 1, { ...anywhere, hint: count(found.spans) }, ...places), { first: true, keep: true });
+    this.options.show(options.toSpliced(index, 1, { ...wordEntry, hint: count(found.spans) }, ...fieldOptions), {
+      first: true,
+      keep: true,
+    });
   }
 
   /** @param {RegExpExecArray} typed */
-  async #values(typed) {
+  async #suggestValues(typed) {
     const condition = await this.#conditionOf(typed, this.#chosen);
     if (condition.field === 'duration') return { options: [], sure: false, hint: 'A duration such as 500ms or 1.5s, then Enter' };
-    // Only the page knows the names of what is coded.
-    const named = (/** @type {string} */ value) => (isCoded(condition.field) ? shownValue(condition.field, value) : value);
-    const asked = typed[3] && !isCoded(condition.field) ? condition.value : '';
-    const every = condition.comparison === '=' ? await values(this.about.within(), condition.field, asked) : [];
-    const found = isCoded(condition.field) ? every.filter(({ value }) => named(value).startsWith(condition.value)) : every;
+    // Only the UI knows the names of enum values, so they are filtered here.
+    const displayValue = (/** @type {string} */ value) => (isEnumField(condition.field) ? formatValue(condition.field, value) : value);
+    const prefix = typed[3] && !isEnumField(condition.field) ? condition.value : '';
+    const allValues = condition.comparison === '=' ? await fetchValues(this.config.within(), condition.field, prefix) : [];
+    const found = isEnumField(condition.field)
+      ? allValues.filter(({ value }) => displayValue(value).startsWith(condition.value))
+      : allValues;
     const options = found.slice(0, 12).map(
       ({ value, hits }) =>
-        /** @type {PickOption} */ ({
+        /** @type {SuggestionOption} */ ({
           value: { condition: { ...condition, value } },
-          text: shownValue(condition.field, value),
+          text: formatValue(condition.field, value),
           hint: count(hits),
         }),
     );
     return {
       options,
-      sure: found.some(({ value }) => named(value).startsWith(condition.value)),
+      sure: found.some(({ value }) => displayValue(value).startsWith(condition.value)),
       hint: options.length ? '' : 'Press Enter to use the typed value',
     };
   }
 
-  /** Services and operations of this name, fields, and the text as a word. @param {string} text */
-  async #anything(text) {
-    const trace = traceIn(text);
-    if (trace) return { options: [/** @type {PickOption} */ ({ value: { href: trace }, text: 'Open this trace' })], sure: true, hint: '' };
-    const within = this.about.within();
+  /** Suggests matching services, operations and fields, and a word search. @param {string} text */
+  async #suggestAny(text) {
+    const trace = traceUrlIn(text);
+    if (trace)
+      return { options: [/** @type {SuggestionOption} */ ({ value: { href: trace }, text: 'Open this trace' })], sure: true, hint: '' };
+    const scope = this.config.within();
     const [known, services, names] = await Promise.all([
-      fields(within),
-      values(within, SERVICE, text),
-      text ? values(within, 'name', text) : [],
+      fetchFields(scope),
+      fetchValues(scope, SERVICE, text),
+      text ? fetchValues(scope, 'name', text) : [],
     ]);
-    const some = (/** @type {string} */ field, /** @type {import('./suggest.js').Hit[]} */ hits, /** @type {number} */ most) =>
-      hits.slice(0, most).map(
+    const valueOptions = (/** @type {string} */ field, /** @type {import('./suggest.js').Hit[]} */ hits, /** @type {number} */ max) =>
+      hits.slice(0, max).map(
         ({ value, hits: spans }) =>
-          /** @type {PickOption} */ ({
+          /** @type {SuggestionOption} */ ({
             value: { condition: { field, comparison: '=', value, not: false } },
-            text: [make('span', { class: 'second' }, `${label(field)} = `), value],
+            text: [make('span', { class: 'second' }, `${fieldLabel(field)} = `), value],
             hint: count(spans),
             group: 'Most used',
           }),
       );
     const failed = 'failed errors status'.includes(text.toLowerCase())
       ? [
-          /** @type {PickOption} */ ({
+          /** @type {SuggestionOption} */ ({
             value: { condition: { field: 'status_code', comparison: '=', value: 'error', not: false } },
             text: [make('span', { class: 'second' }, 'status = '), 'error'],
             group: 'Most used',
           }),
         ]
       : [];
-    const matching = known.filter(({ value }) => label(value).toLowerCase().includes(text.toLowerCase()));
-    const twice = (/** @type {string} */ name) => known.filter(({ value }) => label(value) === name).length > 1;
-    const rest = matching.slice(0, 40).map(
+    const matching = known.filter(({ value }) => fieldLabel(value).toLowerCase().includes(text.toLowerCase()));
+    const isAmbiguous = (/** @type {string} */ name) => known.filter(({ value }) => fieldLabel(value) === name).length > 1;
+    const fieldOptions = matching.slice(0, 40).map(
       ({ value, hits }) =>
-        /** @type {PickOption} */ ({
+        /** @type {SuggestionOption} */ ({
           value: { field: value },
-          text: [label(value), twice(label(value)) && make('span', { class: 'second' }, ` of the ${level(value)}`)],
+          text: [
+            fieldLabel(value),
+            isAmbiguous(fieldLabel(value)) && make('span', { class: 'second' }, ` of the ${attributeLevel(value)}`),
+          ],
           hint: count(hits),
           group: 'Fields, with span counts',
         }),
     );
-    const word = text && !text.includes('*') && !LOGSQL.test(text) ? [wordOption('text', unquoted(text), { word: unquoted(text) })] : [];
-    // Who types the begin of a field's name wants that field; `timeout` is a word, also where there is `db.timeout`.
-    const isField = matching.some(({ value }) => label(value).toLowerCase().startsWith(text.toLowerCase()));
-    const others = isField ? [...rest, ...word] : [...word, ...rest];
-    return { options: [...failed, ...some(SERVICE, services, text ? 5 : 4), ...some('name', names, 5), ...others], sure: true, hint: '' };
+    const word =
+      text && !text.includes('*') && !LOGSQL_PATTERN.test(text) ? [wordOption('text', unquoted(text), { word: unquoted(text) })] : [];
+    // A prefix of a field name ranks the field first. `timeout` still ranks as a word if the field is `db.timeout`.
+    const isField = matching.some(({ value }) => fieldLabel(value).toLowerCase().startsWith(text.toLowerCase()));
+    const others = isField ? [...fieldOptions, ...word] : [...word, ...fieldOptions];
+    return {
+      options: [...failed, ...valueOptions(SERVICE, services, text ? 5 : 4), ...valueOptions('name', names, 5), ...others],
+      sure: true,
+      hint: '',
+    };
   }
 }
 
 /** @param {string} text */
 const unquoted = (text) => text.replace(/^"(.+)"$/, '$1');
 
-/** @param {string} where @param {string} word @param {Pick} value @returns {PickOption} */
+/** @param {string} where @param {string} word @param {Suggestion} value @returns {SuggestionOption} */
 const wordOption = (where, word, value) => ({
   value,
   text: [make('span', { class: 'second' }, `${where} contains `), word],
   group: 'Spans with this word',
 });
 
-/** A comparison as it is typed; nothing where only LogsQL has it. @param {Condition} condition */
-function signOf({ comparison, not }) {
+/** The operator as the user would type it, or '' if only LogsQL can express it. @param {Condition} condition */
+function operatorOf({ comparison, not }) {
   if (comparison === '=' || comparison === '~') return `${not ? '!' : ''}${comparison}`;
   return not || comparison === 'exists' || comparison === ':' ? '' : comparison;
 }
 
-/** The way to a trace whose whole id was put here instead of into Go to. @param {string} text */
-function traceIn(text) {
-  const [id, ...others] = /^[\w+/=-]{22,64}$/.test(text) ? idsIn(text) : [];
-  return id?.trace && !others.length ? link(`trace/${id.trace}`, { span: id.span, from: null }) : '';
+/** URL of the trace, if the text is a complete trace ID. @param {string} text */
+function traceUrlIn(text) {
+  const [id, ...others] = /^[\w+/=-]{22,64}$/.test(text) ? extractIds(text) : [];
+  return id?.trace && !others.length ? pageUrl(`trace/${id.trace}`, { span: id.span, from: null }) : '';
 }

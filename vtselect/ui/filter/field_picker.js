@@ -1,22 +1,22 @@
-// Lets one choose a field of spans out of those there are.
+// A popup for choosing one of the existing span fields.
 
 import { make } from '../shared/dom.js';
 import { count } from '../shared/format.js';
-import { Options } from '../shared/options.js';
+import { OptionList } from '../shared/options.js';
 import { popup } from '../shared/popup.js';
-import { label } from './fields.js';
-import { fields } from './suggest.js';
+import { fieldLabel } from './fields.js';
+import { fetchFields } from './suggest.js';
 
 /**
  * @param {HTMLButtonElement} button Opens the list
- * @param {() => import('./suggest.js').Within} within
+ * @param {() => import('./suggest.js').SuggestionScope} scope
  * @param {(field: string) => void} pick
  */
-export function fieldPicker(button, within, pick) {
+export function fieldPicker(button, scope, pick) {
   return popup(button, (close) => {
     const input = make('input', { 'aria-label': 'Field', placeholder: 'Field', autofocus: true });
-    const options = /** @type {Options<string>} */ (
-      new Options(
+    const options = /** @type {OptionList<string>} */ (
+      new OptionList(
         input,
         (field) => {
           close();
@@ -26,13 +26,13 @@ export function fieldPicker(button, within, pick) {
       )
     );
     const draw = async () => {
-      const known = await fields(within()).catch(() => []);
+      const known = await fetchFields(scope()).catch(() => []);
       const typed = input.value.toLowerCase();
       options.show(
         known
-          .filter(({ value }) => label(value).toLowerCase().includes(typed))
+          .filter(({ value }) => fieldLabel(value).toLowerCase().includes(typed))
           .slice(0, 100)
-          .map(({ value, hits }) => ({ value, text: label(value), hint: count(hits) })),
+          .map(({ value, hits }) => ({ value, text: fieldLabel(value), hint: count(hits) })),
         { first: typed !== '' },
       );
     };

@@ -1,4 +1,4 @@
-// What fields and their values are called: `resource_attr:service.name` is "service", a duration has a unit.
+// Display names of fields and values: `resource_attr:service.name` is "service", and a duration has a unit.
 
 import { duration } from '../shared/format.js';
 
@@ -13,17 +13,17 @@ const LABELS = /** @type {Record<string, string>} */ ({
   span_id: 'span',
 });
 
-/** The field that has a label of its own; tables call the duration "took". @param {string} name */
-export const labelled = (name) => (name === 'took' ? 'duration' : Object.keys(LABELS).find((field) => LABELS[field] === name));
+/** The field with this label. "took" is an alias for the duration. @param {string} name */
+export const fieldForLabel = (name) => (name === 'took' ? 'duration' : Object.keys(LABELS).find((field) => LABELS[field] === name));
 
-/** Fields that say nothing to people, or that have a better one beside them. */
-const HIDDEN = new Set(['_msg', '_stream', '_stream_id', '_time', 'start_time_unix_nano', 'end_time_unix_nano', 'flags']);
-
-/** @param {string} field */
-export const isShown = (field) => !HIDDEN.has(field) && !/^(event:event_time|.*dropped_.*_count)/.test(field);
+/** Internal fields, and fields that have a more useful equivalent. */
+const HIDDEN_FIELDS = new Set(['_msg', '_stream', '_stream_id', '_time', 'start_time_unix_nano', 'end_time_unix_nano', 'flags']);
 
 /** @param {string} field */
-export function label(field) {
+export const isVisibleField = (field) => !HIDDEN_FIELDS.has(field) && !/^(event:event_time|.*dropped_.*_count)/.test(field);
+
+/** @param {string} field */
+export function fieldLabel(field) {
   const known = LABELS[field];
   if (known) return known;
   const attribute = /^(?:resource|scope|span)_attr:(.+)$/.exec(field);
@@ -32,19 +32,19 @@ export function label(field) {
   return event ? `${event[1]} ${event[2]}` : field;
 }
 
-/** Where an attribute stands, for two of the same name. @param {string} field */
-export function level(field) {
+/** The level of an attribute, to distinguish attributes with the same name. @param {string} field */
+export function attributeLevel(field) {
   return /^(resource|scope|span)_attr:/.exec(field)?.[1] ?? '';
 }
 
 const KINDS = ['unspecified', 'internal', 'server', 'client', 'producer', 'consumer'];
 const STATUS = ['unset', 'ok', 'error'];
 
-/** Whether people know its values by other names than those that are stored. @param {string} field */
-export const isCoded = (field) => field === 'kind' || field === 'status_code';
+/** True if the field stores enum codes that are displayed as names. @param {string} field */
+export const isEnumField = (field) => field === 'kind' || field === 'status_code';
 
-/** @param {string} field @param {string} value As LogsQL has it */
-export function shownValue(field, value) {
+/** @param {string} field @param {string} value As stored in LogsQL */
+export function formatValue(field, value) {
   if (value === '') return 'none';
   if (field === 'kind') return KINDS[Number(value)] || value;
   if (field === 'status_code') return STATUS[Number(value)] || value;

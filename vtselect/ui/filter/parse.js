@@ -1,19 +1,19 @@
-// Takes a LogsQL filter apart into the conditions that chips show, and writes it again. What it does not know stays text. Pure.
+// Parses a LogsQL filter into the terms shown as chips, and serializes them. Unsupported syntax is kept as text. Pure.
 
 import { quote } from '../shared/logsql.js';
 
 /** @typedef {'=' | '~' | ':' | '>' | '>=' | '<' | '<=' | 'exists'} Comparison */
 /** @typedef {{ field: string, comparison: Comparison, value: string, not: boolean }} Condition */
-/** @typedef {{ text: string, condition: Condition | null }} Part `text` is LogsQL */
+/** @typedef {{ text: string, condition: Condition | null }} FilterTerm `text` is LogsQL */
 
 /**
  * @param {string} query
- * @returns {{ parts: Part[], pipes: string }} All parts must hold; `pipes` begins behind the first `|`
+ * @returns {{ parts: FilterTerm[], pipes: string }} `parts` are combined with AND; `pipes` starts after the first `|`
  */
-export function parse(query) {
-  const { words, filter, pipes } = cut(uncommented(query));
+export function parseFilter(query) {
+  const { words, filter, pipes } = tokenize(stripComments(query));
   if (words.some(isOr)) return { parts: [{ text: filter.trim(), condition: null }], pipes };
-  /** @type {Part[]} */
+  /** @type {FilterTerm[]} */
   const parts = [];
   let not = '';
   for (const word of words) {
@@ -22,7 +22,7 @@ export function parse(query) {
       not = not ? '' : '!';
       continue;
     }
-    parts.push(part(not + word));
+    parts.push(parseTerm(not + word));
     not = '';
   }
   return { parts, pipes };
@@ -31,66 +31,68 @@ export function parse(query) {
 /** @param {string} word */
 const isOr = (word) => word.toLowerCase() === 'or';
 
-/** @param {string} text @returns {Part} */
-export function part(text) {
-  const own = uncommented(text);
-  return { text: own, condition: condition(own) };
+/** @param {string} text @returns {FilterTerm} */
+export function parseTerm(text) {
+  const stripped = stripComments(text);
+  return { text: stripped, condition: parseCondition(stripped) };
 }
 
-/** Words at the top level: quotes and brackets hold together, and so does a field with its value. @param {string} query */
-function cut(query) {
+/** Splits at top-level whitespace. Quotes, brackets, and a field with its value stay together. @param {string} query */
+function tokenize(query) {
   const words = [];
   let word = '';
   let depth = 0;
   let quoted = '';
-  for (let at = 0; at < query.length; at++) {
-    const sign = query[at] ?? '';
+  for (let index = 0; index < query.length; index++) {
+    const char = query[index] ?? '';
     if (quoted) {
-      word += sign;
-      if (sign === '\\' && quoted !== '`') word += query[++at] ?? '';
-      else if (sign === quoted) quoted = '';
+      word += char;
+      if (char === '\\' && quoted !== '`') word += query[++index] ?? '';
+      else if (char === quoted) quoted = '';
       continue;
     }
-    if ('"\'`'.includes(sign)) quoted = sign;
-    else if ('([{'.includes(sign)) depth += 1;
-    else if (')]}'.includes(sign)) depth -= 1;
-    else if (depth === 0 && sign === '|')
-      return { words: word ? [...words, word] : words, filter: query.slice(0, at), pipes: query.slice(at + 1).trim() };
-    if (depth === 0 && /\s/.test(sign)) {
-      // `duration:> 5ms` and `name: x` go on.
+    if ('"\'`'.includes(char)) quoted = char;
+    else if ('([{'.includes(char)) depth += 1;
+    else if (')]}'.includes(char)) depth -= 1;
+    else if (depth === 0 && char === '|')
+      return { words: word ? [...words, word] : words, filter: query.slice(0, index), pipes: query.slice(index + 1).trim() };
+    if (depth === 0 && /\s/.test(char)) {
+      // `duration:> 5ms` and `name: x` continue after the space.
       if (word && !/[:=<>~]$/.test(word)) {
         words.push(word);
         word = '';
       }
       continue;
     }
-    word += sign;
+    word += char;
   }
   return { words: word ? [...words, word] : words, filter: query, pipes: '' };
 }
 
-const TEXT = String.raw`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|` + '`[^`]*`';
-const COMMENT = new RegExp(String.raw`(${TEXT})|#[^\n]*`, 'g');
+const STRING_LITERAL = String.raw`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|` + '`[^`]*`';
+const COMMENT = new RegExp(String.raw`(${STRING_LITERAL})|#[^\n]*`, 'g');
 
-/** A comment would swallow what is written behind it. @param {string} query */
-const uncommented = (query) => query.replace(COMMENT, '$1').trim();
+/** Removes comments, which would swallow anything appended to the query. @param {string} query */
+const stripComments = (query) => query.replace(COMMENT, '$1').trim();
 
 const CONDITION = new RegExp(
-  String.raw`^([!-]?)(${TEXT}|[\w.\-/@]+(?:\[\])?):(!?)(>=|<=|=|~|>|<|)(${TEXT}|[^\s"'` + '`' + String.raw`(){}\[\],|]+)$`,
+  String.raw`^([!-]?)(${STRING_LITERAL}|[\w.\-/@]+(?:\[\])?):(!?)(>=|<=|=|~|>|<|)(${STRING_LITERAL}|[^\s"'` +
+    '`' +
+    String.raw`(){}\[\],|]+)$`,
 );
 
 /** @param {string} text @returns {Condition | null} */
-function condition(text) {
+function parseCondition(text) {
   const found = CONDITION.exec(text);
   if (!found) return null;
-  const [, before = '', field = '', inner = '', sign = '', value = ''] = found;
-  const not = (before !== '') !== (inner !== '');
+  const [, prefix = '', field = '', inner = '', operator = '', value = ''] = found;
+  const not = (prefix !== '') !== (inner !== '');
   const plain = unquote(value);
-  if (sign === '' && value === '*') return { field: unquote(field), comparison: 'exists', value: '', not };
-  if (sign === '' && plain === '') return { field: unquote(field), comparison: 'exists', value: '', not: !not };
+  if (operator === '' && value === '*') return { field: unquote(field), comparison: 'exists', value: '', not };
+  if (operator === '' && plain === '') return { field: unquote(field), comparison: 'exists', value: '', not: !not };
   // `word*` is a prefix, which has no chip.
-  if (sign === '' && /\*$/.test(value)) return null;
-  return { field: unquote(field), comparison: /** @type {Comparison} */ (sign || ':'), value: plain, not };
+  if (operator === '' && /\*$/.test(value)) return null;
+  return { field: unquote(field), comparison: /** @type {Comparison} */ (operator || ':'), value: plain, not };
 }
 
 /** @param {string} text */
@@ -105,20 +107,20 @@ function unquote(text) {
   }
 }
 
-/** @param {Condition} what */
-export function write(what) {
-  const before = `${what.not ? '!' : ''}${quote(what.field)}:`;
-  if (what.comparison === 'exists') return `${before}*`;
-  // An empty value means that there is none.
-  if (what.value === '' && what.comparison === '=') return `${what.not ? '' : '!'}${quote(what.field)}:*`;
-  // Without a sign before it, a word may be the name of a filter, such as `in`.
-  if (what.comparison === ':') return before + JSON.stringify(what.value);
-  const value = /^[<>]/.test(what.comparison) && /^[\d.]+[a-zµ]*$/.test(what.value) ? what.value : quote(what.value);
-  return `${before}${what.comparison}${value}`;
+/** @param {Condition} condition */
+export function formatCondition(condition) {
+  const prefix = `${condition.not ? '!' : ''}${quote(condition.field)}:`;
+  if (condition.comparison === 'exists') return `${prefix}*`;
+  // An empty value means that the field is absent.
+  if (condition.value === '' && condition.comparison === '=') return `${condition.not ? '' : '!'}${quote(condition.field)}:*`;
+  // Without an operator, an unquoted word could be read as a filter name such as `in`.
+  if (condition.comparison === ':') return prefix + JSON.stringify(condition.value);
+  const value = /^[<>]/.test(condition.comparison) && /^[\d.]+[a-zµ]*$/.test(condition.value) ? condition.value : quote(condition.value);
+  return `${prefix}${condition.comparison}${value}`;
 }
 
-/** @param {Part[]} parts @param {string} [pipes] */
-export function join(parts, pipes = '') {
-  const texts = parts.map(({ text }) => (parts.length > 1 && cut(text).words.some(isOr) ? `(${text})` : text));
+/** @param {FilterTerm[]} parts @param {string} [pipes] */
+export function joinTerms(parts, pipes = '') {
+  const texts = parts.map(({ text }) => (parts.length > 1 && tokenize(text).words.some(isOr) ? `(${text})` : text));
   return [texts.join(' ') || (pipes ? '*' : ''), pipes].filter(Boolean).join(' | ');
 }

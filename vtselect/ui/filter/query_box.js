@@ -1,13 +1,13 @@
-// The same filter as LogsQL, with completion, for what chips cannot say.
+// The filter as LogsQL text with autocompletion, for queries that chips cannot express.
 
-import { change, get, watch } from '../shared/address.js';
+import { setParams, getParam, onUrlChange } from '../shared/address.js';
 import { make } from '../shared/dom.js';
 import { count } from '../shared/format.js';
 import { quote } from '../shared/logsql.js';
-import { Options } from '../shared/options.js';
-import { renew } from '../shared/time.js';
-import { label, shownValue } from './fields.js';
-import { fields, values } from './suggest.js';
+import { OptionList } from '../shared/options.js';
+import { refreshNow } from '../shared/time.js';
+import { fieldLabel, formatValue } from './fields.js';
+import { fetchFields, fetchValues } from './suggest.js';
 
 const PIPES = [
   'stats by (name) count() spans',
@@ -22,36 +22,40 @@ const PIPES = [
   'format',
 ];
 
-/** Milliseconds without a key until the server is asked. */
-const PAUSE = 120;
+/** Milliseconds after the last keystroke until completions are requested. */
+const DEBOUNCE_MS = 120;
 
 /** @typedef {{ text: string, from: number }} Completion */
 
-/** @param {() => import('./suggest.js').Within} within @param {() => void} done Shows chips in its place @param {AbortSignal} signal */
-export function queryBox(within, done, signal) {
-  const life = new AbortController();
+/**
+ * @param {() => import('./suggest.js').SuggestionScope} scope
+ * @param {() => void} onLeave Switches back to chips
+ * @param {AbortSignal} signal
+ */
+export function queryBox(scope, onLeave, signal) {
+  const lifetime = new AbortController();
   const area = make('textarea', {
     rows: 2,
     class: 'mono',
     'aria-label': 'Query in LogsQL',
     placeholder: 'LogsQL: "resource_attr:service.name":=shop duration:>500ms',
   });
-  let shown = (area.value = get('q'));
+  let shown = (area.value = getParam('q'));
   const run = () => {
-    renew();
-    change({ q: (shown = area.value.trim()) });
+    refreshNow();
+    setParams({ q: (shown = area.value.trim()) });
   };
-  // What somebody is typing stays until the query is another one, as by Back.
-  const follow = () => {
-    if (get('q') !== shown) shown = area.value = get('q');
+  // Keep the user's input until the query in the URL changes, for example by Back.
+  const syncFromUrl = () => {
+    if (getParam('q') !== shown) shown = area.value = getParam('q');
   };
-  watch(follow, AbortSignal.any([signal, life.signal]));
+  onUrlChange(syncFromUrl, AbortSignal.any([signal, lifetime.signal]));
   const leave = () => {
-    life.abort();
-    done();
+    lifetime.abort();
+    onLeave();
   };
-  const options = /** @type {Options<Completion>} */ (
-    new Options(
+  const options = /** @type {OptionList<Completion>} */ (
+    new OptionList(
       area,
       ({ text, from }) => {
         const end = area.selectionStart;
@@ -62,13 +66,13 @@ export function queryBox(within, done, signal) {
     )
   );
   options.list.classList.add('below');
-  let turn = 0;
+  let latestRequest = 0;
   const suggest = async () => {
-    const own = ++turn;
-    await new Promise((done) => setTimeout(done, PAUSE));
-    if (own !== turn) return;
-    const found = await complete(area.value.slice(0, area.selectionStart), within()).catch(() => []);
-    if (own === turn && document.activeElement === area) options.show(found);
+    const requestId = ++latestRequest;
+    await new Promise((done) => setTimeout(done, DEBOUNCE_MS));
+    if (requestId !== latestRequest) return;
+    const found = await complete(area.value.slice(0, area.selectionStart), scope()).catch(() => []);
+    if (requestId === latestRequest && document.activeElement === area) options.show(found);
   };
   area.addEventListener('input', () => void suggest());
   area.addEventListener('blur', () => options.close());
@@ -89,10 +93,10 @@ export function queryBox(within, done, signal) {
 
 /**
  * @param {string} before The text up to the caret
- * @param {import('./suggest.js').Within} within
+ * @param {import('./suggest.js').SuggestionScope} scope
  * @returns {Promise<import('../shared/options.js').Option<Completion>[]>}
  */
-async function complete(before, within) {
+async function complete(before, scope) {
   const pipe = /\|\s*(\w*)$/.exec(before);
   if (pipe) {
     const from = before.length - (pipe[1] ?? '').length;
@@ -103,20 +107,20 @@ async function complete(before, within) {
     const field = value[1] ?? value[2] ?? '';
     const typed = value[4] ?? '';
     const from = before.length - typed.length - (value[3] ?? '').length;
-    return (await values(within, field, typed))
+    return (await fetchValues(scope, field, typed))
       .slice(0, 12)
-      .map((hit) => ({ value: { text: `${quote(hit.value)} `, from }, text: shownValue(field, hit.value), hint: count(hit.hits) }));
+      .map((hit) => ({ value: { text: `${quote(hit.value)} `, from }, text: formatValue(field, hit.value), hint: count(hit.hits) }));
   }
   const word = /(?:^|[\s(!,])("?)([\w.:/-]*)$/.exec(before);
   const typed = word?.[2] ?? '';
   if (!word || typed.length < 2) return [];
   const from = before.length - typed.length - (word[1] ?? '').length;
-  return (await fields(within))
+  return (await fetchFields(scope))
     .filter(({ value: name }) => name.toLowerCase().includes(typed.toLowerCase()))
     .slice(0, 12)
     .map((hit) => ({
       value: { text: `${quote(hit.value)}:`, from },
-      text: [label(hit.value), make('span', { class: 'second mono' }, ` ${hit.value}`)],
+      text: [fieldLabel(hit.value), make('span', { class: 'second mono' }, ` ${hit.value}`)],
       hint: count(hit.hits),
     }));
 }

@@ -1,36 +1,36 @@
-// Asks which fields and values there are, for the filter and time that hold now.
+// Fetches field names and values for the current filter and time range.
 
-import { json } from '../shared/api.js';
-import { iso } from '../shared/time.js';
-import { isShown } from './fields.js';
+import { fetchJson } from '../shared/api.js';
+import { toIso } from '../shared/time.js';
+import { isVisibleField } from './fields.js';
 
-/** @typedef {{ query: string, range: import('../shared/time.js').Range }} Within */
+/** @typedef {{ query: string, range: import('../shared/time.js').TimeRange }} SuggestionScope */
 /** @typedef {{ value: string, hits: number }} Hit */
 
-/** @type {Map<string, Promise<Hit[]>>} Answers of the last questions: one types letter by letter */
-const kept = new Map();
+/** @type {Map<string, Promise<Hit[]>>} Cache of recent responses, because each keystroke repeats the same requests */
+const cache = new Map();
 
-/** @param {string} call @param {Within} within @param {Record<string, string | number>} params */
-function ask(call, within, params) {
-  const asked = { query: within.query, start: iso(within.range.from), end: iso(within.range.to), ignore_pipes: 1, ...params };
-  const key = JSON.stringify([call, asked]);
-  const known = kept.get(key);
-  if (known) return known;
-  const answer = json(`logsql/${call}`, asked, { post: true }).then(({ value }) => /** @type {Hit[]} */ (value.values));
-  answer.catch(() => kept.delete(key));
-  kept.set(key, answer);
-  const first = kept.keys().next().value;
-  if (kept.size > 50 && first) kept.delete(first);
-  return answer;
+/** @param {string} endpoint @param {SuggestionScope} scope @param {Record<string, string | number>} params */
+function fetchCached(endpoint, scope, params) {
+  const allParams = { query: scope.query, start: toIso(scope.range.from), end: toIso(scope.range.to), ignore_pipes: 1, ...params };
+  const key = JSON.stringify([endpoint, allParams]);
+  const cached = cache.get(key);
+  if (cached) return cached;
+  const response = fetchJson(`logsql/${endpoint}`, allParams, { post: true }).then(({ value }) => /** @type {Hit[]} */ (value.values));
+  response.catch(() => cache.delete(key));
+  cache.set(key, response);
+  const first = cache.keys().next().value;
+  if (cache.size > 50 && first) cache.delete(first);
+  return response;
 }
 
-/** Fields with the number of spans that have them. @param {Within} within */
-export async function fields(within) {
-  return (await ask('field_names', within, {})).filter(({ value }) => isShown(value));
+/** Fields with the number of spans that have them. @param {SuggestionScope} scope */
+export async function fetchFields(scope) {
+  return (await fetchCached('field_names', scope, {})).filter(({ value }) => isVisibleField(value));
 }
 
-/** The most frequent values that contain a text. @param {Within} within @param {string} field @param {string} typed */
-export async function values(within, field, typed) {
-  const found = await ask('field_values', within, { field, limit: 50, ...(typed ? { filter: typed } : {}) });
+/** The most frequent values that contain the typed text. @param {SuggestionScope} scope @param {string} field @param {string} typed */
+export async function fetchValues(scope, field, typed) {
+  const found = await fetchCached('field_values', scope, { field, limit: 50, ...(typed ? { filter: typed } : {}) });
   return found.filter(({ value }) => value !== '').sort((a, b) => b.hits - a.hits);
 }

@@ -1,8 +1,8 @@
-// The bar above every page. What nobody sees at first is loaded after it.
+// The top bar of every page. Parts that are not visible at first are loaded lazily.
 
-import { get, link, path, watch } from '../shared/address.js';
-import { about } from '../shared/about.js';
-import { fill, icon, make } from '../shared/dom.js';
+import { getParam, pageUrl, pagePath, onUrlChange } from '../shared/address.js';
+import { serverInfo } from '../shared/about.js';
+import { setChildren, icon, make } from '../shared/dom.js';
 import { bindFrameKeys, openGoto } from './frame_keys.js';
 import { menuButton } from './menu.js';
 import { hasRange, rangeButton } from './range.js';
@@ -14,43 +14,43 @@ const PAGES = /** @type {const} */ ([
   ['live', 'Live'],
 ]);
 
-/** In the bar only while they are open. */
-const OF_THE_MENU = /** @type {const} */ ([
+/** Pages from the menu, shown in the bar only while they are open. */
+const MENU_PAGES = /** @type {const} */ ([
   ['usage', 'Usage'],
   ['retention', 'Retention'],
   ['status', 'Status'],
 ]);
 
 /** @param {AbortSignal} signal */
-export function bar(signal) {
+export function topBar(signal) {
   const nav = make('nav', { 'aria-label': 'Pages' });
   const home = make('a', { class: 'home' }, 'vt');
   const range = rangeButton(signal);
   const draw = () => {
-    const here = path();
-    home.href = link('', { from: null });
-    const pages = [...PAGES, ...OF_THE_MENU.filter(([to]) => to === here)];
-    fill(
+    const activePath = pagePath();
+    home.href = pageUrl('', { from: null });
+    const pages = [...PAGES, ...MENU_PAGES.filter(([to]) => to === activePath)];
+    setChildren(
       nav,
-      pages.map(([to, text]) => make('a', { href: link(to), 'aria-current': to === here ? 'page' : null }, text)),
+      pages.map(([to, text]) => make('a', { href: pageUrl(to), 'aria-current': to === activePath ? 'page' : null }, text)),
     );
     range.hidden = !hasRange();
   };
   draw();
-  watch(draw, signal);
-  // All that was read belongs to one tenant. Back may lead to another.
-  const own = get('tenant');
-  watch(() => get('tenant') !== own && location.reload(), signal);
+  onUrlChange(draw, signal);
+  // All loaded data belongs to one tenant, so reload if navigation changes the tenant.
+  const initialTenant = getParam('tenant');
+  onUrlChange(() => getParam('tenant') !== initialTenant && location.reload(), signal);
   void import('./drop.js').then((module) => module.acceptFiles(signal));
-  void import('./recent.js').then((module) => module.noteOpened(signal));
+  void import('./recent.js').then((module) => module.trackRecent(signal));
   bindFrameKeys(signal);
   const tenant = make('span', {});
-  about().then(async (known) => fill(tenant, (await import('./tenant.js')).tenantButton(known)));
+  serverInfo().then(async (info) => setChildren(tenant, (await import('./tenant.js')).tenantButton(info)));
   return make('header', { class: 'line bar' }, home, nav, gotoButton(), make('span', { class: 'push' }), range, tenant, menuButton(signal));
 }
 
 function gotoButton() {
-  // What is typed right after the key must not be lost.
+  // Preload the dialog, so that input typed right after the shortcut is not lost.
   setTimeout(() => void import('./goto.js').catch(() => {}), 1500);
   return make(
     'button',

@@ -1,22 +1,22 @@
-// The link that shows others the same: its times are absolute, and it names the tenant where others may see another one.
+// Copies a shareable link: it has absolute times, and names the tenant if other users may default to another one.
 
-import { about } from '../shared/about.js';
-import { copy } from '../shared/say.js';
-import { iso, range } from '../shared/time.js';
+import { serverInfo } from '../shared/about.js';
+import { copyText } from '../shared/toast.js';
+import { toIso, currentRange } from '../shared/time.js';
 import { hasRange } from './range.js';
 
-/** Whose spans people see who have no tenants. */
-const USUAL = '0:0';
+/** The tenant of users who have no tenants configured. */
+const DEFAULT_TENANT = '0:0';
 
 export async function copyLink() {
   const link = new URL(location.href);
   if (hasRange()) {
-    const now = range();
+    const timeRange = currentRange();
     link.searchParams.delete('range');
-    link.searchParams.set('from', iso(now.from));
-    link.searchParams.set('to', iso(now.to));
+    link.searchParams.set('from', toIso(timeRange.from));
+    link.searchParams.set('to', toIso(timeRange.to));
   }
-  const { tenant, tenants } = await about();
-  if (tenant && (tenant !== USUAL || tenants.length > 1)) link.searchParams.set('tenant', tenant);
-  await copy(link.href, 'the link');
+  const { tenant, tenants } = await serverInfo();
+  if (tenant && (tenant !== DEFAULT_TENANT || tenants.length > 1)) link.searchParams.set('tenant', tenant);
+  await copyText(link.href, 'the link');
 }

@@ -1,7 +1,7 @@
 // A file dropped on any page opens as a trace. Nothing is stored.
 
-import { go, link } from '../shared/address.js';
-import { say } from '../shared/say.js';
+import { navigate, pageUrl } from '../shared/address.js';
+import { showToast } from '../shared/toast.js';
 
 /** @param {AbortSignal} signal */
 export function acceptFiles(signal) {
@@ -30,7 +30,7 @@ export function acceptFiles(signal) {
       const file = event.dataTransfer?.files[0];
       if (!file) return;
       event.preventDefault();
-      show(file).catch((error) => say(`${file.name}: ${error instanceof Error ? error.message : error}`));
+      show(file).catch((error) => showToast(`${file.name}: ${error instanceof Error ? error.message : error}`));
     },
     { signal },
   );
@@ -38,7 +38,7 @@ export function acceptFiles(signal) {
 
 /** @param {File} file */
 async function show(file) {
-  const { holdFile } = await import('../shared/file.js');
+  const { loadFile: holdFile } = await import('../shared/file.js');
   await holdFile(file);
-  go(link('trace/file', { from: null, file: file.name }));
+  navigate(pageUrl('trace/file', { from: null, file: file.name }));
 }

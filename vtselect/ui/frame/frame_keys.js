@@ -1,11 +1,11 @@
-// Keys that work on every page, and the list of all keys.
+// Global keyboard shortcuts, and the dialog that lists all shortcuts.
 
-import { go, link } from '../shared/address.js';
+import { navigate, pageUrl } from '../shared/address.js';
 import { make } from '../shared/dom.js';
-import { bind, known } from '../shared/keys.js';
+import { bindKeys, activeBindings } from '../shared/keys.js';
 import { button } from '../shared/notice.js';
 
-/** Loaded when it is first wanted, or when there is nothing else to do. */
+/** The dialog is loaded on first use, or preloaded shortly after startup. */
 export async function openGoto() {
   const module = await import('./goto.js');
   module.openGoto();
@@ -19,23 +19,23 @@ export async function copyLink() {
 /** @param {AbortSignal} signal */
 export function bindFrameKeys(signal) {
   /** @param {string} to */
-  const page = (to) => () => go(link(to));
-  bind(
+  const goTo = (to) => () => navigate(pageUrl(to));
+  bindKeys(
     'Everywhere',
     [
-      { keys: 'Ctrl k', does: 'Go to a trace, service or page', run: () => void openGoto() },
-      { keys: 'g e', does: 'Explore', run: page('') },
-      { keys: 'g s', does: 'Services', run: page('services') },
-      { keys: 'g m', does: 'Map', run: page('map') },
-      { keys: 'g l', does: 'Live', run: page('live') },
-      { keys: 'y', does: 'Copy a link to this view', run: () => void copyLink() },
-      { keys: '?', does: 'Show this list', run: showKeys },
+      { keys: 'Ctrl k', description: 'Go to a trace, service or page', run: () => void openGoto() },
+      { keys: 'g e', description: 'Explore', run: goTo('') },
+      { keys: 'g s', description: 'Services', run: goTo('services') },
+      { keys: 'g m', description: 'Map', run: goTo('map') },
+      { keys: 'g l', description: 'Live', run: goTo('live') },
+      { keys: 'y', description: 'Copy a link to this view', run: () => void copyLink() },
+      { keys: '?', description: 'Show this list', run: showKeys },
     ],
     signal,
   );
 }
 
-const NAMES = /** @type {Record<string, string>} */ ({
+const KEY_LABELS = /** @type {Record<string, string>} */ ({
   ArrowUp: '↑',
   ArrowDown: '↓',
   ArrowLeft: '←',
@@ -47,11 +47,11 @@ const NAMES = /** @type {Record<string, string>} */ ({
 
 export function showKeys() {
   /** @param {string} keys */
-  const signs = (keys) =>
+  const keyCaps = (keys) =>
     (keys === ' ' ? [' '] : keys.split(' ')).map((key) =>
-      make('kbd', {}, NAMES[key] ?? (keys.startsWith('Ctrl') ? key.toUpperCase() : key)),
+      make('kbd', {}, KEY_LABELS[key] ?? (keys.startsWith('Ctrl') ? key.toUpperCase() : key)),
     );
-  const groups = known().map(({ group, list }) =>
+  const groups = activeBindings().map(({ group, list }) =>
     make(
       'section',
       {},
@@ -59,7 +59,7 @@ export function showKeys() {
       make(
         'dl',
         {},
-        list.flatMap((key) => [make('dt', {}, key.does), make('dd', {}, signs(key.keys))]),
+        list.flatMap((key) => [make('dt', {}, key.description), make('dd', {}, keyCaps(key.keys))]),
       ),
     ),
   );

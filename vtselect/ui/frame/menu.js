@@ -1,21 +1,21 @@
-// The menu: theme, clock, keys, and what the server says of itself.
+// The menu: theme, time zone, shortcuts and server information.
 
-import { about } from '../shared/about.js';
-import { link } from '../shared/address.js';
+import { serverInfo } from '../shared/about.js';
+import { pageUrl } from '../shared/address.js';
 import { icon, make } from '../shared/dom.js';
-import { choice, popup } from '../shared/popup.js';
-import { set, setting } from '../shared/settings.js';
+import { popupItem, popup } from '../shared/popup.js';
+import { setSetting, getSetting } from '../shared/settings.js';
 import { copyLink, showKeys } from './frame_keys.js';
 
 /** @typedef {import('../shared/settings.js').Settings} Settings */
 
-/** @type {import('../shared/types.js').About | undefined} */
-let known;
+/** @type {import('../shared/types.js').ServerInfo | undefined} */
+let info;
 
 /** @param {AbortSignal} _signal */
 export function menuButton(_signal) {
-  void about().then((found) => {
-    known = found;
+  void serverInfo().then((found) => {
+    info = found;
   });
   const button = make(
     'button',
@@ -31,20 +31,20 @@ function panel(close) {
   /** @template {keyof Settings} K @param {K} name @param {[Settings[K], string][]} values */
   const choices = (name, values) =>
     values.map(([value, text]) =>
-      choice(
+      popupItem(
         text,
         () => {
-          set(name, value);
+          setSetting(name, value);
           close();
         },
-        { on: setting(name) === value },
+        { on: getSetting(name) === value },
       ),
     );
   const title = (/** @type {string} */ text) => make('p', { class: 'popup-title' }, text);
-  /** @param {() => void} act */
-  const closing = (act) => () => {
+  /** @param {() => void} callback */
+  const closeThen = (callback) => () => {
     close();
-    act();
+    callback();
   };
   return [
     title('Theme'),
@@ -64,17 +64,17 @@ function panel(close) {
       ['off', 'Off'],
     ]),
     title('Page'),
-    choice('Keyboard shortcuts', closing(showKeys), { hint: '?' }),
-    choice(
+    popupItem('Keyboard shortcuts', closeThen(showKeys), { hint: '?' }),
+    popupItem(
       'Copy link',
-      closing(() => void copyLink()),
+      closeThen(() => void copyLink()),
       { hint: 'y' },
     ),
-    make('a', { class: 'choice', href: link('usage'), onclick: close }, 'Storage usage'),
-    known?.rights.includes('admin') && make('a', { class: 'choice', href: link('retention'), onclick: close }, 'Data retention'),
-    known?.rights.includes('admin') && make('a', { class: 'choice', href: link('status'), onclick: close }, 'Storage status'),
-    (known?.user || known?.refusal) && choice('Sign out', async () => (await import('./sign_in.js')).signOut(), { hint: known.user ?? '' }),
-    known?.groups_are_cut && title('Your identity provider did not send all your groups: some tenants may be missing'),
-    known?.version && title(`vt ${known.version}`),
+    make('a', { class: 'choice', href: pageUrl('usage'), onclick: close }, 'Storage usage'),
+    info?.rights.includes('admin') && make('a', { class: 'choice', href: pageUrl('retention'), onclick: close }, 'Data retention'),
+    info?.rights.includes('admin') && make('a', { class: 'choice', href: pageUrl('status'), onclick: close }, 'Storage status'),
+    (info?.user || info?.refusal) && popupItem('Sign out', async () => (await import('./sign_in.js')).signOut(), { hint: info.user ?? '' }),
+    info?.groups_are_cut && title('Your identity provider did not send all your groups: some tenants may be missing'),
+    info?.version && title(`vt ${info.version}`),
   ];
 }

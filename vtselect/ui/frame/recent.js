@@ -1,64 +1,69 @@
-// The traces and filters that were opened last, for Go to. They stay in the browser for a day, or until somebody signs out.
+// Recently opened traces and filters, for "Go to". The browser stores them for a day, or until sign-out.
 
-import { get, path } from '../shared/address.js';
+import { getParam, pagePath } from '../shared/address.js';
 
-/** @typedef {{ kind: 'trace' | 'filter', id: string, title: string, href: string, tenant: string, at: number }} Opened `id`: of the trace, or the filter */
+/**
+ * @typedef {{ kind: 'trace' | 'filter', id: string, title: string, href: string, tenant: string, at: number }} RecentEntry
+ *   `id`: the trace ID or the filter
+ */
 
-const KEY = 'vt.opened';
-const KEPT_MS = 86_400_000;
-const MOST = { trace: 8, filter: 5 };
+const STORAGE_KEY = 'vt.opened';
+const MAX_AGE_MS = 86_400_000;
+const MAX_ENTRIES = { trace: 8, filter: 5 };
 
-/** Notes what is opened from now on. A page sets its title once it knows what it shows. @param {AbortSignal} signal */
-export function noteOpened(signal) {
-  const observer = new MutationObserver(note);
+/** Starts recording opened pages. It watches the title, which a page sets once its content is known. @param {AbortSignal} signal */
+export function trackRecent(signal) {
+  const observer = new MutationObserver(record);
   for (const title of document.querySelectorAll('title')) observer.observe(title, { childList: true, characterData: true, subtree: true });
   signal.addEventListener('abort', () => observer.disconnect());
-  note();
+  record();
 }
 
-/** Of this tenant, the newest first, without what is shown now. */
-export const opened = () => read().filter((one) => one.tenant === get('tenant') && one.id !== shown()?.id);
+/** Entries of this tenant, newest first, without the current page. */
+export const recentEntries = () => read().filter((entry) => entry.tenant === getParam('tenant') && entry.id !== currentItem()?.id);
 
-export const forget = () => write([]);
+export const clearRecent = () => write([]);
 
-/** @returns {Pick<Opened, 'kind' | 'id'> | null} */
-function shown() {
-  const trace = /^trace\/([\da-f-]+)$/i.exec(path())?.[1];
+/** @returns {Pick<RecentEntry, 'kind' | 'id'> | null} */
+function currentItem() {
+  const trace = /^trace\/([\da-f-]+)$/i.exec(pagePath())?.[1];
   if (trace) return { kind: 'trace', id: trace };
-  return path() === '' && get('q') ? { kind: 'filter', id: get('q') } : null;
+  return pagePath() === '' && getParam('q') ? { kind: 'filter', id: getParam('q') } : null;
 }
 
-function note() {
-  const what = shown();
-  if (!what) return;
-  const now = {
-    ...what,
+function record() {
+  const item = currentItem();
+  if (!item) return;
+  const latest = {
+    ...item,
     title: document.title.replace(/ · vt$/, ''),
     href: location.pathname + location.search,
-    tenant: get('tenant'),
+    tenant: getParam('tenant'),
     at: Date.now(),
   };
   const all = read();
-  // A filter is made chip by chip: only the whole one is worth a line.
-  const isStep = (/** @type {Opened} */ one) => one === all[0] && now.id.startsWith(`${one.id} `);
-  const kept = [now, ...all.filter((one) => one.tenant !== now.tenant || (one.id !== now.id && !isStep(one)))];
-  write(kept.filter((one, at) => kept.slice(0, at).filter(({ kind }) => kind === one.kind).length < MOST[one.kind]));
+  // Filters are built chip by chip, so a longer filter replaces the one that it extends.
+  const isPrefix = (/** @type {RecentEntry} */ entry) => entry === all[0] && latest.id.startsWith(`${entry.id} `);
+  const kept = [latest, ...all.filter((entry) => entry.tenant !== latest.tenant || (entry.id !== latest.id && !isPrefix(entry)))];
+  write(kept.filter((entry, index) => kept.slice(0, index).filter(({ kind }) => kind === entry.kind).length < MAX_ENTRIES[entry.kind]));
 }
 
-/** @returns {Opened[]} */
+/** @returns {RecentEntry[]} */
 function read() {
   try {
-    return JSON.parse(localStorage.getItem(KEY) ?? '[]').filter((/** @type {Opened} */ one) => Date.now() - one.at < KEPT_MS);
+    return JSON.parse(localStorage.getItem(STORAGE_KEY) ?? '[]').filter(
+      (/** @type {RecentEntry} */ entry) => Date.now() - entry.at < MAX_AGE_MS,
+    );
   } catch {
     return [];
   }
 }
 
-/** @param {Opened[]} all */
+/** @param {RecentEntry[]} all */
 function write(all) {
   try {
-    localStorage.setItem(KEY, JSON.stringify(all));
+    localStorage.setItem(STORAGE_KEY, JSON.stringify(all));
   } catch {
-    // The browser stores nothing, and Go to has no such list.
+    // Without storage, "Go to" has no recent list.
   }
 }

@@ -1,41 +1,43 @@
-// Back leads to where one was on a page, although most of a page comes later than the page itself.
+// Restores the scroll position on Back, although most content loads after the page opens.
 
-import { isByHistory } from '../shared/address.js';
+import { isHistoryNavigation } from '../shared/address.js';
 
-/** How far down pages were when somebody left them, by their address. @type {Map<string, number>} */
-const left = new Map();
-let address = location.href;
+/** Scroll positions of pages that the user left, by URL. @type {Map<string, number>} */
+const savedPositions = new Map();
+let currentUrl = location.href;
 
 /**
- * To be called at each change of the address.
- * @param {boolean} isLeft Whether it names another page than before
- * @returns {number} How far down the page was when it was left, if Back leads there; else 0
+ * Call on every URL change.
+ * @param {boolean} isNewPage True if the URL is of another page than before
+ * @returns {number} The saved scroll position after Back or Forward, otherwise 0
  */
-export function placeOnPage(isLeft) {
-  if (isLeft) left.set(address, window.scrollY);
-  address = location.href;
-  return isLeft && isByHistory() ? (left.get(address) ?? 0) : 0;
+export function trackScrollPosition(isNewPage) {
+  if (isNewPage) savedPositions.set(currentUrl, window.scrollY);
+  currentUrl = location.href;
+  return isNewPage && isHistoryNavigation() ? (savedPositions.get(currentUrl) ?? 0) : 0;
 }
 
 /**
- * Scrolls once the page is long enough, and stays there, until somebody does something.
- * @param {HTMLElement} page @param {number} place @param {AbortSignal} signal
+ * Scrolls once the page is tall enough, and holds the position until the user interacts.
+ * @param {HTMLElement} page
+ * @param {number} position
+ * @param {AbortSignal} signal
  */
-export function scrollTo(page, place, signal) {
-  const grown = new ResizeObserver(() => {
-    if (document.documentElement.scrollHeight - window.innerHeight < place) return;
-    window.scrollTo(0, place);
-    grown.disconnect();
+export function restoreScroll(page, position, signal) {
+  const resizeObserver = new ResizeObserver(() => {
+    if (document.documentElement.scrollHeight - window.innerHeight < position) return;
+    window.scrollTo(0, position);
+    resizeObserver.disconnect();
   });
-  // The place already includes the parts above it that are still to come. Scroll anchoring would add their height again.
+  // The position already includes the content above it that is still loading. Scroll anchoring would add its height again.
   page.style.overflowAnchor = 'none';
-  const acted = new AbortController();
-  const ended = AbortSignal.any([acted.signal, signal]);
+  const interaction = new AbortController();
+  const ended = AbortSignal.any([interaction.signal, signal]);
   ended.addEventListener('abort', () => {
-    grown.disconnect();
+    resizeObserver.disconnect();
     page.style.overflowAnchor = '';
   });
-  for (const act of ['wheel', 'pointerdown', 'keydown'])
-    window.addEventListener(act, () => acted.abort(), { signal: ended, passive: true });
-  grown.observe(page);
+  for (const eventType of ['wheel', 'pointerdown', 'keydown'])
+    window.addEventListener(eventType, () => interaction.abort(), { signal: ended, passive: true });
+  resizeObserver.observe(page);
 }

@@ -1,35 +1,35 @@
-// Asks who the user is, once for all questions that wait for it. The session lives in a cookie that scripts cannot read.
+// The sign-in dialog, shared by all requests that wait for it. The session is in an HttpOnly cookie.
 
-import { calls, get, link } from '../shared/address.js';
+import { apiBase, getParam, pageUrl } from '../shared/address.js';
 import { make } from '../shared/dom.js';
-import { button, notice, sentence } from '../shared/notice.js';
-import { forget } from './recent.js';
+import { button, notice, toSentence } from '../shared/notice.js';
+import { clearRecent } from './recent.js';
 
-/** @typedef {{ passwords: boolean, providers: { label: string, url: string }[] }} Ways How people can sign in */
+/** @typedef {{ passwords: boolean, providers: { label: string, url: string }[] }} SignInMethods The available sign-in methods */
 
-/** The longest address that the server leads back to. */
-const LONGEST = 2000;
+/** Maximum length of the return URL that the server accepts. */
+const MAX_RETURN_URL_LENGTH = 2000;
 
 /** @type {Promise<void> | null} */
-let open = null;
+let pendingSignIn = null;
 
-/** @returns {Promise<void>} Once the server knows the user */
+/** @returns {Promise<void>} Resolves once the user is signed in */
 export function signIn() {
-  open ??= ways()
+  pendingSignIn ??= fetchMethods()
     .then((found) => new Promise((/** @type {(done: void) => void} */ done) => show(found, done)))
     .finally(() => {
-      open = null;
+      pendingSignIn = null;
     });
-  return open;
+  return pendingSignIn;
 }
 
-/** Never fails: a server that does not tell takes passwords. @returns {Promise<Ways>} */
-async function ways() {
-  const answer = await fetch(`${calls()}ui/session`).catch(() => null);
-  return (answer?.ok && (await answer.json().catch(() => null))) || { passwords: true, providers: [] };
+/** Never fails: falls back to passwords if the server does not respond. @returns {Promise<SignInMethods>} */
+async function fetchMethods() {
+  const response = await fetch(`${apiBase()}ui/session`).catch(() => null);
+  return (response?.ok && (await response.json().catch(() => null))) || { passwords: true, providers: [] };
 }
 
-/** @param {Ways} ways @param {() => void} done */
+/** @param {SignInMethods} ways @param {() => void} done */
 function show({ passwords, providers }, done) {
   const dialog = make(
     'dialog',
@@ -37,13 +37,13 @@ function show({ passwords, providers }, done) {
       class: 'sign-in',
       'aria-label': 'Sign in',
       oncancel: (/** @type {Event} */ event) => event.preventDefault(),
-      // Where nobody has clicked or typed, or at the second Escape, browsers close it nevertheless. The page would wait for good.
+      // Browsers close the dialog anyway without prior user interaction, or on a second Escape. Reopen it, or the page would wait forever.
       onclose: () => dialog.isConnected && dialog.showModal(),
     },
     make('h1', {}, 'Sign in'),
-    // Links, as the page's policy lets no form lead to another site.
+    // These are links, because the content security policy forbids forms that lead to another site.
     providers.map(({ label, url }) =>
-      make('a', { class: 'button', href: `${url}?${new URLSearchParams({ to: here() })}` }, `Sign in with ${label}`),
+      make('a', { class: 'button', href: `${url}?${new URLSearchParams({ to: returnUrl() })}` }, `Sign in with ${label}`),
     ),
     passwords &&
       passwordForm(() => {
@@ -56,11 +56,11 @@ function show({ passwords, providers }, done) {
   dialog.showModal();
 }
 
-/** The page's address without the server's prefix. */
-function here() {
-  const path = location.pathname.slice(calls().length - '/select/'.length);
-  const whole = path + location.search + location.hash;
-  return whole.length <= LONGEST ? whole : path.slice(0, LONGEST);
+/** The URL of the page without the server's path prefix. */
+function returnUrl() {
+  const path = location.pathname.slice(apiBase().length - '/select/'.length);
+  const fullUrl = path + location.search + location.hash;
+  return fullUrl.length <= MAX_RETURN_URL_LENGTH ? fullUrl : path.slice(0, MAX_RETURN_URL_LENGTH);
 }
 
 /** @param {() => void} done */
@@ -70,12 +70,12 @@ function passwordForm(done) {
   const error = make('p', { class: 'failed', role: 'alert' });
   const send = async (/** @type {Event} */ event) => {
     event.preventDefault();
-    const answer = await fetch(`${calls()}ui/session`, {
+    const response = await fetch(`${apiBase()}ui/session`, {
       method: 'POST',
       body: new URLSearchParams({ name: name.value, password: password.value }),
     }).catch(() => null);
-    if (!answer?.ok) {
-      error.textContent = answer ? sentence(await answer.text()) : 'The server cannot be reached.';
+    if (!response?.ok) {
+      error.textContent = response ? toSentence(await response.text()) : 'The server cannot be reached.';
       password.select();
       return;
     }
@@ -91,24 +91,24 @@ function passwordForm(done) {
   );
 }
 
-/** Ends the session, at its provider too if the server says so, and shows the page anew. */
+/** Ends the session, at the identity provider too if the server redirects there, and reloads the page. */
 export async function signOut() {
-  forget();
-  const answer = await fetch(`${calls()}ui/session`, { method: 'DELETE' });
-  if (answer.status === 200) location.assign((await answer.json()).next);
+  clearRecent();
+  const response = await fetch(`${apiBase()}ui/session`, { method: 'DELETE' });
+  if (response.status === 200) location.assign((await response.json()).next);
   else location.reload();
 }
 
-/** For a user who may read no spans, or not those of this tenant. @param {string} why As the server says it */
-export function refused(why) {
+/** The notice for a user who may not read spans, or not those of this tenant. @param {string} reason The server's message */
+export function accessDeniedNotice(reason) {
   return notice(
     'Access denied',
-    make('p', {}, sentence(why)),
+    make('p', {}, toSentence(reason)),
     make(
       'p',
       { class: 'row' },
       button('Sign in as another user', () => void signOut()),
-      get('tenant') && make('a', { class: 'button', href: link('', { tenant: null }) }, 'Your own tenant'),
+      getParam('tenant') && make('a', { class: 'button', href: pageUrl('', { tenant: null }) }, 'Your own tenant'),
     ),
   );
 }

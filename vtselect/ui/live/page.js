@@ -1,94 +1,99 @@
-// Live: spans as they come, newest on top. It pauses while one scrolls or points at a row, and counts what waits.
+// The Live page: spans as they arrive, newest first. It pauses while the user scrolls or hovers over a row, and counts the buffered spans.
 
-import { get, link, several, watch } from '../shared/address.js';
-import { ApiError, lines } from '../shared/api.js';
-import { place } from '../shared/colour.js';
-import { fill, icon, make } from '../shared/dom.js';
+import { getParam, pageUrl, decodeList, onUrlChange } from '../shared/address.js';
+import { ApiError, streamLines } from '../shared/api.js';
+import { colorIndex } from '../shared/color.js';
+import { setChildren, icon, make } from '../shared/dom.js';
 import { count, duration, rate } from '../shared/format.js';
-import { bind } from '../shared/keys.js';
+import { bindKeys } from '../shared/keys.js';
 import { SERVICE } from '../shared/logsql.js';
-import { button, failure } from '../shared/notice.js';
-import { walkRows } from '../shared/rows.js';
-import { onClock } from '../shared/settings.js';
-import { clock, fromMs, moment, range, toMs } from '../shared/time.js';
-import { copyQuery } from '../shared/copy_query.js';
+import { button, errorNotice } from '../shared/notice.js';
+import { bindRowKeys } from '../shared/rows.js';
+import { onTimeZoneChange } from '../shared/settings.js';
+import { formatClock, fromMs, parseTime, currentRange, toMs } from '../shared/time.js';
+import { copyQueryButton } from '../shared/copy_query.js';
 import { table } from '../shared/table.js';
-import { filter, filterBar } from '../filter/bar.js';
-import { join } from '../filter/parse.js';
-import { label, shownValue } from '../filter/fields.js';
+import { currentFilter, filterBar } from '../filter/bar.js';
+import { joinTerms } from '../filter/parse.js';
+import { fieldLabel, formatValue } from '../filter/fields.js';
 
-/** @typedef {import('../shared/types.js').Page} Page */
+/** @typedef {import('../shared/types.js').PageContext} PageContext */
 /** @typedef {Record<string, string>} Row */
 
-const MOST = 1000;
-/** At least all that is listed or waits. */
-const REMEMBERED = 10 * MOST;
-/** The rate is that of so many seconds. */
-const RATE_OVER = 10;
-/** So long after the question, answers are of spans that were there before it. */
-const BEFORE = 1000;
-/** Spans that come later than that after their start say that something is slow. */
-const LATE = 10_000;
+const MAX_ROWS = 1000;
+/** Number of span IDs kept for deduplication. Covers at least all listed and buffered spans. */
+const MAX_SEEN_IDS = 10 * MAX_ROWS;
+/** The rate is averaged over this many seconds. */
+const RATE_WINDOW_SECONDS = 10;
+/** Spans received this soon after the request were already stored before it. */
+const BACKLOG_MS = 1000;
+/** Spans that arrive later than this indicate a delay. */
+const LAG_WARNING_MS = 10_000;
 const FIELDS = ['_time', 'trace_id', 'span_id', SERVICE, 'name', 'kind', 'duration', 'status_code', 'status_message'];
 
-/** @param {HTMLElement} root @param {Page} page */
+/** @param {HTMLElement} root @param {PageContext} page */
 export function open(root, { signal }) {
   document.title = 'Live';
-  const within = () => ({
-    query: join(filter().parts) || '*',
+  const scope = () => ({
+    query: joinTerms(currentFilter().parts) || '*',
     range: { from: fromMs(Date.now() - 3_600_000), to: fromMs(Date.now()), last: '1h' },
   });
   const list = new LiveList(signal);
-  fill(root, make('div', { class: 'line filter-line' }, filterBar({ within, hint: 'Filter spans' }, signal)), list.head, list.table);
-  walkRows(list.table, 'a.whole', signal);
-  bind('Live', [{ keys: ' ', does: 'Pause or resume', run: () => list.toggle() }], signal);
-  let asked = '\n';
+  setChildren(
+    root,
+    make('div', { class: 'line filter-line' }, filterBar({ within: scope, hint: 'Filter spans' }, signal)),
+    list.head,
+    list.table,
+  );
+  bindRowKeys(list.table, 'a.whole', signal);
+  bindKeys('Live', [{ keys: ' ', description: 'Pause or resume', run: () => list.toggle() }], signal);
+  let activeQuery = '\n';
   const follow = () => {
-    const now = join(filter().parts) || '*';
-    if (now === asked) return;
-    asked = now;
-    void list.follow(now);
+    const query = joinTerms(currentFilter().parts) || '*';
+    if (query === activeQuery) return;
+    activeQuery = query;
+    void list.follow(query);
   };
   follow();
-  watch(follow, signal);
-  onClock(() => void list.follow(asked), signal);
+  onUrlChange(follow, signal);
+  onTimeZoneChange(() => void list.follow(activeQuery), signal);
 }
 
 class LiveList {
-  /** @type {Row[]} What came while it was paused */
-  #waiting = [];
+  /** @type {Row[]} Spans received while paused */
+  #buffered = [];
   /** @type {{ at: number, spans: number }[]} */
-  #came = [];
-  #began = 0;
-  #asked = new AbortController();
-  #isHeld = false;
-  #isPointed = false;
-  #late = 0;
-  /** Ids of the last spans: after a lost connection some come again. @type {Set<string>} */
-  #known = new Set();
+  #arrivals = [];
+  #startTime = 0;
+  #controller = new AbortController();
+  #isPausedByUser = false;
+  #isHovered = false;
+  #lagMs = 0;
+  /** IDs of recent spans. Some spans are sent again after a reconnect. @type {Set<string>} */
+  #seenIds = new Set();
 
   /** @param {AbortSignal} signal */
   constructor(signal) {
     this.signal = signal;
-    this.facts = make('div', { class: 'live-facts' });
-    this.trouble = make('div', { class: 'live-failed' });
-    // Made once: only the facts beside it are drawn anew each second.
+    this.stats = make('div', { class: 'live-facts' });
+    this.errorBox = make('div', { class: 'live-failed' });
+    // Created once: only the statistics next to it are redrawn every second.
     this.button = button('Pause', () => this.toggle());
-    const taken = async () => {
-      const query = join(filter().parts) || '*';
-      return { query, asked: { filter: query, typed: query, range: range() } };
+    const getQuery = async () => {
+      const query = joinTerms(currentFilter().parts) || '*';
+      return { query, scope: { filter: query, typed: query, range: currentRange() } };
     };
     this.head = make(
       'div',
       { class: 'line live-head' },
-      this.facts,
+      this.stats,
       make('span', { class: 'push' }),
-      copyQuery(taken),
+      copyQueryButton(getQuery),
       this.button,
-      this.trouble,
+      this.errorBox,
     );
     this.body = make('tbody', {});
-    this.columns = several(get('columns'));
+    this.columns = decodeList(getParam('columns'));
     this.table = make(
       'div',
       { class: 'scroll' },
@@ -99,122 +104,122 @@ class LiveList {
           ['Span', 'what'],
           ['Duration', 'n took'],
           ['Kind or error', 'message'],
-          ...this.columns.map((field) => [label(field), 'column']),
+          ...this.columns.map((field) => [fieldLabel(field), 'column']),
         ],
         [this.body],
       ),
     );
     this.table.addEventListener('pointerover', () => {
-      this.#isPointed = true;
+      this.#isHovered = true;
       this.#drawHead();
     });
     this.table.addEventListener('pointerleave', () => {
-      this.#isPointed = false;
+      this.#isHovered = false;
       this.#flush();
     });
     window.addEventListener('scroll', () => this.#flush(), { signal });
-    // Also ends a pause that nothing else does: the keys have left a row.
-    const tick = setInterval(() => this.#flush(), 1000);
+    // Also resumes after keyboard focus leaves a row, which no other handler notices.
+    const timer = setInterval(() => this.#flush(), 1000);
     signal.addEventListener('abort', () => {
-      clearInterval(tick);
-      this.#asked.abort();
+      clearInterval(timer);
+      this.#controller.abort();
     });
   }
 
   get #isPaused() {
-    return this.#isHeld || this.#isPointed || window.scrollY > 8 || this.body.contains(document.activeElement);
+    return this.#isPausedByUser || this.#isHovered || window.scrollY > 8 || this.body.contains(document.activeElement);
   }
 
   toggle() {
-    this.#isHeld = !this.#isHeld;
-    this.button.textContent = this.#isHeld ? 'Resume' : 'Pause';
+    this.#isPausedByUser = !this.#isPausedByUser;
+    this.button.textContent = this.#isPausedByUser ? 'Resume' : 'Pause';
     this.#flush();
   }
 
-  /** @param {string} query Begins anew with what comes for it */
+  /** @param {string} query Clears the list and tails this query */
   async follow(query) {
-    this.#asked.abort();
-    const asked = new AbortController();
-    this.#asked = asked;
-    this.#waiting = [];
-    this.#came = [];
-    this.#known.clear();
-    this.#began = Date.now();
-    fill(this.body);
-    while (!asked.signal.aborted) {
-      fill(this.trouble);
+    this.#controller.abort();
+    const controller = new AbortController();
+    this.#controller = controller;
+    this.#buffered = [];
+    this.#arrivals = [];
+    this.#seenIds.clear();
+    this.#startTime = Date.now();
+    setChildren(this.body);
+    while (!controller.signal.aborted) {
+      setChildren(this.errorBox);
       try {
-        for await (const row of lines(
+        for await (const row of streamLines(
           'logsql/tail',
           { query: `${query} | fields ${[...FIELDS, ...this.columns].map((field) => `"${field}"`).join(', ')}`, start_offset: '30s' },
-          { signal: asked.signal, post: true },
+          { signal: controller.signal, post: true },
         ))
-          this.#take(row);
+          this.#addRow(row);
       } catch (error) {
-        if (asked.signal.aborted) return;
+        if (controller.signal.aborted) return;
         const isBusy = error instanceof ApiError && error.status === 429;
-        fill(this.trouble, isBusy ? 'The server is busy. Retrying.' : failure(error, () => location.reload()));
+        setChildren(this.errorBox, isBusy ? 'The server is busy. Retrying.' : errorNotice(error, () => location.reload()));
         if (error instanceof ApiError && error.status >= 400 && error.status < 500 && !isBusy) return;
       }
-      // The connection ended: a server that restarts is back soon.
+      // The connection ended. Reconnect shortly, since the server may be restarting.
       await new Promise((done) => setTimeout(done, 2000));
     }
   }
 
   /** @param {Row} row */
-  #take(row) {
-    // Both ends of a call may have the same id.
+  #addRow(row) {
+    // The client and server spans of a call may share an ID.
     const id = `${row.trace_id} ${row.span_id} ${row.kind}`;
-    if (this.#known.has(id)) return;
-    this.#known.add(id);
-    for (const oldest of this.#known) {
-      if (this.#known.size <= REMEMBERED) break;
-      this.#known.delete(oldest);
+    if (this.#seenIds.has(id)) return;
+    this.#seenIds.add(id);
+    for (const oldest of this.#seenIds) {
+      if (this.#seenIds.size <= MAX_SEEN_IDS) break;
+      this.#seenIds.delete(oldest);
     }
     const now = Date.now();
-    const last = this.#came.at(-1);
-    // First comes what there was before.
-    if (now - this.#began < BEFORE) this.#came = [];
+    const last = this.#arrivals.at(-1);
+    // The initial backlog does not count toward the rate.
+    if (now - this.#startTime < BACKLOG_MS) this.#arrivals = [];
     else if (last && now - last.at < 200) last.spans += 1;
-    else this.#came.push({ at: now, spans: 1 });
-    this.#late = now - toMs(moment(row._time ?? '') ?? 0n) - Number(row.duration ?? 0) / 1e6;
-    this.#waiting.push(row);
-    if (this.#waiting.length > 2 * MOST) this.#waiting.splice(0, MOST);
-    if (this.#waiting.length === 1) requestAnimationFrame(() => this.#flush());
+    else this.#arrivals.push({ at: now, spans: 1 });
+    this.#lagMs = now - toMs(parseTime(row._time ?? '') ?? 0n) - Number(row.duration ?? 0) / 1e6;
+    this.#buffered.push(row);
+    if (this.#buffered.length > 2 * MAX_ROWS) this.#buffered.splice(0, MAX_ROWS);
+    if (this.#buffered.length === 1) requestAnimationFrame(() => this.#flush());
   }
 
   #flush() {
-    if (!this.#isPaused && this.#waiting.length) {
-      const rows = this.#waiting.splice(0).slice(-MOST).reverse();
+    if (!this.#isPaused && this.#buffered.length) {
+      const rows = this.#buffered.splice(0).slice(-MAX_ROWS).reverse();
       this.body.prepend(...rows.map((row) => this.#row(row)));
-      while (this.body.rows.length > MOST) this.body.lastElementChild?.remove();
+      while (this.body.rows.length > MAX_ROWS) this.body.lastElementChild?.remove();
     }
     this.#drawHead();
   }
 
   #drawHead() {
-    const since = Date.now() - RATE_OVER * 1000;
-    while (this.#came[0] && this.#came[0].at < since) this.#came.shift();
-    const spans = this.#came.reduce((sum, one) => sum + one.spans, 0);
-    const seconds = Math.min(RATE_OVER, Math.max(1, (Date.now() - this.#began - BEFORE) / 1000));
-    const waiting = this.#waiting.length;
+    const since = Date.now() - RATE_WINDOW_SECONDS * 1000;
+    while (this.#arrivals[0] && this.#arrivals[0].at < since) this.#arrivals.shift();
+    const spans = this.#arrivals.reduce((sum, item) => sum + item.spans, 0);
+    const seconds = Math.min(RATE_WINDOW_SECONDS, Math.max(1, (Date.now() - this.#startTime - BACKLOG_MS) / 1000));
+    const waiting = this.#buffered.length;
     const state = this.#isPaused
-      ? `Paused: ${waiting >= MOST ? `more than ${count(MOST)}` : count(waiting)} waiting`
+      ? `Paused: ${waiting >= MAX_ROWS ? `more than ${count(MAX_ROWS)}` : count(waiting)} waiting`
       : this.body.rows.length
         ? ''
         : 'Waiting for spans';
-    fill(
-      this.facts,
-      // Senders pause between their batches: that none has come yet does not say that none comes.
-      (spans > 0 || seconds >= RATE_OVER) &&
+    setChildren(
+      this.stats,
+      // Senders export in batches, so show a rate of zero only after a full window.
+      (spans > 0 || seconds >= RATE_WINDOW_SECONDS) &&
         make('span', {}, make('b', {}, rate(spans / seconds)), make('span', { class: 'second' }, ' spans per second')),
       make('span', { class: this.#isPaused ? 'warning' : 'second' }, state),
-      this.#late > LATE &&
+      this.#lagMs > LAG_WARNING_MS &&
         spans > 0 &&
         make(
           'span',
           { class: 'warning' },
-          `These spans ended ${duration(this.#late * 1e6)} ago: the server is busy, or they were sent late`,
+          `These spans ended ${duration(this.#lagMs * 1e6)} ago: the server is busy, or they were sent late`,
         ),
     );
   }
@@ -226,14 +231,14 @@ class LiveList {
     return make(
       'tr',
       {},
-      make('td', { class: 'second start' }, clock(moment(row._time ?? '') ?? 0n, 3)),
+      make('td', { class: 'second start' }, formatClock(parseTime(row._time ?? '') ?? 0n, 3)),
       make(
         'td',
         { class: 'what cut' },
         make(
           'a',
-          { class: 'whole', href: link(`trace/${row.trace_id}`, { span: row.span_id, from: null }) },
-          make('span', { class: `mark s${place(service)}` }),
+          { class: 'whole', href: pageUrl(`trace/${row.trace_id}`, { span: row.span_id, from: null }) },
+          make('span', { class: `mark s${colorIndex(service)}` }),
           make('span', { class: 'second' }, service),
           ' ',
           make('b', {}, row.name ?? ''),
@@ -243,9 +248,9 @@ class LiveList {
       make(
         'td',
         { class: `message cut ${isFailed ? 'failed' : 'second'}` },
-        isFailed ? [icon('fail'), row.status_message || 'failed'] : shownValue('kind', row.kind ?? ''),
+        isFailed ? [icon('fail'), row.status_message || 'failed'] : formatValue('kind', row.kind ?? ''),
       ),
-      this.columns.map((field) => make('td', { class: 'cut column' }, shownValue(field, row[field] ?? ''))),
+      this.columns.map((field) => make('td', { class: 'cut column' }, formatValue(field, row[field] ?? ''))),
     );
   }
 }

@@ -1,39 +1,43 @@
-// What the map is narrowed and arranged by. All of it is in the address.
+// Controls that filter and arrange the map. Their state is stored in the URL.
 
-import { change, get } from '../shared/address.js';
+import { setParams, getParam } from '../shared/address.js';
 import { icon, make } from '../shared/dom.js';
 import { button } from '../shared/notice.js';
 
 /** @param {'callers' | 'callees'} side */
-export const steps = (side) => Math.min(3, Math.max(1, Number(get(side)) || (side === 'callees' ? 2 : 1)));
+export const depthOf = (side) => Math.min(3, Math.max(1, Number(getParam(side)) || (side === 'callees' ? 2 : 1)));
 
-/** A phone has no room for the map: it is shown where somebody asks for it. */
-export const asTable = () => (get('view') ? get('view') === 'table' : window.innerWidth <= 760);
+/** On a phone the table is the default, because the map does not fit. */
+export const isTableView = () => (getParam('view') ? getParam('view') === 'table' : window.innerWidth <= 760);
 
-/** @param {'service' | 'open'} parameter @param {string} name @param {string} removal What its button is called */
-export const chipOf = (parameter, name, removal) =>
-  get(parameter) &&
+/** @param {'service' | 'open'} parameter @param {string} name @param {string} removeLabel Label of the remove button */
+export const paramChip = (parameter, name, removeLabel) =>
+  getParam(parameter) &&
   make(
     'span',
     { class: 'chip' },
-    make('span', {}, make('span', { class: 'second' }, name), make('b', { class: 'cut' }, get(parameter))),
-    make('button', { type: 'button', class: 'second', 'aria-label': removal, onclick: () => change({ [parameter]: null }) }, icon('close')),
+    make('span', {}, make('span', { class: 'second' }, name), make('b', { class: 'cut' }, getParam(parameter))),
+    make(
+      'button',
+      { type: 'button', class: 'second', 'aria-label': removeLabel, onclick: () => setParams({ [parameter]: null }) },
+      icon('close'),
+    ),
   );
 
-/** @param {string} text @param {boolean} isOn @param {import('../shared/address.js').Changes} changes @param {string} [kind] */
-const pressed = (text, isOn, changes, kind = 'step') =>
-  make('button', { type: 'button', class: kind, 'aria-pressed': String(isOn), onclick: () => change(changes) }, text);
+/** @param {string} text @param {boolean} isOn @param {import('../shared/address.js').ParamChanges} changes @param {string} [className] */
+const toggleButton = (text, isOn, changes, className = 'step') =>
+  make('button', { type: 'button', class: className, 'aria-pressed': String(isOn), onclick: () => setParams(changes) }, text);
 
 /** @param {string} title @param {string} label @param {HTMLElement[]} buttons */
-const choices = (title, label, buttons) =>
+const buttonGroup = (title, label, buttons) =>
   make('span', { class: 'row', role: 'group', 'aria-label': label }, make('span', { class: 'second' }, title), buttons);
 
 /** @param {'callers' | 'callees'} side @param {string} title */
-const stepsOf = (side, title) =>
-  choices(
+const depthButtons = (side, title) =>
+  buttonGroup(
     title,
     `Depth of ${side}`,
-    [1, 2, 3].map((step) => pressed(String(step), steps(side) === step, { [side]: String(step) })),
+    [1, 2, 3].map((step) => toggleButton(String(step), depthOf(side) === step, { [side]: String(step) })),
   );
 
 const GROUPS = /** @type {const} */ ([
@@ -42,16 +46,16 @@ const GROUPS = /** @type {const} */ ([
   ['namespace', 'by namespace'],
 ]);
 
-/** @param {string} grouping The one that holds, also where the address names none */
-export function controls(grouping) {
-  const [isTable, isNarrowed] = [asTable(), get('only') === 'trouble'];
-  const groups = GROUPS.map(([group, text]) => pressed(text, grouping === group, { group, open: null }));
+/** @param {string} grouping The effective grouping, also if the URL names none */
+export function mapControls(grouping) {
+  const [isTable, isNarrowed] = [isTableView(), getParam('only') === 'trouble'];
+  const groups = GROUPS.map(([group, text]) => toggleButton(text, grouping === group, { group, open: null }));
   return [
-    pressed('Only slow and failing', isNarrowed, { only: isNarrowed ? null : 'trouble' }, 'button'),
-    !isTable && choices('Groups', 'Groups', groups),
-    chipOf('open', 'group', 'Show all groups'),
-    ...(get('service') ? [stepsOf('callers', 'Callers'), stepsOf('callees', 'Callees')] : []),
+    toggleButton('Only slow and failing', isNarrowed, { only: isNarrowed ? null : 'trouble' }, 'button'),
+    !isTable && buttonGroup('Groups', 'Groups', groups),
+    paramChip('open', 'group', 'Show all groups'),
+    ...(getParam('service') ? [depthButtons('callers', 'Callers'), depthButtons('callees', 'Callees')] : []),
     make('span', { class: 'push' }),
-    button(isTable ? 'Map view' : 'Table view', () => change({ view: isTable ? 'map' : 'table' }), 'quiet act'),
+    button(isTable ? 'Map view' : 'Table view', () => setParams({ view: isTable ? 'map' : 'table' }), 'quiet act'),
   ];
 }

@@ -1,16 +1,16 @@
-// The calls of one service to another, as a filter of Explore.
+// Builds the Explore link for the calls from one service to another.
 
-import { link } from '../shared/address.js';
-import { SERVICE, all, is } from '../shared/logsql.js';
-import { filter } from '../filter/bar.js';
-import { join } from '../filter/parse.js';
+import { pageUrl } from '../shared/address.js';
+import { SERVICE, allOf, fieldEquals } from '../shared/logsql.js';
+import { currentFilter } from '../filter/bar.js';
+import { joinTerms } from '../filter/parse.js';
 import { OTHER_ADDRESSES } from './calls.js';
-import { isSlow, stateOf } from './state.js';
+import { isSlow, callHealth } from './state.js';
 
 /** @typedef {import('./types.js').Call} Call */
 
-/** By these a span names what it calls, if that records no spans. */
-const NAMED_BY = [
+/** Attributes by which a span names a callee that records no spans. */
+const PEER_ATTRIBUTES = [
   'peer.service',
   'service.peer.name',
   'server.address',
@@ -23,28 +23,29 @@ const NAMED_BY = [
 
 /** @param {Call} call */
 function callsFilter({ caller, callee, connection, unanswered, failed }) {
-  const clients = `${is(SERVICE, caller)} kind:=3`;
+  const clients = `${fieldEquals(SERVICE, caller)} kind:=3`;
   if (callee === OTHER_ADDRESSES) return `${clients} "span_attr:server.address":*`;
-  // The callee's spans would not show what failed.
-  if (unanswered && failed > 0 && unanswered.calls >= failed / 2) return `${clients} ${is('span_attr:server.address', unanswered.address)}`;
+  // The callee did not record most of the failed calls, so filter on the caller's spans.
+  if (unanswered && failed > 0 && unanswered.calls >= failed / 2)
+    return `${clients} ${fieldEquals('span_attr:server.address', unanswered.address)}`;
   switch (connection) {
     case 'from_outside':
-      return `${is(SERVICE, callee)} !parent_span_id:*`;
+      return `${fieldEquals(SERVICE, callee)} !parent_span_id:*`;
     case 'database':
     case 'to_outside':
-      return `${is(SERVICE, caller)} kind:in(3,4) (${NAMED_BY.map((name) => is(`span_attr:${name}`, callee)).join(' or ')})`;
+      return `${fieldEquals(SERVICE, caller)} kind:in(3,4) (${PEER_ATTRIBUTES.map((name) => fieldEquals(`span_attr:${name}`, callee)).join(' or ')})`;
     default:
-      return `${is(SERVICE, callee)} parent_span_id:in(${is(SERVICE, caller)} | fields span_id)`;
+      return `${fieldEquals(SERVICE, callee)} parent_span_id:in(${fieldEquals(SERVICE, caller)} | fields span_id)`;
   }
 }
 
 /** @param {Call} call */
 export function callsLink(call) {
-  // A service may record what it was called for as any kind of span.
+  // A callee may record a call as any kind of span.
   const isRequest = call.connection === 'from_outside' || (call.caller === call.callee && call.connection === 'messaging');
-  return link('', {
-    q: all(callsFilter(call), join(filter().parts)),
+  return pageUrl('', {
+    q: allOf(callsFilter(call), joinTerms(currentFilter().parts)),
     of: isRequest ? null : 'spans',
-    select: stateOf(call) === 'bad' ? 'failed' : isSlow(call) ? 'slowest' : null,
+    select: callHealth(call) === 'bad' ? 'failed' : isSlow(call) ? 'slowest' : null,
   });
 }

@@ -1,63 +1,66 @@
-// Map: a service between its callers and callees, or all services and their calls. The same as a table, one switch away.
+// The Map page: one service between its callers and callees, or all services and their calls. Also available as a table.
 
-import { change, get, link, watch } from '../shared/address.js';
-import { fill, make } from '../shared/dom.js';
-import { count, counted } from '../shared/format.js';
-import { latestUnlessHere } from '../shared/latest.js';
-import { SERVICE, all, is } from '../shared/logsql.js';
+import { setParams, getParam, pageUrl, onUrlChange } from '../shared/address.js';
+import { setChildren, make } from '../shared/dom.js';
+import { count, pluralize } from '../shared/format.js';
+import { hintIfRangeEmpty } from '../shared/latest.js';
+import { SERVICE, allOf, fieldEquals } from '../shared/logsql.js';
 import { hasWords, nameFinder } from '../shared/name_finder.js';
 import { button, notice } from '../shared/notice.js';
-import { Part } from '../shared/part.js';
-import { walkRows } from '../shared/rows.js';
-import { range, seconds } from '../shared/time.js';
-import { filter, filterBar } from '../filter/bar.js';
-import { join } from '../filter/parse.js';
-import { copyQuery } from '../shared/copy_query.js';
-import { callOf, callsOf } from './calls.js';
-import { asTable, chipOf, controls, steps } from './controls.js';
+import { AsyncPanel } from '../shared/panel.js';
+import { bindRowKeys } from '../shared/rows.js';
+import { currentRange, rangeSeconds } from '../shared/time.js';
+import { currentFilter, filterBar } from '../filter/bar.js';
+import { joinTerms } from '../filter/parse.js';
+import { copyQueryButton } from '../shared/copy_query.js';
+import { callsRequest, fetchCalls } from './calls.js';
+import { isTableView, paramChip, mapControls, depthOf } from './controls.js';
 import { drawMap } from './draw.js';
-import { MOST_BOXES, graph } from './graph.js';
-import { byName, byNamespace } from './groups.js';
-import { stateOf } from './state.js';
-import { callTable, silentOf } from './table.js';
+import { MAX_BOXES, buildGraph } from './graph.js';
+import { groupByName, groupByNamespace } from './groups.js';
+import { callHealth } from './state.js';
+import { callTable, uninstrumentedServices } from './table.js';
 
-/** @typedef {import('../shared/types.js').Page} Page */
+/** @typedef {import('../shared/types.js').PageContext} PageContext */
 /** @typedef {import('./types.js').Call} Call */
-/** @typedef {import('./groups.js').Groups} Groups */
-/** @typedef {{ calls: Call[], namespaces: Groups, instead: HTMLElement[] }} Found `instead`: what to do where there is nothing at all at this time */
+/** @typedef {import('./groups.js').ServiceGroups} ServiceGroups */
+/**
+ * @typedef {{ calls: Call[], namespaces: ServiceGroups, emptyState: HTMLElement[] }} MapResult `emptyState`: shown if the time range
+ *   has no spans at all
+ */
 
-/** @param {HTMLElement} root @param {Page} page */
+/** @param {HTMLElement} root @param {PageContext} page */
 export function open(root, { signal }) {
-  const [middle, buttons, copying] = [make('span', {}), make('div', { class: 'contents' }), make('div', { class: 'contents' })];
-  const part = new Part(make('div', { class: 'map-part' }), signal);
-  const within = () => ({ query: query(), range: range() });
-  fill(
+  const [serviceChip, buttons, copyControl] = [make('span', {}), make('div', { class: 'contents' }), make('div', { class: 'contents' })];
+  const panel = new AsyncPanel(make('div', { class: 'map-part' }), signal);
+  const scope = () => ({ query: currentQuery(), range: currentRange() });
+  setChildren(
     root,
-    make('div', { class: 'line filter-line' }, middle, filterBar({ within, hint: 'Filter calls' }, signal)),
-    make('div', { class: 'tab-line map-controls' }, nameFinder('Find a service', signal).element, buttons, copying),
-    part.element,
+    make('div', { class: 'line filter-line' }, serviceChip, filterBar({ within: scope, hint: 'Filter calls' }, signal)),
+    make('div', { class: 'tab-line map-controls' }, nameFinder('Find a service', signal).element, buttons, copyControl),
+    panel.element,
   );
-  walkRows(part.element, 'a.whole, a.numbers', signal);
-  /** @type {Found | null} What was asked for last: an answer that is to come, or that failed, is no map without calls */
+  bindRowKeys(panel.element, 'a.whole, a.numbers', signal);
+  /** @type {MapResult | null} The latest result. Null while loading or after a failure, which must not look like a map without calls */
   let found = null;
-  let asked = '';
+  let requestKey = '';
   const show = () => {
-    fill(buttons, controls(groupingOf(found?.calls ?? [])));
-    if (found) fill(part.body, content(found, part.body.clientWidth - 32));
+    setChildren(buttons, mapControls(groupingOf(found?.calls ?? [])));
+    if (found) setChildren(panel.body, content(found, panel.body.clientWidth - 32));
   };
   const draw = () => {
-    const now = question();
-    document.title = now.service ? `${now.service} · Map` : 'Map';
-    fill(middle, chipOf('service', 'service', 'Show all services'));
-    const key = [now.query, now.range.from, now.range.to, now.service, now.depth, now.hasNamespaces].join('\n');
-    if (key !== asked) {
-      [asked, found] = [key, null];
-      const taken = async () => ({ query: now.query, asked: { filter: now.query, typed: now.query, range: now.range } });
-      fill(copying, copyQuery(taken, callOf(now)));
-      void part.show(
-        (stop) => ask(now, stop),
-        (answer) => {
-          found = answer;
+    const request = currentRequest();
+    document.title = request.service ? `${request.service} · Map` : 'Map';
+    setChildren(serviceChip, paramChip('service', 'service', 'Show all services'));
+    const key = [request.query, request.range.from, request.range.to, request.service, request.depth, request.hasNamespaces].join('\n');
+    if (key !== requestKey) {
+      [requestKey, found] = [key, null];
+      const getQuery = async () => ({ query: request.query, scope: { filter: request.query, typed: request.query, range: request.range } });
+      setChildren(copyControl, copyQueryButton(getQuery, callsRequest(request)));
+      void panel.show(
+        (requestSignal) => fetchMap(request, requestSignal),
+        (response) => {
+          found = response;
           show();
         },
       );
@@ -65,53 +68,59 @@ export function open(root, { signal }) {
     show();
   };
   draw();
-  watch(draw, signal);
+  onUrlChange(draw, signal);
   window.addEventListener('resize', show, { signal });
 }
 
-const query = () => join(filter().parts) || '*';
+const currentQuery = () => joinTerms(currentFilter().parts) || '*';
 
-const question = () => ({
-  query: query(),
-  range: range(),
-  service: get('service'),
-  depth: Math.max(steps('callers'), steps('callees')),
-  hasNamespaces: get('group') === 'namespace',
+const currentRequest = () => ({
+  query: currentQuery(),
+  range: currentRange(),
+  service: getParam('service'),
+  depth: Math.max(depthOf('callers'), depthOf('callees')),
+  hasNamespaces: getParam('group') === 'namespace',
 });
 
-/** @param {ReturnType<typeof question>} now @param {AbortSignal} signal */
-async function ask(now, signal) {
-  const [found, namespaces] = await Promise.all([callsOf(now, signal), now.hasNamespaces ? byNamespace(now.range, signal) : new Map()]);
-  const spans = all(now.query, now.service && is(SERVICE, now.service));
-  return { ...found, namespaces, instead: found.calls.length ? [] : await latestUnlessHere(spans, now.range, signal) };
+/** @param {ReturnType<typeof currentRequest>} request @param {AbortSignal} signal */
+async function fetchMap(request, signal) {
+  const [found, namespaces] = await Promise.all([
+    fetchCalls(request, signal),
+    request.hasNamespaces ? groupByNamespace(request.range, signal) : new Map(),
+  ]);
+  const spans = allOf(request.query, request.service && fieldEquals(SERVICE, request.service));
+  return { ...found, namespaces, emptyState: found.calls.length ? [] : await hintIfRangeEmpty(spans, request.range, signal) };
 }
 
-/** @param {Found} found @param {number} width */
-function content({ calls, namespaces, instead }, width) {
-  if (calls.length === 0) return noCalls(instead);
-  const silent = silentOf(calls);
+/** @param {MapResult} found @param {number} width */
+function content({ calls, namespaces, emptyState }, width) {
+  if (calls.length === 0) return noCallsNotice(emptyState);
+  const silent = uninstrumentedServices(calls);
   const grouping = groupingOf(calls);
-  const groups = grouping === 'name' ? byName(namesIn(calls).filter((name) => !silent.has(name))) : namespaces;
-  const shown = narrowed(calls, groups);
-  if (shown.length === 0) return noneLeft();
-  const pairs = `${shown.length < calls.length ? `${count(shown.length)} of ` : ''}${counted(calls.length, 'pair')}`;
-  if (asTable()) return [make('div', { class: 'tab-line second' }, pairs), callTable(shown)];
-  // What is left of the calls need not lead to the service in the middle.
-  const centre = shown.length < calls.length ? '' : get('service');
-  const shut = new Map([...groups].filter(([service, group]) => group !== get('open') && !(isSought() && hasWords(service, get('find')))));
-  const whole = graph(shown, centre, { callers: steps('callers'), callees: steps('callees') }, shut);
+  const groups = grouping === 'name' ? groupByName(namesIn(calls).filter((name) => !silent.has(name))) : namespaces;
+  const shown = filterCalls(calls, groups);
+  if (shown.length === 0) return noMatchNotice();
+  const pairs = `${shown.length < calls.length ? `${count(shown.length)} of ` : ''}${pluralize(calls.length, 'pair')}`;
+  if (isTableView()) return [make('div', { class: 'tab-line second' }, pairs), callTable(shown)];
+  // The filtered calls may not be connected to the center service.
+  const center = shown.length < calls.length ? '' : getParam('service');
+  const collapsed = new Map(
+    [...groups].filter(([service, group]) => group !== getParam('open') && !(hasSearch() && hasWords(service, getParam('find')))),
+  );
+  const serviceGraph = buildGraph(shown, center, { callers: depthOf('callers'), callees: depthOf('callees') }, collapsed);
   const notes = [
     shown.length < calls.length && `${pairs} are shown.`,
     grouping !== 'none' &&
       groups.size === 0 &&
       `No two services have ${grouping === 'name' ? 'the first word of their names' : 'a namespace'} in common.`,
-    whole.isDense && 'Only slow or failing calls show numbers. Hover over a service to see its calls.',
-    whole.leftOut > 0 && `${counted(whole.leftOut, 'line')} that would point backwards are hidden: the table lists all calls.`,
+    serviceGraph.isDense && 'Only slow or failing calls show numbers. Hover over a service to see its calls.',
+    serviceGraph.leftOut > 0 &&
+      `${pluralize(serviceGraph.leftOut, 'line')} that would point backwards are hidden: the table lists all calls.`,
   ].filter(Boolean);
   return [
     notes.length > 0 && make('p', { class: 'note' }, notes.join(' ')),
-    drawMap(whole, { width, seconds: seconds(range()), centre, silent }),
-    legend(whole),
+    drawMap(serviceGraph, { width, seconds: rangeSeconds(currentRange()), center, silent }),
+    legend(serviceGraph),
   ];
 }
 
@@ -119,43 +128,44 @@ function content({ calls, namespaces, instead }, width) {
 const namesIn = (calls) => [...new Set(calls.flatMap((call) => [call.caller, call.callee]))];
 
 /** @param {Call[]} calls */
-const groupingOf = (calls) => get('group') || (namesIn(calls).length > MOST_BOXES ? 'name' : 'none');
+const groupingOf = (calls) => getParam('group') || (namesIn(calls).length > MAX_BOXES ? 'name' : 'none');
 
-const isSought = () => get('find').trim() !== '';
+const hasSearch = () => getParam('find').trim() !== '';
 
-/** @param {Call[]} calls @param {Groups} groups */
-function narrowed(calls, groups) {
-  const [find, open, only] = [get('find'), get('open'), get('only')];
-  const hasEnd = (/** @type {Call} */ call, /** @type {(name: string) => boolean} */ fits) => fits(call.caller) || fits(call.callee);
+/** @param {Call[]} calls @param {ServiceGroups} groups */
+function filterCalls(calls, groups) {
+  const [find, open, only] = [getParam('find'), getParam('open'), getParam('only')];
+  const hasEnd = (/** @type {Call} */ call, /** @type {(name: string) => boolean} */ matches) =>
+    matches(call.caller) || matches(call.callee);
   return calls.filter(
     (call) =>
       hasEnd(call, (name) => hasWords(name, find)) &&
       (!open || hasEnd(call, (name) => groups.get(name) === open)) &&
-      (only !== 'trouble' || stateOf(call) !== ''),
+      (only !== 'trouble' || callHealth(call) !== ''),
   );
 }
 
-/** @param {HTMLElement[]} instead */
-const noCalls = (instead) =>
+/** @param {HTMLElement[]} emptyState */
+const noCallsNotice = (emptyState) =>
   notice(
-    get('service') ? `No calls from or to ${get('service')} found` : 'No calls between services in this time range',
-    instead,
+    getParam('service') ? `No calls from or to ${getParam('service')} found` : 'No calls between services in this time range',
+    emptyState,
     make(
       'p',
       { class: 'row' },
-      get('q') && button('Clear the filter', () => change({ q: null })),
-      make('a', { class: 'button', href: link('services') }, 'Services'),
+      getParam('q') && button('Clear the filter', () => setParams({ q: null })),
+      make('a', { class: 'button', href: pageUrl('services') }, 'Services'),
     ),
   );
 
-function noneLeft() {
-  const ofThese = isSought() || get('open') ? ' of these services' : '';
-  const title = get('only')
-    ? `No calls${ofThese} have an error rate of 1 % or more, or are significantly slower than before`
+function noMatchNotice() {
+  const qualifier = hasSearch() || getParam('open') ? ' of these services' : '';
+  const title = getParam('only')
+    ? `No calls${qualifier} have an error rate of 1 % or more, or are significantly slower than before`
     : 'No service matches this name';
   return notice(
     title,
-    button('Show all calls', () => change({ find: null, only: null, open: null })),
+    button('Show all calls', () => setParams({ find: null, only: null, open: null })),
   );
 }
 

@@ -1,17 +1,17 @@
-// Calls as a table: the same as the map, and the neighbours of a service.
+// Calls as a table, for the map page and for the neighbors of a service.
 
-import { place } from '../shared/colour.js';
+import { colorIndex } from '../shared/color.js';
 import { make } from '../shared/dom.js';
-import { count, duration, rate, share } from '../shared/format.js';
-import { numeric, table, withBefore } from '../shared/table.js';
-import { range, seconds } from '../shared/time.js';
+import { count, duration, rate, formatPercent } from '../shared/format.js';
+import { numericColumns, table, withPrevious } from '../shared/table.js';
+import { currentRange, rangeSeconds } from '../shared/time.js';
 import { callsLink } from './link.js';
-import { isSlow, stateOf, waitsLonger, worstFirst } from './state.js';
+import { isSlow, callHealth, waitsLonger, worstFirst } from './state.js';
 
 /** @typedef {import('./types.js').Call} Call */
 
-/** Those at an end of calls that record no spans. @param {Call[]} calls */
-export function silentOf(calls) {
+/** Callers and callees that record no spans. @param {Call[]} calls */
+export function uninstrumentedServices(calls) {
   const isCalleeSilent = (/** @type {Call} */ call) => call.connection === 'database' || call.connection === 'to_outside';
   const silent = new Set(calls.flatMap((call) => [call.caller, call.callee]));
   for (const call of calls) {
@@ -21,12 +21,12 @@ export function silentOf(calls) {
   return silent;
 }
 
-/** What fails or is slow comes first. @param {Call[]} calls */
+/** Failing and slow calls come first. @param {Call[]} calls */
 export function callTable(calls) {
-  const [long, silent] = [seconds(range()), silentOf(calls)];
+  const [totalSeconds, silent] = [rangeSeconds(currentRange()), uninstrumentedServices(calls)];
   const hasWaits = calls.some((call) => call.wait_p95 !== undefined);
   const service = (/** @type {string} */ name) => [
-    make('span', { class: silent.has(name) ? 'mark' : `mark s${place(name)}` }),
+    make('span', { class: silent.has(name) ? 'mark' : `mark s${colorIndex(name)}` }),
     make('b', {}, name || 'unnamed'),
   ];
   const row = (/** @type {Call} */ call) =>
@@ -36,19 +36,23 @@ export function callTable(calls) {
       make('td', {}, make('a', { class: 'whole', href: callsLink(call) }, service(call.caller))),
       make('td', {}, service(call.callee)),
       make('td', { class: 'n wide' }, count(call.calls)),
-      make('td', { class: 'n wide' }, rate(call.calls / long)),
-      make('td', { class: `n ${stateOf(call) === 'bad' ? 'failed' : ''}` }, share(call.failed / call.calls)),
+      make('td', { class: 'n wide' }, rate(call.calls / totalSeconds)),
+      make('td', { class: `n ${callHealth(call) === 'bad' ? 'failed' : ''}` }, formatPercent(call.failed / call.calls)),
       make('td', { class: 'n wide' }, duration(call.p50)),
-      time(call.p95, isSlow(call) ? call.before?.p95 : undefined),
-      hasWaits && time(call.wait_p95, waitsLonger(call) ? call.before?.wait_p95 : undefined),
+      durationCell(call.p95, isSlow(call) ? call.before?.p95 : undefined),
+      hasWaits && durationCell(call.wait_p95, waitsLonger(call) ? call.before?.wait_p95 : undefined),
     );
   const titles = ['Caller', 'Callee', ['Calls', 'n wide'], ['Per second', 'n wide'], ['Failed', 'n'], ['p50', 'n wide']];
-  const last = numeric('p95', ...(hasWaits ? ['p95 queue wait'] : []));
+  const last = numericColumns('p95', ...(hasWaits ? ['p95 queue wait'] : []));
   return make('div', { class: 'scroll' }, table('calls', [...titles, ...last], calls.toSorted(worstFirst).map(row)));
 }
 
-/** @param {number | undefined} now @param {number | undefined} shorter What it was before, if that is worth telling */
-function time(now, shorter) {
+/** @param {number | undefined} now @param {number | undefined} previous The previous value, if the change is significant */
+function durationCell(now, previous) {
   const text = now === undefined ? '' : duration(now);
-  return make('td', { class: 'n' }, shorter === undefined ? text : withBefore(duration(shorter), make('b', { class: 'warning' }, text)));
+  return make(
+    'td',
+    { class: 'n' },
+    previous === undefined ? text : withPrevious(duration(previous), make('b', { class: 'warning' }, text)),
+  );
 }

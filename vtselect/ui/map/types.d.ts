@@ -1,7 +1,7 @@
-// What the modules of the map hand to each other.
+// Types shared by the map modules.
 
 /** Times are nanoseconds. */
-export interface Numbers {
+export interface CallStats {
   calls: number;
   failed: number;
   p50: number;
@@ -11,30 +11,30 @@ export interface Numbers {
   wait_p95?: number;
 }
 
-/** Calls from one service to another in the time that is shown. */
-export interface Call extends Numbers {
+/** Calls from one service to another in the time range. */
+export interface Call extends CallStats {
   caller: string;
   callee: string;
   /** `database` and `to_outside` have no spans of the callee, `from_outside` none of the caller. */
   connection: 'direct' | 'messaging' | 'database' | 'from_outside' | 'to_outside';
-  /** Those that the callee did not record, although it records others. */
+  /** Calls that the callee did not record, although it records others. */
   unanswered?: { calls: number; address: string };
-  /** In the time of the same length before. */
-  before: Numbers | null;
+  /** For the preceding period of the same length. */
+  before: CallStats | null;
 }
 
-/** What a box stands for. */
-export interface Node {
+/** The data behind a box. */
+export interface GraphNode {
   /** Differs from the name where a service has several boxes. */
   id: string;
   name: string;
-  /** `more` are the least used of a level. */
+  /** `more` merges the least used services of a level. */
   kind: 'service' | 'group' | 'more';
   /** Of a group, or of `more`. */
   members: string[];
-  /** It has its place further left, and stands here as the end of calls that go back. */
+  /** True for a duplicate of a node further left, which serves as the target of back edges. */
   isRepeated: boolean;
-  /** Those of callers of the service in the middle are below 0. */
+  /** Negative for callers of the center service. */
   level: number;
 }
 
@@ -42,42 +42,42 @@ export interface Node {
 export interface Edge {
   from: string;
   to: string;
-  /** Of the pair of services that does worst. */
+  /** The worst pair of services. */
   call: Call;
-  /** How many pairs there are, and their calls and failures together. */
+  /** Number of pairs, followed by their total calls and failures. */
   pairs: number;
   calls: number;
   failed: number;
 }
 
 export interface Graph {
-  nodes: Map<string, Node>;
+  nodes: Map<string, GraphNode>;
   edges: Edge[];
-  /** There are so many edges that only those that are slow or fail have numbers. */
+  /** True if there are so many edges that only slow or failing ones show numbers. */
   isDense: boolean;
-  /** How many edges that go back are left out for that reason. */
+  /** Number of back edges omitted because the graph is dense. */
   leftOut: number;
 }
 
-/** Something that takes room in a column. `y` is its middle. */
-export interface Place {
+/** An item that occupies space in a column. `y` is its center. */
+export interface LayoutItem {
   column: number;
   y: number;
   height: number;
 }
 
-export interface Box extends Node, Place {}
+export interface Box extends GraphNode, LayoutItem {}
 
-/** An edge at its place. */
+/** A positioned edge. */
 export interface Line {
   edge: Edge;
   from: Box;
   to: Box;
   fromY: number;
   toY: number;
-  /** Where it passes the columns between its ends. */
-  via: Place[];
-  /** At which end its numbers stand. */
+  /** The points where it crosses the columns between its ends. */
+  via: LayoutItem[];
+  /** The end at which its numbers are shown. */
   numbers: 'from' | 'to' | null;
 }
 

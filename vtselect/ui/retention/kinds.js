@@ -1,6 +1,6 @@
-// What the ways are called in which a day is kept.
+// Labels for the storage states of a partition.
 
-export const KINDS = {
+export const STORAGE_LABELS = {
   whole: 'Full',
   thinned: 'Downsampled',
   bucket: 'Full in object storage',

@@ -1,18 +1,18 @@
-// The answer to `/select/retention`.
+// The response of `/select/retention`.
 
-export type KeptAs = 'whole' | 'thinned' | 'bucket' | 'thinned_in_bucket';
+export type StorageState = 'whole' | 'thinned' | 'bucket' | 'thinned_in_bucket';
 
-export interface Size {
+export interface StorageUsage {
   spans: number;
   disk_bytes: number;
   bucket_bytes: number;
-  /** `null` without the prices */
+  /** `null` if no prices are configured */
   monthly_cost: number | null;
 }
 
-export interface Day extends Size {
+export interface DailyPartition extends StorageUsage {
   day: string;
-  kept: KeptAs;
+  kept: StorageState;
   one_in: number | null;
   spans_before: number | null;
   /** In seconds since 1970 */
@@ -20,14 +20,14 @@ export interface Day extends Size {
   note: string | null;
 }
 
-export interface Overview {
+export interface RetentionOverview {
   rules: { names: string[]; full_days: number; one_in: number; text: string } | null;
   closed_before: string | null;
   bucket: { url: string; after_days: number } | null;
   currency: string;
-  kinds: (Size & { kept: KeptAs; days: number })[];
-  total: Size;
-  days: Day[];
+  kinds: (StorageUsage & { kept: StorageState; days: number })[];
+  total: StorageUsage;
+  days: DailyPartition[];
   warnings: { text: string; runbook: string }[];
   silent: string[];
 }

@@ -1,79 +1,91 @@
-// What has changed of a service, an operation or a version, in a few words, and how much that weighs. Pure.
+// Describes and ranks the changes of a service, operation or version. Pure.
 
 import { count } from '../shared/format.js';
-import { minute } from '../shared/time.js';
-import { LEAST, failsMore, isLonger } from '../shared/worse.js';
+import { formatMinute } from '../shared/time.js';
+import { MIN_SAMPLE_SIZE, failsMore, isSignificantlyLonger } from '../shared/significance.js';
 
-/** @typedef {import('./measures.js').Measured} Measured */
-/** @typedef {import('./measures.js').Numbers} Numbers */
+/** @typedef {import('./measures.js').GroupStats} GroupStats */
+/** @typedef {import('./measures.js').RequestStats} RequestStats */
 /** @typedef {import('../shared/marks.js').Mark} Mark */
-/** @typedef {{ text: string, kind: 'failed' | 'warning' | 'second', weight: number }} Change What is worse weighs 1 or more, anything else less */
+/**
+ * @typedef {{ text: string, kind: 'failed' | 'warning' | 'second', weight: number }} Change Regressions have a weight of 1 or more, other
+ *   changes less
+ */
 
 /** @param {number} ratio */
-const timesAs = (ratio) => `${ratio < 10 ? ratio.toFixed(1) : count(ratio)}×`;
+const formatFactor = (ratio) => `${ratio < 10 ? ratio.toFixed(1) : count(ratio)}×`;
 
-/** @param {Numbers} now @param {Numbers} usual @param {'p50' | 'p95'} which */
-export const isSlower = (now, usual, which) => isLonger(now[which], usual[which], Math.min(now.count, usual.count));
+/** @param {RequestStats} now @param {RequestStats} baseline @param {'p50' | 'p95'} percentile */
+export const isSlower = (now, baseline, percentile) =>
+  isSignificantlyLonger(now[percentile], baseline[percentile], Math.min(now.count, baseline.count));
 
-/** Up or down by a fifth, and by more than counts differ by chance. @param {Numbers} now @param {Numbers} before */
-export const hasOtherRate = (now, before) =>
+/** True if the rate changed by a fifth, and by more than random variation. @param {RequestStats} now @param {RequestStats} before */
+export const hasRateChanged = (now, before) =>
   Math.abs(now.count - before.count) > Math.max(before.count / 5, 4 * Math.sqrt(now.count + before.count));
 
-/** @param {Numbers} now @param {Numbers} usual @param {string} tail What each text ends with @returns {Change[]} */
-function worse(now, usual, tail) {
+/** @param {RequestStats} now @param {RequestStats} baseline @param {string} suffix Suffix for each text @returns {Change[]} */
+function regressions(now, baseline, suffix) {
   const slower = Math.max(
-    .../** @type {const} */ (['p50', 'p95']).map((which) => (isSlower(now, usual, which) ? now[which] / usual[which] : 0)),
+    .../** @type {const} */ (['p50', 'p95']).map((percentile) =>
+      isSlower(now, baseline, percentile) ? now[percentile] / baseline[percentile] : 0,
+    ),
   );
   /** @type {Change[]} */
   const found = [];
-  // All failing weighs as much as a thousand times slower.
-  if (failsMore(now, usual)) found.push({ text: `more errors${tail}`, kind: 'failed', weight: 2 + 9 * (now.failed - usual.failed) });
-  if (slower) found.push({ text: `${timesAs(slower)} slower${tail}`, kind: 'warning', weight: 1 + Math.min(10, Math.log2(slower)) });
+  // A 100 % failure rate weighs as much as a 1000× slowdown.
+  if (failsMore(now, baseline))
+    found.push({ text: `more errors${suffix}`, kind: 'failed', weight: 2 + 9 * (now.failed - baseline.failed) });
+  if (slower) found.push({ text: `${formatFactor(slower)} slower${suffix}`, kind: 'warning', weight: 1 + Math.min(10, Math.log2(slower)) });
   return found;
 }
 
-const JUMPS = /** @type {const} */ ([
+const CHANGE_POINT_TYPES = /** @type {const} */ ([
   { mark: 'failing', text: 'more errors', kind: 'failed', weight: 2 },
   { mark: 'slower', text: 'slower', kind: 'warning', weight: 1.5 },
 ]);
 
-/** Jumps after which an operation has not recovered. @param {Mark[]} marks By time */
-const lasting = (marks) =>
-  marks.filter((mark, at) => !marks.slice(at).some(({ kind, name }) => kind === 'recovered' && name === mark.name));
+/** Change points from which the operation has not recovered. @param {Mark[]} marks Sorted by time */
+const unrecovered = (marks) =>
+  marks.filter((mark, index) => !marks.slice(index).some(({ kind, name }) => kind === 'recovered' && name === mark.name));
 
 /**
- * Against the time before. A jump counts also where it is too young to move the numbers of the whole range.
- * @param {Measured} one @param {Mark[]} marks Its own @returns {Change[]} The heaviest first
+ * Changes compared with the previous period. A change point counts even if it is too recent to affect the totals of the range.
+ * @param {GroupStats} one
+ * @param {Mark[]} marks The markers of this entry
+ * @returns {Change[]} By descending weight
  */
-export function changesOf({ now, before }, marks) {
+export function detectChanges({ now, before }, marks) {
   if (now.count === 0) return [{ text: 'requests stopped', kind: 'warning', weight: 1 }];
-  const found = before ? worse(now, before, '') : [];
-  for (const { mark, ...jump } of JUMPS) {
-    const first = lasting(marks).find(({ kind }) => kind === mark);
+  const found = before ? regressions(now, before, '') : [];
+  for (const { mark, ...change } of CHANGE_POINT_TYPES) {
+    const first = unrecovered(marks).find(({ kind }) => kind === mark);
     if (!first) continue;
-    // How many times slower the whole range is says nothing of the time since the jump.
-    const text = `${jump.text} since ${minute(first.at)}`;
-    const known = found.find(({ kind }) => kind === jump.kind);
-    if (known) known.text = text;
-    else found.push({ ...jump, text });
+    // The slowdown factor of the whole range does not apply to the time since the change point.
+    const text = `${change.text} since ${formatMinute(first.at)}`;
+    const existing = found.find(({ kind }) => kind === change.kind);
+    if (existing) existing.text = text;
+    else found.push({ ...change, text });
   }
   const version = marks.findLast(({ kind }) => kind === 'version');
-  if (version) found.push({ text: `${version.version} since ${minute(version.at)}`, kind: 'second', weight: 0.6 });
-  if (before && before.count >= LEAST && hasOtherRate(now, before))
+  if (version) found.push({ text: `${version.version} since ${formatMinute(version.at)}`, kind: 'second', weight: 0.6 });
+  if (before && before.count >= MIN_SAMPLE_SIZE && hasRateChanged(now, before))
     found.push({ text: `${now.count > before.count ? 'more' : 'fewer'} requests`, kind: 'second', weight: 0.3 });
   return found.sort((a, b) => b.weight - a.weight);
 }
 
 /**
- * How a version does against the most used of those that were there before it. Of two that were there at the begin, the name says which is older.
- * @param {Measured} one @param {Measured[]} versions @returns {Change[]}
+ * Compares a version with the most used older one. If both existed at the start, their names decide which is older.
+ * @param {GroupStats} entry
+ * @param {GroupStats[]} versions
+ * @returns {Change[]}
  */
-export function againstOlder(one, versions) {
-  const firstSeen = (/** @type {Measured} */ of) => (of.before ? -1 : of.steps.findIndex((step) => step.all > 0));
-  const isOlder = (/** @type {Measured} */ other) =>
-    (firstSeen(other) - firstSeen(one) || other.value.localeCompare(one.value, 'en', { numeric: true })) < 0;
-  // One that was replaced has most of its requests in the time before.
-  const numbers = (/** @type {Measured} */ of) => (of.before && of.before.count > 2 * of.now.count ? of.before : of.now);
-  const [older] = versions.filter((other) => other.value && isOlder(other)).sort((a, b) => numbers(b).count - numbers(a).count);
-  return older && one.value && one.now.count > 0 ? worse(one.now, numbers(older), ` than ${older.value}`) : [];
+export function compareWithOlderVersion(entry, versions) {
+  const firstSeen = (/** @type {GroupStats} */ version) => (version.before ? -1 : version.steps.findIndex((step) => step.all > 0));
+  const isOlder = (/** @type {GroupStats} */ other) =>
+    (firstSeen(other) - firstSeen(entry) || other.value.localeCompare(entry.value, 'en', { numeric: true })) < 0;
+  // A replaced version has most of its requests in the previous period.
+  const statsOf = (/** @type {GroupStats} */ version) =>
+    version.before && version.before.count > 2 * version.now.count ? version.before : version.now;
+  const [older] = versions.filter((other) => other.value && isOlder(other)).sort((a, b) => statsOf(b).count - statsOf(a).count);
+  return older && entry.value && entry.now.count > 0 ? regressions(entry.now, statsOf(older), ` than ${older.value}`) : [];
 }

@@ -1,64 +1,83 @@
-// Rate, failures and durations of requests by some fields, now and in the period of the same length before.
+// Rate, failures and durations of requests by field, for the time range and the preceding period of the same length.
 
-import { rows } from '../shared/api.js';
+import { queryRows } from '../shared/api.js';
 import { timeStep } from '../shared/chart.js';
-import { OF_STEPS, coursesOf, keyOf } from '../shared/courses.js';
-import { writeDuration } from '../shared/format.js';
+import { SERIES_STATS, seriesByGroup, groupKey } from '../shared/series.js';
+import { serializeDuration } from '../shared/format.js';
 import { quote } from '../shared/logsql.js';
-import { seconds, times, toMs } from '../shared/time.js';
-import { LEAST } from '../shared/worse.js';
+import { rangeSeconds, rangeParams, toMs } from '../shared/time.js';
+import { MIN_SAMPLE_SIZE } from '../shared/significance.js';
 
-/** @typedef {import('../shared/time.js').Range} Range */
-/** @typedef {{ count: number, rate: number, failed: number, p50: number, p95: number }} Numbers `failed` is a part of 1, durations are nanoseconds; NaN without requests */
-/** @typedef {{ value: string, now: Numbers, before: Numbers | null, steps: import('../shared/courses.js').Step[] }} Measured `before` is missing where there was none */
+/** @typedef {import('../shared/time.js').TimeRange} TimeRange */
+/**
+ * @typedef {{ count: number, rate: number, failed: number, p50: number, p95: number }} RequestStats
+ *   `failed` is a fraction and durations are nanoseconds; NaN without requests
+ */
+/**
+ * @typedef {{ value: string, now: RequestStats, before: RequestStats | null, steps: import('../shared/series.js').SeriesStep[] }} GroupStats
+ *   `before` is null if the previous period had no requests
+ */
 
-export const REQUESTS = 'kind:in(2,5)';
-const STEPS = 30;
+export const REQUEST_FILTER = 'kind:in(2,5)';
+const SPARKLINE_STEPS = 30;
 
 /** @param {string} filter @param {string} field */
-export const measureQuery = (filter, field) => `${filter} | stats by (${quote(field)}) ${OF_STEPS}`;
+export const statsQuery = (filter, field) => `${filter} | stats by (${quote(field)}) ${SERIES_STATS}`;
 
 /**
  * @param {string} filter LogsQL
  * @param {string} field
- * @param {Range} range
+ * @param {TimeRange} range
  * @param {AbortSignal} signal
- * @returns {Promise<{ measured: Measured[], step: number, partial: boolean }>} Also what had many requests before, and has none now
+ * @returns {Promise<{ measured: GroupStats[], step: number, partial: boolean }>} Includes values that had many requests before and have
+ *   none now
  */
-export async function measure(filter, field, range, signal) {
+export async function fetchGroupStats(filter, field, range, signal) {
   const [now, before, steps] = await Promise.all([
-    rows(measureQuery(filter, field), times(range), { signal }),
-    rows(measureQuery(filter, field), times({ from: range.from - (range.to - range.from), to: range.from }), { signal }),
-    coursesBy(filter, [field], range, STEPS, signal),
+    queryRows(statsQuery(filter, field), rangeParams(range), { signal }),
+    queryRows(statsQuery(filter, field), rangeParams({ from: range.from - (range.to - range.from), to: range.from }), { signal }),
+    fetchSeries(filter, [field], range, SPARKLINE_STEPS, signal),
   ]);
-  const byValue = (/** @type {Record<string, string>[]} */ found) => new Map(found.map((row) => [row[field] ?? '', read(row, range)]));
-  const [current, old] = [byValue(now.rows), byValue(before.rows)];
-  for (const [value, { count }] of old) if (count >= LEAST && !current.has(value)) current.set(value, read({ total: '0' }, range));
+  const byValue = (/** @type {Record<string, string>[]} */ found) =>
+    new Map(found.map((row) => [row[field] ?? '', parseStats(row, range)]));
+  const [current, previous] = [byValue(now.rows), byValue(before.rows)];
+  for (const [value, { count }] of previous)
+    if (count >= MIN_SAMPLE_SIZE && !current.has(value)) current.set(value, parseStats({ total: '0' }, range));
   const measured = [...current].map(([value, numbers]) => ({
     value,
     now: numbers,
-    before: old.get(value) ?? null,
-    steps: steps.courses.get(keyOf({ [field]: value }, [field])) ?? [],
+    before: previous.get(value) ?? null,
+    steps: steps.courses.get(groupKey({ [field]: value }, [field])) ?? [],
   }));
   return { measured, step: steps.step, partial: now.partial || before.partial || steps.partial };
 }
 
-/** @param {string} filter @param {string[]} fields @param {Range} range @param {number} count About so many steps @param {AbortSignal} signal */
-export async function coursesBy(filter, fields, range, count, signal) {
+/**
+ * @param {string} filter
+ * @param {string[]} fields
+ * @param {TimeRange} range
+ * @param {number} count Approximate number of steps
+ * @param {AbortSignal} signal
+ */
+export async function fetchSeries(filter, fields, range, count, signal) {
   const step = timeStep(toMs(range.to) - toMs(range.from), count);
-  const by = [`_time:${writeDuration(step * 1e6)}`, ...fields.map(quote)].join(', ');
-  const found = await rows(`${filter} | stats by (${by}) ${OF_STEPS}`, times(range), { signal });
-  return { courses: coursesOf(found.rows, fields, step, range), step, partial: found.partial };
+  const by = [`_time:${serializeDuration(step * 1e6)}`, ...fields.map(quote)].join(', ');
+  const found = await queryRows(`${filter} | stats by (${by}) ${SERIES_STATS}`, rangeParams(range), { signal });
+  return { courses: seriesByGroup(found.rows, fields, step, range), step, partial: found.partial };
 }
 
-/** The time that the steps of a course cover: they begin and end at round times. @param {Range} range @param {number} step Milliseconds */
-export function covered({ from, to }, step) {
+/**
+ * The range covered by the steps of a series, which are aligned to round times.
+ * @param {TimeRange} range
+ * @param {number} step Milliseconds
+ */
+export function alignRange({ from, to }, step) {
   const size = BigInt(step) * 1_000_000n;
   return { from: (from / size) * size, to: ((to + size - 1n) / size) * size };
 }
 
-/** @param {Record<string, string>} row @param {Range} range @returns {Numbers} */
-function read(row, range) {
+/** @param {Record<string, string>} row @param {TimeRange} range @returns {RequestStats} */
+function parseStats(row, range) {
   const count = Number(row.total);
-  return { count, rate: count / seconds(range), failed: Number(row.failed) / count, p50: Number(row.p50), p95: Number(row.p95) };
+  return { count, rate: count / rangeSeconds(range), failed: Number(row.failed) / count, p50: Number(row.p50), p95: Number(row.p95) };
 }

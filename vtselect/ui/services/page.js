@@ -1,136 +1,144 @@
-// Services: how each does against the time before. One of them opens with its versions, operations, errors and neighbours.
+// The Services page: each service compared with the previous period, or one service with its versions, operations, errors and neighbors.
 
-import { get, link, watch } from '../shared/address.js';
-import { rows } from '../shared/api.js';
-import { place } from '../shared/colour.js';
-import { fill, make } from '../shared/dom.js';
-import { bind } from '../shared/keys.js';
-import { latest } from '../shared/latest.js';
-import { SERVICE, lacks } from '../shared/logsql.js';
-import { marksOf } from '../shared/marks.js';
+import { getParam, pageUrl, onUrlChange } from '../shared/address.js';
+import { queryRows } from '../shared/api.js';
+import { colorIndex } from '../shared/color.js';
+import { setChildren, make } from '../shared/dom.js';
+import { bindKeys } from '../shared/keys.js';
+import { latestSpanHint } from '../shared/latest.js';
+import { SERVICE, fieldMissing } from '../shared/logsql.js';
+import { fetchMarks } from '../shared/marks.js';
 import { hasWords, nameFinder } from '../shared/name_finder.js';
 import { notice } from '../shared/notice.js';
-import { Part } from '../shared/part.js';
-import { walkRows } from '../shared/rows.js';
-import { changed } from '../shared/settings.js';
-import { range, seconds, times } from '../shared/time.js';
-import { copyQuery } from '../shared/copy_query.js';
-import { changesOf } from './changes.js';
-import { REQUESTS, covered, measure, measureQuery } from './measures.js';
-import { oneService } from './service.js';
-import { measuredTable } from './table.js';
+import { AsyncPanel } from '../shared/panel.js';
+import { bindRowKeys } from '../shared/rows.js';
+import { settingsEvents } from '../shared/settings.js';
+import { currentRange, rangeSeconds, rangeParams } from '../shared/time.js';
+import { copyQueryButton } from '../shared/copy_query.js';
+import { detectChanges } from './changes.js';
+import { REQUEST_FILTER, alignRange, fetchGroupStats, statsQuery } from './measures.js';
+import { showService } from './service.js';
+import { statsTable } from './table.js';
 
-/** @typedef {import('../shared/types.js').Page} Page */
+/** @typedef {import('../shared/types.js').PageContext} PageContext */
 
-/** @param {HTMLElement} root @param {Page} page */
+/** @param {HTMLElement} root @param {PageContext} page */
 export function open(root, { signal }) {
-  let shown = '';
-  let life = new AbortController();
-  signal.addEventListener('abort', () => life.abort());
-  walkRows(root, 'a.whole', signal);
-  /** Shows the services in the order that the address names. */
-  let order = () => {};
+  let shownKey = '';
+  let lifetime = new AbortController();
+  signal.addEventListener('abort', () => lifetime.abort());
+  bindRowKeys(root, 'a.whole', signal);
+  /** Renders the services in the sort order selected in the URL. */
+  let renderList = () => {};
   const draw = () => {
-    const now = range();
-    const key = [get('service'), now.from, now.to].join('\n');
-    if (key === shown) return order();
-    shown = key;
-    order = () => {};
-    life.abort();
-    life = new AbortController();
-    document.title = get('service') ? `${get('service')} · Services` : 'Services';
-    if (get('service')) oneService(root, get('service'), life.signal);
-    else order = allServices(root, life.signal);
+    const timeRange = currentRange();
+    const key = [getParam('service'), timeRange.from, timeRange.to].join('\n');
+    if (key === shownKey) return renderList();
+    shownKey = key;
+    renderList = () => {};
+    lifetime.abort();
+    lifetime = new AbortController();
+    document.title = getParam('service') ? `${getParam('service')} · Services` : 'Services';
+    if (getParam('service')) showService(root, getParam('service'), lifetime.signal);
+    else renderList = showAllServices(root, lifetime.signal);
   };
   draw();
-  watch(draw, signal);
-  changed.addEventListener(
+  onUrlChange(draw, signal);
+  settingsEvents.addEventListener(
     'change',
     () => {
-      shown = '';
+      shownKey = '';
       draw();
     },
     { signal },
   );
 }
 
-/** @param {HTMLElement} root @param {AbortSignal} signal @returns {() => void} Shows those that the address names, in its order */
-function allServices(root, signal) {
-  const part = new Part(make('div', {}), signal);
+/**
+ * @param {HTMLElement} root
+ * @param {AbortSignal} signal
+ * @returns {() => void} Renders the list with the search and sort order from the URL
+ */
+function showAllServices(root, signal) {
+  const panel = new AsyncPanel(make('div', {}), signal);
   const finder = nameFinder('Find a service', signal);
-  bind('Services', [{ keys: '/', does: 'Find a service', run: () => finder.input.focus() }], signal);
+  bindKeys('Services', [{ keys: '/', description: 'Find a service', run: () => finder.input.focus() }], signal);
   finder.input.addEventListener('keydown', (event) => {
-    const first = part.element.querySelector('a');
+    const first = panel.element.querySelector('a');
     if (event.key === 'Enter' && finder.input.value) first?.click();
   });
-  let order = () => {};
-  fill(
+  let renderList = () => {};
+  setChildren(
     root,
     make(
       'div',
       { class: 'line head' },
       make('h1', {}, 'Services'),
       finder.element,
-      make('span', { class: 'second' }, `Compared with ${timeBefore()}`),
+      make('span', { class: 'second' }, `Compared with ${previousPeriodLabel()}`),
       make('span', { class: 'push' }),
-      copyQuery(async () => ({ query: measureQuery(REQUESTS, SERVICE), asked: { filter: REQUESTS, typed: '*', range: range() } })),
+      copyQueryButton(async () => ({
+        query: statsQuery(REQUEST_FILTER, SERVICE),
+        scope: { filter: REQUEST_FILTER, typed: '*', range: currentRange() },
+      })),
     ),
-    part.element,
+    panel.element,
   );
-  void part.show(ask, (found, body) => {
-    order = () => fill(body, listed(found));
-    order();
+  void panel.show(fetchServices, (found, body) => {
+    renderList = () => setChildren(body, serviceList(found));
+    renderList();
   });
-  return () => order();
+  return () => renderList();
 }
 
-/** `the hour before`. */
-function timeBefore() {
-  const named = /** @type {Record<number, string>} */ ({ 3600: 'hour', 86_400: 'day', 604_800: 'week' })[seconds(range())];
-  return `the previous ${named ?? (range().last || 'period')}`;
+/** For example, `the previous hour`. */
+function previousPeriodLabel() {
+  const named = /** @type {Record<number, string>} */ ({ 3600: 'hour', 86_400: 'day', 604_800: 'week' })[rangeSeconds(currentRange())];
+  return `the previous ${named ?? (currentRange().last || 'period')}`;
 }
 
-/** `others` took no requests; `instead` says what to do where there is none at all. @param {AbortSignal} signal */
-async function ask(signal) {
-  const now = range();
-  const [{ measured, step, partial }, marks, every] = await Promise.all([
-    measure(REQUESTS, SERVICE, now, signal),
-    marksOf(REQUESTS, now, signal),
-    rows(`* | stats by ("${SERVICE}") count() spans`, times(now), { signal }),
+/** `others` are services without requests; `emptyState` is shown if there are no services at all. @param {AbortSignal} signal */
+async function fetchServices(signal) {
+  const timeRange = currentRange();
+  const [{ measured, step, partial }, marks, allRows] = await Promise.all([
+    fetchGroupStats(REQUEST_FILTER, SERVICE, timeRange, signal),
+    fetchMarks(REQUEST_FILTER, timeRange, signal),
+    queryRows(`* | stats by ("${SERVICE}") count() spans`, rangeParams(timeRange), { signal }),
   ]);
-  const services = measured.map((one) => {
-    const own = marks.filter(({ service }) => service === one.value);
-    return { ...one, marks: own, changes: changesOf(one, own) };
+  const services = measured.map((entry) => {
+    const serviceMarks = marks.filter(({ service }) => service === entry.value);
+    return { ...entry, marks: serviceMarks, changes: detectChanges(entry, serviceMarks) };
   });
   const serving = new Set(measured.map(({ value }) => value));
-  const others = every.rows.map((row) => row[SERVICE] ?? '').filter((name) => name && !serving.has(name));
-  const instead = every.rows.length === 0 ? [await latest('*', signal)].flat() : [];
-  return { services, time: covered(now, step), others: others.sort(), instead, partial };
+  const others = allRows.rows.map((row) => row[SERVICE] ?? '').filter((name) => name && !serving.has(name));
+  const emptyState = allRows.rows.length === 0 ? [await latestSpanHint('*', signal)].flat() : [];
+  return { services, time: alignRange(timeRange, step), others: others.sort(), emptyState, partial };
 }
 
-/** @param {Awaited<ReturnType<typeof ask>>} found */
-function listed({ services, time, others, instead }) {
-  if (instead.length > 0) return notice('No service sent spans in this time range', instead);
-  const fits = (/** @type {string} */ name) => hasWords(name, get('find'));
-  const [shown, idle] = [services.filter(({ value }) => fits(value)), others.filter(fits)];
-  if (get('find') && shown.length + idle.length === 0) return notice(`No service in this time range has “${get('find')}” in its name`);
+/** @param {Awaited<ReturnType<typeof fetchServices>>} found */
+function serviceList({ services, time, others, emptyState }) {
+  if (emptyState.length > 0) return notice('No service sent spans in this time range', emptyState);
+  const matches = (/** @type {string} */ name) => hasWords(name, getParam('find'));
+  const [shown, idle] = [services.filter(({ value }) => matches(value)), others.filter(matches)];
+  if (getParam('find') && shown.length + idle.length === 0)
+    return notice(`No service in this time range has “${getParam('find')}” in its name`);
   return [
-    measuredTable(shown, { title: 'Service', name: nameOf, time, sorted: true }),
+    statsTable(shown, { title: 'Service', name: serviceLink, time, sorted: true }),
     idle.length > 0 &&
       make(
         'p',
         { class: 'others' },
         make('span', { class: 'second' }, 'Without requests: '),
-        idle.flatMap((name, at) => [at > 0 && ', ', make('a', { class: 'act', href: link('services', { service: name }) }, name)]),
+        idle.flatMap((name, index) => [index > 0 && ', ', make('a', { class: 'act', href: pageUrl('services', { service: name }) }, name)]),
       ),
   ];
 }
 
-/** Spans that name no service have no page of their own. @param {string} name */
-const nameOf = (name) =>
+/** Spans without a service name have no service page, so they link to Explore. @param {string} name */
+const serviceLink = (name) =>
   make(
     'a',
-    { class: 'whole', href: name ? link('services', { service: name }) : link('', { q: lacks(SERVICE) }) },
-    make('span', { class: `mark s${place(name)}` }),
+    { class: 'whole', href: name ? pageUrl('services', { service: name }) : pageUrl('', { q: fieldMissing(SERVICE) }) },
+    make('span', { class: `mark s${colorIndex(name)}` }),
     make('b', {}, name || 'unnamed'),
   );

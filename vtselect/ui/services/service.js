@@ -1,143 +1,151 @@
-// One service: its course over time, versions side by side, operations, errors, and who calls whom.
+// One service: its time series, versions, operations, errors, callers and callees.
 
-import { link } from '../shared/address.js';
-import { rows } from '../shared/api.js';
-import { place } from '../shared/colour.js';
-import { fill, make } from '../shared/dom.js';
+import { pageUrl } from '../shared/address.js';
+import { queryRows } from '../shared/api.js';
+import { colorIndex } from '../shared/color.js';
+import { setChildren, make } from '../shared/dom.js';
 import { count, duration } from '../shared/format.js';
-import { latestUnlessHere } from '../shared/latest.js';
-import { SERVICE, is, lacks } from '../shared/logsql.js';
-import { marksOf } from '../shared/marks.js';
+import { hintIfRangeEmpty } from '../shared/latest.js';
+import { SERVICE, fieldEquals, fieldMissing } from '../shared/logsql.js';
+import { fetchMarks } from '../shared/marks.js';
 import { notice } from '../shared/notice.js';
-import { Part } from '../shared/part.js';
-import { minute, moment, range, times, when } from '../shared/time.js';
-import { copyQuery } from '../shared/copy_query.js';
+import { AsyncPanel } from '../shared/panel.js';
+import { formatMinute, parseTime, currentRange, rangeParams, formatDateTime } from '../shared/time.js';
+import { copyQueryButton } from '../shared/copy_query.js';
 import { table } from '../shared/table.js';
-import { callOf, callsOf } from '../map/calls.js';
+import { callsRequest, fetchCalls } from '../map/calls.js';
 import { waitsLonger } from '../map/state.js';
 import { callTable } from '../map/table.js';
-import { againstOlder, changesOf } from './changes.js';
-import { charts } from './charts.js';
-import { REQUESTS, coursesBy, covered, measure, measureQuery } from './measures.js';
-import { measuredTable } from './table.js';
+import { compareWithOlderVersion, detectChanges } from './changes.js';
+import { serviceCharts } from './charts.js';
+import { REQUEST_FILTER, fetchSeries, alignRange, fetchGroupStats, statsQuery } from './measures.js';
+import { statsTable } from './table.js';
 
-/** @typedef {import('./measures.js').Measured} Measured */
+/** @typedef {import('./measures.js').GroupStats} GroupStats */
 /** @typedef {import('../shared/marks.js').Mark} Mark */
-/** @typedef {{ service: string, only: string, requests: string, marks: Promise<Mark[]> }} Shown `only` and `requests` are LogsQL for its spans */
+/**
+ * @typedef {{ service: string, only: string, requests: string, marks: Promise<Mark[]> }} ServiceContext
+ *   `only` and `requests` are LogsQL filters for its spans and its requests
+ */
 
 const VERSION = 'resource_attr:service.version';
 const CHART_STEPS = 60;
 
 /** @param {HTMLElement} root @param {string} service @param {AbortSignal} signal */
-export function oneService(root, service, signal) {
-  const only = is(SERVICE, service);
-  const requests = `${only} ${REQUESTS}`;
-  const shown = { service, only, requests, marks: marksOf(requests, range(), signal) };
-  /** @param {(part: Part, shown: Shown) => void} show */
-  const part = (show) => {
-    const made = new Part(make('div', {}), signal);
-    show(made, shown);
-    return made.element;
+export function showService(root, service, signal) {
+  const only = fieldEquals(SERVICE, service);
+  const requests = `${only} ${REQUEST_FILTER}`;
+  const context = { service, only, requests, marks: fetchMarks(requests, currentRange(), signal) };
+  /** @param {(part: AsyncPanel, shown: ServiceContext) => void} show */
+  const createPanel = (show) => {
+    const panel = new AsyncPanel(make('div', {}), signal);
+    show(panel, context);
+    return panel.element;
   };
-  /** @param {string} title @param {(part: Part, shown: Shown) => void} show @param {string} query @param {import('../shared/copy_query.js').Call} [call] */
+  /** @param {string} title @param {(part: AsyncPanel, shown: ServiceContext) => void} show @param {string} query @param {import('../shared/copy_query.js').ApiRequest} [call] */
   const section = (title, show, query, call) => {
-    const taken = async () => ({ query, asked: { filter: requests, typed: only, range: range() } });
-    return make('section', {}, make('div', { class: 'title' }, make('h2', {}, title), copyQuery(taken, call)), part(show));
+    const getQuery = async () => ({ query, scope: { filter: requests, typed: only, range: currentRange() } });
+    return make('section', {}, make('div', { class: 'title' }, make('h2', {}, title), copyQueryButton(getQuery, call)), createPanel(show));
   };
   const queues = make('div', { class: 'queues' });
-  fill(
+  setChildren(
     root,
     make(
       'div',
       { class: 'line head' },
-      make('h1', {}, make('span', { class: `mark s${place(service)}` }), service),
-      make('a', { class: 'act', href: link('', { q: only }) }, 'Explore'),
-      make('a', { class: 'act', href: link('map', { service }) }, 'Map'),
-      make('a', { class: 'act', href: link('live', { q: only }) }, 'Live'),
-      make('a', { class: 'second', href: link('services') }, 'All services'),
+      make('h1', {}, make('span', { class: `mark s${colorIndex(service)}` }), service),
+      make('a', { class: 'act', href: pageUrl('', { q: only }) }, 'Explore'),
+      make('a', { class: 'act', href: pageUrl('map', { service }) }, 'Map'),
+      make('a', { class: 'act', href: pageUrl('live', { q: only }) }, 'Live'),
+      make('a', { class: 'second', href: pageUrl('services') }, 'All services'),
     ),
     queues,
-    part(overTime),
-    section('Versions', versions, measureQuery(requests, VERSION)),
-    section('Operations', operations, measureQuery(requests, 'name')),
-    section('Errors', errors, errorQuery(only)),
-    section('Callers and callees', (into) => neighbours(into, service, queues), '*', callOf({ service, depth: 1 })),
+    createPanel(showCharts),
+    section('Versions', showVersions, statsQuery(requests, VERSION)),
+    section('Operations', showOperations, statsQuery(requests, 'name')),
+    section('Errors', showErrors, errorQuery(only)),
+    section('Callers and callees', (panel) => showNeighbors(panel, service, queues), '*', callsRequest({ service, depth: 1 })),
   );
 }
 
-/** @param {Part} part @param {Shown} shown */
-function overTime(part, { service, only, requests, marks }) {
-  const now = range();
-  void part.show(
-    async (stop) => {
-      const { courses, ...found } = await coursesBy(requests, [], now, CHART_STEPS, stop);
+/** @param {AsyncPanel} panel @param {ServiceContext} shown */
+function showCharts(panel, { service, only, requests, marks }) {
+  const timeRange = currentRange();
+  void panel.show(
+    async (requestSignal) => {
+      const { courses, ...found } = await fetchSeries(requests, [], timeRange, CHART_STEPS, requestSignal);
       const [steps] = courses.values();
-      return { ...found, steps, marks: await marks, instead: steps ? [] : await latestUnlessHere(only, now, stop) };
+      return { ...found, steps, marks: await marks, emptyState: steps ? [] : await hintIfRangeEmpty(only, timeRange, requestSignal) };
     },
-    ({ steps, step, marks: known, instead }, body) =>
-      fill(
+    ({ steps, step, marks: markers, emptyState }, body) =>
+      setChildren(
         body,
-        steps && charts(steps, { step, time: covered(now, step), marks: known, service }),
-        instead.length > 0 && notice('This service sent no spans in this time range', instead),
+        steps && serviceCharts(steps, { step, time: alignRange(timeRange, step), marks: markers, service }),
+        emptyState.length > 0 && notice('This service sent no spans in this time range', emptyState),
       ),
   );
 }
 
-/** @param {Part} part @param {Shown} shown */
-function versions(part, shown) {
-  measured(part, shown, { field: VERSION, title: 'Version' }, (one, all, marks) => {
-    const first = marks.filter(({ version }) => version && version === one.value);
-    const worse = againstOlder(one, all);
-    // That a version comes or goes says all about its number of requests.
-    const own = one.now.count === 0 ? [] : changesOf(one, first).filter(({ kind }) => kind !== 'second' && worse.length === 0);
-    const news = first.map(({ at }) => ({ text: `new at ${minute(at)}`, kind: /** @type {const} */ ('second'), weight: 0.5 }));
-    return { marks: first, changes: [...worse, ...own, ...news] };
+/** @param {AsyncPanel} panel @param {ServiceContext} context */
+function showVersions(panel, context) {
+  showStatsTable(panel, context, { field: VERSION, title: 'Version' }, (entry, all, marks) => {
+    const first = marks.filter(({ version }) => version && version === entry.value);
+    const regressions = compareWithOlderVersion(entry, all);
+    // When a version is rolled out or retired, a change in its request count is expected.
+    const ownChanges =
+      entry.now.count === 0 ? [] : detectChanges(entry, first).filter(({ kind }) => kind !== 'second' && regressions.length === 0);
+    const firstSeenNotes = first.map(({ at }) => ({
+      text: `new at ${formatMinute(at)}`,
+      kind: /** @type {const} */ ('second'),
+      weight: 0.5,
+    }));
+    return { marks: first, changes: [...regressions, ...ownChanges, ...firstSeenNotes] };
   });
 }
 
-/** @param {Part} part @param {Shown} shown */
-function operations(part, shown) {
-  measured(part, shown, { field: 'name', title: 'Operation' }, (one, _, marks) => {
-    const own = marks.filter(({ name }) => name && name === one.value);
-    return { marks: own, changes: changesOf(one, own) };
+/** @param {AsyncPanel} panel @param {ServiceContext} context */
+function showOperations(panel, context) {
+  showStatsTable(panel, context, { field: 'name', title: 'Operation' }, (entry, _, marks) => {
+    const ownMarks = marks.filter(({ name }) => name && name === entry.value);
+    return { marks: ownMarks, changes: detectChanges(entry, ownMarks) };
   });
 }
 
 /**
- * @param {Part} part @param {Shown} shown @param {{ field: string, title: string }} by
- * @param {(one: Measured, all: Measured[], marks: Mark[]) => Pick<import('./table.js').Row, 'marks' | 'changes'>} judge
+ * @param {AsyncPanel} panel @param {ServiceContext} shown @param {{ field: string, title: string }} by
+ * @param {(one: GroupStats, all: GroupStats[], marks: Mark[]) => Pick<import('./table.js').Row, 'marks' | 'changes'>} annotate
  */
-function measured(part, { only, requests, marks }, { field, title }, judge) {
-  const now = range();
+function showStatsTable(panel, { only, requests, marks }, { field, title }, annotate) {
+  const timeRange = currentRange();
   const name = (/** @type {string} */ value) =>
     make(
       'a',
-      { class: 'whole', href: link('', { q: `${only} ${value ? is(field, value) : lacks(field)}` }) },
+      { class: 'whole', href: pageUrl('', { q: `${only} ${value ? fieldEquals(field, value) : fieldMissing(field)}` }) },
       make('b', {}, value || 'none'),
     );
-  void part.show(
-    async (stop) => ({ ...(await measure(requests, field, now, stop)), marks: await marks }),
+  void panel.show(
+    async (requestSignal) => ({ ...(await fetchGroupStats(requests, field, timeRange, requestSignal)), marks: await marks }),
     (found, body) => {
       if (found.measured.length === 0)
-        return fill(body, make('p', { class: 'none' }, 'This service served no requests in this time range.'));
-      const judged = found.measured.map((one) => ({ ...one, ...judge(one, found.measured, found.marks) }));
-      return fill(body, measuredTable(judged, { title, name, time: covered(now, found.step) }));
+        return setChildren(body, make('p', { class: 'none' }, 'This service served no requests in this time range.'));
+      const annotated = found.measured.map((entry) => ({ ...entry, ...annotate(entry, found.measured, found.marks) }));
+      return setChildren(body, statsTable(annotated, { title, name, time: alignRange(timeRange, found.step) }));
     },
   );
 }
 
-/** Messages that differ only in numbers are one error; the last of them is shown. @param {string} only */
+/** Groups messages that differ only in numbers, and shows the latest of each group. @param {string} only */
 const errorQuery = (only) =>
   `${only} status_code:=2 | copy status_message as pattern | collapse_nums at pattern | stats by (name, pattern) count() hits, max(_time) last, row_max(_time, trace_id, span_id, status_message) example | sort by (hits desc) limit 10`;
 
-/** @param {Part} part @param {Shown} shown */
-function errors(part, { only }) {
-  void part.show(
-    (stop) => rows(errorQuery(only), times(range()), { signal: stop }),
+/** @param {AsyncPanel} panel @param {ServiceContext} shown */
+function showErrors(panel, { only }) {
+  void panel.show(
+    (requestSignal) => queryRows(errorQuery(only), rangeParams(currentRange()), { signal: requestSignal }),
     ({ rows: found }, body) => {
-      if (found.length === 0) return fill(body, make('p', { class: 'none' }, 'No errors.'));
+      if (found.length === 0) return setChildren(body, make('p', { class: 'none' }, 'No errors.'));
       const titles = [['Failed', 'n first'], 'Operation', 'Last message', 'Last seen'];
-      return fill(body, make('div', { class: 'scroll' }, table('errors', titles, found.map(errorRow))));
+      return setChildren(body, make('div', { class: 'scroll' }, table('errors', titles, found.map(errorRow))));
     },
   );
 }
@@ -145,30 +153,30 @@ function errors(part, { only }) {
 /** @param {Record<string, string>} row */
 function errorRow(row) {
   const example = JSON.parse(row.example ?? '{}');
-  const href = link(`trace/${example.trace_id}`, { span: example.span_id, from: null });
+  const href = pageUrl(`trace/${example.trace_id}`, { span: example.span_id, from: null });
   return make(
     'tr',
     {},
     make('td', { class: 'n first' }, make('b', {}, count(row.hits ?? 0))),
     make('td', { class: 'what cut' }, make('a', { class: 'whole', href }, make('b', {}, row.name))),
     make('td', { class: 'message cut' }, example.status_message || 'no message'),
-    make('td', { class: 'second' }, when(moment(row.last ?? '') ?? 0n)),
+    make('td', { class: 'second' }, formatDateTime(parseTime(row.last ?? '') ?? 0n)),
   );
 }
 
-/** @param {Part} part @param {string} service @param {HTMLElement} queues Is told how long its messages wait */
-function neighbours(part, service, queues) {
-  void part.show(
-    (stop) => callsOf({ query: '*', range: range(), service, depth: 1 }, stop),
+/** @param {AsyncPanel} panel @param {string} service @param {HTMLElement} queues Receives the queue wait times of the service's messages */
+function showNeighbors(panel, service, queues) {
+  void panel.show(
+    (requestSignal) => fetchCalls({ query: '*', range: currentRange(), service, depth: 1 }, requestSignal),
     ({ calls }, body) => {
-      fill(queues, calls.filter((call) => call.callee === service && call.wait_p95 !== undefined).map(waiting));
-      fill(body, calls.length ? callTable(calls) : make('p', { class: 'none' }, 'This service has no callers or callees.'));
+      setChildren(queues, calls.filter((call) => call.callee === service && call.wait_p95 !== undefined).map(queueWaitNote));
+      setChildren(body, calls.length ? callTable(calls) : make('p', { class: 'none' }, 'This service has no callers or callees.'));
     },
   );
 }
 
 /** @param {import('../map/types.js').Call} call */
-function waiting(call) {
+function queueWaitNote(call) {
   const isLong = waitsLonger(call);
   return make(
     'p',

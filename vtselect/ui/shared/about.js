@@ -1,43 +1,43 @@
-// What the server says of itself, of the user and of the services: asked once, as every page needs it.
+// Information about the server, the user and the services. Every page needs it, so it is fetched once.
 
-import { ApiError, json } from './api.js';
+import { ApiError, fetchJson } from './api.js';
 
-/** @typedef {import('./types.js').About} About */
+/** @typedef {import('./types.js').ServerInfo} ServerInfo */
 
-/** @type {Promise<About> | undefined} */
-let asked;
+/** @type {Promise<ServerInfo> | undefined} */
+let cachedInfo;
 
-/** Never fails: a server that does not answer has one tenant, no links, and grants nothing beyond reading. */
-export function about() {
-  asked ??= json('ui/about').then(
-    ({ value }) => ({ ...UNKNOWN, ...value }),
-    (error) => (error instanceof ApiError && error.status === 403 ? { ...UNKNOWN, refusal: error.message } : UNKNOWN),
+/** Never fails: without a response, it assumes one tenant, no links and read-only permissions. */
+export function serverInfo() {
+  cachedInfo ??= fetchJson('ui/about').then(
+    ({ value }) => ({ ...DEFAULT_INFO, ...value }),
+    (error) => (error instanceof ApiError && error.status === 403 ? { ...DEFAULT_INFO, refusal: error.message } : DEFAULT_INFO),
   );
-  return asked;
+  return cachedInfo;
 }
 
-/** Milliseconds that the first page waits for the names of services. */
-const PATIENCE = 1000;
+/** Milliseconds that the first page waits for the service names. */
+const SERVICES_TIMEOUT_MS = 1000;
 /** @type {string[]} */
 let names = [];
 /** @type {Promise<unknown> | undefined} */
-let awaited;
+let servicesLoaded;
 
-/** All of the tenant, from the catalogue, which reads no spans. Never fails: there are none as long as they have not come. */
-export async function services() {
-  awaited ??= Promise.race([
-    json('jaeger/api/services').then(
+/** All services of the tenant, from the catalog, without reading spans. Never fails: returns an empty list until they arrive. */
+export async function serviceNames() {
+  servicesLoaded ??= Promise.race([
+    fetchJson('jaeger/api/services').then(
       ({ value }) => (names = value.data ?? []),
       () => {},
     ),
-    new Promise((done) => setTimeout(done, PATIENCE)),
+    new Promise((done) => setTimeout(done, SERVICES_TIMEOUT_MS)),
   ]);
-  await awaited;
+  await servicesLoaded;
   return names;
 }
 
-/** @type {About} */
-const UNKNOWN = {
+/** @type {ServerInfo} */
+const DEFAULT_INFO = {
   version: '',
   user: null,
   groups_are_cut: false,

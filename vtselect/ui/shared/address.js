@@ -1,122 +1,122 @@
-// The address holds the whole state of a page: what is not in it, is not restored by Reload, Back or a sent link.
+// URL state and routing. The URL holds the whole state of a page: nothing else is restored by Reload, Back or a shared link.
 
-/** @typedef {Record<string, string | null | undefined>} Changes null, undefined and '' remove a parameter */
+/** @typedef {Record<string, string | null | undefined>} ParamChanges null, undefined and '' remove a parameter */
 
 const watchers = new Set();
 
-/** The path below which all pages lie, with a slash at its end: `/ui/` or `/prefix/ui/`. */
-export function base() {
+/** The base path of all pages, with a trailing slash: `/ui/` or `/prefix/ui/`. */
+export function basePath() {
   return new URL(document.baseURI).pathname;
 }
 
-/** The path of the server's calls, `/select/` or with a prefix. The server writes it into the page. */
-export function calls() {
-  const said = document.querySelector('meta[name=select]')?.getAttribute('content') ?? '../select/';
-  return new URL(said, document.baseURI).pathname;
+/** The base path of the API: `/select/`, possibly with a prefix. The server writes it into the HTML. */
+export function apiBase() {
+  const configured = document.querySelector('meta[name=select]')?.getAttribute('content') ?? '../select/';
+  return new URL(configured, document.baseURI).pathname;
 }
 
-/** The page's path below the base: '' for Explore, `trace/ID`. */
-export function path() {
-  const here = location.pathname;
-  return here.startsWith(base()) ? here.slice(base().length).replace(/\/$/, '') : '';
+/** The path of the page relative to the base: '' for Explore, `trace/ID`. */
+export function pagePath() {
+  const pathname = location.pathname;
+  return pathname.startsWith(basePath()) ? pathname.slice(basePath().length).replace(/\/$/, '') : '';
 }
 
-/** @param {string} name @returns {string} '' where there is none */
-export function get(name) {
+/** @param {string} name @returns {string} '' if the parameter is absent */
+export function getParam(name) {
   return new URLSearchParams(location.search).get(name) ?? '';
 }
 
-/** Several names as one parameter, with commas between them. @param {string[]} names */
-export const listed = (names) => names.map((name) => name.replace(/[%,]/g, (sign) => encodeURIComponent(sign))).join(',');
+/** Encodes names as one comma-separated parameter. @param {string[]} names */
+export const encodeList = (names) => names.map((name) => name.replace(/[%,]/g, (char) => encodeURIComponent(char))).join(',');
 
-/** The names that `listed` put together. @param {string} text */
-export const several = (text) =>
+/** Inverse of `encodeList`. @param {string} text */
+export const decodeList = (text) =>
   text
     .split(',')
     .filter(Boolean)
-    .map((name) => name.replace(/%2C|%25/g, (sign) => decodeURIComponent(sign)));
+    .map((name) => name.replace(/%2C|%25/g, (char) => decodeURIComponent(char)));
 
 /**
- * Changes parameters of this page.
- * @param {Changes} changes
- * @param {{ replace?: boolean }} [how] `replace` for what Back should not undo step by step, such as typing
+ * Changes URL parameters of the current page.
+ * @param {ParamChanges} changes
+ * @param {{ replace?: boolean }} [options] `replace` adds no history entry, for example while typing
  */
-export function change(changes, how = {}) {
+export function setParams(changes, options = {}) {
   const params = new URLSearchParams(location.search);
-  apply(params, changes);
-  move(location.pathname + query(params), how.replace === true);
+  applyChanges(params, changes);
+  updateHistory(location.pathname + queryString(params), options.replace === true);
 }
 
 /**
- * A link to another page. The tenant goes with it, as does the time unless the link names its own.
- * @param {string} to A path below the base, such as `trace/ID`
- * @param {Changes} [changes]
+ * The URL of another page. It keeps the tenant, and the time range unless `changes` sets one.
+ * @param {string} to Path relative to the base, such as `trace/ID`
+ * @param {ParamChanges} [changes]
  */
-export function link(to, changes = {}) {
+export function pageUrl(to, changes = {}) {
   const params = new URLSearchParams();
   const time = 'from' in changes || 'range' in changes ? [] : ['from', 'to', 'range'];
   for (const name of ['tenant', ...time]) {
-    const value = get(name);
+    const value = getParam(name);
     if (value) params.set(name, value);
   }
-  apply(params, changes);
-  return base() + to + query(params);
+  applyChanges(params, changes);
+  return basePath() + to + queryString(params);
 }
 
-/** Opens a link of `link`. @param {string} href @param {{ replace?: boolean }} [how] */
-export function go(href, how = {}) {
-  move(href, how.replace === true);
+/** Navigates to a URL built by `pageUrl`. @param {string} href @param {{ replace?: boolean }} [options] */
+export function navigate(href, options = {}) {
+  updateHistory(href, options.replace === true);
 }
 
 /**
- * Calls `act` after each change of the address, also by Back, as long as the signal allows it.
- * @param {() => void} act
+ * Calls `callback` after every URL change, including Back, until the signal aborts.
+ * @param {() => void} callback
  * @param {AbortSignal} signal
  */
-export function watch(act, signal) {
-  watchers.add(act);
-  signal.addEventListener('abort', () => watchers.delete(act));
+export function onUrlChange(callback, signal) {
+  watchers.add(callback);
+  signal.addEventListener('abort', () => watchers.delete(callback));
 }
 
 /** @param {string} href @param {boolean} replace */
-function move(href, replace) {
+function updateHistory(href, replace) {
   const to = new URL(href, location.origin);
-  // The same address again asks for the newest, but is no new step for Back.
+  // Navigating to the same URL refreshes the data, but adds no history entry.
   if (replace || to.href === location.href) history.replaceState(null, '', to);
   else history.pushState(null, '', to);
-  tell();
+  notifyWatchers();
 }
 
-function tell() {
-  for (const act of [...watchers]) if (watchers.has(act)) act();
+function notifyWatchers() {
+  for (const callback of [...watchers]) if (watchers.has(callback)) callback();
 }
 
-/** @param {URLSearchParams} params @param {Changes} changes */
-function apply(params, changes) {
+/** @param {URLSearchParams} params @param {ParamChanges} changes */
+function applyChanges(params, changes) {
   for (const [name, value] of Object.entries(changes)) {
     if (value === null || value === undefined || value === '') params.delete(name);
     else params.set(name, value);
   }
 }
 
-/** Leaves signs readable that need no escape in a query. @param {URLSearchParams} params */
-function query(params) {
+/** Builds a query string, leaving characters unescaped where that is allowed. @param {URLSearchParams} params */
+function queryString(params) {
   const text = params.toString().replace(/%3A/g, ':').replace(/%2C/g, ',').replace(/%2F/g, '/').replace(/%3D/g, '=');
   return text ? `?${text}` : '';
 }
 
-let byHistory = false;
+let inPopState = false;
 
-/** Whether the change that watchers are told of now was made by Back or Forward. */
-export const isByHistory = () => byHistory;
+/** True if the URL change being dispatched was caused by Back or Forward. */
+export const isHistoryNavigation = () => inPopState;
 
-function tellOfHistory() {
-  byHistory = true;
+function onPopState() {
+  inPopState = true;
   try {
-    tell();
+    notifyWatchers();
   } finally {
-    byHistory = false;
+    inPopState = false;
   }
 }
 
-if (typeof window !== 'undefined') window.addEventListener('popstate', tellOfHistory);
+if (typeof window !== 'undefined') window.addEventListener('popstate', onPopState);

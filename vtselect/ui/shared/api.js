@@ -1,11 +1,14 @@
-// Asks the server. Every answer tells whether something may be missing in it, and whether its numbers are estimates.
+// The API client. Every response indicates whether it is partial and whether its numbers are estimates.
 
-import { calls, get } from './address.js';
+import { apiBase, getParam } from './address.js';
 
 /** @typedef {Record<string, string | number | string[] | null | undefined>} Params */
-/** @typedef {{ signal?: AbortSignal, post?: boolean, body?: string }} How `post` sends the parameters as a form: queries can be long; `body` sends JSON */
+/**
+ * @typedef {{ signal?: AbortSignal, post?: boolean, body?: string }} RequestOptions `post` sends the parameters as a form, for long
+ *   queries; `body` sends JSON
+ */
 
-/** An answer that is none: the server's status and its own text. */
+/** A failed request, with the HTTP status and the server's message. */
 export class ApiError extends Error {
   /** @param {number} status 0 where the server could not be reached @param {string} text @param {number} [retryAfter] Seconds */
   constructor(status, text, retryAfter = 0) {
@@ -16,11 +19,15 @@ export class ApiError extends Error {
   }
 }
 
-/** Servers and proxies refuse addresses that are much longer. */
-const LONGEST = 4000;
+/** Servers and proxies reject URLs that are much longer. */
+const MAX_URL_QUERY_LENGTH = 4000;
 
-/** Whether it has to be sent as a form: calls that take a query take that, too. @param {string} path @param {URLSearchParams} form */
-const isLong = (path, form) => path.startsWith('logsql/') && form.toString().length > LONGEST;
+/**
+ * True if the parameters must be sent as a form. All endpoints that take a query accept one.
+ * @param {string} path
+ * @param {URLSearchParams} form
+ */
+const needsPost = (path, form) => path.startsWith('logsql/') && form.toString().length > MAX_URL_QUERY_LENGTH;
 
 let partialAllowed = false;
 let lastPartialReason = '';
@@ -28,40 +35,43 @@ let lastPartialReason = '';
 /** @type {(() => Promise<void>) | null} */
 let signIn = null;
 
-/** What to do where the server wants to know who asks. The question is asked again after it. @param {() => Promise<void>} act */
-export function onUnknownUser(act) {
-  signIn = act;
+/** Sets the handler for status 401. The request is retried after it resolves. @param {() => Promise<void>} callback */
+export function onUnauthorized(callback) {
+  signIn = callback;
 }
 
-/** By this the server knows that the page has a form of its own, and does not have the browser ask. */
-const OWN_SIGN_IN = { 'X-Sign-In': 'page' };
+/** Tells the server that the UI has its own sign-in form, so that it does not trigger the browser's login prompt. */
+const SIGN_IN_HEADER = { 'X-Sign-In': 'page' };
 
-/** The questions whose answers were estimates. A part gives its question up when it asks anew or is closed: so these are what is shown. @type {Set<AbortSignal>} */
-const estimated = new Set();
+/**
+ * Requests with estimated responses. A panel aborts its request when it reloads or closes, so these are the ones on screen.
+ * @type {Set<AbortSignal>}
+ */
+const estimatedRequests = new Set();
 
 /** @type {(isAny: boolean) => void} */
-let tellOfEstimates = () => {};
+let estimatesListener = () => {};
 
-/** Who is told whether any answer that is shown is an estimate. @param {(isAny: boolean) => void} tell */
-export function onEstimates(tell) {
-  tellOfEstimates = tell;
+/** Sets the listener that is told whether any displayed response is an estimate. @param {(isAny: boolean) => void} listener */
+export function onEstimates(listener) {
+  estimatesListener = listener;
 }
 
-/** @param {Response} answer */
-const isEstimate = (answer) => answer.headers.get('X-Estimated-Response') === 'true';
+/** @param {Response} response */
+const isEstimate = (response) => response.headers.get('X-Estimated-Response') === 'true';
 
-/** @param {Response} answer @param {AbortSignal} [signal] */
-function noteEstimate(answer, signal) {
-  if (!signal || signal.aborted || estimated.has(signal) || !isEstimate(answer)) return;
-  estimated.add(signal);
-  tellOfEstimates(true);
+/** @param {Response} response @param {AbortSignal} [signal] */
+function trackEstimate(response, signal) {
+  if (!signal || signal.aborted || estimatedRequests.has(signal) || !isEstimate(response)) return;
+  estimatedRequests.add(signal);
+  estimatesListener(true);
   signal.addEventListener('abort', () => {
-    estimated.delete(signal);
-    tellOfEstimates(estimated.size > 0);
+    estimatedRequests.delete(signal);
+    estimatesListener(estimatedRequests.size > 0);
   });
 }
 
-/** From now on takes answers that lack the data that cannot be read. @param {boolean} allowed */
+/** Sets whether later requests accept partial responses, which omit unreadable data. @param {boolean} allowed */
 export function allowPartial(allowed) {
   partialAllowed = allowed;
 }
@@ -69,55 +79,55 @@ export function allowPartial(allowed) {
 /** Why the latest partial response was partial. */
 export const partialReason = () => lastPartialReason || 'some of the stored spans cannot be read';
 
-/** The tenant's headers. The address names it: what was used last does not count. @returns {Record<string, string>} */
-export function tenant() {
-  const [account, project = '0'] = get('tenant').split(':');
+/** The tenant headers. The tenant always comes from the URL, never from an earlier choice. @returns {Record<string, string>} */
+export function tenantHeaders() {
+  const [account, project = '0'] = getParam('tenant').split(':');
   return account ? { AccountID: account, ProjectID: project } : {};
 }
 
 /**
- * @param {string} path Below `/select/`: `logsql/query`
+ * @param {string} path Relative to `/select/`, such as `logsql/query`
  * @param {Params} [params]
- * @param {How} [how]
- * @returns {Promise<Response>} Its status is good
+ * @param {RequestOptions} [options]
+ * @returns {Promise<Response>} Always a successful response
  */
-export async function ask(path, params = {}, how = {}) {
+export async function apiFetch(path, params = {}, options = {}) {
   const form = new URLSearchParams();
   for (const [name, value] of Object.entries(params)) {
     if (value === null || value === undefined) continue;
-    for (const one of Array.isArray(value) ? value : [value]) form.append(name, String(one));
+    for (const item of Array.isArray(value) ? value : [value]) form.append(name, String(item));
   }
   if (partialAllowed) form.set('allow_partial_response', '1');
-  const url = calls() + path;
-  const headers = { ...OWN_SIGN_IN, ...tenant(), ...(how.body === undefined ? {} : { 'Content-Type': 'application/json' }) };
-  // On the way back to a page, browsers would take the last answer, which may be that of another tenant.
-  const asked = { headers, signal: how.signal ?? null, cache: /** @type {const} */ ('no-store') };
+  const url = apiBase() + path;
+  const headers = { ...SIGN_IN_HEADER, ...tenantHeaders(), ...(options.body === undefined ? {} : { 'Content-Type': 'application/json' }) };
+  // On Back, browsers would reuse a cached response, which may belong to another tenant.
+  const init = { headers, signal: options.signal ?? null, cache: /** @type {const} */ ('no-store') };
   /** @type {Response} */
-  let answer;
+  let response;
   try {
-    if (how.post || how.body !== undefined || isLong(path, form))
-      answer = await fetch(url, { ...asked, method: 'POST', body: how.body ?? form });
-    else answer = await fetch(form.size ? `${url}?${form}` : url, asked);
+    if (options.post || options.body !== undefined || needsPost(path, form))
+      response = await fetch(url, { ...init, method: 'POST', body: options.body ?? form });
+    else response = await fetch(form.size ? `${url}?${form}` : url, init);
   } catch (error) {
-    if (how.signal?.aborted) throw error;
+    if (options.signal?.aborted) throw error;
     throw new ApiError(0, 'The server cannot be reached');
   }
-  noteEstimate(answer, how.signal);
-  if (lacks(answer)) lastPartialReason = answer.headers.get('X-Partial-Reason') ?? '';
-  if (answer.ok) return answer;
-  if (answer.status === 401 && signIn) {
+  trackEstimate(response, options.signal);
+  if (isPartial(response)) lastPartialReason = response.headers.get('X-Partial-Reason') ?? '';
+  if (response.ok) return response;
+  if (response.status === 401 && signIn) {
     await signIn();
-    how.signal?.throwIfAborted();
-    return ask(path, params, how);
+    options.signal?.throwIfAborted();
+    return apiFetch(path, params, options);
   }
-  throw new ApiError(answer.status, errorText(await answer.text()), Number(answer.headers.get('Retry-After')) || 0);
+  throw new ApiError(response.status, errorText(await response.text()), Number(response.headers.get('Retry-After')) || 0);
 }
 
-/** Errors are plain text or JSON of some kinds. @param {string} body */
+/** Extracts the message from an error body, which is plain text or one of several JSON formats. @param {string} body */
 function errorText(body) {
   try {
-    const read = JSON.parse(body);
-    const found = read.errors?.[0]?.msg ?? read.error?.message ?? read.error ?? read.message;
+    const parsed = JSON.parse(body);
+    const found = parsed.errors?.[0]?.msg ?? parsed.error?.message ?? parsed.error ?? parsed.message;
     if (typeof found === 'string') return found;
   } catch {
     // It is plain text.
@@ -125,57 +135,57 @@ function errorText(body) {
   return body.trim();
 }
 
-/** @param {Response} answer */
-const lacks = (answer) => answer.headers.get('X-Partial-Response') === 'true';
+/** @param {Response} response */
+const isPartial = (response) => response.headers.get('X-Partial-Response') === 'true';
 
 /**
  * @param {string} path
  * @param {Params} [params]
- * @param {How} [how]
+ * @param {RequestOptions} [options]
  * @returns {Promise<{ value: any, partial: boolean }>}
  */
-export async function json(path, params, how) {
-  const answer = await ask(path, params, how);
-  return { value: await answer.json(), partial: lacks(answer) };
+export async function fetchJson(path, params, options) {
+  const response = await apiFetch(path, params, options);
+  return { value: await response.json(), partial: isPartial(response) };
 }
 
 /**
- * Reads lines of JSON as they come.
+ * Streams the lines of an NDJSON response.
  * @param {string} path
  * @param {Params} [params]
- * @param {How} [how]
+ * @param {RequestOptions} [options]
  * @returns {AsyncGenerator<any, void, void>}
  */
-export async function* lines(path, params, how) {
-  const answer = await ask(path, params, how);
-  yield* read(answer);
+export async function* streamLines(path, params, options) {
+  const response = await apiFetch(path, params, options);
+  yield* readLines(response);
 }
 
 /**
- * The rows of a LogsQL query. All values are texts.
+ * Runs a LogsQL query and returns its rows. All values are strings.
  * @param {string} query
  * @param {Params} [params]
- * @param {How} [how]
+ * @param {RequestOptions} [options]
  * @returns {Promise<{ rows: Record<string, string>[], partial: boolean, estimated: boolean }>}
  */
-export async function rows(query, params, how) {
-  const answer = await ask('logsql/query', { query, ...params }, { ...how, post: true });
+export async function queryRows(query, params, options) {
+  const response = await apiFetch('logsql/query', { query, ...params }, { ...options, post: true });
   const found = [];
-  for await (const row of read(answer)) found.push(row);
-  return { rows: found, partial: lacks(answer), estimated: isEstimate(answer) };
+  for await (const row of readLines(response)) found.push(row);
+  return { rows: found, partial: isPartial(response), estimated: isEstimate(response) };
 }
 
-/** @param {Response} answer @returns {AsyncGenerator<any, void, void>} */
-async function* read(answer) {
-  if (!answer.body) return;
-  const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
+/** @param {Response} response @returns {AsyncGenerator<any, void, void>} */
+async function* readLines(response) {
+  if (!response.body) return;
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';
   try {
     for (;;) {
       const { done, value } = await reader.read();
       const parts = (rest + (value ?? '')).split('\n');
       rest = done ? '' : (parts.pop() ?? '');
-      for (const line of parts) if (line.trim()) yield parse(line);
+      for (const line of parts) if (line.trim()) yield parseLine(line);
       if (done) return;
     }
   } finally {
@@ -183,8 +193,8 @@ async function* read(answer) {
   }
 }
 
-/** A line that is no JSON is an error that came after the answer had begun. @param {string} line */
-function parse(line) {
+/** A line that is not JSON is an error that occurred after the response had started. @param {string} line */
+function parseLine(line) {
   try {
     return JSON.parse(line);
   } catch {

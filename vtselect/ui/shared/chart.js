@@ -1,14 +1,14 @@
-// What charts share: steps of axes, and small courses over time beside numbers.
+// Shared chart code: axis steps and sparklines.
 
 import { svg } from './dom.js';
 import { duration } from './format.js';
-import { clock, day, fromMs, minute, toMs } from './time.js';
+import { formatClock, formatDate, fromMs, formatMinute, toMs } from './time.js';
 
 const SECOND = 1000;
 const MINUTE = 60 * SECOND;
 const HOUR = 60 * MINUTE;
 const DAY = 24 * HOUR;
-const STEPS = [
+const TIME_STEPS = [
   1,
   2,
   5,
@@ -41,69 +41,71 @@ const STEPS = [
 ];
 
 /**
- * The width of about `count` steps of a time axis. @param {number} ms The axis' length @param {number} count
+ * A round step that divides a time axis into about `count` steps.
+ * @param {number} ms Length of the axis
+ * @param {number} count
  * @returns {number} Milliseconds
  */
 export function timeStep(ms, count) {
-  return STEPS.find((step) => ms / step <= count) ?? Math.ceil(ms / count / DAY) * DAY;
+  return TIME_STEPS.find((step) => ms / step <= count) ?? Math.ceil(ms / count / DAY) * DAY;
 }
 
 /**
- * Round times of an axis as the chosen clock shows them.
+ * Axis ticks at round times in the selected time zone.
  * @param {{ from: bigint, to: bigint }} range
- * @param {number} count At most about so many
+ * @param {number} count Approximate maximum number of ticks
  * @returns {{ at: number, text: string }[]} `at` between 0 and 1
  */
 export function timeTicks(range, count) {
   const [from, to] = [toMs(range.from), toMs(range.to)];
   const step = timeStep(to - from, count);
-  // Days and hours begin where the clock that is shown says so, which may be changed on the way.
-  const shift = (/** @type {number} */ before, /** @type {number} */ at) => (step > HOUR ? ahead(before) - ahead(at) : 0);
-  const read =
+  // Days and hours start according to the selected time zone, whose offset may change within the range.
+  const shift = (/** @type {number} */ before, /** @type {number} */ time) => (step > HOUR ? utcOffset(before) - utcOffset(time) : 0);
+  const format =
     step >= DAY
-      ? (/** @type {bigint} */ at) => day(at).slice(5)
+      ? (/** @type {bigint} */ time) => formatDate(time).slice(5)
       : step >= MINUTE
-        ? minute
-        : (/** @type {bigint} */ at) => clock(at, step < SECOND ? 3 : 0);
+        ? formatMinute
+        : (/** @type {bigint} */ time) => formatClock(time, step < SECOND ? 3 : 0);
   const ticks = [];
-  let at = Math.ceil((from + ahead(from)) / step) * step - ahead(from);
-  at += shift(from, at);
-  while (at < to) {
-    const place = (at - from) / (to - from);
-    // At the very end its text would stick out.
-    if (place >= 0 && place < 0.98) ticks.push({ at: place, text: read(fromMs(at)) });
-    // Some clocks went on by as much as a step.
-    at += Math.max(step + shift(at, at + step), Math.min(step, HOUR));
+  let time = Math.ceil((from + utcOffset(from)) / step) * step - utcOffset(from);
+  time += shift(from, time);
+  while (time < to) {
+    const fraction = (time - from) / (to - from);
+    // A label at the very end would overflow.
+    if (fraction >= 0 && fraction < 0.98) ticks.push({ at: fraction, text: format(fromMs(time)) });
+    // A daylight saving shift can be as large as a step.
+    time += Math.max(step + shift(time, time + step), Math.min(step, HOUR));
   }
   return ticks;
 }
 
-/** By how much the clock that is shown is ahead of UTC. @param {number} ms A time @returns {number} Milliseconds */
-function ahead(ms) {
-  const at = fromMs(ms);
-  return Math.round((Date.parse(`${day(at)}T${clock(at)}Z`) - ms) / MINUTE) * MINUTE;
+/** UTC offset of the selected time zone. @param {number} ms A time @returns {number} Milliseconds */
+function utcOffset(ms) {
+  const time = fromMs(ms);
+  return Math.round((Date.parse(`${formatDate(time)}T${formatClock(time)}Z`) - ms) / MINUTE) * MINUTE;
 }
 
-/** A round number at or above the greatest value, for the top of an axis. @param {number} most */
-export function top(most) {
-  if (most <= 0) return 1;
-  const size = 10 ** Math.floor(Math.log10(most));
-  return ([1, 1.5, 2, 3, 4, 5, 6, 8, 10].find((part) => part * size >= most) ?? 10) * size;
+/** A round number at or above the maximum, for the top of an axis. @param {number} max */
+export function axisMax(max) {
+  if (max <= 0) return 1;
+  const size = 10 ** Math.floor(Math.log10(max));
+  return ([1, 1.5, 2, 3, 4, 5, 6, 8, 10].find((factor) => factor * size >= max) ?? 10) * size;
 }
 
 /**
- * A course over time without axes: grey bars, failures on top of them.
+ * A sparkline of counts: gray bars with the failures on top.
  * @param {readonly { all: number, failed: number }[]} steps
- * @param {string} label What it shows, for people who do not see it
- * @param {number} [most] What the whole height stands for
+ * @param {string} label Text for screen readers
+ * @param {number} [max] The value at full height
  */
-export function course(steps, label, most = Math.max(1, ...steps.map((step) => step.all))) {
-  /** @param {(step: { all: number, failed: number }) => [number, number]} part Begin and end of a bar */
-  const bars = (part) =>
+export function countSparkline(steps, label, max = Math.max(1, ...steps.map((step) => step.all))) {
+  /** @param {(step: { all: number, failed: number }) => [number, number]} bounds Returns the bottom and top of a bar */
+  const bars = (bounds) =>
     steps
-      .map((step, at) => {
-        const [from, to] = part(step);
-        return to > from ? `M${at} ${(1 - to / most) * 20}h.8v${((to - from) / most) * 20}h-.8z` : '';
+      .map((step, index) => {
+        const [from, to] = bounds(step);
+        return to > from ? `M${index} ${(1 - to / max) * 20}h.8v${((to - from) / max) * 20}h-.8z` : '';
       })
       .join('');
   return svg(
@@ -115,24 +117,24 @@ export function course(steps, label, most = Math.max(1, ...steps.map((step) => s
 }
 
 /**
- * Durations over time without axes: a line for what 95 % stay under, and a faint one for half.
+ * A sparkline of durations: a line for p95 and a faint one for p50.
  * @param {readonly { p50?: number, p95?: number }[]} steps
- * @param {number} [most] Nanoseconds that the whole height stands for
+ * @param {number} [max] Nanoseconds at full height
  */
-export function durationCourse(steps, most) {
-  const known = steps.flatMap((step) => step.p95 || []);
-  const height = most ?? Math.max(1, ...known) * 1.1;
-  /** It has gaps where nothing was measured. @param {'p50' | 'p95'} which */
-  const line = (which) =>
+export function durationSparkline(steps, max) {
+  const values = steps.flatMap((step) => step.p95 || []);
+  const height = max ?? Math.max(1, ...values) * 1.1;
+  /** The line has gaps where there is no data. @param {'p50' | 'p95'} percentile */
+  const line = (percentile) =>
     steps
-      .map((step, at) => {
-        const y = ((1 - (step[which] ?? 0) / height) * 20).toFixed(2);
-        if (!step[which]) return '';
-        return steps[at - 1]?.[which] ? `V${y}h1` : `M${at} ${y}h1`;
+      .map((step, index) => {
+        const y = ((1 - (step[percentile] ?? 0) / height) * 20).toFixed(2);
+        if (!step[percentile]) return '';
+        return steps[index - 1]?.[percentile] ? `V${y}h1` : `M${index} ${y}h1`;
       })
       .join('');
-  const label = known.length
-    ? `p95 over time, from ${duration(Math.min(...known))} to ${duration(Math.max(...known))}`
+  const label = values.length
+    ? `p95 over time, from ${duration(Math.min(...values))} to ${duration(Math.max(...values))}`
     : 'No durations over time';
   return svg(
     'svg',

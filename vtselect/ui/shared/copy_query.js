@@ -1,18 +1,23 @@
-// What a chart or table asked, to take along: as LogsQL, for a shell, or as a rule that alerts.
+// Copies the query behind a chart or table: as LogsQL, as a curl command, or as an alerting rule.
 
-import { calls } from './address.js';
-import { tenant } from './api.js';
+import { apiBase } from './address.js';
+import { tenantHeaders } from './api.js';
 import { icon, make } from './dom.js';
-import { all } from './logsql.js';
-import { choice, popup } from './popup.js';
-import { copy } from './say.js';
-import { times } from './time.js';
+import { allOf } from './logsql.js';
+import { popupItem, popup } from './popup.js';
+import { copyText } from './toast.js';
+import { rangeParams } from './time.js';
 
-/** @typedef {{ filter: string, typed: string, range: import('./time.js').Range }} Asked `typed` is the filter without what is counted */
-/** @typedef {{ path: string, params?: Record<string, string | number> }} Call What is asked where no LogsQL gives the same: `path` is below `/select/` */
+/**
+ * @typedef {{ filter: string, typed: string, range: import('./time.js').TimeRange }} QueryScope `typed` is the filter without the span type
+ */
+/**
+ * @typedef {{ path: string, params?: Record<string, string | number> }} ApiRequest The API request, for data that no LogsQL query
+ *   returns. `path` is relative to `/select/`
+ */
 
-/** @param {() => Promise<{ query: string, asked: Asked }>} what @param {Call} [call] */
-export function copyQuery(what, call) {
+/** @param {() => Promise<{ query: string, scope: QueryScope }>} getQuery @param {ApiRequest} [call] */
+export function copyQueryButton(getQuery, call) {
   const button = make(
     'button',
     { type: 'button', class: 'quiet second copy-query', 'aria-label': 'Copy query', title: 'Copy query' },
@@ -20,46 +25,52 @@ export function copyQuery(what, call) {
   );
   /** @param {() => void} close */
   const choices = (close) => {
-    /** @param {string} text @param {string} name What the message calls it @param {(query: string, asked: Asked) => string} write */
-    const copying = (text, name, write) =>
-      choice(text, async () => {
-        const { query, asked } = await what();
+    /**
+     * @param {string} text
+     * @param {string} name Name for the confirmation message
+     * @param {(query: string, scope: QueryScope) => string} format
+     */
+    const copyChoice = (text, name, format) =>
+      popupItem(text, async () => {
+        const { query, scope } = await getQuery();
         close();
-        await copy(write(query, asked), name);
+        await copyText(format(query, scope), name);
       });
     return [
-      call === undefined && copying('LogsQL', 'the query', (query) => query),
-      copying('curl', 'the command', (query, asked) => curl(query, asked, call)),
-      copying('Rule for vmalert', 'the rule', (_, asked) => rule(asked)),
+      call === undefined && copyChoice('LogsQL', 'the query', (query) => query),
+      copyChoice('curl', 'the command', (query, scope) => curlCommand(query, scope, call)),
+      copyChoice('Rule for vmalert', 'the rule', (_, scope) => alertRule(scope)),
     ];
   };
   return popup(button, choices, 'Copy query');
 }
 
 /** @param {string} text */
-const quoted = (text) => `'${text.replace(/'/g, "'\\''")}'`;
+const shellQuote = (text) => `'${text.replace(/'/g, "'\\''")}'`;
 
-/** @param {string} query @param {Asked} asked @param {Call} [call] */
-export function curl(query, asked, { path, params = {} } = { path: 'logsql/query' }) {
-  const { start, end } = times(asked.range);
-  const headers = Object.entries(tenant())
-    .map(([name, value]) => ` -H ${quoted(`${name}: ${value}`)}`)
+/** @param {string} query @param {QueryScope} scope @param {ApiRequest} [call] */
+export function curlCommand(query, scope, { path, params = {} } = { path: 'logsql/query' }) {
+  const { start, end } = rangeParams(scope.range);
+  const headers = Object.entries(tenantHeaders())
+    .map(([name, value]) => ` -H ${shellQuote(`${name}: ${value}`)}`)
     .join('');
-  const more = Object.entries({ ...params, query }).map(([name, value]) => ` \\\n  --data-urlencode ${quoted(`${name}=${value}`)}`);
-  return `curl ${quoted(`${location.origin}${calls()}${path}`)}${headers} -d start=${start} -d end=${end}${more.join('')}`;
+  const dataArguments = Object.entries({ ...params, query }).map(
+    ([name, value]) => ` \\\n  --data-urlencode ${shellQuote(`${name}=${value}`)}`,
+  );
+  return `curl ${shellQuote(`${location.origin}${apiBase()}${path}`)}${headers} -d start=${start} -d end=${end}${dataArguments.join('')}`;
 }
 
-/** Fires when more than 5 % of the last five minutes failed; its link opens this page with what differs. @param {Asked} asked */
-export function rule(asked) {
+/** A rule that fires if more than 5 % failed in the last five minutes. Its link opens the Differences tab. @param {QueryScope} scope */
+export function alertRule(scope) {
   const link = new URL(location.href);
-  link.search = new URLSearchParams({ q: asked.typed, tab: 'differs', select: 'failed', range: '30m' }).toString();
+  link.search = new URLSearchParams({ q: scope.typed, tab: 'differs', select: 'failed', range: '30m' }).toString();
   return `groups:
   - name: traces
     type: vlogs
     interval: 1m
     rules:
       - alert: ManyFailed
-        expr: ${JSON.stringify(`${all('_time:5m', asked.filter)} | stats count() total, count() if (status_code:=2) failed | math failed / total as share | filter share:>0.05 | stats max(share) share`)}
+        expr: ${JSON.stringify(`${allOf('_time:5m', scope.filter)} | stats count() total, count() if (status_code:=2) failed | math failed / total as share | filter share:>0.05 | stats max(share) share`)}
         for: 2m
         annotations:
           summary: More than 5 % fail

@@ -1,4 +1,4 @@
-// Makes elements. Texts become text nodes and never HTML: spans come from strangers.
+// DOM helpers. Strings always become text nodes, never HTML, because span data is untrusted.
 
 /**
  * @typedef {Node | string | number | bigint | null | undefined | false} Child
@@ -13,10 +13,10 @@
  * @returns {HTMLElementTagNameMap[K]}
  */
 export function make(tag, props = {}, ...children) {
-  const made = document.createElement(tag);
-  dress(made, props);
-  made.append(...nodes(children));
-  return made;
+  const element = document.createElement(tag);
+  applyProps(element, props);
+  element.append(...toNodes(children));
+  return element;
 }
 
 /**
@@ -27,72 +27,80 @@ export function make(tag, props = {}, ...children) {
  * @returns {SVGElementTagNameMap[K]}
  */
 export function svg(tag, props = {}, ...children) {
-  const made = document.createElementNS('http://www.w3.org/2000/svg', tag);
-  dress(made, props);
-  made.append(...nodes(children));
-  return made;
+  const element = document.createElementNS('http://www.w3.org/2000/svg', tag);
+  applyProps(element, props);
+  element.append(...toNodes(children));
+  return element;
 }
 
-/** What can be clicked. */
-const CONTROL = 'a, button, [role=option]';
+/** Selector for clickable elements. */
+const CONTROL_SELECTOR = 'a, button, [role=option]';
 
-/** Where the mouse is held down, and the link, button or option around it. @type {{ target: Element, control: Element | null } | null} */
+/**
+ * The target of the current mouse press, and the link, button or option that contains it.
+ * @type {{ target: Element, control: Element | null } | null}
+ */
 let pressed = null;
 
 /**
- * Replaces what an element contains. Where a link or button had the focus, or somebody presses one, the one that takes its place has that then.
+ * Replaces the children of an element. If a link or button is focused or pressed, its replacement takes over that state.
  * @param {Element} parent
  * @param {...(Child | Child[])} children
  */
-export function fill(parent, ...children) {
+export function setChildren(parent, ...children) {
   const focused = document.activeElement;
-  const toFocus = successor(parent, focused?.matches('a, button') ? focused : null);
-  const toPress = successor(parent, pressed?.control);
-  parent.replaceChildren(...nodes(children));
+  const toFocus = trackReplacement(parent, focused?.matches('a, button') ? focused : null);
+  const toPress = trackReplacement(parent, pressed?.control);
+  parent.replaceChildren(...toNodes(children));
   toFocus()?.focus({ preventScroll: true });
   if (pressed) pressed.control = toPress() ?? pressed.control;
 }
 
-/** Finds what is in the place of a link or button once its parent has other children. @param {Element} parent @param {Element | null | undefined} one @returns {() => HTMLElement | undefined} */
-function successor(parent, one) {
-  if (!(one instanceof HTMLElement) || one === parent || !parent.contains(one)) return () => undefined;
-  const place = alike(parent, one).indexOf(one);
-  return () => alike(parent, one)[place];
+/**
+ * Returns a function that finds the replacement of a link or button after the parent's children have changed.
+ * @param {Element} parent
+ * @param {Element | null | undefined} control
+ * @returns {() => HTMLElement | undefined}
+ */
+function trackReplacement(parent, control) {
+  if (!(control instanceof HTMLElement) || control === parent || !parent.contains(control)) return () => undefined;
+  const index = sameLabelControls(parent, control).indexOf(control);
+  return () => sameLabelControls(parent, control)[index];
 }
 
-/** Browsers forget a click if what is below the mouse is replaced before the button is up: it goes to what is there then. @param {MouseEvent} event */
-function release(event) {
+/** Browsers drop a click if its target is replaced before mouseup. This sends the click to the replacement. @param {MouseEvent} event */
+function onMouseUp(event) {
   const { target, control } = pressed ?? {};
   pressed = null;
   if (!target || target.isConnected || !(control instanceof HTMLElement)) return;
   if (event.button !== 0 || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
-  const isWithin = (/** @type {EventTarget | null} */ place) => place instanceof Node && control.contains(place);
+  const isWithin = (/** @type {EventTarget | null} */ node) => node instanceof Node && control.contains(node);
   if (!isWithin(event.target)) return;
-  // A browser that does not forget it has its own click come at once.
-  const missing = setTimeout(() => control.click());
-  document.addEventListener('click', (click) => isWithin(click.target) && clearTimeout(missing), { capture: true, once: true });
+  // If the browser does fire its own click, it does so immediately, which cancels ours.
+  const fallbackClick = setTimeout(() => control.click());
+  document.addEventListener('click', (click) => isWithin(click.target) && clearTimeout(fallbackClick), { capture: true, once: true });
 }
 
 if (typeof document !== 'undefined') {
   document.addEventListener(
     'mousedown',
     ({ target }) => {
-      pressed = target instanceof Element ? { target, control: target.closest(CONTROL) } : null;
+      pressed = target instanceof Element ? { target, control: target.closest(CONTROL_SELECTOR) } : null;
     },
     { capture: true },
   );
-  document.addEventListener('mouseup', release, { capture: true });
+  document.addEventListener('mouseup', onMouseUp, { capture: true });
 }
 
-/** Links or buttons of the same name as another one. @param {Element} parent @param {HTMLElement} one */
-function alike(parent, one) {
-  const name = (/** @type {Element} */ of) => of.getAttribute('aria-label') ?? of.textContent;
-  const all = /** @type {HTMLElement[]} */ ([...parent.querySelectorAll(one.localName)]);
-  return all.filter((other) => name(other) === name(one));
+/** Links or buttons with the same label as `control`. @param {Element} parent @param {HTMLElement} control */
+function sameLabelControls(parent, control) {
+  const name = (/** @type {Element} */ element) => element.getAttribute('aria-label') ?? element.textContent;
+  const all = /** @type {HTMLElement[]} */ ([...parent.querySelectorAll(control.localName)]);
+  return all.filter((other) => name(other) === name(control));
 }
 
 /** @param {(Child | Child[])[]} children @returns {(Node | string)[]} */
-function nodes(children) {
+function toNodes(children) {
   /** @type {(Node | string)[]} */
   const found = [];
   for (const child of children.flat()) {
@@ -102,24 +110,28 @@ function nodes(children) {
   return found;
 }
 
-/** @param {HTMLElement | SVGElement} made @param {Props} props */
-function dress(made, props) {
+/** @param {HTMLElement | SVGElement} element @param {Props} props */
+function applyProps(element, props) {
   for (const [name, value] of Object.entries(props)) {
     if (value === null || value === undefined || value === false) continue;
     if (typeof value === 'function') {
-      made.addEventListener(name.slice(2), /** @type {EventListener} */ (value));
+      element.addEventListener(name.slice(2), /** @type {EventListener} */ (value));
     } else if (name === 'style') {
-      for (const [key, part] of Object.entries(/** @type {Record<string, unknown>} */ (value))) {
-        made.style.setProperty(key, String(part));
+      for (const [key, styleValue] of Object.entries(/** @type {Record<string, unknown>} */ (value))) {
+        element.style.setProperty(key, String(styleValue));
       }
     } else {
-      made.setAttribute(name, value === true ? '' : String(value));
+      element.setAttribute(name, value === true ? '' : String(value));
     }
   }
 }
 
-/** Names beside each other. One that is written from right to left does not reorder what is around it. @param {string[]} names @returns {Child[]} */
-export const beside = (...names) => names.flatMap((name, at) => [at > 0 && ' ', make('bdi', {}, name)]);
+/**
+ * Joins names with spaces, each in a `<bdi>`, so that right-to-left text does not reorder its surroundings.
+ * @param {string[]} names
+ * @returns {Child[]}
+ */
+export const isolatedNames = (...names) => names.flatMap((name, index) => [index > 0 && ' ', make('bdi', {}, name)]);
 
 const ICONS = {
   close: 'M3 3 9 9M9 3 3 9',
@@ -135,7 +147,7 @@ const ICONS = {
 };
 
 /**
- * A sign of 12 px in the colour of the text around it; screen readers pass over it.
+ * A 12 px icon in the current text color, hidden from screen readers.
  * @param {keyof typeof ICONS} name
  */
 export function icon(name) {
@@ -143,26 +155,26 @@ export function icon(name) {
 }
 
 /**
- * The element that a page knows to be there.
+ * Returns an element that must exist, or throws.
  * @template {Element} T
  * @param {ParentNode} root
  * @param {string} selector
  * @param {new () => T} type
  * @returns {T}
  */
-export function find(root, selector, type) {
+export function requireElement(root, selector, type) {
   const found = root.querySelector(selector);
   if (!(found instanceof type)) throw new Error(`no ${selector} on this page`);
   return found;
 }
 
-/** @type {Map<string, Promise<void>>} Style sheets by their address */
+/** @type {Map<string, Promise<void>>} Style sheets by URL */
 const styles = new Map();
 
-/** Loads a style sheet, once. A page without its style sheet is still better than none. @param {string} href */
-export function style(href) {
-  const known = styles.get(href);
-  if (known) return known;
+/** Loads a style sheet once. Resolves on errors too, because an unstyled page is better than none. @param {string} href */
+export function loadStyle(href) {
+  const cached = styles.get(href);
+  if (cached) return cached;
   const loaded = new Promise((/** @type {(done: void) => void} */ done) => {
     document.head.append(make('link', { rel: 'stylesheet', href, onload: () => done(), onerror: () => done() }));
   });

@@ -1,33 +1,35 @@
-// Traces from files that were dropped on a page. They stay in this tab, and `trace/file` shows the one that the address names.
+// Traces from dropped files. They stay in this tab's memory, and `trace/file` shows the one named in the URL.
 
-import { get } from './address.js';
-import { ask } from './api.js';
+import { getParam } from './address.js';
+import { apiFetch } from './api.js';
 
-/** @typedef {{ name: string, trace: any }} FromFile `trace`: one trace in the form of Jaeger's API: `{traceID, spans, processes}` */
+/** @typedef {{ name: string, trace: any }} LoadedFile `trace`: one trace in the format of Jaeger's API: `{traceID, spans, processes}` */
 
-/** @type {Map<string, FromFile>} */
-const held = new Map();
+/** @type {Map<string, LoadedFile>} */
+const loadedFiles = new Map();
 
-/** What `trace/file` shows; nothing after a reload. */
-export const fromFile = () => held.get(get('file')) ?? null;
+/** The file that `trace/file` shows; null after a reload. */
+export const currentFile = () => loadedFiles.get(getParam('file')) ?? null;
 
 /**
- * Reads Jaeger's JSON here; the server turns OTLP into it. Several traces in one file: the one with the most spans.
+ * Loads a file. Jaeger JSON is parsed here, and the server converts OTLP to it. Of several traces, the largest is kept.
  * @param {File} file
  */
-export async function holdFile(file) {
+export async function loadFile(file) {
   const text = await file.text();
-  const read = documents(text);
-  const own = read.flatMap((one) => one?.data ?? (one?.traceID ? [one] : []));
-  const found = own.length ? own : (await transform(read.length > 1 ? together(read) : text)).data;
-  const traces = found.filter((/** @type {any} */ one) => one?.spans?.length);
+  const documents = parseDocuments(text);
+  const jaegerTraces = documents.flatMap((item) => item?.data ?? (item?.traceID ? [item] : []));
+  const found = jaegerTraces.length ? jaegerTraces : (await convertOtlp(documents.length > 1 ? mergeRequests(documents) : text)).data;
+  const traces = found.filter((/** @type {any} */ item) => item?.spans?.length);
   if (traces.length === 0) throw new Error(`no trace found in ${file.name}`);
-  const trace = traces.reduce((/** @type {any} */ best, /** @type {any} */ one) => (one.spans.length > best.spans.length ? one : best));
-  held.set(file.name, { name: file.name, trace });
+  const trace = traces.reduce((/** @type {any} */ best, /** @type {any} */ trace) =>
+    trace.spans.length > best.spans.length ? trace : best,
+  );
+  loadedFiles.set(file.name, { name: file.name, trace });
 }
 
-/** One document, or one on each line, as Collectors write their requests into files. @param {string} text @returns {any[]} */
-function documents(text) {
+/** Parses one JSON document, or one per line as the OpenTelemetry Collector writes them. @param {string} text @returns {any[]} */
+function parseDocuments(text) {
   try {
     return [JSON.parse(text)];
   } catch (error) {
@@ -40,12 +42,12 @@ function documents(text) {
   }
 }
 
-/** Requests in OTLP as one: a trace comes in several. @param {any[]} requests */
-const together = (requests) =>
-  JSON.stringify({ resourceSpans: requests.flatMap((one) => one?.resourceSpans ?? one?.resource_spans ?? []) });
+/** Merges OTLP requests, because a trace may be spread over several. @param {any[]} requests */
+const mergeRequests = (requests) =>
+  JSON.stringify({ resourceSpans: requests.flatMap((request) => request?.resourceSpans ?? request?.resource_spans ?? []) });
 
 /** @param {string} text @returns {Promise<{ data: any[] }>} */
-async function transform(text) {
-  const answer = await ask('jaeger/api/transform', {}, { body: text });
-  return answer.json();
+async function convertOtlp(text) {
+  const response = await apiFetch('jaeger/api/transform', {}, { body: text });
+  return response.json();
 }

@@ -1,28 +1,31 @@
-// Keys outside of text fields. `?` lists what is bound, so each key says what it does.
+// Keyboard shortcuts outside text fields. `?` lists them, so each has a description.
 
-import { setting } from './settings.js';
-
-/** @typedef {{ keys: string, does: string, run: (event: KeyboardEvent) => void }} Key `keys`: `j`, `ArrowDown`, `g e` one after the other, `Ctrl k` */
-
-/** @type {{ group: string, list: Key[] }[]} */
-const bound = [];
-let before = '';
-let beforeAt = 0;
+import { getSetting } from './settings.js';
 
 /**
- * Binds keys as long as the signal allows it. What was bound last comes first.
- * @param {string} group Its title in the list of keys
- * @param {Key[]} list
+ * @typedef {{ keys: string, description: string, run: (event: KeyboardEvent) => void }} Shortcut
+ *   `keys`: `j`, `ArrowDown`, the sequence `g e`, or `Ctrl k`
+ */
+
+/** @type {{ group: string, list: Shortcut[] }[]} */
+const bindings = [];
+let previousKey = '';
+let previousKeyTime = 0;
+
+/**
+ * Binds shortcuts until the signal aborts. Later bindings take precedence.
+ * @param {string} group Heading in the list of shortcuts
+ * @param {Shortcut[]} list
  * @param {AbortSignal} signal
  */
-export function bind(group, list, signal) {
+export function bindKeys(group, list, signal) {
   const entry = { group, list };
-  bound.unshift(entry);
-  signal.addEventListener('abort', () => bound.splice(bound.indexOf(entry), 1));
+  bindings.unshift(entry);
+  signal.addEventListener('abort', () => bindings.splice(bindings.indexOf(entry), 1));
 }
 
-/** What is bound now, the frame's keys last. @returns {readonly { group: string, list: Key[] }[]} */
-export const known = () => bound;
+/** The current bindings, with the global ones last. @returns {readonly { group: string, list: Shortcut[] }[]} */
+export const activeBindings = () => bindings;
 
 /** @param {EventTarget | null} target */
 export function isTyping(target) {
@@ -32,34 +35,34 @@ export function isTyping(target) {
   );
 }
 
-/** What lies above the page has the keys. */
-const ABOVE = 'dialog[open], :popover-open';
+/** Shortcuts are disabled while a dialog or popover is open. */
+const OVERLAY_SELECTOR = 'dialog[open], :popover-open';
 
 /** @param {KeyboardEvent} event */
-function press(event) {
-  if (event.defaultPrevented || event.isComposing || document.querySelector(ABOVE)) return;
+function onKeyDown(event) {
+  if (event.defaultPrevented || event.isComposing || document.querySelector(OVERLAY_SELECTOR)) return;
   const control = event.ctrlKey || event.metaKey;
   if (event.altKey || (isTyping(event.target) && !control)) return;
-  if (event.key.length === 1 && !control && setting('letters') === 'off') return;
-  // A focused button or link does what it says.
+  if (event.key.length === 1 && !control && getSetting('letters') === 'off') return;
+  // Enter and Space activate a focused button or link.
   if ((event.key === 'Enter' || event.key === ' ') && event.target instanceof Element && event.target.closest('a, button, summary')) return;
   const key = control ? `Ctrl ${event.key.toLowerCase()}` : event.key;
-  const chord = event.timeStamp - beforeAt < 1500 ? `${before} ${key}` : '';
-  const found = search(chord) ?? search(key);
-  before = found ? '' : key;
-  beforeAt = event.timeStamp;
+  const chord = event.timeStamp - previousKeyTime < 1500 ? `${previousKey} ${key}` : '';
+  const found = findShortcut(chord) ?? findShortcut(key);
+  previousKey = found ? '' : key;
+  previousKeyTime = event.timeStamp;
   if (!found) return;
   event.preventDefault();
   found.run(event);
 }
 
 /** @param {string} keys */
-function search(keys) {
-  for (const { list } of bound) {
+function findShortcut(keys) {
+  for (const { list } of bindings) {
     const found = list.find((key) => key.keys === keys);
     if (found) return found;
   }
   return undefined;
 }
 
-if (typeof document !== 'undefined') document.addEventListener('keydown', press);
+if (typeof document !== 'undefined') document.addEventListener('keydown', onKeyDown);

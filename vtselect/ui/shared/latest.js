@@ -1,40 +1,45 @@
-// Where there is nothing at the time that is shown: when the latest span came, or how to send the first one.
+// The empty state for a time range without data: the time of the latest span, or how to send the first one.
 
-import { change } from './address.js';
-import { rows } from './api.js';
+import { setParams } from './address.js';
+import { queryRows } from './api.js';
 import { make } from './dom.js';
 import { button } from './notice.js';
-import { iso, moment, times, when } from './time.js';
+import { toIso, parseTime, rangeParams, formatDateTime } from './time.js';
 
 /** @param {string} filter LogsQL @param {AbortSignal} signal */
-export async function latest(filter, signal) {
+export async function latestSpanHint(filter, signal) {
   const {
     rows: [row],
-  } = await rows(`${filter} | stats max(_time) last`, {}, { signal });
-  const last = moment(row?.last ?? '');
+  } = await queryRows(`${filter} | stats max(_time) last`, {}, { signal });
+  const last = parseTime(row?.last ?? '');
   if (last !== null) {
-    const to = { range: null, from: iso(last - 3_600_000_000_000n), to: iso(last + 1_000_000_000n) };
+    const rangeParams = { range: null, from: toIso(last - 3_600_000_000_000n), to: toIso(last + 1_000_000_000n) };
     return make(
       'p',
       { class: 'row' },
-      `The latest match is from ${when(last)}.`,
-      button('Jump to that time', () => change(to)),
+      `The latest match is from ${formatDateTime(last)}.`,
+      button('Jump to that time', () => setParams(rangeParams)),
     );
   }
   const {
     rows: [any],
-  } = await rows('* | limit 1 | fields _time', {}, { signal });
-  return any ? make('p', {}, 'No stored span matches this filter.') : sending();
+  } = await queryRows('* | limit 1 | fields _time', {}, { signal });
+  return any ? make('p', {}, 'No stored span matches this filter.') : setupInstructions();
 }
 
-/** The same where nothing is there at this time; else nothing. @param {string} filter LogsQL @param {import('./time.js').Range} range @param {AbortSignal} signal */
-export async function latestUnlessHere(filter, range, signal) {
-  const here = await rows(`${filter} | limit 1 | fields _time`, times(range), { signal });
-  return here.rows.length ? [] : [await latest(filter, signal)].flat();
+/**
+ * Like `latestSpanHint`, but empty if the range has matching spans.
+ * @param {string} filter LogsQL
+ * @param {import('./time.js').TimeRange} range
+ * @param {AbortSignal} signal
+ */
+export async function hintIfRangeEmpty(filter, range, signal) {
+  const inRange = await queryRows(`${filter} | limit 1 | fields _time`, rangeParams(range), { signal });
+  return inRange.rows.length ? [] : [await latestSpanHint(filter, signal)].flat();
 }
 
-/** On an empty store. */
-function sending() {
+/** Setup instructions for an empty store. */
+function setupInstructions() {
   return [
     make('p', {}, 'No spans are stored yet. Configure an application to send them:'),
     make(

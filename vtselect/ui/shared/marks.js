@@ -1,68 +1,72 @@
-// Marks on charts: where durations or failures jump, and where a version is first seen. The server finds them.
+// Chart markers for change points in duration or failures, and for new versions. The server detects them.
 
-import { json } from './api.js';
+import { fetchJson } from './api.js';
 import { make } from './dom.js';
-import { minute, times } from './time.js';
+import { formatMinute, rangeParams } from './time.js';
 
 /** @typedef {{ from: bigint, to: bigint }} Range */
 /** @typedef {{ at: bigint, kind: 'slower' | 'failing' | 'recovered' | 'version', service: string, name: string, version: string }} Mark */
 
-/** Marks within this part of a chart's width share one label. */
-const NEAR = 0.14;
+/** Markers within this fraction of the chart width share one label. */
+const LABEL_MERGE_DISTANCE = 0.14;
 
 /**
- * By time. A chart is of use without them: there are none where they cannot be had.
- * @param {string} query LogsQL @param {Range} range @param {AbortSignal} signal @param {'all' | 'versions'} [of] @returns {Promise<Mark[]>}
+ * Fetches the markers, sorted by time. Returns none on failure, because a chart is useful without them.
+ * @param {string} query LogsQL
+ * @param {Range} range
+ * @param {AbortSignal} signal
+ * @param {'all' | 'versions'} [types]
+ * @returns {Promise<Mark[]>}
  */
-export const marksOf = (query, range, signal, of = 'all') =>
-  json('logsql/marks', { query, of, ...times(range) }, { signal, post: true }).then(
+export const fetchMarks = (query, range, signal, types = 'all') =>
+  fetchJson('logsql/marks', { query, of: types, ...rangeParams(range) }, { signal, post: true }).then(
     ({ value }) => value.marks.map((/** @type {Mark} */ mark) => ({ ...mark, at: BigInt(mark.at) })),
     () => [],
   );
 
-/** Between 0 and 1 where it is in the range. @param {Mark} mark @param {Range} range */
-export const placeOf = (mark, range) => Number(mark.at - range.from) / Number(range.to - range.from);
+/** Position of a marker, from 0 to 1 within the range. @param {Mark} mark @param {Range} range */
+export const markPosition = (mark, range) => Number(mark.at - range.from) / Number(range.to - range.from);
 
 /** @param {Mark} mark */
-const word = (mark) => (mark.kind === 'version' ? mark.version : mark.kind);
+const shortLabel = (mark) => (mark.kind === 'version' ? mark.version : mark.kind);
 
 /** @param {Mark} mark */
-const sentence = (mark) =>
-  `${minute(mark.at)} ${mark.service} ${mark.kind === 'version' ? `${mark.version} first seen` : `${mark.name}: ${mark.kind}`}`;
+const tooltip = (mark) =>
+  `${formatMinute(mark.at)} ${mark.service} ${mark.kind === 'version' ? `${mark.version} first seen` : `${mark.name}: ${mark.kind}`}`;
 
 /**
- * Lines over the whole height of a chart that has a position, and that shows the range from its left edge to its right one.
+ * Full-height lines for a positioned chart element whose width spans the range.
  * @param {Mark[]} marks
  * @param {Range} range
- * @param {{ labels?: boolean, service?: string }} [how] `labels` stand in 16 px above it; they name services other than `service`
+ * @param {{ labels?: boolean, service?: string }} [how] `labels` use 16 px above the chart, and name services other than `service`
  */
 export function markLines(marks, range, { labels = true, service = '' } = {}) {
   const shown = marks.filter((mark) => mark.at >= range.from && mark.at <= range.to);
-  const left = (/** @type {Mark} */ mark) => `${placeOf(mark, range) * 100}%`;
+  const left = (/** @type {Mark} */ mark) => `${markPosition(mark, range) * 100}%`;
   const lines = shown.map((mark) => make('i', { class: `chart-mark ${mark.kind}`, style: { left: left(mark) } }));
   if (!labels) return lines;
   /** @type {[Mark, ...Mark[]][]} */
   const groups = [];
   for (const mark of shown) {
     const last = groups.at(-1);
-    if (last && placeOf(mark, range) - placeOf(last[0], range) < NEAR) last.push(mark);
+    if (last && markPosition(mark, range) - markPosition(last[0], range) < LABEL_MERGE_DISTANCE) last.push(mark);
     else groups.push([mark]);
   }
-  const texts = groups.map((group, at) => {
-    const [here, next] = [placeOf(group[0], range), groups[at + 1]];
-    const before = groups[at - 1];
-    const room = { after: (next ? placeOf(next[0], range) : 1) - here, before: before ? 0 : here };
-    // At the end of a chart, a label that is alone stands in front of its line.
-    const side = room.after < 0.25 && room.before > room.after ? 'before' : 'after';
-    const named = (/** @type {Mark} */ mark) => (mark.service === service ? word(mark) : `${mark.service} ${word(mark)}`);
+  const texts = groups.map((group, index) => {
+    const [position, next] = [markPosition(group[0], range), groups[index + 1]];
+    const before = groups[index - 1];
+    const space = { after: (next ? markPosition(next[0], range) : 1) - position, before: before ? 0 : position };
+    // Near the right edge, a lone label goes to the left of its line.
+    const side = space.after < 0.25 && space.before > space.after ? 'before' : 'after';
+    const labelOf = (/** @type {Mark} */ mark) => (mark.service === service ? shortLabel(mark) : `${mark.service} ${shortLabel(mark)}`);
     return make(
       'span',
       {
         class: `chart-mark-label cut ${side}`,
-        style: { left: left(group[0]), 'max-width': `${room[side] * 100}%` },
-        title: group.map(sentence).join('\n'),
+        style: { left: left(group[0]), 'max-width': `${space[side] * 100}%` },
+        title: group.map(tooltip).join('\n'),
       },
-      `${minute(group[0].at)} ${[...new Set(group.map(named))].join(', ')}`,
+      `${formatMinute(group[0].at)} ${[...new Set(group.map(labelOf))].join(', ')}`,
     );
   });
   return [...lines, ...texts];

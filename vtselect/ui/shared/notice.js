@@ -1,48 +1,49 @@
-// What a part of a page shows instead of an answer, or above one: each state says what to do.
+// Notices shown instead of a result or above it. Each one tells the user what to do.
 
 import { ApiError, allowPartial, onEstimates, partialReason } from './api.js';
-import { change, get } from './address.js';
+import { setParams, getParam } from './address.js';
 import { make } from './dom.js';
-import { iso, range } from './time.js';
+import { toIso, currentRange } from './time.js';
 
 /** @typedef {import('./dom.js').Child} Child */
 
 /**
  * @param {string} title
- * @param {(Child | Child[])[]} more Text and buttons below it
+ * @param {(Child | Child[])[]} content Text and buttons below it
  */
-export function notice(title, ...more) {
-  return make('div', { class: 'notice' }, make('p', { class: 'title' }, title), ...more);
+export function notice(title, ...content) {
+  return make('div', { class: 'notice' }, make('p', { class: 'title' }, title), ...content);
 }
 
-/** @param {string} text @param {() => void} act @param {string} [kind] */
-export function button(text, act, kind = 'button') {
-  return make('button', { type: 'button', class: kind, onclick: act }, text);
+/** @param {string} text @param {() => void} callback @param {string} [className] */
+export function button(text, callback, className = 'button') {
+  return make('button', { type: 'button', class: className, onclick: callback }, text);
 }
 
 /**
- * In place of what a file of the interface would show. Browsers may remember that it did not come: only a reload asks again.
- * @param {string} what @param {unknown} error
+ * Shown if a UI module fails to load. Browsers may cache the failure, so only a reload retries.
+ * @param {string} subject
+ * @param {unknown} error
  */
-export function notLoaded(what, error) {
+export function loadFailedNotice(subject, error) {
   return notice(
-    `${what} could not be loaded`,
+    `${subject} could not be loaded`,
     make('p', {}, String(error)),
     button('Reload', () => location.reload()),
   );
 }
 
-/** What users lack, by the server's word for it. */
-const RIGHTS = /** @type {Record<string, string>} */ ({
+/** Messages for missing permissions, by the server's name for the permission. */
+const PERMISSION_MESSAGES = /** @type {Record<string, string>} */ ({
   select: 'You cannot read spans: this requires the “select” permission.',
   administer: 'This page requires the “admin” permission.',
 });
 
-/** A text of the server as a sentence. Names and addresses at its begin stay as they are. @param {string} text */
-export function sentence(text) {
-  const lacked = RIGHTS[/^the user has no (?:permission|right) to (\w+)$/.exec(text.trim())?.[1] ?? ''];
+/** Formats a server message as a sentence. A leading name or address is not capitalized. @param {string} text */
+export function toSentence(text) {
+  const permissionMessage = PERMISSION_MESSAGES[/^the user has no (?:permission|right) to (\w+)$/.exec(text.trim())?.[1] ?? ''];
   return (
-    lacked ??
+    permissionMessage ??
     text
       .trim()
       .replace(/^[a-z]+[ ,]/, (word) => word.charAt(0).toUpperCase() + word.slice(1))
@@ -50,7 +51,7 @@ export function sentence(text) {
   );
 }
 
-/** A line above the page for as long as it shows numbers of thinned days. */
+/** A banner that is shown while the page has numbers from downsampled partitions. */
 export function estimatesNote() {
   const note = make('p', { class: 'note estimates', role: 'status' });
   note.hidden = true;
@@ -63,17 +64,17 @@ export function estimatesNote() {
   return note;
 }
 
-/** A line above numbers that may be too low. */
+/** A warning above partial results. */
 export function partialNote() {
   return make(
     'p',
     { class: 'note warning', role: 'status' },
-    `${sentence(`${partialReason()}.`)} Results may be missing spans, and numbers may be too low.`,
+    `${toSentence(`${partialReason()}.`)} Results may be missing spans, and numbers may be too low.`,
   );
 }
 
 /** Replaces "nothing found" when the result is partial: the data that could not be read may have matches. */
-export function unreadable() {
+export function unreadableNotice() {
   return notice(
     'Part of the data could not be read',
     make('p', {}, 'The available data has no match. There may be matches in the missing part.'),
@@ -82,14 +83,14 @@ export function unreadable() {
 
 /**
  * @param {unknown} error
- * @param {() => void} again Asks once more
+ * @param {() => void} retry Retries the request
  */
-export function failure(error, again) {
-  if (!(error instanceof ApiError)) return notice('This part of the page failed', make('p', {}, String(error)), button('Try again', again));
-  const text = make('p', { class: 'reason' }, sentence(error.message));
+export function errorNotice(error, retry) {
+  if (!(error instanceof ApiError)) return notice('This part of the page failed', make('p', {}, String(error)), button('Try again', retry));
+  const text = make('p', { class: 'reason' }, toSentence(error.message));
   switch (error.status) {
     case 0:
-      return notice('No connection to the server', make('p', {}, 'The data already shown remains usable.'), button('Try again', again));
+      return notice('No connection to the server', make('p', {}, 'The data already shown remains usable.'), button('Try again', retry));
     case 400:
       return notice('Invalid query', make('p', { class: 'server' }, error.message));
     case 401:
@@ -97,10 +98,10 @@ export function failure(error, again) {
     case 403:
       return notice('Access denied', text);
     case 404:
-      return notice('Not found', text, button('Try again', again));
+      return notice('Not found', text, button('Try again', retry));
     case 422:
     case 503:
-      return notice(error.status === 422 ? 'The query exceeded its memory limit' : 'The query timed out', text, smaller(again));
+      return notice(error.status === 422 ? 'The query exceeded its memory limit' : 'The query timed out', text, narrowingActions(retry));
     case 502:
       return notice(
         'Part of the storage is unavailable',
@@ -110,26 +111,26 @@ export function failure(error, again) {
           { class: 'row' },
           button('Show partial results', () => {
             allowPartial(true);
-            again();
+            retry();
           }),
-          button('Try again', again),
+          button('Try again', retry),
         ),
       );
     default:
-      return notice(`The server returned an error (${error.status})`, text, button('Try again', again));
+      return notice(`The server returned an error (${error.status})`, text, button('Try again', retry));
   }
 }
 
-/** Ways to ask for less, and once more: others may have kept the server busy. @param {() => void} again */
-function smaller(again) {
+/** Buttons to narrow the query, or to retry it, since other queries may have kept the server busy. @param {() => void} retry */
+function narrowingActions(retry) {
   return make(
     'p',
     { class: 'row' },
     button('Halve the time range', () => {
-      const now = range();
-      change({ range: null, from: iso(now.from + (now.to - now.from) / 2n), to: iso(now.to) });
+      const timeRange = currentRange();
+      setParams({ range: null, from: toIso(timeRange.from + (timeRange.to - timeRange.from) / 2n), to: toIso(timeRange.to) });
     }),
-    get('of') && get('of') !== 'requests' && button('Only requests', () => change({ of: 'requests' })),
-    button('Try again', again),
+    getParam('of') && getParam('of') !== 'requests' && button('Only requests', () => setParams({ of: 'requests' })),
+    button('Try again', retry),
   );
 }

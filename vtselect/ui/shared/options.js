@@ -1,21 +1,22 @@
-// A list of options below a text field: arrows walk through it while one goes on typing.
+// The option list of a combobox: arrow keys move through it while the focus stays in the text field.
 
-import { fill, make } from './dom.js';
+import { setChildren, make } from './dom.js';
 
 /** @typedef {import('./dom.js').Child} Child */
 /**
  * @template T
- * @typedef {{ value: T, text: Child | Child[], hint?: string, href?: string, group?: string }} Option `group` is a title above the first of its options
+ * @typedef {{ value: T, text: Child | Child[], hint?: string, href?: string, group?: string }} Option
+ *   `group` is a heading above the first of its options
  */
 
-let lists = 0;
+let listCount = 0;
 
 /** @template T */
-export class Options {
+export class OptionList {
   /** @type {Option<T>[]} */
   #shown = [];
-  #at = -1;
-  #id = `options-${++lists}`;
+  #selectedIndex = -1;
+  #id = `options-${++listCount}`;
 
   /**
    * @param {HTMLInputElement | HTMLTextAreaElement} field
@@ -36,7 +37,7 @@ export class Options {
     })) {
       field.setAttribute(name, value);
     }
-    field.addEventListener('keydown', (event) => this.#press(/** @type {KeyboardEvent} */ (event)));
+    field.addEventListener('keydown', (event) => this.#onKeyDown(/** @type {KeyboardEvent} */ (event)));
     // The field keeps the focus when an option is clicked.
     this.list.addEventListener('mousedown', (event) => event.preventDefault());
   }
@@ -47,43 +48,43 @@ export class Options {
 
   /**
    * @param {Option<T>[]} options
-   * @param {{ first?: boolean, hint?: string, keep?: boolean }} [how] `first`: Enter takes the first one; `hint` stands below them;
-   * `keep`: the one that arrows led to stays selected, if it is still there
+   * @param {{ first?: boolean, hint?: string, keep?: boolean }} [config] `first`: preselects the first option; `hint`: text below the
+   *   options; `keep`: keeps the option selected by arrow keys, if it is still listed
    */
-  show(options, how = {}) {
-    const walkedTo = how.keep && this.#at > 0 ? this.#shown[this.#at] : undefined;
-    const kept = options.findIndex((option) => option.value === walkedTo?.value);
+  show(options, config = {}) {
+    const previous = config.keep && this.#selectedIndex > 0 ? this.#shown[this.#selectedIndex] : undefined;
+    const keptIndex = options.findIndex((option) => option.value === previous?.value);
     this.#shown = options;
     let group = '';
-    fill(
+    setChildren(
       this.list,
-      options.flatMap((option, at) => {
+      options.flatMap((option, index) => {
         const title = option.group && option.group !== group && make('p', { class: 'popup-title', role: 'presentation' }, option.group);
         group = option.group ?? group;
-        return [title, this.#row(option, at)];
+        return [title, this.#row(option, index)];
       }),
-      how.hint && make('p', { class: 'hint', role: 'presentation' }, how.hint),
+      config.hint && make('p', { class: 'hint', role: 'presentation' }, config.hint),
     );
-    this.list.hidden = options.length === 0 && !how.hint;
+    this.list.hidden = options.length === 0 && !config.hint;
     this.field.setAttribute('aria-expanded', String(!this.list.hidden));
-    this.#select(Math.max(kept, how.first && options.length ? 0 : -1));
+    this.#select(Math.max(keptIndex, config.first && options.length ? 0 : -1));
   }
 
   close() {
     this.show([]);
   }
 
-  /** What is shown was found for another text: Enter must not take it. */
+  /** Clears the selection, so that Enter does not pick an option for outdated input. */
   unselect() {
     this.#select(-1);
   }
 
-  /** @param {Option<T>} option @param {number} at */
-  #row(option, at) {
+  /** @param {Option<T>} option @param {number} position */
+  #row(option, position) {
     const props = {
       class: 'choice',
       role: 'option',
-      id: `${this.#id}-${at}`,
+      id: `${this.#id}-${position}`,
       tabindex: '-1',
       onclick: (/** @type {Event} */ event) => {
         event.preventDefault();
@@ -94,24 +95,24 @@ export class Options {
     return option.href === undefined ? make('div', props, ...content) : make('a', { ...props, href: option.href }, ...content);
   }
 
-  /** @param {number} at */
-  #select(at) {
-    this.#at = at;
+  /** @param {number} position */
+  #select(position) {
+    this.#selectedIndex = position;
     this.list.querySelectorAll('[role=option]').forEach((row, index) => {
-      row.setAttribute('aria-selected', String(index === at));
-      if (index === at) row.scrollIntoView({ block: 'nearest' });
+      row.setAttribute('aria-selected', String(index === position));
+      if (index === position) row.scrollIntoView({ block: 'nearest' });
     });
-    if (at >= 0) this.field.setAttribute('aria-activedescendant', `${this.#id}-${at}`);
+    if (position >= 0) this.field.setAttribute('aria-activedescendant', `${this.#id}-${position}`);
     else this.field.removeAttribute('aria-activedescendant');
   }
 
   /** @param {KeyboardEvent} event */
-  #press(event) {
+  #onKeyDown(event) {
     const size = this.#shown.length;
     if (!this.open || event.isComposing) return;
-    const chosen = this.#shown[this.#at];
-    if (event.key === 'ArrowDown' && size) this.#select((this.#at + 1) % size);
-    else if (event.key === 'ArrowUp' && size) this.#select((this.#at <= 0 ? size : this.#at) - 1);
+    const chosen = this.#shown[this.#selectedIndex];
+    if (event.key === 'ArrowDown' && size) this.#select((this.#selectedIndex + 1) % size);
+    else if (event.key === 'ArrowUp' && size) this.#select((this.#selectedIndex <= 0 ? size : this.#selectedIndex) - 1);
     else if ((event.key === 'Enter' || (event.key === 'Tab' && !event.shiftKey)) && chosen) this.pick(chosen.value);
     else if (event.key === 'Escape') this.close();
     else return;

@@ -1,12 +1,12 @@
-// A panel that a button opens below itself. Escape and a click elsewhere close it; arrows go through its choices.
+// A popup below a button. Escape or an outside click closes it, and arrow keys move through its items.
 
-import { fill, make } from './dom.js';
+import { setChildren, make } from './dom.js';
 
 /** @typedef {import('./dom.js').Child} Child */
 
 /**
- * @param {HTMLButtonElement} button Gets the panel
- * @param {(close: () => void) => (Child | Child[])[]} content Made anew whenever it opens
+ * @param {HTMLButtonElement} button Opens the popup
+ * @param {(close: () => void) => (Child | Child[])[]} content Called each time the popup opens
  * @param {string} [label]
  */
 export function popup(button, content, label = '') {
@@ -16,10 +16,10 @@ export function popup(button, content, label = '') {
   button.setAttribute('aria-haspopup', 'true');
   button.addEventListener('click', () => {
     if (button.getAttribute('aria-expanded') === 'true') return close();
-    fill(panel, ...content(close));
+    setChildren(panel, ...content(close));
     button.after(panel);
     panel.showPopover();
-    below(panel, button);
+    positionBelow(panel, button);
     const first = panel.querySelector('[autofocus]') ?? panel.querySelector('[aria-checked=true], [aria-current], input, button, a');
     if (first instanceof HTMLElement) first.focus();
   });
@@ -28,46 +28,46 @@ export function popup(button, content, label = '') {
     button.setAttribute('aria-expanded', String(open));
     if (!open) panel.remove();
   });
-  panel.addEventListener('keydown', (event) => walk(event, panel));
+  panel.addEventListener('keydown', (event) => moveFocus(event, panel));
   return button;
 }
 
-/** Below the button, and within the window. @param {HTMLElement} panel @param {Element} button */
-export function below(panel, button) {
-  const at = button.getBoundingClientRect();
-  const left = Math.min(at.left, document.documentElement.clientWidth - panel.offsetWidth - 8);
+/** Positions the popup below the button, within the window. @param {HTMLElement} panel @param {Element} button */
+export function positionBelow(panel, button) {
+  const rect = button.getBoundingClientRect();
+  const left = Math.min(rect.left, document.documentElement.clientWidth - panel.offsetWidth - 8);
   panel.style.left = `${Math.max(8, left)}px`;
-  panel.style.top = `${at.bottom + 4}px`;
-  panel.style.maxHeight = `${Math.max(120, window.innerHeight - at.bottom - 12)}px`;
+  panel.style.top = `${rect.bottom + 4}px`;
+  panel.style.maxHeight = `${Math.max(120, window.innerHeight - rect.bottom - 12)}px`;
 }
 
 /** @param {KeyboardEvent} event @param {HTMLElement} panel */
-function walk(event, panel) {
-  const by = event.key === 'ArrowDown' ? 1 : event.key === 'ArrowUp' ? -1 : 0;
-  if (by === 0) return;
+function moveFocus(event, panel) {
+  const step = event.key === 'ArrowDown' ? 1 : event.key === 'ArrowUp' ? -1 : 0;
+  if (step === 0) return;
   const choices = /** @type {HTMLElement[]} */ ([...panel.querySelectorAll('button, a, input')]);
-  const at = choices.indexOf(/** @type {HTMLElement} */ (document.activeElement));
-  choices[(at + by + choices.length) % choices.length]?.focus();
+  const index = choices.indexOf(/** @type {HTMLElement} */ (document.activeElement));
+  choices[(index + step + choices.length) % choices.length]?.focus();
   event.preventDefault();
 }
 
 /**
- * A choice of such a panel.
+ * An item of a popup.
  * @param {string} text
- * @param {() => void} act
- * @param {{ on?: boolean, hint?: string }} [more]
+ * @param {() => void} callback
+ * @param {{ on?: boolean, hint?: string }} [options]
  */
-export function choice(text, act, more = {}) {
+export function popupItem(text, callback, options = {}) {
   return make(
     'button',
     {
       type: 'button',
       class: 'choice',
-      onclick: act,
-      'aria-pressed': more.on === undefined ? null : String(more.on),
-      'aria-current': more.on ? 'true' : null,
+      onclick: callback,
+      'aria-pressed': options.on === undefined ? null : String(options.on),
+      'aria-current': options.on ? 'true' : null,
     },
     text,
-    more.hint && make('span', { class: 'push second small' }, more.hint),
+    options.hint && make('span', { class: 'push second small' }, options.hint),
   );
 }

@@ -1,27 +1,27 @@
-// Goes through the rows of a list by keys. Each row has a link or a button, which Enter opens as any other.
+// Keyboard navigation through the rows of a list. Each row has a link or button, which Enter activates as usual.
 
-import { bind } from './keys.js';
+import { bindKeys } from './keys.js';
 
 /**
  * @param {ParentNode} root
  * @param {string} selector The rows' links or buttons
  * @param {AbortSignal} signal
  */
-export function walkRows(root, selector, signal) {
-  /** @param {number} by */
-  const move = (by) => () => {
+export function bindRowKeys(root, selector, signal) {
+  /** @param {number} step */
+  const move = (step) => () => {
     const links = /** @type {HTMLElement[]} */ ([...root.querySelectorAll(selector)]);
-    const at = links.indexOf(/** @type {HTMLElement} */ (document.activeElement));
-    const next = links[at < 0 ? 0 : Math.min(links.length - 1, Math.max(0, at + by))];
+    const index = links.indexOf(/** @type {HTMLElement} */ (document.activeElement));
+    const next = links[index < 0 ? 0 : Math.min(links.length - 1, Math.max(0, index + step))];
     next?.focus();
   };
-  bind(
+  bindKeys(
     'List',
     [
-      { keys: 'j', does: 'Next row', run: move(1) },
-      { keys: 'k', does: 'Previous row', run: move(-1) },
-      { keys: 'ArrowDown', does: 'Next row', run: move(1) },
-      { keys: 'ArrowUp', does: 'Previous row', run: move(-1) },
+      { keys: 'j', description: 'Next row', run: move(1) },
+      { keys: 'k', description: 'Previous row', run: move(-1) },
+      { keys: 'ArrowDown', description: 'Next row', run: move(1) },
+      { keys: 'ArrowUp', description: 'Previous row', run: move(-1) },
     ],
     signal,
   );

@@ -1,25 +1,25 @@
-// What a person chose for all pages. It lives in the browser, never in addresses or on the server.
+// User preferences for all pages. They are stored in the browser, never in URLs or on the server.
 
 /** @typedef {{ theme: 'system' | 'light' | 'dark', utc: 'yes' | 'no', letters: 'on' | 'off', tree: string, attribute: string }} Settings */
 
 /** @type {Settings} */
 const DEFAULTS = { theme: 'system', utc: 'no', letters: 'on', tree: '', attribute: '' };
 
-/** @type {Partial<Settings>} Holds where the browser stores nothing */
-const here = {};
+/** @type {Partial<Settings>} In-memory values, for browsers without storage */
+const inMemory = {};
 
-/** Tells `change` with the name of what was changed. */
-export const changed = new EventTarget();
+/** Dispatches `change` with the name of the changed setting. */
+export const settingsEvents = new EventTarget();
 
-/** Calls `act` when times are to be written for another clock. @param {() => void} act @param {AbortSignal} signal */
-export function onClock(act, signal) {
-  changed.addEventListener('change', (event) => event instanceof CustomEvent && event.detail === 'utc' && act(), { signal });
+/** Calls `callback` when the time zone setting changes. @param {() => void} callback @param {AbortSignal} signal */
+export function onTimeZoneChange(callback, signal) {
+  settingsEvents.addEventListener('change', (event) => event instanceof CustomEvent && event.detail === 'utc' && callback(), { signal });
 }
 
 /** @template {keyof Settings} K @param {K} name @returns {Settings[K]} */
-export function setting(name) {
-  const kept = here[name];
-  if (kept !== undefined) return /** @type {Settings[K]} */ (kept);
+export function getSetting(name) {
+  const value = inMemory[name];
+  if (value !== undefined) return /** @type {Settings[K]} */ (value);
   try {
     return /** @type {Settings[K]} */ (localStorage.getItem(`vt.${name}`) ?? DEFAULTS[name]);
   } catch {
@@ -28,16 +28,16 @@ export function setting(name) {
 }
 
 /** @template {keyof Settings} K @param {K} name @param {Settings[K]} value */
-export function set(name, value) {
-  here[name] = value;
+export function setSetting(name, value) {
+  inMemory[name] = value;
   try {
     localStorage.setItem(`vt.${name}`, value);
   } catch {
-    // It holds until the page is left.
+    // Without storage, the value lasts until the page is closed.
   }
   if (name === 'theme') {
     if (value === 'system') delete document.documentElement.dataset.theme;
     else document.documentElement.dataset.theme = value;
   }
-  changed.dispatchEvent(new CustomEvent('change', { detail: name }));
+  settingsEvents.dispatchEvent(new CustomEvent('change', { detail: name }));
 }

@@ -1,34 +1,34 @@
-// Tables with a line of titles.
+// Tables with a header row.
 
 import { make } from './dom.js';
 
-/** @typedef {string | string[] | HTMLElement} Column Its title; its title and its classes; or the whole cell, where that has more */
+/** @typedef {string | string[] | HTMLElement} Column A title, a title with CSS classes, or a complete header cell */
 
 /**
- * @param {string | null} kind Its class
+ * @param {string | null} className CSS class
  * @param {Column[]} columns
- * @param {HTMLElement[]} rows Or bodies, where rows come in groups or change later
+ * @param {HTMLElement[]} rows Rows, or `<tbody>` elements if rows are grouped or change later
  */
-export function table(kind, columns, rows) {
+export function table(className, columns, rows) {
   const bodies = rows[0] instanceof HTMLTableSectionElement ? rows : make('tbody', {}, rows);
-  return make('table', { class: kind }, titles(columns), bodies);
+  return make('table', { class: className }, tableHead(columns), bodies);
 }
 
 /** The head of a table. @param {Column[]} columns */
-export const titles = (columns) => make('thead', {}, make('tr', {}, columns.map(cell)));
+export const tableHead = (columns) => make('thead', {}, make('tr', {}, columns.map(cell)));
 
-/** Columns of numbers. @param {string[]} names @returns {Column[]} */
-export const numeric = (...names) => names.map((name) => [name, 'n']);
+/** Numeric columns. @param {string[]} names @returns {Column[]} */
+export const numericColumns = (...names) => names.map((name) => [name, 'n']);
 
 /** @param {Column} column */
 function cell(column) {
   if (column instanceof HTMLElement) return column;
-  const [title, kind] = typeof column === 'string' ? [column] : column;
-  return make('th', { class: kind }, title);
+  const [title, className] = typeof column === 'string' ? [column] : column;
+  return make('th', { class: className }, title);
 }
 
-/** What a cell has where a number has changed. @param {string} before @param {HTMLElement} now */
-export const withBefore = (before, now) => [
+/** Cell content for a changed number: the previous and the current value. @param {string} before @param {HTMLElement} now */
+export const withPrevious = (before, now) => [
   make(
     'span',
     { class: 'was' },

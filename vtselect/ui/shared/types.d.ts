@@ -1,14 +1,14 @@
-// Forms of data that several modules share.
+// Types shared by several modules.
 
-/** What a page is opened with. Everything else is in the address. */
-export interface Page {
-  /** The path behind the page's name: the id of `trace/ID`. */
+/** Arguments for opening a page. All other state is in the URL. */
+export interface PageContext {
+  /** The path after the page name, such as the ID in `trace/ID`. */
   rest: string;
-  /** Ends when the page closes: for listeners, keys and questions. */
+  /** Aborts when the page closes. Use it for listeners, shortcuts and requests. */
   signal: AbortSignal;
 }
 
-/** A link to another system, made by `shared/links.js`. */
+/** A link to another system, expanded by `trace/templates.js`. */
 export interface LinkTemplate {
   name: string;
   /** `span`, `trace`, or an attribute's key. */
@@ -16,21 +16,21 @@ export interface LinkTemplate {
   url: string;
 }
 
-/** The answer of `/select/ui/about`. */
-export interface About {
+/** The response of `/select/ui/about`. */
+export interface ServerInfo {
   version: string;
   user: string | null;
   rights: string[];
-  /** Whose spans the page shows. */
+  /** The current tenant. */
   tenant: string;
   tenants: { id: string; name: string | null }[];
-  /** The user may name others too, but has to know them. */
+  /** True if the user may also access tenants that are not listed. */
   more_tenants: boolean;
-  /** His provider has left out groups, so that he may lack rights or tenants. */
+  /** True if the identity provider omitted groups, so that the user may lack permissions or tenants. */
   groups_are_cut: boolean;
   retention_ns: number | null;
   limits: { traces: number; query_seconds: number; query_memory_bytes: number } | null;
   links: LinkTemplate[];
-  /** Why the server tells this user nothing; empty where it does. */
+  /** The reason why access is denied; empty if it is granted. */
   refusal: string;
 }

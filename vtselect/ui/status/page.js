@@ -1,92 +1,94 @@
-// Status: whether the store is well. It changes nothing: orders are given with vtctl.
+// The Status page: the health of the storage. It is read-only: changes are made with vtctl.
 
-import { KINDS } from '../retention/kinds.js';
-import { link } from '../shared/address.js';
-import { json } from '../shared/api.js';
-import { fill, icon, make } from '../shared/dom.js';
-import { bytes, count, counted, digits, rate, share } from '../shared/format.js';
-import { Part } from '../shared/part.js';
-import { onClock } from '../shared/settings.js';
+import { STORAGE_LABELS } from '../retention/kinds.js';
+import { pageUrl } from '../shared/address.js';
+import { fetchJson } from '../shared/api.js';
+import { setChildren, icon, make } from '../shared/dom.js';
+import { bytes, count, pluralize, threeDigits, rate, formatPercent } from '../shared/format.js';
+import { AsyncPanel } from '../shared/panel.js';
+import { onTimeZoneChange } from '../shared/settings.js';
 import { table } from '../shared/table.js';
-import { fromMs, when, zone } from '../shared/time.js';
-import { money, size as decimalSize } from '../usage/words.js';
+import { fromMs, formatDateTime, formatZone } from '../shared/time.js';
+import { formatMoney, formatSize as decimalSize } from '../usage/format.js';
 
-/** @typedef {import('../shared/types.js').Page} Page */
+/** @typedef {import('../shared/types.js').PageContext} PageContext */
 /** @typedef {import('./types.js').Status} Status */
 /** @typedef {import('./types.js').StoreNode} StoreNode */
-/** @typedef {import('../retention/types.js').Overview} Overview */
+/** @typedef {import('../retention/types.js').RetentionOverview} RetentionOverview */
 /** @typedef {import('../shared/dom.js').Child} Child */
 
-const EVERY = 10_000;
-/** The sizes of days are a query of all storage nodes, and change slowly. */
-const DAYS_EVERY = 60_000;
+const STATUS_POLL_MS = 10_000;
+/** Partition sizes need a query on all storage nodes, and change slowly. */
+const RETENTION_POLL_MS = 60_000;
 
-/** @param {HTMLElement} root @param {Page} page */
+/** @param {HTMLElement} root @param {PageContext} page */
 export function open(root, { signal }) {
   document.title = 'Status';
-  const part = new Part(make('div', {}), signal);
-  fill(root, part.element);
+  const panel = new AsyncPanel(make('div', {}), signal);
+  setChildren(root, panel.element);
   /**
-   * The server measures from one reading to the next, and for a moment only at the first. Senders pause for longer between their batches.
+   * The server measures the rate between two polls. For the first poll it samples only briefly, which is shorter than the pauses between
+   * senders' batches.
    * @type {Status['spans_per_second'] | undefined}
    */
-  let coming;
-  /** @type {Overview | null} */
-  let days = null;
+  let spanRate;
+  /** @type {RetentionOverview | null} */
+  let retention = null;
   /** @type {(() => void) | undefined} */
-  let drawAgain;
-  const read = async (/** @type {AbortSignal} */ stop) => /** @type {Status} */ ((await json('ui/status', {}, { signal: stop })).value);
-  const show = async (/** @type {boolean} */ isAfterPause) => {
-    drawAgain = undefined;
-    await part.show(read, (status, body) => {
-      if (isAfterPause) coming = status.spans_per_second;
-      drawAgain = () => draw(body, status, days, coming);
-      drawAgain();
+  let redraw;
+  const read = async (/** @type {AbortSignal} */ requestSignal) =>
+    /** @type {Status} */ ((await fetchJson('ui/status', {}, { signal: requestSignal })).value);
+  const show = async (/** @type {boolean} */ isPoll) => {
+    redraw = undefined;
+    await panel.show(read, (status, body) => {
+      if (isPoll) spanRate = status.spans_per_second;
+      redraw = () => draw(body, status, retention, spanRate);
+      redraw();
     });
   };
-  // Apart from the rest, which is needed most when queries wait or fail.
-  const readDays = async () => {
-    days = (await json('retention', {}, { signal }).catch(() => null))?.value ?? null;
-    if (days) drawAgain?.();
+  // Fetched separately from the status, which is needed most when queries are slow or fail.
+  const fetchRetention = async () => {
+    retention = (await fetchJson('retention', {}, { signal }).catch(() => null))?.value ?? null;
+    if (retention) redraw?.();
   };
   void show(false);
-  void readDays();
-  onClock(() => show(false), signal);
+  void fetchRetention();
+  onTimeZoneChange(() => show(false), signal);
   const timers = [
-    setInterval(() => document.visibilityState === 'visible' && show(true), EVERY),
-    setInterval(() => document.visibilityState === 'visible' && readDays(), DAYS_EVERY),
+    setInterval(() => document.visibilityState === 'visible' && show(true), STATUS_POLL_MS),
+    setInterval(() => document.visibilityState === 'visible' && fetchRetention(), RETENTION_POLL_MS),
   ];
   signal.addEventListener('abort', () => timers.forEach(clearInterval));
 }
 
-/** @param {HTMLElement} body @param {Status} status @param {Overview | null} days @param {number | null | undefined} coming Spans per second, once they are measured */
-function draw(body, status, days, coming) {
-  const rejected = status.rejected.reduce((sum, one) => sum + one.spans, 0);
-  // The status has the newer word on the bucket.
-  const ofDays = (days?.warnings ?? []).filter(({ runbook }) => runbook !== 'VtBucketFailing');
-  fill(
+/** @param {HTMLElement} body @param {Status} status @param {RetentionOverview | null} retention @param {number | null | undefined} spanRate Spans per second, once they are measured */
+function draw(body, status, retention, spanRate) {
+  const rejected = status.rejected.reduce((sum, item) => sum + item.spans, 0);
+  // The status has newer information about object storage.
+  const retentionWarnings = (retention?.warnings ?? []).filter(({ runbook }) => runbook !== 'VtBucketFailing');
+  setChildren(
     body,
     make(
       'div',
       { class: 'line head' },
       make('h1', {}, 'Status'),
-      make('span', { class: 'second' }, `vt ${status.version}, updated at ${when(fromMs(Date.now()))}`),
+      make('span', { class: 'second' }, `vt ${status.version}, updated at ${formatDateTime(fromMs(Date.now()))}`),
     ),
-    warnings([...status.warnings, ...ofDays]),
+    warnings([...status.warnings, ...retentionWarnings]),
     make(
       'dl',
       { class: 'figures' },
       figure(
         'Ingestion',
-        typeof coming === 'number'
-          ? [rate(coming), small(' spans per second')]
-          : small(coming === null ? 'unknown while nodes catch up' : 'measuring …'),
+        typeof spanRate === 'number'
+          ? [rate(spanRate), small(' spans per second')]
+          : small(spanRate === null ? 'unknown while nodes catch up' : 'measuring …'),
         status.spans_taken === null ? '' : `${count(status.spans_taken)} since startup`,
       ),
       figure(
         'Rejected',
         rejected ? make('span', { class: 'failed' }, count(rejected)) : '0',
-        status.rejected.map((one) => `${one.reason}: ${count(one.spans)}`).join(', '),
+        status.rejected.map((item) => `${item.reason}: ${count(item.spans)}`).join(', '),
       ),
       figure(
         'Queries',
@@ -95,55 +97,55 @@ function draw(body, status, days, coming) {
       ),
       figure(
         'Retention',
-        status.retention_days === null ? 'ever' : [digits(status.retention_days).replace(/\.0+$|(?<=\.\d)0$/, ''), small(' days')],
-        times(status.times),
+        status.retention_days === null ? 'ever' : [threeDigits(status.retention_days).replace(/\.0+$|(?<=\.\d)0$/, ''), small(' days')],
+        describeTimes(status.times),
       ),
-      days?.kinds.some(({ kept }) => kept !== 'whole') && keptAs(days),
-      status.bin && bin(status.bin, status.nodes.length > 1),
-      status.nodes.length > 1 && copies(status),
+      retention?.kinds.some(({ kept }) => kept !== 'whole') && storageFigure(retention),
+      status.bin && trashFigure(status.bin, status.nodes.length > 1),
+      status.nodes.length > 1 && replicaFigure(status),
     ),
-    make('div', { class: 'scroll' }, nodes(status.nodes)),
+    make('div', { class: 'scroll' }, nodeTable(status.nodes)),
   );
 }
 
 /** @param {Status['times']} times */
-function times({ earliest, latest, error }) {
+function describeTimes({ earliest, latest, error }) {
   if (error !== null) return `cannot read the oldest and newest span: ${error}`;
   if (earliest === null || latest === null) return 'nothing is stored yet';
-  return `oldest span ${when(BigInt(earliest))}, newest ${when(BigInt(latest))} ${zone(BigInt(latest))}`;
+  return `oldest span ${formatDateTime(BigInt(earliest))}, newest ${formatDateTime(BigInt(latest))} ${formatZone(BigInt(latest))}`;
 }
 
 /** @param {NonNullable<Status['bin']>} bin @param {boolean} isCluster */
-function bin({ first_day: first, last_day: last, spans, bytes: size, until }, isCluster) {
-  const much = `${counted(spans, 'span')}${isCluster ? ' including replicas' : ''}${size ? `, ${bytes(size)}` : ''}`;
-  const end = `${when(BigInt(until))} ${zone(BigInt(until))}`;
+function trashFigure({ first_day: first, last_day: last, spans, bytes: size, until }, isCluster) {
+  const amount = `${pluralize(spans, 'span')}${isCluster ? ' including replicas' : ''}${size ? `, ${bytes(size)}` : ''}`;
+  const end = `${formatDateTime(BigInt(until))} ${formatZone(BigInt(until))}`;
   return figure(
     'In the trash',
     first === last ? first : `${first} to ${last}`,
-    `${much}: hidden from queries, and deleted after ${end}. "vtctl settings" shows how to restore them`,
+    `${amount}: hidden from queries, and deleted after ${end}. "vtctl settings" shows how to restore them`,
   );
 }
 
-/** @param {Overview} days */
-function keptAs({ days, kinds, total, currency }) {
-  const each = kinds.map((kind) => `${count(kind.days)} ${KINDS[kind.kept].toLowerCase()}`);
-  const cost = total.monthly_cost === null ? '' : ` for ${money(total.monthly_cost)} ${currency} per month`;
-  const all = make('a', { href: link('retention') }, counted(days.length, 'day'));
-  return figure('Stored', [all, small(` in ${decimalSize(total.disk_bytes + total.bucket_bytes)}${cost}`)], each.join(', '));
+/** @param {RetentionOverview} days */
+function storageFigure({ days, kinds, total, currency }) {
+  const perState = kinds.map((kind) => `${count(kind.days)} ${STORAGE_LABELS[kind.kept].toLowerCase()}`);
+  const cost = total.monthly_cost === null ? '' : ` for ${formatMoney(total.monthly_cost)} ${currency} per month`;
+  const all = make('a', { href: pageUrl('retention') }, pluralize(days.length, 'day'));
+  return figure('Stored', [all, small(` in ${decimalSize(total.disk_bytes + total.bucket_bytes)}${cost}`)], perState.join(', '));
 }
 
-/** Of a cluster. @param {Status} status */
-function copies({ copies_to_make: missing, copies_to_move: misplaced }) {
-  const left = [missing && `${count(missing)} to create`, misplaced && `${count(misplaced)} to move`];
-  return figure('Replicas', missing ? 'some missing' : 'complete', left.filter(Boolean).join(', '));
+/** Replica status of a cluster. @param {Status} status */
+function replicaFigure({ copies_to_make: missing, copies_to_move: misplaced }) {
+  const pending = [missing && `${count(missing)} to create`, misplaced && `${count(misplaced)} to move`];
+  return figure('Replicas', missing ? 'some missing' : 'complete', pending.filter(Boolean).join(', '));
 }
 
 /** @param {string} text */
 const small = (text) => make('span', { class: 'second plain' }, text);
 
-/** @param {string} name @param {Child | Child[]} value @param {string} more */
-function figure(name, value, more) {
-  return make('div', {}, make('dt', {}, name), make('dd', { class: 'value' }, value), more && make('dd', { class: 'second small' }, more));
+/** @param {string} name @param {Child | Child[]} value @param {string} note */
+function figure(name, value, note) {
+  return make('div', {}, make('dt', {}, name), make('dd', { class: 'value' }, value), note && make('dd', { class: 'second small' }, note));
 }
 
 /** @param {Status['warnings']} warnings */
@@ -168,10 +170,10 @@ function warnings(warnings) {
 }
 
 /** @param {StoreNode[]} list */
-function nodes(list) {
-  const single = list.length === 1 && list[0]?.name === '';
+function nodeTable(list) {
+  const isStandalone = list.length === 1 && list[0]?.name === '';
   const titles = [
-    single ? 'Store' : 'Node',
+    isStandalone ? 'Store' : 'Node',
     'State',
     'Spans',
     'Partitions',
@@ -180,56 +182,56 @@ function nodes(list) {
     '',
     'Free',
     'Full in',
-    ...(single ? [] : ['Version']),
+    ...(isStandalone ? [] : ['Version']),
   ];
   return table(
     'nodes',
-    titles.map((title, at) => [title, [2, 3, 4, 5, 7, 8].includes(at) ? 'n' : at === 6 ? 'bar-cell' : '']),
-    list.map((node) => row(node, single)),
+    titles.map((title, index) => [title, [2, 3, 4, 5, 7, 8].includes(index) ? 'n' : index === 6 ? 'bar-cell' : '']),
+    list.map((node) => row(node, isStandalone)),
   );
 }
 
-/** @param {StoreNode} node @param {boolean} single */
-function row(node, single) {
+/** @param {StoreNode} node @param {boolean} isStandalone */
+function row(node, isStandalone) {
   const { store } = node;
   const used = store ? 1 - store.free_bytes / Math.max(1, store.disk_bytes) : 0;
-  const n = (/** @type {Child} */ value, kind = '') => make('td', { class: `n ${kind}` }, value);
-  const full = node.days_until_full;
+  const numberCell = (/** @type {Child} */ value, kind = '') => make('td', { class: `n ${kind}` }, value);
+  const daysUntilFull = node.days_until_full;
   return make(
     'tr',
     {},
     make('td', {}, make('b', {}, node.name || 'this process'), node.zone && make('span', { class: 'second' }, ` ${node.zone}`)),
-    make('td', {}, state(node)),
+    make('td', {}, nodeState(node)),
     store
       ? [
-          n(count(store.spans)),
-          n(count(store.days)),
-          n(bytes(store.data_bytes)),
-          n(share(used)),
+          numberCell(count(store.spans)),
+          numberCell(count(store.days)),
+          numberCell(bytes(store.data_bytes)),
+          numberCell(formatPercent(used)),
           make(
             'td',
             { class: 'bar-cell' },
             make('span', { class: 'meter' }, make('i', { class: used > 0.9 ? 'near' : '', style: { width: `${used * 100}%` } })),
           ),
-          n(bytes(store.free_bytes)),
-          n(
-            full === null ? 'not projected' : full < 1 ? 'less than a day' : `${digits(full)} days`,
-            full !== null && full < 7 ? 'warning' : 'second',
+          numberCell(bytes(store.free_bytes)),
+          numberCell(
+            daysUntilFull === null ? 'not projected' : daysUntilFull < 1 ? 'less than a day' : `${threeDigits(daysUntilFull)} days`,
+            daysUntilFull !== null && daysUntilFull < 7 ? 'warning' : 'second',
           ),
         ]
       : make('td', { colspan: '7', class: 'second' }, 'No data reported'),
-    !single && make('td', { class: 'second' }, node.release ?? ''),
+    !isStandalone && make('td', { class: 'second' }, node.release ?? ''),
   );
 }
 
 /** @param {StoreNode} node */
-function state(node) {
+function nodeState(node) {
   if (!node.is_live) return make('span', { class: 'failed' }, icon('fail'), 'not responding');
-  const said = [
+  const problems = [
     !node.is_in_sync && 'out of sync',
     node.store?.is_read_only && 'read-only',
-    node.store?.damaged && `${counted(node.store.damaged, 'block')} corrupt`,
+    node.store?.damaged && `${pluralize(node.store.damaged, 'block')} corrupt`,
     node.state !== 'active' && node.state,
   ].filter(Boolean);
-  return said.length ? make('span', { class: 'warning' }, said.join(', ')) : 'in sync';
+  return problems.length ? make('span', { class: 'warning' }, problems.join(', ')) : 'in sync';
 }

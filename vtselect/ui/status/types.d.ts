@@ -1,9 +1,9 @@
 /** `/select/ui/status`. */
 export interface Status {
   version: string;
-  /** `null` while no node can tell new spans from those that it fetches. */
+  /** `null` while no node can distinguish new spans from those fetched by repair. */
   spans_per_second: number | null;
-  /** Since the program began; `null` where this process takes none. */
+  /** Since the process started; `null` if this process does not ingest spans. */
   spans_taken: number | null;
   rejected: { reason: string; spans: number }[];
   queries_running: number;
@@ -12,10 +12,10 @@ export interface Status {
   retention_days: number | null;
   /** Nanoseconds since 1970, `null` where there is no span. `error` says why they are not known. */
   times: { earliest: string | null; latest: string | null; error: string | null };
-  /** Days (UTC) that are out of sight and not deleted yet. Each copy counts; `until` is in nanoseconds since 1970. */
+  /** The trash: partitions (UTC days) that are hidden but not yet deleted. Counts all replicas; `until` is in nanoseconds since 1970. */
   bin: { first_day: string; last_day: string; spans: number; bytes: number; until: string } | null;
   nodes: StoreNode[];
-  /** Of parts of the spans: too few, or not where they belong. */
+  /** Number of replicas that are missing, and that are on the wrong node. */
   copies_to_make: number;
   copies_to_move: number;
   /** `runbook` is a heading of docs/runbooks.md. */
@@ -23,7 +23,7 @@ export interface Status {
 }
 
 export interface StoreNode {
-  /** Empty where the store is in the process that answers. */
+  /** Empty if the store runs in the responding process. */
   name: string;
   zone: string;
   release: string | null;

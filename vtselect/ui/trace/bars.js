@@ -2,44 +2,51 @@
 
 import { timeStep } from '../shared/chart.js';
 
-/** @typedef {[from: number, to: number]} Part Nanoseconds */
-/** @typedef {{ from: number, to: number, width: number }} Scale The time that is shown, and the pixels for it */
+/** @typedef {[from: number, to: number]} Interval Nanoseconds */
+/** @typedef {{ from: number, to: number, width: number }} Scale The visible time range and its width in pixels */
 
-const LEAST = 2;
+const MIN_BAR_WIDTH = 2;
 const SECOND = 1e9;
 
-/** @param {Scale} scale @param {number} at */
-export const pixel = (scale, at) => ((at - scale.from) / (scale.to - scale.from)) * scale.width;
+/** @param {Scale} scale @param {number} time */
+export const toPixel = (scale, time) => ((time - scale.from) / (scale.to - scale.from)) * scale.width;
 
 /**
- * Boxes for parts of time, in order of start. What lies closer than a pixel becomes one.
- * @param {Scale} scale @param {Iterable<Part>} parts @param {number} top @param {number} height @param {number} [least] Pixels
+ * A path of boxes for intervals sorted by start. Intervals less than a pixel apart are merged.
+ * @param {Scale} scale
+ * @param {Iterable<Interval>} intervals
+ * @param {number} top
+ * @param {number} height
+ * @param {number} [minWidth] Pixels
  */
-export function boxes(scale, parts, top, height, least = LEAST) {
+export function boxPath(scale, intervals, top, height, minWidth = MIN_BAR_WIDTH) {
   let path = '';
-  for (const [left, right] of runs(scale, parts, least))
+  for (const [left, right] of mergeIntervals(scale, intervals, minWidth))
     path += `M${round(left)} ${top}h${round(right - left)}v${height}h${round(left - right)}z`;
   return path;
 }
 
 /**
- * The same for repeated calls: where several fell into one box, it is cut into strips.
- * @param {Scale} scale @param {Iterable<Part>} parts @param {number} top @param {number} height
+ * Like `boxPath`, for repeated calls: a box that merges several calls is striped.
+ * @param {Scale} scale
+ * @param {Iterable<Interval>} intervals
+ * @param {number} top
+ * @param {number} height
  */
-export function strips(scale, parts, top, height) {
+export function stripedPath(scale, intervals, top, height) {
   let path = '';
-  for (const [left, right, count] of runs(scale, parts, 1)) {
+  for (const [left, right, count] of mergeIntervals(scale, intervals, 1)) {
     const step = count > 1 ? 4 : Infinity;
-    for (let at = left; at < right; at += step) {
-      const width = round(Math.max(1, Math.min(right - at, step - 1)));
-      path += `M${round(at)} ${top}h${width}v${height}h${-width}z`;
+    for (let x = left; x < right; x += step) {
+      const width = round(Math.max(1, Math.min(right - x, step - 1)));
+      path += `M${round(x)} ${top}h${width}v${height}h${-width}z`;
     }
   }
   return path;
 }
 
-/** Takes parts of time in any order, as pixels that are covered or not. */
-export class Cover {
+/** A bitmap of the pixels covered by intervals, which can be added in any order. */
+export class PixelCoverage {
   /** @param {Scale} scale */
   constructor(scale) {
     this.scale = scale;
@@ -48,35 +55,39 @@ export class Cover {
 
   /** @param {number} from @param {number} to */
   add(from, to) {
-    const [left, right] = [pixel(this.scale, from), pixel(this.scale, to)];
+    const [left, right] = [toPixel(this.scale, from), toPixel(this.scale, to)];
     if (right < 0 || left >= this.pixels.length) return;
     const first = Math.max(0, Math.floor(left));
     this.pixels.fill(1, first, Math.max(first + 1, Math.round(right)));
   }
 
-  /** @param {number} top @param {number} height @param {number} [dust] So many pixels that stand alone are left out */
-  path(top, height, dust = 0) {
-    const parts = [];
+  /**
+   * @param {number} top
+   * @param {number} height
+   * @param {number} [maxNoise] Isolated short segments are omitted if they total at most this many pixels
+   */
+  path(top, height, maxNoise = 0) {
+    const segments = [];
     for (let from = this.pixels.indexOf(1), to = 0; from >= 0; from = this.pixels.indexOf(1, to)) {
       to = this.pixels.indexOf(0, from);
       if (to < 0) to = this.pixels.length;
-      parts.push({ from, width: to - from });
+      segments.push({ from, width: to - from });
     }
-    const isShort = (/** @type {{ width: number }} */ part) => part.width <= 2;
-    const alone = parts.filter(isShort).reduce((sum, part) => sum + part.width, 0);
-    const kept = alone <= dust ? parts.filter((part) => !isShort(part)) : parts;
+    const isShort = (/** @type {{ width: number }} */ segment) => segment.width <= 2;
+    const shortWidth = segments.filter(isShort).reduce((sum, segment) => sum + segment.width, 0);
+    const kept = shortWidth <= maxNoise ? segments.filter((segment) => !isShort(segment)) : segments;
     return kept.map(({ from, width }) => `M${from} ${top}h${width}v${height}h${-width}z`).join('');
   }
 }
 
-/** @param {Scale} scale @param {Iterable<Part>} parts @param {number} least @returns {[left: number, right: number, count: number][]} */
-function runs(scale, parts, least) {
+/** @param {Scale} scale @param {Iterable<Interval>} intervals @param {number} minWidth @returns {[left: number, right: number, count: number][]} */
+function mergeIntervals(scale, intervals, minWidth) {
   /** @type {[number, number, number][]} */
   const found = [];
-  for (const [from, to] of parts) {
-    const begin = pixel(scale, from);
-    const left = Math.max(begin, -4);
-    const right = Math.min(Math.max(pixel(scale, to), begin + least), scale.width + 4);
+  for (const [from, to] of intervals) {
+    const start = toPixel(scale, from);
+    const left = Math.max(start, -4);
+    const right = Math.min(Math.max(toPixel(scale, to), start + minWidth), scale.width + 4);
     if (right < 0 || left > scale.width || right <= left) continue;
     const last = found.at(-1);
     if (last && left - last[1] < 1) [last[1], last[2]] = [Math.max(last[1], right), last[2] + 1];
@@ -91,17 +102,18 @@ const round = (value) => Math.round(value * 10) / 10;
 /** An exclamation mark in front of a bar. @param {Scale} scale @param {number} from @param {number} to */
 export function failureMark(scale, from, to) {
   if (to < scale.from || from > scale.to) return '';
-  const at = round(Math.max(pixel(scale, from), 0) - 5);
-  return `M${at} 4.5v5.5M${at} 11.7v1.6`;
+  const x = round(Math.max(toPixel(scale, from), 0) - 5);
+  return `M${x} 4.5v5.5M${x} 11.7v1.6`;
 }
 
-/** Round steps of the time axis. @param {Scale} scale @returns {number[]} Nanoseconds, from the first in sight */
+/** Ticks at round steps of the time axis. @param {Scale} scale @returns {number[]} Nanoseconds, from the first visible tick */
 export function ticks(scale) {
-  const wanted = ((scale.to - scale.from) * 80) / Math.max(scale.width, 80);
-  const size = 10 ** Math.floor(Math.log10(Math.max(wanted, 1)));
-  // Of minutes and hours, tens are not round.
-  const step = wanted > 5 * SECOND ? timeStep(wanted / 1e6, 1) * 1e6 : ([1, 2, 5].find((part) => part * size >= wanted) ?? 10) * size;
+  const minStep = ((scale.to - scale.from) * 80) / Math.max(scale.width, 80);
+  const size = 10 ** Math.floor(Math.log10(Math.max(minStep, 1)));
+  // Powers of ten are not round numbers of minutes or hours.
+  const step =
+    minStep > 5 * SECOND ? timeStep(minStep / 1e6, 1) * 1e6 : ([1, 2, 5].find((factor) => factor * size >= minStep) ?? 10) * size;
   const found = [];
-  for (let at = Math.ceil(scale.from / step) * step; at < scale.to; at += step) found.push(at);
+  for (let time = Math.ceil(scale.from / step) * step; time < scale.to; time += step) found.push(time);
   return found;
 }

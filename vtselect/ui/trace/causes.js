@@ -1,20 +1,20 @@
-// The line *Unusual here*: at most three spans to blame, each a click away.
+// The Anomalies row of a trace: up to three suspect spans, each a clickable card.
 
-import { showAnswers } from '../shared/answers.js';
-import { json } from '../shared/api.js';
-import { place } from '../shared/colour.js';
+import { showInsights } from '../shared/insights.js';
+import { fetchJson } from '../shared/api.js';
+import { colorIndex } from '../shared/color.js';
 import { make } from '../shared/dom.js';
 import { count, duration } from '../shared/format.js';
 import { nameOf, serviceOf } from './outline.js';
 
-/** @typedef {import('./view.js').View} View */
+/** @typedef {import('./view.js').TraceView} TraceView */
 /** @typedef {import('./types.js').Cause} Cause */
-/** @typedef {import('./types.js').Source} Source */
+/** @typedef {import('./types.js').TraceSource} TraceSource */
 /** @typedef {import('../shared/dom.js').Child} Child */
 
-const LATE = 1000;
-/** What is said where there is no cause. Nothing is called fine that was not looked at. */
-const NOTHING = {
+const BASELINE_WAIT_MS = 1000;
+/** Texts for when there is no anomaly. They claim no more than was analyzed. */
+const EMPTY_TEXTS = {
   asking: 'Comparing …',
   compared: 'No anomalies.',
   few: 'No errors. The preceding hour has too few calls for a baseline.',
@@ -23,88 +23,91 @@ const NOTHING = {
   file: 'No anomalies.',
 };
 
-/** @param {View} view @param {Source} source @param {AbortSignal} signal */
-export function causes(view, source, signal) {
+/** @param {TraceView} view @param {TraceSource} source @param {AbortSignal} signal */
+export function anomalyRow(view, source, signal) {
   const element = make('section', { class: 'answers', 'aria-label': 'Anomalies' });
-  /** Messages of failures by the span's id. @type {Map<string, string>} */
+  /** Error messages by span ID. @type {Map<string, string>} */
   const messages = new Map();
-  /** @type {keyof typeof NOTHING} */
+  /** @type {keyof typeof EMPTY_TEXTS} */
   let state = source.fromFile ? 'file' : 'asking';
-  let asked = 0;
+  let latestRequest = 0;
 
-  /** @param {import('./types.js').Judgement} said */
-  const take = (said) => {
-    view.judge(said);
+  /** @param {import('./types.js').TraceAnalysis} analysis */
+  const applyAnalysis = (analysis) => {
+    view.applyAnalysis(analysis);
     const failed = view.causes.find((cause) => cause.failed);
     const id = failed && view.model.trace.id[failed.span];
     if (!id || messages.has(id)) return;
     source.spans([id], signal).then(
       ([span]) => {
-        const thrown = span?.events.flatMap((event) => event.attributes).find((attribute) => attribute.key === 'exception.message');
-        messages.set(id, span?.message || thrown?.value || '');
+        const exception = span?.events.flatMap((event) => event.attributes).find((attribute) => attribute.key === 'exception.message');
+        messages.set(id, span?.message || exception?.value || '');
         draw();
       },
       () => {},
     );
   };
   const draw = () => {
-    const found = view.causes.map((cause) => item(view, cause, messages));
+    const found = view.causes.map((cause) => causeCard(view, cause, messages));
     const against = source.fromFile
       ? 'in this file'
       : state === 'failed' || state === 'few'
         ? 'in this trace only'
         : 'compared with the preceding hour';
-    showAnswers(element, { title: 'Anomalies', against, nothing: [NOTHING[state]] }, found);
+    showInsights(element, { title: 'Anomalies', against, nothing: [EMPTY_TEXTS[state]] }, found);
   };
 
   view.watch(['model'], () => {
-    const round = ++asked;
+    const requestId = ++latestRequest;
     const { trace } = view.model;
-    if (source.fromFile) return take(trace.alone);
-    // What is usual decides about the order: without it only where it takes long.
-    const late = setTimeout(() => state === 'asking' && round === asked && take(trace.alone), LATE);
-    /** @param {typeof state} now @param {import('./types.js').Judgement} said */
-    const end = (now, said) => {
-      clearTimeout(late);
-      if (round !== asked || signal.aborted) return;
-      state = now;
-      take(said);
+    if (source.fromFile) return applyAnalysis(trace.localAnalysis);
+    // The baseline determines the ranking, so show results without it only if it is slow to load.
+    const fallbackTimer = setTimeout(
+      () => state === 'asking' && requestId === latestRequest && applyAnalysis(trace.localAnalysis),
+      BASELINE_WAIT_MS,
+    );
+    /** @param {typeof state} nextState @param {import('./types.js').TraceAnalysis} analysis */
+    const finish = (nextState, analysis) => {
+      clearTimeout(fallbackTimer);
+      if (requestId !== latestRequest || signal.aborted) return;
+      state = nextState;
+      applyAnalysis(analysis);
     };
-    json('ui/unusual', { trace_id: trace.traceId }, { signal }).then(
-      ({ value, partial }) => end(partial ? 'partial' : value.known_operations > 0 ? 'compared' : 'few', value),
-      () => end('failed', trace.alone),
+    fetchJson('ui/unusual', { trace_id: trace.traceId }, { signal }).then(
+      ({ value, partial }) => finish(partial ? 'partial' : value.known_operations > 0 ? 'compared' : 'few', value),
+      () => finish('failed', trace.localAnalysis),
     );
   });
   view.watch(['causes'], draw);
   return element;
 }
 
-/** `usually once`, of a number of calls. @param {number} calls */
-export const usualCalls = (calls) => ['never', 'once', 'twice'][calls] ?? `${count(calls)} times`;
+/** Formats a call count, such as `once`. @param {number} calls */
+export const formatCallCount = (calls) => ['never', 'once', 'twice'][calls] ?? `${count(calls)} times`;
 
-/** @param {View} view @param {Cause} cause @returns {Child[]} */
+/** @param {TraceView} view @param {Cause} cause @returns {Child[]} */
 function reason(view, { span, reason, usual, group }) {
-  const loud = (/** @type {string} */ text) => make('b', { class: reason === 'repeated as usual' ? null : 'warning' }, text);
+  const emphasize = (/** @type {string} */ text) => make('b', { class: reason === 'repeated as usual' ? null : 'warning' }, text);
   if (group) {
-    const usually = reason === 'repeated as usual' ? ', as usual' : usual !== null && `, usually ${usualCalls(usual)}`;
-    return [loud(`×${count(group.members.length)}`), `, sequential, ${duration(group.total)}`, usually];
+    const baselineText = reason === 'repeated as usual' ? ', as usual' : usual !== null && `, usually ${formatCallCount(usual)}`;
+    return [emphasize(`×${count(group.members.length)}`), `, sequential, ${duration(group.total)}`, baselineText];
   }
-  const usually = usual !== null && `, usually ${duration(usual)}`;
-  if (reason === 'slow') return [loud(duration(view.model.trace.duration[span] ?? 0)), usually];
-  if (reason === 'waited') return ['waited ', loud(duration(view.waits.get(span)?.waited ?? 0)), usually || ' in a queue'];
+  const baselineText = usual !== null && `, usually ${duration(usual)}`;
+  if (reason === 'slow') return [emphasize(duration(view.model.trace.duration[span] ?? 0)), baselineText];
+  if (reason === 'waited') return ['waited ', emphasize(duration(view.waits.get(span)?.waited ?? 0)), baselineText || ' in a queue'];
   return [];
 }
 
-/** @param {View} view @param {Cause} cause @param {Map<string, string>} messages */
-function item(view, cause, messages) {
+/** @param {TraceView} view @param {Cause} cause @param {Map<string, string>} messages */
+function causeCard(view, cause, messages) {
   const { trace } = view.model;
   const { span, group } = cause;
-  const why = reason(view, cause);
+  const description = reason(view, cause);
   if (cause.failed) {
     const message = messages.get(trace.id[span] ?? '') || 'failed';
-    why.push(why.length ? ' · ' : '', make('span', { class: 'failed' }, make('b', { class: 'exclaim' }, '!'), message));
+    description.push(description.length ? ' · ' : '', make('span', { class: 'failed' }, make('b', { class: 'exclaim' }, '!'), message));
   }
-  // Who waited may be in another trace.
+  // The consumer that waited may be in another trace.
   const named = group ?? (cause.reason === 'waited' ? view.waits.get(span) : undefined);
   const { service, name } = named ?? { service: serviceOf(trace, span), name: nameOf(trace, span) };
   const select = () => (group ? view.selectGroup(trace.count + (trace.group[span] ?? 0)) : view.select(span));
@@ -112,10 +115,10 @@ function item(view, cause, messages) {
     'button',
     {
       type: 'button',
-      class: `answer ${group || service === serviceOf(trace, span) ? view.model.colour(span, group) : `s${place(service)}`}`,
+      class: `answer ${group || service === serviceOf(trace, span) ? view.model.color(span, group) : `s${colorIndex(service)}`}`,
       onclick: select,
     },
     make('span', { class: 'cut' }, make('span', { class: 'mark' }), service, ' ', make('b', {}, name)),
-    make('span', { class: cause.failed ? 'cut' : null }, why),
+    make('span', { class: cause.failed ? 'cut' : null }, description),
   );
 }

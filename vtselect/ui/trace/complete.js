@@ -1,63 +1,65 @@
-// Lines that say whether something is missing, whether waiting helps, and what was corrected. Nothing where the trace is whole and right.
+// Notes on whether spans are missing, whether waiting helps, and what was corrected. Empty for a complete, unadjusted trace.
 
-import { fill, make } from '../shared/dom.js';
-import { count, counted, duration } from '../shared/format.js';
+import { setChildren, make } from '../shared/dom.js';
+import { count, pluralize, duration } from '../shared/format.js';
 import { button } from '../shared/notice.js';
 import { fromMs } from '../shared/time.js';
-import { LOST, lengthOf } from './outline.js';
+import { MISSING_PARENT, traceLength } from './outline.js';
 
-/** @typedef {import('./view.js').View} View */
+/** @typedef {import('./view.js').TraceView} TraceView */
 
-/** A trace that is younger may still get spans. */
-const YOUNG = 120_000_000_000n;
-const AGAIN = 5000;
-/** Services whose clocks are named. */
-const CLOCKS = 3;
+/** A younger trace may still receive spans. */
+const ARRIVING_WINDOW_NS = 120_000_000_000n;
+const RELOAD_INTERVAL_MS = 5000;
+/** Maximum number of services named in the clock skew note. */
+const MAX_SKEW_SERVICES = 3;
 
 /**
- * @param {View} view
- * @param {{ fromFile: boolean, partial: boolean, read: () => Promise<{ partial: boolean } | null>, signal: AbortSignal }} how `read` brings the newest state into the view
+ * @param {TraceView} view
+ * @param {{ fromFile: boolean, partial: boolean, read: () => Promise<{ partial: boolean } | null>, signal: AbortSignal }} options
+ *   `read` reloads the trace into the view
  */
-export function completeness(view, how) {
+export function completenessNotes(view, options) {
   const element = make('div', { class: 'completeness', role: 'status' });
-  const began = view.model.spans;
-  let partial = how.partial;
-  let waiting = 0;
+  const initialSpans = view.model.spans;
+  let partial = options.partial;
+  let timer = 0;
 
-  const young = () =>
-    !how.fromFile && fromMs(Date.now()) - view.model.trace.origin - BigInt(Math.round(lengthOf(view.model.trace))) < YOUNG;
-  const again = async () => {
-    partial = (await how.read())?.partial ?? partial;
+  const mayStillArrive = () =>
+    !options.fromFile &&
+    fromMs(Date.now()) - view.model.trace.origin - BigInt(Math.round(traceLength(view.model.trace))) < ARRIVING_WINDOW_NS;
+  const reload = async () => {
+    partial = (await options.read())?.partial ?? partial;
     draw();
   };
   const draw = () => {
-    clearTimeout(waiting);
-    if (how.signal.aborted) return;
+    clearTimeout(timer);
+    if (options.signal.aborted) return;
     const lines = [];
-    const { lost, spans, tree, trace } = view.model;
-    const arriving = young();
+    const { orphans: lost, spans, tree, trace } = view.model;
+    const arriving = mayStillArrive();
     if (arriving) {
-      const more = spans - began;
-      const came = more > 0 ? `; ${counted(more, 'span')} arrived since you opened it` : '';
-      lines.push(make('p', { class: 'note' }, make('b', {}, 'Still arriving. '), `The trace is reloaded every 5 s${came}.`));
-      waiting = window.setTimeout(() => void again(), AGAIN);
+      const more = spans - initialSpans;
+      const arrivedText = more > 0 ? `; ${pluralize(more, 'span')} arrived since you opened it` : '';
+      lines.push(make('p', { class: 'note' }, make('b', {}, 'Still arriving. '), `The trace is reloaded every 5 s${arrivedText}.`));
+      timer = window.setTimeout(() => void reload(), RELOAD_INTERVAL_MS);
     }
     if (partial) {
-      const retry = button('Try again', () => void again(), 'act');
+      const retry = button('Try again', () => void reload(), 'act');
       lines.push(make('p', { class: 'note warning' }, 'Storage could not be read completely; spans may be missing. ', retry));
     }
     if (lost > 0 && !arriving) {
-      const some = lost === 1 ? '1 span references' : `${count(lost)} spans reference`;
+      const subjectText = lost === 1 ? '1 span references' : `${count(lost)} spans reference`;
       lines.push(
         make(
           'p',
           { class: 'note' },
-          `${some} a parent that is not stored: not sampled, not sent, or lost. Waiting will not help. `,
+          `${subjectText} a parent that is not stored: not sampled, not sent, or lost. Waiting will not help. `,
           button(
             'Show',
             () =>
-              view.next(
-                tree.order.filter((span) => trace.parent[span] === LOST),
+              view.selectNext(
+                tree.order.filter((span) => trace.parent[span] === MISSING_PARENT),
                 1,
               ),
             'act',
@@ -65,27 +67,27 @@ export function completeness(view, how) {
         ),
       );
     }
-    fill(element, lines, trace.clocks.length > 0 && clocks(view));
+    setChildren(element, lines, trace.clocks.length > 0 && clockSkewNote(view));
   };
-  how.signal.addEventListener('abort', () => clearTimeout(waiting));
+  options.signal.addEventListener('abort', () => clearTimeout(timer));
   view.watch(['model'], draw);
   return element;
 }
 
-/** @param {View} view */
-function clocks(view) {
+/** @param {TraceView} view */
+function clockSkewNote(view) {
   const { trace, tree } = view.model;
-  const moves = trace.clocks
-    .slice(0, CLOCKS)
-    .flatMap(({ service, spans, by }, at) => [
-      at > 0 && '; ',
-      `${counted(spans, 'span')} of `,
+  const adjustments = trace.clocks
+    .slice(0, MAX_SKEW_SERVICES)
+    .flatMap(({ service, spans, by }, index) => [
+      index > 0 && '; ',
+      `${pluralize(spans, 'span')} of `,
       make('bdi', {}, service),
       ` moved ${spans > 1 ? 'up to ' : ''}${duration(Math.abs(by))} ${by > 0 ? 'later' : 'earlier'}`,
     ]);
-  const more = trace.clocks.length - CLOCKS;
+  const more = trace.clocks.length - MAX_SKEW_SERVICES;
   const next = () =>
-    view.next(
+    view.selectNext(
       tree.order.filter((span) => trace.moved[span] !== 0),
       1,
     );
@@ -93,8 +95,8 @@ function clocks(view) {
     'p',
     { class: 'note' },
     'Clock skew was corrected: ',
-    moves,
-    more > 0 && `; also spans of ${counted(more, 'more service')}`,
+    adjustments,
+    more > 0 && `; also spans of ${pluralize(more, 'more service')}`,
     '. Durations are unchanged. ',
     make('button', { type: 'button', class: 'act', 'aria-label': 'Show an adjusted span', onclick: next }, 'Show'),
   );

@@ -1,126 +1,136 @@
-// All that is known of the selected span, beside the tree.
+// The details panel for the selected span, next to the tree.
 
-import { link } from '../shared/address.js';
-import { about } from '../shared/about.js';
-import { fill, icon, make } from '../shared/dom.js';
-import { count, duration, share } from '../shared/format.js';
+import { pageUrl } from '../shared/address.js';
+import { serverInfo } from '../shared/about.js';
+import { setChildren, icon, make } from '../shared/dom.js';
+import { count, duration, formatPercent } from '../shared/format.js';
 import { button } from '../shared/notice.js';
-import { Part } from '../shared/part.js';
+import { AsyncPanel } from '../shared/panel.js';
 import { attributeList } from './attributes.js';
-import { usualCalls } from './causes.js';
+import { formatCallCount } from './causes.js';
 import { linkList } from './links.js';
-import { FAILED, KINDS, endOf, nameOf, serviceOf } from './outline.js';
-import { linksOn } from './templates.js';
-import { standing } from './usual.js';
+import { STATUS_FAILED, SPAN_KINDS, endOf, nameOf, serviceOf } from './outline.js';
+import { externalLinksFor } from './templates.js';
+import { fetchBaselineRank } from './baseline.js';
 
-/** @typedef {import('./view.js').View} View */
+/** @typedef {import('./view.js').TraceView} TraceView */
 /** @typedef {import('./types.js').Trace} Trace */
-/** @typedef {import('./types.js').Source} Source */
-/** @typedef {import('./types.js').Full} Full */
-/** @typedef {import('./types.js').Group} Group */
-/** @typedef {import('./linked.js').Linked} Linked */
+/** @typedef {import('./types.js').TraceSource} TraceSource */
+/** @typedef {import('./types.js').SpanDetails} SpanDetails */
+/** @typedef {import('./types.js').CallGroup} CallGroup */
+/** @typedef {import('./linked.js').LinkedTraces} LinkedTraces */
 
-const STATES = ['unset', 'ok', 'failed'];
-/** Moving through rows by key should not ask for each of them. */
-const REST = 80;
-const NARROW_FROM = 12;
-const WAITING = ['…', 'Slower than', '…'];
+const STATUS_LABELS = ['unset', 'ok', 'failed'];
+/** Debounces requests while the user moves through rows by keyboard. */
+const DEBOUNCE_MS = 80;
+const MIN_ATTRIBUTES_FOR_SEARCH = 12;
+const BASELINE_PLACEHOLDER = ['…', 'Slower than', '…'];
 
 /**
- * @param {View} view
- * @param {{ source: Source, linked: Linked, column: (key: string) => void, signal: AbortSignal }} how
+ * @param {TraceView} view
+ * @param {{ source: TraceSource, linked: LinkedTraces, column: (key: string) => void, signal: AbortSignal }} options
  */
-export function details(view, how) {
+export function detailsPanel(view, options) {
   const facts = make('div', { class: 'span-facts' });
   const rest = make('div', { class: 'rest' });
-  const part = new Part(rest, how.signal);
+  const panel = new AsyncPanel(rest, options.signal);
   const close = make(
     'button',
-    { type: 'button', class: 'close-details', 'aria-label': 'Close details', onclick: () => shut(true) },
+    { type: 'button', class: 'close-details', 'aria-label': 'Close details', onclick: () => setClosed(true) },
     icon('close'),
   );
   const element = make('aside', { class: 'details', tabindex: '0', 'aria-label': 'Details of the selected span' }, close, facts, rest);
-  // Its own keys scroll it.
+  // Let the navigation keys scroll this element instead of triggering shortcuts.
   element.addEventListener('keydown', (event) => {
     if (/^(Arrow|Page|Home|End| )/.test(event.key)) event.stopPropagation();
   });
-  let wanted = 0;
-  let shown = '';
-  /** How long its operation usually takes, and how many calls are faster. */
-  let stands = WAITING;
+  let timer = 0;
+  let shownKey = '';
+  /** The baseline duration of the operation, and the rank of this call. */
+  let baselineTexts = BASELINE_PLACEHOLDER;
 
   const draw = () => {
     const { trace } = view.model;
     const span = view.selected;
     const group = view.group(view.row);
-    // Its place may change when other spans come: what is read and open here stays then. Both ends of a call may have the same id.
+    // The index may change as spans arrive, so key by ID to keep the loaded details. The kind is included because the client and server
+    // spans of a call may share an ID.
     const key = `${trace.id[span]} ${trace.kind[span]} ${group ? 'group' : 'span'}`;
-    fill(facts, group ? groupFacts(view, group) : spanFacts(view, span, how.source.fromFile ? null : key === shown ? stands : WAITING));
-    if (key === shown) return;
-    [shown, stands] = [key, WAITING];
-    clearTimeout(wanted);
-    wanted = window.setTimeout(() => (isShut() ? (shown = '') : void read(trace, span, key)), REST);
+    setChildren(
+      facts,
+      group
+        ? groupFacts(view, group)
+        : spanFacts(view, span, options.source.fromFile ? null : key === shownKey ? baselineTexts : BASELINE_PLACEHOLDER),
+    );
+    if (key === shownKey) return;
+    [shownKey, baselineTexts] = [key, BASELINE_PLACEHOLDER];
+    clearTimeout(timer);
+    timer = window.setTimeout(() => (isClosed() ? (shownKey = '') : void load(trace, span, key)), DEBOUNCE_MS);
   };
-  /** @param {Trace} trace @param {number} span @param {string} key What `shown` is until another span is selected */
-  const read = async (trace, span, key) => {
+  /** @param {Trace} trace @param {number} span @param {string} key The value of `shownKey` until another span is selected */
+  const load = async (trace, span, key) => {
     const id = trace.id[span] ?? '';
-    const asked = how.source.fromFile ? null : standing(trace, span, how.signal).catch(() => undefined);
+    const baselineRequest = options.source.fromFile ? null : fetchBaselineRank(trace, span, options.signal).catch(() => undefined);
     const start = trace.origin + BigInt(Math.round((trace.start[span] ?? 0) - (trace.moved[span] ?? 0)));
-    await part.show(
+    await panel.show(
       async (signal) => {
-        const found = await how.linked.source(trace.of[span] ?? 0).spans([id], signal);
-        return found.find((one) => one.start === start) ?? found[0];
+        const found = await options.linked.source(trace.of[span] ?? 0).spans([id], signal);
+        return found.find((span) => span.start === start) ?? found[0];
       },
-      (full, body) => {
-        if (!full) return fill(body, make('p', { class: 'second' }, 'This span is no longer stored.'));
-        fill(body, spanParts(view, trace, span, full, how));
+      (details, body) => {
+        if (!details) return setChildren(body, make('p', { class: 'second' }, 'This span is no longer stored.'));
+        setChildren(body, spanSections(view, trace, span, details, options));
         element.scrollTop = 0;
       },
     );
-    const found = await asked;
-    if (key !== shown) return;
-    if (found) stands = [duration(found.median), found.isSlower ? 'Slower than' : 'Faster than', `${found.than} of similar spans`];
-    else stands = [found === null ? 'too few calls for a baseline' : 'could not be read'];
+    const found = await baselineRequest;
+    if (key !== shownKey) return;
+    if (found) baselineTexts = [duration(found.median), found.isSlower ? 'Slower than' : 'Faster than', `${found.than} of similar spans`];
+    else baselineTexts = [found === null ? 'too few calls for a baseline' : 'could not be read'];
     draw();
   };
-  const isShut = () => element.classList.contains('shut');
-  /** A span may be large: it is read once it can be seen. @param {boolean} closed */
-  const shut = (closed) => {
+  const isClosed = () => element.classList.contains('shut');
+  /** A span may be large, so it is loaded only while the panel is open. @param {boolean} closed */
+  const setClosed = (closed) => {
     element.classList.toggle('shut', closed);
-    if (!closed && shown === '') draw();
+    if (!closed && shownKey === '') draw();
   };
 
   view.watch(['selected', 'model', 'causes'], draw);
-  how.signal.addEventListener('abort', () => clearTimeout(wanted));
-  return { element, shut };
+  options.signal.addEventListener('abort', () => clearTimeout(timer));
+  return { element, shut: setClosed };
 }
 
-/** @param {View} view @param {number} span @param {string[] | null} stands What is usual, and a title and text for its place among the calls */
-function spanFacts(view, span, stands) {
+/**
+ * @param {TraceView} view
+ * @param {number} span
+ * @param {string[] | null} baselineTexts The baseline, and a title and text for the rank of this call
+ */
+function spanFacts(view, span, baselineTexts) {
   const { trace } = view.model;
-  const took = trace.duration[span] ?? 0;
-  const own = trace.self[span] ?? 0;
-  const failed = trace.status[span] === FAILED;
-  const waited = trace.critical[span] ?? 0;
+  const elapsed = trace.duration[span] ?? 0;
+  const selfTime = trace.self[span] ?? 0;
+  const failed = trace.status[span] === STATUS_FAILED;
+  const criticalTime = trace.critical[span] ?? 0;
   const remark = timeRemark(trace, span);
   const slow = view.causes.some((cause) => cause.span === span && cause.reason === 'slow');
   return [
-    make('p', { class: `cut ${view.model.colour(span)}` }, make('span', { class: 'mark' }), serviceOf(trace, span)),
+    make('p', { class: `cut ${view.model.color(span)}` }, make('span', { class: 'mark' }), serviceOf(trace, span)),
     make('h1', {}, nameOf(trace, span)),
-    pairs([
-      ['Duration', make('b', { class: slow ? 'warning' : null }, duration(took))],
-      stands !== null && ['Baseline', stands[0]],
-      stands !== null && stands[1] !== undefined && [stands[1], stands[2]],
+    definitionList([
+      ['Duration', make('b', { class: slow ? 'warning' : null }, duration(elapsed))],
+      baselineTexts !== null && ['Baseline', baselineTexts[0]],
+      baselineTexts !== null && baselineTexts[1] !== undefined && [baselineTexts[1], baselineTexts[2]],
       ...waitFacts(view, span),
-      ['Self time', own >= took ? `${duration(own)}, 100 %` : `${duration(own)}, ${share(own / took)}`],
-      waited > 0 && ['Critical path', `${duration(waited)}`],
+      ['Self time', selfTime >= elapsed ? `${duration(selfTime)}, 100 %` : `${duration(selfTime)}, ${formatPercent(selfTime / elapsed)}`],
+      criticalTime > 0 && ['Critical path', `${duration(criticalTime)}`],
       ['Start', (trace.start[span] ?? 0) > 0 ? `after ${duration(trace.start[span] ?? 0)}` : 'at trace start'],
       [
         'Kind, status',
         [
-          KINDS[trace.kind[span] ?? 0] ?? '',
+          SPAN_KINDS[trace.kind[span] ?? 0] ?? '',
           ', ',
-          failed ? make('b', { class: 'failed' }, 'failed') : (STATES[trace.status[span] ?? 0] ?? ''),
+          failed ? make('b', { class: 'failed' }, 'failed') : (STATUS_LABELS[trace.status[span] ?? 0] ?? ''),
         ],
       ],
     ]),
@@ -129,23 +139,27 @@ function spanFacts(view, span, stands) {
       'p',
       { class: 'row span-actions' },
       (view.model.tree.below[span] ?? 0) > 0 &&
-        button(view.subtree === span ? 'Whole tree' : 'Only this subtree', () => view.alone(view.subtree === span ? -1 : span), 'act'),
+        button(
+          view.subtree === span ? 'Whole tree' : 'Only this subtree',
+          () => view.showSubtree(view.subtree === span ? -1 : span),
+          'act',
+        ),
       button('Zoom to span', () => view.zoom(trace.start[span] ?? 0, endOf(trace, span)), 'act'),
-      trace.services.length > 1 && button(`Hide ${serviceOf(trace, span)}`, () => view.hide(trace.service[span] ?? 0), 'act'),
+      trace.services.length > 1 && button(`Hide ${serviceOf(trace, span)}`, () => view.toggleService(trace.service[span] ?? 0), 'act'),
     ),
   ];
 }
 
-/** What is odd about when a span ran. @param {Trace} trace @param {number} span */
+/** Describes anything unusual about the timing of a span. @param {Trace} trace @param {number} span */
 function timeRemark(trace, span) {
   const [moved, parent] = [trace.moved[span] ?? 0, trace.parent[span] ?? -1];
   if (moved !== 0) return `Shown ${duration(Math.abs(moved))} ${moved > 0 ? 'later' : 'earlier'} than reported, to correct clock skew.`;
-  if (parent < 0 || trace.of[parent] !== trace.of[span] || KINDS[trace.kind[span] ?? 0] === 'consumer') return '';
+  if (parent < 0 || trace.of[parent] !== trace.of[span] || SPAN_KINDS[trace.kind[span] ?? 0] === 'consumer') return '';
   if ((trace.start[span] ?? 0) < (trace.start[parent] ?? 0)) return 'This span starts before its parent.';
   return endOf(trace, span) > endOf(trace, parent) ? 'This span ends after its parent.' : '';
 }
 
-/** @param {View} view @param {number} span @returns {[string, import('../shared/dom.js').Child][]} */
+/** @param {TraceView} view @param {number} span @returns {[string, import('../shared/dom.js').Child][]} */
 function waitFacts(view, span) {
   const wait = view.waits.get(span);
   if (!wait) return [];
@@ -156,25 +170,25 @@ function waitFacts(view, span) {
   ];
   if (wait.usual !== null) facts.push(['Baseline wait', duration(wait.usual)]);
   if (wait.other) {
-    const href = link(`trace/${wait.other.trace_id}`, { span: wait.other.span_id });
+    const href = pageUrl(`trace/${wait.other.trace_id}`, { span: wait.other.span_id });
     facts.push([wait.sent ? 'Consumed by' : 'Produced by', make('a', { class: 'act', href }, wait.sent ? wait.service : 'a linked span')]);
   }
   return facts;
 }
 
-/** @param {View} view @param {Group} group */
+/** @param {TraceView} view @param {CallGroup} group */
 function groupFacts(view, group) {
   const { trace } = view.model;
   const first = group.members[0] ?? 0;
-  /** @param {number} took */
-  const go = (took) =>
-    button(duration(took), () => view.select(group.members.find((member) => trace.duration[member] === took) ?? first), 'act');
-  const cause = view.causes.find((one) => one.group === group);
-  const usual = cause?.usual ?? null;
+  /** @param {number} elapsed */
+  const callButton = (elapsed) =>
+    button(duration(elapsed), () => view.select(group.members.find((member) => trace.duration[member] === elapsed) ?? first), 'act');
+  const cause = view.causes.find((cause) => cause.group === group);
+  const baseline = cause?.usual ?? null;
   return [
-    make('p', { class: `cut ${view.model.colour(first, group)}` }, make('span', { class: 'mark' }), group.service),
+    make('p', { class: `cut ${view.model.color(first, group)}` }, make('span', { class: 'mark' }), group.service),
     make('h1', {}, group.name),
-    pairs([
+    definitionList([
       [
         'Calls',
         [
@@ -182,10 +196,10 @@ function groupFacts(view, group) {
           group.in_turn ? ', sequential' : ', concurrent',
         ],
       ],
-      usual !== null && ['Baseline', usualCalls(usual)],
+      baseline !== null && ['Baseline', formatCallCount(baseline)],
       ['Total', duration(group.total)],
-      ['Longest', go(group.longest)],
-      ['Shortest', go(group.shortest)],
+      ['Longest', callButton(group.longest)],
+      ['Shortest', callButton(group.shortest)],
       group.failed > 0 && ['Failed', make('b', { class: 'failed' }, count(group.failed))],
     ]),
     make('p', { class: 'second small' }, 'The first call is shown below.'),
@@ -193,7 +207,7 @@ function groupFacts(view, group) {
 }
 
 /** @param {(false | [string, import('../shared/dom.js').Child | import('../shared/dom.js').Child[]])[]} list */
-const pairs = (list) =>
+const definitionList = (list) =>
   make(
     'dl',
     {},
@@ -201,55 +215,57 @@ const pairs = (list) =>
   );
 
 /**
- * @param {View} view @param {Trace} trace @param {number} span @param {Full} full
- * @param {{ source: Source, linked: Linked, column: (key: string) => void }} how
+ * @param {TraceView} view @param {Trace} trace @param {number} span @param {SpanDetails} details
+ * @param {{ source: TraceSource, linked: LinkedTraces, column: (key: string) => void }} options
  */
-function spanParts(view, trace, span, full, how) {
-  const values = new Map([...full.scope, ...full.resource, ...full.attributes].map((attribute) => [attribute.key, attribute.value]));
-  const known = {
+function spanSections(view, trace, span, details, options) {
+  const values = new Map(
+    [...details.scope, ...details.resource, ...details.attributes].map((attribute) => [attribute.key, attribute.value]),
+  );
+  const templateValues = {
     trace_id: trace.traceId,
-    span_id: full.id,
-    start: full.start,
-    end: full.start + BigInt(Math.round(trace.duration[span] ?? 0)),
+    span_id: details.id,
+    start: details.start,
+    end: details.start + BigInt(Math.round(trace.duration[span] ?? 0)),
     attributes: values,
   };
-  const elsewhere = make('p', { class: 'row span-actions' });
-  void about().then(({ links }) =>
-    fill(
-      elsewhere,
+  const externalLinks = make('p', { class: 'row span-actions' });
+  void serverInfo().then(({ links }) =>
+    setChildren(
+      externalLinks,
       ['span', ...values.keys()]
-        .flatMap((on) => linksOn(links, on, known))
+        .flatMap((on) => externalLinksFor(links, on, templateValues))
         .map(({ name, href }) => make('a', { class: 'act', href, target: '_blank', rel: 'noreferrer' }, name)),
     ),
   );
-  const isRequest = ['server', 'consumer'].includes(KINDS[trace.kind[span] ?? 0] ?? '');
-  const where = { trace, column: how.column, ask: !how.source.fromFile, isRequest };
+  const isRequest = ['server', 'consumer'].includes(SPAN_KINDS[trace.kind[span] ?? 0] ?? '');
+  const context = { trace, column: options.column, ask: !options.source.fromFile, isRequest };
   const lists = [
-    attributeList('Span', full.attributes, 'span_attr:', where),
-    eventList(full, where),
-    linkList(view, full, how.linked),
-    attributeList('Resource', full.resource, 'resource_attr:', where),
-    attributeList('Scope', full.scope, 'scope_attr:', where),
+    attributeList('Span', details.attributes, 'span_attr:', context),
+    eventList(details, context),
+    linkList(view, details, options.linked),
+    attributeList('Resource', details.resource, 'resource_attr:', context),
+    attributeList('Scope', details.scope, 'scope_attr:', context),
   ];
-  const total = full.attributes.length + full.resource.length + full.scope.length;
+  const total = details.attributes.length + details.resource.length + details.scope.length;
   return [
-    full.message && make('p', { class: 'failed message' }, full.message),
-    elsewhere,
-    total >= NARROW_FROM && narrow(() => lists),
+    details.message && make('p', { class: 'failed message' }, details.message),
+    externalLinks,
+    total >= MIN_ATTRIBUTES_FOR_SEARCH && attributeSearch(() => lists),
     ...lists,
-    full.state && [make('h3', {}, 'Trace state'), make('code', { class: 'long' }, full.state)],
-    full.dropped.length > 0 && make('p', { class: 'warning small' }, `Dropped by the sender: ${full.dropped.join(', ')}.`),
+    details.state && [make('h3', {}, 'Trace state'), make('code', { class: 'long' }, details.state)],
+    details.dropped.length > 0 && make('p', { class: 'warning small' }, `Dropped by the sender: ${details.dropped.join(', ')}.`),
   ].flat();
 }
 
-/** @param {Full} full @param {import('./attributes.js').Where} where */
-function eventList(full, where) {
-  if (full.events.length === 0) return null;
+/** @param {SpanDetails} details @param {import('./attributes.js').AttributeContext} context */
+function eventList(details, context) {
+  if (details.events.length === 0) return null;
   return make(
     'section',
     { class: 'events-of' },
     make('h3', {}, 'Events'),
-    full.events.map((event) =>
+    details.events.map((event) =>
       make(
         'div',
         { class: 'span-event' },
@@ -260,14 +276,14 @@ function eventList(full, where) {
           ' ',
           make('b', {}, event.name || 'event'),
         ),
-        attributeList('', event.attributes, 'event:event_attr:', where),
+        attributeList('', event.attributes, 'event:event_attr:', context),
       ),
     ),
   );
 }
 
-/** A field that leaves only attributes with a text. @param {() => (Element | null)[]} lists */
-function narrow(lists) {
+/** A search field that filters the attributes. @param {() => (Element | null)[]} lists */
+function attributeSearch(lists) {
   return make(
     'label',
     { class: 'field narrow' },
@@ -281,13 +297,13 @@ function narrow(lists) {
       oninput: (/** @type {Event} */ event) => {
         const text = /** @type {HTMLInputElement} */ (event.target).value.trim().toLowerCase();
         for (const list of lists()) {
-          let left = 0;
+          let visibleCount = 0;
           for (const entry of list?.querySelectorAll('.attribute') ?? []) {
-            const has = (entry.getAttribute('data-text') ?? '').toLowerCase().includes(text);
-            entry.toggleAttribute('hidden', !has);
-            left += has ? 1 : 0;
+            const matches = (entry.getAttribute('data-text') ?? '').toLowerCase().includes(text);
+            entry.toggleAttribute('hidden', !matches);
+            visibleCount += matches ? 1 : 0;
           }
-          list?.toggleAttribute('hidden', text !== '' && left === 0);
+          list?.toggleAttribute('hidden', text !== '' && visibleCount === 0);
         }
       },
     }),

@@ -1,31 +1,31 @@
-// All events of a trace in the order of time, each with its span.
+// All events of a trace in time order, each with its span.
 
-import { rows } from '../shared/api.js';
-import { fill, make } from '../shared/dom.js';
-import { count, counted, duration } from '../shared/format.js';
-import { Part } from '../shared/part.js';
+import { queryRows } from '../shared/api.js';
+import { setChildren, make } from '../shared/dom.js';
+import { count, pluralize, duration } from '../shared/format.js';
+import { AsyncPanel } from '../shared/panel.js';
 import { table } from '../shared/table.js';
 import { nameOf, serviceOf } from './outline.js';
 
-/** @typedef {import('./view.js').View} View */
-/** @typedef {import('./types.js').Source} Source */
-/** @typedef {{ span: string, at: number, name: string, text: string, failed: boolean }} Event `at`: since the trace's start */
+/** @typedef {import('./view.js').TraceView} TraceView */
+/** @typedef {import('./types.js').TraceSource} TraceSource */
+/** @typedef {{ span: string, at: number, name: string, text: string, failed: boolean }} SpanEvent `at`: since the trace's start */
 
-/** Spans with events that are read; beyond them a line says so. */
-const MOST = 2000;
-const FIELD = /^event:(event_name|event_time_unix_nano|event_attr:(.+)):(\d+)$/;
+/** Maximum number of spans whose events are loaded. A note says when there are more. */
+const MAX_SPANS = 2000;
+const EVENT_FIELD = /^event:(event_name|event_time_unix_nano|event_attr:(.+)):(\d+)$/;
 
-/** The events of a row of LogsQL. @param {Record<string, string>} row @param {bigint} origin @returns {Event[]} */
+/** The events of a row of LogsQL. @param {Record<string, string>} row @param {bigint} origin @returns {SpanEvent[]} */
 export function eventsOf(row, origin) {
-  /** @type {Map<string, Event & { values: string[] }>} */
+  /** @type {Map<string, SpanEvent & { values: string[] }>} */
   const found = new Map();
   for (const [field, value] of Object.entries(row)) {
-    const [, what = '', key = '', place = ''] = FIELD.exec(field) ?? [];
-    if (!place) continue;
-    let event = found.get(place);
-    if (!event) found.set(place, (event = { span: row['span_id'] ?? '', at: 0, name: '', text: '', failed: false, values: [] }));
-    if (what === 'event_name') event.name = value;
-    else if (what === 'event_time_unix_nano') event.at = Number(BigInt(value) - origin);
+    const [, fieldName = '', key = '', index = ''] = EVENT_FIELD.exec(field) ?? [];
+    if (!index) continue;
+    let event = found.get(index);
+    if (!event) found.set(index, (event = { span: row['span_id'] ?? '', at: 0, name: '', text: '', failed: false, values: [] }));
+    if (fieldName === 'event_name') event.name = value;
+    else if (fieldName === 'event_time_unix_nano') event.at = Number(BigInt(value) - origin);
     else if (key === 'exception.message') event.text = value;
     else if (key !== 'exception.stacktrace') event.values.push(`${key} = ${value}`);
   }
@@ -35,30 +35,32 @@ export function eventsOf(row, origin) {
   });
 }
 
-/** @param {View} view @param {{ source: Source, signal: AbortSignal }} how */
-export function events(view, how) {
+/** @param {TraceView} view @param {{ source: TraceSource, signal: AbortSignal }} options */
+export function events(view, options) {
   const element = make('div', { class: 'scroll other-view', tabindex: '0', role: 'region', 'aria-label': 'Events' });
-  const part = new Part(element, how.signal);
+  const panel = new AsyncPanel(element, options.signal);
   const { trace } = view.model;
-  void part.show(
-    (signal) => (how.source.fromFile ? fromSpans(view, how.source, signal) : ask(trace.traceId, trace.origin, signal)),
+  void panel.show(
+    (signal) => (options.source.fromFile ? eventsFromFile(view, options.source, signal) : fetchEvents(trace.traceId, trace.origin, signal)),
     ({ list, cut }, body) => {
-      if (list.length === 0) return fill(body, make('p', { class: 'notice' }, 'No span of this trace has events.'));
-      const places = new Map(view.model.trace.id.map((id, span) => [id, span]));
-      // Events have the clocks of their spans.
-      for (const event of list) event.at += view.model.trace.moved[places.get(event.span) ?? -1] ?? 0;
+      if (list.length === 0) return setChildren(body, make('p', { class: 'notice' }, 'No span of this trace has events.'));
+      const indexes = new Map(view.model.trace.id.map((id, span) => [id, span]));
+      // Apply the clock skew correction of each span to its events.
+      for (const event of list) event.at += view.model.trace.moved[indexes.get(event.span) ?? -1] ?? 0;
       list.sort((a, b) => a.at - b.at);
-      fill(
+      setChildren(
         body,
         make(
           'p',
           { class: 'note' },
-          cut ? `${counted(list.length, 'event')} from the first ${count(MOST)} spans that have events` : counted(list.length, 'event'),
+          cut
+            ? `${pluralize(list.length, 'event')} from the first ${count(MAX_SPANS)} spans that have events`
+            : pluralize(list.length, 'event'),
         ),
         table(
           null,
           [['Offset', 'n'], 'Event', 'Span', 'Attributes'],
-          list.map((event) => line(view, event, places.get(event.span) ?? -1)),
+          list.map((event) => eventRow(view, event, indexes.get(event.span) ?? -1)),
         ),
       );
     },
@@ -67,15 +69,19 @@ export function events(view, how) {
 }
 
 /** @param {string} traceId @param {bigint} origin @param {AbortSignal} signal */
-async function ask(traceId, origin, signal) {
-  const found = await rows(`trace_id:=${traceId} "event:event_time_unix_nano":*`, { limit: MOST + 1 }, { signal });
-  return { list: found.rows.slice(0, MOST).flatMap((row) => eventsOf(row, origin)), cut: found.rows.length > MOST, partial: found.partial };
+async function fetchEvents(traceId, origin, signal) {
+  const found = await queryRows(`trace_id:=${traceId} "event:event_time_unix_nano":*`, { limit: MAX_SPANS + 1 }, { signal });
+  return {
+    list: found.rows.slice(0, MAX_SPANS).flatMap((row) => eventsOf(row, origin)),
+    cut: found.rows.length > MAX_SPANS,
+    partial: found.partial,
+  };
 }
 
-/** @param {View} view @param {Source} source @param {AbortSignal} signal */
-async function fromSpans(view, source, signal) {
+/** @param {TraceView} view @param {TraceSource} source @param {AbortSignal} signal */
+async function eventsFromFile(view, source, signal) {
   const { trace } = view.model;
-  const spans = await source.spans(trace.id.slice(0, MOST), signal);
+  const spans = await source.spans(trace.id.slice(0, MAX_SPANS), signal);
   const list = spans.flatMap((span) =>
     span.events.map((event) => ({
       span: span.id,
@@ -88,17 +94,17 @@ async function fromSpans(view, source, signal) {
         .join('  ·  '),
     })),
   );
-  return { list, cut: trace.count > MOST, partial: false };
+  return { list, cut: trace.count > MAX_SPANS, partial: false };
 }
 
-/** @param {View} view @param {Event} event @param {number} span */
-function line(view, event, span) {
+/** @param {TraceView} view @param {SpanEvent} event @param {number} span */
+function eventRow(view, event, span) {
   const { trace } = view.model;
-  // Spans that came since may have moved it to another place.
+  // Look up by ID, because newly arrived spans may have changed the index.
   const select = () => view.select(view.model.trace.id.indexOf(event.span));
   return make(
     'tr',
-    { class: span >= 0 ? view.model.colour(span) : null },
+    { class: span >= 0 ? view.model.color(span) : null },
     make('td', { class: 'n' }, duration(event.at)),
     make('td', { class: event.failed ? 'failed' : null }, event.failed && make('b', { class: 'exclaim' }, '!'), event.name || 'event'),
     make(

@@ -1,53 +1,53 @@
-// The first line: which request this is, how long it took, and where to go from here.
+// The trace header: the request, its duration, and actions.
 
-import { eraseButton } from '../erase/offer.js';
+import { eraseButton } from '../erase/button.js';
 import { copyLink } from '../frame/copy_link.js';
-import { about } from '../shared/about.js';
-import { ask } from '../shared/api.js';
-import { calls, get, go, link } from '../shared/address.js';
-import { fill, icon, make } from '../shared/dom.js';
-import { count, counted, duration } from '../shared/format.js';
+import { serverInfo } from '../shared/about.js';
+import { apiFetch } from '../shared/api.js';
+import { apiBase, getParam, navigate, pageUrl } from '../shared/address.js';
+import { setChildren, icon, make } from '../shared/dom.js';
+import { count, pluralize, duration } from '../shared/format.js';
 import { button } from '../shared/notice.js';
 import { popup } from '../shared/popup.js';
-import { copy, say } from '../shared/say.js';
-import { onClock } from '../shared/settings.js';
-import { when, zone } from '../shared/time.js';
+import { copyText, showToast } from '../shared/toast.js';
+import { onTimeZoneChange } from '../shared/settings.js';
+import { formatDateTime, formatZone } from '../shared/time.js';
 import { endOf, nameOf, serviceOf } from './outline.js';
-import { linkedTraces } from './links.js';
-import { linksOn } from './templates.js';
-import { standing } from './usual.js';
+import { linkedTracesButton } from './links.js';
+import { externalLinksFor } from './templates.js';
+import { fetchBaselineRank } from './baseline.js';
 
-/** @typedef {import('./view.js').View} View */
+/** @typedef {import('./view.js').TraceView} TraceView */
 
 /**
- * @param {View} view @param {{ fromFile: boolean, file: string, linked: import('./linked.js').Linked, signal: AbortSignal }} how
+ * @param {TraceView} view @param {{ fromFile: boolean, file: string, linked: import('./linked.js').LinkedTraces, signal: AbortSignal }} options
  */
-export function head(view, how) {
+export function traceHeader(view, options) {
   const element = make('header', { class: 'trace-head' });
-  const stands = make('span', { class: 'stands' });
-  const others = make('span', { class: 'row' });
-  const linked = linkedTraces(view, how.linked);
-  let asked = '';
+  const rankLabel = make('span', { class: 'stands' });
+  const externalLinks = make('span', { class: 'row' });
+  const linked = linkedTracesButton(view, options.linked);
+  let baselineKey = '';
   const draw = () => {
     const { trace, root: span, failed, spans } = view.model;
     const [service, name] = [serviceOf(trace, span), nameOf(trace, span)];
     document.title = `${name}, ${service} · vt`;
     const services = new Set(trace.service.subarray(0, spans)).size;
-    fill(
+    setChildren(
       element,
       make(
         'h1',
-        { class: `cut ${view.model.colour(span)}` },
+        { class: `cut ${view.model.color(span)}` },
         make('span', { class: 'mark' }),
         make('span', { class: 'of' }, service),
         ' ',
         name,
       ),
-      make('span', { class: 'trace-took' }, make('b', {}, duration(trace.duration[span] ?? 0)), ' ', stands),
+      make('span', { class: 'trace-took' }, make('b', {}, duration(trace.duration[span] ?? 0)), ' ', rankLabel),
       failed > 0 &&
         make(
           'button',
-          { type: 'button', class: 'quiet failed', title: 'Next failed span (x)', onclick: () => view.next(view.failedSpans, 1) },
+          { type: 'button', class: 'quiet failed', title: 'Next failed span (x)', onclick: () => view.selectNext(view.failedSpans, 1) },
           icon('fail'),
           `${count(failed)} failed`,
         ),
@@ -55,48 +55,50 @@ export function head(view, how) {
         'span',
         { class: 'second cut trace-facts' },
         [
-          `${when(trace.origin, 3)} ${zone(trace.origin)}`,
-          counted(spans, 'span'),
-          counted(services, 'service'),
-          how.fromFile && `from the file ${how.file}; nothing is stored`,
+          `${formatDateTime(trace.origin, 3)} ${formatZone(trace.origin)}`,
+          pluralize(spans, 'span'),
+          pluralize(services, 'service'),
+          options.fromFile && `from the file ${options.file}; nothing is stored`,
         ]
           .filter(Boolean)
           .join('  ·  '),
       ),
       make('span', { class: 'push' }),
-      others,
+      externalLinks,
       linked,
-      how.fromFile ? null : actions(view),
+      options.fromFile ? null : actions(view),
     );
-    // What was asked of a root holds until it is another one.
+    // The baseline is fetched again only if the root span changes.
     const key = `${trace.id[span]} ${trace.duration[span]}`;
-    if (how.fromFile || asked === key) return;
-    asked = key;
-    standing(trace, span, how.signal).then(
-      (found) => fill(stands, found && `${found.isSlower ? 'slower' : 'faster'} than ${found.than} of similar spans`),
+    if (options.fromFile || baselineKey === key) return;
+    baselineKey = key;
+    fetchBaselineRank(trace, span, options.signal).then(
+      (found) => setChildren(rankLabel, found && `${found.isSlower ? 'slower' : 'faster'} than ${found.than} of similar spans`),
       () => {},
     );
   };
   view.watch(['model'], draw);
-  onClock(draw, how.signal);
-  about().then(({ links }) => {
+  onTimeZoneChange(draw, options.signal);
+  serverInfo().then(({ links }) => {
     const { trace } = view.model;
     const end = trace.origin + BigInt(Math.round(endOf(trace, view.model.root)));
-    const known = {
+    const templateValues = {
       trace_id: trace.traceId,
       start: trace.origin,
       end,
       attributes: new Map([['service.name', serviceOf(trace, view.model.root)]]),
     };
-    fill(
-      others,
-      linksOn(links, 'trace', known).map(({ name, href }) => make('a', { class: 'act', href, target: '_blank', rel: 'noreferrer' }, name)),
+    setChildren(
+      externalLinks,
+      externalLinksFor(links, 'trace', templateValues).map(({ name, href }) =>
+        make('a', { class: 'act', href, target: '_blank', rel: 'noreferrer' }, name),
+      ),
     );
   });
   return element;
 }
 
-/** @param {View} view */
+/** @param {TraceView} view */
 function actions(view) {
   const { traceId } = view.model.trace;
   const compare = make(
@@ -105,7 +107,7 @@ function actions(view) {
     'another trace',
     icon('down'),
   );
-  const usual = make('a', { class: 'button', href: link('compare', { a: traceId, b: 'usual' }) }, 'Compare with baseline');
+  const baselineLink = make('a', { class: 'button', href: pageUrl('compare', { a: traceId, b: 'usual' }) }, 'Compare with baseline');
   popup(
     compare,
     (close) => [
@@ -117,9 +119,9 @@ function actions(view) {
             event.preventDefault();
             const typed = new FormData(/** @type {HTMLFormElement} */ (event.target)).get('other');
             const other = /[0-9a-f]{32}|[0-9a-f]{16}/i.exec(String(typed).replaceAll('-', ''))?.[0];
-            if (!other) return say('A trace ID has 32 hexadecimal digits');
+            if (!other) return showToast('A trace ID has 32 hexadecimal digits');
             close();
-            go(link('compare', { a: traceId, b: other.toLowerCase() }));
+            navigate(pageUrl('compare', { a: traceId, b: other.toLowerCase() }));
           },
         },
         make(
@@ -132,24 +134,27 @@ function actions(view) {
     ],
     'Compare with another trace',
   );
-  const copies = [button('Copy link', () => void copyLink(), 'act'), button('Copy ID', () => void copy(traceId, 'the trace ID'), 'act')];
+  const copyButtons = [
+    button('Copy link', () => void copyLink(), 'act'),
+    button('Copy ID', () => void copyText(traceId, 'the trace ID'), 'act'),
+  ];
   const erase = eraseButton(() => ({ trace: traceId }), 'act');
-  return make('span', { class: 'row trace-actions' }, usual, compare, json(traceId), copies, erase);
+  return make('span', { class: 'row trace-actions' }, baselineLink, compare, jsonLink(traceId), copyButtons, erase);
 }
 
-/** A link cannot name a tenant: then the answer is saved as a file. @param {string} traceId */
-function json(traceId) {
+/** A link cannot send tenant headers, so with a tenant the response is downloaded as a file. @param {string} traceId */
+function jsonLink(traceId) {
   const path = `jaeger/api/traces/${traceId}`;
-  if (!get('tenant')) return make('a', { class: 'act', href: `${calls()}${path}`, target: '_blank' }, 'JSON');
+  if (!getParam('tenant')) return make('a', { class: 'act', href: `${apiBase()}${path}`, target: '_blank' }, 'JSON');
   return button(
     'JSON',
     async () => {
       try {
-        const href = URL.createObjectURL(await (await ask(path)).blob());
+        const href = URL.createObjectURL(await (await apiFetch(path)).blob());
         make('a', { href, download: `${traceId}.json` }).click();
         setTimeout(() => URL.revokeObjectURL(href), 10_000);
       } catch (error) {
-        say(error instanceof Error ? error.message : String(error));
+        showToast(error instanceof Error ? error.message : String(error));
       }
     },
     'act',

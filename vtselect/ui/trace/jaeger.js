@@ -1,13 +1,13 @@
-// Reads a trace in the form of Jaeger's API: as columns, and each span with all that it has.
+// Converts a trace in the format of Jaeger's API to a columnar outline and to span details.
 
-import { KINDS } from './outline.js';
+import { SPAN_KINDS } from './outline.js';
 
 /** @typedef {import('./types.js').Attribute} Attribute */
-/** @typedef {import('./types.js').Full} Full */
+/** @typedef {import('./types.js').SpanDetails} SpanDetails */
 /** @typedef {import('./types.js').Outline} Outline */
 
-/** Tags that say what OTLP has fields for. */
-const FIELDS = new Set([
+/** Tags that correspond to OTLP fields. */
+const FIELD_TAGS = new Set([
   'span.kind',
   'error',
   'otel.status_code',
@@ -16,8 +16,8 @@ const FIELDS = new Set([
   'otel.scope.version',
   'w3c.tracestate',
 ]);
-/** What a row shows of a span, the first that there is. */
-const TELLING = [
+/** A row shows the first of these attributes that its span has. */
+const SUMMARY_ATTRIBUTES = [
   'otel.status_description',
   'db.query.text',
   'db.statement',
@@ -31,8 +31,8 @@ const TELLING = [
 export function jaegerOutline(trace) {
   const spans = [...(trace.spans ?? [])].sort((a, b) => a.startTime - b.startTime);
   const first = spans[0]?.startTime ?? 0;
-  const places = new Map(spans.map((span, at) => [span.spanID, at]));
-  const [names, services, attributes] = [codes(), codes(), codes()];
+  const indexes = new Map(spans.map((span, index) => [span.spanID, index]));
+  const [names, services, attributes] = [createStringTable(), createStringTable(), createStringTable()];
   return {
     trace_id: String(trace.traceID ?? ''),
     start: String(BigInt(Math.round(first)) * 1000n),
@@ -40,21 +40,21 @@ export function jaegerOutline(trace) {
       id: spans.map((span) => String(span.spanID)),
       parent: spans.map((span) => {
         const parent = parentOf(span);
-        return parent ? (places.get(parent) ?? -2) : -1;
+        return parent ? (indexes.get(parent) ?? -2) : -1;
       }),
       start: spans.map((span) => (span.startTime - first) * 1000),
       duration: spans.map((span) => span.duration * 1000),
       kind: spans.map((span) =>
         Math.max(
           0,
-          KINDS.findIndex((kind) => kind === tag(span, 'span.kind')),
+          SPAN_KINDS.findIndex((kind) => kind === tag(span, 'span.kind')),
         ),
       ),
       status: spans.map((span) => (tag(span, 'error') === 'true' || tag(span, 'otel.status_code') === 'ERROR' ? 2 : 0)),
       name: spans.map((span) => names.place(String(span.operationName ?? ''))),
       service: spans.map((span) => services.place(String((span.process ?? trace.processes?.[span.processID])?.serviceName ?? ''))),
       attribute: spans.map((span) => {
-        const key = TELLING.find((one) => tag(span, one));
+        const key = SUMMARY_ATTRIBUTES.find((item) => tag(span, item));
         return key ? attributes.place(tag(span, key)) : -1;
       }),
     },
@@ -64,7 +64,7 @@ export function jaegerOutline(trace) {
   };
 }
 
-/** @param {any} trace @param {any} span @returns {Full} */
+/** @param {any} trace @param {any} span @returns {SpanDetails} */
 export function jaegerSpan(trace, span) {
   const process = span.process ?? trace.processes?.[span.processID];
   const scope = ['name', 'version'].flatMap((key) =>
@@ -74,7 +74,7 @@ export function jaegerSpan(trace, span) {
     id: String(span.spanID),
     message: tag(span, 'otel.status_description'),
     start: BigInt(Math.round(span.startTime)) * 1000n,
-    attributes: tags(span.tags?.filter((/** @type {any} */ one) => !FIELDS.has(one.key))),
+    attributes: tags(span.tags?.filter((/** @type {any} */ tag) => !FIELD_TAGS.has(tag.key))),
     resource: tags([{ key: 'service.name', type: 'string', value: process?.serviceName ?? '' }, ...(process?.tags ?? [])]),
     scope,
     events: (span.logs ?? []).map((/** @type {any} */ log) => ({
@@ -90,15 +90,17 @@ export function jaegerSpan(trace, span) {
   };
 }
 
-/** The reference that says `CHILD_OF` within the trace, or another within it. @param {any} span @returns {string} */
+/** The `CHILD_OF` reference within the trace, or else any reference within it. @param {any} span @returns {string} */
 function parentOf(span) {
-  const own = (span.references ?? []).filter((/** @type {any} */ reference) => reference.traceID === span.traceID);
-  return (own.find((/** @type {any} */ reference) => reference.refType === 'CHILD_OF') ?? own[0])?.spanID ?? span.parentSpanID ?? '';
+  const sameTrace = (span.references ?? []).filter((/** @type {any} */ reference) => reference.traceID === span.traceID);
+  return (
+    (sameTrace.find((/** @type {any} */ reference) => reference.refType === 'CHILD_OF') ?? sameTrace[0])?.spanID ?? span.parentSpanID ?? ''
+  );
 }
 
 /** @param {any} span @param {string} key */
 function tag(span, key) {
-  const found = span.tags?.find((/** @type {any} */ one) => one.key === key);
+  const found = span.tags?.find((/** @type {any} */ tag) => tag.key === key);
   return found ? String(found.value) : '';
 }
 
@@ -112,18 +114,18 @@ function tags(list) {
     .sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0));
 }
 
-/** Texts, each once. */
-function codes() {
+/** A string table that stores each string once. */
+function createStringTable() {
   /** @type {Map<string, number>} */
-  const known = new Map();
+  const indexes = new Map();
   /** @type {string[]} */
   const texts = [];
   return {
     texts,
     place(/** @type {string} */ text) {
-      const at = known.get(text) ?? texts.push(text) - 1;
-      known.set(text, at);
-      return at;
+      const index = indexes.get(text) ?? texts.push(text) - 1;
+      indexes.set(text, index);
+      return index;
     },
   };
 }

@@ -1,79 +1,85 @@
-// Lays another trace into the timeline, below the span that names it.
+// Merges a linked trace into the timeline, below the span that links to it.
 
-import { LOST } from './outline.js';
+import { MISSING_PARENT } from './outline.js';
 
 /** @typedef {import('./types.js').Trace} Trace */
 
-export const MOST_LINKED = 10;
+export const MAX_LINKED_TRACES = 10;
 
 /**
  * @param {Trace} trace
  * @param {Trace} other
- * @param {string} below The id of a span of `trace`
- * @returns {Trace} Spans of `trace` keep their places, unless the other one began earlier: then all times move
+ * @param {string} parentId The id of a span of `trace`
+ * @returns {Trace} The spans of `trace` keep their indexes. All times shift if the other trace started earlier
  */
-export function joined(trace, other, below) {
-  const ahead = Number(other.origin - trace.origin);
-  const back = Math.max(0, -ahead);
+export function joinTraces(trace, other, parentId) {
+  const offset = Number(other.origin - trace.origin);
+  const shift = Math.max(0, -offset);
   const count = trace.count + other.count;
-  const number = trace.traces.length;
-  const under = trace.id.indexOf(below);
-  const names = codes(trace.names, other.names);
-  const services = codes(trace.services, other.services);
-  const attributes = codes(trace.attributes, other.attributes);
+  const traceIndex = trace.traces.length;
+  const parentIndex = trace.id.indexOf(parentId);
+  const names = mergeStringTables(trace.names, other.names);
+  const services = mergeStringTables(trace.services, other.services);
+  const attributes = mergeStringTables(trace.attributes, other.attributes);
   return {
     ...trace,
-    origin: trace.origin - BigInt(back),
+    origin: trace.origin - BigInt(shift),
     count,
     id: trace.id.concat(other.id),
-    parent: both(new Int32Array(count), trace.parent, other.parent, (up) => (up >= 0 ? up + trace.count : under < 0 ? LOST : under)),
-    start: both(new Float64Array(count), trace.start, other.start, (at) => at + ahead).map((at) => at + back),
-    duration: both(new Float64Array(count), trace.duration, other.duration),
-    kind: both(new Uint8Array(count), trace.kind, other.kind),
-    status: both(new Uint8Array(count), trace.status, other.status),
-    name: both(new Uint32Array(count), trace.name, other.name, (code) => names.places[code] ?? 0),
-    service: both(new Uint32Array(count), trace.service, other.service, (code) => services.places[code] ?? 0),
-    attribute: both(new Int32Array(count), trace.attribute, other.attribute, (code) => (code < 0 ? code : (attributes.places[code] ?? 0))),
+    parent: concatColumns(new Int32Array(count), trace.parent, other.parent, (parent) =>
+      parent >= 0 ? parent + trace.count : parentIndex < 0 ? MISSING_PARENT : parentIndex,
+    ),
+    start: concatColumns(new Float64Array(count), trace.start, other.start, (time) => time + offset).map((time) => time + shift),
+    duration: concatColumns(new Float64Array(count), trace.duration, other.duration),
+    kind: concatColumns(new Uint8Array(count), trace.kind, other.kind),
+    status: concatColumns(new Uint8Array(count), trace.status, other.status),
+    name: concatColumns(new Uint32Array(count), trace.name, other.name, (code) => names.places[code] ?? 0),
+    service: concatColumns(new Uint32Array(count), trace.service, other.service, (code) => services.places[code] ?? 0),
+    attribute: concatColumns(new Int32Array(count), trace.attribute, other.attribute, (code) =>
+      code < 0 ? code : (attributes.places[code] ?? 0),
+    ),
     names: names.texts,
     services: services.texts,
     attributes: attributes.texts,
     traces: [...trace.traces, { traceId: other.traceId, origin: other.origin }],
-    of: both(new Uint8Array(count), trace.of, other.of, () => number),
-    moved: both(new Float64Array(count), trace.moved, other.moved),
-    self: both(new Float64Array(count), trace.self, other.self),
-    // The critical path is that of the page's own trace.
-    on: both(new Uint8Array(count), trace.on, []),
-    critical: both(new Float64Array(count), trace.critical, []),
-    group: both(new Int32Array(count), trace.group, other.group, (group) => (group < 0 ? group : group + trace.groups.length)),
+    of: concatColumns(new Uint8Array(count), trace.of, other.of, () => traceIndex),
+    moved: concatColumns(new Float64Array(count), trace.moved, other.moved),
+    self: concatColumns(new Float64Array(count), trace.self, other.self),
+    // Only the main trace has a critical path.
+    on: concatColumns(new Uint8Array(count), trace.on, []),
+    critical: concatColumns(new Float64Array(count), trace.critical, []),
+    group: concatColumns(new Int32Array(count), trace.group, other.group, (group) => (group < 0 ? group : group + trace.groups.length)),
     groups: trace.groups.concat(other.groups),
     requestEnd: 0,
     clocks: trace.clocks.concat(other.clocks),
-    alone: { causes: trace.alone.causes, waits: trace.alone.waits.concat(other.alone.waits) },
+    localAnalysis: { causes: trace.localAnalysis.causes, waits: trace.localAnalysis.waits.concat(other.localAnalysis.waits) },
   };
 }
 
 /**
  * @template {Int32Array | Uint32Array | Uint8Array | Float64Array} T
- * @param {T} into @param {ArrayLike<number>} one @param {ArrayLike<number>} other
- * @param {(value: number) => number} [change] For values of the other one
+ * @param {T} target
+ * @param {ArrayLike<number>} first
+ * @param {ArrayLike<number>} second
+ * @param {(value: number) => number} [transform] Maps the values of `second`
  */
-function both(into, one, other, change = (value) => value) {
-  into.set(one);
-  for (let at = 0; at < other.length; at++) into[one.length + at] = change(other[at] ?? 0);
-  return into;
+function concatColumns(target, first, second, transform = (value) => value) {
+  target.set(first);
+  for (let index = 0; index < second.length; index++) target[first.length + index] = transform(second[index] ?? 0);
+  return target;
 }
 
-/** One list of texts for both. @param {string[]} one @param {string[]} other */
-function codes(one, other) {
-  const texts = [...one];
-  const known = new Map(one.map((text, at) => [text, at]));
-  const places = other.map((text) => {
-    const at = known.get(text) ?? texts.length;
-    if (at === texts.length) {
+/** Merges two string tables. @param {string[]} first @param {string[]} second */
+function mergeStringTables(first, second) {
+  const texts = [...first];
+  const indexByText = new Map(first.map((text, index) => [text, index]));
+  const indexes = second.map((text) => {
+    const index = indexByText.get(text) ?? texts.length;
+    if (index === texts.length) {
       texts.push(text);
-      known.set(text, at);
+      indexByText.set(text, index);
     }
-    return at;
+    return index;
   });
-  return { texts, places };
+  return { texts, places: indexes };
 }

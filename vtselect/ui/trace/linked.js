@@ -1,93 +1,100 @@
-// Linked traces that were laid into the timeline, each below the span that names it.
+// Linked traces that are embedded in the timeline, each below the span that links to it.
 
-import { say } from '../shared/say.js';
-import { MOST_LINKED, joined } from './join.js';
+import { showToast } from '../shared/toast.js';
+import { MAX_LINKED_TRACES, joinTraces } from './join.js';
 import { serverSource } from './source.js';
 
 /** @typedef {import('./types.js').Trace} Trace */
-/** @typedef {import('./types.js').Source} Source */
-/** @typedef {{ source: Source, trace: Trace, below: string }} Found */
+/** @typedef {import('./types.js').TraceSource} TraceSource */
+/** @typedef {{ source: TraceSource, trace: Trace, below: string }} LoadedTrace */
 
-/** The traces in the timeline besides the page's own. */
-export class Linked {
+/** The traces in the timeline other than the main one. */
+export class LinkedTraces {
   /** @type {{ trace: Trace, below: string }[]} */
-  #laid = [];
-  /** @type {Source[]} */
+  #embedded = [];
+  /** @type {TraceSource[]} */
   #sources;
-  /** Everything that leads from here or to here. @type {Promise<import('./links.js').Link[]>} */
+  /** All outgoing and incoming links. @type {Promise<import('./links.js').Link[]>} */
   links = Promise.resolve([]);
 
-  /** @param {Source} own @param {(laid: string[]) => void} changed Draws the trace anew; gets `TRACE.SPAN` of each @param {AbortSignal} signal */
-  constructor(own, changed, signal) {
-    this.own = own;
+  /**
+   * @param {TraceSource} mainSource
+   * @param {(embedded: string[]) => void} onChange Redraws the trace; receives `TRACE.SPAN` of each embedded trace
+   * @param {AbortSignal} signal
+   */
+  constructor(mainSource, onChange, signal) {
+    this.mainSource = mainSource;
     this.signal = signal;
-    this.changed = changed;
-    this.#sources = [own];
+    this.onChange = onChange;
+    this.#sources = [mainSource];
   }
 
-  /** The source of a trace by its number in the timeline. @param {number} number */
-  source(number) {
-    return this.#sources[number] ?? this.own;
+  /** The source of a trace, by its index in the timeline. @param {number} index */
+  source(index) {
+    return this.#sources[index] ?? this.mainSource;
   }
 
-  /** @param {Trace} trace The page's own */
+  /** @param {Trace} trace The main trace */
   join(trace) {
-    return this.#laid.reduce((whole, one) => joined(whole, one.trace, one.below), trace);
+    return this.#embedded.reduce((merged, item) => joinTraces(merged, item.trace, item.below), trace);
   }
 
   /** @param {string} traceId */
   has(traceId) {
-    return this.#laid.some((one) => one.trace.traceId === traceId);
+    return this.#embedded.some((item) => item.trace.traceId === traceId);
   }
 
-  /** @param {string} traceId @param {string} below The id of the span that it belongs to */
-  async lay(traceId, below) {
+  /** @param {string} traceId @param {string} below ID of the span to embed it under */
+  async embed(traceId, below) {
     if (this.has(traceId)) return;
-    if (this.#laid.length >= MOST_LINKED) return say(`A timeline can show at most ${MOST_LINKED} linked traces`);
+    if (this.#embedded.length >= MAX_LINKED_TRACES) return showToast(`A timeline can show at most ${MAX_LINKED_TRACES} linked traces`);
     const found = await this.#read(traceId, below);
-    if (!found) return say('Linked trace not found');
+    if (!found) return showToast('Linked trace not found');
     this.#add([found]);
   }
 
-  /** Lays traces that an address names, in its order: one may lie below a span of another. @param {string[]} named `TRACE.SPAN` of each */
-  async restore(named) {
+  /**
+   * Embeds the traces named in the URL, in order: one may be nested under a span of another.
+   * @param {string[]} references `TRACE.SPAN` of each
+   */
+  async restore(references) {
     const found = await Promise.all(
-      named.slice(0, MOST_LINKED).map((one) => {
-        const [traceId = '', below = ''] = one.split('.');
+      references.slice(0, MAX_LINKED_TRACES).map((item) => {
+        const [traceId = '', below = ''] = item.split('.');
         return this.#read(traceId, below).catch(() => null);
       }),
     );
-    this.#add(found.flatMap((one) => (one ? [one] : [])));
+    this.#add(found.flatMap((entry) => (entry ? [entry] : [])));
   }
 
-  /** @param {string} traceId @param {string} below @returns {Promise<Found | null>} Nothing where it is not stored */
+  /** @param {string} traceId @param {string} below @returns {Promise<LoadedTrace | null>} Null if the trace is not stored */
   async #read(traceId, below) {
     const source = serverSource(traceId);
     const { trace } = await source.outline(this.signal);
     return trace && { source, trace, below };
   }
 
-  /** @param {Found[]} found */
+  /** @param {LoadedTrace[]} found */
   #add(found) {
     for (const { source, trace, below } of found) {
-      // It may have been asked for at two places.
+      // The same trace may have been requested from two spans.
       if (this.has(trace.traceId)) continue;
-      this.#laid.push({ trace, below });
+      this.#embedded.push({ trace, below });
       this.#sources.push(source);
     }
-    if (found.length > 0) this.#tell();
+    if (found.length > 0) this.#notify();
   }
 
   /** @param {string} traceId */
-  take(traceId) {
-    const at = this.#laid.findIndex((one) => one.trace.traceId === traceId);
-    if (at < 0) return;
-    this.#laid.splice(at, 1);
-    this.#sources.splice(at + 1, 1);
-    this.#tell();
+  remove(traceId) {
+    const index = this.#embedded.findIndex((item) => item.trace.traceId === traceId);
+    if (index < 0) return;
+    this.#embedded.splice(index, 1);
+    this.#sources.splice(index + 1, 1);
+    this.#notify();
   }
 
-  #tell() {
-    this.changed(this.#laid.map((one) => `${one.trace.traceId}.${one.below}`));
+  #notify() {
+    this.onChange(this.#embedded.map((item) => `${item.trace.traceId}.${item.below}`));
   }
 }

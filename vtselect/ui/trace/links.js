@@ -1,47 +1,48 @@
-// Links between traces, in both directions: those that spans have, and those of other traces that lead here.
+// Links between traces in both directions: those of this trace's spans, and those of other traces that point here.
 
-import { link } from '../shared/address.js';
-import { rows } from '../shared/api.js';
-import { beside, fill, make } from '../shared/dom.js';
-import { counted } from '../shared/format.js';
+import { pageUrl } from '../shared/address.js';
+import { queryRows } from '../shared/api.js';
+import { isolatedNames, setChildren, make } from '../shared/dom.js';
+import { pluralize } from '../shared/format.js';
 import { SERVICE } from '../shared/logsql.js';
 import { button } from '../shared/notice.js';
 import { popup } from '../shared/popup.js';
-import { say } from '../shared/say.js';
+import { showToast } from '../shared/toast.js';
 
 /** @typedef {import('./types.js').Trace} Trace */
-/** @typedef {import('./types.js').Full} Full */
-/** @typedef {import('./view.js').View} View */
-/** @typedef {import('./linked.js').Linked} Linked */
+/** @typedef {import('./types.js').SpanDetails} SpanDetails */
+/** @typedef {import('./view.js').TraceView} TraceView */
+/** @typedef {import('./linked.js').LinkedTraces} LinkedTraces */
 /**
  * @typedef {object} Link
  * @property {string} own The id of this trace's span
- * @property {string} traceId @property {string} spanId The other end
+ * @property {string} traceId
+ * @property {string} spanId The other end
  * @property {string[]} names Service and name of the other end's span, where they are known
- * @property {boolean} to This trace's span names the other one
+ * @property {boolean} to True if this trace's span links to the other one
  */
 
 const DAY = 86_400_000_000_000n;
-const MOST = 100;
-const END = /^link:link_trace_id:(\d+)$/;
+const MAX_LINKS = 100;
+const LINK_FIELD = /^link:link_trace_id:(\d+)$/;
 
 /**
  * All links from and to a trace.
  * @param {Trace} trace @param {AbortSignal} signal @returns {Promise<Link[]>}
  */
-export async function linksOf({ traceId, origin }, signal) {
-  const time = { start: String(origin - DAY), end: String(origin + DAY), limit: MOST };
-  const [out, into] = await Promise.all([
-    rows(`trace_id:=${traceId} "link:link_trace_id":*`, { limit: MOST }, { signal }),
-    rows(`"link:link_trace_id":=${traceId} !trace_id:=${traceId}`, time, { signal }),
+export async function fetchLinks({ traceId, origin }, signal) {
+  const time = { start: String(origin - DAY), end: String(origin + DAY), limit: MAX_LINKS };
+  const [outgoing, incoming] = await Promise.all([
+    queryRows(`trace_id:=${traceId} "link:link_trace_id":*`, { limit: MAX_LINKS }, { signal }),
+    queryRows(`"link:link_trace_id":=${traceId} !trace_id:=${traceId}`, time, { signal }),
   ]);
   return [
-    ...out.rows.flatMap((row) => ends(row).map((end) => ({ own: row['span_id'] ?? '', ...end, names: [], to: true }))),
-    ...into.rows.flatMap((row) =>
-      ends(row)
-        .filter((end) => end.traceId === traceId)
-        .map((end) => ({
-          own: end.spanId,
+    ...outgoing.rows.flatMap((row) => linkTargets(row).map((target) => ({ own: row['span_id'] ?? '', ...target, names: [], to: true }))),
+    ...incoming.rows.flatMap((row) =>
+      linkTargets(row)
+        .filter((target) => target.traceId === traceId)
+        .map((target) => ({
+          own: target.spanId,
           traceId: row['trace_id'] ?? '',
           spanId: row['span_id'] ?? '',
           names: [row[SERVICE] ?? '', row['name'] ?? ''],
@@ -51,74 +52,80 @@ export async function linksOf({ traceId, origin }, signal) {
   ];
 }
 
-/** What the links of a row lead to. @param {Record<string, string>} row */
-function ends(row) {
+/** The link targets in a LogsQL row. @param {Record<string, string>} row */
+function linkTargets(row) {
   return Object.entries(row).flatMap(([field, traceId]) => {
-    const place = END.exec(field)?.[1];
-    return place === undefined ? [] : [{ traceId, spanId: row[`link:link_span_id:${place}`] ?? '' }];
+    const index = LINK_FIELD.exec(field)?.[1];
+    return index === undefined ? [] : [{ traceId, spanId: row[`link:link_span_id:${index}`] ?? '' }];
   });
 }
 
-/** The links of a span, for its details. @param {View} view @param {Full} full @param {Linked} linked */
-export function linkList(view, full, linked) {
+/** The links of a span, for its details. @param {TraceView} view @param {SpanDetails} details @param {LinkedTraces} linked */
+export function linkList(view, details, linked) {
   const element = make('section', { class: 'links' });
   /** @param {Link[]} links */
   const draw = (links) =>
-    fill(
+    setChildren(
       element,
       links.length > 0 && make('h3', {}, 'Links'),
-      links.map((one) => entry(view, one, linked)),
+      links.map((link) => entry(view, link, linked)),
     );
-  const to = full.links.map((one) => ({ own: full.id, traceId: one.traceId, spanId: one.spanId, names: [], to: true }));
-  draw(to);
-  void linked.links.then((links) => draw([...to, ...links.filter((one) => !one.to && one.own === full.id)]));
+  const outgoing = details.links.map((link) => ({ own: details.id, traceId: link.traceId, spanId: link.spanId, names: [], to: true }));
+  draw(outgoing);
+  void linked.links.then((links) => draw([...outgoing, ...links.filter((link) => !link.to && link.own === details.id)]));
   return element;
 }
 
-/** Tells that there are linked traces, which otherwise only details of their spans do. @param {View} view @param {Linked} linked */
-export function linkedTraces(view, linked) {
+/**
+ * A button that lists the linked traces, which are otherwise visible only in span details.
+ * @param {TraceView} view
+ * @param {LinkedTraces} linked
+ */
+export function linkedTracesButton(view, linked) {
   const element = make('span', {});
   void linked.links.then((links) => {
-    const own = view.model.trace.traceId;
+    const ownTraceId = view.model.trace.traceId;
     // Spans may also link to others of the same trace.
-    const others = links.filter((one, at) => one.traceId !== own && links.findIndex((other) => other.traceId === one.traceId) === at);
+    const others = links.filter(
+      (link, index) => link.traceId !== ownTraceId && links.findIndex((other) => other.traceId === link.traceId) === index,
+    );
     if (others.length === 0) return;
-    fill(
+    setChildren(
       element,
       popup(
-        button(counted(others.length, 'linked trace'), () => {}, 'act'),
-        () => others.map((one) => entry(view, one, linked)),
+        button(pluralize(others.length, 'linked trace'), () => {}, 'act'),
+        () => others.map((link) => entry(view, link, linked)),
       ),
     );
   });
   return element;
 }
 
-/** @param {View} view @param {Link} one @param {Linked} linked */
-function entry(view, one, linked) {
+/** @param {TraceView} view @param {Link} link @param {LinkedTraces} linked */
+function entry(view, link, linked) {
   const title = make(
     'span',
     { class: 'cut' },
-    make('span', { class: 'second' }, one.to ? 'links to ' : 'linked from '),
-    one.names.length > 0 ? beside(...one.names) : `trace ${one.traceId.slice(0, 8)}…`,
+    make('span', { class: 'second' }, link.to ? 'links to ' : 'linked from '),
+    link.names.length > 0 ? isolatedNames(...link.names) : `trace ${link.traceId.slice(0, 8)}…`,
   );
-  const here = view.model.trace.traces[0]?.traceId === one.traceId;
-  if (here)
+  const isMainTrace = view.model.trace.traces[0]?.traceId === link.traceId;
+  if (isMainTrace)
     return make(
       'p',
       { class: 'span-link' },
       title,
-      button('Select', () => view.select(view.model.trace.id.indexOf(one.spanId)), 'act'),
+      button('Select', () => view.select(view.model.trace.id.indexOf(link.spanId)), 'act'),
     );
-  const action = () => (linked.has(one.traceId) ? 'Remove' : 'Show below');
-  const lay = button(
+  const action = () => (linked.has(link.traceId) ? 'Remove' : 'Show below');
+  const embedButton = button(
     action(),
     async () => {
-      lay.disabled = true;
-      if (linked.has(one.traceId)) linked.take(one.traceId);
-      else await linked.lay(one.traceId, one.own).catch((error) => say(String(error.message ?? error)));
-      lay.disabled = false;
-      lay.textContent = action();
+      embedButton.disabled = true;
+      if (linked.has(link.traceId)) linked.remove(link.traceId);
+      else await linked.embed(link.traceId, link.own).catch((error) => showToast(String(error.message ?? error)));
+      embedButton.disabled = false;
+      embedButton.textContent = action();
     },
     'act',
   );
@@ -126,7 +133,7 @@ function entry(view, one, linked) {
     'p',
     { class: 'span-link' },
     title,
-    make('a', { class: 'act', href: link(`trace/${one.traceId}`, { span: one.spanId }) }, 'Open'),
-    !linked.own.fromFile && lay,
+    make('a', { class: 'act', href: pageUrl(`trace/${link.traceId}`, { span: link.spanId }) }, 'Open'),
+    !linked.mainSource.fromFile && embedButton,
   );
 }

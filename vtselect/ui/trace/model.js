@@ -1,104 +1,107 @@
-// A trace as views need it: what the server says of it, with its tree and its colours.
+// The trace model for the views: the server's data, with the span tree and the colors.
 
-import { places } from '../shared/colour.js';
-import { FAILED, LOST, endOf, lengthOf, serviceOf } from './outline.js';
-import { childrenOf, treeOf } from './tree.js';
+import { colorIndexes } from '../shared/color.js';
+import { STATUS_FAILED, MISSING_PARENT, endOf, traceLength, serviceOf } from './outline.js';
+import { childrenOf, buildTree } from './tree.js';
 
 /** @typedef {import('./types.js').Trace} Trace */
 /** @typedef {import('./types.js').Tree} Tree */
-/** @typedef {import('./types.js').Group} Group */
+/** @typedef {import('./types.js').CallGroup} CallGroup */
 
-/** Behind a request there is room for the beginning of the wait that follows it. */
-const BEYOND_REQUEST = 1.15;
+/** The initial zoom extends past the request, to show the start of the queue wait that follows. */
+const REQUEST_ZOOM_FACTOR = 1.15;
 
-export class Model {
+export class TraceModel {
   /** @param {Trace} trace */
   constructor(trace) {
     this.trace = trace;
-    this.tree = treeOf(trace);
+    this.tree = buildTree(trace);
     this.root = trace.root;
-    this.on = trace.on;
+    this.onCriticalPath = trace.on;
     this.repeated = { groups: groupsOf(trace, this.tree), of: trace.group };
-    this.length = Math.max(lengthOf(trace), 1);
-    /** The end of the time that is shown at first. */
-    this.home = trace.requestEnd ? trace.requestEnd * BEYOND_REQUEST : this.length;
-    /** The place of each span in the tree, from the top. */
+    this.length = Math.max(traceLength(trace), 1);
+    /** End of the initially visible time range. */
+    this.initialEnd = trace.requestEnd ? trace.requestEnd * REQUEST_ZOOM_FACTOR : this.length;
+    /** The position of each span in tree order. */
     this.rank = new Int32Array(trace.count);
-    this.tree.order.forEach((span, at) => (this.rank[span] = at));
-    const colours = places(trace.services);
-    /** The class of each service's colour, by its code. */
-    this.colours = trace.services.map((service) => `s${colours.get(service) ?? 0}`);
-    /** Numbers of the page's own trace, without those that were laid into its timeline. */
+    this.tree.order.forEach((span, index) => (this.rank[span] = index));
+    const colors = colorIndexes(trace.services);
+    /** CSS color class of each service, by its code. */
+    this.colors = trace.services.map((service) => `s${colors.get(service) ?? 0}`);
+    /** Counts for the main trace, without embedded linked traces. */
     this.spans = 0;
     this.failed = 0;
-    this.lost = 0;
+    this.orphans = 0;
     for (let span = 0; span < trace.count; span++) {
       if (trace.of[span] !== 0) continue;
       this.spans += 1;
-      if (trace.status[span] === FAILED) this.failed += 1;
-      if (trace.parent[span] === LOST) this.lost += 1;
+      if (trace.status[span] === STATUS_FAILED) this.failed += 1;
+      if (trace.parent[span] === MISSING_PARENT) this.orphans += 1;
     }
-    this.within = withinAncestors(trace, this.tree);
+    this.clipped = clipToAncestors(trace, this.tree);
   }
 
-  /** @param {number} span @param {Group} [group] That it stands for: one of several services is grey */
-  colour(span, group) {
+  /** @param {number} span @param {CallGroup} [group] The group that the span represents; gray if it has several services */
+  color(span, group) {
     if (group && group.service !== serviceOf(this.trace, span)) return 'several';
-    return this.colours[this.trace.service[span] ?? 0] ?? 's0';
+    return this.colors[this.trace.service[span] ?? 0] ?? 's0';
   }
 
   /**
-   * Tells where the line of the critical path lies in a span: between its children on the path or, with `whole`, below these too.
-   * @param {number} span @param {boolean} whole @param {(from: number, to: number) => void} tell
+   * Reports the critical path intervals of a span: those between its children on the path or, with `includeChildren`, all of it.
+   * @param {number} span
+   * @param {boolean} includeChildren
+   * @param {(from: number, to: number) => void} emit
    */
-  criticalParts(span, whole, tell) {
-    if (!this.on[span]) return;
-    const { from, to } = this.within;
-    let at = from[span] ?? 0;
-    for (const child of whole ? [] : childrenOf(this.tree, span)) {
-      if (!this.on[child]) continue;
-      if (at < (from[child] ?? 0)) tell(at, from[child] ?? 0);
-      at = to[child] ?? 0;
+  criticalParts(span, includeChildren, emit) {
+    if (!this.onCriticalPath[span]) return;
+    const { from, to } = this.clipped;
+    let time = from[span] ?? 0;
+    for (const child of includeChildren ? [] : childrenOf(this.tree, span)) {
+      if (!this.onCriticalPath[child]) continue;
+      if (time < (from[child] ?? 0)) emit(time, from[child] ?? 0);
+      time = to[child] ?? 0;
     }
-    if (at < (to[span] ?? 0)) tell(at, to[span] ?? 0);
+    if (time < (to[span] ?? 0)) emit(time, to[span] ?? 0);
   }
 
   /**
-   * Finds spans as the server names them. Both ends of a call may have the same id.
-   * @template {{ span: import('./types.js').Named }} T
-   * @param {T[]} list @returns {(Omit<T, 'span'> & { span: number })[]} Without those that are not here
+   * Resolves the server's span references to indexes. The client and server spans of a call may share an ID.
+   * @template {{ span: import('./types.js').SpanRef }} T
+   * @param {T[]} list
+   * @returns {(Omit<T, 'span'> & { span: number })[]} Without spans that are not in this trace
    */
-  placed(list) {
+  resolveSpans(list) {
     const { id, kind, count } = this.trace;
-    const wanted = new Set(list.map((one) => one.span.id));
+    const ids = new Set(list.map((item) => item.span.id));
     /** @type {Map<string, number>} */
     const found = new Map();
-    for (let span = wanted.size > 0 ? count - 1 : -1; span >= 0; span--) {
-      if (wanted.has(id[span] ?? '')) found.set(`${id[span]} ${kind[span]}`, span);
+    for (let span = ids.size > 0 ? count - 1 : -1; span >= 0; span--) {
+      if (ids.has(id[span] ?? '')) found.set(`${id[span]} ${kind[span]}`, span);
     }
-    return list.map((one) => ({ ...one, span: found.get(`${one.span.id} ${one.span.kind}`) ?? -1 })).filter((one) => one.span >= 0);
+    return list.map((item) => ({ ...item, span: found.get(`${item.span.id} ${item.span.kind}`) ?? -1 })).filter((item) => item.span >= 0);
   }
 }
 
-/** The time of each span on the path, cut to that of all above it. @param {Trace} trace @param {Tree} tree */
-function withinAncestors(trace, tree) {
+/** The interval of each span on the critical path, clipped to its ancestors. @param {Trace} trace @param {Tree} tree */
+function clipToAncestors(trace, tree) {
   const [from, to] = [new Float64Array(trace.count), new Float64Array(trace.count)];
   for (const span of tree.order) {
     if (!trace.on[span]) continue;
-    const up = trace.parent[span] ?? -1;
-    from[span] = Math.max(trace.start[span] ?? 0, up < 0 ? 0 : (from[up] ?? 0));
-    to[span] = Math.min(endOf(trace, span), up < 0 ? Infinity : (to[up] ?? 0));
+    const parent = trace.parent[span] ?? -1;
+    from[span] = Math.max(trace.start[span] ?? 0, parent < 0 ? 0 : (from[parent] ?? 0));
+    to[span] = Math.min(endOf(trace, span), parent < 0 ? Infinity : (to[parent] ?? 0));
   }
   return { from, to };
 }
 
-/** The server's groups with their members, and what is below these. @param {Trace} trace @param {Tree} tree @returns {Group[]} */
+/** The server's groups, with their members and descendant counts. @param {Trace} trace @param {Tree} tree @returns {CallGroup[]} */
 function groupsOf(trace, tree) {
-  /** @type {Group[]} */
+  /** @type {CallGroup[]} */
   const groups = trace.groups.map((group) => ({ ...group, parent: -1, members: [], below: 0, failedBelow: 0, end: 0 }));
   for (let span = 0; span < trace.count; span++) {
-    const number = trace.group[span] ?? -1;
-    const group = number < 0 ? undefined : groups[number];
+    const groupIndex = trace.group[span] ?? -1;
+    const group = groupIndex < 0 ? undefined : groups[groupIndex];
     if (!group) continue;
     group.parent = trace.parent[span] ?? -1;
     group.members.push(span);

@@ -1,13 +1,13 @@
-// Reads the server's outline of a trace into columns: half a million spans have to fit.
+// Parses the server's trace outline into typed arrays, so that half a million spans fit in memory.
 
 /** @typedef {import('./types.js').Trace} Trace */
 /** @typedef {import('./types.js').Outline} Outline */
 
-export const ROOT = -1;
-/** The parent was named, but is not stored. */
-export const LOST = -2;
-export const FAILED = 2;
-export const KINDS = /** @type {const} */ (['unspecified', 'internal', 'server', 'client', 'producer', 'consumer']);
+export const NO_PARENT = -1;
+/** The span references a parent that is not stored. */
+export const MISSING_PARENT = -2;
+export const STATUS_FAILED = 2;
+export const SPAN_KINDS = /** @type {const} */ (['unspecified', 'internal', 'server', 'client', 'producer', 'consumer']);
 
 /** @param {Outline} outline @returns {Trace} */
 export function readOutline(outline) {
@@ -32,20 +32,20 @@ export function readOutline(outline) {
     attributes: outline.attributes ?? [],
     traces: [{ traceId: outline.trace_id, origin }],
     of: new Uint8Array(count),
-    ...explanation(outline),
+    ...readAnalysis(outline),
   };
 }
 
-/** What the server says of a trace. @param {Outline} outline */
-function explanation({ spans, groups = [], explained }) {
+/** The server's analysis of a trace. @param {Outline} outline */
+function readAnalysis({ spans, groups = [], explained }) {
   const count = spans.id.length;
   const [self, critical, on] = [new Float64Array(count), new Float64Array(count), new Uint8Array(count)];
   for (let span = 0; span < count; span++) {
-    const [took, passed] = [spans.duration[span] ?? 0, spans.passed?.[span] ?? -1];
-    self[span] = took - (spans.covered?.[span] ?? 0);
+    const [elapsed, passed] = [spans.duration[span] ?? 0, spans.passed?.[span] ?? -1];
+    self[span] = elapsed - (spans.covered?.[span] ?? 0);
     if (passed < 0) continue;
     on[span] = 1;
-    critical[span] = took - passed;
+    critical[span] = elapsed - passed;
   }
   return {
     moved: spans.moved ? new Float64Array(spans.moved) : new Float64Array(count),
@@ -58,17 +58,17 @@ function explanation({ spans, groups = [], explained }) {
     firstFailure: explained?.first_failure ?? -1,
     requestEnd: explained?.request_end ?? 0,
     clocks: explained?.clocks ?? [],
-    alone: { causes: explained?.causes ?? [], waits: explained?.waits ?? [] },
+    localAnalysis: { causes: explained?.causes ?? [], waits: explained?.waits ?? [] },
   };
 }
 
-/** All traces of an answer; they share their texts. @param {any} answer @returns {Trace[]} */
+/** All traces of a response. They share their string tables. @param {any} response @returns {Trace[]} */
 export function readOutlines({ traces, names, services, attributes }) {
   return (traces ?? []).map((/** @type {Outline} */ outline) => readOutline({ ...outline, names, services, attributes }));
 }
 
 /** Service and name as one number. @param {Trace} trace @param {number} span */
-export const operation = (trace, span) => (trace.service[span] ?? 0) * trace.names.length + (trace.name[span] ?? 0);
+export const operationKey = (trace, span) => (trace.service[span] ?? 0) * trace.names.length + (trace.name[span] ?? 0);
 /** @param {Trace} trace @param {number} span */
 export const nameOf = (trace, span) => trace.names[trace.name[span] ?? 0] ?? '';
 /** @param {Trace} trace @param {number} span */
@@ -78,14 +78,14 @@ export const attributeOf = (trace, span) => trace.attributes[trace.attribute[spa
 /** @param {Trace} trace @param {number} span */
 export const endOf = (trace, span) => (trace.start[span] ?? 0) + (trace.duration[span] ?? 0);
 
-/** Where a wait in a queue lies. @param {Trace} trace @param {import('./types.js').Wait} wait @returns {[from: number, to: number]} */
-export function timeOf(trace, { span, sent, waited }) {
+/** The interval of a queue wait. @param {Trace} trace @param {import('./types.js').QueueWait} wait @returns {[from: number, to: number]} */
+export function waitInterval(trace, { span, sent, waited }) {
   const from = sent ? endOf(trace, span) : (trace.start[span] ?? 0) - waited;
   return [from, from + waited];
 }
 
 /** When the last span ends. @param {Trace} trace */
-export function lengthOf(trace) {
+export function traceLength(trace) {
   let last = 0;
   for (let span = 0; span < trace.count; span++) last = Math.max(last, endOf(trace, span));
   return last;

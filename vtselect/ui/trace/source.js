@@ -1,15 +1,15 @@
-// Where a trace comes from: the server, or a file that was dropped on a page.
+// Trace sources: the server, or a file that was dropped on a page.
 
-import { json } from '../shared/api.js';
-import { fromFile } from '../shared/file.js';
+import { fetchJson } from '../shared/api.js';
+import { currentFile } from '../shared/file.js';
 import { readOtlp } from './otlp.js';
 import { readOutline, readOutlines } from './outline.js';
 
-/** @typedef {import('./types.js').Source} Source */
+/** @typedef {import('./types.js').TraceSource} TraceSource */
 /** @typedef {import('./types.js').Outline} Outline */
 
-/** What a row shows of its span: the first of these that it has. */
-const TELLING = [
+/** A row shows the first of these attributes that its span has. */
+const SUMMARY_ATTRIBUTES = [
   'status_message',
   'db.query.text',
   'db.statement',
@@ -27,62 +27,68 @@ const TELLING = [
   'code.function',
 ];
 
-/** @param {string} traceId @param {string} [attribute] What rows show instead @returns {Source} */
+/** @param {string} traceId @param {string} [attribute] The attribute that rows show instead of the default @returns {TraceSource} */
 export function serverSource(traceId, attribute = '') {
   return {
     fromFile: false,
     attribute,
     async outline(signal) {
-      const { value, partial } = await json(
+      const { value, partial } = await fetchJson(
         'ui/outline',
-        { trace_id: traceId, explain: 1, column: this.attribute ? [this.attribute] : TELLING },
+        { trace_id: traceId, explain: 1, column: this.attribute ? [this.attribute] : SUMMARY_ATTRIBUTES },
         { signal },
       );
       return { trace: readOutlines(value)[0] ?? null, partial: partial || value.partial === true };
     },
     async spans(ids, signal) {
-      const { value } = await json('ui/spans', { trace_id: traceId, span_id: ids }, { signal });
+      const { value } = await fetchJson('ui/spans', { trace_id: traceId, span_id: ids }, { signal });
       return readOtlp(value);
     },
   };
 }
 
-/** @returns {Source | null} Nothing after a reload: files are not stored */
+/** @returns {TraceSource | null} Null after a reload: files are not stored */
 export function fileSource() {
-  const held = fromFile();
-  if (!held) return null;
+  const file = currentFile();
+  if (!file) return null;
   /** @type {Map<string, any>} */
-  const spans = new Map((held.trace.spans ?? []).map((/** @type {any} */ span) => [String(span.spanID), span]));
+  const spans = new Map((file.trace.spans ?? []).map((/** @type {any} */ span) => [String(span.spanID), span]));
   return {
     fromFile: true,
     attribute: '',
     async outline(signal) {
       const { jaegerOutline } = await import('./jaeger.js');
-      return { trace: spans.size > 0 ? readOutline(await explained(jaegerOutline(held.trace), signal)) : null, partial: false };
+      return { trace: spans.size > 0 ? readOutline(await analyzeOutline(jaegerOutline(file.trace), signal)) : null, partial: false };
     },
     async spans(ids) {
       const { jaegerSpan } = await import('./jaeger.js');
-      return ids.flatMap((id) => (spans.has(id) ? [jaegerSpan(held.trace, spans.get(id))] : []));
+      return ids.flatMap((id) => (spans.has(id) ? [jaegerSpan(file.trace, spans.get(id))] : []));
     },
   };
 }
 
-/** Whatever a file has for a time, as a number that the server reads. @param {number} nanos */
-const whole = (nanos) => Math.max(-(2 ** 60), Math.min(Math.round(nanos) || 0, 2 ** 60));
+/** Clamps a time from a file to an integer that the server can parse. @param {number} nanos */
+const toSafeNanos = (nanos) => Math.max(-(2 ** 60), Math.min(Math.round(nanos) || 0, 2 ** 60));
 
 /**
- * Has the server explain the outline of a file. It gets neither ids nor attributes, and names each span by its place in what it got.
- * @param {Outline} own @param {AbortSignal} signal @returns {Promise<Outline>}
+ * Has the server analyze the outline of a file. It receives no IDs or attributes, and refers to spans by their index in the request.
+ * @param {Outline} outline
+ * @param {AbortSignal} signal
+ * @returns {Promise<Outline>}
  */
-async function explained(own, signal) {
-  const { id, attribute, start, duration, ...columns } = own.spans;
-  const times = { origin: own.start, start: start.map(whole), duration: duration.map(whole) };
-  const body = JSON.stringify({ ...columns, ...times, names: own.names, services: own.services });
+async function analyzeOutline(outline, signal) {
+  const { id, attribute, start, duration, ...columns } = outline.spans;
+  const times = { origin: outline.start, start: start.map(toSafeNanos), duration: duration.map(toSafeNanos) };
+  const body = JSON.stringify({ ...columns, ...times, names: outline.names, services: outline.services });
   /** @type {Required<Outline>} */
-  const said = (await json('ui/explain', {}, { body, signal })).value.traces[0];
-  const place = (/** @type {string} */ given) => parseInt(given, 16);
-  for (const { span } of [...said.explained.causes, ...said.explained.waits]) span.id = id[place(span.id)] ?? '';
-  const places = said.spans.id.map(place);
-  const spans = { ...said.spans, id: places.map((at) => id[at] ?? ''), attribute: places.map((at) => attribute?.[at] ?? -1) };
-  return { ...own, ...said, trace_id: own.trace_id, spans };
+  const analysis = (await fetchJson('ui/explain', {}, { body, signal })).value.traces[0];
+  const toIndex = (/** @type {string} */ hex) => parseInt(hex, 16);
+  for (const { span } of [...analysis.explained.causes, ...analysis.explained.waits]) span.id = id[toIndex(span.id)] ?? '';
+  const indexes = analysis.spans.id.map(toIndex);
+  const spans = {
+    ...analysis.spans,
+    id: indexes.map((index) => id[index] ?? ''),
+    attribute: indexes.map((index) => attribute?.[index] ?? -1),
+  };
+  return { ...outline, ...analysis, trace_id: outline.trace_id, spans };
 }

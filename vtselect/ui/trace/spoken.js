@@ -1,4 +1,4 @@
-// Durations as screen readers should say them.
+// Formats durations for screen readers.
 
 import { duration } from '../shared/format.js';
 
@@ -13,4 +13,4 @@ const UNITS = /** @type {Record<string, string>} */ ({
 });
 
 /** `1.90 seconds`. @param {number} nanos */
-export const spoken = (nanos) => duration(nanos).replace(/[a-zµ]+$/, (unit) => UNITS[unit] ?? unit);
+export const spokenDuration = (nanos) => duration(nanos).replace(/[a-zµ]+$/, (unit) => UNITS[unit] ?? unit);

@@ -1,69 +1,69 @@
-// Keeps what is seen of a trace in the address: selection, find, zoom, subtree and what is left out.
+// Syncs the trace view with the URL: selection, search, zoom, subtree and hidden spans.
 
-import { change, get, listed, several } from '../shared/address.js';
-import { readDuration, writeDuration } from '../shared/format.js';
+import { setParams, getParam, encodeList, decodeList } from '../shared/address.js';
+import { parseDuration, serializeDuration } from '../shared/format.js';
 
-/** @typedef {import('./view.js').View} View */
+/** @typedef {import('./view.js').TraceView} TraceView */
 /** @typedef {{ set: (text: string) => void, text: () => string }} Finder */
 
-/** Browsers refuse an address that changes at every key. */
-const REST = 150;
-/** As zoom: also the long waits after the request. */
-const WHOLE = 'all';
-const ONLY = /** @type {const} */ (['matches', 'failed', 'critical']);
+/** Browsers throttle URL changes, so do not write on every keystroke. */
+const DEBOUNCE_MS = 150;
+/** The zoom value for the whole trace, including long waits after the request. */
+const ZOOM_ALL = 'all';
+const ROW_FILTERS = /** @type {const} */ (['matches', 'failed', 'critical']);
 
-/** Brings the view to what the address says. @param {View} view @param {Finder} finder */
-export function fromAddress(view, finder) {
+/** Applies the URL to the view. @param {TraceView} view @param {Finder} finder */
+export function applyUrlToView(view, finder) {
   const { trace } = view.model;
-  const place = (/** @type {string} */ name) => (get(name) ? trace.id.indexOf(get(name).toLowerCase()) : -1);
-  finder.set(get('find') || get('uiFind'));
-  const only = ONLY.find((name) => name === get('only')) ?? '';
-  if (only !== view.only) view.show(only);
-  if (trace.id[place('root')] !== trace.id[view.subtree]) view.alone(place('root'));
-  const [from = NaN, to = NaN] = get('zoom').split('..').map(readDuration);
+  const spanFromParam = (/** @type {string} */ name) => (getParam(name) ? trace.id.indexOf(getParam(name).toLowerCase()) : -1);
+  finder.set(getParam('find') || getParam('uiFind'));
+  const only = ROW_FILTERS.find((name) => name === getParam('only')) ?? '';
+  if (only !== view.only) view.setRowFilter(only);
+  if (trace.id[spanFromParam('root')] !== trace.id[view.subtree]) view.showSubtree(spanFromParam('root'));
+  const [from = NaN, to = NaN] = getParam('zoom').split('..').map(parseDuration);
   if (from < to) {
     if (from !== Math.round(view.from) || to !== Math.round(view.to)) view.zoom(from, to);
   } else {
-    const end = get('zoom') === WHOLE ? view.model.length : view.model.home;
+    const end = getParam('zoom') === ZOOM_ALL ? view.model.length : view.model.initialEnd;
     if (view.from > 0 || view.to !== end) view.zoom(0, end);
   }
-  const span = place('span');
-  const wanted = span >= 0 ? span : view.model.root;
-  // Both ends of a call may have the same id.
-  if (trace.id[wanted] !== trace.id[view.selected]) view.select(wanted);
-  // Who selects a span sees its service, too, unless the address hides that.
-  const hidden = several(get('hide'));
+  const span = spanFromParam('span');
+  const target = span >= 0 ? span : view.model.root;
+  // The client and server spans of a call may share an ID.
+  if (trace.id[target] !== trace.id[view.selected]) view.select(target);
+  // Selecting a span unhides its service, so apply the hidden services from the URL last.
+  const hidden = decodeList(getParam('hide'));
   trace.services.forEach((service, code) => {
-    if (hidden.includes(service) !== Boolean(view.hidden[code])) view.hide(code);
+    if (hidden.includes(service) !== Boolean(view.hidden[code])) view.toggleService(code);
   });
 }
 
-/** Writes the view to the address, once it rests. @param {View} view @param {Finder} finder @param {AbortSignal} signal */
-export function toAddress(view, finder, signal) {
-  let waiting = 0;
+/** Writes the view to the URL, debounced. @param {TraceView} view @param {Finder} finder @param {AbortSignal} signal */
+export function syncViewToUrl(view, finder, signal) {
+  let timer = 0;
   let isFirst = true;
   const write = () => {
-    waiting = 0;
+    timer = 0;
     const { trace, root } = view.model;
     const id = (/** @type {number} */ span) => trace.id[span] ?? null;
-    const now = {
+    const params = {
       span: view.selected === root ? null : id(view.selected),
       find: finder.text(),
       uiFind: null,
       only: view.only,
       root: id(view.subtree),
-      zoom: view.atHome ? null : view.zoomed ? `${writeDuration(view.from)}..${writeDuration(view.to)}` : WHOLE,
-      hide: listed(trace.services.filter((_, code) => view.hidden[code])),
+      zoom: view.isInitialZoom ? null : view.zoomed ? `${serializeDuration(view.from)}..${serializeDuration(view.to)}` : ZOOM_ALL,
+      hide: encodeList(trace.services.filter((_, code) => view.hidden[code])),
     };
-    // Who changes the address to what it is, asks for everything again.
-    if (Object.entries(now).some(([name, value]) => get(name) !== (value ?? ''))) change(now, { replace: true });
+    // Setting the same URL would trigger a refresh.
+    if (Object.entries(params).some(([name, value]) => getParam(name) !== (value ?? ''))) setParams(params, { replace: true });
   };
   view.watch(['selected', 'matches', 'rows', 'zoom'], () => {
     if (isFirst) return;
-    clearTimeout(waiting);
-    waiting = window.setTimeout(write, REST);
+    clearTimeout(timer);
+    timer = window.setTimeout(write, DEBOUNCE_MS);
   });
   isFirst = false;
-  signal.addEventListener('abort', () => clearTimeout(waiting));
-  return { isWriting: () => waiting !== 0 };
+  signal.addEventListener('abort', () => clearTimeout(timer));
+  return { isWriting: () => timer !== 0 };
 }

@@ -1,35 +1,35 @@
-// The tree and its bars. Only rows in sight have elements, so that half a million spans scroll like ten.
+// The span tree with its bars. It is virtualized: only visible rows have elements, so half a million spans scroll smoothly.
 
 import { make } from '../shared/dom.js';
 import { duration } from '../shared/format.js';
-import { set, setting } from '../shared/settings.js';
-import { pixel, ticks } from './bars.js';
-import { HEIGHT, Row } from './row.js';
+import { setSetting, getSetting } from '../shared/settings.js';
+import { toPixel, ticks } from './bars.js';
+import { ROW_HEIGHT, TimelineRow } from './row.js';
 
-/** @typedef {import('./view.js').View} View */
+/** @typedef {import('./view.js').TraceView} TraceView */
 
-const BEYOND = 12;
-const HEAD = 24;
+const OVERSCAN_ROWS = 12;
+const HEADER_HEIGHT = 24;
 const INDENT = 14;
-/** Browsers cannot make elements of any height. */
-const HIGHEST = 12_000_000;
-const NARROWEST = 180;
-const REST = 200;
+/** Browsers limit the height of an element. */
+const MAX_ELEMENT_HEIGHT = 12_000_000;
+const MIN_TREE_WIDTH = 180;
+const REORDER_DELAY_MS = 200;
 
 export class Timeline {
-  /** @type {Map<number, Row>} By place */
+  /** @type {Map<number, TimelineRow>} By list position */
   #shown = new Map();
-  /** @type {Row[]} */
+  /** @type {TimelineRow[]} */
   #spare = [];
-  #waiting = 0;
-  #anew = false;
-  #reveal = false;
-  #resting = 0;
-  /** The id of the span on top. */
-  #top = '';
+  #frameId = 0;
+  #needsRedraw = false;
+  #needsReveal = false;
+  #reorderTimer = 0;
+  /** ID of the span in the top row. */
+  #topSpanId = '';
   #scale = { from: 0, to: 1, width: 600 };
 
-  /** @param {View} view @param {AbortSignal} signal */
+  /** @param {TraceView} view @param {AbortSignal} signal */
   constructor(view, signal) {
     this.view = view;
     this.body = make('div', { class: 'span-rows', role: 'presentation' });
@@ -62,111 +62,113 @@ export class Timeline {
       head,
       this.body,
     );
-    const width = Number(setting('tree'));
-    if (width >= NARROWEST) this.element.style.setProperty('--tree', `${width}px`);
-    // An element that was taken out of the page has forgotten where it was scrolled to.
-    let inSight = false;
-    const sized = new ResizeObserver(() => {
-      if (!inSight) this.#soon(true);
-      inSight = this.element.clientWidth > 0;
-      this.#soon();
+    const width = Number(getSetting('tree'));
+    if (width >= MIN_TREE_WIDTH) this.element.style.setProperty('--tree', `${width}px`);
+    // An element loses its scroll position when it is detached from the page.
+    let isVisible = false;
+    const resizeObserver = new ResizeObserver(() => {
+      if (!isVisible) this.#scheduleDraw(true);
+      isVisible = this.element.clientWidth > 0;
+      this.#scheduleDraw();
     });
-    sized.observe(this.element);
-    signal.addEventListener('abort', () => sized.disconnect());
-    view.watch(['model'], () => this.#stay());
-    view.watch(['model', 'rows', 'zoom', 'matches', 'causes', 'transcript'], () => this.#soon());
+    resizeObserver.observe(this.element);
+    signal.addEventListener('abort', () => resizeObserver.disconnect());
+    view.watch(['model'], () => this.#keepTopRow());
+    view.watch(['model', 'rows', 'zoom', 'matches', 'causes', 'transcript'], () => this.#scheduleDraw());
     view.watch(['selected'], () => {
       for (const row of this.#shown.values()) row.select(view);
-      this.#soon(true);
+      this.#scheduleDraw(true);
     });
   }
 
-  /** Draws once for all that changes together. @param {boolean} [reveal] Also brings the selected row into sight */
-  #soon(reveal = false) {
-    this.#reveal ||= reveal;
-    this.#anew ||= !reveal;
-    this.#waiting ||= requestAnimationFrame(() => {
-      this.#waiting = 0;
-      if (this.#anew) this.#redraw();
-      if (this.#reveal) this.reveal();
-      this.#anew = this.#reveal = false;
+  /** Batches changes into one frame. @param {boolean} [reveal] Also scrolls the selected row into view */
+  #scheduleDraw(reveal = false) {
+    this.#needsReveal ||= reveal;
+    this.#needsRedraw ||= !reveal;
+    this.#frameId ||= requestAnimationFrame(() => {
+      this.#frameId = 0;
+      if (this.#needsRedraw) this.#redraw();
+      if (this.#needsReveal) this.reveal();
+      this.#needsRedraw = this.#needsReveal = false;
     });
   }
 
-  /** Draws all rows in sight anew. */
+  /** Redraws all visible rows. */
   #redraw() {
     const { view, element } = this;
     const [width, height] = [this.axis.clientWidth, element.clientHeight - 1];
     if (width === 0) return;
     this.#scale = { from: view.from, to: view.to, width };
-    this.body.style.height = `${Math.min(view.rows.count * HEIGHT, HIGHEST)}px`;
+    this.body.style.height = `${Math.min(view.rows.count * ROW_HEIGHT, MAX_ELEMENT_HEIGHT)}px`;
     element.setAttribute('aria-rowcount', String(view.rows.count + 1));
-    // Higher lines would have it scroll.
+    // Taller grid lines would make the element scroll.
     this.ticks.style.setProperty('--seen', `${height}px`);
     this.#drawTicks();
     this.#draw(true);
   }
 
-  /** After new spans came, the row on top is the one that was there. */
-  #stay() {
+  /** Keeps the same row at the top after new spans arrive. */
+  #keepTopRow() {
     const { rows, model } = this.view;
-    const place = rows.id.indexOf(model.trace.id.indexOf(this.#top));
-    if (place < 0 || this.element.scrollTop === 0) return;
-    this.body.style.height = `${Math.min(rows.count * HEIGHT, HIGHEST)}px`;
-    if (rows.count * HEIGHT <= HIGHEST) this.element.scrollTop = place * HEIGHT;
+    const index = rows.id.indexOf(model.trace.id.indexOf(this.#topSpanId));
+    if (index < 0 || this.element.scrollTop === 0) return;
+    this.body.style.height = `${Math.min(rows.count * ROW_HEIGHT, MAX_ELEMENT_HEIGHT)}px`;
+    if (rows.count * ROW_HEIGHT <= MAX_ELEMENT_HEIGHT) this.element.scrollTop = index * ROW_HEIGHT;
   }
 
-  /** Rows above the first in sight. Beyond the highest element the scroll bar stands for parts. */
-  get #first() {
-    const whole = this.view.rows.count * HEIGHT;
-    const seen = this.element.clientHeight - HEAD;
+  /** Height of the rows above the viewport. Beyond the maximum element height, the scroll position is scaled. */
+  get #scrollOffset() {
+    const totalHeight = this.view.rows.count * ROW_HEIGHT;
+    const viewportHeight = this.element.clientHeight - HEADER_HEIGHT;
     const scrolled = this.element.scrollTop;
-    return whole <= HIGHEST ? scrolled : (scrolled / Math.max(1, HIGHEST - seen)) * (whole - seen);
+    return totalHeight <= MAX_ELEMENT_HEIGHT
+      ? scrolled
+      : (scrolled / Math.max(1, MAX_ELEMENT_HEIGHT - viewportHeight)) * (totalHeight - viewportHeight);
   }
 
-  /** @param {boolean} [anew] Also the rows that are there. Their elements stay: a click may be on its way to one. */
-  #draw(anew = false) {
+  /** @param {boolean} [redraw] Also updates the existing rows. Their elements are kept, because a click on one may be in progress. */
+  #draw(redraw = false) {
     const { view, element } = this;
-    // All sizes are read before anything changes: otherwise the browser has to lay out the page twice.
-    const first = this.#first;
-    const moved = element.scrollTop - first;
-    const top = view.rows.id[Math.floor(first / HEIGHT)] ?? -1;
-    this.#top = view.model.trace.id[view.group(top)?.parent ?? top] ?? '';
-    const begin = Math.max(0, Math.floor(first / HEIGHT) - BEYOND);
-    const end = Math.min(view.rows.count, Math.ceil((first + element.clientHeight) / HEIGHT) + BEYOND);
-    for (const [place, row] of this.#shown) if (place < begin || place >= end) this.#drop(place, row);
+    // Read all sizes before any write, to avoid a second layout.
+    const offset = this.#scrollOffset;
+    const shift = element.scrollTop - offset;
+    const top = view.rows.id[Math.floor(offset / ROW_HEIGHT)] ?? -1;
+    this.#topSpanId = view.model.trace.id[view.group(top)?.parent ?? top] ?? '';
+    const start = Math.max(0, Math.floor(offset / ROW_HEIGHT) - OVERSCAN_ROWS);
+    const end = Math.min(view.rows.count, Math.ceil((offset + element.clientHeight) / ROW_HEIGHT) + OVERSCAN_ROWS);
+    for (const [index, row] of this.#shown) if (index < start || index >= end) this.#recycle(index, row);
     const step = Math.max(3, Math.min(INDENT, 200 / Math.max(1, view.rows.deepest)));
     const added = [];
-    for (let place = begin; place < end; place++) {
-      const known = this.#shown.get(place);
-      const row = known ?? this.#spare.pop() ?? new Row();
-      if (!known) {
-        this.#shown.set(place, row);
+    for (let index = start; index < end; index++) {
+      const existing = this.#shown.get(index);
+      const row = existing ?? this.#spare.pop() ?? new TimelineRow();
+      if (!existing) {
+        this.#shown.set(index, row);
         if (!row.element.isConnected) added.push(row.element);
       }
-      if (!known || anew) row.show(view, place, this.#scale, step);
+      if (!existing || redraw) row.show(view, index, this.#scale, step);
       row.element.hidden = false;
-      if (moved !== 0) row.element.style.top = `${place * HEIGHT + moved}px`;
+      if (shift !== 0) row.element.style.top = `${index * ROW_HEIGHT + shift}px`;
     }
     this.body.append(...added);
-    this.#point();
-    clearTimeout(this.#resting);
-    this.#resting = window.setTimeout(() => this.#order(), REST);
+    this.#updateActiveDescendant();
+    clearTimeout(this.#reorderTimer);
+    this.#reorderTimer = window.setTimeout(() => this.#reorderElements(), REORDER_DELAY_MS);
   }
 
-  /** Puts the elements into the order of the rows, as screen readers go through them. While scrolling that would take too long. */
-  #order() {
+  /** Sorts the elements into row order for screen readers. This is too slow to do while scrolling. */
+  #reorderElements() {
     const rows = [...this.#shown].sort((a, b) => a[0] - b[0]).map(([, row]) => row.element);
-    let at = this.body.firstElementChild;
+    let cursor = this.body.firstElementChild;
     for (const element of rows) {
-      if (element === at) at = at.nextElementSibling;
-      else this.body.insertBefore(element, at);
+      if (element === cursor) cursor = cursor.nextElementSibling;
+      else this.body.insertBefore(element, cursor);
     }
   }
 
-  /** Keeps the elements of a row for another one. @param {number} place @param {Row} row */
-  #drop(place, row) {
-    this.#shown.delete(place);
+  /** Keeps the elements of a row for reuse. @param {number} index @param {TimelineRow} row */
+  #recycle(index, row) {
+    this.#shown.delete(index);
     row.element.hidden = true;
     row.element.removeAttribute('id');
     row.element.removeAttribute('aria-selected');
@@ -177,34 +179,37 @@ export class Timeline {
     const marks = [];
     const texts = [];
     const all = ticks(this.#scale);
-    for (const at of all) {
-      const left = `${pixel(this.#scale, at)}px`;
+    for (const time of all) {
+      const left = `${toPixel(this.#scale, time)}px`;
       marks.push(make('i', { style: { left } }));
-      if (pixel(this.#scale, at) < this.#scale.width - 56) texts.push(make('span', { style: { left } }, at === 0 ? '0' : duration(at)));
+      if (toPixel(this.#scale, time) < this.#scale.width - 56)
+        texts.push(make('span', { style: { left } }, time === 0 ? '0' : duration(time)));
     }
     this.ticks.replaceChildren(...marks);
     this.axis.replaceChildren(...texts);
   }
 
-  /** Scrolls as little as needed for the selected row to be in sight. */
+  /** Scrolls just enough to make the selected row visible. */
   reveal() {
     const { view, element } = this;
-    const place = view.rows.id.indexOf(view.row);
-    const seen = element.clientHeight - HEAD;
-    if (place < 0 || seen <= 0) return;
-    const [top, first] = [place * HEIGHT, this.#first];
-    const far = top < first - seen || top > first + 2 * seen;
-    let wanted = first;
-    if (far) wanted = top - seen / 3;
-    else if (top < first) wanted = top;
-    else if (top + HEIGHT > first + seen) wanted = top + HEIGHT - seen;
-    const whole = view.rows.count * HEIGHT;
-    if (wanted !== first) element.scrollTop = whole <= HIGHEST ? wanted : (wanted / (whole - seen)) * (HIGHEST - seen);
-    this.#point();
+    const index = view.rows.id.indexOf(view.row);
+    const viewportHeight = element.clientHeight - HEADER_HEIGHT;
+    if (index < 0 || viewportHeight <= 0) return;
+    const [top, offset] = [index * ROW_HEIGHT, this.#scrollOffset];
+    const far = top < offset - viewportHeight || top > offset + 2 * viewportHeight;
+    let target = offset;
+    if (far) target = top - viewportHeight / 3;
+    else if (top < offset) target = top;
+    else if (top + ROW_HEIGHT > offset + viewportHeight) target = top + ROW_HEIGHT - viewportHeight;
+    const totalHeight = view.rows.count * ROW_HEIGHT;
+    if (target !== offset)
+      element.scrollTop =
+        totalHeight <= MAX_ELEMENT_HEIGHT ? target : (target / (totalHeight - viewportHeight)) * (MAX_ELEMENT_HEIGHT - viewportHeight);
+    this.#updateActiveDescendant();
   }
 
-  /** Tells screen readers which row has the keys. */
-  #point() {
+  /** Tells screen readers which row has the keyboard focus. */
+  #updateActiveDescendant() {
     const id = `row-${this.view.row}`;
     if (this.body.querySelector(`#${id}`)) this.element.setAttribute('aria-activedescendant', id);
     else this.element.removeAttribute('aria-activedescendant');
@@ -212,16 +217,16 @@ export class Timeline {
 
   /** Rows that fit into the window. */
   get page() {
-    return Math.max(1, Math.floor((this.element.clientHeight - HEAD) / HEIGHT) - 1);
+    return Math.max(1, Math.floor((this.element.clientHeight - HEADER_HEIGHT) / ROW_HEIGHT) - 1);
   }
 
   /** @param {MouseEvent} event */
   #click(event) {
     const target = event.target instanceof Element ? event.target : null;
     const element = target?.closest('.span-row');
-    const row = element ? [...this.#shown.values()].find((one) => one.element === element)?.row : undefined;
+    const row = element ? [...this.#shown.values()].find((row) => row.element === element)?.row : undefined;
     if (row === undefined) return;
-    // A group has no details: a click on it opens it.
+    // A group has no details, so a click on it expands it.
     if (target?.closest('.span-fold') || (this.view.group(row) && this.view.row === row)) this.view.fold(row);
     this.view.selectRow(row);
   }
@@ -230,13 +235,15 @@ export class Timeline {
   #resize(event) {
     const divider = /** @type {HTMLElement} */ (event.currentTarget);
     const left = this.element.getBoundingClientRect().left;
-    const took = this.axis.getBoundingClientRect().left - divider.getBoundingClientRect().left;
+    const durationWidth = this.axis.getBoundingClientRect().left - divider.getBoundingClientRect().left;
     divider.setPointerCapture(event.pointerId);
     divider.onpointermove = (move) => {
-      const width = Math.round(Math.max(NARROWEST, Math.min(move.clientX - left - 70 + took, this.element.clientWidth - 260)));
+      const width = Math.round(
+        Math.max(MIN_TREE_WIDTH, Math.min(move.clientX - left - 70 + durationWidth, this.element.clientWidth - 260)),
+      );
       this.element.style.setProperty('--tree', `${width}px`);
-      set('tree', String(width));
-      this.#soon();
+      setSetting('tree', String(width));
+      this.#scheduleDraw();
     };
     divider.onpointerup = () => (divider.onpointermove = null);
     event.preventDefault();

@@ -1,10 +1,10 @@
-// The line above the tree: what is shown at all, and the views.
+// The toolbar above the tree: row filters and view tabs.
 
-import { change, get } from '../shared/address.js';
-import { fill, icon, make } from '../shared/dom.js';
+import { setParams, getParam } from '../shared/address.js';
+import { setChildren, icon, make } from '../shared/dom.js';
 
-/** @typedef {import('./view.js').View} View */
-/** @typedef {import('./view.js').Only} Only */
+/** @typedef {import('./view.js').TraceView} TraceView */
+/** @typedef {import('./view.js').RowFilter} RowFilter */
 
 const VIEWS = /** @type {const} */ ([
   ['timeline', 'Timeline'],
@@ -14,56 +14,65 @@ const VIEWS = /** @type {const} */ ([
   ['events', 'Events'],
 ]);
 
-/** The view that the address names. */
-export const viewName = () => VIEWS.find(([name]) => name === get('view'))?.[0] ?? 'timeline';
+/** The view selected in the URL. */
+export const viewName = () => VIEWS.find(([name]) => name === getParam('view'))?.[0] ?? 'timeline';
 
-/** Buttons that leave out spans, and those that bring them back. @param {View} view */
-export function onlyButtons(view) {
-  const only = make('span', { class: 'only-some', role: 'group', 'aria-label': 'Show only' });
-  const back = make('span', { class: 'only-some' });
-  /** @param {Only} which @param {string} text @param {boolean} possible */
-  const toggle = (which, text, possible) => {
-    const on = view.only === which;
+/** Buttons that filter the spans, and buttons that reset filters and zoom. @param {TraceView} view */
+export function filterButtons(view) {
+  const filters = make('span', { class: 'only-some', role: 'group', 'aria-label': 'Show only' });
+  const resets = make('span', { class: 'only-some' });
+  /** @param {RowFilter} filter @param {string} text @param {boolean} isAvailable */
+  const toggle = (filter, text, isAvailable) => {
+    const isActive = view.only === filter;
     return make(
       'button',
       {
         type: 'button',
         class: 'toggle',
-        'aria-pressed': String(on),
-        disabled: !possible && !on,
-        onclick: () => view.show(on ? '' : which),
+        'aria-pressed': String(isActive),
+        disabled: !isAvailable && !isActive,
+        onclick: () => view.setRowFilter(isActive ? '' : filter),
       },
       text,
     );
   };
-  /** @param {string} text @param {() => void} act */
-  const show = (text, act) => make('button', { type: 'button', class: 'act', onclick: act }, text);
+  /** @param {string} text @param {() => void} callback */
+  const actionButton = (text, callback) => make('button', { type: 'button', class: 'act', onclick: callback }, text);
   view.watch(['rows', 'matches', 'model', 'zoom'], () => {
-    fill(
-      only,
+    setChildren(
+      filters,
       make('span', { class: 'second' }, 'Show only:'),
       toggle('matches', 'matches', view.matches.length > 0),
       toggle('failed', 'failed', view.model.failed > 0),
       toggle('critical', 'critical path', true),
       make('i', { class: 'sample', title: 'The line below a bar marks the critical path' }),
     );
-    fill(
-      back,
-      view.zoomed && show('Whole trace', () => view.zoom(0, view.model.length)),
-      !view.atHome && view.model.home < view.model.length && show('Zoom to request', () => view.zoom(0, view.model.home)),
-      view.subtree >= 0 && show('Whole tree', () => view.alone(-1)),
-      view.model.trace.services.flatMap((service, code) => (view.hidden[code] ? [show(`Show ${service}`, () => view.hide(code))] : [])),
+    setChildren(
+      resets,
+      view.zoomed && actionButton('Whole trace', () => view.zoom(0, view.model.length)),
+      !view.isInitialZoom &&
+        view.model.initialEnd < view.model.length &&
+        actionButton('Zoom to request', () => view.zoom(0, view.model.initialEnd)),
+      view.subtree >= 0 && actionButton('Whole tree', () => view.showSubtree(-1)),
+      view.model.trace.services.flatMap((service, code) =>
+        view.hidden[code] ? [actionButton(`Show ${service}`, () => view.toggleService(code))] : [],
+      ),
     );
   });
-  return [only, back];
+  return [filters, resets];
 }
 
-/** The attribute that was chosen for the rows, and a way back. @param {View} view @param {{ attribute: string }} source @param {(name: string) => void} choose */
+/**
+ * Shows the attribute chosen for the rows, with a reset button.
+ * @param {TraceView} view
+ * @param {{ attribute: string }} source
+ * @param {(name: string) => void} choose
+ */
 export function shownAttribute(view, source, choose) {
   const element = make('span', { class: 'only-some' });
   const reset = { type: 'button', class: 'act', title: 'Reset to the default view', onclick: () => choose('') };
   view.watch(['model'], () =>
-    fill(
+    setChildren(
       element,
       source.attribute && make('button', reset, source.attribute.replace(/^(span|resource|scope)_attr:/, ''), ' ', icon('close')),
     ),
@@ -71,7 +80,7 @@ export function shownAttribute(view, source, choose) {
   return element;
 }
 
-/** Links to the views. `mark` follows the address. @param {View} view */
+/** Links to the views. `mark` updates them from the URL. @param {TraceView} view */
 export function tabs(view) {
   const links = VIEWS.map(([name, title]) => make('a', { 'data-view': name }, title));
   const element = make('nav', { class: 'tabs', 'aria-label': 'Trace views' }, links);
@@ -87,12 +96,12 @@ export function tabs(view) {
       tab.hidden = name === 'conversation' && name !== viewName() && !view.transcript?.turns.length;
     }
   };
-  // Its other parameters may be newer than the link.
+  // Change only `view`, because the other parameters in the link may be outdated.
   element.addEventListener('click', (event) => {
     const tab = event.target instanceof HTMLElement ? event.target.dataset['view'] : undefined;
     if (!tab || event.ctrlKey || event.metaKey || event.shiftKey) return;
     event.preventDefault();
-    change({ view: tab === 'timeline' ? null : tab });
+    setParams({ view: tab === 'timeline' ? null : tab });
   });
   view.watch(['transcript'], mark);
   return { element, mark };

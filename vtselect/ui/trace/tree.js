@@ -1,29 +1,29 @@
-// Who is below whom, as lists of places.
+// The span tree, as arrays of span indexes.
 
-import { FAILED } from './outline.js';
+import { STATUS_FAILED } from './outline.js';
 
 /** @typedef {import('./types.js').Trace} Trace */
 /** @typedef {import('./types.js').Tree} Tree */
 
 /** @param {Trace} trace @returns {Tree} */
-export function treeOf(trace) {
+export function buildTree(trace) {
   const { count, parent } = trace;
   const first = new Int32Array(count + 1);
   const roots = [];
   for (let span = 0; span < count; span++) {
-    const up = parent[span] ?? -1;
-    if (up >= 0) first[up + 1] = (first[up + 1] ?? 0) + 1;
+    const parentSpan = parent[span] ?? -1;
+    if (parentSpan >= 0) first[parentSpan + 1] = (first[parentSpan + 1] ?? 0) + 1;
     else roots.push(span);
   }
   for (let span = 0; span < count; span++) first[span + 1] = (first[span + 1] ?? 0) + (first[span] ?? 0);
   const next = first.slice();
   const children = new Int32Array(count - roots.length);
   for (let span = 0; span < count; span++) {
-    const up = parent[span] ?? -1;
-    if (up < 0) continue;
-    const place = next[up] ?? 0;
-    children[place] = span;
-    next[up] = place + 1;
+    const parentSpan = parent[span] ?? -1;
+    if (parentSpan < 0) continue;
+    const position = next[parentSpan] ?? 0;
+    children[position] = span;
+    next[parentSpan] = position + 1;
   }
   const tree = {
     first,
@@ -33,7 +33,7 @@ export function treeOf(trace) {
     below: new Int32Array(count),
     failedBelow: new Int32Array(count),
   };
-  addUp(trace, tree);
+  countDescendants(trace, tree);
   return tree;
 }
 
@@ -41,30 +41,30 @@ export function treeOf(trace) {
 function walk(count, first, children, roots) {
   const order = new Int32Array(count);
   const depth = new Int32Array(count);
-  const open = new Int32Array(count);
-  let left = 0;
-  for (let at = roots.length - 1; at >= 0; at--) open[left++] = roots[at] ?? 0;
-  for (let place = 0; left > 0; place++) {
-    const span = open[--left] ?? 0;
-    order[place] = span;
-    for (let at = (first[span + 1] ?? 0) - 1; at >= (first[span] ?? 0); at--) {
-      const child = children[at] ?? 0;
+  const stack = new Int32Array(count);
+  let stackSize = 0;
+  for (let index = roots.length - 1; index >= 0; index--) stack[stackSize++] = roots[index] ?? 0;
+  for (let position = 0; stackSize > 0; position++) {
+    const span = stack[--stackSize] ?? 0;
+    order[position] = span;
+    for (let index = (first[span + 1] ?? 0) - 1; index >= (first[span] ?? 0); index--) {
+      const child = children[index] ?? 0;
       depth[child] = (depth[span] ?? 0) + 1;
-      open[left++] = child;
+      stack[stackSize++] = child;
     }
   }
   return { order, depth };
 }
 
-/** Counts what is below each span, from the leaves upwards. @param {Trace} trace @param {Tree} tree */
-function addUp(trace, tree) {
+/** Counts the descendants of each span, from the leaves up. @param {Trace} trace @param {Tree} tree */
+function countDescendants(trace, tree) {
   const { below, failedBelow, order } = tree;
-  for (let place = order.length - 1; place >= 0; place--) {
-    const span = order[place] ?? 0;
-    const up = trace.parent[span] ?? -1;
-    if (up < 0) continue;
-    below[up] = (below[up] ?? 0) + 1 + (below[span] ?? 0);
-    failedBelow[up] = (failedBelow[up] ?? 0) + (trace.status[span] === FAILED ? 1 : 0) + (failedBelow[span] ?? 0);
+  for (let position = order.length - 1; position >= 0; position--) {
+    const span = order[position] ?? 0;
+    const parentSpan = trace.parent[span] ?? -1;
+    if (parentSpan < 0) continue;
+    below[parentSpan] = (below[parentSpan] ?? 0) + 1 + (below[span] ?? 0);
+    failedBelow[parentSpan] = (failedBelow[parentSpan] ?? 0) + (trace.status[span] === STATUS_FAILED ? 1 : 0) + (failedBelow[span] ?? 0);
   }
 }
 
@@ -72,8 +72,8 @@ function addUp(trace, tree) {
 export const childrenOf = (tree, span) => tree.children.subarray(tree.first[span], tree.first[span + 1]);
 
 /** The span itself, then its parent, up to the root. @param {Trace} trace @param {number} span */
-export function wayUp(trace, span) {
-  const way = [];
-  for (let at = span; at >= 0; at = trace.parent[at] ?? -1) way.push(at);
-  return way;
+export function pathToRoot(trace, span) {
+  const path = [];
+  for (let ancestor = span; ancestor >= 0; ancestor = trace.parent[ancestor] ?? -1) path.push(ancestor);
+  return path;
 }

@@ -1,8 +1,8 @@
-// What the modules of a trace hand to each other.
+// Types shared by the trace modules.
 
 /**
- * The spans of a trace by column. A span is its place in these lists, which are in order of start. Times are
- * nanoseconds; those of spans count from `origin`.
+ * The spans of a trace in columns. A span is an index into these arrays, which are sorted by start. Times are in nanoseconds; span times
+ * are relative to `origin`.
  */
 export interface Trace {
   traceId: string;
@@ -10,13 +10,13 @@ export interface Trace {
   origin: bigint;
   count: number;
   id: string[];
-  /** The parent's place, or `ROOT`, or `LOST` for a parent that is not stored. */
+  /** Index of the parent, or `NO_PARENT`, or `MISSING_PARENT` if the parent is not stored. */
   parent: Int32Array;
   start: Float64Array;
   duration: Float64Array;
   kind: Uint8Array;
   status: Uint8Array;
-  /** Codes, whose texts are in `names`, `services` and `attributes`. */
+  /** Indexes into the string tables `names`, `services` and `attributes`. */
   name: Uint32Array;
   service: Uint32Array;
   /** -1 where the span has none. */
@@ -24,68 +24,68 @@ export interface Trace {
   names: string[];
   services: string[];
   attributes: string[];
-  /** The traces that were laid into the timeline; `of` says which of them a span is from. The first is the page's own. */
+  /** The traces in the timeline, the main one first. `of` gives the index of each span's trace. */
   traces: { traceId: string; origin: bigint }[];
   of: Uint8Array;
-  /** How much later a span is shown than its sender said, whose clock is wrong. */
+  /** Clock skew correction: how much later a span is shown than reported. */
   moved: Float64Array;
-  /** Its duration without the time that its children cover. */
+  /** Self time: the duration that children do not cover. */
   self: Float64Array;
-  /** Whether its time, or that of one below it, is on the critical path; and how much of its own. */
+  /** Whether the span or a descendant is on the critical path, and the span's own time on it. */
   on: Uint8Array;
   critical: Float64Array;
-  /** Its place in `groups`, or -1. */
+  /** Index into `groups`, or -1. */
   group: Int32Array;
-  groups: Repeats[];
-  /** The span that a person means by "the trace". */
+  groups: RepeatedCalls[];
+  /** The main root span, which represents the trace. */
   root: number;
-  /** The failure that began it, or -1. */
+  /** The span in which the failure originated, or -1. */
   firstFailure: number;
-  /** When the request was done, if long waits in queues follow; else 0. */
+  /** End of the request if long queue waits follow it, otherwise 0. */
   requestEnd: number;
   clocks: { service: string; spans: number; by: number }[];
-  /** What the trace says without others to compare it with. */
-  alone: Judgement;
+  /** The analysis of the trace without a baseline. */
+  localAnalysis: TraceAnalysis;
 }
 
-/** A span as the server names it: its place changes while a trace arrives. */
-export interface Named {
+/** A stable reference to a span, whose index changes while the trace is arriving. */
+export interface SpanRef {
   id: string;
   kind: number;
 }
 
-/** What the server says of a trace. */
-export interface Judgement {
-  causes: (Omit<Cause, 'span' | 'group'> & { span: Named })[];
-  waits: (Omit<Wait, 'span'> & { span: Named })[];
+/** The server's analysis of a trace. */
+export interface TraceAnalysis {
+  causes: (Omit<Cause, 'span' | 'group'> & { span: SpanRef })[];
+  waits: (Omit<QueueWait, 'span'> & { span: SpanRef })[];
 }
 
-/** One span, with what speaks against it. */
+/** A suspect span and the reason. */
 export interface Cause {
   span: number;
   reason: 'slow' | 'repeated' | 'repeated as usual' | 'waited' | 'failed';
-  /** Nanoseconds or, of repeated calls, their number. */
+  /** The baseline: nanoseconds, or a count for repeated calls. */
   usual: number | null;
-  /** Whether it is also the failure that began it. */
+  /** True if the failure also originated in this span. */
   failed: boolean;
-  group?: Group | undefined;
+  group?: CallGroup | undefined;
 }
 
 /** How long a message waited in a queue. */
-export interface Wait {
-  /** The consumer or, with `sent`, the producer of one in another trace. */
+export interface QueueWait {
+  /** The consumer span or, with `sent`, the producer of a message consumed in another trace. */
   span: number;
   sent: boolean;
   waited: number;
   usual: number | null;
-  /** Of the consumer. */
+  /** Service and name of the consumer. */
   service: string;
   name: string;
   /** The other end, where a link leads to it. */
   other: { trace_id: string; span_id: string } | null;
 }
 
-/** The form in which the server sends a trace. */
+/** The wire format of a trace. */
 export interface Outline {
   trace_id: string;
   start: string;
@@ -99,21 +99,21 @@ export interface Outline {
     name: number[];
     service: number[];
     attribute?: number[];
-    /** By its children. */
+    /** Time covered by children. */
     covered?: number[];
-    /** Of its duration, what is not its own on the critical path; -1 for spans that are not on it. */
+    /** The part of the duration that is not the span's own critical path time; -1 for spans off the path. */
     passed?: number[];
     group?: number[];
     moved?: number[];
   };
-  groups?: Repeats[];
-  explained?: Judgement & { root: number; first_failure: number | null; request_end: number | null; clocks: Trace['clocks'] };
+  groups?: RepeatedCalls[];
+  explained?: TraceAnalysis & { root: number; first_failure: number | null; request_end: number | null; clocks: Trace['clocks'] };
   names: string[];
   services: string[];
   attributes?: string[];
 }
 
-/** Who is below whom. */
+/** The parent-child structure of the spans. */
 export interface Tree {
   /** Children of span `i` are `children[first[i]]` up to `children[first[i + 1]]`, in order of start. */
   first: Int32Array;
@@ -122,42 +122,42 @@ export interface Tree {
   /** All spans, each before its children. */
   order: Int32Array;
   depth: Int32Array;
-  /** Numbers of spans below each one, and of failed ones among them. */
+  /** Number of descendants of each span, and of failed ones. */
   below: Int32Array;
   failedBelow: Int32Array;
 }
 
-/** Five or more calls under one parent that are equal, or differ only in numbers: then `<N>` stands for these. */
-export interface Repeats {
+/** Five or more calls under one parent that are equal or differ only in numbers, which `<N>` then replaces. */
+export interface RepeatedCalls {
   service: string;
   name: string;
   total: number;
   shortest: number;
   longest: number;
   failed: number;
-  /** Whether each call waited for the one before. */
+  /** True if the calls ran sequentially. */
   in_turn: boolean;
 }
 
-/** The same with its place in the tree. */
-export interface Group extends Repeats {
+/** Repeated calls with their position in the tree. */
+export interface CallGroup extends RepeatedCalls {
   parent: number;
   members: number[];
-  /** Spans below the calls, and failed ones among them. */
+  /** Number of descendants of the calls, and of failed ones. */
   below: number;
   failedBelow: number;
   end: number;
 }
 
-/** A value as text, with the type that it had. */
+/** A value as a string, with its original type. */
 export interface Attribute {
   key: string;
   value: string;
   type: string;
 }
 
-/** A span with all that it has. */
-export interface Full {
+/** All data of a span. */
+export interface SpanDetails {
   id: string;
   message: string;
   /** Nanoseconds since 1970. */
@@ -170,16 +170,16 @@ export interface Full {
   events: { name: string; at: number; attributes: Attribute[] }[];
   links: { traceId: string; spanId: string; attributes: Attribute[] }[];
   state: string;
-  /** What was dropped by the sender's limits, such as `3 attributes`. */
+  /** Data dropped by the sender's limits, such as `3 attributes`. */
   dropped: string[];
 }
 
 /** Where a trace comes from: the server, or a file that was dropped on a page. */
-export interface Source {
+export interface TraceSource {
   fromFile: boolean;
-  /** What rows show of their spans, as LogsQL names it; '' for what tells most. */
+  /** LogsQL name of the attribute that rows show; '' for the default. */
   attribute: string;
-  /** Nothing where the trace is not known. */
+  /** `trace` is null if it was not found. */
   outline(signal: AbortSignal): Promise<{ trace: Trace | null; partial: boolean }>;
-  spans(ids: string[], signal: AbortSignal): Promise<Full[]>;
+  spans(ids: string[], signal: AbortSignal): Promise<SpanDetails[]>;
 }

@@ -1,20 +1,20 @@
-// Usage: who fills the disks, by service, attribute or tenant, and what that costs. A row leads to the next question about it.
+// The Usage page: storage usage and cost by service, attribute or tenant. Each row links to a drill-down.
 
-import { get, go, path, watch } from '../shared/address.js';
-import { place } from '../shared/colour.js';
-import { fill, icon, make } from '../shared/dom.js';
-import { counted } from '../shared/format.js';
+import { getParam, navigate, pagePath, onUrlChange } from '../shared/address.js';
+import { colorIndex } from '../shared/color.js';
+import { setChildren, icon, make } from '../shared/dom.js';
+import { pluralize } from '../shared/format.js';
 import { notice } from '../shared/notice.js';
-import { Part } from '../shared/part.js';
-import { walkRows } from '../shared/rows.js';
-import { onClock } from '../shared/settings.js';
-import { chart } from './chart.js';
-import { course, linkTo, question, sums } from './question.js';
+import { AsyncPanel } from '../shared/panel.js';
+import { bindRowKeys } from '../shared/rows.js';
+import { onTimeZoneChange } from '../shared/settings.js';
+import { usageChart } from './chart.js';
+import { fetchSeries, usageUrl, currentQuery, fetchTotals } from './query.js';
 import { diskTable, usageTable } from './tables.js';
-import { idOf, money, size } from './words.js';
+import { rowId, formatMoney, formatSize } from './format.js';
 
-/** @typedef {import('./types.js').Report} Report */
-/** @typedef {import('./question.js').Question} Question */
+/** @typedef {import('./types.js').UsageReport} UsageReport */
+/** @typedef {import('./query.js').UsageQuery} UsageQuery */
 
 const TABS = /** @type {const} */ ([
   ['service', 'Services'],
@@ -30,10 +30,10 @@ const PERIODS = /** @type {const} */ ([
   [30, '30 days'],
 ]);
 
-/** So many of the largest rows have a colour in the chart. */
-const COLOURED = 6;
+/** Number of the largest rows that get a color in the chart. */
+const COLORED_ROWS = 6;
 
-/** @param {HTMLElement} root @param {import('../shared/types.js').Page} page */
+/** @param {HTMLElement} root @param {import('../shared/types.js').PageContext} page */
 export function open(root, { signal }) {
   document.title = 'Usage';
   const [head, choices, conditions] = [
@@ -41,62 +41,62 @@ export function open(root, { signal }) {
     make('div', { class: 'line usage-by' }),
     make('div', { class: 'tab-line' }),
   ];
-  const part = new Part(make('div', {}), signal);
-  fill(root, head, choices, conditions, part.element);
-  walkRows(root, 'a.whole', signal);
-  const tenant = get('tenant');
+  const panel = new AsyncPanel(make('div', {}), signal);
+  setChildren(root, head, choices, conditions, panel.element);
+  bindRowKeys(root, 'a.whole', signal);
+  const tenant = getParam('tenant');
   const show = () => {
-    // The frame loads all anew for another tenant.
-    if (path() !== 'usage' || get('tenant') !== tenant) return;
-    const asked = question();
-    fill(head, make('h1', {}, 'Usage'), make('span', { class: 'push' }), periods(asked));
-    fill(choices, tabs(asked), attributeField(asked));
-    fill(
+    // The top bar reloads the page when the tenant changes.
+    if (pagePath() !== 'usage' || getParam('tenant') !== tenant) return;
+    const query = currentQuery();
+    setChildren(head, make('h1', {}, 'Usage'), make('span', { class: 'push' }), periods(query));
+    setChildren(choices, tabs(query), attributeField(query));
+    setChildren(
       conditions,
-      asked.where.map((condition) => chip(condition, asked)),
+      query.where.map((condition) => chip(condition, query)),
     );
-    const ask = async (/** @type {AbortSignal} */ stop) => {
-      const [report, overTime] = await Promise.all([sums(asked, stop), course(asked, stop)]);
+    const load = async (/** @type {AbortSignal} */ requestSignal) => {
+      const [report, overTime] = await Promise.all([fetchTotals(query, requestSignal), fetchSeries(query, requestSignal)]);
       return { report, overTime, partial: report.partial };
     };
-    void part.show(ask, ({ report, overTime }, body) => fill(body, answer(report, overTime, asked)));
+    void panel.show(load, ({ report, overTime }, body) => setChildren(body, reportView(report, overTime, query)));
   };
   show();
-  watch(show, signal);
-  onClock(show, signal);
+  onUrlChange(show, signal);
+  onTimeZoneChange(show, signal);
 }
 
-/** @param {Question} asked */
-function periods(asked) {
+/** @param {UsageQuery} query */
+function periods(query) {
   const links = PERIODS.map(([days, text]) =>
-    make('a', { href: linkTo({ days }), 'aria-current': days === asked.days ? 'true' : null }, text),
+    make('a', { href: usageUrl({ days }), 'aria-current': days === query.days ? 'true' : null }, text),
   );
   return make('nav', { class: 'tabs', 'aria-label': 'Days, in UTC' }, links);
 }
 
-/** @param {Question} asked */
-function tabs(asked) {
-  const links = TABS.map(([by, text]) => make('a', { href: linkTo({ by }), 'aria-current': by === asked.by ? 'true' : null }, text));
+/** @param {UsageQuery} query */
+function tabs(query) {
+  const links = TABS.map(([by, text]) => make('a', { href: usageUrl({ by }), 'aria-current': by === query.by ? 'true' : null }, text));
   return make('nav', { class: 'tabs', 'aria-label': 'Usage by' }, links);
 }
 
-/** @param {Question} asked */
-function attributeField(asked) {
-  const value = TABS.some(([by]) => by === asked.by) ? '' : asked.by;
+/** @param {UsageQuery} query */
+function attributeField(query) {
+  const value = TABS.some(([by]) => by === query.by) ? '' : query.by;
   const input = make('input', { 'aria-label': 'Group by attribute value', placeholder: 'By an attribute, such as team', value });
   const onsubmit = (/** @type {Event} */ event) => {
     event.preventDefault();
     const name = input.value.trim();
-    // An attribute may be called as a tab is.
-    go(linkTo({ by: name === 'tenant' || name === 'key' ? `.${name}` : name || 'service' }));
+    // An attribute may have the same name as a tab.
+    navigate(usageUrl({ by: name === 'tenant' || name === 'key' ? `.${name}` : name || 'service' }));
   };
   return make('form', { class: 'field', onsubmit }, input);
 }
 
-/** @param {string} condition `NAME=VALUE` @param {Question} asked */
+/** @param {string} condition `NAME=VALUE` @param {UsageQuery} query */
 function chip(condition, { where }) {
   const [name = '', ...rest] = condition.split('=');
-  const href = linkTo({ where: where.filter((other) => other !== condition) });
+  const href = usageUrl({ where: where.filter((other) => other !== condition) });
   return make(
     'span',
     { class: 'chip' },
@@ -110,42 +110,42 @@ function chip(condition, { where }) {
   );
 }
 
-/** @param {Report} report @param {import('./types.js').Course | null} overTime @param {Question} asked */
-function answer(report, overTime, asked) {
+/** @param {UsageReport} report @param {import('./types.js').UsageSeries | null} overTime @param {UsageQuery} query */
+function reportView(report, overTime, query) {
   const { total, disk, price } = report;
-  const coloured = report.rows.filter(({ bytes }) => bytes > 0).slice(0, COLOURED);
-  const colours = new Map(coloured.map((row, at) => [idOf(row), `s${asked.by === 'service' ? place(row.value) : at}`]));
-  const ofDisk = disk && [
+  const colored = report.rows.filter(({ bytes }) => bytes > 0).slice(0, COLORED_ROWS);
+  const colors = new Map(colored.map((row, index) => [rowId(row), `s${query.by === 'service' ? colorIndex(row.value) : index}`]));
+  const diskSection = disk && [
     make('h2', { class: 'usage-title' }, 'Total disk usage'),
     make('div', { class: 'scroll' }, diskTable(disk, price)),
   ];
   if (total.bytes === 0 && !total.spans) {
-    const why = 'The size of new spans appears here once they are written to a block, which takes a few minutes.';
-    return [notice('No matching data is stored', make('p', {}, why)), ...(ofDisk ?? [])];
+    const reason = 'The size of new spans appears here once they are written to a block, which takes a few minutes.';
+    return [notice('No matching data is stored', make('p', {}, reason)), ...(diskSection ?? [])];
   }
   return [
     summary(report),
-    overTime && make('div', { class: 'usage-chart' }, chart(overTime, colours)),
-    make('div', { class: 'scroll' }, usageTable(report, asked, colours)),
+    overTime && make('div', { class: 'usage-chart' }, usageChart(overTime, colors)),
+    make('div', { class: 'scroll' }, usageTable(report, query, colors)),
     make('p', { class: 'usage-foot second small' }, footnote(report)),
-    ...(ofDisk ?? []),
+    ...(diskSection ?? []),
   ];
 }
 
-/** @param {Report} report */
+/** @param {UsageReport} report */
 function summary({ total, price }) {
-  const inLog = total.spans_in_log ?? 0;
+  const spansInWal = total.spans_in_log ?? 0;
   return make(
     'p',
     { class: 'usage-sum' },
-    make('b', {}, size(total.bytes)),
-    total.spans !== null && make('span', {}, counted(total.spans, 'span')),
-    price && total.monthly_cost !== null && make('span', {}, `${money(total.monthly_cost)} ${price.currency} per month`),
-    inLog > 0 && make('span', { class: 'second' }, `${counted(inLog, 'span')} only in the WAL, not yet counted in bytes`),
+    make('b', {}, formatSize(total.bytes)),
+    total.spans !== null && make('span', {}, pluralize(total.spans, 'span')),
+    price && total.monthly_cost !== null && make('span', {}, `${formatMoney(total.monthly_cost)} ${price.currency} per month`),
+    spansInWal > 0 && make('span', { class: 'second' }, `${pluralize(spansInWal, 'span')} only in the WAL, not yet counted in bytes`),
   );
 }
 
-/** @param {Report} report */
+/** @param {UsageReport} report */
 function footnote({ by, total, price }) {
   const cpu = by !== 'tenant' && 'The CPU time of a query is attributed to the value in its filter, if there is one.';
   return [

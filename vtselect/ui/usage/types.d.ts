@@ -1,20 +1,20 @@
-// The answer of `/select/usage`.
+// The response of `/select/usage`.
 
-export interface Figures {
+export interface UsageFigures {
   bytes: number;
   monthly_cost: number | null;
-  /** Null where keys are asked for, as are the next two. */
+  /** Null when grouping by attribute key, as are the next two. */
   spans: number | null;
   spans_in_log: number | null;
   query_cpu_seconds: number | null;
   steps?: { bytes: number[] };
 }
 
-export interface Row extends Figures {
+export interface Row extends UsageFigures {
   value: string;
-  /** Of an attribute's key. */
+  /** Set for attribute keys. */
   level?: string;
-  /** Of a tenant. */
+  /** Set for tenants. */
   name?: string;
 }
 
@@ -24,21 +24,21 @@ export interface Disk {
   parts: { part: string; bytes: number; monthly_cost: number | null }[];
 }
 
-export interface Report {
+export interface UsageReport {
   by: string;
   /** When each step begins, in seconds. */
   times: number[];
   price: { gigabyte_month: number; currency: string } | null;
-  total: Figures;
+  total: UsageFigures;
   rows: Row[];
-  others: (Figures & { rows: number }) | null;
+  others: (UsageFigures & { rows: number }) | null;
   disk: Disk | null;
   partial: boolean;
 }
 
 /** Bytes over time. */
-export interface Course {
-  /** When the first step begins, and how long each is, in seconds. */
+export interface UsageSeries {
+  /** Start of the first step and the step length, in seconds. */
   start: number;
   step: number;
   total: number[];

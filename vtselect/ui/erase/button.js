@@ -1,0 +1,27 @@
+// The button that erases the data shown on a page. The rest of this folder is loaded on click.
+
+import { serverInfo } from '../shared/about.js';
+import { button } from '../shared/notice.js';
+import { showToast } from '../shared/toast.js';
+
+/** @typedef {import('./types.js').EraseTarget} EraseTarget */
+
+/**
+ * Visible only to users with the erase permission.
+ * @param {() => EraseTarget | Promise<EraseTarget>} getTarget
+ * @param {string} className CSS classes
+ */
+export function eraseButton(getTarget, className) {
+  const open = async () => {
+    try {
+      const [{ showDialog }, target] = await Promise.all([import('./dialog.js'), getTarget()]);
+      await showDialog(target);
+    } catch (error) {
+      showToast(error instanceof Error ? error.message : String(error));
+    }
+  };
+  const element = button('Erase…', () => void open(), className);
+  element.hidden = true;
+  void serverInfo().then(({ rights }) => (element.hidden = !rights.includes('erase')));
+  return element;
+}

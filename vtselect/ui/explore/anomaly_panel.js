@@ -1,0 +1,71 @@
+// Anomalies that the server detects: the anomaly cards, and the markers on the charts.
+
+import { setChildren, make } from '../shared/dom.js';
+import { markLines, fetchMarks } from '../shared/marks.js';
+import { AsyncPanel } from '../shared/panel.js';
+import { drawAnomalies, anomalyMarkers, fetchAnomalies } from './anomalies.js';
+
+/** @typedef {import('./query.js').ExploreQuery} ExploreQuery */
+/** @typedef {import('../shared/marks.js').Mark} Mark */
+
+export class AnomalyPanel {
+  /** Overlays for the upper and the lower chart. They survive redraws of the charts. */
+  marks = { upper: make('div', {}), lower: make('div', {}) };
+  #markerRequest = new AbortController();
+
+  /** @param {AbortSignal} signal */
+  constructor(signal) {
+    this.cards = new AsyncPanel(make('div', {}), signal);
+    signal.addEventListener('abort', () => this.#markerRequest.abort());
+  }
+
+  /** @param {ExploreQuery} query @param {Promise<unknown>} after Resolves once the summary, which has priority, is loaded */
+  show(query, after) {
+    this.#markerRequest.abort();
+    this.#markerRequest = new AbortController();
+    const { signal } = this.#markerRequest;
+    /** @type {{ found: Mark[], fetched: Mark[] }} */
+    const marks = { found: [], fetched: [] };
+    const updateMarkers = (/** @type {Partial<typeof marks>} */ more) =>
+      signal.aborted || this.#drawMarkers(query, Object.assign(marks, more));
+    updateMarkers({});
+    const hasCards = query.typed === '*';
+    if (hasCards) after = this.#analyze(query, after, (found) => updateMarkers({ found }));
+    else this.cards.clear();
+    // The anomaly results already include the change points.
+    const markerTypes = hasCards ? 'versions' : 'all';
+    void after.then(() => fetchMarks(query.typed, query.range, signal, markerTypes)).then((found) => updateMarkers({ fetched: found }));
+  }
+
+  /**
+   * Runs a quick analysis, then a full one.
+   * @param {ExploreQuery} query
+   * @param {Promise<unknown>} after
+   * @param {(marks: Mark[]) => void} updateMarkers
+   * @returns {Promise<unknown>} Resolves when the quick analysis is done
+   */
+  #analyze({ range }, after, updateMarkers) {
+    /** @param {import('./anomalies.js').AnomalyResult | null} found */
+    const draw = (found) => {
+      drawAnomalies(this.cards.body, range, found);
+      updateMarkers(found ? anomalyMarkers(found) : []);
+    };
+    // Reserve the space from the start to avoid a layout shift.
+    if (!this.cards.body.hasChildNodes()) draw(null);
+    /** @param {'first' | 'full'} depth @param {typeof draw} onResult */
+    const analyze = (depth, onResult) =>
+      this.cards.show((requestSignal) => after.then(() => fetchAnomalies(range, depth, requestSignal)), onResult);
+    return analyze('first', (found) => {
+      draw(found);
+      void analyze('full', draw);
+    });
+  }
+
+  /** @param {ExploreQuery} query @param {Record<string, Mark[]>} lists */
+  #drawMarkers({ range }, lists) {
+    const marks = Object.values(lists).flat();
+    marks.sort((a, b) => Number(a.at - b.at));
+    setChildren(this.marks.upper, markLines(marks, range));
+    setChildren(this.marks.lower, markLines(marks, range, { labels: false }));
+  }
+}

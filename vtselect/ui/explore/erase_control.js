@@ -1,0 +1,22 @@
+// The button that erases the spans listed in Explore.
+
+import { eraseButton } from '../erase/button.js';
+import { onUrlChange } from '../shared/address.js';
+import { make } from '../shared/dom.js';
+import { allOf } from '../shared/logsql.js';
+import { SPAN_TYPES, currentQuery, selectionFilter } from './query.js';
+
+/** @param {AbortSignal} signal */
+export function eraseControl(signal) {
+  const getTarget = async () => {
+    const query = currentQuery();
+    const kind = SPAN_TYPES[query.of];
+    return { filter: allOf(query.typed, await selectionFilter(query), query.only), among: kind.filter ? kind : null, range: query.range };
+  };
+  const element = make('span', { class: 'row', style: { height: '28px' } }, eraseButton(getTarget, 'quiet second'));
+  // Hidden without a filter, since nobody intends to erase everything, and with pipes, which may hide rows that would be erased.
+  const show = () => (element.hidden = currentQuery().typed === '*' || Boolean(currentQuery().pipes));
+  show();
+  onUrlChange(show, signal);
+  return element;
+}

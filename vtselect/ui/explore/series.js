@@ -1,0 +1,142 @@
+// The time series behind the charts: counts and durations. Pure except for the server requests.
+
+import { queryRows } from '../shared/api.js';
+import { timeStep } from '../shared/chart.js';
+import { serializeDuration } from '../shared/format.js';
+import { parseTime, rangeParams, toMs } from '../shared/time.js';
+
+/** @typedef {import('./query.js').ExploreQuery} ExploreQuery */
+/**
+ * @typedef {{ at: number, all: number, failed: number, durations: Map<number, number> }} SeriesStep
+ *   `at`: milliseconds; `durations`: span counts, keyed by the first bucket of a heatmap row
+ */
+/** @typedef {{ low: number, high: number, size: number }} DurationAxis Heatmap rows as bucket indexes: start, end, and buckets per row */
+/** @typedef {DurationAxis & { step: number, steps: SeriesStep[], partial: boolean }} TimeSeries `step`: milliseconds */
+
+const TARGET_STEPS = 60;
+/** Number of buckets per power of ten. */
+export const PER_DECADE = 18;
+
+/** @param {number} bucket @returns {number} Lower bound in nanoseconds */
+export const bucketStart = (bucket) => 10 ** (bucket / PER_DECADE);
+/** @param {number} nanos */
+const bucketOf = (nanos) => (nanos >= 1 ? Math.floor(Math.log10(nanos) * PER_DECADE) : 0);
+
+/** Milliseconds. @param {ExploreQuery} query */
+const stepOf = (query) => Math.max(1, timeStep(toMs(query.range.to) - toMs(query.range.from), TARGET_STEPS));
+
+/** @param {ExploreQuery} query @param {string} extraStats Additional stats for each step */
+const statsQuery = (query, extraStats) =>
+  `${query.filter} | stats by (_time:${serializeDuration(stepOf(query) * 1e6)}) count() total, count() if (status_code:=2) failed${extraStats}`;
+
+/** The data of both charts as one readable query, for "Copy query". @param {ExploreQuery} query */
+export const seriesQuery = (query) => statsQuery(query, ', histogram(duration) durations');
+
+/** Fetches the counts and the range of durations. @param {ExploreQuery} query @param {AbortSignal} signal @returns {Promise<TimeSeries>} */
+export async function fetchCounts(query, signal) {
+  // Zero durations would stretch the axis, so they are excluded from the minimum. They fall into the lowest row.
+  const found = await queryRows(statsQuery(query, ', min(duration) if (duration:>0) least, max(duration) most'), rangeParams(query.range), {
+    signal,
+  });
+  const [min, max] = [found.rows.map((row) => Number(row.least) || Infinity), found.rows.map((row) => Number(row.most))];
+  const none = () => new Map();
+  return {
+    ...parseSeries(query, found, none),
+    ...durationAxis(
+      min.reduce((a, b) => Math.min(a, b), Infinity),
+      max.reduce((a, b) => Math.max(a, b), 0),
+    ),
+  };
+}
+
+/**
+ * Adds the durations to a series. Counting the spans below each row bound is several times faster on the server than a histogram.
+ * @param {ExploreQuery} query
+ * @param {AbortSignal} signal
+ * @param {TimeSeries} counts
+ * @returns {Promise<TimeSeries>}
+ */
+export async function fetchDurations(query, signal, counts) {
+  const { low, high, size } = counts;
+  if (counts.steps.every((step) => step.all === 0)) return counts;
+  const shorter = rowBounds(counts).map((bucket, index) => `, count() if (duration:<${Math.ceil(bucketStart(bucket))}) d${index}`);
+  const found = await queryRows(statsQuery(query, shorter.join('')), rangeParams(query.range), { signal });
+  return { ...parseSeries(query, found, (row) => countsPerRow(row, counts)), low, high, size };
+}
+
+/** Lower bounds of all rows but the first. @param {DurationAxis} axis */
+const rowBounds = ({ low, high, size }) =>
+  Array.from({ length: Math.ceil((high - low) / size) - 1 }, (_, index) => low + (index + 1) * size);
+
+/** Span counts per row, from the cumulative counts `d0`, `d1`, and so on. @param {Record<string, string>} row @param {DurationAxis} axis */
+export function countsPerRow(row, axis) {
+  const found = new Map();
+  let previous = 0;
+  [...rowBounds(axis), axis.high].forEach((border, index) => {
+    const shorter = Number(row[`d${index}`] ?? row.total);
+    if (shorter > previous) found.set(border - axis.size, shorter - previous);
+    previous = shorter;
+  });
+  return found;
+}
+
+/** @param {ExploreQuery} query @param {{ rows: Record<string, string>[], partial: boolean }} found @param {(row: Record<string, string>) => Map<number, number>} readDurations */
+function parseSeries(query, { rows: found, partial }, readDurations) {
+  const step = stepOf(query);
+  const steps = found.map((row) => ({
+    at: toMs(parseTime(row._time ?? '') ?? 0n),
+    all: Number(row.total),
+    failed: Number(row.failed),
+    durations: readDurations(row),
+  }));
+  return { step, partial, steps: fillGaps(steps, step, query.range) };
+}
+
+/**
+ * Adds empty steps, because the server returns no row for a step without spans.
+ * @param {SeriesStep[]} found
+ * @param {number} step
+ * @param {{ from: bigint, to: bigint }} range
+ */
+function fillGaps(found, step, range) {
+  const byTime = new Map(found.map((step) => [step.at, step]));
+  /** @type {SeriesStep[]} */
+  const steps = [];
+  const first = found[0]?.at ?? 0;
+  const [from, to] = [toMs(range.from), toMs(range.to)];
+  // Align the steps with those of the server.
+  for (let time = first + Math.floor((from - first) / step) * step; time < to; time += step) {
+    steps.push(byTime.get(time) ?? { at: time, all: 0, failed: 0, durations: new Map() });
+  }
+  return steps;
+}
+
+/**
+ * Chooses the heatmap rows: at most about 30, each a number of buckets that divides a power of ten.
+ * @param {number} min The shortest duration, in nanoseconds
+ * @param {number} max The longest
+ * @returns {DurationAxis}
+ */
+export function durationAxis(min, max) {
+  const isEmpty = min > max;
+  const [from, to] = isEmpty ? [6 * PER_DECADE, 9 * PER_DECADE] : [bucketOf(min), bucketOf(max) + 1];
+  const size = [1, 2, 3, 6, 9].find((candidate) => (to - from) / candidate <= 30) ?? 18;
+  const low = Math.floor(from / size) * size;
+  return { low, high: Math.max(Math.ceil(to / size) * size, low + 12 * size), size };
+}
+
+/**
+ * Approximate duration quantile of the spans of a step.
+ * @param {SeriesStep} step
+ * @param {number} fraction
+ * @param {DurationAxis} axis
+ * @returns {number} Nanoseconds
+ */
+export function quantile(step, fraction, { size }) {
+  let remaining = step.all * fraction;
+  for (const [row, hits] of [...step.durations].sort((a, b) => a[0] - b[0])) {
+    remaining -= hits;
+    if (remaining <= 0) return bucketStart(row + size);
+  }
+  return 0;
+}

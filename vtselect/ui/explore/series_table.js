@@ -1,0 +1,44 @@
+// The chart data as a table.
+
+import { make } from '../shared/dom.js';
+import { count, duration } from '../shared/format.js';
+import { button } from '../shared/notice.js';
+import { table } from '../shared/table.js';
+import { fromMs, formatDateTime } from '../shared/time.js';
+import { quantile } from './series.js';
+import { SPAN_TYPES } from './query.js';
+
+/** @param {import('./query.js').ExploreQuery} query @param {import('./series.js').TimeSeries} series */
+export function showTable(query, series) {
+  const titles = ['Time', SPAN_TYPES[query.of].name, 'Failed', 'p50', 'p95'];
+  const numberCell = (/** @type {string} */ text) => make('td', { class: 'n' }, text);
+  const rows = series.steps.map((step) =>
+    make(
+      'tr',
+      {},
+      make('td', {}, formatDateTime(fromMs(step.at))),
+      numberCell(count(step.all)),
+      numberCell(count(step.failed)),
+      numberCell(step.all ? duration(quantile(step, 0.5, series)) : ''),
+      numberCell(step.all ? duration(quantile(step, 0.95, series)) : ''),
+    ),
+  );
+  const dialog = make(
+    'dialog',
+    { class: 'keys', 'aria-label': 'Chart data', onclose: () => dialog.remove() },
+    make(
+      'div',
+      { class: 'row' },
+      make('h1', {}, 'Over time'),
+      make('span', { class: 'push' }),
+      button('Close', () => dialog.close()),
+    ),
+    table(
+      null,
+      titles.map((title, index) => (index ? [title, 'n'] : title)),
+      rows,
+    ),
+  );
+  document.body.append(dialog);
+  dialog.showModal();
+}
