@@ -1,15 +1,15 @@
-// Explore, Services, Map, Live and Status as different people see them: in both themes, on a phone, by a screen reader.
+// Accessibility of Explore, Services, Map, Live and Status: in both themes, on a phone, and for screen readers.
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { nameless, open } from './support/browser.js';
+import { unnamedControls, openBrowser } from './support/browser.js';
 
-/** @type {Awaited<ReturnType<typeof open>>} */
+/** @type {Awaited<ReturnType<typeof openBrowser>>} */
 let browser;
-before(async () => void (browser = await open()));
+before(async () => void (browser = await openBrowser()));
 after(() => browser.close());
 
-/** Each with what is there once it is drawn. */
+/** Each page with an element that appears once it is rendered. */
 const PAGES = /** @type {const} */ ([
   ['', '.traces tbody tr'],
   ['?q=name:="GET /cart" or name:=PlaceOrder or name:="SELECT stock"', '.traces tbody tr'],
@@ -37,16 +37,16 @@ test('every page is accessible in both themes, and fits a small window and a pho
   }
 });
 
-test('controls of menus and dialogs have names, also on a phone', async () => {
+test('controls in menus and dialogs have accessible names, also on a phone', async () => {
   const page = await browser.page('services', { width: 390 });
   await page.locator('.measured').waitFor();
   for (const button of await page.locator('[aria-haspopup], .goto').all()) {
     await button.click();
     await page.locator(':popover-open, dialog[open]').waitFor();
-    assert.deepEqual(await nameless(page), []);
+    assert.deepEqual(await unnamedControls(page), []);
     await page.keyboard.press('Escape');
     await page.locator('[popover], dialog').waitFor({ state: 'detached' });
   }
   await page.evaluate(() => document.body.append(document.createElement('button')));
-  assert.deepEqual(await nameless(page), ['<button></button>']);
+  assert.deepEqual(await unnamedControls(page), ['<button></button>']);
 });

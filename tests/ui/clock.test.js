@@ -1,15 +1,15 @@
-// One switch between local times and UTC for all pages.
+// One setting switches all pages between local time and UTC.
 
 import { after, before, test } from 'node:test';
-import { open } from './support/browser.js';
+import { openBrowser } from './support/browser.js';
 import { PLANTED } from './support/corpus.js';
 
-/** @type {Awaited<ReturnType<typeof open>>} */
+/** @type {Awaited<ReturnType<typeof openBrowser>>} */
 let browser;
-before(async () => void (browser = await open()));
+before(async () => void (browser = await openBrowser()));
 after(() => browser.close());
 
-test('times that are shown follow the clock that somebody chooses', async () => {
+test('displayed times follow the time zone setting', async () => {
   for (const [path, shown] of /** @type {const} */ ([
     [`trace/${PLANTED.slow}`, '.trace-facts'],
     [`compare?a=${PLANTED.slow}&b=${PLANTED.failing}`, '.compared'],

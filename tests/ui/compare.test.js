@@ -1,18 +1,18 @@
-// Two traces compared, and one with what is usual.
+// Comparing two traces, and a trace with its baseline.
 
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { after, before, test } from 'node:test';
-import { open, server } from './support/browser.js';
+import { openBrowser, server } from './support/browser.js';
 import { PLANTED } from './support/corpus.js';
 import { send } from './support/otlp.js';
 
-/** @type {Awaited<ReturnType<typeof open>>} */
+/** @type {Awaited<ReturnType<typeof openBrowser>>} */
 let browser;
-before(async () => void (browser = await open()));
+before(async () => void (browser = await openBrowser()));
 after(() => browser.close());
 
-test('the step that made a trace slow comes first, and leads to its span', async () => {
+test('the step that made a trace slow comes first and links to its span', async () => {
   const page = await browser.page(`trace/${PLANTED.slow}`);
   await page.getByRole('link', { name: 'Compare with baseline' }).click();
   const first = page.getByRole('row').nth(1);
@@ -22,16 +22,16 @@ test('the step that made a trace slow comes first, and leads to its span', async
   await page.getByRole('complementary', { name: 'Details' }).getByRole('heading', { name: 'SELECT stock' }).waitFor();
 });
 
-test('another trace is named by its id, and attributes that differ are listed', async () => {
-  const [one, other] = [randomBytes(16).toString('hex'), randomBytes(16).toString('hex')];
+test('another trace is selected by ID, and differing attributes are listed', async () => {
+  const [firstId, secondId] = [randomBytes(16).toString('hex'), randomBytes(16).toString('hex')];
   const span = { id: '00000000000000a1', service: 'shop', name: 'quote', kind: 2, start: Date.now() - 600_000 };
   await send(server, [
-    { ...span, trace: one, duration: 90, version: '5.3.0', attributes: { engine: 'new', same: 1 } },
-    { ...span, trace: other, duration: 10, version: '5.2.4', attributes: { same: 1 } },
+    { ...span, trace: firstId, duration: 90, version: '5.3.0', attributes: { engine: 'new', same: 1 } },
+    { ...span, trace: secondId, duration: 10, version: '5.2.4', attributes: { same: 1 } },
   ]);
-  const page = await browser.page(`trace/${one}`);
+  const page = await browser.page(`trace/${firstId}`);
   await page.getByRole('button', { name: 'Compare with another trace' }).click();
-  await page.getByRole('textbox', { name: 'ID of another trace' }).fill(other);
+  await page.getByRole('textbox', { name: 'ID of another trace' }).fill(secondId);
   await page.keyboard.press('Enter');
   await page.getByRole('link', { name: 'shop service.version 5.3.0, other trace: 5.2.4' }).waitFor();
   await page.getByRole('button', { name: 'Attributes' }).click();
@@ -39,20 +39,20 @@ test('another trace is named by its id, and attributes that differ are listed', 
   assert.equal(await page.getByRole('row', { name: /same/ }).count(), 0);
 });
 
-test('Back leads to the order before', async () => {
+test('Back restores the previous view', async () => {
   const page = await browser.page(`compare?a=${PLANTED.slow}&b=${PLANTED.failing}`);
-  const now = (/** @type {string} */ name) => page.locator('[aria-current]', { hasText: name }).waitFor();
+  const expectTab = (/** @type {string} */ name) => page.locator('[aria-current]', { hasText: name }).waitFor();
   const folds = page.getByRole('button', { name: /^Steps below/ });
-  await now('Largest difference');
+  await expectTab('Largest difference');
   await page.getByRole('button', { name: 'Tree' }).click();
-  await now('Tree');
+  await expectTab('Tree');
   await folds.first().waitFor();
   await page.goBack();
-  await now('Largest difference');
+  await expectTab('Largest difference');
   assert.equal(await folds.count(), 0);
 });
 
-test('what is only in one trace is said in words', async () => {
+test('steps that only one trace has are labeled', async () => {
   const page = await browser.page(`compare?a=${PLANTED.slow}&b=${PLANTED.failing}&view=tree`);
   await page.getByRole('row', { name: /orders publish \+ only in this trace/ }).waitFor();
   await page.getByRole('button', { name: 'Swap' }).click();
@@ -67,7 +67,7 @@ test('it is accessible in both themes, and fits a small window and a phone', asy
   }
 });
 
-test('a page without traces asks for them, and one that is not stored is named', async () => {
+test('the page asks for missing trace IDs and names a trace that is not found', async () => {
   const page = await browser.page('compare');
   await page.getByRole('textbox', { name: 'ID of this trace' }).fill('00000000000000000000000000000bad');
   await page.getByRole('button', { name: 'Compare' }).click();

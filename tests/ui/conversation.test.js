@@ -1,59 +1,59 @@
-// Traces of agents as conversations, on a server of their own.
+// Agent traces shown as conversations. Uses its own server.
 
 import assert from 'node:assert/strict';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { open } from './support/browser.js';
+import { openBrowser } from './support/browser.js';
 import { send } from './support/otlp.js';
-import { start } from './support/server.js';
+import { startServer } from './support/server.js';
 
 /** @typedef {import('./support/otlp.js').Span} Span */
 
 const [FIRST, SECOND, PLAIN] = ['1'.repeat(32), '2'.repeat(32), '3'.repeat(32)];
-const BEGAN = Date.now() - 600_000;
+const START_TIME = Date.now() - 600_000;
 const LONG = `${'A long letter. '.repeat(2000)}Yours, Ann`;
 const ANSWER = 'It is **sunny**.\n\n- Take a "hat"\n- <img src="x">\n\n| Day | Sky |\n|-|-|\n| Monday | clear |';
 
 /** @param {string} role @param {string} content */
 const text = (role, content) => ({ role, parts: [{ type: 'text', content }] });
 /** @param {string} id */
-const asks = (id) => ({ role: 'assistant', parts: [{ type: 'tool_call', id, name: 'forecast', arguments: { town: 'Ulm' } }] });
+const toolCallMessage = (id) => ({ role: 'assistant', parts: [{ type: 'tool_call', id, name: 'forecast', arguments: { town: 'Ulm' } }] });
 /** @param {string} id @param {string} response */
-const gives = (id, response) => ({ role: 'tool', parts: [{ type: 'tool_call_response', id, response }] });
+const toolResultMessage = (id, response) => ({ role: 'tool', parts: [{ type: 'tool_call_response', id, response }] });
 
-/** One question with a tool call that goes to another service. @param {string} trace @param {object[]} input @param {string} [failure] */
+/** One turn with a tool call to another service. @param {string} trace @param {object[]} input @param {string} [failure] */
 function turn(trace, input, failure) {
-  const begins = BEGAN + Number(trace[0]) * 10_000;
-  /** @param {number} id @param {number} parent @param {string} name @param {Partial<Span>} more @returns {Span} */
-  const span = (id, parent, name, more) => ({
+  const turnStart = START_TIME + Number(trace[0]) * 10_000;
+  /** @param {number} id @param {number} parent @param {string} name @param {Partial<Span>} overrides @returns {Span} */
+  const span = (id, parent, name, overrides) => ({
     ...{ trace, id: String(id).repeat(16), parent: parent ? String(parent).repeat(16) : '', name, service: 'guide', kind: 1 },
-    ...{ start: begins + id * 100, duration: id === 1 ? 900 : 80, ...more },
+    ...{ start: turnStart + id * 100, duration: id === 1 ? 900 : 80, ...overrides },
   });
-  /** @param {number} id @param {object[]} given @param {object} answer */
-  const chat = (id, given, answer) => {
+  /** @param {number} id @param {object[]} inputMessages @param {object} reply */
+  const chat = (id, inputMessages, reply) => {
     const model = { 'gen_ai.operation.name': 'chat', 'gen_ai.request.model': failure ? 'unpriced' : 'big', 'server.address': 'api.test' };
     const tokens = { 'gen_ai.usage.input_tokens': 1000, 'gen_ai.usage.output_tokens': 50 };
-    const messages = { 'gen_ai.input.messages': JSON.stringify(given), 'gen_ai.output.messages': JSON.stringify([answer]) };
+    const messages = { 'gen_ai.input.messages': JSON.stringify(inputMessages), 'gen_ai.output.messages': JSON.stringify([reply]) };
     return span(id, 1, 'chat', { kind: 3, attributes: { ...model, ...tokens, ...messages } });
   };
   const failed = failure ? { failure } : {};
-  const history = [...input, asks(trace), gives(trace, failure ?? JSON.stringify({ sky: 'clear\nand "blue"' }))];
-  const answer = text('assistant', failure ? 'I cannot tell.' : ANSWER);
+  const history = [...input, toolCallMessage(trace), toolResultMessage(trace, failure ?? JSON.stringify({ sky: 'clear\nand "blue"' }))];
+  const reply = text('assistant', failure ? 'I cannot tell.' : ANSWER);
   const agent = { 'gen_ai.operation.name': 'invoke_agent', 'gen_ai.agent.name': 'guide', 'gen_ai.conversation.id': 'walk/1' };
   const spans = [
     span(1, 0, 'invoke_agent guide', { attributes: agent }),
-    chat(2, input, asks(trace)),
+    chat(2, input, toolCallMessage(trace)),
     span(3, 1, 'run tool', { attributes: { 'gen_ai.operation.name': 'execute_tool', 'gen_ai.tool.name': 'forecast' }, ...failed }),
     span(4, 3, 'GET /sky', { service: 'weather', kind: failure ? 2 : 1, ...failed }),
     span(5, 4, 'SELECT sky', { service: 'weather', kind: 3, ...failed }),
-    chat(6, history, answer),
+    chat(6, history, reply),
   ];
-  return { spans, history: [...history, answer] };
+  return { spans, history: [...history, reply] };
 }
 
-/** @type {Awaited<ReturnType<typeof open>>} */
+/** @type {Awaited<ReturnType<typeof openBrowser>>} */
 let browser;
 /** @type {import('./support/server.js').Server} */
 let server;
@@ -61,10 +61,10 @@ let folder = '';
 before(async () => {
   folder = await mkdtemp(join(tmpdir(), 'ui-prices-'));
   await writeFile(join(folder, 'prices.toml'), 'currency = "USD"\n[[model]]\nmatch = "big"\ninput = 2.0\noutput = 10.0\n');
-  [browser, server] = await Promise.all([open(), start([`--prices.config=${join(folder, 'prices.toml')}`])]);
+  [browser, server] = await Promise.all([openBrowser(), startServer([`--prices.config=${join(folder, 'prices.toml')}`])]);
   const first = turn(FIRST, [text('system', 'Be brief.'), text('user', 'How is the sky?')]);
   const second = turn(SECOND, [...first.history, text('user', LONG)], 'no connection');
-  const plain = { trace: PLAIN, id: '1'.repeat(16), service: 'cron', name: 'sweep', kind: 1, start: BEGAN - 7_200_000, duration: 5 };
+  const plain = { trace: PLAIN, id: '1'.repeat(16), service: 'cron', name: 'sweep', kind: 1, start: START_TIME - 7_200_000, duration: 5 };
   await send(server.url, [...first.spans, ...second.spans, plain]);
 });
 after(async () => {
@@ -75,7 +75,7 @@ after(async () => {
 /** @param {string} path */
 const visit = (path) => browser.page(`${server.url}/ui/${path}`);
 
-test('a trace has sums in its head and rows, and reads as a conversation', async () => {
+test('a trace shows LLM totals in its header and rows, and has a conversation view', async () => {
   const page = await visit(`trace/${FIRST}`);
   await page.getByText('2 model calls · 2,000 tokens in · 100 out · $0.005 · 1 tool call').waitFor();
   await page.getByText('1,000 in · 50 out · $0.0025 big').first().waitFor();
@@ -83,8 +83,8 @@ test('a trace has sums in its head and rows, and reads as a conversation', async
   await page.getByRole('link', { name: 'Conversation', exact: true }).click();
   await page.locator('.prose b', { hasText: 'sunny' }).waitFor();
   const shown = await page.locator('.prose').allTextContents();
-  const answer = 'It is sunny.Take a "hat"<img src="x">DaySkyMondayclear';
-  assert.deepEqual(shown, ['Be brief.', 'How is the sky?', '{\n  "sky": "clear\n    and "blue""\n}', answer]);
+  const reply = 'It is sunny.Take a "hat"<img src="x">DaySkyMondayclear';
+  assert.deepEqual(shown, ['Be brief.', 'How is the sky?', '{\n  "sky": "clear\n    and "blue""\n}', reply]);
   assert.equal(await page.getByText('Be brief.').isVisible(), false);
   await page.getByRole('textbox', { name: 'Find in this trace' }).fill('monday');
   await page.getByText('1 found').waitFor();
@@ -93,7 +93,7 @@ test('a trace has sums in its head and rows, and reads as a conversation', async
   await browser.look(page, 'trace-conversation');
 });
 
-test('a conversation has each message once, and a failed tool leads to the span that failed', async () => {
+test('a conversation shows each message once, and a failed tool links to the failed span', async () => {
   const page = await visit(`trace/${SECOND}?view=conversation`);
   await page.getByText('4 earlier messages', { exact: true }).waitFor();
   await page.getByText('no price configured').waitFor();
@@ -112,20 +112,22 @@ test('a conversation has each message once, and a failed tool leads to the span 
   await page.getByText('Conversation not found').waitFor();
 });
 
-test('Explore lists runs without a request, unless somebody wants requests only', async () => {
+test('Explore lists runs without a request, unless the user selects requests only', async () => {
   const page = await visit('');
   await page.getByText('2 traces').first().waitFor();
   await page.getByRole('button', { name: 'Requests and runs' }).click();
   await page.locator(':popover-open').getByText('Requests', { exact: true }).click();
   await page.getByText('1 trace', { exact: true }).first().waitFor();
-  // Where there is no request at all, also those without a model.
-  await page.goto(`${server.url}/ui/?from=${new Date(BEGAN - 8_000_000).toISOString()}&to=${new Date(BEGAN - 7_000_000).toISOString()}`);
+  // If there are no requests at all, runs without LLM spans are listed too.
+  await page.goto(
+    `${server.url}/ui/?from=${new Date(START_TIME - 8_000_000).toISOString()}&to=${new Date(START_TIME - 7_000_000).toISOString()}`,
+  );
   await page.getByRole('link', { name: 'cron sweep' }).click();
   await page.getByRole('link', { name: 'Flame graph' }).waitFor();
   assert.equal(await page.getByRole('link', { name: 'Conversation' }).count(), 0);
 });
 
-test('"Count matches" finds the attribute of a span that is no request', async () => {
+test('"Count matches" finds the attribute of a span that is not a request', async () => {
   const page = await visit(`trace/${SECOND}`);
   await page.getByRole('button', { name: 'gen_ai.conversation.id walk/1' }).click();
   await page.getByRole('button', { name: 'Count matches' }).click();

@@ -1,13 +1,13 @@
-// Erasing in the page: a trace and a filter, behind a question with the numbers, and only with the right.
+// Erasure in the web UI: by trace and by filter, after confirming the count, and only with the permission.
 
 import assert from 'node:assert/strict';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { accessible, open, still } from './support/browser.js';
+import { assertAccessible, openBrowser, waitUntilStable } from './support/browser.js';
 import { send } from './support/otlp.js';
-import { start } from './support/server.js';
+import { startServer } from './support/server.js';
 
 /** @typedef {import('./support/server.js').Server} Server */
 
@@ -20,7 +20,7 @@ rights = ${JSON.stringify(rights)}
 tenants = ["0:0"]
 `;
 
-/** @type {Awaited<ReturnType<typeof open>>} */
+/** @type {Awaited<ReturnType<typeof openBrowser>>} */
 let browser;
 /** Without users @type {Server} */
 let server;
@@ -29,7 +29,7 @@ let token = '';
 
 before(async () => {
   folder = await mkdtemp(join(tmpdir(), 'ui-erase-'));
-  [browser, server] = await Promise.all([open(), start([], join(folder, 'data'))]);
+  [browser, server] = await Promise.all([openBrowser(), startServer([], join(folder, 'data'))]);
   token = await readFile(join(folder, 'data', 'operator.token'), 'utf8');
 });
 after(async () => {
@@ -39,7 +39,12 @@ after(async () => {
 
 const id = (/** @type {number} */ number) => number.toString(16).padStart(32, '0');
 
-/** A request and a query below it, both of a customer. @param {number} number @param {string} customer @param {number} [hours] Ago */
+/**
+ * A request and its child query, both with a customer attribute.
+ * @param {number} number
+ * @param {string} customer
+ * @param {number} [hours] Age of the trace
+ */
 function trace(number, customer, hours = 0.1) {
   const span = { trace: id(number), service: 'shop', start: Date.now() - hours * 3_600_000, duration: 5, attributes: { customer } };
   return [
@@ -49,7 +54,7 @@ function trace(number, customer, hours = 0.1) {
 }
 
 /** @param {string} filter */
-async function spans(filter) {
+async function countSpans(filter) {
   const body = new URLSearchParams({ query: `${filter} | stats count() spans` });
   return Number((await (await fetch(`${server.url}/select/logsql/query`, { method: 'POST', body })).json()).spans);
 }
@@ -64,20 +69,20 @@ async function dialogAt(path) {
   return { page, dialog, press };
 }
 
-test('a trace is erased with the token, once its number is typed', async () => {
+test('a trace is erased with the admin token after the count is typed', async () => {
   await send(server.url, [...trace(1, 'ann'), ...trace(2, 'ann')]);
   const { page, dialog, press } = await dialogAt(`trace/${id(1)}`);
   await dialog.getByLabel('token').fill('wrong');
   await press('Count');
   await dialog.getByRole('alert').getByText('token').waitFor();
   await dialog.getByLabel('token').fill(token);
-  await accessible(page);
+  await assertAccessible(page);
   await press('Count');
   await dialog.getByText('Erase 1 trace with 2 spans').waitFor();
   await dialog.getByLabel('type the number').fill('2');
   await page.keyboard.press('Enter');
   assert.ok(await dialog.getByRole('button', { name: 'Erase', exact: true }).isDisabled());
-  assert.equal(await spans('"span_attr:customer":=ann'), 4);
+  assert.equal(await countSpans('"span_attr:customer":=ann'), 4);
 
   const saved = page.waitForEvent('download');
   await press('Export the spans first');
@@ -85,17 +90,17 @@ test('a trace is erased with the token, once its number is typed', async () => {
   assert.match(await readFile(join(folder, 'saved'), 'utf8'), /GET \/cart/);
   await dialog.getByLabel('type the number').fill('1');
   await browser.picture(page, 'erase-question');
-  await accessible(page);
+  await assertAccessible(page);
   await press('Erase');
   await dialog.getByText('Erased 1 trace with 2 spans').waitFor();
   await browser.picture(page, 'erase-done');
-  assert.deepEqual([await spans(`trace_id:=${id(1)}`), await spans('"span_attr:customer":=ann')], [0, 2]);
+  assert.deepEqual([await countSpans(`trace_id:=${id(1)}`), await countSpans('"span_attr:customer":=ann')], [0, 2]);
   await Promise.all([page.waitForEvent('load'), press('Close')]);
-  await still(page);
+  await waitUntilStable(page);
   assert.equal(await page.getByText('GET /cart').count(), 0);
 });
 
-test('a filter erases what is listed unless it is widened, and nothing that was not counted', async () => {
+test('a filter erases only the listed data unless it is widened, and nothing that was not counted', async () => {
   await send(server.url, [...trace(3, 'bob'), ...trace(4, 'bob', 30), ...trace(5, 'eve')]);
   const { page, dialog, press } = await dialogAt(`?q=${encodeURIComponent('"span_attr:customer":=bob')}`);
   await dialog.getByLabel('One attribute').check();
@@ -113,41 +118,44 @@ test('a filter erases what is listed unless it is widened, and nothing that was 
   await dialog.getByLabel('type the number').fill('4');
   await press('Erase');
   await dialog.getByRole('alert').getByText(/./).waitFor();
-  assert.equal(await spans('"span_attr:customer":=bob'), 6);
+  assert.equal(await countSpans('"span_attr:customer":=bob'), 6);
   await press('Count');
   await dialog.getByLabel('type the number').fill('6');
   await press('Erase');
   await dialog.getByText('Erased the attribute “customer” of 6 spans in 3 traces').waitFor();
-  const left = ['"span_attr:customer":=bob', '"span_attr:customer":=eve', `trace_id:=${id(3)}`];
-  assert.deepEqual(await Promise.all(left.map(spans)), [0, 2, 2]);
+  const remaining = ['"span_attr:customer":=bob', '"span_attr:customer":=eve', `trace_id:=${id(3)}`];
+  assert.deepEqual(await Promise.all(remaining.map(countSpans)), [0, 2, 2]);
 });
 
-test('it is offered to those with the right, and not for all spans or behind pipes', async (context) => {
+test('erasure is offered only with the permission, and not without a filter or with pipes', async (context) => {
   const file = join(folder, 'users.toml');
   await writeFile(file, user('ann', ['select', 'erase']) + user('bob', ['select', 'admin']));
-  const guarded = await start([`--auth.config=${file}`]);
-  const own = await open();
-  context.after(() => own.close(guarded));
-  const page = await own.page(`${guarded.url}/ui/?q=name:=x`, { mayFail: true });
-  const offer = page.getByRole('button', { name: 'Erase…' });
+  const guarded = await startServer([`--auth.config=${file}`]);
+  const ownBrowser = await openBrowser();
+  context.after(() => ownBrowser.close(guarded));
+  const page = await ownBrowser.page(`${guarded.url}/ui/?q=name:=x`, { mayFail: true });
+  const eraseButton = page.getByRole('button', { name: 'Erase…' });
   const signIn = async (/** @type {string} */ name) => {
     await page.getByLabel('Username', { exact: true }).fill(name);
     await page.getByLabel('Password').fill('open sesame');
-    await Promise.all([page.waitForResponse((answer) => answer.url().includes('/ui/about') && answer.ok()), page.keyboard.press('Enter')]);
-    await still(page);
+    await Promise.all([
+      page.waitForResponse((response) => response.url().includes('/ui/about') && response.ok()),
+      page.keyboard.press('Enter'),
+    ]);
+    await waitUntilStable(page);
   };
   await signIn('bob');
-  assert.equal(await offer.count(), 0);
+  assert.equal(await eraseButton.count(), 0);
   await page.context().clearCookies();
   await page.reload();
   await signIn('ann');
-  await offer.click();
+  await eraseButton.click();
   const dialog = page.getByRole('dialog', { name: /^Erase/ });
   await dialog.getByRole('button', { name: 'Count' }).click();
   await dialog.getByText('Nothing matches').waitFor();
   for (const filter of ['', 'name:=x | filter duration:>1s']) {
     await page.goto(`${guarded.url}/ui/?q=${encodeURIComponent(filter)}`);
-    await still(page);
-    assert.equal(await offer.count(), 0, filter);
+    await waitUntilStable(page);
+    assert.equal(await eraseButton.count(), 0, filter);
   }
 });

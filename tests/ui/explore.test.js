@@ -1,26 +1,30 @@
-// Explore, Services, Map and Live: filters, selections, keys, both themes, hostile texts, and what is shown when something fails.
+// Explore, Services, Map and Live: filters, selections, shortcuts, themes, untrusted strings and error states.
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { copies, drop, open, still, server } from './support/browser.js';
+import { assertCopies, dropFile, openBrowser, waitUntilStable, server } from './support/browser.js';
 import { PLANTED } from './support/corpus.js';
 import { send } from './support/otlp.js';
 
 /** @typedef {import('playwright-core').Page} Page */
 
-/** @type {Awaited<ReturnType<typeof open>>} */
+/** @type {Awaited<ReturnType<typeof openBrowser>>} */
 let browser;
-before(async () => void (browser = await open()));
+before(async () => void (browser = await openBrowser()));
 after(() => browser.close());
 
-/** Waits until the address has this query: it is known here a little later than in the page. @param {Page} page @param {string | RegExp} wanted */
-const isAsked = (page, wanted) =>
+/**
+ * Waits until the URL has this query. The test sees the URL slightly later than the page does.
+ * @param {Page} page
+ * @param {string | RegExp} expected
+ */
+const waitForQuery = (page, expected) =>
   page.waitForURL((url) => {
     const query = url.searchParams.get('q') ?? '';
-    return typeof wanted === 'string' ? query === wanted : wanted.test(query);
+    return typeof expected === 'string' ? query === expected : expected.test(query);
   });
 
-test('the server leads to the page, which loads nothing from elsewhere', async () => {
+test('the root URL redirects to the web UI, which loads nothing from other origins', async () => {
   const page = await browser.page(`${server}/`);
   assert.equal(new URL(page.url()).pathname, '/ui/');
   const loaded = await page.evaluate(() => performance.getEntriesByType('resource').map((entry) => entry.name));
@@ -30,7 +34,7 @@ test('the server leads to the page, which loads nothing from elsewhere', async (
   );
 });
 
-test('texts that look like HTML stay texts', async () => {
+test('strings that look like HTML are shown as text', async () => {
   const service = encodeURIComponent(`"resource_attr:service.name":=${JSON.stringify(PLANTED.markupText)}`);
   const paths = [
     `?q=${service}`,
@@ -53,37 +57,37 @@ test('texts that look like HTML stay texts', async () => {
   }
 });
 
-test('a filter is made by typing, turned round, switched off and removed', async () => {
+test('a filter can be typed, negated, disabled and removed', async () => {
   const page = await browser.page('');
   await page.getByRole('combobox', { name: /Filter/ }).waitFor();
   await page.keyboard.press('/');
   await page.keyboard.type('checkou');
-  // It may be there for the first letters, too, but is selected only for all of them.
+  // The option may already be listed for the first letters, but is selected only for the full text.
   await page.getByRole('option', { name: /service = checkout/, selected: true }).waitFor();
   await page.keyboard.press('Enter');
   await page.getByRole('button', { name: 'service = checkout', exact: true }).waitFor();
-  await isAsked(page, '"resource_attr:service.name":=checkout');
+  await waitForQuery(page, '"resource_attr:service.name":=checkout');
   await page.getByRole('combobox', { name: /Filter/ }).fill('duration > 500');
   await page.keyboard.press('Enter');
-  await isAsked(page, '"resource_attr:service.name":=checkout duration:>500ms');
+  await waitForQuery(page, '"resource_attr:service.name":=checkout duration:>500ms');
   await page.getByRole('button', { name: 'service = checkout', exact: true }).click();
   await page.getByRole('button', { name: 'Exclude matches' }).click();
-  await isAsked(page, '!"resource_attr:service.name":=checkout duration:>500ms');
+  await waitForQuery(page, '!"resource_attr:service.name":=checkout duration:>500ms');
   await page
     .getByRole('button', { name: /^service ≠ checkout/ })
     .first()
     .click();
   await page.getByRole('button', { name: 'Disable' }).click();
-  await isAsked(page, 'duration:>500ms');
+  await waitForQuery(page, 'duration:>500ms');
   await page.getByRole('button', { name: /is disabled/ }).click();
-  await isAsked(page, /service\.name/);
+  await waitForQuery(page, /service\.name/);
   await page.getByRole('button', { name: /^Remove duration/ }).click();
-  await isAsked(page, /^(?!.*duration)/);
+  await waitForQuery(page, /^(?!.*duration)/);
   await page.goBack();
-  await isAsked(page, /duration/);
+  await waitForQuery(page, /duration/);
 });
 
-test('a status and a kind are typed as the pages call them', async () => {
+test('status and kind can be typed by their display names', async () => {
   const page = await browser.page('?of=spans');
   const field = page.getByRole('combobox', { name: /Filter/ });
   await field.fill('kind = cl');
@@ -94,7 +98,7 @@ test('a status and a kind are typed as the pages call them', async () => {
   await page.getByText('100 % failed').waitFor();
 });
 
-test('a filter that is being changed stays until another takes its place', async () => {
+test('a filter being edited stays until it is replaced', async () => {
   const page = await browser.page('?q=name:=PlaceOrder%20!name:~Get%20kind:=2');
   const field = page.getByRole('combobox', { name: /Filter/ });
   const change = async (/** @type {RegExp} */ name) => {
@@ -105,21 +109,21 @@ test('a filter that is being changed stays until another takes its place', async
   await page.keyboard.press('Escape');
   await field.fill('duration > 5ms');
   await field.press('Enter');
-  await isAsked(page, 'name:=PlaceOrder !name:~Get kind:=2 duration:>5ms');
+  await waitForQuery(page, 'name:=PlaceOrder !name:~Get kind:=2 duration:>5ms');
   await change(/^name does not match/);
   await page.keyboard.type('List');
   await field.press('Enter');
-  await isAsked(page, 'name:=PlaceOrder !name:~List kind:=2 duration:>5ms');
+  await waitForQuery(page, 'name:=PlaceOrder !name:~List kind:=2 duration:>5ms');
   await page.goBack();
-  await isAsked(page, /!name:~Get/);
+  await waitForQuery(page, /!name:~Get/);
 });
 
-test('a link has its time with a plain + too, and one that cannot be read is told', async () => {
+test('a time in a URL may have an unescaped +, and an invalid time is reported', async () => {
   const page = await browser.page('services?from=2026-01-31T14:00:00+02:00&to=2026-01-31T14:20:00%2B02:00');
   await page.getByRole('button', { name: /^2026-01-31 13:00 – 13:20 \+01:00/ }).waitFor();
   const alert = page.getByRole('alert');
   assert.equal(await alert.count(), 0);
-  for (const [search, says] of /** @type {const} */ ([
+  for (const [search, expected] of /** @type {const} */ ([
     ['from=bad', '“from=bad” in the URL is not a valid time. Showing the last 1h.'],
     ['from=2026-01-31T14:00:00Z&to=soon', '“to=soon”'],
     ['from=2026-01-31T14:00:00Z&to=2026-01-31T13:00:00Z', '“from” must be before'],
@@ -127,14 +131,14 @@ test('a link has its time with a plain + too, and one that cannot be read is tol
     ['range=long', '“range=long”'],
   ])) {
     await page.goto(`${server}/ui/services?${search}`);
-    await alert.filter({ hasText: says }).waitFor();
+    await alert.filter({ hasText: expected }).waitFor();
   }
   await page.getByRole('button', { name: /^1h/ }).click();
   await page.getByRole('button', { name: '6h', exact: true }).click();
   await alert.waitFor({ state: 'hidden' });
 });
 
-test('a range longer than any store shows all there is', async () => {
+test('a very long time range shows all data', async () => {
   for (const path of ['', 'services']) {
     const page = await browser.page(`${path}?range=999999999999d`);
     await page.locator('tbody tr').first().waitFor();
@@ -142,7 +146,7 @@ test('a range longer than any store shows all there is', async () => {
   }
 });
 
-test('a copied link has absolute times, whatever path a proxy adds', async () => {
+test('a copied link has absolute times and keeps the path prefix of a proxy', async () => {
   const page = await browser.page('live');
   await page.route(
     (url) => url.pathname.startsWith('/trace/'),
@@ -150,13 +154,13 @@ test('a copied link has absolute times, whatever path a proxy adds', async () =>
   );
   await page.goto(`${server}/trace/ui/?range=2h`);
   await page.locator('.traces tbody tr').first().waitFor();
-  await copies(page, /\/trace\/ui\/\?from=[\d-]+T.*&to=[\d-]+T/, async () => {
+  await assertCopies(page, /\/trace\/ui\/\?from=[\d-]+T.*&to=[\d-]+T/, async () => {
     await page.keyboard.press('y');
     await page.getByText('Copied the link').waitFor();
   });
 });
 
-test('the query as text follows the address, and keeps what is being typed', async () => {
+test('the query editor follows the URL and keeps unsubmitted input', async () => {
   const page = await browser.page('?q=name:=GetCart');
   await page.getByRole('button', { name: 'Edit as query' }).click();
   const text = page.getByRole('combobox', { name: 'Query in LogsQL' });
@@ -171,30 +175,30 @@ test('the query as text follows the address, and keeps what is being typed', asy
   await page.waitForFunction(() => document.querySelector('textarea')?.value === 'name:=GetCart');
 });
 
-test('a query longer than an address may be is answered', async () => {
+test('a query that is too long for a URL still works', async () => {
   const page = await browser.page('');
   await page.getByRole('button', { name: 'Edit as query' }).click();
-  const names = Array.from({ length: 8000 }, (_, at) => `other-${at}`);
+  const names = Array.from({ length: 8000 }, (_, index) => `other-${index}`);
   await page.getByRole('combobox', { name: 'Query in LogsQL' }).fill(`name:in(PlaceOrder, ${names.join(', ')})`);
   await page.getByRole('button', { name: 'Run' }).click();
   await page.locator('.traces tbody tr').filter({ hasText: 'PlaceOrder' }).first().waitFor();
   await page.locator('.traces tbody tr', { hasText: 'GET /cart' }).first().waitFor({ state: 'detached' });
 });
 
-test('names of traces have more room than anything else, also in a small window and beside more columns', async () => {
+test('the trace name column is the widest, also in a small window and with extra columns', async () => {
   const page = await browser.page('?columns=span_attr:http.route,span_attr:http.request.method,resource_attr:service.version');
   const titles = page.locator('.traces thead th');
   for (const width of [1000, 1300, 1440]) {
     await page.setViewportSize({ width, height: 900 });
     await titles.first().waitFor();
     const widths = await titles.evaluateAll((all) =>
-      all.map((one) => ({ name: one.textContent, width: one.getBoundingClientRect().width })),
+      all.map((header) => ({ name: header.textContent, width: header.getBoundingClientRect().width })),
     );
     assert.equal(widths.sort((a, b) => b.width - a.width)[0]?.name, 'Trace', `at ${width} px`);
   }
 });
 
-test('a column that is there is not added again', async () => {
+test('an existing column is not added twice', async () => {
   const page = await browser.page('?columns=span_attr:http.route');
   await page.getByRole('button', { name: 'Add a column' }).click();
   await page.getByRole('combobox', { name: 'Field', exact: true }).fill('http.route');
@@ -203,18 +207,18 @@ test('a column that is there is not added again', async () => {
   assert.equal(new URL(page.url()).searchParams.get('columns'), 'span_attr:http.route');
 });
 
-test('where nothing was before, nothing is said to be as before', async () => {
+test('a range without earlier data reports that there is no baseline', async () => {
   const page = await browser.page('?from=2020-01-01T00:00:00Z&to=2020-01-01T01:00:00Z');
   await page.getByRole('region', { name: 'Anomalies' }).getByText('No baseline').waitFor();
 });
 
-test('where no service sent spans, the way to the latest ones is a click', async () => {
+test('an empty time range offers a jump to the latest spans', async () => {
   const page = await browser.page('services?from=2020-01-01T00:00:00Z&to=2020-01-01T01:00:00Z');
   await page.getByRole('button', { name: 'Jump to that time' }).click();
   await page.locator('.measured tbody tr').first().waitFor();
 });
 
-test('requests without a name of their service are a click away', async () => {
+test('requests without a service name are linked', async () => {
   const [start, end] = [Date.now() - 1000, Date.now() - 990].map((at) => `${at}000000`);
   const span = {
     traceId: 'c'.repeat(32),
@@ -232,7 +236,7 @@ test('requests without a name of their service are a click away', async () => {
   await page.getByRole('button', { name: 'service is missing', exact: true }).waitFor();
 });
 
-test('a call on the map leads to its spans, whatever kind they are of', async () => {
+test('a call on the map links to its spans of any kind', async () => {
   const [trace, start] = ['e'.repeat(32), Date.now() - 1000];
   await send(server, [
     { trace, id: '1'.repeat(16), service: 'front', name: 'open', kind: 1, start, duration: 9 },
@@ -246,31 +250,31 @@ test('a call on the map leads to its spans, whatever kind they are of', async ()
     .waitFor();
 });
 
-test('errors are those of a filter with or, and so is the rule that is copied', async () => {
+test('the Errors tab and the copied alert rule respect a filter with or', async () => {
   const page = await browser.page('?q=name:=GetCart%20or%20name:=ListProducts&of=spans&tab=errors');
   await page.getByText('No errors').waitFor();
   await page.goto(`${server}/ui/?q=name:=GetCart%20or%20name:=PlaceOrder&of=spans&tab=errors`);
   await page.locator('.errors tbody tr').first().waitFor();
   assert.equal(await page.locator('.errors tbody tr', { hasNotText: 'PlaceOrder' }).count(), 0);
-  await copies(page, /_time:5m \(name:=GetCart or name:=PlaceOrder\) \| stats/, async () => {
+  await assertCopies(page, /_time:5m \(name:=GetCart or name:=PlaceOrder\) \| stats/, async () => {
     await page.locator('.view').getByRole('button', { name: 'Copy query' }).click();
     await page.getByRole('button', { name: 'Rule for vmalert' }).click();
     await page.getByText('Copied the rule').waitFor();
   });
 });
 
-test('spans that took no time leave the chart of durations to the others', async () => {
+test('zero-duration spans do not stretch the heatmap axis', async () => {
   const [trace, start] = ['f'.repeat(32), Date.now() - 60_000];
-  const one = { trace, service: 'instant', name: 'tick', kind: 2, start };
+  const span = { trace, service: 'instant', name: 'tick', kind: 2, start };
   await send(
     server,
-    [0, 5, 900].map((duration, at) => ({ ...one, id: String(at + 1).repeat(16), duration })),
+    [0, 5, 900].map((duration, index) => ({ ...span, id: String(index + 1).repeat(16), duration })),
   );
   const page = await browser.page('?q=%22resource_attr:service.name%22:=instant');
   const chart = page.locator('.chart.durations');
   await chart.getByText('10 ms').waitFor();
   assert.equal(await chart.getByText(/ns|µs/).count(), 0);
-  await still(page);
+  await waitUntilStable(page);
   const cell = await chart
     .locator('path')
     .first()
@@ -283,11 +287,11 @@ test('spans that took no time leave the chart of durations to the others', async
   await page.locator('.traces tbody tr').first().waitFor();
 });
 
-test('what is drawn on the durations is selected, and typed the same', async () => {
+test('an area dragged on the heatmap is selected, and can also be typed', async () => {
   const page = await browser.page('');
   const chart = page.locator('.chart.durations');
   await chart.waitFor();
-  await still(page);
+  await waitUntilStable(page);
   const box = await chart.boundingBox();
   assert.ok(box);
   await page.mouse.move(box.x + box.width * 0.5, box.y + 4);
@@ -303,7 +307,7 @@ test('what is drawn on the durations is selected, and typed the same', async () 
   await page.waitForURL(/select=[^&]*,1s\.\./);
 });
 
-test('the address holds the whole state: a reload shows the same', async () => {
+test('the URL holds the whole state, so a reload shows the same view', async () => {
   const page = await browser.page('?q=name:=PlaceOrder&select=failed&tab=groups&by=resource_attr:service.version&range=2h&of=spans');
   const table = page.locator('.groups tbody');
   await table.locator('tr').first().waitFor();
@@ -313,7 +317,7 @@ test('the address holds the whole state: a reload shows the same', async () => {
   assert.deepEqual(await table.locator('td:first-child').allInnerTexts(), before);
 });
 
-test('all can be reached by keys alone', async () => {
+test('everything is reachable by keyboard', async () => {
   const page = await browser.page('');
   await page.locator('.traces tbody tr').first().waitFor();
   await page.keyboard.press('j');
@@ -326,14 +330,14 @@ test('all can be reached by keys alone', async () => {
     ['gl', 'live'],
     ['ge', ''],
   ])) {
-    // Without waiting in between: more than 1.5 s later the second key would be one by itself.
+    // Press without waiting in between: after 1.5 s the second key would no longer complete the sequence.
     await Promise.all([...keys].map((key) => page.keyboard.press(key)));
     await page.waitForURL((url) => url.pathname === `/ui/${path}`);
   }
   await page.keyboard.press('?');
   await page.getByRole('dialog', { name: 'Keyboard shortcuts' }).waitFor();
   await page.keyboard.press('Escape');
-  // Below it nothing takes the focus.
+  // Nothing behind the dialog can take the focus.
   await page.getByRole('dialog', { name: 'Keyboard shortcuts' }).waitFor({ state: 'detached' });
   await page.getByRole('button', { name: /^Menu/ }).focus();
   await page.keyboard.press('Enter');
@@ -341,7 +345,7 @@ test('all can be reached by keys alone', async () => {
   await page.waitForFunction(() => getComputedStyle(document.body).colorScheme === 'dark');
 });
 
-test('an open menu has the keys: Escape closes it, and the page stays as it is', async () => {
+test('an open menu captures the keys: Escape closes it without affecting the page', async () => {
   const page = await browser.page('?select=failed');
   await page.locator('.traces tbody tr').first().waitFor();
   const menu = page.getByRole('button', { name: /^Menu/ });
@@ -356,10 +360,10 @@ test('an open menu has the keys: Escape closes it, and the page stays as it is',
   await page.waitForURL((url) => !url.search.includes('select'));
 });
 
-test('Go to opens the service that was typed, also before the services are known', async () => {
+test('Go to opens the typed service, even before the services have loaded', async () => {
   const page = await browser.page('live');
-  let answer = () => {};
-  const allowed = new Promise((resolve) => (answer = () => resolve(null)));
+  let release = () => {};
+  const allowed = new Promise((resolve) => (release = () => resolve(null)));
   await page.route('**/logsql/query', async (route) => {
     await allowed;
     await route.continue();
@@ -368,12 +372,12 @@ test('Go to opens the service that was typed, also before the services are known
   await page.getByRole('option', { name: 'Explore' }).waitFor();
   await page.keyboard.type('checkout');
   await page.keyboard.press('Enter');
-  answer();
+  release();
   await page.waitForURL((url) => url.searchParams.get('q') === '"resource_attr:service.name":=checkout');
 });
 
 /** @type {[string, { status: number, body?: string, headers?: Record<string, string> }, RegExp][]} */
-const STATES = [
+const ERROR_STATES = [
   ['a query that needs too much', { status: 422, body: 'needs more memory than 1 GiB' }, /memory limit[\s\S]*Halve the time range/],
   ['a query that takes too long', { status: 503, body: 'took longer than 30 s' }, /timed out[\s\S]*Halve the time range/],
   ['a right that is missing', { status: 403, body: 'the user has no permission to select' }, /cannot read spans/],
@@ -381,14 +385,14 @@ const STATES = [
   ['a server that is busy', { status: 429, body: 'too many', headers: { 'Retry-After': '9' } }, /Retrying in 9 s/],
 ];
 
-test('each state says what it is and what to do, and leaves the other parts alone', async () => {
-  for (const [name, answer, wanted] of STATES) {
+test('each error state explains itself, offers an action and does not affect other panels', async () => {
+  for (const [name, response, expected] of ERROR_STATES) {
     const page = await browser.page('live', { mayFail: true });
-    await page.route('**/logsql/traces?*', (route) => route.fulfill({ contentType: 'text/plain', ...answer }));
+    await page.route('**/logsql/traces?*', (route) => route.fulfill({ contentType: 'text/plain', ...response }));
     await page.getByRole('link', { name: 'Explore', exact: true }).click();
     await page
       .locator('.view')
-      .filter({ hasText: wanted })
+      .filter({ hasText: expected })
       .waitFor()
       .catch((error) => assert.fail(`${name}: ${error}`));
     await page.locator('.chart.durations').waitFor();
@@ -396,21 +400,21 @@ test('each state says what it is and what to do, and leaves the other parts alon
   }
 });
 
-test('an answer that lacks something says so above the numbers', async () => {
+test('a partial response shows a warning above the numbers', async () => {
   const page = await browser.page('live');
   await page.route('**/logsql/query', async (route) => {
-    const answer = await route.fetch();
-    await route.fulfill({ response: answer, headers: { ...answer.headers(), 'x-partial-response': 'true' } });
+    const response = await route.fetch();
+    await route.fulfill({ response, headers: { ...response.headers(), 'x-partial-response': 'true' } });
   });
   await page.getByRole('link', { name: 'Services', exact: true }).click();
   await page.getByText('numbers may be too low').first().waitFor();
 });
 
-test('estimated numbers are called so for as long as they are shown', async () => {
+test('the estimate note stays as long as estimated numbers are shown', async () => {
   const page = await browser.page('live');
   await page.route('**/logsql/query', async (route) => {
-    const answer = await route.fetch();
-    await route.fulfill({ response: answer, headers: { ...answer.headers(), 'x-estimated-response': 'true' } });
+    const response = await route.fetch();
+    await route.fulfill({ response, headers: { ...response.headers(), 'x-estimated-response': 'true' } });
   });
   const note = page.getByText('Numbers are estimated');
   await page.getByRole('link', { name: 'Services', exact: true }).click();
@@ -420,7 +424,7 @@ test('estimated numbers are called so for as long as they are shown', async () =
   await note.waitFor({ state: 'hidden' });
 });
 
-test('where nothing is found, the filter to blame is named, and a mistyped query shows its place', async () => {
+test('an empty result names the responsible filter, and a syntax error shows its position', async () => {
   const page = await browser.page('?q=name:=PlaceOrder%20kind:=consumer', { mayFail: true });
   await page
     .getByRole('button', { name: /^Without/ })
@@ -433,13 +437,13 @@ test('where nothing is found, the filter to blame is named, and a mistyped query
   await page.locator('.traces tbody tr').first().waitFor();
 });
 
-test('a mistyped query is a click away from what was meant', async () => {
+test('a mistyped query offers its correction', async () => {
   const page = await browser.page('?q=service%20=%20checkout%20duration%3E1ms', { mayFail: true });
   await page.getByRole('button', { name: 'Search for "resource_attr:service.name":=checkout duration:>1ms' }).click();
   await page.locator('.traces tbody tr').first().waitFor();
 });
 
-test('the field for filters takes the names that other tools have', async () => {
+test('the filter input accepts the field names of other tools', async () => {
   const page = await browser.page('');
   const field = page.getByRole('combobox', { name: /^Filter by/ });
   for (const [typed, query] of [
@@ -452,7 +456,7 @@ test('the field for filters takes the names that other tools have', async () => 
   }
 });
 
-test('live shows spans as they come, and waits while one points at a row', async () => {
+test('Live shows spans as they arrive, and pauses while a row is hovered', async () => {
   const page = await browser.page('live?q=name:=%22made%20for%20live%22');
   await page.locator('.live-head').waitFor();
   const send = (/** @type {number} */ number) =>
@@ -483,13 +487,13 @@ test('live shows spans as they come, and waits while one points at a row', async
   await rows.nth(1).waitFor();
 });
 
-test('a file that is dropped on any page opens as a trace', async () => {
+test('a file dropped on any page opens as a trace', async () => {
   const page = await browser.page('services');
   await page.getByRole('heading', { name: 'Services' }).waitFor();
   const forms = { jaeger: `jaeger/api/traces/${PLANTED.failing}`, otlp: `jaeger/api/v3/traces/${PLANTED.failing}` };
   for (const [name, call] of Object.entries(forms)) {
-    const read = await (await fetch(`${server}/select/${call}`)).json();
-    await drop(page, `${name}.json`, JSON.stringify(read.result ?? read));
+    const body = await (await fetch(`${server}/select/${call}`)).json();
+    await dropFile(page, `${name}.json`, JSON.stringify(body.result ?? body));
     await page.waitForURL(new RegExp(`trace/file.*${name}`));
     await page.getByText('POST payment-gateway').first().waitFor();
   }

@@ -8,9 +8,9 @@ import { matchComparison, buildCondition, findField, parseLabeledTerm } from '..
 import { anyContainsWord, containsWord } from '../../vtselect/ui/filter/word.js';
 
 /** @param {string} query */
-const conditions = (query) => parseFilter(query).parts.map((one) => one.condition);
+const conditions = (query) => parseFilter(query).parts.map((term) => term.condition);
 
-test('conditions are read and written back', () => {
+test('conditions survive parsing and formatting', () => {
   const queries = [
     '"resource_attr:service.name":=shop',
     'name:="GET /cart"',
@@ -23,34 +23,34 @@ test('conditions are read and written back', () => {
     '!"span_attr:http.route":*',
   ];
   for (const query of queries) {
-    const [one] = parseFilter(query).parts;
-    assert.ok(one?.condition, query);
-    assert.equal(formatCondition(one.condition), query);
+    const [term] = parseFilter(query).parts;
+    assert.ok(term?.condition, query);
+    assert.equal(formatCondition(term.condition), query);
   }
 });
 
-test('all ways to say no are one', () => {
-  const no = { field: 'name', comparison: '=', value: 'a', not: true };
+test('all forms of negation parse the same', () => {
+  const negated = { field: 'name', comparison: '=', value: 'a', not: true };
   for (const query of ['!name:=a', '-name:=a', 'not name:=a', 'NOT name:=a', 'name:!=a', '! name:=a'])
-    assert.deepEqual(conditions(query), [no], query);
+    assert.deepEqual(conditions(query), [negated], query);
   assert.deepEqual(conditions('name:""'), [{ field: 'name', comparison: 'exists', value: '', not: true }]);
 });
 
-test('a filter is cut where its parts end', () => {
-  const texts = (/** @type {string} */ query) => parseFilter(query).parts.map((one) => one.text);
+test('a filter is split at term boundaries', () => {
+  const texts = (/** @type {string} */ query) => parseFilter(query).parts.map((term) => term.text);
   assert.deepEqual(texts('name:="a b" and duration:> 5ms  kind:in(2, 5)'), ['name:="a b"', 'duration:>5ms', 'kind:in(2, 5)']);
   assert.deepEqual(texts('(a:=1 or b:=2) c:=3'), ['(a:=1 or b:=2)', 'c:=3']);
   assert.deepEqual(texts('a:=1 or b:=2'), ['a:=1 or b:=2']);
   assert.deepEqual(texts('*'), []);
 });
 
-test('what chips cannot show stays text', () => {
+test('syntax that chips cannot show is kept as text', () => {
   for (const query of ['kind:in(2,5)', '{name="a"}', 'name:a*', 'duration:range(1, 5)', 'word'])
     assert.deepEqual(conditions(query), [null], query);
 });
 
-test('comments are left out, as more is written behind the filter', () => {
-  const texts = (/** @type {string} */ query) => parseFilter(query).parts.map((one) => one.text);
+test('comments are stripped, because more is appended to the filter', () => {
+  const texts = (/** @type {string} */ query) => parseFilter(query).parts.map((term) => term.text);
   assert.deepEqual(texts('name:="a # b" # hello "\nkind:=2#c'), ['name:="a # b"', 'kind:=2']);
   assert.deepEqual(texts('a:=1 or b:=2 # hello'), ['a:=1 or b:=2']);
   assert.deepEqual(texts('# hello'), []);
@@ -58,7 +58,7 @@ test('comments are left out, as more is written behind the filter', () => {
   assert.equal(parseTerm('a:=1 # typed').text, 'a:=1');
 });
 
-test('pipes are kept, also with a | in a text', () => {
+test('pipes are kept, also with a | in a string', () => {
   const { parts, pipes } = parseFilter('name:="a|b" | stats count() | limit 5');
   assert.equal(pipes, 'stats count() | limit 5');
   assert.equal(joinTerms(parts, pipes), 'name:="a|b" | stats count() | limit 5');
@@ -76,7 +76,7 @@ const KNOWN = [
   'span_attr:http.status_code',
 ];
 
-test('what people type is what they mean', () => {
+test('typed comparisons become the intended LogsQL', () => {
   for (const [typed, query] of [
     ['service = shop', '"resource_attr:service.name":=shop'],
     ['env=test', '"resource_attr:env":=test'],
@@ -94,7 +94,7 @@ test('what people type is what they mean', () => {
   }
 });
 
-test('LogsQL may have the names that the pages give to fields', () => {
+test('LogsQL may use the display names of fields', () => {
   for (const [typed = '', query] of [
     ['service:shop', '"resource_attr:service.name":"shop"'],
     ['!status:=error', '!status_code:=error'],
@@ -106,7 +106,7 @@ test('LogsQL may have the names that the pages give to fields', () => {
     assert.equal(parseLabeledTerm(typed, KNOWN).text, query, typed);
 });
 
-test('a word in any field is one chip, whatever signs it has', () => {
+test('a word search over several fields is one chip, whatever characters it has', () => {
   for (const word of ['timeout', 'a or b', 'say "x" or "y"', 'c:\\temp (1) | *', '库存 #1']) {
     const text = anyContainsWord(['name', 'span_attr:a or b'], word);
     assert.deepEqual(parseFilter(`${text} !${text} ${containsWord('name', word)}`).parts.map(describeTerm), [

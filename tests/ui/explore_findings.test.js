@@ -1,19 +1,19 @@
-// What Explore finds by itself, on the corpus with its two planted causes.
+// Anomaly detection in Explore, on the corpus with its two planted causes.
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { accessible, open, server } from './support/browser.js';
+import { assertAccessible, openBrowser, server } from './support/browser.js';
 import { PLANTED } from './support/corpus.js';
 import { request } from './support/otlp.js';
 
-/** @type {Awaited<ReturnType<typeof open>>} */
+/** @type {Awaited<ReturnType<typeof openBrowser>>} */
 let browser;
-before(async () => void (browser = await open()));
+before(async () => void (browser = await openBrowser()));
 after(() => browser.close());
 
 const ORDERS = `q=${encodeURIComponent('name:="POST /orders"')}`;
 
-test('causes stand out with their values and their time, also in a range that they fill, and their victims do not', async () => {
+test('causes are reported with their values and time, also if they fill the range, and affected callers are not', async () => {
   for (const range of ['1h', '15m']) {
     const page = await browser.page(`?range=${range}`);
     const cards = page.getByRole('region', { name: 'Anomalies' }).getByRole('link');
@@ -25,31 +25,31 @@ test('causes stand out with their values and their time, also in a range that th
     if (range !== '1h') continue;
     await page.locator('.chart.durations .chart-mark.slower').first().waitFor({ state: 'attached' });
     await page.locator('.chart.durations .chart-mark.version').first().waitFor({ state: 'attached' });
-    await accessible(page);
+    await assertAccessible(page);
   }
 });
 
-test('from a failed request at the edge one reads the version of a service below it', async () => {
+test('failed edge requests reveal the version of a downstream service', async () => {
   const page = await browser.page(`?${ORDERS}&tab=differs&select=failed`);
   const row = page.locator('.elsewhere tbody tr', { hasText: 'service.version' }).first();
   assert.match(await row.innerText(), new RegExp(`checkout\\s+service\\.version\\s+${PLANTED.failingVersion}\\s`));
-  await accessible(page);
+  await assertAccessible(page);
 });
 
-test('where time goes has the usual beside it, and what differs most first', async () => {
+test('the time breakdown shows the baseline, with the largest increase first', async () => {
   const page = await browser.page(`?${ORDERS}&tab=time&select=slowest`);
   const cells = page.locator('.spent tbody tr').first().getByRole('cell');
   await cells.first().waitFor();
-  const [operation, more, , , , usual] = await cells.allInnerTexts();
-  assert.match(`${operation} | ${more} | ${usual}`, /SELECT stock \| \+ [\d.]+ m?s \| \d\d(\.\d)? ms$/);
+  const [operation, increase, , , , baseline] = await cells.allInnerTexts();
+  assert.match(`${operation} | ${increase} | ${baseline}`, /SELECT stock \| \+ [\d.]+ m?s \| \d\d(\.\d)? ms$/);
 });
 
-test('an error that was not there before is new, and shown as it was sent last', async () => {
+test('an error without earlier occurrences is marked as new and shows its latest message', async () => {
   const now = Date.now();
-  const spans = Array.from({ length: 100 }, (_, ago) => ({
-    ...{ trace: `${ago + 1}`.padStart(32, 'e'), id: `${ago + 1}`.padStart(16, 'e'), service: 'feeds', name: 'read', kind: 2 },
-    ...{ start: now - (ago + 1) * 60_000, duration: 5 },
-    ...(ago < 8 ? { failure: `feed ${ago + 40} not found` } : ago % 10 === 0 ? { failure: 'quota exceeded' } : {}),
+  const spans = Array.from({ length: 100 }, (_, age) => ({
+    ...{ trace: `${age + 1}`.padStart(32, 'e'), id: `${age + 1}`.padStart(16, 'e'), service: 'feeds', name: 'read', kind: 2 },
+    ...{ start: now - (age + 1) * 60_000, duration: 5 },
+    ...(age < 8 ? { failure: `feed ${age + 40} not found` } : age % 10 === 0 ? { failure: 'quota exceeded' } : {}),
   }));
   const headers = { 'Content-Type': 'application/json', AccountID: '41' };
   assert.ok((await fetch(`${server}/v1/traces`, { method: 'POST', headers, body: request(spans) })).ok);
@@ -59,7 +59,7 @@ test('an error that was not there before is new, and shown as it was sent last',
   assert.match(await rows.nth(1).innerText(), /quota exceeded\s+\d/);
 });
 
-test('sorted by Took, the column falls', async () => {
+test('sorting by duration is descending', async () => {
   const page = await browser.page('?q=name:=Reserve&sort=slowest');
   const bars = page.locator('.traces tbody .length');
   await bars.first().waitFor();
@@ -71,22 +71,22 @@ test('sorted by Took, the column falls', async () => {
   );
 });
 
-test('where nothing is found, the reason stands in the place of the charts, in words', async () => {
+test('an empty result shows the reason instead of the charts', async () => {
   const page = await browser.page('?q=name:=nowhere');
   await page.getByRole('button', { name: 'Without name = nowhere' }).waitFor();
   await page.locator('.charts').waitFor({ state: 'hidden' });
 });
 
-test('wrong arguments are refused with what is right', async () => {
-  for (const [call, said] of /** @type {const} */ ([
+test('invalid arguments are rejected with the valid options', async () => {
+  for (const [call, message] of /** @type {const} */ ([
     ['findings?query=*&depth=deep', /depth must be one of full, first/],
     ['marks?query=*&of=x', /of must be one of all, jumps, versions/],
     ['errors?query=*|count()', /must be a filter without pipes/],
     ['trace_differences?query=*', /missing selection/],
     ['time_goes?query=*&selection=(', /cannot parse selection/],
   ])) {
-    const answer = await fetch(`${server}/select/logsql/${call}`);
-    assert.equal(answer.status, 400, call);
-    assert.match(await answer.text(), said);
+    const response = await fetch(`${server}/select/logsql/${call}`);
+    assert.equal(response.status, 400, call);
+    assert.match(await response.text(), message);
   }
 });

@@ -1,4 +1,4 @@
-// What all pages share, without a browser.
+// Unit tests of the shared modules, without a browser.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -12,7 +12,7 @@ import { formatClock, toIso, rangeError, parseTime, parseRange } from '../../vts
 setSetting('utc', 'yes');
 const now = Date.parse('2026-01-31T15:00:00Z');
 
-test('durations have three digits and the unit that fits', () => {
+test('durations have three significant digits and a suitable unit', () => {
   const shown = [0, 999, 1_000, 84_000_000, 999_600_000, 1_240_000_000, 59_940_000_000, 59_960_000_000, 125e9, 7_380e9, 2.5 * 86_400e9];
   assert.deepEqual(shown.map(duration), [
     '0 ns',
@@ -31,19 +31,19 @@ test('durations have three digits and the unit that fits', () => {
   assert.equal(duration(-5e6), '−5.00 ms');
 });
 
-test('durations are read and written without loss', () => {
+test('durations are parsed and serialized losslessly', () => {
   assert.deepEqual(['500ms', '1.5 s', '1h30m', '10µs', '5', '', 'x5s'].map(parseDuration), [5e8, 1.5e9, 5400e9, 10_000, NaN, NaN, NaN]);
   assert.deepEqual([60e9, 1.5e9, 1_234, 5].map(serializeDuration), ['60s', '1500ms', '1234ns', '5ns']);
 });
 
-test('counts are grouped, and little is not nothing', () => {
+test('counts have separators, and small values are not rounded to zero', () => {
   assert.equal(count(12480), '12,480');
   assert.equal(count(1234567n), '1,234,567');
   assert.deepEqual([0, 0.0002, 0.031, 0.5, 0.9999, 1].map(formatPercent), ['0 %', '<0.1 %', '3.1 %', '50 %', '>99.9 %', '100 %']);
   assert.deepEqual([0, 0.001, 0.5, 41.26, 1234].map(rate), ['0', '<0.01', '0.50', '41.3', '1,234']);
 });
 
-test('moments keep their nanoseconds', () => {
+test('timestamps keep their nanoseconds', () => {
   const exact = 1_767_225_600_123_456_789n;
   assert.equal(parseTime('2026-01-01T00:00:00.123456789Z'), exact);
   assert.equal(toIso(exact), '2026-01-01T00:00:00.123456789Z');
@@ -57,7 +57,7 @@ test('moments keep their nanoseconds', () => {
   assert.equal(toIso(-(10n ** 30n)), '1970-01-01T00:00:00Z');
 });
 
-test('time ranges are read as people write them', () => {
+test('time ranges are parsed in common notations', () => {
   assert.deepEqual(parseRange('2h', now), { range: '2h' });
   assert.deepEqual(parseRange('last 30 min', now), { range: '30min' });
   const between = { from: '2026-01-31T14:00:00Z', to: '2026-01-31T14:20:00Z' };
@@ -73,7 +73,7 @@ test('time ranges are read as people write them', () => {
   }
   assert.deepEqual(parseRange('23:50 - 00:10', now), { from: '2026-01-30T23:50:00Z', to: '2026-01-31T00:10:00Z' });
   assert.deepEqual(parseRange('14:03', now), { from: '2026-01-31T13:58:00Z', to: '2026-01-31T14:08:00Z' });
-  // At night, it was before midnight.
+  // A time of day in the future means yesterday.
   assert.deepEqual(parseRange('23:50', now), { from: '2026-01-30T23:45:00Z', to: '2026-01-30T23:55:00Z' });
   for (const [text = '', range] of [
     ['last 2 hours', '2h'],
@@ -91,8 +91,8 @@ test('time ranges are read as people write them', () => {
   for (const bad of ['', 'soon', '14:20 to', '2026-01-31T15:00Z - 2026-01-31T14:00Z']) assert.equal(parseRange(bad, now), null, bad);
 });
 
-test('of a time that is typed wrongly, the mistake is named', () => {
-  for (const [typed = '', said] of [
+test('an invalid time range gets a specific error', () => {
+  for (const [typed = '', message] of [
     ['14:00 - 14:20', ''],
     ['30', 'A duration needs a unit, such as 30m, 2h or 7d.'],
     ['14:00 - 25:61', '“25:61” is not a valid time.'],
@@ -101,13 +101,13 @@ test('of a time that is typed wrongly, the mistake is named', () => {
     ['2062-01-31', 'This time is in the future.'],
     ['', 'A time is missing.'],
   ])
-    assert.equal(rangeError(typed, now), said, typed);
+    assert.equal(rangeError(typed, now), message, typed);
 });
 
-test('yesterday is the day before, also where it has 23 or 25 hours', () => {
+test('yesterday is the previous day, also if it has 23 or 25 hours', () => {
   process.env['TZ'] = 'Europe/Berlin';
   setSetting('utc', 'no');
-  // Clocks went on at 2:00 of this day, and back at 3:00 of the other one.
+  // Daylight saving time starts at 2:00 on the first day and ends at 3:00 on the second.
   const [spring, autumn] = [Date.parse('2026-03-29T10:00:00+02:00'), Date.parse('2026-10-25T23:30:00+01:00')];
   const afternoon = { from: '2026-03-28T13:00:00Z', to: '2026-03-28T13:20:00Z' };
   assert.deepEqual(parseRange('14:00 - 14:20', spring), afternoon);
@@ -117,7 +117,7 @@ test('yesterday is the day before, also where it has 23 or 25 hours', () => {
   setSetting('utc', 'yes');
 });
 
-test('an axis has each day once, and at its begin, also where clocks are changed', () => {
+test('an axis has one tick at the start of each day, also across daylight saving changes', () => {
   process.env['TZ'] = 'Europe/Berlin';
   setSetting('utc', 'no');
   const texts = (/** @type {string} */ from, /** @type {string} */ to, /** @type {number} */ count) => {
@@ -133,19 +133,19 @@ test('an axis has each day once, and at its begin, also where clocks are changed
   setSetting('utc', 'yes');
 });
 
-test('services have the same colours beside whichever others, and twelve all differ', () => {
-  const all = Array.from({ length: 12 }, (_, at) => `service-${at}`);
+test('service colors are stable, and twelve services all differ', () => {
+  const all = Array.from({ length: 12 }, (_, index) => `service-${index}`);
   assignColors(all);
-  const colours = all.map(colorIndex);
-  assert.equal(new Set(colours).size, 12);
+  const colors = all.map(colorIndex);
+  assert.equal(new Set(colors).size, 12);
   assignColors(all.toReversed());
   assert.deepEqual(
     all.map((service) => colorIndexes([service, 'of a file']).get(service)),
-    colours,
+    colors,
   );
 });
 
-test('LogsQL gets quotes where it needs them', () => {
+test('LogsQL is quoted where necessary', () => {
   assert.equal(fieldEquals('resource_attr:service.name', 'shop'), '"resource_attr:service.name":=shop');
   assert.equal(fieldEquals('name', 'GET "/"'), 'name:="GET \\"/\\""');
   assert.equal(fieldEquals('name', 'and'), 'name:=and');
@@ -153,7 +153,7 @@ test('LogsQL gets quotes where it needs them', () => {
   assert.equal(allOf(null, '*'), '*');
 });
 
-test('what else must hold does so for both sides of an or', () => {
+test('an added filter applies to both sides of an or', () => {
   for (const either of ['a:=1 or b:=2', '(a:=1)or(b:=2)', 'a:="1"or"2"', 'a:=1 OR !b:=2', 'a:=1\nor b:=2'])
     assert.equal(allOf(either, 'status_code:=2'), `(${either}) status_code:=2`);
   assert.equal(allOf('name:=for-orders', 'c:=3'), 'name:=for-orders c:=3');

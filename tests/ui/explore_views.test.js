@@ -1,4 +1,4 @@
-// What the views make of the server's answers.
+// How the Explore views process server responses.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -6,27 +6,27 @@ import { PER_DECADE, durationAxis, bucketStart, countsPerRow, quantile } from '.
 import { readSelection, writeSelection } from '../../vtselect/ui/explore/query.js';
 import { describeCoverage } from '../../vtselect/ui/explore/anomalies.js';
 
-test('rows of durations span what there is, and their numbers add up', () => {
+test('heatmap rows cover all durations, and their counts add up', () => {
   const found = durationAxis(9_800_000, 4_900_000_000);
   const { low, high, size } = found;
   assert.ok(bucketStart(low) <= 9_800_000 && bucketStart(high) > 4_900_000_000 && (high - low) / size <= 31);
   assert.deepEqual(durationAxis(Infinity, 0), durationAxis(1e6, 9.9e8));
-  const whole = { low: 6 * PER_DECADE, high: 7 * PER_DECADE, size: 6 };
+  const decade = { low: 6 * PER_DECADE, high: 7 * PER_DECADE, size: 6 };
   assert.deepEqual(
-    [...countsPerRow({ total: '9', d0: '2', d1: '2' }, whole)],
+    [...countsPerRow({ total: '9', d0: '2', d1: '2' }, decade)],
     [
       [108, 2],
       [120, 7],
     ],
   );
-  const step = { at: 0, all: 9, failed: 0, durations: countsPerRow({ total: '9', d0: '2', d1: '2' }, whole) };
+  const step = { at: 0, all: 9, failed: 0, durations: countsPerRow({ total: '9', d0: '2', d1: '2' }, decade) };
   assert.deepEqual(
-    [0.1, 0.5].map((part) => Math.log10(quantile(step, part, whole)).toFixed(2)),
+    [0.1, 0.5].map((fraction) => Math.log10(quantile(step, fraction, decade)).toFixed(2)),
     ['6.33', '7.00'],
   );
 });
 
-test('a selection survives the address', () => {
+test('a selection survives a round trip through the URL', () => {
   for (const text of [
     'failed',
     'slowest',
@@ -39,7 +39,7 @@ test('a selection survives the address', () => {
   assert.equal(readSelection('nonsense'), null);
 });
 
-test('where nothing stands out, no more is said to be fine than was looked at', () => {
+test('without anomalies, the text claims no more than was analyzed', () => {
   const range = { from: 0n, to: 3_600_000_000_000n };
   const found = { findings: [], more: 0, from: '0', judged: 8, unknown: 0, lacks_waits: false, isFullAnalysis: true, partial: false };
   assert.match(describeCoverage(found, range), /^No significant increase in latency or errors: 8 operations since [\d:]+\.$/);

@@ -1,16 +1,16 @@
-// What a key does on one part of a page leaves the keys where they are.
+// Keyboard navigation, and keeping the focus across redraws.
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { open } from './support/browser.js';
+import { openBrowser } from './support/browser.js';
 import { PLANTED } from './support/corpus.js';
 
-/** @type {Awaited<ReturnType<typeof open>>} */
+/** @type {Awaited<ReturnType<typeof openBrowser>>} */
 let browser;
-before(async () => void (browser = await open()));
+before(async () => void (browser = await openBrowser()));
 after(() => browser.close());
 
-test('links and buttons keep the focus when what they are in is drawn anew', async () => {
+test('links and buttons keep the focus when their container is redrawn', async () => {
   for (const [path, role, name, shown] of /** @type {const} */ ([
     ['', 'link', 'Differences', '.differs tbody tr'],
     ['', 'button', 'slowest 5 %', '.differs tbody tr'],
@@ -27,7 +27,7 @@ test('links and buttons keep the focus when what they are in is drawn anew', asy
   }
 });
 
-test('rows are gone through by keys in every view of Explore', async () => {
+test('rows can be navigated by keyboard in every Explore tab', async () => {
   for (const tab of ['traces', 'differs&select=failed', 'errors', 'time', 'groups']) {
     const page = await browser.page(`?tab=${tab}`);
     const rows = page.locator('.view tbody tr');
@@ -38,13 +38,13 @@ test('rows are gone through by keys in every view of Explore', async () => {
   }
 });
 
-test('steps of a comparison are gone through by keys, also those of one trace alone', async () => {
+test('comparison steps can be navigated by keyboard, including those of only one trace', async () => {
   const page = await browser.page(`compare?a=${PLANTED.failing}&b=${PLANTED.slow}&view=tree`);
   const rows = page.locator('.steps tbody tr');
   const only = rows.filter({ hasText: '− not in this trace' }).first();
   await only.waitFor();
-  const at = await only.evaluate((row) => [...(row.parentElement?.children ?? [])].indexOf(row));
-  for (let step = 0; step <= at; step += 1) await page.keyboard.press('j');
+  const rowIndex = await only.evaluate((row) => [...(row.parentElement?.children ?? [])].indexOf(row));
+  for (let step = 0; step <= rowIndex; step += 1) await page.keyboard.press('j');
   await only.locator(':focus').waitFor();
   await page.keyboard.press('Enter');
   await page.waitForURL(new RegExp(`/trace/${PLANTED.slow}`));

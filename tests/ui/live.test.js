@@ -1,25 +1,25 @@
-// Live, while spans come one after the other.
+// The Live page while spans keep arriving.
 
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { after, before, test } from 'node:test';
-import { open, server } from './support/browser.js';
+import { openBrowser, server } from './support/browser.js';
 import { send } from './support/otlp.js';
 
-/** @type {Awaited<ReturnType<typeof open>>} */
+/** @type {Awaited<ReturnType<typeof openBrowser>>} */
 let browser;
-before(async () => void (browser = await open()));
+before(async () => void (browser = await openBrowser()));
 after(() => browser.close());
 
-/** Sends a span each 50 ms until it is told to end. @param {string} service */
-function flow(service) {
+/** Sends a span every 50 ms until it is stopped. @param {string} service */
+function streamSpans(service) {
   let isOn = true;
   let sent = 0;
   const ended = (async () => {
     while (isOn) {
       const [trace, id] = [randomBytes(16).toString('hex'), randomBytes(8).toString('hex')];
       await send(server, [{ trace, id, service, name: `span ${(sent += 1)}`, kind: 2, start: Date.now(), duration: 1 }]);
-      await new Promise((done) => setTimeout(done, 50));
+      await new Promise((resolve) => setTimeout(resolve, 50));
     }
   })();
   return {
@@ -30,8 +30,8 @@ function flow(service) {
   };
 }
 
-test('a click pauses while spans come, and the button keeps the keys', async (context) => {
-  const spans = flow('busy');
+test('a click pauses the stream, and the button keeps the focus', async (context) => {
+  const spans = streamSpans('busy');
   context.after(spans.end);
   const page = await browser.page('live?q=%22resource_attr:service.name%22:=busy');
   await page.locator('.live tbody tr').nth(9).waitFor();
@@ -42,8 +42,8 @@ test('a click pauses while spans come, and the button keeps the keys', async (co
   await page.getByText(/^Paused/).waitFor({ state: 'detached' });
 });
 
-test('whoever leaves a row by keys sees what came meanwhile', async (context) => {
-  const spans = flow('read by keys');
+test('moving the focus out of a row shows the buffered spans', async (context) => {
+  const spans = streamSpans('read by keys');
   context.after(spans.end);
   const page = await browser.page('live?q=%22resource_attr:service.name%22:=%22read%20by%20keys%22');
   const rows = page.locator('.live tbody tr');
@@ -55,13 +55,13 @@ test('whoever leaves a row by keys sees what came meanwhile', async (context) =>
   await rows.nth(shown).waitFor();
 });
 
-test('after a lost connection no span is listed twice', async () => {
+test('no span is listed twice after a reconnect', async () => {
   const page = await browser.page('services');
-  let asked = 0;
+  let requestCount = 0;
   await page.route('**/logsql/tail', async (route) => {
-    // The second answer begins with spans that the first one had.
-    const names = asked++ ? ['b', 'c'] : ['a', 'b'];
-    if (asked > 2) return;
+    // The second response repeats spans of the first.
+    const names = requestCount++ ? ['b', 'c'] : ['a', 'b'];
+    if (requestCount > 2) return;
     const lines = names.map((name) =>
       JSON.stringify({ _time: new Date().toISOString(), trace_id: name, span_id: name, name, duration: '1' }),
     );

@@ -1,4 +1,4 @@
-// What is made of the texts and numbers of models, without a browser.
+// Rendering of LLM text and numbers, without a browser.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -6,11 +6,11 @@ import { parseMarkdown } from '../../vtselect/ui/conversation/markdown.js';
 import { formatCost } from '../../vtselect/ui/conversation/usage.js';
 import { prettyJson, prettyJsonPrefix } from '../../vtselect/ui/trace/pretty_json.js';
 
-/** @param {import('../../vtselect/ui/conversation/types.js').MarkdownNode} prose @returns {string} */
-const written = (prose) =>
-  typeof prose === 'string' ? prose : `${prose.tag}${prose.props?.['value'] ?? ''}{${prose.children.map(written).join('')}}`;
+/** @param {import('../../vtselect/ui/conversation/types.js').MarkdownNode} node @returns {string} */
+const toHtml = (node) =>
+  typeof node === 'string' ? node : `${node.tag}${node.props?.['value'] ?? ''}{${node.children.map(toHtml).join('')}}`;
 /** @param {string} text */
-const read = (text) => parseMarkdown(text).map(written).join('');
+const render = (text) => parseMarkdown(text).map(toHtml).join('');
 
 test('Markdown becomes elements', () => {
   for (const [text = '', expected] of [
@@ -20,26 +20,26 @@ test('Markdown becomes elements', () => {
     ['```js\n**a**\n\n# b\n```\nc\n```\nnever closed', 'pre{**a**\n\n# b}p{c}pre{never closed}'],
     ['| a | b |\n|:--|--:|\n| `1` | x \\| y |', 'table{tr{th{a}th{b}}tr{td{code{1}}td{x | y}}}'],
   ])
-    assert.equal(read(text), expected);
+    assert.equal(render(text), expected);
 });
 
-test('what only looks like Markdown stays as it is', () => {
+test('text that only resembles Markdown is unchanged', () => {
   for (const text of ['2**3 and 4**5', 'a * b * c', 'snake_case_name __init__', '#1', '-5', 'a | b', '<b>x</b>', 'C:\\new', '**open'])
-    assert.equal(read(text), `p{${text}}`);
+    assert.equal(render(text), `p{${text}}`);
 });
 
-test('links lead to the web only and say where, and pictures are links', () => {
-  assert.equal(read('[a](mailto:b) [c](/d)'), 'p{[a](mailto:b) [c](/d)}');
-  assert.equal(read('[shop.example](https://other.example/a)'), 'p{a{shop.example (other.example)}}');
-  assert.equal(read('![cat](https://a.example/c.png)'), 'p{a{Image: cat (a.example)}}');
+test('links must be http(s) and show their host, and images become links', () => {
+  assert.equal(render('[a](mailto:b) [c](/d)'), 'p{[a](mailto:b) [c](/d)}');
+  assert.equal(render('[shop.example](https://other.example/a)'), 'p{a{shop.example (other.example)}}');
+  assert.equal(render('![cat](https://a.example/c.png)'), 'p{a{Image: cat (a.example)}}');
 });
 
-test('long runs of signs are read to their end', () => {
-  for (const sign of ['> ', '- ', '[', '*', '**a', '_a ', '`', '[a](http://', '|', ' ', '\n', '~'])
-    assert.match(read(`${sign.repeat(100_000 / sign.length)} end`), /end|pre/, sign);
+test('long runs of delimiters are parsed to the end', () => {
+  for (const delimiter of ['> ', '- ', '[', '*', '**a', '_a ', '`', '[a](http://', '|', ' ', '\n', '~'])
+    assert.match(render(`${delimiter.repeat(100_000 / delimiter.length)} end`), /end|pre/, delimiter);
 });
 
-test('JSON within JSON, and JSON that is cut anywhere, are shown without escapes', () => {
+test('nested and truncated JSON is shown without escapes', () => {
   const text = JSON.stringify({ a: JSON.stringify({ b: 'c\n"d"' }), e: ['f\ng', '\u0001'] });
   assert.doesNotMatch(prettyJson(text), /\\/);
   const flat = JSON.stringify({ a: 'c\n"d"', e: ['f\ng', '\u0001'] });

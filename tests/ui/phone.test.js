@@ -1,15 +1,15 @@
-// On a phone, where nothing can be pointed at and the window is narrow.
+// On a phone: no hover, and a narrow window.
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { open } from './support/browser.js';
+import { openBrowser } from './support/browser.js';
 
-/** @type {Awaited<ReturnType<typeof open>>} */
+/** @type {Awaited<ReturnType<typeof openBrowser>>} */
 let browser;
-before(async () => void (browser = await open()));
+before(async () => void (browser = await openBrowser()));
 after(() => browser.close());
 
-test('a value that differs leads to its traces without a look at the side', async () => {
+test('a differing value links to its traces without horizontal scrolling', async () => {
   const page = await browser.page('?tab=differs&select=failed', { width: 390, context: { hasTouch: true, isMobile: true } });
   const traces = page.locator('.differs tbody tr').first().getByRole('button', { name: 'Traces' });
   await traces.waitFor();

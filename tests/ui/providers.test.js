@@ -1,4 +1,4 @@
-// Signing in at a provider of OpenID Connect: two servers behind one address, of which one begins each sign-in and the other ends it.
+// Single sign-on with OIDC. Two servers run behind one address: one starts each sign-in and the other completes it.
 
 import assert from 'node:assert/strict';
 import { createHmac } from 'node:crypto';
@@ -8,9 +8,9 @@ import { createServer, request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { accessible, open } from './support/browser.js';
+import { assertAccessible, openBrowser } from './support/browser.js';
 import { Provider, encoded, newKey, signed } from './support/provider.js';
-import { start } from './support/server.js';
+import { startServer } from './support/server.js';
 
 /** @typedef {import('playwright-core').Page} Page */
 /** @typedef {import('./support/provider.js').Claims} Claims */
@@ -19,7 +19,7 @@ const TRACE = '0af7651916cd43dd8448eb211c80319c';
 /** The password of `local`, and its hash. */
 const [PASSWORD, HASH] = ['open sesame', '$2b$04$EGdrhbKUv8Oc9vGiXX0HQOo7/Y02M3gu7bREmrhnVk7cCKshM98su'];
 
-/** @type {Awaited<ReturnType<typeof open>>} */
+/** @type {Awaited<ReturnType<typeof openBrowser>>} */
 let browser;
 /** @type {import('./support/server.js').Server[]} */
 let servers = [];
@@ -28,20 +28,20 @@ let company;
 /** @type {Provider} */
 let partner;
 let [folder, url] = ['', ''];
-/** How many lines of each server's audit log have been looked at */
-const looked = [0, 0];
+/** Number of lines already checked in each server's audit log */
+const checkedLines = [0, 0];
 
-/** Takes its prefix off, as an ingress does. */
-const balancer = createServer((asked, answer) => {
-  const path = (asked.url ?? '').replace(/^\/traces/, '');
+/** Strips its path prefix, like an ingress. */
+const balancer = createServer((incoming, outgoing) => {
+  const path = (incoming.url ?? '').replace(/^\/traces/, '');
   const server = servers[path.includes('/done?') ? 1 : 0];
-  const passed = request(`${server?.url}${path}`, { method: asked.method, headers: asked.headers }, (response) =>
-    response.pipe(answer.writeHead(response.statusCode ?? 502, response.headers)),
+  const proxied = request(`${server?.url}${path}`, { method: incoming.method, headers: incoming.headers }, (response) =>
+    response.pipe(outgoing.writeHead(response.statusCode ?? 502, response.headers)),
   );
-  asked.pipe(passed.on('error', () => answer.destroy()));
+  incoming.pipe(proxied.on('error', () => outgoing.destroy()));
 });
 
-/** @param {string} tenant That of the group `shop` */
+/** @param {string} tenant The tenant of the group `shop` */
 const users = (tenant) => `
 public_url = "${url}/"
 session_key = "${'k'.repeat(32)}"
@@ -89,7 +89,7 @@ before(async () => {
   company = await new Provider({ id: 'vt', secret: 'a:b+c%d', redirect: redirect('company') }).start();
   partner = await new Provider({ id: 'traces', secret: 'other', redirect: redirect('partner'), secretInForm: true }).start();
   company.people = { ann: { groups: ['all', 'shop'] }, bob: { groups: ['<b>bank'] }, many: { hasgroups: true } };
-  // Of a list as long as this, nobody knows whether it is whole.
+  // A group list of this length may have been truncated.
   partner.people = { ann: { groups: ['shop', ...Array(99).keys()].map(String) } };
   await writeFile(join(folder, 'secret'), `${company.client.secret}\n`);
   await writeFile(join(folder, 'users.toml'), users('1:0'));
@@ -97,7 +97,7 @@ before(async () => {
     `--auth.config=${join(folder, 'users.toml')}`,
     `--audit.log=${join(folder, `audit-${node}`)}`,
   ];
-  [browser, ...servers] = await Promise.all([open(), start(flags(0)), start(flags(1))]);
+  [browser, ...servers] = await Promise.all([openBrowser(), startServer(flags(0)), startServer(flags(1))]);
 });
 after(async () => {
   try {
@@ -109,34 +109,34 @@ after(async () => {
   }
 });
 
-/** New lines of both audit logs in short, but for those of pages that ask before anybody has signed in. None may have a secret. */
-async function audited() {
-  const news = [];
+/** Summarizes the new lines of both audit logs, except for requests made before sign-in. Asserts that no line contains a secret. */
+async function newAuditLines() {
+  const entries = [];
   for (const node of [0, 1]) {
     const log = await readFile(join(folder, `audit-${node}`), 'utf8');
     for (const secret of [...company.secrets, ...partner.secrets, company.client.secret, PASSWORD, 'eyJ'])
       assert.ok(!log.includes(secret), secret);
-    const lines = log.split('\n').slice(looked[node], -1);
-    looked[node] = (looked[node] ?? 0) + lines.length;
-    news.push(...lines.map((line) => JSON.parse(line)).filter(({ event }) => event.reason !== 'credentials are required'));
+    const lines = log.split('\n').slice(checkedLines[node], -1);
+    checkedLines[node] = (checkedLines[node] ?? 0) + lines.length;
+    entries.push(...lines.map((line) => JSON.parse(line)).filter(({ event }) => event.reason !== 'credentials are required'));
   }
-  return news.map(({ event, user }) => [event.action, event.outcome, user?.name, event.reason].filter(Boolean).join(' | '));
+  return entries.map(({ event, user }) => [event.action, event.outcome, user?.name, event.reason].filter(Boolean).join(' | '));
 }
 
-/** Types a name at the provider, and waits until the browser is back. @param {Page} page @param {string} name */
-async function answerProvider(page, name) {
+/** Enters a name at the provider and waits for the redirect back. @param {Page} page @param {string} name */
+async function signInAtProvider(page, name) {
   await page.getByLabel('Who').fill(name);
   await page.keyboard.press('Enter');
-  await page.waitForURL((at) => at.href.startsWith(url));
+  await page.waitForURL((current) => current.href.startsWith(url));
 }
 
-/** The menu has "Sign out" only if the page knew its user when it was opened. @param {Page} page */
+/** The menu has "Sign out" only if the user was known when it was opened. @param {Page} page */
 async function openMenu(page) {
-  for (const latest = Date.now() + 60_000; ; await page.keyboard.press('Escape')) {
+  for (const deadline = Date.now() + 60_000; ; await page.keyboard.press('Escape')) {
     await page.getByRole('button', { name: 'Menu' }).click();
     await page.getByText('Keyboard shortcuts').waitFor();
     if (await page.getByText('Sign out').count()) return;
-    assert.ok(Date.now() < latest, 'the page does not know its user');
+    assert.ok(Date.now() < deadline, 'the page does not know its user');
   }
 }
 
@@ -147,20 +147,20 @@ async function signOut(page) {
   await page.getByRole('dialog', { name: 'Sign in' }).waitFor();
 }
 
-/** The user and the tenant of a page, or the status of the refusal. @param {Page} page */
-function who(page) {
+/** The user and tenant of a page, or the HTTP status if access is denied. @param {Page} page */
+function currentUser(page) {
   return page.evaluate(async (url) => {
-    const answer = await fetch(`${url}/select/ui/about`, { headers: { 'X-Sign-In': 'page' } });
-    return answer.ok ? answer.json().then(({ user, tenant }) => `${user} in ${tenant}`) : answer.status;
+    const response = await fetch(`${url}/select/ui/about`, { headers: { 'X-Sign-In': 'page' } });
+    return response.ok ? response.json().then(({ user, tenant }) => `${user} in ${tenant}`) : response.status;
   }, url);
 }
 
 /** @param {string} token */
-const ask = async (token) => (await fetch(`${url}/select/ui/about`, { headers: { authorization: `Bearer ${token}` } })).status;
-const keyFetches = () => company.asked.filter((path) => path === '/keys').length;
+const statusWithToken = async (token) => (await fetch(`${url}/select/ui/about`, { headers: { authorization: `Bearer ${token}` } })).status;
+const keyFetches = () => company.requestedPaths.filter((path) => path === '/keys').length;
 
-test('people sign in at their provider, come back to where they were, and sign out', async () => {
-  assert.equal(company.asked.length, 0, 'a provider is asked before anybody needs it');
+test('users sign in at their provider, return to their page, and sign out', async () => {
+  assert.equal(company.requestedPaths.length, 0, 'a provider is asked before anybody needs it');
   const start = BigInt(Date.now()) * 1_000_000n;
   const span = {
     traceId: TRACE,
@@ -179,51 +179,51 @@ test('people sign in at their provider, come back to where they were, and sign o
   const page = await browser.page(`${url}/select/vmui/trace/${TRACE}?range=3h`, { mayFail: true });
   await page.getByLabel('Password').waitFor();
   await browser.picture(page, 'sign-in-providers');
-  await accessible(page);
+  await assertAccessible(page);
   await page.getByRole('link', { name: 'Sign in with Company' }).click();
-  await answerProvider(page, 'ann');
+  await signInAtProvider(page, 'ann');
   await page.getByText('pay the bill').first().waitFor();
   assert.match(page.url(), new RegExp(`^${url}/select/vmui/trace/${TRACE}\\?.*range=3h`));
-  assert.equal(await who(page), 'company:ann in 1:0');
+  assert.equal(await currentUser(page), 'company:ann in 1:0');
   const cookies = (await page.context().cookies()).map(({ name, httpOnly, sameSite }) => [name, httpOnly, sameSite]);
   assert.deepEqual(cookies, [['vt_session', true, 'Strict']]);
-  assert.deepEqual(await audited(), ['sign-in | success | company:ann']);
+  assert.deepEqual(await newAuditLines(), ['sign-in | success | company:ann']);
 
   await signOut(page);
-  assert.deepEqual(await audited(), ['sign-out | success | company:ann']);
-  assert.ok(!company.asked.includes('/end'));
+  assert.deepEqual(await newAuditLines(), ['sign-out | success | company:ann']);
+  assert.ok(!company.requestedPaths.includes('/end'));
 });
 
-test('the same name and group at another provider is somebody else, who signs out there too', async () => {
+test('the same name and group at another provider is a different user, who is also signed out there', async () => {
   const page = await browser.page(`${url}/ui/`, { mayFail: true });
   await page.getByRole('link', { name: 'Sign in with partner' }).click();
-  await answerProvider(page, 'ann');
-  assert.equal(await who(page), 'partner:ann in 2:0');
+  await signInAtProvider(page, 'ann');
+  assert.equal(await currentUser(page), 'partner:ann in 2:0');
   await openMenu(page);
   await page.getByText('did not send all your groups').waitFor();
   await page.keyboard.press('Escape');
   await signOut(page);
-  assert.ok(partner.asked.includes('/end'));
-  assert.deepEqual(await audited(), ['sign-out | success | partner:ann', 'sign-in | success | partner:ann']);
+  assert.ok(partner.requestedPaths.includes('/end'));
+  assert.deepEqual(await newAuditLines(), ['sign-out | success | partner:ann', 'sign-in | success | partner:ann']);
 });
 
-test('each wrong answer is refused, says why, and leaves one line', async () => {
+test('each invalid provider response is rejected with a reason and one audit line', async () => {
   const page = await browser.page(`${url}/robots.txt`, { mayFail: true });
-  const begin = (query = '') => page.goto(`${url}/select/ui/session/company${query}`);
-  const isRefused = async (/** @type {string} */ reason, user = '') => {
+  const startSignIn = (query = '') => page.goto(`${url}/select/ui/session/company${query}`);
+  const assertRejected = async (/** @type {string} */ reason, user = '') => {
     await page.getByText(reason).waitFor();
     assert.ok(!(await page.context().cookies()).some(({ name }) => name === 'vt_session'), reason);
-    const lines = await audited();
+    const lines = await newAuditLines();
     assert.ok(lines.length === 1 && lines[0]?.startsWith(`sign-in | failure | ${user && `${user} | `}${reason}`), `${reason}: ${lines}`);
   };
-  const { idToken, changeAnswer } = company;
+  const { idToken, changeRedirect: changeRedirect } = company;
   const changed = (/** @type {Claims} */ changes) => (/** @type {Claims} */ claims) => idToken({ ...claims, ...changes });
   const withPublicKey = (/** @type {Claims} */ claims) => {
     const content = `${encoded({ alg: 'HS256', kid: company.key.kid })}.${encoded(claims)}`;
     const key = company.key.publicKey.export({ type: 'spki', format: 'pem' });
     return `${content}.${createHmac('sha256', key).update(content).digest('base64url')}`;
   };
-  /** @type {[string, Partial<Pick<Provider, 'idToken' | 'changeAnswer'>>][]} */
+  /** @type {[string, Partial<Pick<Provider, 'idToken' | 'changeRedirect'>>][]} */
   const cases = [
     ['the token is for a different audience', { idToken: changed({ aud: 'grafana' }) }],
     ['the token was issued to a different client', { idToken: changed({ aud: ['vt', 'grafana'], azp: 'grafana' }) }],
@@ -235,81 +235,82 @@ test('each wrong answer is refused, says why, and leaves one line', async () => 
     ["the token's algorithm is not accepted", { idToken: withPublicKey }],
     ["the token's signature is invalid", { idToken: (claims) => signed({ ...partner.key, kid: company.key.kid }, claims) }],
     ["the token is not signed by any of the provider's keys", { idToken: (claims) => signed(partner.key, claims) }],
-    ['this browser did not start a sign-in with this state', { changeAnswer: (back) => back.set('state', 'of another browser') }],
-    ['the state parameter is invalid', { changeAnswer: (back) => back.set('state', `${back.get('state')}x`) }],
-    ['the response is from a different issuer', { changeAnswer: (back) => back.set('iss', partner.issuer) }],
-    ['the provider did not sign the user in', { changeAnswer: (back) => back.set('error', 'access_denied') }],
+    ['this browser did not start a sign-in with this state', { changeRedirect: (params) => params.set('state', 'of another browser') }],
+    ['the state parameter is invalid', { changeRedirect: (params) => params.set('state', `${params.get('state')}x`) }],
+    ['the response is from a different issuer', { changeRedirect: (params) => params.set('iss', partner.issuer) }],
+    ['the provider did not sign the user in', { changeRedirect: (params) => params.set('error', 'access_denied') }],
   ];
-  for (const [reason, wrong] of cases) {
-    Object.assign(company, wrong);
-    await begin();
-    await answerProvider(page, 'ann');
-    Object.assign(company, { idToken, changeAnswer });
-    await isRefused(reason);
+  for (const [reason, overrides] of cases) {
+    Object.assign(company, overrides);
+    await startSignIn();
+    await signInAtProvider(page, 'ann');
+    Object.assign(company, { idToken, changeRedirect });
+    await assertRejected(reason);
   }
 
-  // PKCE: the code of the last sign-in is unused, and is of no use in another one.
+  // PKCE: the unused code of the previous sign-in is not valid for another one.
   const stolen = company.secrets.at(-1) ?? '';
-  company.changeAnswer = (back) => back.set('code', stolen);
-  await begin();
-  await answerProvider(page, 'ann');
-  company.changeAnswer = changeAnswer;
-  await isRefused('the provider rejected the authorization code');
+  company.changeRedirect = (params) => params.set('code', stolen);
+  await startSignIn();
+  await signInAtProvider(page, 'ann');
+  company.changeRedirect = changeRedirect;
+  await assertRejected('the provider rejected the authorization code');
 
-  await begin('?to=//elsewhere.invalid/');
-  await isRefused('the return address is not a path on this server');
-  await begin();
-  await answerProvider(page, 'many');
-  await isRefused('no grant matches company:many: the provider did not send all groups', 'company:many');
-  await begin();
-  await answerProvider(page, 'bob');
-  await isRefused('no grant matches company:bob: groups has "<b>bank"', 'company:bob');
+  await startSignIn('?to=//elsewhere.invalid/');
+  await assertRejected('the return address is not a path on this server');
+  await startSignIn();
+  await signInAtProvider(page, 'many');
+  await assertRejected('no grant matches company:many: the provider did not send all groups', 'company:many');
+  await startSignIn();
+  await signInAtProvider(page, 'bob');
+  await assertRejected('no grant matches company:bob: groups has "<b>bank"', 'company:bob');
   await browser.picture(page, 'not-signed-in');
   await page.getByRole('link', { name: 'Try again' }).click();
   await page.getByRole('dialog', { name: 'Sign in' }).waitFor();
 });
 
-test('a new key is fetched once, and unknown ones do not have the provider asked again and again', async () => {
+test('a new key is fetched once, and unknown keys do not cause repeated fetches', async () => {
   const [old, before] = [company.key, keyFetches()];
   company.key = newKey('ES256');
-  const began = Date.now();
-  assert.equal(await ask(signed(company.key, company.claims('ann'))), 200);
+  const startTime = Date.now();
+  assert.equal(await statusWithToken(signed(company.key, company.claims('ann'))), 200);
   assert.equal(keyFetches(), before + 1);
-  for (let times = 0; times < 10; times += 1) assert.equal(await ask(signed({ ...old, kid: `${times}` }, company.claims('ann'))), 401);
-  assert.ok(keyFetches() <= before + 1 + Math.floor((Date.now() - began) / 60_000));
-  assert.deepEqual(await audited(), Array(10).fill("refused | failure | the token is not signed by any of the provider's keys"));
+  for (let times = 0; times < 10; times += 1)
+    assert.equal(await statusWithToken(signed({ ...old, kid: `${times}` }, company.claims('ann'))), 401);
+  assert.ok(keyFetches() <= before + 1 + Math.floor((Date.now() - startTime) / 60_000));
+  assert.deepEqual(await newAuditLines(), Array(10).fill("refused | failure | the token is not signed by any of the provider's keys"));
 
   // Sign-ins do not wait for that minute.
   const page = await browser.page(`${url}/robots.txt`, { mayFail: true });
   for (const algorithm of /** @type {const} */ (['PS256', 'ES384', 'EdDSA'])) {
     company.key = newKey(algorithm);
     await page.goto(`${url}/select/ui/session/company?to=/robots.txt`);
-    await answerProvider(page, 'ann');
-    assert.deepEqual(await audited(), ['sign-in | success | company:ann'], algorithm);
+    await signInAtProvider(page, 'ann');
+    assert.deepEqual(await newAuditLines(), ['sign-in | success | company:ann'], algorithm);
   }
 });
 
-test('with the provider away, sessions, tokens and passwords go on, also after a change of the file', async () => {
+test('during a provider outage, sessions, tokens and passwords keep working, also after a config change', async () => {
   const token = () => signed(partner.key, { ...partner.claims('ann'), jti: Math.random() });
-  assert.equal(await ask(token()), 200);
+  assert.equal(await statusWithToken(token()), 200);
   const page = await browser.page(`${url}/select/ui/session/company?to=/robots.txt`, { mayFail: true });
-  await answerProvider(page, 'ann');
+  await signInAtProvider(page, 'ann');
   const waiting = await browser.page(`${url}/select/ui/session/company`, { mayFail: true });
-  await audited();
-  // Between the way back and the call for the token.
-  company.changeAnswer = () => (company.isAway = partner.isAway = true);
-  await answerProvider(waiting, 'ann');
+  await newAuditLines();
+  // The outage starts between the redirect and the token request.
+  company.changeRedirect = () => (company.isDown = partner.isDown = true);
+  await signInAtProvider(waiting, 'ann');
   await waiting.getByText('the SSO provider is unavailable').waitFor();
-  assert.equal((await audited()).length, 1);
+  assert.equal((await newAuditLines()).length, 1);
 
-  assert.equal(await who(page), 'company:ann in 1:0');
+  assert.equal(await currentUser(page), 'company:ann in 1:0');
   await writeFile(join(folder, 'users.toml'), users('3:0'));
-  const latest = Date.now() + 60_000;
-  while ((await who(page)) !== 'company:ann in 3:0') {
-    assert.ok(Date.now() < latest, 'a changed grant does not count for a session');
+  const deadline = Date.now() + 60_000;
+  while ((await currentUser(page)) !== 'company:ann in 3:0') {
+    assert.ok(Date.now() < deadline, 'a changed grant does not count for a session');
     await page.waitForTimeout(100);
   }
-  assert.equal(await ask(token()), 200);
+  assert.equal(await statusWithToken(token()), 200);
 
   await waiting.getByRole('link', { name: 'Try again' }).click();
   const form = waiting.getByRole('dialog', { name: 'Sign in' });
@@ -317,6 +318,6 @@ test('with the provider away, sessions, tokens and passwords go on, also after a
   await form.getByLabel('Password').fill(PASSWORD);
   await waiting.keyboard.press('Enter');
   await form.waitFor({ state: 'detached' });
-  assert.equal(await who(waiting), 'local in 0:0');
-  assert.deepEqual(await audited(), ['sign-in | success | local']);
+  assert.equal(await currentUser(waiting), 'local in 0:0');
+  assert.deepEqual(await newAuditLines(), ['sign-in | success | local']);
 });

@@ -1,21 +1,21 @@
-// The picture in the README. `VT_README_PICTURE=1` makes it anew.
+// The screenshot in the README. `VT_README_PICTURE=1` regenerates it.
 
 import assert from 'node:assert/strict';
 import { stat, writeFile } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { open } from './support/browser.js';
+import { openBrowser } from './support/browser.js';
 import { PLANTED } from './support/corpus.js';
 
 const PICTURE = fileURLToPath(new URL('../../docs/trace.png', import.meta.url));
-const MOST_BYTES = 200_000;
+const MAX_BYTES = 200_000;
 
-/** @type {Awaited<ReturnType<typeof open>>} */
+/** @type {Awaited<ReturnType<typeof openBrowser>>} */
 let browser;
-before(async () => void (browser = await open()));
+before(async () => void (browser = await openBrowser()));
 after(() => browser.close());
 
-test('the README shows the page of a trace', async () => {
+test('the README screenshot shows the trace page', async () => {
   const page = await browser.page(`trace/${PLANTED.slow}`, { width: 1280 });
   await page.setViewportSize({ width: 1280, height: 600 });
   await page.getByRole('region', { name: 'Anomalies' }).getByText('usually').first().click();
@@ -23,5 +23,5 @@ test('the README shows the page of a trace', async () => {
   const picture = await page.screenshot({ animations: 'disabled', caret: 'initial' });
   if (process.env['VT_README_PICTURE']) await writeFile(PICTURE, picture);
   const { size } = await stat(PICTURE);
-  assert.ok(size < MOST_BYTES && picture.length < MOST_BYTES, `${size} and ${picture.length} bytes`);
+  assert.ok(size < MAX_BYTES && picture.length < MAX_BYTES, `${size} and ${picture.length} bytes`);
 });

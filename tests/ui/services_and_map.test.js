@@ -1,14 +1,14 @@
-// Services, the map and words, on a small shop: for 20 minutes a new version is slow, a partner times out, and a queue is long.
+// Services, the map and word search on a small shop. For 20 minutes a new version is slow, a partner times out, and a queue backs up.
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { open } from './support/browser.js';
+import { openBrowser } from './support/browser.js';
 import { send } from './support/otlp.js';
-import { start } from './support/server.js';
+import { startServer } from './support/server.js';
 
 /** @typedef {import('./support/otlp.js').Span} Span */
 
-/** @type {Awaited<ReturnType<typeof open>>} */
+/** @type {Awaited<ReturnType<typeof openBrowser>>} */
 let browser;
 /** @type {import('./support/server.js').Server} */
 let server;
@@ -16,14 +16,14 @@ let server;
 const NOW = Date.now();
 const traceOf = (/** @type {number} */ number) => (number + 1).toString(16).padStart(32, 'a');
 
-/** One of every ten seconds, backwards from now. @param {number} number @returns {Span[]} */
+/** One order every ten seconds, counting back from now. @param {number} number @returns {Span[]} */
 function order(number) {
   const [start, isBad] = [NOW - 40_000 - number * 10_000, number < 120];
-  const id = (/** @type {number} */ place) => (number * 16 + place).toString(16).padStart(16, '0');
-  /** @param {number} place @param {number} parent @param {string} service @param {number} kind @param {Partial<Span>} [more] @returns {Span} */
-  const span = (place, parent, service, kind, more = {}) => ({
-    ...{ trace: traceOf(number), id: id(place), parent: parent ? id(parent) : '', service, name: `${service} works`, kind, start },
-    ...{ duration: 10, ...more },
+  const id = (/** @type {number} */ index) => (number * 16 + index).toString(16).padStart(16, '0');
+  /** @param {number} index @param {number} parent @param {string} service @param {number} kind @param {Partial<Span>} [overrides] @returns {Span} */
+  const span = (index, parent, service, kind, overrides = {}) => ({
+    ...{ trace: traceOf(number), id: id(index), parent: parent ? id(parent) : '', service, name: `${service} works`, kind, start },
+    ...{ duration: 10, ...overrides },
   });
   return [
     span(1, 0, 'checkout', 2, number % 10 === 0 ? { failure: `card ${number} declined: limit exceeded` } : {}),
@@ -40,15 +40,15 @@ function order(number) {
 }
 
 before(async () => {
-  [browser, server] = await Promise.all([open(), start()]);
+  [browser, server] = await Promise.all([openBrowser(), startServer()]);
   await send(server.url, Array.from({ length: 600 }, (_, number) => order(number)).flat());
 });
 after(() => browser.close(server));
 
-/** @param {string} path @param {import('./support/browser.js').Wanted} [wanted] */
-const visit = (path, wanted) => browser.page(`${server.url}/ui/${path}`, wanted);
+/** @param {string} path @param {import('./support/browser.js').PageOptions} [options] */
+const visit = (path, options) => browser.page(`${server.url}/ui/${path}`, options);
 
-test('the map blames no service for its caller, and shows the partner and the wait', async () => {
+test('the map does not blame a service for its caller, and shows the partner and the queue wait', async () => {
   const page = await visit('map');
   await page.getByRole('link', { name: /checkout calls payments: .* 0 % failed/ }).waitFor();
   await page.getByText('waits 20.0 s, was 20.0 ms').waitFor();
@@ -63,7 +63,7 @@ test('the map blames no service for its caller, and shows the partner and the wa
     .waitFor();
 });
 
-test('services are grouped by their namespace, and a click opens a group', async () => {
+test('services are grouped by namespace, and a click expands a group', async () => {
   const page = await visit('map');
   const namespaces = ['pricing', 'payments'].map((name) => ({
     'resource_attr:service.name': name,
@@ -76,7 +76,7 @@ test('services are grouped by their namespace, and a click opens a group', async
   await page.getByRole('link', { name: 'pricing', exact: true }).waitFor();
 });
 
-test('what has changed comes first, and a service is found by its name', async () => {
+test('changed services come first, and a service can be found by name', async () => {
   const page = await visit('services');
   assert.match(await page.locator('.measured tbody tr').first().innerText(), /pricing\s+slower since \d\d:\d\d/);
   await page.keyboard.press('/');
@@ -85,20 +85,20 @@ test('what has changed comes first, and a service is found by its name', async (
   await page.getByText('p95 20.0 s, usually 20.0 ms').waitFor();
 });
 
-test('a service shows its durations over time, when a version came, and that it is worse', async () => {
+test('a service shows its durations over time, and when a slower version appeared', async () => {
   const page = await visit('services?service=pricing');
   await page.getByRole('row', { name: /2\.0\.0 70× slower than 1\.0\.0/ }).waitFor();
   await page.locator('.service-charts').getByRole('img', { name: 'p95 over time, from 10.0 ms to 700 ms' }).waitFor();
   await page.locator('.chart-mark-label', { hasText: '2.0.0' }).first().waitFor();
 });
 
-test('errors that differ in numbers are one, with a real message', async () => {
+test('errors that differ only in numbers are grouped, with a real message', async () => {
   const page = await visit('services?service=checkout');
   await page.locator('.errors').waitFor();
   assert.deepEqual(await page.locator('.errors .message').allInnerTexts(), ['card 0 declined: limit exceeded']);
 });
 
-test('a word is found in messages, events and fields, also of spans that are no requests', async () => {
+test('a word is found in messages, events and fields, also in spans that are not requests', async () => {
   const page = await visit('');
   const field = page.getByRole('combobox', { name: /^Filter/ });
   await field.fill('timeout');
@@ -118,7 +118,7 @@ test('a word is found in messages, events and fields, also of spans that are no 
     .waitFor();
 });
 
-test('Go to offers the traces and filters that were opened last', async () => {
+test('Go to lists recently opened traces and filters', async () => {
   const page = await visit('?q=duration:>5ms');
   await page.getByRole('combobox', { name: /^Filter/ }).fill('kind = server');
   await page.keyboard.press('Enter');
@@ -134,7 +134,7 @@ test('Go to offers the traces and filters that were opened last', async () => {
   await page.waitForURL((url) => url.pathname === trace);
 });
 
-test('a time that is typed wrongly is named, and Set stays in the window', async () => {
+test('an invalid time is reported, and Apply stays within the window', async () => {
   const page = await visit('live', { width: 1000 });
   await page.getByRole('link', { name: 'Map', exact: true }).click();
   await page.getByRole('button', { name: /^1h/ }).click();
@@ -145,8 +145,8 @@ test('a time that is typed wrongly is named, and Set stays in the window', async
   assert.ok(box && box.x + box.width <= 1000);
 });
 
-test('each service has a colour of its own, and the same on every page', async () => {
-  const colours = new Map();
+test('each service has its own color, which is the same on every page', async () => {
+  const colors = new Map();
   for (const [path, marks] of /** @type {const} */ ([
     ['services', '.measured a.whole'],
     ['map', '.node.service:not(.faint)'],
@@ -154,18 +154,18 @@ test('each service has a colour of its own, and the same on every page', async (
   ])) {
     const page = await visit(path);
     await page.locator(marks).first().waitFor();
-    const colourOf = (/** @type {Element[]} */ all) =>
-      all.map((one) => [one.textContent, getComputedStyle(one.querySelector('.mark') ?? one).getPropertyValue('--c')]);
-    for (const [service, colour] of await page.locator(marks).evaluateAll(colourOf)) {
-      assert.equal(colours.get(service) ?? colour, colour, `${service} in ${path}`);
-      colours.set(service, colour);
+    const colorOf = (/** @type {Element[]} */ all) =>
+      all.map((element) => [element.textContent, getComputedStyle(element.querySelector('.mark') ?? element).getPropertyValue('--c')]);
+    for (const [service, color] of await page.locator(marks).evaluateAll(colorOf)) {
+      assert.equal(colors.get(service) ?? color, color, `${service} in ${path}`);
+      colors.set(service, color);
     }
     await page.close();
   }
-  assert.equal(new Set(colours.values()).size, 4);
+  assert.equal(new Set(colors.values()).size, 4);
 });
 
-test('Status says nothing of spans per second until it has measured them', async () => {
+test('Status shows no ingestion rate until it has measured one', async () => {
   const page = await visit('live');
   await page.clock.install();
   await page.goto(`${server.url}/ui/status`);

@@ -1,4 +1,4 @@
-// What is said to have changed of a service or a version, without a browser.
+// Change detection for services and versions, without a browser.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -10,43 +10,43 @@ import { setSetting } from '../../vtselect/ui/shared/settings.js';
 
 setSetting('utc', 'yes');
 
-/** @param {Partial<RequestStats>} [more] @returns {RequestStats} */
-const numbers = (more = {}) => ({ count: 1000, rate: 1, failed: 0.01, p50: 5e6, p95: 1e7, ...more });
+/** @param {Partial<RequestStats>} [overrides] @returns {RequestStats} */
+const stats = (overrides = {}) => ({ count: 1000, rate: 1, failed: 0.01, p50: 5e6, p95: 1e7, ...overrides });
 /** @param {string} value @param {Partial<RequestStats>} now @param {Partial<RequestStats> | null} before @param {number[]} [steps] */
 const measured = (value, now, before, steps = [1, 1]) => ({
   value,
-  now: numbers(now),
-  before: before && numbers(before),
+  now: stats(now),
+  before: before && stats(before),
   steps: steps.map((all) => ({ all, failed: 0, p50: 0, p95: 0 })),
 });
 /** @param {{ text: string }[]} changes */
-const said = (changes) => changes.map(({ text }) => text).join(', ');
+const describe = (changes) => changes.map(({ text }) => text).join(', ');
 
-test('what differs by chance has not changed', () => {
-  const of = (/** @type {Partial<RequestStats>} */ now, /** @type {Partial<RequestStats>} */ before = {}) =>
-    said(detectChanges(measured('a', now, before), []));
-  assert.equal(of({ count: 1100, failed: 0.016, p95: 1.3e7 }), '');
-  assert.equal(of({ count: 40, failed: 0.05, p95: 2e7 }, { count: 25, failed: 0 }), '');
-  assert.equal(of({ failed: 0.5, p95: 2.5e7 }), 'more errors, 2.5× slower');
-  assert.equal(of({ count: 400 }), 'fewer requests');
-  assert.equal(of({ count: 0 }), 'requests stopped');
+test('random variation is not a change', () => {
+  const changesFor = (/** @type {Partial<RequestStats>} */ now, /** @type {Partial<RequestStats>} */ before = {}) =>
+    describe(detectChanges(measured('a', now, before), []));
+  assert.equal(changesFor({ count: 1100, failed: 0.016, p95: 1.3e7 }), '');
+  assert.equal(changesFor({ count: 40, failed: 0.05, p95: 2e7 }, { count: 25, failed: 0 }), '');
+  assert.equal(changesFor({ failed: 0.5, p95: 2.5e7 }), 'more errors, 2.5× slower');
+  assert.equal(changesFor({ count: 400 }), 'fewer requests');
+  assert.equal(changesFor({ count: 0 }), 'requests stopped');
 });
 
-test('a jump counts before it moves the numbers of the whole range, and until it is over', () => {
+test('a change point counts before it affects the totals, and until recovery', () => {
   /** @param {Mark['kind']} kind @param {bigint} minute @returns {Mark} */
   const mark = (kind, minute) => ({ kind, at: minute * 60_000_000_000n, service: 'a', name: 'get', version: '' });
-  const of = (/** @type {Mark[]} */ marks) => said(detectChanges(measured('a', {}, {}), marks));
-  assert.equal(of([mark('slower', 14n)]), 'slower since 00:14');
-  assert.equal(of([mark('slower', 14n), mark('recovered', 20n)]), '');
-  assert.equal(of([mark('failing', 14n), mark('recovered', 20n), mark('failing', 30n)]), 'more errors since 00:30');
+  const changesFor = (/** @type {Mark[]} */ marks) => describe(detectChanges(measured('a', {}, {}), marks));
+  assert.equal(changesFor([mark('slower', 14n)]), 'slower since 00:14');
+  assert.equal(changesFor([mark('slower', 14n), mark('recovered', 20n)]), '');
+  assert.equal(changesFor([mark('failing', 14n), mark('recovered', 20n), mark('failing', 30n)]), 'more errors since 00:30');
 });
 
-test('a version is held against the one before it, whatever they are called', () => {
-  const each = (/** @type {ReturnType<typeof measured>[]} */ all) => all.map((one) => said(compareWithOlderVersion(one, all)));
+test('a version is compared with its predecessor, regardless of their names', () => {
+  const compareAll = (/** @type {ReturnType<typeof measured>[]} */ all) => all.map((item) => describe(compareWithOlderVersion(item, all)));
   const slow = { p95: 7e8 };
-  assert.deepEqual(each([measured('f00', {}, {}), measured('abc', slow, null, [0, 1])]), ['', '70× slower than f00']);
-  assert.deepEqual(each([measured('1.9', {}, {}), measured('1.10', { failed: 0.4 }, {})]), ['', 'more errors than 1.9']);
-  assert.deepEqual(each([measured('1', slow, slow), measured('2', {}, null)]), ['', ''], 'the new one is better');
+  assert.deepEqual(compareAll([measured('f00', {}, {}), measured('abc', slow, null, [0, 1])]), ['', '70× slower than f00']);
+  assert.deepEqual(compareAll([measured('1.9', {}, {}), measured('1.10', { failed: 0.4 }, {})]), ['', 'more errors than 1.9']);
+  assert.deepEqual(compareAll([measured('1', slow, slow), measured('2', {}, null)]), ['', ''], 'the new one is better');
   const replaced = measured('1', { count: 0, p50: NaN, p95: NaN, failed: NaN }, {}, []);
-  assert.deepEqual(each([replaced, measured('2', slow, null)]), ['', '70× slower than 1']);
+  assert.deepEqual(compareAll([replaced, measured('2', slow, null)]), ['', '70× slower than 1']);
 });

@@ -1,12 +1,12 @@
-// Users: a form instead of the browser's question, and a session that lasts.
+// Password sign-in: a form instead of the browser's prompt, and a persistent session.
 
 import assert from 'node:assert/strict';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { accessible, open, still } from './support/browser.js';
-import { start } from './support/server.js';
+import { assertAccessible, openBrowser, waitUntilStable } from './support/browser.js';
+import { startServer } from './support/server.js';
 
 // The hash of "open sesame".
 const USERS = `
@@ -23,7 +23,7 @@ rights = ["insert"]
 tenants = ["0:0"]
 `;
 
-/** @type {Awaited<ReturnType<typeof open>>} */
+/** @type {Awaited<ReturnType<typeof openBrowser>>} */
 let browser;
 /** @type {import('./support/server.js').Server} */
 let server;
@@ -33,14 +33,14 @@ before(async () => {
   folder = await mkdtemp(join(tmpdir(), 'ui-users-'));
   const file = join(folder, 'users.toml');
   await writeFile(file, USERS);
-  [browser, server] = await Promise.all([open(), start([`--auth.config=${file}`])]);
+  [browser, server] = await Promise.all([openBrowser(), startServer([`--auth.config=${file}`])]);
 });
 after(async () => {
   await browser.close(server);
   await rm(folder, { recursive: true });
 });
 
-test('people sign in once, and sign out', async () => {
+test('users sign in once, and sign out', async () => {
   const page = await browser.page(`${server.url}/ui/`, { mayFail: true });
   const form = page.getByRole('dialog', { name: 'Sign in' });
   await form.getByLabel('Username').fill('ann');
@@ -48,27 +48,27 @@ test('people sign in once, and sign out', async () => {
   await form.getByRole('button', { name: 'Sign in' }).click();
   await form.getByText('wrong username or password').waitFor();
   await browser.picture(page, 'sign-in');
-  await accessible(page);
+  await assertAccessible(page);
   await form.getByLabel('Password').fill('open sesame');
   await page.keyboard.press('Enter');
   await form.waitFor({ state: 'detached' });
 
   const [cookie] = await page.context().cookies();
   assert.deepEqual({ httpOnly: cookie?.httpOnly, sameSite: cookie?.sameSite }, { httpOnly: true, sameSite: 'Strict' });
-  // The menu has "Sign out" only once the page knows who it is.
-  const told = page.waitForResponse(/\/ui\/about/);
+  // The menu has "Sign out" only once the user is known.
+  const infoLoaded = page.waitForResponse(/\/ui\/about/);
   await page.reload();
-  await told;
-  await still(page);
-  const known = await page.evaluate(async () => (await fetch('../select/ui/about')).json());
-  assert.equal(known.user, 'ann');
+  await infoLoaded;
+  await waitUntilStable(page);
+  const info = await page.evaluate(async () => (await fetch('../select/ui/about')).json());
+  assert.equal(info.user, 'ann');
 
   await page.getByRole('button', { name: 'Menu' }).click();
   await page.getByText('Sign out').click();
   await form.waitFor();
 });
 
-test('a user who may read nothing is told so once, and can sign out', async () => {
+test('a user without read permission sees one notice and can sign out', async () => {
   const page = await browser.page(`${server.url}/ui/`, { mayFail: true });
   const form = page.getByRole('dialog', { name: 'Sign in' });
   await form.getByLabel('Username').fill('collector');
@@ -84,7 +84,7 @@ test('a user who may read nothing is told so once, and can sign out', async () =
   await form.waitFor();
 });
 
-test('Escape does not take the form away, without which the page waits for good', async () => {
+test('Escape does not close the sign-in form, which would leave the page waiting forever', async () => {
   const page = await browser.page(`${server.url}/ui/`, { mayFail: true });
   const form = page.getByRole('dialog', { name: 'Sign in' });
   await form.waitFor();
@@ -95,7 +95,7 @@ test('Escape does not take the form away, without which the page waits for good'
   }
 });
 
-test('a session is of no use to pages of other origins', async () => {
+test('a session cannot be used from other origins', async () => {
   const page = await browser.page(`${server.url}/ui/`, { mayFail: true });
   const signedIn = await page.evaluate(async () => {
     const body = new URLSearchParams({ name: 'ann', password: 'open sesame' });
@@ -103,11 +103,11 @@ test('a session is of no use to pages of other origins', async () => {
   });
   assert.equal(signedIn, 204);
   const [cookie] = await page.context().cookies();
-  const ask = async (/** @type {Record<string, string>} */ headers) => {
-    const answer = await fetch(`${server.url}/select/ui/about`, { headers: { cookie: `${cookie?.name}=${cookie?.value}`, ...headers } });
-    return answer.status;
+  const statusWith = async (/** @type {Record<string, string>} */ headers) => {
+    const response = await fetch(`${server.url}/select/ui/about`, { headers: { cookie: `${cookie?.name}=${cookie?.value}`, ...headers } });
+    return response.status;
   };
-  assert.equal(await ask({}), 200);
-  assert.equal(await ask({ 'sec-fetch-site': 'same-site' }), 401);
-  assert.equal(await ask({ origin: 'http://127.0.0.1:1' }), 401);
+  assert.equal(await statusWith({}), 200);
+  assert.equal(await statusWith({ 'sec-fetch-site': 'same-site' }), 401);
+  assert.equal(await statusWith({ origin: 'http://127.0.0.1:1' }), 401);
 });

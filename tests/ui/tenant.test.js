@@ -1,4 +1,4 @@
-// Tenants: the bar names the one whose spans are shown.
+// The tenant selector in the top bar.
 
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
@@ -6,8 +6,8 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { copies, open } from './support/browser.js';
-import { start } from './support/server.js';
+import { assertCopies, openBrowser } from './support/browser.js';
+import { startServer } from './support/server.js';
 
 const TENANTS = `
 [[tenant]]
@@ -18,7 +18,7 @@ id = "2:0"
 names = ["bank"]
 `;
 
-/** @type {Awaited<ReturnType<typeof open>>} */
+/** @type {Awaited<ReturnType<typeof openBrowser>>} */
 let browser;
 /** @type {import('./support/server.js').Server} */
 let server;
@@ -28,54 +28,54 @@ before(async () => {
   folder = await mkdtemp(join(tmpdir(), 'ui-tenants-'));
   const tenants = join(folder, 'tenants.toml');
   await writeFile(tenants, TENANTS);
-  [browser, server] = await Promise.all([open(), start([`--tenant.config=${tenants}`])]);
+  [browser, server] = await Promise.all([openBrowser(), startServer([`--tenant.config=${tenants}`])]);
 });
 after(async () => {
   await browser.close(server);
   await rm(folder, { recursive: true });
 });
 
-test('who names no tenant reads which one it is, and finds the way back to it', async () => {
+test('the default tenant is shown and can be selected again', async () => {
   const page = await browser.page(`${server.url}/ui/`);
   const button = page.getByTitle('Tenant');
-  const shown = (/** @type {string} */ name) => button.filter({ hasText: name }).waitFor();
-  await shown('0:0');
+  const expectTenant = (/** @type {string} */ name) => button.filter({ hasText: name }).waitFor();
+  await expectTenant('0:0');
   await button.click();
   await page.getByRole('button', { name: 'shop' }).click();
-  await shown('shop');
+  await expectTenant('shop');
   await page.waitForURL((url) => url.searchParams.get('tenant') === '1:0');
   await page.goBack();
-  await shown('0:0');
+  await expectTenant('0:0');
   await page.goForward();
-  await shown('shop');
+  await expectTenant('shop');
   await page.getByRole('link', { name: 'vt', exact: true }).click();
-  await shown('shop');
+  await expectTenant('shop');
   await button.click();
-  // The button of the time range may have that in its name, too: from 10:00 to 10:09, for one.
+  // The label of the time range button may contain that too, for example from 10:00 to 10:09.
   await page.getByRole('button', { name: '0:0', exact: true }).click();
-  await shown('0:0');
+  await expectTenant('0:0');
 });
 
-test('the way back to the page of another tenant shows that one', async () => {
+test('going back to a page of another tenant shows that tenant', async () => {
   const page = await browser.page(`${server.url}/ui/?tenant=1:0`);
-  const shown = (/** @type {string} */ name) => page.getByTitle('Tenant').filter({ hasText: name }).waitFor();
-  await shown('shop');
+  const expectTenant = (/** @type {string} */ name) => page.getByTitle('Tenant').filter({ hasText: name }).waitFor();
+  await expectTenant('shop');
   await page.goto(`${server.url}/ui/?tenant=2:0`);
-  await shown('bank');
+  await expectTenant('bank');
   await page.goBack();
-  await shown('shop');
+  await expectTenant('shop');
 });
 
-test('a copied link names the tenant, as others may begin with another one', async () => {
+test('a copied link names the tenant, because other users may default to another one', async () => {
   const page = await browser.page(`${server.url}/ui/services`);
   await page.getByTitle('Tenant').waitFor();
-  await copies(page, /[?&]tenant=0(:|%3A)0(&|$)/, async () => {
+  await assertCopies(page, /[?&]tenant=0(:|%3A)0(&|$)/, async () => {
     await page.keyboard.press('y');
     await page.getByText('Copied the link').waitFor();
   });
 });
 
-test('users are offered their own tenants, and no picker where they have one', async (t) => {
+test('users are offered their own tenants, and no selector if they have only one', async (t) => {
   const patterns = { one: ['1:0'], two: ['2:0', '1:0'], account: ['7:1', '7:*'], many: ['9:0', '9:*'] };
   const users = Object.entries(patterns).map(([name, tenants]) => {
     const digest = createHash('sha256').update(name).digest('hex');
@@ -84,37 +84,37 @@ test('users are offered their own tenants, and no picker where they have one', a
   const teams = Array.from({ length: 12 }, (_, number) => `[[tenant]]\nid = "9:${number}"\nnames = ["team-${number}"]\n`);
   await writeFile(join(folder, 'users.toml'), ['open = ["health"]\n', ...users].join(''));
   await writeFile(join(folder, 'teams.toml'), TENANTS + teams.join(''));
-  const guarded = await start([`--auth.config=${join(folder, 'users.toml')}`, `--tenant.config=${join(folder, 'teams.toml')}`]);
-  const own = await open();
-  t.after(() => own.close(guarded));
-  const page = await own.page(`${server.url}/ui/`);
+  const guarded = await startServer([`--auth.config=${join(folder, 'users.toml')}`, `--tenant.config=${join(folder, 'teams.toml')}`]);
+  const ownBrowser = await openBrowser();
+  t.after(() => ownBrowser.close(guarded));
+  const page = await ownBrowser.page(`${server.url}/ui/`);
   const [button, panel] = [page.getByTitle('Tenant'), page.getByRole('group', { name: 'Tenant' })];
-  const shown = (/** @type {string} */ name) => button.filter({ hasText: name }).waitFor();
-  const comeAs = async (/** @type {string} */ user) => {
-    // Or the page that is open would go on asking for its tenant, as the next user.
+  const expectTenant = (/** @type {string} */ name) => button.filter({ hasText: name }).waitFor();
+  const visitAs = async (/** @type {string} */ user) => {
+    // Otherwise the open page would keep requesting its tenant as the next user.
     await page.goto('about:blank');
     await page.setExtraHTTPHeaders({ authorization: `Bearer ${user}` });
     await page.goto(`${guarded.url}/ui/`);
   };
 
-  await comeAs('two');
-  await shown('bank');
+  await visitAs('two');
+  await expectTenant('bank');
   await button.click();
   assert.deepEqual(await panel.getByRole('button').allTextContents(), ['bank2:0', 'shop1:0']);
 
-  await comeAs('account');
+  await visitAs('account');
   await button.click();
   await panel.getByLabel('Other tenant').fill('7:5');
   await page.keyboard.press('Enter');
-  await shown('7:5');
+  await expectTenant('7:5');
 
-  await comeAs('many');
+  await visitAs('many');
   await button.click();
   await panel.getByLabel('Find a tenant').fill('M-11');
   await page.keyboard.press('Enter');
-  await shown('team-11');
+  await expectTenant('team-11');
 
-  await comeAs('one');
+  await visitAs('one');
   await page.waitForLoadState('networkidle');
   assert.equal(await button.count(), 0);
 });

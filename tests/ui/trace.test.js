@@ -1,17 +1,17 @@
-// The page of a trace, with real clicks and keys.
+// The trace page, with real clicks and keys.
 
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { after, before, test } from 'node:test';
-import { drop, open, still, server, time } from './support/browser.js';
+import { dropFile, openBrowser, waitUntilStable, server, measureMs } from './support/browser.js';
 import { PLANTED } from './support/corpus.js';
 import { send } from './support/otlp.js';
 
 /** @typedef {import('playwright-core').Page} Page */
 
-/** @type {Awaited<ReturnType<typeof open>>} */
+/** @type {Awaited<ReturnType<typeof openBrowser>>} */
 let browser;
-before(async () => void (browser = await open()));
+before(async () => void (browser = await openBrowser()));
 after(() => browser.close());
 
 /** @param {Page} page */
@@ -22,7 +22,7 @@ const selected = (page) => tree(page).locator('[aria-selected=true]');
 const isSelected = (page, name) => selected(page).and(page.getByRole('row', { name })).waitFor();
 /** @param {Page} page */
 const details = (page) => page.getByRole('complementary', { name: 'Details' });
-/** The first of *Unusual here*, once the past has been asked. @param {Page} page @param {RegExp} text */
+/** The first anomaly card, once the baseline has loaded. @param {Page} page @param {RegExp} text */
 const firstCause = (page, text) => page.getByRole('region', { name: 'Anomalies' }).getByRole('button').first().filter({ hasText: text });
 
 test('each planted cause comes first, and a click selects it', async () => {
@@ -42,7 +42,7 @@ test('each planted cause comes first, and a click selects it', async () => {
   }
 });
 
-test('details show the attributes of the selected span, and lead on', async () => {
+test('details show the attributes of the selected span, with links to Explore', async () => {
   const page = await browser.page(`trace/${PLANTED.slow}`);
   await firstCause(page, /SELECT stock/).click();
   await details(page)
@@ -52,12 +52,12 @@ test('details show the attributes of the selected span, and lead on', async () =
   await details(page)
     .getByRole('link', { name: /spans in .* traces/ })
     .waitFor();
-  const keep = await details(page).getByRole('link', { name: 'Include' }).getAttribute('href');
-  assert.equal(new URL(keep ?? '', page.url()).searchParams.get('q'), `"span_attr:db.namespace":="${PLANTED.slowDatabase}"`);
+  const includeHref = await details(page).getByRole('link', { name: 'Include' }).getAttribute('href');
+  assert.equal(new URL(includeHref ?? '', page.url()).searchParams.get('q'), `"span_attr:db.namespace":="${PLANTED.slowDatabase}"`);
   await browser.picture(page, 'trace');
 });
 
-test('keys open an attribute also while text is selected somewhere', async () => {
+test('the keyboard opens an attribute even while text is selected', async () => {
   const page = await browser.page(`trace/${PLANTED.slow}`);
   await details(page).getByText('enduser.id').waitFor();
   await page.evaluate(() => getSelection()?.selectAllChildren(document.querySelector('h1') ?? document.body));
@@ -67,16 +67,16 @@ test('keys open an attribute also while text is selected somewhere', async () =>
   await details(page).getByRole('button', { name: 'Copy', exact: true }).waitFor();
 });
 
-test('the message of a failure has the width of the details', async () => {
+test('an error message uses the full width of the details', async () => {
   const page = await browser.page(`trace/${PLANTED.failing}`);
   const widths = () =>
-    Promise.all([details(page), details(page).locator('.message')].map(async (one) => (await one.boundingBox())?.width ?? 0));
+    Promise.all([details(page), details(page).locator('.message')].map(async (locator) => (await locator.boundingBox())?.width ?? 0));
   await details(page).locator('.message').waitFor();
-  const [whole = 0, message = 0] = await widths();
-  assert.ok(message > whole * 0.85, `${message} of ${whole} px`);
+  const [panelWidth = 0, message = 0] = await widths();
+  assert.ok(message > panelWidth * 0.85, `${message} of ${panelWidth} px`);
 });
 
-test('the address holds what is seen', async () => {
+test('the URL holds the view state', async () => {
   const page = await browser.page(`trace/${PLANTED.slow}`);
   await page.getByRole('textbox', { name: 'Find in this trace' }).fill('stock');
   await page.keyboard.press('Enter');
@@ -93,7 +93,7 @@ test('the address holds what is seen', async () => {
   );
 });
 
-test('find takes filters, and says what is wrong with one', async () => {
+test('find accepts filters and reports invalid ones', async () => {
   const page = await browser.page(`trace/${PLANTED.slow}`, { mayFail: true });
   const field = page.getByRole('textbox', { name: 'Find in this trace' });
   await field.fill(`"span_attr:db.namespace":="${PLANTED.slowDatabase}"`);
@@ -106,7 +106,7 @@ test('find takes filters, and says what is wrong with one', async () => {
   await page.getByText('no matches').waitFor();
 });
 
-test('find takes comparisons as the pages write them', async () => {
+test('find accepts comparisons as the UI displays them', async () => {
   const page = await browser.page(`trace/${PLANTED.failing}`);
   const field = page.getByRole('textbox', { name: 'Find in this trace' });
   for (const typed of [
@@ -128,14 +128,14 @@ test('find takes comparisons as the pages write them', async () => {
   }
 });
 
-test('find takes texts that look like filters', async () => {
+test('find accepts text that looks like a filter', async () => {
   const page = await browser.page(`trace/${PLANTED.failing}`);
   await page.getByRole('textbox', { name: 'Find in this trace' }).fill('payment-gateway: connection refused');
   await page.getByText('1 found').waitFor();
   await page.locator('.span-row mark', { hasText: 'refused' }).waitFor();
 });
 
-test('the keyboard alone goes through a trace', async () => {
+test('a trace can be navigated by keyboard', async () => {
   const page = await browser.page(`trace/${PLANTED.failing}`);
   await selected(page).waitFor();
   await page.keyboard.press('ArrowDown');
@@ -165,12 +165,12 @@ test('the keyboard alone goes through a trace', async () => {
   await page.getByText('2 found').waitFor();
 });
 
-test('dragging over the overview zooms', async () => {
+test('dragging over the minimap zooms', async () => {
   const page = await browser.page(`trace/${PLANTED.slow}`);
   await selected(page).waitFor();
-  // It lies above the overview, and comes later.
+  // It is above the minimap and loads later.
   await firstCause(page, /usually/).waitFor();
-  await still(page);
+  await waitUntilStable(page);
   const box = await page.locator('.overview-area').boundingBox();
   assert.ok(box);
   await page.mouse.move(box.x + box.width * 0.5, box.y + 5);
@@ -178,31 +178,31 @@ test('dragging over the overview zooms', async () => {
   await page.mouse.move(box.x + box.width * 0.75, box.y + 5, { steps: 3 });
   await page.mouse.up();
   await page.waitForURL(/zoom=/);
-  await still(page);
+  await waitUntilStable(page);
   await page.getByRole('button', { name: 'Whole trace' }).click();
   await page.waitForURL((url) => !url.search.includes('zoom='));
 });
 
-test('a missing parent and clocks that differ are told', async () => {
+test('a missing parent and clock skew are reported', async () => {
   const orphan = await browser.page(`trace/${PLANTED.orphan}`);
   await orphan.getByText(/not stored: not sampled, not sent, or lost/).waitFor();
   const skewed = await browser.page(`trace/${PLANTED.skewed}`);
   await skewed.getByText('Clock skew was corrected: 1 span of catalogue moved 20.0 ms later.').waitFor();
   await skewed.getByRole('button', { name: 'Show an adjusted span' }).click();
   await details(skewed).getByText('Shown 20.0 ms later than reported').waitFor();
-  const beyond = await tree(skewed).evaluate((element) => element.scrollHeight - element.clientHeight);
-  assert.equal(beyond, 0, 'two rows do not scroll');
+  const overflow = await tree(skewed).evaluate((element) => element.scrollHeight - element.clientHeight);
+  assert.equal(overflow, 0, 'two rows do not scroll');
 });
 
-test('a wait in a queue is named and drawn, and the trace opens at its request', async () => {
+test('a queue wait is named and drawn, and the trace opens zoomed to its request', async () => {
   const service = `queue-${randomBytes(4).toString('hex')}`;
-  const [request, sent, taken] = ['00000000000000a1', '00000000000000a2', '00000000000000a3'];
-  const spans = Array.from({ length: 26 }, (_, at) => {
-    const [trace, start] = [randomBytes(16).toString('hex'), Date.now() - 600_000 - at * 60_000];
+  const [request, sent, consumed] = ['00000000000000a1', '00000000000000a2', '00000000000000a3'];
+  const spans = Array.from({ length: 26 }, (_, index) => {
+    const [trace, start] = [randomBytes(16).toString('hex'), Date.now() - 600_000 - index * 60_000];
     return [
       { trace, id: request, service, name: 'order', kind: 2, start, duration: 100 },
       { trace, id: sent, parent: request, service, name: 'send', kind: 4, start: start + 90, duration: 5 },
-      { trace, id: taken, parent: sent, service, name: 'take', kind: 5, start: start + 95 + (at ? 20 : 20_800), duration: 30 },
+      { trace, id: consumed, parent: sent, service, name: 'take', kind: 5, start: start + 95 + (index ? 20 : 20_800), duration: 30 },
     ];
   }).flat();
   await send(server, spans);
@@ -219,16 +219,16 @@ test('a wait in a queue is named and drawn, and the trace opens at its request',
   await page.waitForURL((url) => !url.search.includes('zoom='));
 });
 
-test('siblings that differ in a number are one row, which stays shut for a link to one of them', async () => {
+test('siblings that differ in a number form one row, which stays collapsed for a link to one of them', async () => {
   const [trace, start, root] = [randomBytes(16).toString('hex'), Date.now() - 600_000, '00000000000000ff'];
-  const id = (/** @type {number} */ at) => String(at + 1).padStart(16, '0');
+  const id = (/** @type {number} */ index) => String(index + 1).padStart(16, '0');
   const span = { trace, service: 'shop', kind: 1 };
-  const shards = Array.from({ length: 90 }, (_, at) => ({
+  const shards = Array.from({ length: 90 }, (_, index) => ({
     ...span,
-    id: id(at),
+    id: id(index),
     parent: root,
-    name: `shard ${at}`,
-    start: start + at,
+    name: `shard ${index}`,
+    start: start + index,
     duration: 1,
   }));
   await send(server, [{ ...span, id: root, name: 'all', start, duration: 90 }, ...shards]);
@@ -240,7 +240,7 @@ test('siblings that differ in a number are one row, which stays shut for a link 
   assert.equal(await tree(page).getAttribute('aria-rowcount'), '4');
 });
 
-test('a long value opens wide, with its JSON laid out', async () => {
+test('a long value opens in a wide dialog, with pretty-printed JSON', async () => {
   const trace = randomBytes(16).toString('hex');
   const attributes = { order: JSON.stringify({ items: Array.from({ length: 9 }, (_, sku) => ({ sku })) }) };
   await send(server, [
@@ -248,15 +248,15 @@ test('a long value opens wide, with its JSON laid out', async () => {
   ]);
   const page = await browser.page(`trace/${trace}`);
   await details(page).getByRole('button', { name: 'Show all: order' }).click();
-  const whole = page.getByRole('dialog', { name: 'order' }).getByRole('region');
-  assert.equal(await whole.textContent(), JSON.stringify(JSON.parse(attributes.order), null, 2));
-  assert.ok(((await whole.boundingBox())?.width ?? 0) > 1000);
+  const fullValue = page.getByRole('dialog', { name: 'order' }).getByRole('region');
+  assert.equal(await fullValue.textContent(), JSON.stringify(JSON.parse(attributes.order), null, 2));
+  assert.ok(((await fullValue.boundingBox())?.width ?? 0) > 1000);
   await page.keyboard.press('Escape');
-  await whole.waitFor({ state: 'detached' });
+  await fullValue.waitFor({ state: 'detached' });
   assert.ok(await details(page).isVisible());
 });
 
-test('links lead both ways, and a linked trace lies in the same timeline', async () => {
+test('links work in both directions, and a linked trace is embedded in the timeline', async () => {
   const page = await browser.page(`trace/${PLANTED.slow}`);
   await tree(page)
     .getByRole('row', { name: /orders publish/ })
@@ -267,7 +267,7 @@ test('links lead both ways, and a linked trace lies in the same timeline', async
   await tree(page)
     .getByRole('row', { name: /^mailer, confirm order/ })
     .waitFor();
-  // The span that is selected is written there a moment after it.
+  // The selected span is written to the URL slightly later.
   await page.waitForURL((url) => url.searchParams.has('with') && url.searchParams.has('span'));
   await page.reload();
   await tree(page)
@@ -280,15 +280,15 @@ test('links lead both ways, and a linked trace lies in the same timeline', async
     .waitFor();
 });
 
-test('a server whose span has the id of its client is below it, and has its own details', async () => {
+test("a server span that shares its client's ID is shown below it, with its own details", async () => {
   const trace = randomBytes(16).toString('hex');
   const start = Date.now() - 600_000;
   const [root, call] = ['00000000000000a5', '00000000000000a6'];
-  const asked = { trace, id: call, parent: root, name: 'get' };
+  const sharedFields = { trace, id: call, parent: root, name: 'get' };
   await send(server, [
     { trace, id: root, service: 'shop', name: 'page', kind: 2, start, duration: 100 },
-    { ...asked, service: 'shop', kind: 3, start: start + 10, duration: 50, attributes: { end: 'asks' } },
-    { ...asked, service: 'cart', kind: 2, start: start + 20, duration: 30, attributes: { end: 'answers' } },
+    { ...sharedFields, service: 'shop', kind: 3, start: start + 10, duration: 50, attributes: { end: 'asks' } },
+    { ...sharedFields, service: 'cart', kind: 2, start: start + 20, duration: 30, attributes: { end: 'answers' } },
   ]);
   const page = await browser.page(`trace/${trace}`);
   await tree(page)
@@ -301,24 +301,24 @@ test('a server whose span has the id of its client is below it, and has its own 
   assert.equal(await selected(page).getAttribute('aria-level'), '3');
 });
 
-test('a link within the trace leads to no other trace', async () => {
-  const [own, other] = Array.from({ length: 2 }, () => randomBytes(16).toString('hex'));
+test('a link within the trace is not listed as a linked trace', async () => {
+  const [mainTrace, other] = Array.from({ length: 2 }, () => randomBytes(16).toString('hex'));
   const [root, child] = ['00000000000000f1', '00000000000000f2'];
-  const span = { trace: own, service: 'shop', kind: 2, start: Date.now() - 600_000, duration: 10 };
+  const span = { trace: mainTrace, service: 'shop', kind: 2, start: Date.now() - 600_000, duration: 10 };
   const links = [
-    { trace: own, span: root },
+    { trace: mainTrace, span: root },
     { trace: other, span: root },
   ];
   await send(server, [
     { ...span, id: root, name: 'first' },
     { ...span, id: child, parent: root, name: 'second', links },
   ]);
-  const page = await browser.page(`trace/${own}`);
+  const page = await browser.page(`trace/${mainTrace}`);
   await page.getByRole('button', { name: '1 linked trace', exact: true }).waitFor();
 });
 
-test('a reload shows linked traces where they were, and the span that was selected in one', async () => {
-  const [own, second, third] = Array.from({ length: 3 }, () => randomBytes(16).toString('hex'));
+test('a reload restores linked traces and a span selected in one of them', async () => {
+  const [mainTrace, second, third] = Array.from({ length: 3 }, () => randomBytes(16).toString('hex'));
   const start = Date.now() - 600_000;
   const span = (/** @type {string} */ trace, /** @type {string} */ id, /** @type {string} */ name) => ({
     trace,
@@ -329,20 +329,20 @@ test('a reload shows linked traces where they were, and the span that was select
     start,
     duration: 10,
   });
-  await send(server, [span(own, '1', 'first'), span(second, '2', 'second'), span(third, '3', 'third')]);
+  await send(server, [span(mainTrace, '1', 'first'), span(second, '2', 'second'), span(third, '3', 'third')]);
   const page = await browser.page('compare');
-  // The trace that lies below the other one is there before it.
-  const answered = page.waitForResponse((answer) => answer.url().includes(`outline?trace_id=${third}`));
+  // The nested trace arrives before its parent trace.
+  const responded = page.waitForResponse((response) => response.url().includes(`outline?trace_id=${third}`));
   await page.route(new RegExp(`outline\\?trace_id=${second}`), async (route) => {
-    await answered;
+    await responded;
     await route.continue();
   });
-  await page.goto(`${server}/ui/trace/${own}?with=${second}.${'1'.repeat(16)},${third}.${'2'.repeat(16)}&span=${'3'.repeat(16)}`);
+  await page.goto(`${server}/ui/trace/${mainTrace}?with=${second}.${'1'.repeat(16)},${third}.${'2'.repeat(16)}&span=${'3'.repeat(16)}`);
   await isSelected(page, /^shop, third/);
   assert.equal(await selected(page).getAttribute('aria-level'), '3');
 });
 
-test('texts that look like HTML stay texts in every view', async () => {
+test('strings that look like HTML are shown as text in every view', async () => {
   const page = await browser.page(`trace/${PLANTED.markup}`);
   for (const view of ['Timeline', 'Flame graph', 'Operations', 'Events']) {
     await page.getByRole('navigation', { name: 'Views' }).getByRole('link', { name: view }).click();
@@ -354,7 +354,7 @@ test('texts that look like HTML stay texts in every view', async () => {
   assert.ok((await page.title()).includes('<img'));
 });
 
-test('operations and events lead to their spans', async () => {
+test('operations and events link to their spans', async () => {
   const page = await browser.page(`trace/${PLANTED.failing}?view=operations`);
   await page.getByRole('button', { name: 'shop PlaceOrder' }).click();
   await details(page).getByRole('heading', { name: 'PlaceOrder' }).waitFor();
@@ -364,7 +364,7 @@ test('operations and events lead to their spans', async () => {
   await details(page).getByRole('heading', { name: 'POST payment-gateway' }).waitFor();
 });
 
-test('operations are in the order of the address, also after Back', async () => {
+test('operations are sorted as the URL says, also after Back', async () => {
   const page = await browser.page(`trace/${PLANTED.failing}?view=operations`);
   const sorted = (/** @type {string} */ name) => page.locator('th[aria-sort]', { hasText: name }).waitFor();
   await sorted('On the critical path');
@@ -375,7 +375,7 @@ test('operations are in the order of the address, also after Back', async () => 
   await sorted('On the critical path');
 });
 
-test('an unknown trace says where was searched', async () => {
+test('an unknown trace says what was searched', async () => {
   const page = await browser.page('trace/00000000000000000000000000000bad');
   await page.getByText('Trace not found').waitFor();
   await page.getByRole('button', { name: 'Try again' }).waitFor();
@@ -408,15 +408,19 @@ test('an attribute can be shown in the rows', async () => {
     .waitFor();
 });
 
-test('names that are written from right to left stay beside each other in their order', async () => {
+test('right-to-left names keep their order', async () => {
   const trace = randomBytes(16).toString('hex');
   const [service, name] = ['חנות', 'הזמנה חדשה'];
   await send(server, [
     { trace, id: '00000000000000b1', service, name, kind: 2, start: Date.now() - 1000, duration: 900, failure: 'refused' },
   ]);
-  /** Where a text begins. What has just been drawn anew has no place. @param {import('playwright-core').Locator} within @returns {Promise<number[]>} */
-  const places = async (within) =>
-    (await within.evaluate(
+  /**
+   * The x positions of the texts. An element that was just redrawn has no position.
+   * @param {import('playwright-core').Locator} container
+   * @returns {Promise<number[]>}
+   */
+  const textPositions = async (container) =>
+    (await container.evaluate(
       (element, texts) => {
         if (!element.isConnected) return null;
         const walker = document.createTreeWalker(element, NodeFilter.SHOW_TEXT);
@@ -430,40 +434,40 @@ test('names that are written from right to left stay beside each other in their 
         return texts.map((text) => found[text] ?? NaN);
       },
       [service, name],
-    )) ?? places(within);
+    )) ?? textPositions(container);
   const page = await browser.page(`?q=${encodeURIComponent(`"resource_attr:service.name":="${service}"`)}`);
-  const [first = NaN, second = NaN] = await places(page.locator('.traces a.whole').first());
+  const [first = NaN, second = NaN] = await textPositions(page.locator('.traces a.whole').first());
   assert.ok(first < second, 'in the list');
   await page.addInitScript(() => {
     const draw = CanvasRenderingContext2D.prototype.fillText;
-    CanvasRenderingContext2D.prototype.fillText = function (text, ...place) {
+    CanvasRenderingContext2D.prototype.fillText = function (text, ...coordinates) {
       document.documentElement.dataset['drawn'] = text;
-      draw.call(this, text, ...place);
+      draw.call(this, text, ...coordinates);
     };
   });
   await page.goto(`${server}/ui/trace/${trace}?view=flame`);
-  const [one = NaN, other = NaN] = await places(firstCause(page, /refused/));
-  assert.ok(one < other, 'in what is unusual');
-  // On a canvas marks in the text keep the duration behind the name.
+  const [firstX = NaN, secondX = NaN] = await textPositions(firstCause(page, /refused/));
+  assert.ok(firstX < secondX, 'in what is unusual');
+  // On the canvas, bidi control characters keep the duration after the name.
   await page.locator(`html[data-drawn="\u2068${name}\u2069  900 ms"]`).waitFor();
   await browser.picture(page, 'trace-right-to-left');
 });
 
-test('hiding a service leaves others, whatever signs are in their names', async () => {
+test('hiding a service does not affect others, whatever characters their names have', async () => {
   const trace = randomBytes(16).toString('hex');
-  const span = (/** @type {number} */ at, /** @type {string} */ service) => ({
+  const span = (/** @type {number} */ index, /** @type {string} */ service) => ({
     trace,
-    id: String(at).padStart(16, 'd'),
-    ...(at ? { parent: '0'.padStart(16, 'd') } : {}),
+    id: String(index).padStart(16, 'd'),
+    ...(index ? { parent: '0'.padStart(16, 'd') } : {}),
     service,
     name: 'get',
     kind: 2,
-    start: Date.now() - 1000 + at,
-    duration: 900 - at,
+    start: Date.now() - 1000 + index,
+    duration: 900 - index,
   });
   await send(
     server,
-    ['shop', 'c,d', 'c', '100%25'].map((service, at) => span(at, service)),
+    ['shop', 'c,d', 'c', '100%25'].map((service, index) => span(index, service)),
   );
   const page = await browser.page(`trace/${trace}`);
   for (const service of ['c,d', '100%25']) {
@@ -473,7 +477,7 @@ test('hiding a service leaves others, whatever signs are in their names', async 
     await details(page)
       .getByRole('button', { name: `Hide ${service}` })
       .click();
-    // Elements of rows are used again: the next click must not hold one that is another row then.
+    // Row elements are reused, so the next click must not target one that has become another row.
     await tree(page)
       .getByRole('row', { name: `${service}, get` })
       .waitFor({ state: 'hidden' });
@@ -487,7 +491,7 @@ test('hiding a service leaves others, whatever signs are in their names', async 
     .waitFor();
 });
 
-test('a young trace completes itself', async () => {
+test('a recent trace reloads as spans arrive', async () => {
   const trace = randomBytes(16).toString('hex');
   const [first, second] = ['00000000000000a1', '00000000000000a2'];
   await send(server, [{ trace, id: first, service: 'shop', name: 'GET /now', kind: 2, start: Date.now() - 1000, duration: 900 }]);
@@ -502,7 +506,7 @@ test('a young trace completes itself', async () => {
   await page.getByText('1 span arrived since you opened it').waitFor();
 });
 
-test('details stay as they are when a span comes that began earlier', async () => {
+test('details are unchanged when a span with an earlier start arrives', async () => {
   const trace = randomBytes(16).toString('hex');
   const [root, child] = ['00000000000000d1', '00000000000000d2'];
   const start = Date.now() - 2000;
@@ -520,14 +524,14 @@ test('details stay as they are when a span comes that began earlier', async () =
   assert.ok(await copy.isVisible());
 });
 
-test('an event leads to its span, also after others came that began earlier', async () => {
+test('an event links to its span, also after earlier spans have arrived', async () => {
   const trace = randomBytes(16).toString('hex');
   const [root, first, second] = ['00000000000000c1', '00000000000000c2', '00000000000000c3'];
   const start = Date.now() - 2000;
-  const own = { trace, kind: 2, events: [{ name: 'retry' }] };
+  const common = { trace, kind: 2, events: [{ name: 'retry' }] };
   await send(server, [
-    { ...own, id: first, parent: root, service: 'cart', name: 'read', start: start + 100, duration: 10 },
-    { ...own, id: second, parent: root, service: 'cart', name: 'write', start: start + 200, duration: 500 },
+    { ...common, id: first, parent: root, service: 'cart', name: 'read', start: start + 100, duration: 10 },
+    { ...common, id: second, parent: root, service: 'cart', name: 'write', start: start + 200, duration: 500 },
   ]);
   const page = await browser.page(`trace/${trace}?view=events`);
   const span = page.getByRole('button', { name: 'cart read', exact: true });
@@ -538,30 +542,30 @@ test('an event leads to its span, also after others came that began earlier', as
   await details(page).getByRole('heading', { name: 'read', exact: true }).waitFor();
 });
 
-/** @param {string} call Below `/select/jaeger/api/` */
-const ask = async (call) => (await fetch(`${server}/select/jaeger/api/${call}`)).text();
+/** @param {string} call Relative to `/select/jaeger/api/` */
+const fetchJaeger = async (call) => (await fetch(`${server}/select/jaeger/api/${call}`)).text();
 
-test('a file that is dropped on another one opens, and Back leads to the first', async () => {
+test('a second dropped file opens, and Back returns to the first', async () => {
   const page = await browser.page('compare');
   const heading = (/** @type {string} */ name) => page.getByRole('heading', { name }).waitFor();
-  await drop(page, 'order.json', await ask(`traces/${PLANTED.failing}`));
+  await dropFile(page, 'order.json', await fetchJaeger(`traces/${PLANTED.failing}`));
   await heading('shop POST /orders');
-  await drop(page, 'cart.json', await ask(`traces/${PLANTED.repeated}`));
+  await dropFile(page, 'cart.json', await fetchJaeger(`traces/${PLANTED.repeated}`));
   await heading('shop GET /cart');
   await page.goBack();
   await heading('shop POST /orders');
-  await drop(page, 'order.json', await ask(`traces/${PLANTED.repeated}`));
+  await dropFile(page, 'order.json', await fetchJaeger(`traces/${PLANTED.repeated}`));
   await heading('shop GET /cart');
 });
 
-test('a file of a Collector opens, with a trace out of several requests', async () => {
+test('a Collector file opens, with a trace from several requests', async () => {
   const page = await browser.page('compare');
-  const { resourceSpans } = JSON.parse(await ask(`v3/traces/${PLANTED.failing}`)).result;
+  const { resourceSpans } = JSON.parse(await fetchJaeger(`v3/traces/${PLANTED.failing}`)).result;
   assert.ok(resourceSpans.length > 1);
-  await drop(
+  await dropFile(
     page,
     'traces.json',
-    resourceSpans.map((/** @type {unknown} */ one) => `${JSON.stringify({ resourceSpans: [one] })}\n`).join(''),
+    resourceSpans.map((/** @type {unknown} */ resourceSpan) => `${JSON.stringify({ resourceSpans: [resourceSpan] })}\n`).join(''),
   );
   await page.getByRole('heading', { name: 'shop POST /orders' }).waitFor();
   await tree(page)
@@ -571,7 +575,7 @@ test('a file of a Collector opens, with a trace out of several requests', async 
 
 test('a dropped file opens as a trace', async () => {
   const page = await browser.page('compare');
-  await drop(page, 'incident.json', await ask(`traces/${PLANTED.failing}`));
+  await dropFile(page, 'incident.json', await fetchJaeger(`traces/${PLANTED.failing}`));
   await page.getByText(/from the file incident.json/).waitFor();
   await firstCause(page, /POST payment-gateway.*connection refused/).click();
   await details(page).getByText('443', { exact: true }).waitFor();
@@ -579,24 +583,27 @@ test('a dropped file opens as a trace', async () => {
   await page.getByText('The file is no longer loaded').waitFor();
 });
 
-/** Where times count, the shortest of three tries: the others had to wait for something else. @param {() => Promise<number>} measure */
+/**
+ * If timings are checked, takes the best of three attempts, since the others were delayed by something else.
+ * @param {() => Promise<number>} measure
+ */
 async function best(measure) {
   const tries = [await measure()];
   while (process.env['VT_UI_TIMES'] && tries.length < 3) tries.push(await measure());
   return Math.min(...tries);
 }
 
-test('50,000 spans: rows at once, find at a key, and smooth scrolling', async () => {
+test('50,000 spans: fast first render, fast find and smooth scrolling', async () => {
   const page = await browser.page('compare');
-  const opened = (/** @type {string} */ id) =>
+  const timeToOpen = (/** @type {string} */ id) =>
     best(() =>
-      time(async () => {
+      measureMs(async () => {
         await page.goto(`${server}/ui/trace/${id}`);
         await selected(page).waitFor({ timeout: 60_000 });
       }),
     );
-  const small = await opened(PLANTED.slow);
-  const large = await opened(PLANTED.large);
+  const small = await timeToOpen(PLANTED.slow);
+  const large = await timeToOpen(PLANTED.large);
   const outline = await page.evaluate(
     () =>
       performance
@@ -604,26 +611,26 @@ test('50,000 spans: rows at once, find at a key, and smooth scrolling', async ()
         .map((entry) => entry.name)
         .find((name) => name.includes('/outline?')) ?? '',
   );
-  const fetched = await best(() => time(async () => (await fetch(outline)).text()));
+  const fetched = await best(() => measureMs(async () => (await fetch(outline)).text()));
 
-  // Time of the processor, as the machine may have other work.
+  // Measure CPU time, because the machine may be busy with other work.
   const browserSession = await page.context().newCDPSession(page);
   await browserSession.send('Performance.enable', { timeDomain: 'threadTicks' });
-  const worked = async () =>
+  const cpuTime = async () =>
     ((await browserSession.send('Performance.getMetrics')).metrics.find(({ name }) => name === 'TaskDuration')?.value ?? NaN) * 1000;
-  /** @param {() => Promise<unknown>} act */
-  const work = async (act) => {
-    const before = await worked();
-    await act();
-    return (await worked()) - before;
+  /** @param {() => Promise<unknown>} action */
+  const cpuTimeOf = async (action) => {
+    const before = await cpuTime();
+    await action();
+    return (await cpuTime()) - before;
   };
   const find = await best(() =>
-    work(() =>
+    cpuTimeOf(() =>
       page.evaluate(async () => {
         const input = /** @type {HTMLInputElement} */ (document.querySelector('.find input'));
         input.value = input.value === 'token' ? 'tokeni' : 'token';
         input.dispatchEvent(new Event('input'));
-        await new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)));
+        await new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve)));
       }),
     ),
   );
@@ -631,22 +638,22 @@ test('50,000 spans: rows at once, find at a key, and smooth scrolling', async ()
   await page.getByRole('button', { name: 'matches', exact: true }).click();
   const scroll =
     (await best(() =>
-      work(() =>
+      cpuTimeOf(() =>
         page.evaluate(async () => {
           const list = /** @type {HTMLElement} */ (document.querySelector('.timeline'));
           for (let frame = 0; frame < 30; frame++) {
             list.scrollTop += 500;
-            await new Promise((done) => requestAnimationFrame(done));
+            await new Promise((resolve) => requestAnimationFrame(resolve));
           }
         }),
       ),
     )) / 30;
   const memory = await page.evaluate(() => /** @type {any} */ (performance).memory.usedJSHeapSize / 2 ** 20);
   const times = Object.entries({ outline: fetched, 'small trace': small, 'first rows': large, find, 'a frame of scrolling': scroll });
-  const said = `${times.map(([what, took]) => `${what} ${took.toFixed()} ms`).join(', ')}, ${memory.toFixed()} MiB`;
-  console.log(said);
+  const summary = `${times.map(([description, elapsed]) => `${description} ${elapsed.toFixed()} ms`).join(', ')}, ${memory.toFixed()} MiB`;
+  console.log(summary);
   await browser.picture(page, 'trace-large');
-  assert.ok(memory <= 80, said);
-  // On a slow or busy machine they say nothing about the page.
-  if (process.env['VT_UI_TIMES']) assert.ok(large - small <= 3 * fetched && find <= 50 && scroll <= 50, said);
+  assert.ok(memory <= 80, summary);
+  // Timings are meaningless on a slow or busy machine.
+  if (process.env['VT_UI_TIMES']) assert.ok(large - small <= 3 * fetched && find <= 50 && scroll <= 50, summary);
 });

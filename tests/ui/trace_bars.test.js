@@ -6,18 +6,18 @@ import { PixelCoverage, boxPath, stripedPath, ticks } from '../../vtselect/ui/tr
 
 const scale = { from: 0, to: 1000, width: 100 };
 
-test('what is short stays two pixels wide, and what lies outside is not drawn', () => {
+test('short bars stay two pixels wide, and bars outside the range are not drawn', () => {
   assert.equal(boxPath(scale, [[100, 101]], 5, 8), 'M10 5h2v8h-2z');
   assert.equal(boxPath(scale, [[2000, 3000]], 5, 8), '');
   assert.equal(boxPath({ from: 400, to: 500, width: 100 }, [[0, 1000]], 5, 8), 'M-4 5h108v8h-108z');
 });
 
-test('repeated calls that lie close are strips', () => {
-  const calls = Array.from({ length: 20 }, (_, at) => /** @type {[number, number]} */ ([at * 10, at * 10 + 9]));
+test('closely spaced repeated calls are striped', () => {
+  const calls = Array.from({ length: 20 }, (_, index) => /** @type {[number, number]} */ ([index * 10, index * 10 + 9]));
   assert.equal(stripedPath(scale, calls, 5, 8).split('M').length - 1, 5);
 });
 
-test('parts in any order cover pixels once', () => {
+test('intervals in any order cover each pixel once', () => {
   const cover = new PixelCoverage(scale);
   for (const [from, to] of /** @type {const} */ ([
     [200, 400],
@@ -32,6 +32,6 @@ test('parts in any order cover pixels once', () => {
 
 test('the axis has round steps', () => {
   assert.deepEqual(ticks({ from: 130, to: 1130, width: 600 }), [200, 400, 600, 800, 1000]);
-  const minutes = ticks({ from: 0, to: 760e9, width: 470 }).map((at) => at / 60e9);
+  const minutes = ticks({ from: 0, to: 760e9, width: 470 }).map((time) => time / 60e9);
   assert.deepEqual(minutes, [0, 5, 10]);
 });

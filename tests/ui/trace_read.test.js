@@ -1,4 +1,4 @@
-// Reading spans from OTLP/JSON, Jaeger's files and rows of LogsQL, and writing links to other systems.
+// Parsing spans from OTLP/JSON, Jaeger files and LogsQL rows, and building links to other systems.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -9,7 +9,7 @@ import { readOtlp } from '../../vtselect/ui/trace/otlp.js';
 import { readOutline, serviceOf } from '../../vtselect/ui/trace/outline.js';
 import { expandTemplate, externalLinksFor } from '../../vtselect/ui/trace/templates.js';
 
-test('values of OTLP keep what they were', () => {
+test('OTLP values are preserved', () => {
   const attributes = [
     { key: 'text', value: { stringValue: 'a' } },
     { key: 'large', value: { intValue: '9007199254740993' } },
@@ -52,7 +52,7 @@ test('values of OTLP keep what they were', () => {
   );
 });
 
-test('a trace of Jaeger is read with parents, failures and links', () => {
+test('a Jaeger trace is parsed with parents, failures and links', () => {
   const trace = {
     traceID: 'aa',
     processes: { p1: { serviceName: 'shop', tags: [{ key: 'host', type: 'string', value: 'h1' }] } },
@@ -86,24 +86,24 @@ test('a trace of Jaeger is read with parents, failures and links', () => {
       },
     ],
   };
-  const read = readOutline(jaegerOutline(trace));
-  assert.deepEqual([[...read.parent], [...read.start], [...read.status], read.kind[1]], [[-1, 0, -2], [0, 1e6, 2e6], [0, 2, 0], 3]);
-  assert.equal(serviceOf(read, 1), 'shop');
-  const full = jaegerSpan(trace, trace.spans[0]);
+  const parsed = readOutline(jaegerOutline(trace));
+  assert.deepEqual([[...parsed.parent], [...parsed.start], [...parsed.status], parsed.kind[1]], [[-1, 0, -2], [0, 1e6, 2e6], [0, 2, 0], 3]);
+  assert.equal(serviceOf(parsed, 1), 'shop');
+  const details = jaegerSpan(trace, trace.spans[0]);
   assert.deepEqual(
-    [full.events[0], full.links[0]?.traceId, full.resource.length],
+    [details.events[0], details.links[0]?.traceId, details.resource.length],
     [{ name: 'retry', at: 100_000, attributes: [] }, 'ff', 2],
   );
 });
 
-test('JSON is laid out with its numbers as they are, and other texts stay', () => {
+test('JSON is pretty-printed with its numbers unchanged, and other text is left alone', () => {
   const text = String.raw`{"id":9007199254740993,"none":{},"list":[1.0,"]"],"of":[{"say":"a\nb \u00e4\\n"}]}`;
   const lines = ['{', '  "id": 9007199254740993,', '  "none": {},', '  "list": [1.0, "]"],', '  "of": [', '    {', '      "say": "a'];
   assert.equal(prettyJson(text), [...lines, '        b ä\\n"', '    }', '  ]', '}'].join('\n'));
   for (const other of ['{cut: off', '[INFO] started', '"text"']) assert.equal(prettyJson(other), other);
 });
 
-test('events are put together from the fields of a row', () => {
+test('events are assembled from the fields of a row', () => {
   const row = {
     span_id: 'aa',
     'event:event_name:0': 'exception',
@@ -122,22 +122,22 @@ test('events are put together from the fields of a row', () => {
   );
 });
 
-test('links to other systems are escaped, and left out where a value is missing', () => {
-  const known = {
+test('links to other systems are escaped, and omitted if a value is missing', () => {
+  const values = {
     trace_id: 'ab',
     start: 1_763_000_000_000_000_000n,
     end: 1_763_000_001_000_000_000n,
     attributes: new Map([['service.name', 'a&b']]),
   };
   assert.equal(
-    expandTemplate('https://logs.example/?q={trace_id}&s={service.name}&from={start-5s}&to={end.ms}', known),
+    expandTemplate('https://logs.example/?q={trace_id}&s={service.name}&from={start-5s}&to={end.ms}', values),
     'https://logs.example/?q=ab&s=a%26b&from=2025-11-13T02%3A13%3A15Z&to=1763000001000',
   );
-  assert.equal(expandTemplate('https://logs.example/{span_id}', known), null);
-  assert.equal(expandTemplate('javascript:alert({trace_id})', known), null);
+  assert.equal(expandTemplate('https://logs.example/{span_id}', values), null);
+  assert.equal(expandTemplate('javascript:alert({trace_id})', values), null);
   const templates = [
     { name: 'Logs', on: 'trace', url: 'https://x/{trace_id}' },
     { name: 'Host', on: 'host', url: 'https://y/' },
   ];
-  assert.deepEqual(externalLinksFor(templates, 'trace', known), [{ name: 'Logs', href: 'https://x/ab' }]);
+  assert.deepEqual(externalLinksFor(templates, 'trace', values), [{ name: 'Logs', href: 'https://x/ab' }]);
 });

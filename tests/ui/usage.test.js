@@ -1,30 +1,39 @@
-// Usage leads from a service to its attributes, from an attribute to who sends it, and from a tenant to its services.
+// Usage drill-down: from a service to its attributes, from an attribute to its senders, and from a tenant to its services.
 
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { after, before, test } from 'node:test';
-import { accessible, open } from './support/browser.js';
+import { assertAccessible, openBrowser } from './support/browser.js';
 import { request } from './support/otlp.js';
-import { start } from './support/server.js';
+import { startServer } from './support/server.js';
 
-/** @type {Awaited<ReturnType<typeof open>>} */
+/** @type {Awaited<ReturnType<typeof openBrowser>>} */
 let browser;
-/** @type {Awaited<ReturnType<typeof start>>} */
+/** @type {Awaited<ReturnType<typeof startServer>>} */
 let server;
 
-/** @param {string} account @param {string} service @param {number} bytes Of each statement */
+/** @param {string} account @param {string} service @param {number} bytes Size of each statement */
 async function send(account, service, bytes) {
   const hex = (/** @type {number} */ length) => randomBytes(length).toString('hex');
-  const spans = Array.from({ length: 100 }, (_, at) => {
-    const attributes = { 'db.query.text': hex(bytes), team: at < 30 ? '<b>red</b>' : 'blue' };
-    return { trace: hex(16), id: hex(8), service, name: 'pay', kind: 2, start: Date.now() - (at + 1) * 180_000, duration: 1, attributes };
+  const spans = Array.from({ length: 100 }, (_, index) => {
+    const attributes = { 'db.query.text': hex(bytes), team: index < 30 ? '<b>red</b>' : 'blue' };
+    return {
+      trace: hex(16),
+      id: hex(8),
+      service,
+      name: 'pay',
+      kind: 2,
+      start: Date.now() - (index + 1) * 180_000,
+      duration: 1,
+      attributes,
+    };
   });
   const headers = { 'Content-Type': 'application/json', AccountID: account };
   assert.ok((await fetch(`${server.url}/v1/traces`, { method: 'POST', headers, body: request(spans) })).ok);
 }
 
 before(async () => {
-  [browser, server] = await Promise.all([open(), start(['--usage.gigabytePrice=100000', '--usage.currency=EUR'])]);
+  [browser, server] = await Promise.all([openBrowser(), startServer(['--usage.gigabytePrice=100000', '--usage.currency=EUR'])]);
   await Promise.all([send('0', 'reports', 400), send('0', 'shop', 40), send('5', 'elsewhere', 100)]);
   assert.ok((await fetch(`${server.url}/internal/force_flush`, { method: 'POST' })).ok);
 });
@@ -36,12 +45,12 @@ async function names(page, title) {
   return page.locator('.usage-table').first().locator('bdi').allTextContents();
 }
 
-test('a row leads to the next question about it', async () => {
+test('a row links to its drill-down', async () => {
   const page = await browser.page(`${server.url}/ui/usage`);
   assert.deepEqual((await names(page, 'Service')).slice(0, 2), ['reports', 'shop']);
   assert.match((await page.locator('.usage-sum').textContent()) ?? '', /kB200 spans\d\.\d\d EUR per month/);
   await page.getByRole('img', { name: /by the hour/ }).waitFor();
-  await accessible(page);
+  await assertAccessible(page);
   await page.getByRole('link', { name: 'shop' }).click();
   assert.equal((await names(page, 'Attribute'))[0], 'db.query.text');
   await page.getByRole('link', { name: 'Remove service=shop' }).click();
@@ -53,7 +62,7 @@ test('a row leads to the next question about it', async () => {
   assert.deepEqual(await names(page, 'team'), ['blue', '<b>red</b>']);
 });
 
-test('tenants stand beside the rest of the disk, and fit on a phone', async () => {
+test('tenants are shown with the rest of the disk usage, and fit on a phone', async () => {
   const page = await browser.page(`${server.url}/ui/usage?by=tenant`, { width: 375, theme: 'dark' });
   assert.deepEqual(await names(page, 'Tenant'), ['0:0', '5:0']);
   await page.getByRole('cell', { name: 'Reserve' }).waitFor();

@@ -1,11 +1,11 @@
-// Pages in a headless Chromium, as the tests use them.
+// Helpers that open and check pages in headless Chromium.
 //
-//   const browser = await open();               // once for each file; in an `after`: await browser.close()
-//   const page = await browser.page('services');  // a page of its own: /ui/services
+//   const browser = await openBrowser();          // once per file; in an `after`: await browser.close()
+//   const page = await browser.page('services');  // /ui/services in a fresh context
 //   await page.getByRole('link', { name: 'Explore' }).click();
-//   await browser.look(page, 'services');         // as different people see it: fails with what axe finds, and keeps pictures
+//   await browser.look(page, 'services');         // checks themes, widths and accessibility, and saves screenshots
 //
-// A page that logs an error, throws one, or breaks its Content-Security-Policy fails its test when the browser is closed.
+// A page that logs an error, throws one, or violates its Content-Security-Policy fails its test when the browser is closed.
 
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
@@ -16,90 +16,93 @@ import { chromium } from 'playwright-core';
 
 /** @typedef {import('playwright-core').Page} Page */
 /** @typedef {import('playwright-core').BrowserContextOptions} Options */
-/** @typedef {{ width?: number, theme?: 'light' | 'dark', mayFail?: boolean, context?: Options }} Wanted `mayFail`: calls of the page may be refused */
+/**
+ * @typedef {{ width?: number, theme?: 'light' | 'dark', mayFail?: boolean, context?: Options }} PageOptions
+ *   `mayFail`: requests of the page may be rejected
+ */
 
-/** For a condition that is awaited. A slow machine with a build without optimization may need it; a faster one does not wait so long. */
-const PATIENCE = 60_000;
+/** Timeout for awaited conditions. Only a slow machine with a debug build needs this long. */
+const WAIT_TIMEOUT_MS = 60_000;
 
-/** Chromium without its windows and toolbars, which the whole one also makes where it shows none: anew for each page of a test. */
+/** The headless shell. Full Chromium builds windows and toolbars for every page of a test, even in headless mode. */
 const SHELL = '/usr/bin/chromium-headless-shell';
 
-/** What Chromium is started with. */
-export const LAUNCH = {
+/** Chromium launch options. */
+export const LAUNCH_OPTIONS = {
   executablePath: process.env['CHROMIUM'] ?? (existsSync(SHELL) ? SHELL : '/usr/bin/chromium'),
   args: ['--disable-gpu'],
 };
 
-/** The server's address without a slash at its end. */
+/** URL of the server, without a trailing slash. */
 export const server = process.env['VT_UI_URL'] ?? 'http://127.0.0.1:10428';
 
-/** The browser that all files share, or one of its own. */
-export async function open() {
+/** Connects to the browser that all test files share, or launches a new one. */
+export async function openBrowser() {
   const shared = process.env['VT_UI_BROWSER'];
-  const chromiumBrowser = await (shared ? chromium.connect(shared) : chromium.launch(LAUNCH));
+  const chromiumBrowser = await (shared ? chromium.connect(shared) : chromium.launch(LAUNCH_OPTIONS));
   /** @type {{ page: Page, faults: string[] }[]} */
   const opened = [];
 
   return {
     /**
-     * A page in a context of its own: nothing is left of others.
-     * @param {string} [path] Below `/ui/`, or a whole address
-     * @param {Wanted} [wanted]
+     * Opens a page in a fresh browser context.
+     * @param {string} [path] Relative to `/ui/`, or a full URL
+     * @param {PageOptions} [wanted]
      * @returns {Promise<Page>} Once it is loaded
      */
     async page(path = '', { width = 1440, theme = 'light', mayFail = false, context = {} } = {}) {
-      const own = await chromiumBrowser.newContext({
+      const browserContext = await chromiumBrowser.newContext({
         viewport: { width, height: 900 },
         colorScheme: theme,
         locale: 'en-GB',
         timezoneId: 'Europe/Berlin',
         ...context,
       });
-      own.setDefaultTimeout(PATIENCE);
-      const page = await own.newPage();
+      browserContext.setDefaultTimeout(WAIT_TIMEOUT_MS);
+      const page = await browserContext.newPage();
       /** @type {string[]} */
       const faults = [];
       page.on('pageerror', (error) => faults.push(String(error.stack ?? error)));
       page.on('console', (message) => {
-        const isRefusal = message.text().startsWith('Failed to load resource');
-        if (message.type() === 'error' && !(mayFail && isRefusal)) faults.push(`${message.text()} (${message.location().url})`);
+        const isFailedRequest = message.text().startsWith('Failed to load resource');
+        if (message.type() === 'error' && !(mayFail && isFailedRequest)) faults.push(`${message.text()} (${message.location().url})`);
       });
       opened.push({ page, faults });
       await page.goto(path.startsWith('http') ? path : `${server}/ui/${path}`);
       return page;
     },
 
-    picture,
+    picture: saveScreenshot,
 
     /**
-     * Looks at a page in both themes, in a small window and on a phone. Fails with what axe finds, where a control has no name, and
-     * where something stands out at the side.
-     * @param {Page} page @param {string} name Of the pictures
+     * Checks a page in both themes, in a small window and on a phone. Fails on axe violations, unnamed controls and horizontal overflow.
+     * @param {Page} page
+     * @param {string} name Name of the screenshots
      */
     async look(page, name) {
-      await accessible(page);
-      await picture(page, name);
+      await assertAccessible(page);
+      await saveScreenshot(page, name);
       await page.emulateMedia({ colorScheme: 'dark' });
-      await accessible(page, COLOURS);
-      await picture(page, `${name}-dark`);
+      await assertAccessible(page, COLOR_RULES);
+      await saveScreenshot(page, `${name}-dark`);
       await page.emulateMedia({ colorScheme: 'light' });
-      assert.deepEqual(await nameless(page), [], page.url());
+      assert.deepEqual(await unnamedControls(page), [], page.url());
       for (const width of [1000, 390]) {
         await page.setViewportSize({ width, height: 900 });
-        await rested(page);
-        await picture(page, `${name}-${width}`);
-        const beyond = await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth);
-        assert.ok(beyond <= 0, `${beyond} px of ${page.url()} stand out at ${width} px`);
+        await waitForIdle(page);
+        await saveScreenshot(page, `${name}-${width}`);
+        const overflow = await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth);
+        assert.ok(overflow <= 0, `${overflow} px of ${page.url()} stand out at ${width} px`);
       }
     },
 
     /**
-     * Ends the browser. Fails if a page had errors.
-     * @param {import('./server.js').Server[]} servers Stopped after it, as a page that loses its server has errors
+     * Closes the browser. Fails if a page had errors.
+     * @param {import('./server.js').Server[]} servers Stopped afterward, because a page that loses its server logs errors
      */
     async close(...servers) {
       await chromiumBrowser.close();
-      await Promise.all(servers.map((one) => one.stop()));
+      await Promise.all(servers.map((server) => server.stop()));
       const faults = opened.flatMap(({ faults }) => faults);
       assert.deepEqual(faults, [], 'errors in pages');
     },
@@ -107,38 +110,39 @@ export async function open() {
 }
 
 /**
- * Keeps a picture of what is shown, for people.
- * @param {Page} page @param {string} name
+ * Saves a screenshot for manual review.
+ * @param {Page} page
+ * @param {string} name
  */
-async function picture(page, name) {
+async function saveScreenshot(page, name) {
   const folder = process.env['VT_UI_SCREENSHOTS'];
   if (!folder) return;
   await mkdir(folder, { recursive: true });
   await page.screenshot({ path: join(folder, `${name}.png`), animations: 'disabled', caret: 'initial' });
 }
 
-/** Once nothing is read anew or moves any more, and a new size of the window has been answered. @param {Page} page */
-async function rested(page) {
+/** Waits until loading and animations have finished and a resize has been handled. @param {Page} page */
+async function waitForIdle(page) {
   await page.waitForFunction(() => {
-    // Behind a dialog the page may wait.
-    const isRead = document.querySelector('dialog[open], [role="dialog"]') || !document.querySelector('[aria-busy="true"]');
-    return isRead && document.getAnimations().every((of) => of.playState !== 'running');
+    // The page may stay busy behind a dialog.
+    const isLoaded = document.querySelector('dialog[open], [role="dialog"]') || !document.querySelector('[aria-busy="true"]');
+    return isLoaded && document.getAnimations().every((animation) => animation.playState !== 'running');
   });
-  await page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
+  await page.evaluate(() => new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve))));
 }
 
-/** Waits until nothing on the page changes any more, and no part of it waits for an answer. @param {Page} page */
-export async function still(page) {
+/** Waits until the DOM stops changing and no panel is loading. @param {Page} page */
+export async function waitUntilStable(page) {
   const changes = () =>
     page.evaluate(
       () =>
-        new Promise((done) => {
+        new Promise((resolve) => {
           let seen = 0;
           const observer = new MutationObserver((list) => (seen += list.length));
           observer.observe(document.body, { subtree: true, childList: true, attributes: true });
           setTimeout(() => {
             observer.disconnect();
-            done(seen + document.querySelectorAll('[aria-busy="true"]').length);
+            resolve(seen + document.querySelectorAll('[aria-busy="true"]').length);
           }, 500);
         }),
     );
@@ -150,41 +154,43 @@ export async function still(page) {
  * Drops a file on a page.
  * @param {Page} page @param {string} name @param {string} text
  */
-export async function drop(page, name, text) {
-  const isTaken = await page.evaluate(async ([name, text]) => {
+export async function dropFile(page, name, text) {
+  const isHandled = await page.evaluate(async ([name, text]) => {
     const dataTransfer = new DataTransfer();
     dataTransfer.items.add(new File([text], name, { type: 'application/json' }));
-    // What takes files is loaded after the page.
+    // The drop handler is loaded after the page.
     for (let tries = 0; tries < 600; tries++) {
       if (!document.body.dispatchEvent(new DragEvent('drop', { dataTransfer, bubbles: true, cancelable: true }))) return true;
-      await new Promise((done) => setTimeout(done, 100));
+      await new Promise((resolve) => setTimeout(resolve, 100));
     }
     return false;
   }, /** @type {const} */ ([name, text]));
-  assert.ok(isTaken, 'the page takes no files');
+  assert.ok(isHandled, 'the page takes no files');
 }
 
 /**
- * Fails unless a page copies what is wanted. All pages have one clipboard: where that of another test was faster, it is done again.
- * @param {Page} page @param {RegExp} wanted @param {() => Promise<unknown>} copy Until the page says that it did
+ * Asserts that a page copies the expected text. All pages share one clipboard, so it retries if another test overwrote it.
+ * @param {Page} page
+ * @param {RegExp} expected
+ * @param {() => Promise<unknown>} copy Triggers the copy
  */
-export async function copies(page, wanted, copy) {
+export async function assertCopies(page, expected, copy) {
   let text = '';
-  for (let tries = 0; tries < 3 && !wanted.test(text); tries++) {
-    // What it said the last time.
+  for (let tries = 0; tries < 3 && !expected.test(text); tries++) {
+    // Wait until the toast of the previous attempt is gone.
     await page.locator('.said').waitFor({ state: 'detached' });
     await copy();
     await page.context().grantPermissions(['clipboard-read', 'clipboard-write']);
     text = await page.evaluate(() => navigator.clipboard.readText());
   }
-  assert.match(text, wanted);
+  assert.match(text, expected);
 }
 
 const CONTROLS =
   /^(button|link|textbox|searchbox|combobox|listbox|option|checkbox|radio|switch|slider|spinbutton|tab|menuitem\w*|tree|treeitem|treegrid|grid|dialog|image|DisclosureTriangle)$/;
 
-/** The HTML of controls whose name, as screen readers get it, has no letter or digit. @param {Page} page */
-export async function nameless(page) {
+/** The HTML of controls whose accessible name has no letter or digit. @param {Page} page */
+export async function unnamedControls(page) {
   const session = await page.context().newCDPSession(page);
   const { nodes } = await session.send('Accessibility.getFullAXTree');
   const controls = nodes.filter((node) => !node.ignored && CONTROLS.test(String(node.role?.value)));
@@ -196,18 +202,19 @@ export async function nameless(page) {
 
 const AXE = await readFile(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 /** WCAG 2.2 AA. */
-const ALL = { type: 'tag', values: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa', 'wcag22aa'] };
-/** What may differ from one theme to the other. */
-const COLOURS = { type: 'rule', values: ['color-contrast'] };
+const ALL_RULES = { type: 'tag', values: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa', 'wcag22aa'] };
+/** The rules whose results depend on the theme. */
+const COLOR_RULES = { type: 'rule', values: ['color-contrast'] };
 
 /**
- * Fails with what axe finds.
- * @param {Page} page @param {{ type: string, values: string[] }} [rules]
+ * Fails on axe violations.
+ * @param {Page} page
+ * @param {{ type: string, values: string[] }} [rules]
  */
-export async function accessible(page, rules = ALL) {
-  // By the debugger's way in, which the page's policy does not bind.
+export async function assertAccessible(page, rules = ALL_RULES) {
+  // Injected through the debugger protocol, which the content security policy does not restrict.
   if (!(await page.evaluate(() => 'axe' in window))) await page.evaluate(AXE);
-  const look = () =>
+  const runAxe = () =>
     page.evaluate(async (runOnly) => {
       const { axe } = /** @type {any} */ (window);
       let wasGrey = document.querySelector('[aria-busy="true"]') !== null;
@@ -223,22 +230,22 @@ export async function accessible(page, rules = ALL) {
       }));
       return { found, wasGrey };
     }, rules);
-  await rested(page);
-  let { found, wasGrey } = await look();
-  // What waits for an answer is grey meanwhile, and has less contrast than it should: that is looked at again.
+  await waitForIdle(page);
+  let { found, wasGrey } = await runAxe();
+  // A loading panel is grayed out and has too little contrast, so check again.
   for (let tries = 0; tries < 5 && wasGrey && found.length > 0; tries++) {
-    await rested(page);
-    ({ found, wasGrey } = await look());
+    await waitForIdle(page);
+    ({ found, wasGrey } = await runAxe());
   }
   assert.deepEqual(found, [], `findings of axe at ${page.url()}`);
 }
 
 /**
- * How long it takes until something is there, in milliseconds.
+ * Measures an action in milliseconds.
  * @param {() => Promise<unknown>} work
  */
-export async function time(work) {
-  const began = performance.now();
+export async function measureMs(work) {
+  const startTime = performance.now();
   await work();
-  return performance.now() - began;
+  return performance.now() - startTime;
 }

@@ -1,8 +1,8 @@
-// A shop with two hours of requests, and causes of trouble planted in the last one. What a test looks for has a name here.
+// The test corpus: two hours of requests to a shop, with faults planted in the last hour. `PLANTED` names what the tests look for.
 //
 //   node corpus.js http://127.0.0.1:10428 [SPANS]
 //
-// VT_UI_SEED  another number makes another corpus: other requests, and other causes at other rates
+// VT_UI_SEED  seed of the corpus: changes the requests, the faults and their rates
 
 import { pathToFileURL } from 'node:url';
 import { send } from './otlp.js';
@@ -10,40 +10,40 @@ import { Random } from './random.js';
 
 /** @typedef {import('./otlp.js').Span} Span */
 
-const USUAL_SEED = 7;
-const SEED = Number(process.env['VT_UI_SEED'] ?? USUAL_SEED);
+const DEFAULT_SEED = 7;
+const SEED = Number(process.env['VT_UI_SEED'] ?? DEFAULT_SEED);
 const DATABASES = 4;
 
 /**
- * What goes wrong in the time of trouble, and how often.
+ * The faults during the incident, and their rates.
  * @param {number} seed
  */
 function causes(seed) {
   const random = new Random(seed);
   const between = (/** @type {number} */ low, /** @type {number} */ high) => low + random.next() * (high - low);
-  const isUsual = seed === USUAL_SEED;
+  const isDefault = seed === DEFAULT_SEED;
   return {
-    failingVersion: isUsual ? '1.8.2' : `${2 + random.below(5)}.${random.below(20)}.${random.below(10)}`,
-    /** Part of the orders that this version takes, and part of these that fail */
-    versionShare: isUsual ? 0.5 : between(0.1, 0.6),
-    failingShare: isUsual ? 0.4 : between(0.2, 0.6),
-    slowDatabase: isUsual ? 'orders-3' : `orders-${1 + random.below(DATABASES)}`,
-    /** Part of the queries to this database that are slow, and how long these take, in milliseconds */
-    slowShare: isUsual ? 0.6 : between(0.3, 0.9),
-    slowTime: isUsual ? 1900 : between(600, 4000),
-    /** Calls of one operation, one after the other, in the trace `repeated` */
-    repeatedCalls: isUsual ? 132 : 40 + random.below(200),
+    failingVersion: isDefault ? '1.8.2' : `${2 + random.below(5)}.${random.below(20)}.${random.below(10)}`,
+    /** Fraction of the orders that this version handles, and the fraction of those that fail */
+    versionShare: isDefault ? 0.5 : between(0.1, 0.6),
+    failingShare: isDefault ? 0.4 : between(0.2, 0.6),
+    slowDatabase: isDefault ? 'orders-3' : `orders-${1 + random.below(DATABASES)}`,
+    /** Fraction of the queries to this database that are slow, and their duration in milliseconds */
+    slowShare: isDefault ? 0.6 : between(0.3, 0.9),
+    slowTime: isDefault ? 1900 : between(600, 4000),
+    /** Number of sequential calls of one operation in the trace `repeated` */
+    repeatedCalls: isDefault ? 132 : 40 + random.below(200),
   };
 }
 
-/** Ids of traces that tests open, and what was planted. */
+/** IDs of the traces that tests open, and the planted faults. */
 export const PLANTED = {
   ...causes(SEED),
-  /** A checkout that failed: the version that fails cannot reach the payment */
+  /** A failed checkout: the faulty version cannot reach the payment service */
   failing: 'fa000000000000000000000000000001',
   /** A checkout that waits 1.9 s for `SELECT stock` on the slow database */
   slow: '510000000000000000000000000000a1',
-  /** A cart that asks for the price of each of its many articles, one after the other */
+  /** A cart that fetches the prices of its many articles sequentially */
   repeated: '4e000000000000000000000000000132',
   /** Has a span whose parent was never sent */
   orphan: '04000000000000000000000000000001',
@@ -51,20 +51,20 @@ export const PLANTED = {
   large: 'b1000000000000000000000000050000',
   /** A mail that was sent because of `slow`, and links to it */
   linked: '11000000000000000000000000000001',
-  /** Its texts look like HTML */
+  /** Its strings look like HTML */
   markup: 'e5000000000000000000000000000001',
-  /** A child that begins before its parent, as clocks disagree */
+  /** A child that starts before its parent because of clock skew */
   skewed: 'c1000000000000000000000000000001',
   largeSpans: 50_000,
   markupText: '<img src=x onerror="document.title=\'read as HTML\'"><b>bold</b>',
 };
 
 const MINUTE = 60_000;
-/** The requests of the last 35 minutes meet the causes. */
-const TROUBLE = 35 * MINUTE;
+/** The incident covers the last 35 minutes. */
+const INCIDENT_MS = 35 * MINUTE;
 
-/** Makes the spans of one trace. */
-class Trace {
+/** Builds the spans of one trace. */
+class TraceBuilder {
   /** @param {Random} random @param {string} [id] */
   constructor(random, id = random.hex(32)) {
     this.random = random;
@@ -75,38 +75,38 @@ class Trace {
 
   /**
    * @param {Span | undefined} parent
-   * @param {Omit<Span, 'trace' | 'id' | 'parent'>} what
+   * @param {Omit<Span, 'trace' | 'id' | 'parent'>} fields
    * @returns {Span}
    */
-  span(parent, what) {
+  span(parent, fields) {
     const id = this.random.hex(16);
-    const span = { trace: this.id, id, ...(parent ? { parent: parent.id } : {}), ...what };
+    const span = { trace: this.id, id, ...(parent ? { parent: parent.id } : {}), ...fields };
     this.spans.push(span);
     return span;
   }
 
   /**
-   * A call from `parent` to another service: the client's span and the server's inside of it.
+   * A call from `parent` to another service: a client span with a server span inside it.
    * @param {Span} parent
-   * @param {Omit<Span, 'trace' | 'id' | 'parent' | 'kind'>} what
+   * @param {Omit<Span, 'trace' | 'id' | 'parent' | 'kind'>} fields
    */
-  call(parent, what) {
-    const attributes = { 'server.address': what.service };
-    const client = { service: parent.service, version: parent.version, start: what.start - 0.4, duration: what.duration + 0.8 };
-    const failure = what.failure === undefined ? {} : { failure: what.failure };
-    const asking = this.span(parent, { name: what.name, kind: 3, attributes, ...client, ...failure });
-    return this.span(asking, { kind: 2, ...what });
+  call(parent, fields) {
+    const attributes = { 'server.address': fields.service };
+    const client = { service: parent.service, version: parent.version, start: fields.start - 0.4, duration: fields.duration + 0.8 };
+    const failure = fields.failure === undefined ? {} : { failure: fields.failure };
+    const clientSpan = this.span(parent, { name: fields.name, kind: 3, attributes, ...client, ...failure });
+    return this.span(clientSpan, { kind: 2, ...fields });
   }
 }
 
-/** Whether `at` is in the time of trouble. @param {number} at @param {number} now */
-const isTrouble = (at, now) => at > now - TROUBLE;
+/** True if the time is within the incident. @param {number} time @param {number} now */
+const inIncident = (time, now) => time > now - INCIDENT_MS;
 
-/** Someone looks at articles. @param {Trace} trace @param {number} start */
+/** A user browses articles. @param {TraceBuilder} trace @param {number} start */
 function browse(trace, start) {
   const { random } = trace;
-  const page = random.of(['/products', '/products/{id}', '/']);
-  const duration = random.about(38);
+  const page = random.pick(['/products', '/products/{id}', '/']);
+  const duration = random.logNormal(38);
   const root = trace.span(undefined, {
     service: 'shop',
     name: `GET ${page}`,
@@ -121,13 +121,13 @@ function browse(trace, start) {
     },
   });
   const catalogue = trace.call(root, { service: 'catalogue', name: 'ListProducts', start: start + 3, duration: duration * 0.8 });
-  const hit = random.is(0.7);
+  const hit = random.chance(0.7);
   trace.span(catalogue, {
     service: 'catalogue',
     name: 'GET products',
     kind: 3,
     start: start + 4,
-    duration: random.about(0.8),
+    duration: random.logNormal(0.8),
     attributes: { 'db.system.name': 'redis', 'cache.hit': hit },
   });
   if (hit) return;
@@ -139,10 +139,15 @@ function browse(trace, start) {
   trace.span(catalogue, { service: 'catalogue', name: 'SELECT products', kind: 3, start: start + 6, duration: duration * 0.5, attributes });
 }
 
-/** Someone looks into his cart, which asks for the price of each article. @param {Trace} trace @param {number} start @param {number} articles */
+/**
+ * A user views the cart, which fetches the price of each article.
+ * @param {TraceBuilder} trace
+ * @param {number} start
+ * @param {number} articles
+ */
 function cart(trace, start, articles) {
   const { random } = trace;
-  const prices = Array.from({ length: articles }, () => random.about(2.2));
+  const prices = Array.from({ length: articles }, () => random.logNormal(2.2));
   const total = prices.reduce((sum, price) => sum + price + 1, 0);
   const root = trace.span(undefined, {
     service: 'shop',
@@ -152,41 +157,44 @@ function cart(trace, start, articles) {
     duration: total + 12,
     attributes: { 'http.request.method': 'GET', 'http.route': '/cart', 'http.response.status_code': 200, 'cart.articles': articles },
   });
-  const own = trace.call(root, { service: 'cart', name: 'GetCart', start: start + 2, duration: total + 8 });
-  trace.span(own, {
+  const cartSpan = trace.call(root, { service: 'cart', name: 'GetCart', start: start + 2, duration: total + 8 });
+  trace.span(cartSpan, {
     service: 'cart',
     name: 'HGETALL cart',
     kind: 3,
     start: start + 3,
-    duration: random.about(0.9),
+    duration: random.logNormal(0.9),
     attributes: { 'db.system.name': 'redis' },
   });
-  let at = start + 6;
+  let time = start + 6;
   for (const price of prices) {
-    trace.span(own, {
+    trace.span(cartSpan, {
       service: 'cart',
       name: 'GET /price',
       kind: 3,
-      start: at,
+      start: time,
       duration: price,
       attributes: { 'http.request.method': 'GET', 'server.address': 'price' },
     });
-    at += price + 1;
+    time += price + 1;
   }
 }
 
-/** What may go wrong with an order. */
+/** The error message of a failed order. */
 const REFUSED = 'payment-gateway: connection refused';
 
-/** @typedef {{ version: string, database: string, fails: boolean, slow: boolean, stock?: number }} Fate `stock`: how long its query takes, in milliseconds */
+/**
+ * @typedef {{ version: string, database: string, fails: boolean, slow: boolean, stock?: number }} OrderScenario
+ *   `stock`: duration of the stock query, in milliseconds
+ */
 
-/** Someone orders. @param {Trace} trace @param {number} start @param {Fate} fate */
-function order(trace, start, fate) {
+/** A user places an order. @param {TraceBuilder} trace @param {number} start @param {OrderScenario} scenario */
+function order(trace, start, scenario) {
   const { random } = trace;
-  const stock = fate.stock ?? random.about(fate.slow ? PLANTED.slowTime : 12);
-  const pay = fate.fails ? 3 : random.about(60);
+  const stock = scenario.stock ?? random.logNormal(scenario.slow ? PLANTED.slowTime : 12);
+  const pay = scenario.fails ? 3 : random.logNormal(60);
   const duration = stock + pay + 45;
-  const failed = fate.fails ? { failure: 'payment failed' } : {};
+  const failed = scenario.fails ? { failure: 'payment failed' } : {};
   const root = trace.span(undefined, {
     service: 'shop',
     name: 'POST /orders',
@@ -197,13 +205,13 @@ function order(trace, start, fate) {
     attributes: {
       'http.request.method': 'POST',
       'http.route': '/orders',
-      'http.response.status_code': fate.fails ? 502 : 201,
+      'http.response.status_code': scenario.fails ? 502 : 201,
       'enduser.id': `user-${random.below(4000)}`,
     },
   });
   const checkout = trace.call(root, {
     service: 'checkout',
-    version: fate.version,
+    version: scenario.version,
     name: 'PlaceOrder',
     start: start + 4,
     duration: duration - 8,
@@ -218,7 +226,7 @@ function order(trace, start, fate) {
     duration: stock,
     attributes: {
       'db.system.name': 'postgresql',
-      'db.namespace': fate.database,
+      'db.namespace': scenario.database,
       'db.query.text': 'SELECT amount FROM stock WHERE article = ANY($1) FOR UPDATE',
     },
   });
@@ -227,25 +235,25 @@ function order(trace, start, fate) {
     name: 'INSERT orders',
     kind: 3,
     start: start + stock + 12,
-    duration: random.about(5),
-    attributes: { 'db.system.name': 'postgresql', 'db.namespace': fate.database },
+    duration: random.logNormal(5),
+    attributes: { 'db.system.name': 'postgresql', 'db.namespace': scenario.database },
   });
   const paying = start + stock + 24;
   const refused = { name: 'exception', at: 1, attributes: { 'exception.type': 'ConnectionRefused', 'exception.message': REFUSED } };
   trace.span(checkout, {
     service: 'checkout',
-    version: fate.version,
+    version: scenario.version,
     name: 'POST payment-gateway',
     kind: 3,
     start: paying,
     duration: pay,
     attributes: { 'server.address': 'payment-gateway', 'server.port': 443 },
-    ...(fate.fails ? { failure: REFUSED, events: [refused] } : {}),
+    ...(scenario.fails ? { failure: REFUSED, events: [refused] } : {}),
   });
-  if (fate.fails) return;
+  if (scenario.fails) return;
   const sent = trace.span(checkout, {
     service: 'checkout',
-    version: fate.version,
+    version: scenario.version,
     name: 'orders publish',
     kind: 4,
     start: paying + pay + 1,
@@ -257,63 +265,69 @@ function order(trace, start, fate) {
     name: 'orders process',
     kind: 5,
     start: paying + pay + 20,
-    duration: random.about(30),
+    duration: random.logNormal(30),
     attributes: { 'messaging.system': 'kafka', 'messaging.destination.name': 'orders' },
   });
 }
 
-/** @param {Random} random @param {boolean} trouble @returns {Fate} */
-function fate(random, trouble) {
-  const version = trouble && random.is(PLANTED.versionShare) ? PLANTED.failingVersion : '1.8.1';
+/** @param {Random} random @param {boolean} isIncident @returns {OrderScenario} */
+function randomScenario(random, isIncident) {
+  const version = isIncident && random.chance(PLANTED.versionShare) ? PLANTED.failingVersion : '1.8.1';
   const database = `orders-${1 + random.below(DATABASES)}`;
   return {
     version,
     database,
-    fails: random.is(version === PLANTED.failingVersion ? PLANTED.failingShare : 0.002),
-    slow: trouble && database === PLANTED.slowDatabase && random.is(PLANTED.slowShare),
+    fails: random.chance(version === PLANTED.failingVersion ? PLANTED.failingShare : 0.002),
+    slow: isIncident && database === PLANTED.slowDatabase && random.chance(PLANTED.slowShare),
   };
 }
 
-/** One request of the many. @param {Random} random @param {number} start @param {number} now */
-function ordinary(random, start, now) {
-  const trace = new Trace(random);
+/** One background request. @param {Random} random @param {number} start @param {number} now */
+function backgroundRequest(random, start, now) {
+  const trace = new TraceBuilder(random);
   const kind = random.next();
   if (kind < 0.5) browse(trace, start);
   else if (kind < 0.7) cart(trace, start, 1 + random.below(4));
-  else order(trace, start, fate(random, isTrouble(start, now)));
+  else order(trace, start, randomScenario(random, inIncident(start, now)));
   return trace.spans;
 }
 
 /** The traces that tests open. @param {Random} random @param {number} now */
 function planted(random, now) {
-  const at = (/** @type {number} */ minutes) => now - minutes * MINUTE;
-  const trace = (/** @type {string} */ id) => new Trace(random, id);
-  const usual = { version: '1.8.1', database: 'orders-1', fails: false, slow: false };
+  const minutesAgo = (/** @type {number} */ minutes) => now - minutes * MINUTE;
+  const trace = (/** @type {string} */ id) => new TraceBuilder(random, id);
+  const healthy = { version: '1.8.1', database: 'orders-1', fails: false, slow: false };
   const failing = trace(PLANTED.failing);
-  order(failing, at(6), { ...usual, version: PLANTED.failingVersion, fails: true });
+  order(failing, minutesAgo(6), { ...healthy, version: PLANTED.failingVersion, fails: true });
   const slow = trace(PLANTED.slow);
-  order(slow, at(8), { ...usual, database: PLANTED.slowDatabase, slow: true, stock: 1900 });
+  order(slow, minutesAgo(8), { ...healthy, database: PLANTED.slowDatabase, slow: true, stock: 1900 });
   const repeated = trace(PLANTED.repeated);
-  cart(repeated, at(9), PLANTED.repeatedCalls);
+  cart(repeated, minutesAgo(9), PLANTED.repeatedCalls);
   const linked = trace(PLANTED.linked);
   const cause = slow.spans.find((span) => span.kind === 4);
   linked.span(undefined, {
     service: 'mailer',
     name: 'confirm order',
     kind: 5,
-    start: at(7.5),
+    start: minutesAgo(7.5),
     duration: 40,
     links: cause ? [{ trace: cause.trace, span: cause.id }] : [],
   });
   const orphan = trace(PLANTED.orphan);
-  order(orphan, at(10), usual);
+  order(orphan, minutesAgo(10), healthy);
   orphan.spans = orphan.spans.filter((span) => span.name !== 'Reserve' || span.kind !== 2);
-  return [failing, slow, repeated, linked, orphan, markup(trace(PLANTED.markup), at(11)), skewed(trace(PLANTED.skewed), at(12))].map(
-    (made) => made.spans,
-  );
+  return [
+    failing,
+    slow,
+    repeated,
+    linked,
+    orphan,
+    markup(trace(PLANTED.markup), minutesAgo(11)),
+    skewed(trace(PLANTED.skewed), minutesAgo(12)),
+  ].map((builder) => builder.spans);
 }
 
-/** Every text that a page may show looks like HTML. @param {Trace} trace @param {number} start */
+/** A trace in which every displayed string looks like HTML. @param {TraceBuilder} trace @param {number} start */
 function markup(trace, start) {
   const text = PLANTED.markupText;
   const events = [{ name: text, attributes: { 'exception.type': text, 'exception.message': text, [text]: text } }];
@@ -331,23 +345,23 @@ function markup(trace, start) {
   return trace;
 }
 
-/** @param {Trace} trace @param {number} start */
+/** @param {TraceBuilder} trace @param {number} start */
 function skewed(trace, start) {
   const root = trace.span(undefined, { service: 'shop', name: 'GET /skewed', kind: 2, start, duration: 50 });
   trace.span(root, { service: 'catalogue', name: 'ahead of its time', kind: 2, start: start - 20, duration: 30 });
   return trace;
 }
 
-/** A tree of some depth, so that not all of it can be shown at once. @param {Random} random @param {number} start @param {number} spans */
+/** A tree that is too large to be shown at once. @param {Random} random @param {number} start @param {number} spans */
 function large(random, start, spans) {
-  const trace = new Trace(random, PLANTED.large);
+  const trace = new TraceBuilder(random, PLANTED.large);
   const duration = spans * 2;
   const root = trace.span(undefined, { service: 'indexer', name: 'reindex', kind: 1, start, duration });
   const batches = Math.ceil((spans - 1) / 500);
   for (let batch = 0; trace.spans.length < spans; batch++) {
     const length = duration / batches;
     const from = start + batch * length;
-    const own = trace.span(root, {
+    const batchSpan = trace.span(root, {
       service: 'indexer',
       name: 'batch',
       kind: 1,
@@ -357,14 +371,14 @@ function large(random, start, spans) {
     });
     for (let item = 0; item < 499 && trace.spans.length < spans; item++) {
       const begin = from + (item * length * 0.98) / 499;
-      const service = random.of(['catalogue', 'search', 'indexer']);
+      const service = random.pick(['catalogue', 'search', 'indexer']);
       const failure = batch === 3 && item === 7 ? { failure: 'document too large' } : {};
-      trace.span(own, {
+      trace.span(batchSpan, {
         service,
-        name: random.of(['read product', 'write document', 'tokenize']),
+        name: random.pick(['read product', 'write document', 'tokenize']),
         kind: 3,
         start: begin,
-        duration: random.about(1.5),
+        duration: random.logNormal(1.5),
         ...failure,
       });
     }
@@ -375,31 +389,31 @@ function large(random, start, spans) {
 /**
  * Sends the corpus.
  * @param {string} server
- * @param {number} [spans] About so many; the planted traces are the same in any case
+ * @param {number} [spans] Approximate count; the planted traces do not depend on it
  */
 export async function load(server, spans = 200_000) {
   const random = new Random(SEED);
   const now = Date.now() - 5_000;
   /** @type {Span[]} */
-  let waiting = [];
+  let pending = [];
   let sent = 0;
-  const flush = async (/** @type {number} */ least) => {
-    if (waiting.length < least) return;
-    sent += waiting.length;
-    await send(server, waiting);
-    waiting = [];
+  const flush = async (/** @type {number} */ minSpans) => {
+    if (pending.length < minSpans) return;
+    sent += pending.length;
+    await send(server, pending);
+    pending = [];
   };
   const job = large(random, now - 100 * MINUTE, PLANTED.largeSpans);
   for (let from = 0; from < job.length; from += 5_000) {
-    waiting = job.slice(from, from + 5_000);
+    pending = job.slice(from, from + 5_000);
     await flush(1);
   }
-  for (const trace of planted(random, now)) waiting.push(...trace);
+  for (const trace of planted(random, now)) pending.push(...trace);
   const requests = Math.max(1_000, (spans - sent) / 6.45);
   for (let request = 0; request < requests; request++) {
-    // Not at equal distances, and none that would end in the future.
+    // At irregular intervals, and never ending in the future.
     const start = now - 5_000 - ((request + random.next()) / requests) * 120 * MINUTE;
-    waiting.push(...ordinary(random, start, now));
+    pending.push(...backgroundRequest(random, start, now));
     await flush(5_000);
   }
   await flush(1);
@@ -408,9 +422,9 @@ export async function load(server, spans = 200_000) {
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
   const [, , server = 'http://127.0.0.1:10428', spans] = process.argv;
-  const began = Date.now();
+  const startTime = Date.now();
   const sent = await load(server, spans ? Number(spans) : undefined);
-  console.log(`${sent} spans in ${((Date.now() - began) / 1000).toFixed(1)} s; traces to open:`);
+  console.log(`${sent} spans in ${((Date.now() - startTime) / 1000).toFixed(1)} s; traces to open:`);
   for (const [name, id] of Object.entries(PLANTED)) {
     if (/^[0-9a-f]{32}$/.test(String(id))) console.log(`  ${name.padEnd(9)} ${server}/ui/trace/${id}`);
   }

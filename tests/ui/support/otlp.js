@@ -1,4 +1,4 @@
-// Spans as OTLP/JSON, and the way to a server.
+// Encodes spans as OTLP/JSON and sends them to a server.
 
 /** @typedef {string | number | boolean} Value */
 /** @typedef {{ name: string, at?: number, attributes?: Record<string, Value> }} Event `at`: milliseconds after the span's start */
@@ -38,7 +38,7 @@ function anyValue(value) {
 }
 
 /** @param {Span} span */
-function encoded(span) {
+function encodeSpan(span) {
   return {
     traceId: span.trace,
     spanId: span.id,
@@ -61,32 +61,32 @@ function encoded(span) {
 /** @param {Span[]} spans */
 export function request(spans) {
   /** @type {Map<string, Span[]>} */
-  const origins = new Map();
+  const byResource = new Map();
   for (const span of spans) {
-    const origin = `${span.service}\n${span.version ?? '1.0.0'}`;
-    const of = origins.get(origin);
-    if (of) of.push(span);
-    else origins.set(origin, [span]);
+    const resourceKey = `${span.service}\n${span.version ?? '1.0.0'}`;
+    const group = byResource.get(resourceKey);
+    if (group) group.push(span);
+    else byResource.set(resourceKey, [span]);
   }
-  const resourceSpans = [...origins].map(([origin, own]) => {
-    const [service = '', version = ''] = origin.split('\n');
+  const resourceSpans = [...byResource].map(([resourceKey, resourceSpanList]) => {
+    const [service = '', version = ''] = resourceKey.split('\n');
     const attributes = keyValues({ 'service.name': service, 'service.version': version, 'deployment.environment.name': 'test' });
-    return { resource: { attributes }, scopeSpans: [{ scope: { name: 'corpus' }, spans: own.map(encoded) }] };
+    return { resource: { attributes }, scopeSpans: [{ scope: { name: 'corpus' }, spans: resourceSpanList.map(encodeSpan) }] };
   });
   return JSON.stringify({ resourceSpans });
 }
 
-/** @param {string} server Its address @param {Span[]} spans */
+/** @param {string} server Base URL @param {Span[]} spans */
 export async function send(server, spans) {
   const headers = { 'Content-Type': 'application/json' };
   for (;;) {
-    const answer = await fetch(`${server}/v1/traces`, { method: 'POST', headers, body: request(spans) });
-    const text = await answer.text();
-    if (answer.status === 429 || answer.status === 503) {
+    const response = await fetch(`${server}/v1/traces`, { method: 'POST', headers, body: request(spans) });
+    const text = await response.text();
+    if (response.status === 429 || response.status === 503) {
       await new Promise((resolve) => setTimeout(resolve, 200));
       continue;
     }
-    if (!answer.ok || text.includes('rejectedSpans')) throw new Error(`${answer.status}: ${text}`);
+    if (!response.ok || text.includes('rejectedSpans')) throw new Error(`${response.status}: ${text}`);
     return;
   }
 }

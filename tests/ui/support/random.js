@@ -1,4 +1,4 @@
-// Random numbers that are the same each time, so that a corpus is.
+// A seeded random number generator, so that the corpus is reproducible.
 
 export class Random {
   /** @param {number} seed */
@@ -15,28 +15,28 @@ export class Random {
     return ((t ^ (t >>> 14)) >>> 0) / 2 ** 32;
   }
 
-  /** A whole number from 0 up to `end`. @param {number} end */
+  /** An integer from 0 up to `end`. @param {number} end */
   below(end) {
     return Math.floor(this.next() * end);
   }
 
   /** @template T @param {readonly T[]} list @returns {T} */
-  of(list) {
+  pick(list) {
     return /** @type {T} */ (list[this.below(list.length)]);
   }
 
-  /** Whether something with this share happens. @param {number} share */
-  is(share) {
-    return this.next() < share;
+  /** True with the given probability. @param {number} probability */
+  chance(probability) {
+    return this.next() < probability;
   }
 
-  /** A duration as services have them: most near the median, few much longer. @param {number} median */
-  about(median) {
+  /** A log-normal duration: most are near the median, a few much longer. @param {number} median */
+  logNormal(median) {
     const normal = Math.sqrt(-2 * Math.log(1 - this.next())) * Math.cos(2 * Math.PI * this.next());
     return median * Math.exp(0.35 * normal);
   }
 
-  /** @param {number} digits Hexadecimal ones */
+  /** @param {number} digits Number of hexadecimal digits */
   hex(digits) {
     let text = '';
     while (text.length < digits)

@@ -1,4 +1,4 @@
-// A server of its own for the tests, with the corpus in it.
+// Starts a server for the tests, optionally loaded with the corpus.
 
 import { spawn } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -6,49 +6,49 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { load } from './corpus.js';
 
-/** @typedef {{ url: string, stop: () => Promise<void> }} Server `url` has no slash at its end */
+/** @typedef {{ url: string, stop: () => Promise<void> }} Server `url` has no trailing slash */
 
 /**
- * Starts `vtsingle` out of the folder that `VT_BIN_DIR` names.
- * @param {string[]} [flags] More of them
- * @param {string} [data] Where it keeps spans, if a test needs to know
- * @returns {Promise<Server>} Once it serves
+ * Starts `vtsingle` from the folder in `VT_BIN_DIR`.
+ * @param {string[]} [flags] Additional flags
+ * @param {string} [data] Data folder, if the test needs to know it
+ * @returns {Promise<Server>} Once it is ready
  */
-export async function start(flags = [], data) {
-  const programs = process.env['VT_BIN_DIR'];
-  if (!programs) throw new Error('VT_BIN_DIR must name the folder with the program vtsingle');
+export async function startServer(flags = [], data) {
+  const binDir = process.env['VT_BIN_DIR'];
+  if (!binDir) throw new Error('VT_BIN_DIR must name the folder with the program vtsingle');
   const folder = await mkdtemp(join(tmpdir(), 'ui-test-'));
-  const own = [`--storageDataPath=${data ?? join(folder, 'data')}`, '--httpListenAddr=127.0.0.1:0', '--otlpGRPCListenAddr='];
-  // These would be taken for flags.
+  const baseFlags = [`--storageDataPath=${data ?? join(folder, 'data')}`, '--httpListenAddr=127.0.0.1:0', '--otlpGRPCListenAddr='];
+  // The server would read these variables as flags.
   const environment = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^vt_/i.test(name)));
-  const program = spawn(join(programs, 'vtsingle'), [...own, ...flags], { env: environment, stdio: ['ignore', 'pipe', 'pipe'] });
-  let said = '';
-  for (const stream of [program.stdout, program.stderr]) stream.on('data', (text) => (said = (said + text).slice(-10_000)));
-  const ended = new Promise((resolve) => program.on('exit', resolve));
+  const child = spawn(join(binDir, 'vtsingle'), [...baseFlags, ...flags], { env: environment, stdio: ['ignore', 'pipe', 'pipe'] });
+  let output = '';
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => (output = (output + text).slice(-10_000)));
+  const exited = new Promise((resolve) => child.on('exit', resolve));
   let url = '';
-  const serves = async () => {
-    // The port is the program's choice.
-    const address = /listener="http".* addr=(\S+)\s/.exec(said)?.[1];
+  const isReady = async () => {
+    // The server chooses the port.
+    const address = /listener="http".* addr=(\S+)\s/.exec(output)?.[1];
     if (address) url = `http://${address}`;
     return url !== '' && isHealthy(url);
   };
   const stop = async () => {
-    program.kill('SIGTERM');
-    await ended;
+    child.kill('SIGTERM');
+    await exited;
     await rm(folder, { recursive: true, force: true });
   };
-  const latest = Date.now() + 60_000;
-  while (!(await serves())) {
-    if (program.exitCode !== null || Date.now() > latest) {
+  const deadline = Date.now() + 60_000;
+  while (!(await isReady())) {
+    if (child.exitCode !== null || Date.now() > deadline) {
       await stop();
-      throw new Error(`vtsingle does not serve:\n${said}`);
+      throw new Error(`vtsingle does not serve:\n${output}`);
     }
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
   return { url, stop };
 }
 
-/** With users, it serves as soon as it asks who is there. @param {string} url */
+/** With authentication enabled, status 401 also means that it is ready. @param {string} url */
 async function isHealthy(url) {
   try {
     const { ok, status } = await fetch(`${url}/-/ready`);
@@ -59,11 +59,11 @@ async function isHealthy(url) {
 }
 
 /**
- * A server with the corpus. `VT_UI_CORPUS` says of how many spans.
+ * Starts a server with the corpus. `VT_UI_CORPUS` sets the number of spans.
  * @returns {Promise<Server>}
  */
 export async function startWithCorpus() {
-  const server = await start();
+  const server = await startServer();
   try {
     const spans = Number(process.env['VT_UI_CORPUS']);
     await load(server.url, spans || undefined);

@@ -1,29 +1,29 @@
-// From where people come to the cause, with real clicks, and no more of them than promised.
+// User journeys from an entry point to the root cause, with real clicks and a limit on their number.
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { open } from './support/browser.js';
+import { openBrowser } from './support/browser.js';
 import { PLANTED } from './support/corpus.js';
 
 /** @typedef {import('playwright-core').Locator} Locator */
 
-/** @type {Awaited<ReturnType<typeof open>>} */
+/** @type {Awaited<ReturnType<typeof openBrowser>>} */
 let browser;
-before(async () => void (browser = await open()));
+before(async () => void (browser = await openBrowser()));
 after(() => browser.close());
 
 const SERVICE = '%22resource_attr:service.name%22:=';
 
-/** Clicks, and counts. */
-function clicks() {
-  let made = 0;
+/** Clicks and counts the clicks. */
+function clickCounter() {
+  let count = 0;
   return {
-    click: async (/** @type {Locator} */ what) => {
-      made += 1;
-      await what.click();
+    click: async (/** @type {Locator} */ target) => {
+      count += 1;
+      await target.click();
     },
     get made() {
-      return made;
+      return count;
     },
   };
 }
@@ -33,18 +33,18 @@ const FAILING_VERSION = new RegExp(`service\\.version\\s+${PLANTED.failingVersio
 /** @param {import('playwright-core').Page} page */
 const firstValue = (page) => page.locator('.differs tbody tr').first();
 
-test('an alert that checkout fails leads to the version, and to a trace', async () => {
+test('an alert on checkout failures leads to the version and to a trace', async () => {
   const page = await browser.page(`?q=${SERVICE}checkout&range=1h&tab=differs&select=failed`);
-  const by = clicks();
+  const user = clickCounter();
   const first = firstValue(page);
   await first.waitFor();
   assert.match(await first.innerText(), FAILING_VERSION);
   await browser.picture(page, 'explore-differs');
   await first.hover();
-  await by.click(first.getByRole('button', { name: 'Traces' }));
-  await by.click(page.locator('.traces tbody a').first());
+  await user.click(first.getByRole('button', { name: 'Traces' }));
+  await user.click(page.locator('.traces tbody a').first());
   await page.waitForURL(/\/ui\/trace\/[0-9a-f]{32}/);
-  assert.ok(by.made <= 2, 'one click is left for the logs');
+  assert.ok(user.made <= 2, 'one click is left for the logs');
 });
 
 test('a log line in Go to opens its trace', async () => {
@@ -59,54 +59,54 @@ test('a log line in Go to opens its trace', async () => {
   await page.waitForURL(new RegExp(`/ui/trace/${PLANTED.failing}`));
 });
 
-test('some requests are slow: the slowest, what they share, and where their time goes', async () => {
+test('slow requests: the slowest, their common values and their time breakdown', async () => {
   const page = await browser.page('');
-  const by = clicks();
-  await by.click(page.getByRole('button', { name: 'slowest 5 %' }));
+  const user = clickCounter();
+  await user.click(page.getByRole('button', { name: 'slowest 5 %' }));
   const first = firstValue(page);
   await first.waitFor();
   await first.hover();
-  await by.click(first.getByRole('button', { name: 'Include' }));
-  await by.click(page.getByRole('link', { name: 'Time breakdown' }));
-  const most = page.locator('.spent tbody tr').first();
-  await most.waitFor();
-  assert.match(await most.innerText(), /SELECT stock/);
+  await user.click(first.getByRole('button', { name: 'Include' }));
+  await user.click(page.getByRole('link', { name: 'Time breakdown' }));
+  const topRow = page.locator('.spent tbody tr').first();
+  await topRow.waitFor();
+  assert.match(await topRow.innerText(), /SELECT stock/);
   await browser.picture(page, 'explore-time');
-  assert.ok(by.made <= 3);
+  assert.ok(user.made <= 3);
 });
 
-test('is it us or somebody below: the map, the calls that fail, and their traces', async () => {
+test('a failing dependency: the map, the failing calls and their traces', async () => {
   const page = await browser.page('map?service=checkout&callers=1');
-  const by = clicks();
+  const user = clickCounter();
   await page.locator('.map').waitFor();
   await browser.picture(page, 'map');
-  await by.click(page.getByRole('link', { name: /shop calls checkout/ }));
-  await by.click(page.locator('.traces tbody a').first());
+  await user.click(page.getByRole('link', { name: /shop calls checkout/ }));
+  await user.click(page.locator('.traces tbody a').first());
   await page.waitForURL(/\/ui\/trace\//);
-  assert.ok(by.made <= 3);
+  assert.ok(user.made <= 3);
 });
 
-test('is the new version fine: versions side by side', async () => {
+test('checking a new version: versions side by side', async () => {
   const page = await browser.page('');
-  const by = clicks();
-  await by.click(page.getByRole('navigation', { name: 'Pages' }).getByRole('link', { name: 'Services' }));
-  // The page before, which stays until then, has links to the service as well.
+  const user = clickCounter();
+  await user.click(page.getByRole('navigation', { name: 'Pages' }).getByRole('link', { name: 'Services' }));
+  // The previous page stays visible until then, and also links to the service.
   await page.getByRole('heading', { name: 'Services', exact: true }).waitFor();
-  await by.click(page.getByRole('link', { name: 'checkout' }));
+  await user.click(page.getByRole('link', { name: 'checkout' }));
   const bad = page.locator('section', { hasText: 'Versions' }).getByRole('row', { name: PLANTED.failingVersion });
   await bad.waitFor();
   const failed = Number(/([\d.]+) %/.exec(await bad.innerText())?.[1]);
   assert.ok(failed > 70 * PLANTED.failingShare, `${failed} % failed`);
   await browser.picture(page, 'service');
-  assert.equal(by.made, 2);
+  assert.equal(user.made, 2);
 });
 
-test('nothing known: what stands out is on the first page, and tells its cause', async () => {
+test('without a starting point, the first page shows the anomaly and its cause', async () => {
   const page = await browser.page('');
-  const by = clicks();
-  await by.click(page.getByRole('region', { name: 'Anomalies' }).getByRole('link', { name: /^checkout/ }));
+  const user = clickCounter();
+  await user.click(page.getByRole('region', { name: 'Anomalies' }).getByRole('link', { name: /^checkout/ }));
   const first = firstValue(page);
   await first.waitFor();
   assert.match(await first.innerText(), FAILING_VERSION);
-  assert.equal(by.made, 1);
+  assert.equal(user.made, 1);
 });

@@ -1,4 +1,4 @@
-// What is shown first: rows and matches.
+// Visible rows and search matches of a trace.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -6,10 +6,10 @@ import { findText, isFilter, nextMatchIndex } from '../../vtselect/ui/trace/find
 import { TraceModel } from '../../vtselect/ui/trace/model.js';
 import { nameOf } from '../../vtselect/ui/trace/outline.js';
 import { changeLevel, initialExpansion, reveal, computeRows, withAncestors } from '../../vtselect/ui/trace/rows.js';
-import { at, made, repeat } from './trace_made.js';
+import { spanIndex, buildTrace, repeat } from './trace_fixtures.js';
 
 /** @typedef {import('../../vtselect/ui/trace/types.js').Trace} Trace */
-/** @typedef {import('./trace_made.js').Made} Made */
+/** @typedef {import('./trace_fixtures.js').SpanSpec} SpanSpec */
 
 /** @param {Trace} trace @param {Partial<import('../../vtselect/ui/trace/rows.js').RowVisibility>} [change] */
 function view(trace, change = {}) {
@@ -25,16 +25,16 @@ function view(trace, change = {}) {
   return { tree, repeated, shown, rows, found: () => computeRows(trace, tree, repeated, shown) };
 }
 
-const shop = () => made(['shop root', 0, 100, ['cart get', 5, 90, ...repeat('price read', 6, 10, 10)], ['shop draw', 92, 99]]);
+const shop = () => buildTrace(['shop root', 0, 100, ['cart get', 5, 90, ...repeat('price read', 6, 10, 10)], ['shop draw', 92, 99]]);
 
-test('repeated calls are one row, which shows a call that is wanted without all others', () => {
+test('repeated calls form one row, which can reveal one call without the others', () => {
   const trace = shop();
-  const seen = view(trace);
-  assert.deepEqual(seen.rows(), ['0 root', '1 get', '2 read ×6', '1 draw']);
-  reveal(trace, seen.shown, at(trace, 'read'));
-  assert.deepEqual(seen.rows(), ['0 root', '1 get', '2 read ×6', '3 read', '1 draw']);
-  seen.shown.open[trace.count] = 1;
-  assert.equal(seen.rows().filter((row) => row === '3 read').length, 6);
+  const state = view(trace);
+  assert.deepEqual(state.rows(), ['0 root', '1 get', '2 read ×6', '1 draw']);
+  reveal(trace, state.shown, spanIndex(trace, 'read'));
+  assert.deepEqual(state.rows(), ['0 root', '1 get', '2 read ×6', '3 read', '1 draw']);
+  state.shown.open[trace.count] = 1;
+  assert.equal(state.rows().filter((row) => row === '3 read').length, 6);
 });
 
 test('children of a hidden service move up', () => {
@@ -44,43 +44,43 @@ test('children of a hidden service move up', () => {
   assert.deepEqual(view(trace, { hidden }).rows(), ['0 root', '1 read ×6', '1 draw']);
 });
 
-test('only matches keeps their ancestors, and a subtree stands alone', () => {
+test('filtering by matches keeps their ancestors, and a subtree can be shown alone', () => {
   const trace = shop();
   assert.deepEqual(view(trace, { keep: withAncestors(trace, (span) => nameOf(trace, span) === 'draw') }).rows(), ['0 root', '1 draw']);
-  assert.deepEqual(view(trace, { root: at(trace, 'get') }).rows(), ['0 get', '1 read ×6']);
+  assert.deepEqual(view(trace, { root: spanIndex(trace, 'get') }).rows(), ['0 get', '1 read ×6']);
 });
 
-test('a large trace opens a screenful: the way to its failure, and the critical path before the rest', () => {
-  /** @param {number} depth @param {string} mark @returns {Made} */
+test('a large trace expands a screenful: the path to its failure, then the critical path', () => {
+  /** @param {number} depth @param {string} mark @returns {SpanSpec} */
   const wide = (depth, mark) => [
     `s level${depth}${mark}`,
     0,
     90,
-    ...(depth < 4 ? [mark, '', '', ''].map((own) => wide(depth + 1, own)) : []),
+    ...(depth < 4 ? [mark, '', '', ''].map((childMark) => wide(depth + 1, childMark)) : []),
   ];
-  const trace = made(['s root =', 0, 99, wide(1, ''), wide(1, ' ='), wide(1, ''), ['s a', 0, 9, ['s b', 0, 8, ['s bad !', 0, 7]]]]);
-  const seen = view(trace);
-  const rows = [...seen.found().id];
+  const trace = buildTrace(['s root =', 0, 99, wide(1, ''), wide(1, ' ='), wide(1, ''), ['s a', 0, 9, ['s b', 0, 8, ['s bad !', 0, 7]]]]);
+  const state = view(trace);
+  const rows = [...state.found().id];
   assert.ok(trace.count > 250 && rows.length > 20 && rows.length <= 28, `${rows.length} rows`);
-  assert.ok(seen.rows().includes('3 bad'));
+  assert.ok(state.rows().includes('3 bad'));
   assert.equal(rows.filter((span) => trace.on[span]).length, 5);
 });
 
-test('one level less, one more', () => {
-  const trace = made(['s a', 0, 9, ['s b', 0, 8, ['s c', 0, 7]]]);
-  const seen = view(trace);
-  const step = (/** @type {-1 | 1} */ change) => changeLevel(trace, seen.tree, seen.shown.open, seen.found(), change);
+test('levels collapse and expand one at a time', () => {
+  const trace = buildTrace(['s a', 0, 9, ['s b', 0, 8, ['s c', 0, 7]]]);
+  const state = view(trace);
+  const step = (/** @type {-1 | 1} */ change) => changeLevel(trace, state.tree, state.shown.open, state.found(), change);
   step(-1);
-  assert.deepEqual(seen.rows(), ['0 a', '1 b']);
+  assert.deepEqual(state.rows(), ['0 a', '1 b']);
   step(-1);
-  assert.deepEqual(seen.rows(), ['0 a']);
+  assert.deepEqual(state.rows(), ['0 a']);
   step(1);
-  assert.deepEqual(seen.rows(), ['0 a', '1 b']);
+  assert.deepEqual(state.rows(), ['0 a', '1 b']);
 });
 
-test('find takes words in any order, and knows a filter', () => {
+test('find accepts words in any order and recognizes filters', () => {
   const trace = shop();
-  assert.deepEqual([...findText(trace, 'GET cart')], [at(trace, 'get')]);
+  assert.deepEqual([...findText(trace, 'GET cart')], [spanIndex(trace, 'get')]);
   assert.equal(findText(trace, 'price').length, 6);
   assert.equal(findText(trace, '  ').length, 0);
   assert.deepEqual(['status_code:=2', '"span_attr:a":=b', '{name="x"}', 'GET /cart', 'select a', 'https://x/y'].map(isFilter), [

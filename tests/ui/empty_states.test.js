@@ -1,12 +1,12 @@
-// Where there is nothing to show: each page and view says what to do, and none is a dead end.
+// Empty states: every page and view offers a next step.
 
 import { after, before, test } from 'node:test';
-import { copies, open } from './support/browser.js';
+import { assertCopies, openBrowser } from './support/browser.js';
 import { PLANTED } from './support/corpus.js';
 
-/** @type {Awaited<ReturnType<typeof open>>} */
+/** @type {Awaited<ReturnType<typeof openBrowser>>} */
 let browser;
-before(async () => void (browser = await open()));
+before(async () => void (browser = await openBrowser()));
 after(() => browser.close());
 
 const VIEWS = [
@@ -22,16 +22,16 @@ const VIEWS = [
   'services?service=shop',
 ];
 
-test('on an empty store every view says how to send spans', async () => {
+test('on an empty store, every view explains how to send spans', async () => {
   for (const path of VIEWS) {
-    // Of this tenant nothing is stored.
+    // This tenant has no data.
     const page = await browser.page(`${path}&tenant=404:0`);
     await page.getByText('OTEL_EXPORTER_OTLP_ENDPOINT').waitFor();
     await page.close();
   }
 });
 
-test('where no spans are at this time, every view leads to the latest ones', async () => {
+test('in an empty time range, every view links to the latest spans', async () => {
   for (const path of VIEWS) {
     const page = await browser.page(`${path}&from=2020-01-01T00:00:00Z&to=2020-01-01T01:00:00Z`);
     await page.getByRole('button', { name: 'Jump to that time' }).click();
@@ -40,7 +40,7 @@ test('where no spans are at this time, every view leads to the latest ones', asy
   }
 });
 
-test('a word without a field leads to where it stands', async () => {
+test('a bare word suggests the fields that contain it', async () => {
   const page = await browser.page('?q=checkout', { mayFail: true });
   await page.getByRole('button', { name: 'service contains checkout' }).click();
   await page.locator('.traces tbody tr').first().waitFor();
@@ -49,7 +49,7 @@ test('a word without a field leads to where it stands', async () => {
   await page.locator('.traces tbody tr').first().waitFor();
 });
 
-test('where nothing is selected, a click asks for something else', async () => {
+test('an empty selection offers an alternative', async () => {
   const page = await browser.page('?q=name:=ListProducts&tab=differs&select=failed');
   await page.getByText('None of them failed').waitFor();
   await page.getByRole('button', { name: 'Explain the slowest 5 %' }).click();
@@ -58,14 +58,14 @@ test('where nothing is selected, a click asks for something else', async () => {
   await page.locator('.traces tbody tr').first().waitFor();
 });
 
-test('a query whose pipes leave no row says so', async () => {
+test('a query whose pipes return no rows says so', async () => {
   const page = await browser.page(`?q=${encodeURIComponent('* | stats by (name) count() n | filter n:>1000000000')}`);
   await page.getByText('The query returned no rows').waitFor();
   await page.getByRole('button', { name: 'Remove the pipes' }).click();
   await page.locator('.view tbody tr').first().waitFor();
 });
 
-test('traces that are too large to be read together are not said to be missing', async () => {
+test('traces that are too large to aggregate are not reported as missing', async () => {
   const page = await browser.page(`?q=trace_id:=${PLANTED.large}&of=spans&tab=time&range=24h`);
   await page.getByText('1 trace too large to aggregate').waitFor();
   await page.locator('.view').getByRole('button', { name: 'Traces' }).click();
@@ -73,18 +73,18 @@ test('traces that are too large to be read together are not said to be missing',
   await page.waitForURL(new RegExp(`/trace/${PLANTED.large}`));
 });
 
-test('what was asked can be taken along from every table and chart', async () => {
-  for (const [path, name, wanted] of /** @type {const} */ ([
+test('the query of every table and chart can be copied', async () => {
+  for (const [path, name, expected] of /** @type {const} */ ([
     ['?tab=time', 'LogsQL', /^kind:in\(2,5\)$/],
     ['map?service=shop', 'curl', /logsql\/calls' .*service=shop'/s],
     ['live?q=kind:=2', 'LogsQL', /^kind:=2$/],
-    // Whoever sent a link does not choose what runs in a shell.
+    // A crafted link must not control what runs in a shell.
     [`live?tenant=7'$(date)`, 'curl', /-H 'AccountID: 7'\\''\$\(date\)'/],
   ])) {
     const page = await browser.page(path, { mayFail: true, context: { permissions: ['clipboard-read', 'clipboard-write'] } });
-    const own = page.locator('.view, .map-controls, .live-head').getByRole('button', { name: 'Copy query' });
-    await copies(page, wanted, async () => {
-      await own.click();
+    const copyButton = page.locator('.view, .map-controls, .live-head').getByRole('button', { name: 'Copy query' });
+    await assertCopies(page, expected, async () => {
+      await copyButton.click();
       await page.getByRole('button', { name, exact: true }).click();
       await page.getByText('Copied the').waitFor();
     });

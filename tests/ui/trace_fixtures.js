@@ -1,27 +1,27 @@
-// Traces for tests, written as a tree: what it costs to read a test decides whether its numbers are right.
+// Trace fixtures, written as trees so that the numbers in a test are easy to verify.
 
 import { readOutline } from '../../vtselect/ui/trace/outline.js';
 
 /**
- * @typedef {[what: string, start: number, end: number, ...children: Made[]]} Made
- * `shop GET /cart !` is the operation `GET /cart` of `shop`, failed; `>` is a producer, `<` a consumer, `?` has a parent that is not stored.
- * What the server would say is written, too: `=` is on the critical path, and siblings with `*` are a group
+ * @typedef {[what: string, start: number, end: number, ...children: SpanSpec[]]} SpanSpec `shop GET /cart !` is the failed operation `GET
+ *   /cart` of `shop`; `>` is a producer, `<` a consumer, and `?` has a missing parent. The server's analysis is given too: `=` is on the
+ *   critical path, and siblings with `*` form a group
  */
 
 const KINDS = { '>': 4, '<': 5 };
 
-/** @param {Made[]} roots Times in ms @returns {import('../../vtselect/ui/trace/types.js').Outline} */
+/** @param {SpanSpec[]} roots Times in ms @returns {import('../../vtselect/ui/trace/types.js').Outline} */
 export function outline(...roots) {
   /** @type {{ id: string, up: string, start: number, duration: number, kind: number, status: number, name: string, service: string, mark: string }[]} */
   const list = [];
-  const add = (/** @type {Made} */ made, /** @type {string} */ up) => {
-    const [what, start, end, ...children] = made;
-    const [service = '', ...words] = what.split(' ');
+  const add = (/** @type {SpanSpec} */ spec, /** @type {string} */ parentId) => {
+    const [label, start, end, ...children] = spec;
+    const [service = '', ...words] = label.split(' ');
     const mark = /^[!<>?=*]$/.test(words.at(-1) ?? '') ? (words.pop() ?? '') : '';
     const id = (list.length + 1).toString(16).padStart(16, '0');
     list.push({
       id,
-      up: mark === '?' ? 'lost' : up,
+      up: mark === '?' ? 'lost' : parentId,
       start: start * 1e6,
       duration: (end - start) * 1e6,
       kind: KINDS[/** @type {'>'} */ (mark)] ?? 1,
@@ -34,7 +34,7 @@ export function outline(...roots) {
   };
   for (const root of roots) add(root, '');
   list.sort((a, b) => a.start - b.start);
-  const places = new Map(list.map((span, at) => [span.id, at]));
+  const indexes = new Map(list.map((span, index) => [span.id, index]));
   const names = [...new Set(list.map((span) => span.name))];
   const services = [...new Set(list.map((span) => span.service))];
   const parents = [...new Set(list.filter((span) => span.mark === '*').map((span) => span.up))];
@@ -44,7 +44,7 @@ export function outline(...roots) {
     start: '1763000000000000000',
     spans: {
       id: list.map((span) => span.id),
-      parent: list.map((span) => (span.up === '' ? -1 : (places.get(span.up) ?? -2))),
+      parent: list.map((span) => (span.up === '' ? -1 : (indexes.get(span.up) ?? -2))),
       start: list.map((span) => span.start),
       duration: list.map((span) => span.duration),
       kind: list.map((span) => span.kind),
@@ -63,12 +63,19 @@ export function outline(...roots) {
   };
 }
 
-/** @param {Made[]} roots */
-export const made = (...roots) => readOutline(outline(...roots));
+/** @param {SpanSpec[]} roots */
+export const buildTrace = (...roots) => readOutline(outline(...roots));
 
 /** @param {import('../../vtselect/ui/trace/types.js').Trace} trace @param {string} name */
-export const at = (trace, name) => trace.name.indexOf(trace.names.indexOf(name));
+export const spanIndex = (trace, name) => trace.name.indexOf(trace.names.indexOf(name));
 
-/** Calls of one operation, one after the other. @param {string} what @param {number} count @param {number} from @param {number} each @returns {Made[]} */
-export const repeat = (what, count, from, each) =>
-  Array.from({ length: count }, (_, n) => [`${what} *`, from + n * each, from + (n + 1) * each]);
+/**
+ * Sequential calls of one operation.
+ * @param {string} label
+ * @param {number} count
+ * @param {number} from
+ * @param {number} duration
+ * @returns {SpanSpec[]}
+ */
+export const repeat = (label, count, from, duration) =>
+  Array.from({ length: count }, (_, n) => [`${label} *`, from + n * duration, from + (n + 1) * duration]);

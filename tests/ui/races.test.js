@@ -1,23 +1,25 @@
-// What comes late, in another order than it was asked for, or not at all.
+// Responses that arrive late, out of order or not at all.
 
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { after, before, test } from 'node:test';
-import { open, server, still } from './support/browser.js';
+import { openBrowser, server, waitUntilStable } from './support/browser.js';
 import { PLANTED } from './support/corpus.js';
 import { send } from './support/otlp.js';
 
 /** @typedef {import('playwright-core').Page} Page */
 
-/** @type {Awaited<ReturnType<typeof open>>} */
+/** @type {Awaited<ReturnType<typeof openBrowser>>} */
 let browser;
-before(async () => void (browser = await open()));
+before(async () => void (browser = await openBrowser()));
 after(() => browser.close());
 
 /**
- * Holds back what a page asks for.
- * @param {Page} page @param {string | RegExp} url @param {string} [text] Only what is asked for with this text
- * @returns {Promise<() => void>} Lets it go
+ * Delays matching requests of a page.
+ * @param {Page} page
+ * @param {string | RegExp} url
+ * @param {string} [text] Only requests that contain this string
+ * @returns {Promise<() => void>} Releases the requests
  */
 async function hold(page, url, text = '') {
   let release = () => {};
@@ -29,7 +31,7 @@ async function hold(page, url, text = '') {
   return release;
 }
 
-test('after Back, an answer that was still on its way does not change the charts', async () => {
+test('after Back, a pending response does not change the charts', async () => {
   const [from, to] = [Date.now() - 3_600_000, Date.now()].map((time) => new Date(time).toISOString());
   const page = await browser.page(`?from=${from}&to=${to}`);
   await page.locator('.chart.durations').waitFor();
@@ -46,21 +48,21 @@ test('after Back, an answer that was still on its way does not change the charts
   assert.equal(await requests.getAttribute('aria-label'), shown);
 });
 
-test('more traces of a list that was left do not count in the next one', async () => {
+test('a late page of the previous trace list is not added to the next list', async () => {
   const page = await browser.page('');
-  const isMore = /logsql\/traces\?.*before=/;
-  const release = await hold(page, isMore);
+  const nextPageRequest = /logsql\/traces\?.*before=/;
+  const release = await hold(page, nextPageRequest);
   await page.getByRole('button', { name: 'More', exact: true }).click();
   await page.getByRole('button', { name: 'Duration', exact: true }).click();
   await page.locator('.traces th[aria-sort] :text("Duration")').waitFor();
-  const answered = page.waitForResponse(isMore);
+  const responded = page.waitForResponse(nextPageRequest);
   release();
-  await answered;
+  await responded;
   await page.waitForTimeout(500);
   assert.match(await page.locator('.view .tab-line').innerText(), /^50 /);
 });
 
-test('the next filter can be typed while the server is asked for the fields of the last one', async () => {
+test('the next filter can be typed while the fields of the last one are loading', async () => {
   const page = await browser.page('');
   const release = await hold(page, '**/logsql/field_names');
   await page.getByRole('combobox', { name: /^Filter by/ }).focus();
@@ -72,12 +74,12 @@ test('the next filter can be typed while the server is asked for the fields of t
   await page.waitForURL((url) => url.searchParams.get('q') === 'duration:>1ms kind:=server');
 });
 
-test('a mistyped query that is corrected at once leaves no error', async () => {
+test('a mistyped query that is corrected immediately leaves no error', async () => {
   const page = await browser.page('live', { mayFail: true });
   await hold(page, '**/logsql/query_time_range');
-  const asked = page.waitForRequest('**/logsql/query_time_range');
+  const requested = page.waitForRequest('**/logsql/query_time_range');
   await page.goto(`${server}/ui/?q=foo:%3E`);
-  await asked;
+  await requested;
   await hold(page, '**/logsql/query');
   await page.getByRole('button', { name: /^Remove/ }).click();
   await page.waitForURL((url) => !url.searchParams.has('q'));
@@ -85,15 +87,15 @@ test('a mistyped query that is corrected at once leaves no error', async () => {
   assert.equal(await page.locator('.refused').textContent(), '');
 });
 
-test('a click counts also where the button is drawn anew while it is pressed', async () => {
+test('a click counts even if the button is redrawn while it is pressed', async () => {
   const page = await browser.page('live');
   const release = await hold(page, '**/logsql/query', 'count_uniq');
   await page.getByRole('link', { name: 'Explore', exact: true }).click();
   const line = page.locator('.view .tab-line');
   await line.getByText('50 traces').waitFor();
   await page.locator('.chart.durations').waitFor();
-  // What comes above the line must not move it away from the mouse.
-  await still(page);
+  // Content that loads above the line must not move it away from the mouse.
+  await waitUntilStable(page);
   await line.getByRole('button', { name: 'Copy query' }).hover();
   await page.mouse.down();
   release();
@@ -102,7 +104,7 @@ test('a click counts also where the button is drawn anew while it is pressed', a
   await page.getByRole('button', { name: 'LogsQL', exact: true }).waitFor();
 });
 
-test('Go to shows what was typed last, also when ids before it cannot be looked up', async () => {
+test('Go to shows results for the latest input, even if an earlier ID lookup fails', async () => {
   const page = await browser.page('live', { mayFail: true });
   await page.route('**/logsql/query', (route) => route.fulfill({ status: 500, contentType: 'text/plain', body: 'no' }));
   const release = await hold(page, '**/logsql/query', 'trace_id');
@@ -112,22 +114,22 @@ test('Go to shows what was typed last, also when ids before it cannot be looked 
   await page.getByText('Looking up these IDs').waitFor();
   await field.fill('map');
   await page.getByRole('option', { name: 'Map' }).waitFor();
-  const failed = page.waitForResponse((answer) => answer.request().postData()?.includes('trace_id') ?? false);
+  const failed = page.waitForResponse((response) => response.request().postData()?.includes('trace_id') ?? false);
   release();
   await failed;
   await page.waitForTimeout(300);
   assert.equal(await page.getByRole('option', { name: /^Trace/ }).count(), 0);
 });
 
-test('rows show the attribute that was chosen last, whatever answer comes last', async () => {
+test('rows show the attribute chosen last, regardless of response order', async () => {
   const trace = randomBytes(16).toString('hex');
   const attributes = { early: 'one', late: 'two' };
   await send(server, [
     { trace, id: '00000000000000e1', service: 'shop', name: 'get', kind: 2, start: Date.now() - 600_000, duration: 10, attributes },
   ]);
   const page = await browser.page(`trace/${trace}`);
-  const ofEarly = /outline\?.*early/;
-  const release = await hold(page, ofEarly);
+  const earlyRequest = /outline\?.*early/;
+  const release = await hold(page, earlyRequest);
   const details = page.getByRole('complementary', { name: 'Details' });
   for (const attribute of ['early one', 'late two']) {
     await details.getByRole('button', { name: attribute }).click();
@@ -135,14 +137,14 @@ test('rows show the attribute that was chosen last, whatever answer comes last',
   }
   const row = page.getByRole('row', { name: /^shop, get, .*, two/ });
   await row.waitFor();
-  const answered = page.waitForResponse(ofEarly);
+  const responded = page.waitForResponse(earlyRequest);
   release();
-  await answered;
+  await responded;
   await page.waitForTimeout(300);
   assert.equal(await row.count(), 1);
 });
 
-test('Back leads to the form of a comparison also while traces are being read', async () => {
+test('Back returns to the comparison form while traces are loading', async () => {
   const page = await browser.page('compare');
   const release = await hold(page, /select\/ui\/compare/);
   const field = page.getByRole('textbox', { name: 'ID of this trace' });
@@ -155,16 +157,16 @@ test('Back leads to the form of a comparison also while traces are being read', 
   await field.waitFor();
 });
 
-test('Back leads to where one was in a list, also when what is above it comes later', async () => {
+test('Back restores the scroll position, even if the content above loads later', async () => {
   const page = await browser.page('');
   const link = page.locator('.traces tbody a').nth(25);
   await link.waitFor();
   await page.locator('.chart.durations').waitFor();
-  await still(page);
+  await waitUntilStable(page);
   // Scrolls as far as a click does.
   await link.hover();
-  const place = await page.evaluate(() => window.scrollY);
-  assert.ok(place > 100, `${place} px`);
+  const position = await page.evaluate(() => window.scrollY);
+  assert.ok(position > 100, `${position} px`);
   await link.click();
   await page.getByRole('treegrid', { name: 'Spans' }).waitFor();
   const release = await hold(page, '**/logsql/query');
@@ -172,25 +174,25 @@ test('Back leads to where one was in a list, also when what is above it comes la
   await page.waitForFunction(() => window.scrollY > 0 && document.querySelector('.traces') !== null);
   release();
   await page.locator('.chart.durations').waitFor();
-  await still(page);
-  assert.equal(await page.evaluate(() => window.scrollY), place);
+  await waitUntilStable(page);
+  assert.equal(await page.evaluate(() => window.scrollY), position);
 });
 
-test('whoever comes back to a page while it is loaded gets it once', async () => {
+test('returning to a page that is still loading opens it only once', async () => {
   const page = await browser.page('services');
   const release = await hold(page, '**/map/page.js');
-  let asked = 0;
+  let requestCount = 0;
   page.on('request', (request) => {
-    if (request.url().includes('/logsql/calls')) asked += 1;
+    if (request.url().includes('/logsql/calls')) requestCount += 1;
   });
   for (const name of ['Map', 'Live', 'Map']) await page.getByRole('navigation', { name: 'Pages' }).getByRole('link', { name }).click();
   release();
   await page.locator('.map').waitFor();
-  // The calls of now and of the time before.
-  assert.equal(asked, 2);
+  // One request for the time range and one for the previous period.
+  assert.equal(requestCount, 2);
 });
 
-test('a page whose files do not come says so, and a click tries again', async () => {
+test('a page whose modules fail to load shows an error and can be retried', async () => {
   const page = await browser.page('services', { mayFail: true });
   await page.route('**/map/page.js', (route) => route.abort());
   await page.getByRole('link', { name: 'Map', exact: true }).click();
@@ -200,7 +202,7 @@ test('a page whose files do not come says so, and a click tries again', async ()
   await page.locator('.map').waitFor();
 });
 
-test('a view whose files do not come says so', async () => {
+test('a view whose modules fail to load shows an error', async () => {
   for (const [path, file, view] of /** @type {const} */ ([
     ['', 'explore/groups.js', 'Groups'],
     [`trace/${PLANTED.slow}`, 'trace/flame.js', 'Flame graph'],
@@ -213,15 +215,15 @@ test('a view whose files do not come says so', async () => {
   }
 });
 
-test('a map that cannot be read does not say that nobody calls', async () => {
+test('a failed map request is not shown as a map without calls', async () => {
   const page = await browser.page('live', { mayFail: true });
   await page.route('**/logsql/calls', (route) =>
     route.fulfill({ status: 403, contentType: 'text/plain', body: 'no permission to select' }),
   );
   await page.getByRole('link', { name: 'Map', exact: true }).click();
-  const refused = page.getByText('Access denied');
-  await refused.waitFor();
+  const denied = page.getByText('Access denied');
+  await denied.waitFor();
   await page.getByRole('button', { name: 'Table view' }).click();
   await page.getByRole('button', { name: 'Map view' }).waitFor();
-  assert.ok(await refused.isVisible());
+  assert.ok(await denied.isVisible());
 });
