@@ -50,7 +50,7 @@ install -m 644 "$root"/deploy/systemd/*.service "$tree/usr/lib/systemd/system/"
 install -m 644 "$root"/deploy/package/*.toml "$tree/etc/vt/"
 install -m 644 "$root/LICENSE" "$doc/copyright"
 # As in the repository, so that links lead somewhere; with alerts, dashboards and configurations of Collectors.
-install -m 644 "$root"/{LICENSE,README.md,CHANGELOG.md,ARCHITECTURE.md} "$doc/"
+install -m 644 "$root"/{LICENSE,README.md,CHANGELOG.md,ARCHITECTURE.md,CONTRIBUTING.md} "$doc/"
 cp -r "$root"/{docs,deploy} "$doc/"
 find "$doc" -name __pycache__ -prune -exec rm -r {} +
 chmod -R u=rwX,go=rX "$doc"
