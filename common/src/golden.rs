@@ -42,7 +42,7 @@ pub(crate) fn assert_text_matches(file: &str, name: &str, written: &str) {
         "{name} is written in another form than golden/{file} has.\n\
          Nodes of the last release send that form and read no other, and what they have stored must open. So leave that line \
          as it is, give the new form a version of its own, go on reading the old one, and add a line for the new one. \
-         ARCHITECTURE.md says under \"Changing a format\" how each format does it.\n\
+         docs/internals/changing-a-format.md explains how to do that for each format.\n\
          released: {released}\n\
          written:  {written}"
     );
