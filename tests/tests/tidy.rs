@@ -182,12 +182,16 @@ fn the_architecture_document_matches_the_source_tree() {
     let named = regex(r"`([^`\s]+)[^`]*`");
     let module = regex(r"(?m)^(pub )?mod (\w+);");
     let mut violations = Vec::new();
-    for path in named.captures_iter(&map).map(|found| found[1].to_owned()) {
-        // Only paths from the repository root can be checked.
-        let is_from_root = path
-            .split_once('/')
-            .is_some_and(|(top, _)| !top.is_empty() && exists(top));
-        violations.extend((is_from_root && !exists(&path)).then(|| format!("there is no {path}")));
+    for (page, text) in tracked_files().filter(|(path, _)| is_developer_page(path)) {
+        for path in named.captures_iter(&text).map(|found| found[1].to_owned()) {
+            // Only paths from the repository root can be checked, and only without wildcards.
+            let is_from_root = path
+                .split_once('/')
+                .is_some_and(|(top, _)| !top.is_empty() && exists(top));
+            if is_from_root && !path.contains('*') && !exists(&path) {
+                violations.push(format!("{page}: there is no {path}"));
+            }
+        }
     }
     for package in ["common", "vtinsert", "vtstorage", "vtselect"] {
         let head = format!("| `{package}` |");
@@ -272,6 +276,11 @@ fn every_metric_has_a_description() {
     named.retain(|name, _| !explained.contains(name) && name != "vt_session");
     let violation = |(name, path)| format!("{path}: {name} is described nowhere, see metrics::describe_counter!");
     assert_no_violations(named.into_iter().map(violation));
+}
+
+/// True for the documents that refer to the source tree.
+fn is_developer_page(path: &str) -> bool {
+    matches!(path, "ARCHITECTURE.md" | "CONTRIBUTING.md") || path.starts_with("docs/internals/")
 }
 
 /// True if a doc comment contains a code block that rustdoc would run.
