@@ -1,4 +1,4 @@
-"""Files of this repository that programs write: kept as these would write them."""
+"""Keeps generated files up to date."""
 
 import pathlib
 import sys
@@ -6,8 +6,8 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parent
 
 
-def keep(program: str, files: dict[pathlib.Path, str]) -> None:
-    """Writes the files, by path; with --check among the arguments, ends with the names of those that `program` would change."""
+def write_or_check(generator: str, files: dict[pathlib.Path, str]) -> None:
+    """Writes the files. With --check on the command line, fails instead if any of them is out of date."""
     stale = [path for path, text in files.items() if not path.exists() or path.read_text() != text]
     if "--check" not in sys.argv[1:]:
         for path in stale:
@@ -15,4 +15,4 @@ def keep(program: str, files: dict[pathlib.Path, str]) -> None:
             path.write_text(files[path])
     elif stale:
         names = ", ".join(str(path.relative_to(ROOT)) for path in stale)
-        sys.exit(f"to be written anew with deploy/{pathlib.Path(program).resolve().relative_to(ROOT)}: {names}")
+        sys.exit(f"out of date: {names}. Run deploy/{pathlib.Path(generator).resolve().relative_to(ROOT)}")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes the files of dashboards/; with --check, says whether they are up to date."""
+"""Generates the files in dashboards/. With --check, verifies that they are up to date."""
 
 import json
 import pathlib
@@ -7,13 +7,13 @@ import sys
 from typing import Any
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
-from generated import keep
+from generated import write_or_check
 
 HERE = pathlib.Path(__file__).parent / "dashboards"
 Json = dict[str, Any]
-# Title, then panels as (title, what it means, unit, (expression, legend)...).
+# A title, then panels as (title, description, unit, (expression, legend)...).
 Row = tuple[str, list[Any]]
-# What panels show: Grafana's units.
+# Grafana units.
 BYTES, PER_SECOND, SPANS_PER_SECOND, BYTES_PER_SECOND, SECONDS, COUNT, RATIO = (
     "bytes", "reqps", "cps", "Bps", "s", "short", "percentunit"
 )  # fmt: skip
@@ -196,12 +196,12 @@ DATA_SOURCE = {"type": "prometheus", "uid": "${datasource}"}
 WIDTH, HEIGHT, PER_ROW = 8, 7, 3
 
 
-def panel(number: int, x: int, y: int, title: str, meaning: str, unit: str, *targets: tuple[str, str]) -> Json:
+def panel(number: int, x: int, y: int, title: str, description: str, unit: str, *targets: tuple[str, str]) -> Json:
     return {
         "id": number,
         "type": "timeseries",
         "title": title,
-        "description": meaning,
+        "description": description,
         "datasource": DATA_SOURCE,
         "gridPos": {"x": x, "y": y, "w": WIDTH, "h": HEIGHT},
         "fieldConfig": {"defaults": {"unit": unit, "min": 0, "custom": {"fillOpacity": 5}}, "overrides": []},
@@ -261,7 +261,7 @@ def dashboard(uid: str, title: str, app: str, rows: list[Row]) -> Json:
     }
 
 
-# What applications do, by TraceQL.
+# Application panels, in TraceQL.
 TRACES = {"type": "tempo", "uid": "${datasource}"}
 CHOSEN = 'resource.service.name =~ "$service"'
 SERVED = f"kind = server && {CHOSEN}"
@@ -272,7 +272,7 @@ TABLES = [
      f"{{ parent.resource.service.name != resource.service.name && {CHOSEN} }}"),
     ("Traces of many spans", "Which ask too often, perhaps", f"{{ {CHOSEN} }} | count() > 100"),
 ]  # fmt: skip
-# With what a panel says that has nothing to show: else it looks broken.
+# Each has a message for an empty result, so that it does not look broken.
 SERIES = [
     ("Requests", "By service", "reqps", "No requests", f"{{ {SERVED} }} | rate() by (resource.service.name)"),
     ("Failed requests", "By service", "reqps", "No request failed",
@@ -282,12 +282,12 @@ SERIES = [
 ]  # fmt: skip
 
 
-def traces_panel(number: int, x: int, y: int, width: int, title: str, meaning: str, query: str, **more: Any) -> Json:
+def traces_panel(number: int, x: int, y: int, width: int, title: str, description: str, query: str, **more: Any) -> Json:
     target = {"refId": "A", "datasource": TRACES, "queryType": "traceql", "query": query, "limit": 20, "filters": []}
     return {
         "id": number,
         "title": title,
-        "description": meaning,
+        "description": description,
         "datasource": TRACES,
         "gridPos": {"x": x, "y": y, "w": width, "h": 9},
         "targets": [target | more.pop("target", {})],
@@ -297,12 +297,12 @@ def traces_panel(number: int, x: int, y: int, width: int, title: str, meaning: s
 
 def traces_dashboard() -> Json:
     panels = []
-    for n, (title, meaning, unit, nothing, query) in enumerate(SERIES):
+    for n, (title, description, unit, nothing, query) in enumerate(SERIES):
         shown = {"defaults": {"unit": unit, "min": 0, "noValue": nothing, "custom": {"fillOpacity": 5}}, "overrides": []}
-        panels.append(traces_panel(n + 1, n * 8, 0, 8, title, meaning, query, type="timeseries", fieldConfig=shown))
-    for n, (title, meaning, query) in enumerate(TABLES):
+        panels.append(traces_panel(n + 1, n * 8, 0, 8, title, description, query, type="timeseries", fieldConfig=shown))
+    for n, (title, description, query) in enumerate(TABLES):
         place = (len(panels) + 1, n % 2 * 12, 9 + n // 2 * 9, 12)
-        panels.append(traces_panel(*place, title, meaning, query, type="table", target={"tableType": "traces", "spss": 3}))
+        panels.append(traces_panel(*place, title, description, query, type="table", target={"tableType": "traces", "spss": 3}))
     service = {
         "name": "service",
         "type": "query",
@@ -370,13 +370,13 @@ RED_TABLE = [
 
 
 def red_chart(
-    number: int, x: int, y: int, width: int, title: str, meaning: str, unit: str, expression: str, legend: str,
+    number: int, x: int, y: int, width: int, title: str, description: str, unit: str, expression: str, legend: str,
     none: str | None = None, none_legend: str = "",
 ) -> Json:  # fmt: skip
     targets = [{"refId": "A", "expr": expression, "legendFormat": legend, "exemplar": True, "datasource": SPANS}]
     if none:
         targets.append({"refId": "B", "expr": none, "legendFormat": none_legend, "datasource": SPANS})
-    return panel(number, x, y, title, meaning, unit) | {
+    return panel(number, x, y, title, description, unit) | {
         "datasource": SPANS,
         "gridPos": {"x": x, "y": y, "w": width, "h": 8},
         "targets": targets,
@@ -431,7 +431,7 @@ def red_dashboard() -> Json:
     }
 
 
-# What models cost, and how they and tools behave: PromQL over spans, the same for all instrumentations.
+# Cost and behavior of models and tools: PromQL over spans, the same for all instrumentations.
 MODEL, TOOL = "gen_ai_request_model", "gen_ai_tool_name"
 COST, CALLS, TOOLS = "traces_genai_cost_total", "gen_ai_client_inference_duration_seconds", "gen_ai_execute_tool_duration_seconds"
 INPUT, CACHED, OUTPUT = (f"gen_ai_client_inference_usage_{of}_tokens_total" for of in ("input", "cache_read_input", "output"))
@@ -490,7 +490,7 @@ def main() -> None:
     made["vt-traces"] = traces_dashboard()
     made["vt-red"] = red_dashboard()
     made["vt-genai"] = genai_dashboard()
-    keep(__file__, {HERE / f"{uid}.json": json.dumps(one, indent=1) + "\n" for uid, one in made.items()})
+    write_or_check(__file__, {HERE / f"{uid}.json": json.dumps(one, indent=1) + "\n" for uid, one in made.items()})
 
 
 if __name__ == "__main__":

@@ -1,8 +1,8 @@
-# Values that VictoriaTraces' charts have and the values.yaml of ours have not, so that their values files can be brought as they are.
-# `taken` ones work as there. `idle` ones have no effect; beside them is their default there, and who sets anything else is told so after
-# the installation.
+# Values that the VictoriaTraces charts have and our values.yaml files lack, so that their values files work unchanged.
+# `taken` values work as they do there. `idle` values have no effect: each is listed with its VictoriaTraces default, and the installation
+# notes report any other setting.
 
-# Which of the groups below a chart and its components have.
+# The groups that apply to each chart and component.
 charts:
   vt-cluster: {"": [chart], vtinsert: [component, client, front, vtinsert], vtselect: [component, client, front], vtstorage: [component, volume, vtstorage]}
   vt-single: {"": [chart, single], server: [component, client, volume, server]}
@@ -19,7 +19,7 @@ groups:
        podDisruptionBudget.unhealthyPodEvictionPolicy, runtimeClassName, schedulerName, service.extraPorts, service.ipFamilies, serviceMonitor,
        service.ipFamilyPolicy, service.trafficDistribution, verticalPodAutoscaler.recommenders, verticalPodAutoscaler.resourcePolicy,
        verticalPodAutoscaler.updatePolicy, vmServiceScrape.annotations, vmServiceScrape.namespace, vmServiceScrape.spec]
-    # The last three stand in files of earlier versions.
+    # The last three occur in values files of earlier versions.
     idle:
       {fullnameOverride: "", image.variant: "", verticalPodAutoscaler.enabled: false, ports: {name: http}, service.targetPort: http,
        verticalPodAutoscaling: {enabled: false}}

@@ -1,12 +1,9 @@
 #!/usr/bin/env python3
-"""Writes what follows from each chart's values.yaml, and copies the templates that both charts share; with --check, says whether all
-of it is up to date.
+"""Generates files from each chart's values.yaml, and copies the shared templates. With --check, verifies that they are up to date.
 
-- README.md and values.schema.json. A comment `# -- text` above a key of values.yaml documents it. Types are those of the defaults, where
-  the tables below say nothing else.
-- files/values.json: which values there are, those of VictoriaTraces' charts (brought.yaml) among them. The templates find misspelt ones
-  by it, and those that are missing.
-- templates/_shared_*: copies of shared/, since a chart must hold all its files and Helm warns of links.
+- README.md and values.schema.json. A comment `# -- text` above a key documents it. Types come from the defaults or the tables below.
+- files/values.json: all known values, including those of VictoriaTraces (brought.yaml), to detect misspelled and missing ones.
+- templates/_shared_*: copies of shared/, because a chart must contain all its files and Helm warns about symlinks.
 """
 
 import json
@@ -20,40 +17,40 @@ from typing import Any
 import yaml
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
-from generated import keep
+from generated import write_or_check
 
 HERE = pathlib.Path(__file__).parent
 Json = dict[str, Any]
-TEXT_OR_NUMBER = {"type": ["string", "number"]}
+STRING_OR_NUMBER = {"type": ["string", "number"]}
 PORT = {"type": "integer", "minimum": 0, "maximum": 65535}
 COUNT = {"type": "integer", "minimum": 0}
-TEXTS = {"type": "array", "items": {"type": "string"}}
+STRINGS = {"type": "array", "items": {"type": "string"}}
 OBJECTS = {"type": "array", "items": {"type": "object"}}
-TEXT = {"type": "string"}
+STRING = {"type": "string"}
 RIGHTS = {"type": "array", "minItems": 1, "items": {"enum": ["insert", "select", "metrics", "admin", "erase"]}}
 
 
-def table_of(required: str, optional: str, **types: Json) -> Json:
-    """A table of the file of users. It has no other keys, and texts where `types` say nothing else."""
-    keys = {key: types.get(key, TEXT) for key in f"{required} {optional}".split()}
+def table_schema(required: str, optional: str, **types: Json) -> Json:
+    """The schema of a table in the auth config. Keys are strings unless `types` overrides that, and other keys are rejected."""
+    keys = {key: types.get(key, STRING) for key in f"{required} {optional}".split()}
     return {"type": "object", "properties": keys, "required": required.split(), "additionalProperties": False}
 
 
-USER = table_of("name rights", "password_hash token_sha256 tenants", rights=RIGHTS, tenants=TEXTS)
-PROVIDER = table_of(
+USER = table_schema("name rights", "password_hash token_sha256 tenants", rights=RIGHTS, tenants=STRINGS)
+PROVIDER = table_schema(
     "name issuer",
     """label client_id client_secret client_secret_file clientSecretRef scopes audiences header session name_claim end_session ca_file
     caCertificate allow_http jwks_url jwks_token_file jwks_file alb_keys_url alb_arn""",
-    clientSecretRef=table_of("name key", ""),
-    scopes=TEXTS,
-    audiences=TEXTS,
+    clientSecretRef=table_schema("name key", ""),
+    scopes=STRINGS,
+    audiences=STRINGS,
     end_session={"type": "boolean"},
     allow_http={"type": "boolean"},
 )
-GRANT = table_of(
-    "provider claim value rights", "tenants", value={**TEXTS, "type": ["string", "array"]}, rights=RIGHTS, tenants=TEXTS
+GRANT = table_schema(
+    "provider claim value rights", "tenants", value={**STRINGS, "type": ["string", "array"]}, rights=RIGHTS, tenants=STRINGS
 )
-# By the last part of a key's path, whatever its default.
+# Schemas by the last segment of a key's path. They override the type of the default.
 BY_NAME: dict[str, Json] = {
     "replicaCount": COUNT,
     "replicationFactor": {"type": "integer", "minimum": 1, "maximum": 16},
@@ -61,18 +58,18 @@ BY_NAME: dict[str, Json] = {
     # Empty in VictoriaTraces' charts
     "servicePort": {**PORT, "type": ["integer", "string"], "pattern": "^[0-9]*$"},
     "otlpGRPCPort": PORT,
-    "tag": TEXT_OR_NUMBER,
-    "gigabytePrice": TEXT_OR_NUMBER,
-    "bucketGigabytePrice": TEXT_OR_NUMBER,
+    "tag": STRING_OR_NUMBER,
+    "gigabytePrice": STRING_OR_NUMBER,
+    "bucketGigabytePrice": STRING_OR_NUMBER,
     "retentionPeriod": {"type": ["string", "integer"]},
-    "retentionDiskSpaceUsage": TEXT_OR_NUMBER,
-    "retentionMaxDiskUsagePercent": TEXT_OR_NUMBER,
+    "retentionDiskSpaceUsage": STRING_OR_NUMBER,
+    "retentionMaxDiskUsagePercent": STRING_OR_NUMBER,
     "secretOptional": {"type": ["boolean", "string"]},
     "pullPolicy": {"enum": ["Always", "IfNotPresent", "Never"]},
     "pathType": {"enum": ["Prefix", "Exact", "ImplementationSpecific"]},
     "imagePullSecrets": {"type": "array", "items": {"type": ["string", "object"]}},
-    "accessModes": TEXTS,
-    "trustedProxies": TEXTS,
+    "accessModes": STRINGS,
+    "trustedProxies": STRINGS,
     "users": {"type": "array", "items": USER},
     "providers": {"type": "array", "items": PROVIDER},
     "grants": {"type": "array", "items": GRANT},
@@ -88,17 +85,17 @@ BY_NAME: dict[str, Json] = {
     **dict.fromkeys(["env", "envFrom", "extraVolumes", "extraVolumeMounts", "extraContainers", "initContainers"], OBJECTS),
     **dict.fromkeys(["tolerations", "topologySpreadConstraints", "from", "metrics"], OBJECTS),
 }
-# Objects of Kubernetes: what may be in them is not for the charts to say.
+# Values with arbitrary content, mostly Kubernetes objects.
 OPAQUE = {
     "extraArgs", "readiness", "liveness", "startup", "resources", "podSecurityContext", "securityContext", "affinity",
     "nodeSelector", "labels", "annotations", "extraLabels", "extraAnnotations", "podLabels", "podAnnotations", "lifecycle",
     "behavior",
 }  # fmt: skip
 
-# They guard access or secrets: at a wrong place, or with other keys within, they would leave it open.
-GUARDS = {"audit", "auth", "cluster", "loadBalancerSourceRanges", "mask", "networkPolicy", "tls"}
+# Security settings. Ignoring a misplaced one, or an unknown key inside one, would leave access or secrets unprotected.
+SECURITY_KEYS = {"audit", "auth", "cluster", "loadBalancerSourceRanges", "mask", "networkPolicy", "tls"}
 
-# Without these nothing can be made, whereas `null` for any other text or number says that there is none.
+# Required to render the chart. For any other string or number, `null` means unset.
 NEEDED = {"dnsDomain", "maxReplicas", "maxUnavailable", "mountPath", "pathType", "replicationFactor", "repository", "size"}
 
 
@@ -108,7 +105,7 @@ def schema(name: str, value: Any) -> Json:
     if isinstance(value, dict):
         if name in OPAQUE or not value:
             return {"type": "object"}
-        return {"type": "object", "properties": {key: schema(key, of) for key, of in value.items()}}
+        return {"type": "object", "properties": {key: schema(key, child) for key, child in value.items()}}
     if isinstance(value, bool):
         return {"type": "boolean"}
     if isinstance(value, int):
@@ -140,12 +137,12 @@ def comments(text: str) -> dict[str, str]:
 
 
 def leaves(value: Json, path: tuple[str, ...] = ()) -> Iterator[tuple[str, Any]]:
-    """All keys that have a value of their own."""
-    for key, of in value.items():
-        if isinstance(of, dict) and of and key not in OPAQUE:
-            yield from leaves(of, (*path, key))
+    """Yields the path and value of each leaf key."""
+    for key, child in value.items():
+        if isinstance(child, dict) and child and key not in OPAQUE:
+            yield from leaves(child, (*path, key))
         else:
-            yield ".".join((*path, key)), of
+            yield ".".join((*path, key)), child
 
 
 def table(values: Json, documented: dict[str, str]) -> str:
@@ -180,14 +177,14 @@ See [Kubernetes and Helm](../../../docs/operate/kubernetes.md) for installation 
 
 {table(values, comments(text))}
 
-{brought(chart.name)}
+{upstream(chart.name)}
 
 `deploy/helm/document.py` generates this page from `values.yaml`.
 """
 
 
-def brought(chart: str) -> str:
-    """What becomes of values that only VictoriaTraces' chart has."""
+def upstream(chart: str) -> str:
+    """The README section about values that only the VictoriaTraces chart has."""
     guards = "TLS in `http`, or `vmauth`" if "cluster" in chart else "TLS in `http`"
     listed = "\n".join(f"- {item}" for item in idle(chart))
     text = f"""The installation notes list any of these that you set. If you configure {guards}, the installation fails and names the value to use
@@ -200,7 +197,7 @@ def brought(chart: str) -> str:
 
 
 def wrapped(text: str) -> str:
-    """Lines of at most 140 letters. Those that begin an item of a list stay so."""
+    """Wraps at 140 characters and preserves list items."""
     items = re.split(r"\n(?=- )", text)
     return "\n".join(
         textwrap.fill(
@@ -211,41 +208,41 @@ def wrapped(text: str) -> str:
 
 
 def idle(chart: str) -> Iterator[str]:
-    """Their values that have no effect, as items of a list: first those of all components."""
+    """Yields list items with the VictoriaTraces values that have no effect, starting with those common to all components."""
     paths: dict[str, list[str]] = {}
     for component, group in groups(chart):
         for path in group.get("idle", {}):
             paths.setdefault(path, []).append(component)
     components = [component for component, _ in groups(chart) if component]
-    common = [path for path, at in paths.items() if set(at) == set(components)]
+    common = [path for path, used_by in paths.items() if set(used_by) == set(components)]
     names = sorted(set(components))
-    # With their whole paths: `fullnameOverride` at the top does have an effect.
+    # Use full paths, because the top-level `fullnameOverride` does have an effect.
     prefix = names[0] if len(names) == 1 else "COMPONENT"
-    whose = "" if len(names) == 1 else f" (`COMPONENT` is one of {', '.join(f'`{name}`' for name in names)})"
-    yield ", ".join(f"`{prefix}.{path}`" for path in common) + whose
+    legend = "" if len(names) == 1 else f" (`COMPONENT` is one of {', '.join(f'`{name}`' for name in names)})"
+    yield ", ".join(f"`{prefix}.{path}`" for path in common) + legend
     for name in names:
-        if own := [path for path, at in paths.items() if name in at and path not in common]:
+        if own := [path for path, used_by in paths.items() if name in used_by and path not in common]:
             yield ", ".join(f"`{name}.{path}`" for path in own)
     yield "listeners in `http` other than the primary one"
 
 
 def known(value: Json) -> Json:
-    """The keys within a value; nothing where any may be."""
-    return {key: {} if key in OPAQUE or not isinstance(of, dict) else known(of) for key, of in value.items()}
+    """The tree of known keys. An empty node allows any key."""
+    return {key: {} if key in OPAQUE or not isinstance(child, dict) else known(child) for key, child in value.items()}
 
 
 def needed(value: Json) -> Json:
-    """The keys within a value that the templates read without asking whether they are there."""
-    within = {key: needed(of) for key, of in value.items() if isinstance(of, dict) and of and key not in OPAQUE | {"probe"}}
+    """The tree of keys that the templates read without checking that they exist."""
+    within = {key: needed(child) for key, child in value.items() if isinstance(child, dict) and child and key not in OPAQUE | {"probe"}}
     return within | {key: {} for key in value if key in NEEDED}
 
 
 def groups(chart: str) -> Iterator[tuple[str, Json]]:
-    """What VictoriaTraces' chart has beside ours: of each component, the groups of brought.yaml."""
-    brought = yaml.safe_load((HERE / "brought.yaml").read_text())
-    for component, names in brought["charts"][chart].items():
+    """Yields each component with its groups of VictoriaTraces values from brought.yaml."""
+    upstream = yaml.safe_load((HERE / "brought.yaml").read_text())
+    for component, names in upstream["charts"][chart].items():
         for name in names:
-            yield component, brought["groups"][name]
+            yield component, upstream["groups"][name]
 
 
 def add(tree: Json, path: str, leaf: Json) -> None:
@@ -256,34 +253,34 @@ def add(tree: Json, path: str, leaf: Json) -> None:
 
 
 def lookup(chart: str, values: Json) -> Json:
-    """What the templates know of values."""
-    # By the first two a parent chart switches this one on.
+    """The content of files/values.json."""
+    # A parent chart enables this chart through the first two.
     tree: Json = {"enabled": {}, "tags": {}, **known(values)}
-    # A value that stands at a wrong place is found by its name.
+    # Maps a key to its valid paths, to suggest them for a misplaced value.
     components = {component for component, _ in groups(chart) if component}
     places: dict[str, list[str]] = {}
-    within = [(f"{key}.{inner}", of) for key in values if key in components for inner, of in values[key].items()]
-    for path, of in [*values.items(), *within]:
-        if path.rpartition(".")[2] in GUARDS:
-            places[f"{path}."] = [f"{path}.{key}" for key in of]
+    within = [(f"{key}.{inner}", child) for key in values if key in components for inner, child in values[key].items()]
+    for path, child in [*values.items(), *within]:
+        if path.rpartition(".")[2] in SECURITY_KEYS:
+            places[f"{path}."] = [f"{path}.{key}" for key in child]
     groups_at: dict[str, list[str]] = {}
-    for key, of in values.items():
+    for key, child in values.items():
         if key in components:
-            for inner, default in of.items():
-                if inner in GUARDS or not isinstance(default, dict) and inner not in ("enabled", "env"):
+            for inner, default in child.items():
+                if inner in SECURITY_KEYS or not isinstance(default, dict) and inner not in ("enabled", "env"):
                     places.setdefault(inner, []).append(f"{key}.{inner}")
                 elif isinstance(default, dict):
                     groups_at.setdefault(inner, []).append(f"{key}.{inner}")
-        elif key in GUARDS or not isinstance(of, dict):
+        elif key in SECURITY_KEYS or not isinstance(child, dict):
             places.setdefault(key, []).append(key)
-            for inner in of if key in GUARDS else []:
+            for inner in child if key in SECURITY_KEYS else []:
                 places.setdefault(inner, []).append(f"{key}.{inner}")
     for component, group in groups(chart):
         prefix = f"{component}." if component else ""
         for path in group.get("taken", []):
             add(tree, prefix + path, {})
             name = path.rpartition(".")[2]
-            if name in GUARDS:
+            if name in SECURITY_KEYS:
                 places.setdefault(name, []).append(prefix + path)
         for path, default in group.get("idle", {}).items():
             add(tree, prefix + path, {"idle": default})
@@ -293,7 +290,7 @@ def lookup(chart: str, values: Json) -> Json:
 def shared(chart: pathlib.Path) -> Iterator[tuple[pathlib.Path, str]]:
     """The copies of shared templates."""
     for source in sorted((HERE / "shared").iterdir()):
-        head = f"{{{{- /* A copy of deploy/helm/shared/{source.name}, by document.py: to be changed there. */}}}}\n"
+        head = f"{{{{- /* Copied by document.py. Edit deploy/helm/shared/{source.name} instead. */}}}}\n"
         yield chart / "templates" / f"_shared{source.name}", head + source.read_text()
 
 
@@ -307,7 +304,7 @@ def main() -> None:
         files[chart / "values.schema.json"] = json.dumps(root, indent=1) + "\n"
         files[chart / "files" / "values.json"] = json.dumps(lookup(chart.name, values), separators=(",", ":")) + "\n"
         files.update(shared(chart))
-    keep(__file__, files)
+    write_or_check(__file__, files)
 
 
 if __name__ == "__main__":

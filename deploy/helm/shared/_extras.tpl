@@ -1,4 +1,4 @@
-{{/* The service account of all pods, the files that values have, and the objects that the values add */}}
+{{/* The service account of all pods, the configuration files given in the values, and extraObjects. */}}
 {{- define "vt.extras" -}}
 {{- if .Values.serviceAccount.create }}
 ---

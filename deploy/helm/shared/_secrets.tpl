@@ -1,6 +1,6 @@
-{{/* Secrets and other files of pods: which there are, where they are mounted, and the flags that name them. */}}
+{{/* Secrets and configuration files of pods, their mount points, and the flags that refer to them. */}}
 
-{{/* The secrets of a component by their folder in /etc/vt, as JSON */}}
+{{/* A component's secrets by their directory in /etc/vt, as JSON. */}}
 {{- define "vt.secrets" -}}
 {{- $secrets := dict "tls" .root.Values.tls.secretName "auth" (include "vt.users.secretName" .root) -}}
 {{- if ne .name "server" -}}
@@ -10,8 +10,8 @@
 {{- $_ := set $secrets "operator" .root.Values.auth.operatorSecretName -}}
 {{- end -}}
 {{- if has .name (list "server" "vtselect") -}}
-{{- range $place, $provider := .root.Values.auth.providers -}}
-{{- $_ := set $secrets (printf "client-secret-%d" $place) ($provider.clientSecretRef).name -}}
+{{- range $index, $provider := .root.Values.auth.providers -}}
+{{- $_ := set $secrets (printf "client-secret-%d" $index) ($provider.clientSecretRef).name -}}
 {{- end -}}
 {{- end -}}
 {{- if hasKey (include "vt.files" . | fromJson) "mask" -}}
@@ -27,8 +27,8 @@
 {{- toJson $found -}}
 {{- end -}}
 
-{{/* Files whose texts stand in values, as JSON: the ConfigMap NAME has NAME.toml, in /etc/vt/NAME. "readers" are the nodes of a cluster that have
-the flag */}}
+{{/* Files whose content is in the values, as JSON. The ConfigMap NAME holds NAME.toml and is mounted at /etc/vt/NAME. "readers" are
+the cluster components that have the flag. */}}
 {{- define "vt.allFiles" -}}
 {{- $mask := dict "text" .Values.mask.rules "flag" "mask.config" "readers" (list "vtinsert") -}}
 {{- $tenants := dict "text" .Values.tenants.config "flag" "tenant.config" "readers" (list "vtinsert" "vtselect") -}}
@@ -36,7 +36,7 @@ the flag */}}
 {{- toJson (dict "mask" $mask "tenants" $tenants "prices" $prices) -}}
 {{- end -}}
 
-{{/* Those that a component has, with their flags, as JSON */}}
+{{/* A component's files and their flags, as JSON. */}}
 {{- define "vt.files" -}}
 {{- $found := dict -}}
 {{- range $name, $file := include "vt.allFiles" .root | fromJson -}}
@@ -49,7 +49,7 @@ the flag */}}
 {{- ternary "cluster-secret" . (eq . "cluster") -}}
 {{- end -}}
 
-{{/* The flags of any program about its listener, its users, its files, usage, the bucket, the audit log and the cluster's secret, as JSON */}}
+{{/* A component's flags for TLS, users, files, usage, object storage, the audit log and the cluster secret, as JSON. */}}
 {{- define "vt.secretFlags" -}}
 {{- $secrets := include "vt.secrets" . | fromJson -}}
 {{- $flags := dict -}}

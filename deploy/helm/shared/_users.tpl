@@ -1,10 +1,10 @@
-{{/* The file of users that the chart writes out of auth.users, auth.providers and auth.grants, where auth.secretName names none. */}}
+{{/* The auth config that the chart generates from auth.users, auth.providers and auth.grants if auth.secretName is not set. */}}
 
 {{- define "vt.users.areInValues" -}}
 {{- if or .Values.auth.users .Values.auth.providers .Values.auth.grants }}true{{ end -}}
 {{- end -}}
 
-{{/* The Secret with the file; nothing where everyone may ask */}}
+{{/* The name of the Secret with the auth config. Empty if authentication is off. */}}
 {{- define "vt.users.secretName" -}}
 {{- if include "vt.users.areInValues" . -}}
 {{- include "vt.component" (dict "root" . "name" "users") -}}
@@ -13,24 +13,24 @@
 {{- end -}}
 {{- end -}}
 
-{{/* Whether people sign in to the web interface at a provider */}}
-{{- define "vt.users.signIn" -}}
+{{/* True if users log in to the web UI through SSO. */}}
+{{- define "vt.users.hasSso" -}}
 {{- range .Values.auth.providers }}{{ if .client_id }}true{{ end }}{{ end -}}
 {{- end -}}
 
-{{/* The keys of that Secret, as JSON. A provider's name may have letters that a volume's may not: so its files go by its place in the list */}}
+{{/* The keys of that Secret, as JSON. A provider's files are named by its index, because its name may be invalid as a volume name. */}}
 {{- define "vt.users.files" -}}
 {{- $auth := .Values.auth -}}
 {{- $files := dict -}}
 {{- $providers := list -}}
-{{- range $place, $given := $auth.providers -}}
+{{- range $index, $given := $auth.providers -}}
 {{- $provider := omit $given "clientSecretRef" "caCertificate" -}}
 {{- with $given.clientSecretRef -}}
-{{- $_ := set $provider "client_secret_file" (printf "/etc/vt/client-secret-%d/%s" $place .key) -}}
+{{- $_ := set $provider "client_secret_file" (printf "/etc/vt/client-secret-%d/%s" $index .key) -}}
 {{- end -}}
 {{- with $given.caCertificate -}}
-{{- $_ := set $files (printf "ca-%d.pem" $place) . -}}
-{{- $_ := set $provider "ca_file" (printf "/etc/vt/auth/ca-%d.pem" $place) -}}
+{{- $_ := set $files (printf "ca-%d.pem" $index) . -}}
+{{- $_ := set $provider "ca_file" (printf "/etc/vt/auth/ca-%d.pem" $index) -}}
 {{- end -}}
 {{- $providers = append $providers $provider -}}
 {{- end -}}
@@ -42,19 +42,19 @@
 {{- toJson (set $files "auth.toml" (toToml $file)) -}}
 {{- end -}}
 
-{{/* What is wrong in these values, as a list in JSON. A pod that runs would only log it, and go on with the file that it had */}}
-{{- define "vt.users.wrong" -}}
+{{/* Errors in these values, as a JSON list. A running pod would only log them and keep its previous file. */}}
+{{- define "vt.users.errors" -}}
 {{- $auth := .Values.auth -}}
-{{- $wrong := list -}}
+{{- $errors := list -}}
 {{- if not (include "vt.users.areInValues" .) -}}
 {{- if or $auth.publicUrl (eq "false" (toString $auth.openMetrics)) -}}
-{{- $wrong = append $wrong "auth.publicUrl and auth.openMetrics have no effect without auth.users or auth.providers" -}}
+{{- $errors = append $errors "auth.publicUrl and auth.openMetrics have no effect without auth.users or auth.providers" -}}
 {{- end -}}
 {{- else if $auth.secretName -}}
-{{- $wrong = append $wrong "auth.secretName names a file of users, and auth.users, auth.providers or auth.grants make another: keep all in one of them" -}}
+{{- $errors = append $errors "auth.secretName cannot be combined with auth.users, auth.providers or auth.grants: define all users either in the Secret or in the values" -}}
 {{- end -}}
-{{- if and (include "vt.users.signIn" .) (not $auth.publicUrl) -}}
-{{- $wrong = append $wrong "a provider with client_id needs auth.publicUrl: the address at which browsers reach the web interface's host" -}}
+{{- if and (include "vt.users.hasSso" .) (not $auth.publicUrl) -}}
+{{- $errors = append $errors "a provider with client_id needs auth.publicUrl: set it to the URL at which browsers reach the web UI's host" -}}
 {{- end -}}
 {{- $named := list -}}
 {{- range $auth.providers }}{{ $named = append $named .name }}{{ end -}}
@@ -62,10 +62,10 @@
 {{- range $auth.grants }}{{ $granted = append $granted .provider }}{{ end -}}
 {{- range uniq (concat $named $granted) -}}
 {{- if not (has . $named) -}}
-{{- $wrong = append $wrong (printf "auth.grants name the provider %s, which auth.providers do not have" .) -}}
+{{- $errors = append $errors (printf "auth.grants refers to the provider %s, which is not in auth.providers: add the provider or correct the name" .) -}}
 {{- else if not (has . $granted) -}}
-{{- $wrong = append $wrong (printf "auth.grants give nothing to anybody of the provider %s" .) -}}
+{{- $errors = append $errors (printf "auth.grants has no grant for the provider %s, so its users would have no permissions: add a grant" .) -}}
 {{- end -}}
 {{- end -}}
-{{- toJson $wrong -}}
+{{- toJson $errors -}}
 {{- end -}}

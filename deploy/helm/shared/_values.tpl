@@ -1,25 +1,25 @@
-{{/* Values that a chart misses, and those that it does not know: a misspelt one ends the installation, and one without effect is named after it.
-files/values.json has the known ones and their defaults; document.py makes it. */}}
+{{/* Validation of values. A misspelled value fails the installation, and an "idle" one, which has no effect, is listed in the notes.
+document.py generates files/values.json, which has the known values and their defaults. */}}
 
-{{/* Gives values their defaults back that `null` has taken away, as it stands for a key in YAML below which everything is commented out. All
-templates share the values, and which is first is for Helm to say: so each begins with this */}}
-{{- define "vt.begin" -}}
+{{/* Restores defaults that were removed by `null`, which is the value of a YAML key whose children are all commented out. Templates
+share the values and Helm chooses their order, so each template calls this first. */}}
+{{- define "vt.init" -}}
 {{- $about := .Files.Get "files/values.json" | fromJson -}}
-{{- include "vt.giveBack" (dict "given" .Values "defaults" $about.defaults "needed" $about.needed) -}}
+{{- include "vt.restoreDefaults" (dict "given" .Values "defaults" $about.defaults "needed" $about.needed) -}}
 {{- end -}}
 
-{{- define "vt.giveBack" -}}
-{{- range $key, $within := .needed -}}
+{{- define "vt.restoreDefaults" -}}
+{{- range $key, $children := .needed -}}
 {{- $default := get $.defaults $key -}}
 {{- if kindIs "invalid" (index $.given $key) -}}
 {{- $_ := set $.given $key $default -}}
-{{- else if $within -}}
-{{- include "vt.giveBack" (dict "given" (get $.given $key) "defaults" $default "needed" $within) -}}
+{{- else if $children -}}
+{{- include "vt.restoreDefaults" (dict "given" (get $.given $key) "defaults" $default "needed" $children) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
 
-{{/* How many letters differ between the words a and b; two that have changed places count once */}}
+{{/* The edit distance between the strings "a" and "b". A transposition counts as one edit. */}}
 {{- define "vt.distance" -}}
 {{- $a := splitList "" .a -}}
 {{- $b := splitList "" .b -}}
@@ -28,13 +28,13 @@ templates share the values, and which is first is for Helm to say: so each begin
 {{- range $i, $x := $a -}}
 {{- $next := list (add1 $i) -}}
 {{- range $j, $y := $b -}}
-{{- $least := min (add1 (index $row (add1 $j))) (add1 (last $next)) (add (index $row $j) (ternary 0 1 (eq $x $y))) -}}
+{{- $minimum := min (add1 (index $row (add1 $j))) (add1 (last $next)) (add (index $row $j) (ternary 0 1 (eq $x $y))) -}}
 {{- if and $i $j -}}
 {{- if and (eq $x (index $b (sub $j 1))) (eq $y (index $a (sub $i 1))) -}}
-{{- $least = min $least (add1 (index $before (sub $j 1))) -}}
+{{- $minimum = min $minimum (add1 (index $before (sub $j 1))) -}}
 {{- end -}}
 {{- end -}}
-{{- $next = append $next $least -}}
+{{- $next = append $next $minimum -}}
 {{- end -}}
 {{- $before = $row -}}
 {{- $row = $next -}}
@@ -42,43 +42,43 @@ templates share the values, and which is first is for Helm to say: so each begin
 {{- last $row -}}
 {{- end -}}
 
-{{/* The one of "known" that "key" is probably meant to be, or nothing: not one without effect, which helps nobody */}}
+{{/* The key of "known" that is closest to "key", or empty. Values without effect are never suggested. */}}
 {{- define "vt.nearest" -}}
 {{- $found := "" -}}
-{{- $least := 1000 -}}
-{{- range $name, $of := .known -}}
+{{- $minimum := 1000 -}}
+{{- range $name, $children := .known -}}
 {{- $distance := include "vt.distance" (dict "a" (lower $.key) "b" (lower $name)) | int -}}
 {{- $begins := hasPrefix (trunc (max 5 (div (mul 3 (len $.key)) 4) | int) $.key) $name -}}
-{{- $isIdle := or (hasKey $of "idle") (not (dig "enabled" "idle" true $of)) -}}
-{{- if and (lt $distance $least) (not $isIdle) (or $begins (le (mul 3 $distance) (len $.key))) -}}
+{{- $isIdle := or (hasKey $children "idle") (not (dig "enabled" "idle" true $children)) -}}
+{{- if and (lt $distance $minimum) (not $isIdle) (or $begins (le (mul 3 $distance) (len $.key))) -}}
 {{- $found = $name -}}
-{{- $least = $distance -}}
+{{- $minimum = $distance -}}
 {{- end -}}
 {{- end -}}
 {{- $found -}}
 {{- end -}}
 
-{{/* Adds to the lists of "found" (wrong, idle, unknown) what there is to say of the values "given" at a "path" */}}
-{{- define "vt.lookOver" -}}
+{{/* Checks the values "given" at "path", and appends to the lists `errors` and `idle` of "found". */}}
+{{- define "vt.checkKeys" -}}
 {{- range $key, $value := .given -}}
 {{- $path := printf "%s%s" $.path $key -}}
 {{- $known := get $.known $key -}}
 {{- if and (not (hasKey $.known $key)) (eq $.path "global.") -}}
-{{- /* Of the parent chart, or of its other parts: so it is no error, however near */ -}}
+{{- /* It may belong to the parent chart or a sibling chart, so it is never an error. */ -}}
 {{- with include "vt.nearest" (dict "key" $key "known" $.known) -}}
 {{- $_ := set $.found "idle" (append $.found.idle (printf "%s: did you mean global.%s?" $path .)) -}}
 {{- end -}}
 {{- else if not (hasKey $.known $key) -}}
 {{- $near := include "vt.nearest" (dict "key" $key "known" $.known) -}}
-{{- $places := ternary (list (printf "%s%s" $.path $near)) (get $.places $key) (ne $near "") -}}
+{{- $suggestions := ternary (list (printf "%s%s" $.path $near)) (get $.places $key) (ne $near "") -}}
 {{- $groups := get $.groups $key -}}
-{{- if and $near $groups }}{{ $places = $groups }}{{ end -}}
-{{- /* Whoever sets something within a guard wants it: another key there is never without effect. */ -}}
-{{- if and $value (not $places) }}{{ $places = get $.places $.path }}{{ end -}}
-{{- if $places -}}
-{{- $_ := set $.found "wrong" (append $.found.wrong (printf "%s is no value of this chart: did you mean %s?" $path (join " or " $places))) -}}
+{{- if and $near $groups }}{{ $suggestions = $groups }}{{ end -}}
+{{- /* An unknown key in a security setting is always an error: ignoring it could leave access open. */ -}}
+{{- if and $value (not $suggestions) }}{{ $suggestions = get $.places $.path }}{{ end -}}
+{{- if $suggestions -}}
+{{- $_ := set $.found "errors" (append $.found.errors (printf "%s is not a value of this chart: did you mean %s?" $path (join " or " $suggestions))) -}}
 {{- else -}}
-{{- /* Somebody may only have put it there to refer to it, as YAML can: so it is no error. */ -}}
+{{- /* It may exist only as a YAML anchor, so it is not an error. */ -}}
 {{- $hint := ternary (printf ": did you mean %s?" (join " or " $groups)) "" (not (empty $groups)) -}}
 {{- $_ := set $.found "idle" (append $.found.idle (printf "%s%s" $path $hint)) -}}
 {{- end -}}
@@ -87,22 +87,22 @@ templates share the values, and which is first is for Helm to say: so each begin
 {{- $_ := set $.found "idle" (append $.found.idle $path) -}}
 {{- end -}}
 {{- else if and $known (kindIs "map" $value) -}}
-{{- include "vt.lookOver" (dict "given" $value "known" $known "path" (printf "%s." $path) "places" $.places "groups" $.groups "found" $.found) -}}
+{{- include "vt.checkKeys" (dict "given" $value "known" $known "path" (printf "%s." $path) "places" $.places "groups" $.groups "found" $.found) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
 
-{{/* What is found in all values, as YAML */}}
-{{- define "vt.found" -}}
+{{/* The errors and idle values among all values, as YAML. */}}
+{{- define "vt.findings" -}}
 {{- $about := .Files.Get "files/values.json" | fromJson -}}
-{{- $found := dict "wrong" list "idle" list -}}
-{{- include "vt.lookOver" (dict "given" .Values "known" $about.known "places" $about.places "groups" $about.groups "path" "" "found" $found) -}}
+{{- $found := dict "errors" list "idle" list -}}
+{{- include "vt.checkKeys" (dict "given" .Values "known" $about.known "places" $about.places "groups" $about.groups "path" "" "found" $found) -}}
 {{- range $name := list "server" "vtinsert" "vtselect" "vtstorage" -}}
 {{- with get $.Values $name -}}
 {{- $own := include "vt.listener" (dict "root" $ "name" $name) -}}
-{{- range $place, $listener := .http -}}
+{{- range $index, $listener := .http -}}
 {{- if ne (toJson $listener) $own -}}
-{{- $_ := set $found "idle" (append $found.idle (printf "%s.http[%d] (%v): a program has one listener" $name $place $listener.name)) -}}
+{{- $_ := set $found "idle" (append $found.idle (printf "%s.http[%d] (%v): only one listener is supported" $name $index $listener.name)) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
@@ -110,100 +110,100 @@ templates share the values, and which is first is for Helm to say: so each begin
 {{- toYaml $found -}}
 {{- end -}}
 
-{{/* Ends the installation with all that is wrong: "wrong" has what the chart has found, to which misspelt values are added, and those that guard
-access in VictoriaTraces' charts and otherwise here. "names" are the components */}}
+{{/* Fails the installation with all errors: the chart's own "errors", misspelled values, and VictoriaTraces security settings that vt
+configures differently. "names" are the components. */}}
 {{- define "vt.check" -}}
-{{- $wrong := concat .wrong (include "vt.found" .root | fromYaml).wrong -}}
+{{- $errors := concat .errors (include "vt.findings" .root | fromYaml).errors -}}
 {{- range $name := .names -}}
 {{- range (get $.root.Values $name).http -}}
 {{- if or .tls .mtls .tlsCertFile .tlsAutocertHosts .mtlsCAFile -}}
-{{- $wrong = append $wrong (printf "%s.http sets up TLS: here tls.secretName does, for all nodes" $name) -}}
+{{- $errors = append $errors (printf "%s.http cannot configure TLS in this chart: set tls.secretName, which applies to all nodes" $name) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
 {{- range $name := .names -}}
 {{- $ingress := default (dict) (get $.root.Values $name).ingress -}}
-{{- range $place, $host := ternary $ingress.hosts (list) (eq true $ingress.enabled) -}}
-{{- /* Beside name and path, further keys do no harm: values files for several charts may have them. */ -}}
+{{- range $index, $host := ternary $ingress.hosts (list) (eq true $ingress.enabled) -}}
+{{- /* Extra keys are harmless if name and path are set: values files shared by several charts may have them. */ -}}
 {{- $others := keys (omit $host "name" "path" "port" "pathType") | sortAlpha -}}
 {{- if or (not (hasKey $host "name")) (and $others (not (hasKey $host "path"))) -}}
 {{- $found := ternary "no name" (join ", " $others) (empty $others) -}}
-{{- $wrong = append $wrong (printf "%s.ingress.hosts[%d] has %s: a host has name, path (one or a list) and port" $name $place $found) -}}
+{{- $errors = append $errors (printf "%s.ingress.hosts[%d] has %s: use the keys name, path (a string or a list) and port" $name $index $found) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
 {{- range $name := without .names "vtinsert" "vtselect" -}}
 {{- $statefulSet := include "vt.component" (dict "root" $.root "name" $name) -}}
-{{- /* Kubernetes adds eleven letters for a label of the pods, and makes none where that is too long. */ -}}
+{{- /* Kubernetes appends 11 characters to form a pod label, and creates no pods if that label is too long. */ -}}
 {{- if and (dig "enabled" true (get $.root.Values $name)) (gt (len $statefulSet) 52) -}}
-{{- $wrong = append $wrong (printf "%s is too long for the name of a StatefulSet, which may have 52 letters: set fullnameOverride to one of at most %d" $statefulSet (sub 51 (len $name))) -}}
+{{- $errors = append $errors (printf "%s exceeds the 52 characters allowed in a StatefulSet name: set fullnameOverride to at most %d characters" $statefulSet (sub 51 (len $name))) -}}
 {{- end -}}
 {{- end -}}
-{{- with include "vt.renamed" . -}}
-{{- $wrong = append $wrong . -}}
+{{- with include "vt.renameError" . -}}
+{{- $errors = append $errors . -}}
 {{- end -}}
 {{- if (.root.Values.vmauth).enabled -}}
-{{- $wrong = append $wrong "vmauth.enabled puts a proxy with users in front, which does not exist here: auth.secretName has users for all nodes" -}}
+{{- $errors = append $errors "vmauth.enabled is not supported, because this chart has no auth proxy: define users for all nodes with auth.secretName" -}}
 {{- end -}}
 {{- if and .root.Values.mask.hashKeySecretName (not .root.Values.mask.rules) -}}
-{{- $wrong = append $wrong "mask.hashKeySecretName masks nothing without mask.rules" -}}
+{{- $errors = append $errors "mask.hashKeySecretName has no effect without mask.rules" -}}
 {{- end -}}
 {{- range $name, $value := omit .root.Values.bucket "url" -}}
 {{- if and $value (not $.root.Values.bucket.url) -}}
-{{- $wrong = append $wrong (printf "bucket.%s has no effect without bucket.url" $name) -}}
+{{- $errors = append $errors (printf "bucket.%s has no effect without bucket.url" $name) -}}
 {{- end -}}
 {{- end -}}
 {{- if and .root.Values.audit.trustedProxies (not .root.Values.audit.log) -}}
-{{- $wrong = append $wrong "audit.trustedProxies has no effect without audit.log" -}}
+{{- $errors = append $errors "audit.trustedProxies has no effect without audit.log" -}}
 {{- end -}}
-{{- $wrong = concat $wrong (include "vt.users.wrong" .root | fromJsonArray) -}}
-{{- with $wrong -}}
+{{- $errors = concat $errors (include "vt.users.errors" .root | fromJsonArray) -}}
+{{- with $errors -}}
 {{- fail (printf "\n\n  %s\n" (join "\n  " .)) -}}
 {{- end -}}
 {{- end -}}
 
-{{/* Says that nodes with spans run under another name, and would give way to empty ones. Takes what vt.check does. Another instance of this chart
-in one release, as parent charts have, is of another chart by its labels. Not everybody who may upgrade may list StatefulSets: so they are listed
-only where there is none of this name */}}
-{{- define "vt.renamed" -}}
+{{/* Returns an error if the running storage nodes have another name, and would be replaced by empty ones. Takes the arguments of
+vt.check. Another instance of this chart in the same release, under a parent chart, has another chart label. A user who may upgrade may
+lack the permission to list StatefulSets, so they are listed only if none has the expected name. */}}
+{{- define "vt.renameError" -}}
 {{- $component := without .names "vtinsert" "vtselect" | first -}}
 {{- $own := dict "app.kubernetes.io/instance" .root.Release.Name "app.kubernetes.io/component" $component -}}
 {{- $name := include "vt.component" (dict "root" .root "name" $component) -}}
-{{- $isMade := and .root.Release.IsUpgrade (dig "enabled" true (get .root.Values $component)) -}}
-{{- if and $isMade (not (lookup "apps/v1" "StatefulSet" .root.Release.Namespace $name)) -}}
+{{- $isRendered := and .root.Release.IsUpgrade (dig "enabled" true (get .root.Values $component)) -}}
+{{- if and $isRendered (not (lookup "apps/v1" "StatefulSet" .root.Release.Namespace $name)) -}}
 {{- range (lookup "apps/v1" "StatefulSet" .root.Release.Namespace "").items -}}
 {{- $labels := default (dict) .metadata.labels -}}
 {{- $isOwn := eq (toJson $own) (toJson (pick $labels "app.kubernetes.io/instance" "app.kubernetes.io/component")) -}}
 {{- $isOfChart := regexMatch (printf "^%s-[0-9]+[.]" $.root.Chart.Name) (get $labels "helm.sh/chart") -}}
-{{- /* Where the name was too long, there are no pods, and another name is the way out. */ -}}
+{{- /* If the name was too long, there are no pods, and renaming is the fix. */ -}}
 {{- $hasPods := and .spec.replicas (dig "status" "replicas" 0 .) -}}
 {{- if and $isOwn $isOfChart $hasPods (ne .metadata.name $name) -}}
-{{- printf "%s has the spans of this release, and would give way to an empty %s: leave nameOverride and fullnameOverride as they were" .metadata.name $name -}}
+{{- printf "%s holds the data of this release, and would be replaced by an empty %s: restore the previous nameOverride and fullnameOverride" .metadata.name $name -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
 
-{{/* Names the values that have no effect. "live": the running StatefulSet of the component, if there is one */}}
-{{- define "vt.idle" -}}
-{{- $idle := (include "vt.found" .root | fromYaml).idle -}}
+{{/* Lists the values that have no effect. "live" is the component's running StatefulSet, if any. */}}
+{{- define "vt.notes.idleValues" -}}
+{{- $idle := (include "vt.findings" .root | fromYaml).idle -}}
 {{- $values := get .root.Values .name -}}
-{{- with regexFind (include "vt.theirImages" .) (toJson .root.Values) -}}
+{{- with regexFind (include "vt.upstreamImages" .) (toJson .root.Values) -}}
 {{- $idle = append $idle (printf "image.repository %s: %s runs instead" . (include "vt.image" $)) -}}
 {{- end -}}
 {{- if and $values.persistentVolume.existingClaim (include "vt.volumeClaims" .) -}}
-{{- $idle = append $idle (printf "%s.persistentVolume.existingClaim: each pod has a volume of its own" .name) -}}
+{{- $idle = append $idle (printf "%s.persistentVolume.existingClaim: each pod has its own volume" .name) -}}
 {{- end -}}
 {{- range dig "spec" "volumeClaimTemplates" (list) .live -}}
 {{- if ne (toString .spec.resources.requests.storage) (toString $values.persistentVolume.size) -}}
-{{- $idle = append $idle (printf "%s.persistentVolume.size: volumes have %s, see docs/operate/kubernetes.md" $.name .spec.resources.requests.storage) -}}
+{{- $idle = append $idle (printf "%s.persistentVolume.size: existing volumes have %s, see docs/operate/kubernetes.md" $.name .spec.resources.requests.storage) -}}
 {{- end -}}
 {{- $class := default "" .spec.storageClassName -}}
 {{- if ne $class ($values.persistentVolume.storageClassName | default "" | trimAll "-") -}}
-{{- $idle = append $idle (printf "%s.persistentVolume.storageClassName: volumes stay what they are (%s)" $.name (default "the default class" $class)) -}}
+{{- $idle = append $idle (printf "%s.persistentVolume.storageClassName: existing volumes keep their class (%s)" $.name (default "the default class" $class)) -}}
 {{- end -}}
 {{- if not $values.persistentVolume.enabled -}}
-{{- $idle = append $idle (printf "%s.persistentVolume.enabled: pods keep the volumes that they have" $.name) -}}
+{{- $idle = append $idle (printf "%s.persistentVolume.enabled: pods keep their existing volumes" $.name) -}}
 {{- end -}}
 {{- end -}}
 {{- with $idle }}

@@ -299,7 +299,7 @@ def test_a_service_that_is_there_is_not_made_headless(release):
 def test_no_other_name_leaves_spans_behind(release, chart, runs, value):
     release.helm("install", chart=chart)
     done = release.try_helm("upgrade", "traces", HELM / chart, "--set", f"{value}=x")
-    assert f"{runs} has the spans of this release" in done.stderr
+    assert f"{runs} holds the data of this release" in done.stderr
     release.api.objects["StatefulSet", runs]["spec"]["replicas"] = 0
     release.helm("upgrade", "--set", f"{value}=x", chart=chart)
 
@@ -343,14 +343,14 @@ def test_nodes_never_run_side_by_side_that_refuse_each_others_secret(release, be
         release.api.put("Secret", "own", data=held(*own))
     done = release.try_helm("upgrade", "traces", HELM / "vt-cluster", *OWN)
     assert (done.returncode == 0) == fits, done.stderr
-    assert fits or "cluster.secretName names another secret" in done.stderr
+    assert fits or "cluster.secretName differs from the secret" in done.stderr
 
 
 def test_an_upgrade_that_forgets_the_secrets_name_makes_no_other_one(release):
     release.api.put("Secret", "own", data=held("old"))
     release.helm("install", *OWN)
     done = release.try_helm("upgrade", "traces", HELM / "vt-cluster", "--reset-values")
-    assert "cluster.secretName names another secret" in done.stderr
+    assert "cluster.secretName differs from the secret" in done.stderr
 
 
 TLS = ["--set", "tls.secretName=tls"]
@@ -383,8 +383,8 @@ def test_another_size_of_volumes_does_not_end_an_upgrade(release):
     told = release.helm(
         "upgrade", "--set", "vtstorage.persistentVolume.size=50Gi,vtstorage.persistentVolume.storageClassName=ssd"
     )
-    assert "vtstorage.persistentVolume.size: volumes have 10Gi" in told
-    assert "vtstorage.persistentVolume.storageClassName: volumes stay what they are (the default class)" in told
+    assert "vtstorage.persistentVolume.size: existing volumes have 10Gi" in told
+    assert "vtstorage.persistentVolume.storageClassName: existing volumes keep their class (the default class)" in told
     told = release.helm("upgrade", "--reset-values", "--set", "vtstorage.persistentVolume.enabled=false")
     assert "storageClassName" not in told and "vtstorage.persistentVolume.enabled: pods keep" in told
 

@@ -170,7 +170,7 @@ def test_no_pod_is_taken_away_while_nobody_answers(cluster, more):
     if not more:
         cluster.members(5)
         (cluster.folder / "members").unlink()
-    with pytest.raises(AssertionError, match="They stay until it does"):
+    with pytest.raises(AssertionError, match="Waiting for it before removing"):
         cluster.run(drain(3, *more))
 
 
@@ -193,8 +193,8 @@ def test_the_job_ends_when_nothing_gets_better(cluster, why):
     if not why:
         (cluster.folder / "members").unlink()
     command = drain(1, "--set", "replicationFactor=1")
-    command[4] = command[4].replace("patience=600", "patience=0")
-    with pytest.raises(AssertionError, match=f"No pod was taken away.*{re.escape(why)}" if why else "No cluster answers"):
+    command[4] = command[4].replace("max_wait_seconds=600", "max_wait_seconds=0")
+    with pytest.raises(AssertionError, match=f"The drain is blocked.*{re.escape(why)}" if why else "no storage pod can be removed"):
         cluster.run(command)
 
 
@@ -204,11 +204,11 @@ def test_nodes_that_take_no_orders_are_left_to_their_pods(cluster, self_help, mo
     cluster.members(4)
     cluster.has("refused", f"vtctl: {addr(0)}: status 401: the operator's token is needed")
     command = drain(3, *more)
-    command[4] = command[4].replace("patience=600", "patience=0")
+    command[4] = command[4].replace("max_wait_seconds=600", "max_wait_seconds=0")
     if self_help:
-        assert "empty them before they end" in cluster.run(command)
+        assert "drain its own node before it terminates" in cluster.run(command)
     else:
-        with pytest.raises(AssertionError, match="No pod was taken away.*operator's token"):
+        with pytest.raises(AssertionError, match="The drain is blocked.*operator's token"):
             cluster.run(command)
 
 
@@ -271,7 +271,7 @@ def test_no_second_secret_parts_nodes_that_have_one(cluster, kubernetes):
     volumes = kubernetes.objects["StatefulSet", PODS]["spec"]["template"]["spec"]["volumes"]
     (of_cluster,) = [volume for volume in volumes if volume["name"] == "cluster-secret"]
     of_cluster["secret"]["secretName"] = "own"
-    with pytest.raises(AssertionError, match="name it in cluster.secretName"):
+    with pytest.raises(AssertionError, match="Set cluster.secretName to that Secret"):
         cluster.run(make_secret())
     assert ("Secret", SECRET) not in kubernetes.objects
 
@@ -279,7 +279,7 @@ def test_no_second_secret_parts_nodes_that_have_one(cluster, kubernetes):
 @pytest.mark.parametrize("code, reason", [(401, "Unauthorized"), (403, "Forbidden"), (500, "InternalError")])
 def test_no_secret_is_made_where_one_may_be(cluster, kubernetes, code, reason):
     kubernetes.refusal = (code, reason)
-    with pytest.raises(AssertionError, match="does not say whether"):
+    with pytest.raises(AssertionError, match="Cannot check whether"):
         cluster.run(make_secret())
     assert not kubernetes.calls
 

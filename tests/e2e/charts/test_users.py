@@ -89,12 +89,12 @@ def test_each_pod_has_the_files_that_it_reads_and_no_other_secret(tmp_path):
 @pytest.mark.parametrize(
     "change, said",
     [
-        (lambda values: values["auth"].update(secretName="ours"), "keep all in one"),
+        (lambda values: values["auth"].update(secretName="ours"), "cannot be combined"),
         (lambda values: values["auth"].pop("publicUrl"), "needs auth.publicUrl"),
-        (lambda values: values["auth"].pop("grants"), "give nothing to anybody"),
+        (lambda values: values["auth"].pop("grants"), "has no grant for the provider"),
         (lambda values: values["auth"]["grants"][0].update(provider="keycloack"), "the provider keycloack"),
         (lambda values: values["auth"]["providers"][0].update(clientId="vt"), "clientId"),
-        (lambda values: values["auth"]["users"].pop(0), "drained by a user"),
+        (lambda values: values["auth"]["users"].pop(0), "no user can drain"),
         (lambda values: values.update(rbac={"create": False}), "needs cluster.secretName"),
     ],
 )

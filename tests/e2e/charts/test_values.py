@@ -296,7 +296,7 @@ def test_a_name_is_refused_that_kubernetes_makes_no_pods_for(chart, component):
     """They get a label of the StatefulSet's name and eleven letters, and labels have 63 at most."""
     longest = "x" * (63 - 11 - len(f"-{component}"))
     template(chart, None, "--set", f"fullnameOverride={longest}")
-    assert f"set fullnameOverride to one of at most {len(longest)}" in refusal(chart, f"fullnameOverride={longest}x")
+    assert f"set fullnameOverride to at most {len(longest)}" in refusal(chart, f"fullnameOverride={longest}x")
 
 
 AUTH = ["secretName", "operatorSecretName", "users", "providers", "grants", "publicUrl", "openMetrics"]
@@ -327,7 +327,7 @@ AUTH = ["secretName", "operatorSecretName", "users", "providers", "grants", "pub
     ],
 )
 def test_a_misspelt_value_is_refused_with_the_right_one(chart, wrong, right):
-    assert f"{wrong} is no value of this chart: did you mean {right}?" in refusal(chart, f"{wrong}=5")
+    assert f"{wrong} is not a value of this chart: did you mean {right}?" in refusal(chart, f"{wrong}=5")
 
 
 def test_what_has_no_effect_is_not_offered_as_the_right_spelling():
@@ -340,7 +340,7 @@ def test_what_has_no_effect_is_not_offered_as_the_right_spelling():
 def test_a_host_of_an_ingress_has_a_name_and_a_path(host, found):
     """Other charts call them otherwise. Without its path, more than was meant would be open."""
     why = refusal("vt-cluster", "vtselect.ingress.enabled=true", f"vtselect.ingress.hosts[0].{host}")
-    assert f"vtselect.ingress.hosts[0] has {found}: a host has name, path" in why
+    assert f"vtselect.ingress.hosts[0] has {found}: use the keys name, path" in why
 
 
 def test_a_host_of_an_ingress_may_have_what_other_charts_need():

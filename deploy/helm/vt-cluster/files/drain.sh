@@ -1,88 +1,88 @@
-# Empties the storage nodes that are too many, before an upgrade, a rollback or a sync takes their pods away: all members whose
-# pods have a number from $replicas on. Begun again, it goes on.
+# Drains the surplus storage nodes, whose pod ordinal is $replicas or higher, before an upgrade, rollback or sync removes their pods. A
+# restarted Job resumes the drain.
 #
-# $1 is what pods' names begin with, $2 the service with its port, $3 how many pods there shall be, and $4 how many there were, or 0
-# where that is not known. $5 is empty unless pods also empty their nodes themselves. Further arguments are vtctl's flags.
-pods=$1 service=$2 replicas=$3 before=$4 by_themselves=$5 flags=("${@:6}")
+# $1 is the pod name prefix, $2 the service with its port, $3 the desired number of pods, and $4 the previous number, or 0 if unknown. $5 is
+# non-empty if pods also drain their own nodes. Further arguments are flags for vtctl.
+pods=$1 service=$2 replicas=$3 previous=$4 pods_drain_themselves=$5 flags=("${@:6}")
 
-# Where there are no users, orders to nodes need the cluster's secret. It is only mounted there. Earlier releases have no flag for it, and no such need.
+# Without users, admin requests need the cluster secret, which is mounted only in that case. Earlier releases lack the flag and do not need
+# it.
 secret=/etc/vt/cluster/secret
 if [ -r "$secret" ] && [[ $(vtctl --help) == *--cluster.secretFile* ]]; then flags+=("--cluster.secretFile=$secret"); fi
 
-# What does not get better in this many seconds needs somebody's help.
-patience=600
+# A problem that lasts this many seconds needs an operator.
+max_wait_seconds=600
 
-# Some of those that stay, to be asked. Nodes that have left may still run, and know the cluster only as it was.
-staying=$(seq -s, -f "$pods-%.0f.$service" 0 "$((replicas > 9 ? 9 : replicas - 1))")
+# Requests go to some of the remaining nodes. A node that has left may still run, with a stale view of the cluster.
+remaining=$(seq -s, -f "$pods-%.0f.$service" 0 "$((replicas > 9 ? 9 : replicas - 1))")
 
-# Ends the Job for good (podFailurePolicy), with the reason as the last that it says.
+# Fails the Job without a retry (podFailurePolicy), with the reason as its last output.
 give_up() {
   printf '%s\n' "$*"
   exit 3
 }
 
-# Prints the addresses of members that are too many; fails if no cluster answers.
-too_many() {
+# Prints the addresses of the surplus members. Fails if the cluster does not respond.
+surplus_nodes() {
   local members addr
-  members=$(vtctl members --json --addr "$staying" "${flags[@]}") || return
+  members=$(vtctl members --json --addr "$remaining" "${flags[@]}") || return
   printf '%s' "$members" | tr ',{}' '\n' | sed -n 's/^"addr": *"\(.*\)"$/\1/p' | while read -r addr; do
     if [[ $addr =~ ^"$pods"-([0-9]+)\. && ${BASH_REMATCH[1]} -ge $replicas ]]; then printf '%s\n' "$addr"; fi
   done
 }
 
-# Whether there is a pod that is too many. One that runs has a name, also while its node does not answer.
-has_too_many_pods() {
+# Succeeds if there is a surplus pod. A running pod has a DNS name even while its node does not respond.
+has_surplus_pods() {
   local number
   for number in $(seq "$replicas" "$((replicas + 9))"); do
     ! getent hosts "$pods-$number.${service%:*}" >/dev/null || return 0
   done
-  [ "$before" -gt "$replicas" ]
+  [ "$previous" -gt "$replicas" ]
 }
 
-until leaving=$(too_many); do
-  if getent hosts kubernetes.default.svc >/dev/null && ! has_too_many_pods; then
-    echo 'No storage node answers, and no pod will be taken away: there is nothing to do.'
+until leaving=$(surplus_nodes); do
+  if getent hosts kubernetes.default.svc >/dev/null && ! has_surplus_pods; then
+    echo 'No storage node responds, and no pod will be removed: there is nothing to do.'
     exit
   fi
-  [ "$SECONDS" -lt "$patience" ] || give_up "No cluster answers, so no storage pod can be taken away, and nothing was" \
-    "changed. To mend the cluster first, upgrade with as many of them as there are (vtstorage.replicaCount)."
-  echo 'Storage pods are to be taken away, but no cluster answers. They stay until it does.'
+  [ "$SECONDS" -lt "$max_wait_seconds" ] || give_up "The cluster does not respond, so no storage pod can be removed. Nothing was" \
+    "changed. To repair the cluster first, upgrade with vtstorage.replicaCount set to the current number of pods."
+  echo 'The cluster does not respond. Waiting for it before removing storage pods.'
   sleep 5
 done
 
-# Prints why nobody takes the spans, with the ways out: as where the number of copies shall be lowered at the same time, or somebody has
-# paused all moves.
-stuck() {
-  vtctl status --json --addr "$staying" "${flags[@]}" | sed -nE 's/.*"([^"]* cannot be drained, [^"]*|transfers are paused[^"]*)".*/\1/p'
+# Prints why the drain is blocked and how to fix it: for example, the replication factor is too high, or transfers are paused.
+blocking_reason() {
+  vtctl status --json --addr "$remaining" "${flags[@]}" | sed -nE 's/.*"([^"]* cannot be drained, [^"]*|transfers are paused[^"]*)".*/\1/p'
 }
 
-told='' told_why='' since=0
+reported='' reported_reason='' blocked_since=0
 while [ -n "$leaving" ]; do
-  if [ "$leaving" != "$told" ]; then
-    printf 'The spans of these nodes are moved to the others (see vtctl transfers):\n%s\n' "$leaving"
-    told=$leaving
+  if [ "$leaving" != "$reported" ]; then
+    printf 'Draining these nodes (see vtctl transfers):\n%s\n' "$leaving"
+    reported=$leaving
   fi
-  refused=''
-  # All of them at once, so that nothing is moved to a node that is to leave, too. Said again, it does no harm: a node whose
-  # pod was started anew has joined again.
+  rejection=''
+  # Drain all nodes at once, so that no data moves to a node that also leaves. Repeating the request is harmless, and covers a node that
+  # rejoined after its pod restarted.
   for node in $leaving; do
-    answer=$(vtctl drain "$node" --yes --addr "$staying" "${flags[@]}" 2>&1 >/dev/null) || refused=${refused:-$answer}
+    output=$(vtctl drain "$node" --yes --addr "$remaining" "${flags[@]}" 2>&1 >/dev/null) || rejection=${rejection:-$output}
   done
-  if [[ $refused == *': status 401: '* ]] && [ -n "$by_themselves" ] && [ ! -r "$secret" ]; then
-    echo 'These nodes take orders from their own hosts only, as the cluster has no secret. Their pods empty them before they end.'
+  if [[ $rejection == *': status 401: '* ]] && [ -n "$pods_drain_themselves" ] && [ ! -r "$secret" ]; then
+    echo 'The cluster has no secret, so this Job cannot send admin requests. Each pod will drain its own node before it terminates.'
     exit
   fi
-  why=$(stuck) || why=''
-  why=${why:-$refused}
-  [ -n "$told_why" ] || since=$SECONDS
-  if [ "$why" != "$told_why" ]; then
-    [ -z "$why" ] || printf '%s\n' "$why"
-    told_why=$why
-  elif [ -n "$why" ] && [ "$((SECONDS - since))" -ge "$patience" ]; then
-    give_up "No pod was taken away, as these nodes cannot be emptied: $why. To keep them, run vtctl join for each."
+  reason=$(blocking_reason) || reason=''
+  reason=${reason:-$rejection}
+  [ -n "$reported_reason" ] || blocked_since=$SECONDS
+  if [ "$reason" != "$reported_reason" ]; then
+    [ -z "$reason" ] || printf '%s\n' "$reason"
+    reported_reason=$reason
+  elif [ -n "$reason" ] && [ "$((SECONDS - blocked_since))" -ge "$max_wait_seconds" ]; then
+    give_up "The drain is blocked: $reason. No pod was removed. To keep the nodes, run vtctl cancel-drain for each."
   fi
   sleep 5
-  # An answer that fails to come says nothing.
-  leaving=$(too_many) || leaving=$told
+  # If the request fails, keep the previous list.
+  leaving=$(surplus_nodes) || leaving=$reported
 done
-echo 'No storage node is too many.'
+echo 'No storage nodes are left to drain.'

@@ -1,40 +1,40 @@
-# Runs in a storage pod that is to end (preStop), while its node still serves, and decides when it may.
+# The preStop hook of a storage pod. It runs while the node still serves, and delays the pod's termination.
 #
-# A pod that the StatefulSet has no place for any more empties its node first, in whatever way the number of pods was changed. Any
-# other pod waits until every span has all its copies, so that the last one is never away.
+# A pod that is being scaled away drains its node first, however the replica count was changed. Any other pod waits until all replicas are
+# in sync, so that the last replica of a span never goes offline.
 #
-# $1 is the StatefulSet as a path of the Kubernetes API, $2 what pods' names begin with, $3 the service with its port, and $4 how many
-# seconds all of this may take. Further arguments are vtctl's flags for storage nodes.
-statefulset=$1 pods=$2 service=$3 patience=$4 flags=("${@:5}")
+# $1 is the StatefulSet's path in the Kubernetes API, $2 the pod name prefix, $3 the service with its port, and $4 the timeout in seconds.
+# Further arguments are vtctl's flags for storage nodes.
+statefulset=$1 pods=$2 service=$3 timeout_seconds=$4 flags=("${@:5}")
 node=$POD_NAME.$service ordinal=${POD_NAME##*-}
 access=/etc/vt/kubernetes kubernetes=https://kubernetes.default.svc
 
-# Into the log of the container.
-say() { printf '%s\n' "$*" >/proc/1/fd/2 || :; } 2>/dev/null
+# Writes to the container's log.
+log() { printf '%s\n' "$*" >/proc/1/fd/2 || :; } 2>/dev/null
 
-# How many pods there shall be: 0 if they all go, and nothing where Kubernetes does not say.
+# Prints the desired number of pods: 0 if all are being removed, and nothing if it is unknown.
 #
-# The StatefulSet contains this script. So what vtctl says of a failure counts only if it fails, and a field is told from the same
-# words in a text by its quotation marks: those in a text have a backslash.
-wanted() {
-  local answer
-  if answer=$(vtctl get "$statefulset" --addr "$kubernetes" "--tlsCAFile=$access/ca.crt" "--bearerTokenFile=$access/token" 2>&1); then
-    if [[ $answer == *'"deletionTimestamp":'* ]]; then
+# The StatefulSet contains this script. So vtctl's output is matched against errors only if vtctl fails, and a field is distinguished from
+# the same word inside a string by its quotes, which are escaped in a string.
+desired_replicas() {
+  local output
+  if output=$(vtctl get "$statefulset" --addr "$kubernetes" "--tlsCAFile=$access/ca.crt" "--bearerTokenFile=$access/token" 2>&1); then
+    if [[ $output == *'"deletionTimestamp":'* ]]; then
       echo 0
-    elif [[ $answer =~ '"replicas":'\ *([0-9]+) ]]; then
+    elif [[ $output =~ '"replicas":'\ *([0-9]+) ]]; then
       echo "${BASH_REMATCH[1]}"
     fi
     return
   fi
-  case $answer in
+  case $output in
     "vtctl: $kubernetes: status 404: "*) echo 0 ;;
-    # The right to ask goes with the release, and so does the service.
+    # Uninstalling the release removes both the permission and the service.
     "vtctl: $kubernetes: status 401: "* | "vtctl: $kubernetes: status 403: "*)
       getent hosts "${service%:*}" >/dev/null || echo 0 ;;
   esac
 }
 
-# Some other nodes of those that there shall be, to be asked: one that has left knows the cluster only as it was.
+# Prints some of the other remaining nodes to send requests to. A node that has left has a stale view of the cluster.
 others() {
   local number
   for number in $(seq 0 "$(($1 > 9 ? 9 : $1 - 1))"); do
@@ -42,37 +42,38 @@ others() {
   done
 }
 
-# How long a pod that comes back waits for copies. Where the number of pods is not known, all of them may be about to end, and would wait
-# for each other. And a node that refuses to answer, as where the token is wrong, will go on so.
-longest() {
-  local most=3600
-  if [ -z "$replicas" ] || [[ $1 == "vtctl: $node: status 4"* ]]; then most=45; fi
-  echo "$((most < patience ? most : patience))"
+# Prints how many seconds a restarting pod waits for replicas. The wait is short if the number of pods is unknown, because all of them may
+# be terminating and would wait for each other. It is also short if the node rejects the request, as with a wrong token, because that will
+# not change.
+sync_timeout() {
+  local limit=3600
+  if [ -z "$replicas" ] || [[ $1 == "vtctl: $node: status 4"* ]]; then limit=45; fi
+  echo "$((limit < timeout_seconds ? limit : timeout_seconds))"
 }
 
-replicas='' told=''
-while now=$(wanted); [ "$now" != 0 ]; do
-  # What was known once holds: the token is not renewed any more, and emptying a node may take longer.
-  replicas=${now:-$replicas}
+replicas='' reported=''
+while current=$(desired_replicas); [ "$current" != 0 ]; do
+  # Keep the last known number: the token is no longer renewed, and the drain may outlast it.
+  replicas=${current:-$replicas}
   others=$(others "${replicas:-3}")
   if members=$(vtctl members --json --addr "${others%,}" "${flags[@]}" 2>/dev/null) && [[ $members != *"\"$node\""* ]]; then
     exit 0
   fi
   if [ -n "$replicas" ] && [ "$ordinal" -ge "$replicas" ]; then
-    if [ "$SECONDS" -ge "$patience" ]; then
-      say "$POD_NAME ends although its node still has spans, as $patience seconds are over. They are in its volume: raise the number of pods, and it comes back with them"
+    if [ "$SECONDS" -ge "$timeout_seconds" ]; then
+      log "The drain of $POD_NAME timed out after $timeout_seconds seconds, so it terminates with spans left in its volume. Increase the number of pods to bring them back."
       exit 0
     fi
-    # Asked for again and again: it does no harm, and a cluster that could not do it may now.
-    answer=$(vtctl drain "$node" --yes --addr "${others%,}" "${flags[@]}" 2>&1) && answer='the others take them'
-    if [ "$answer" != "$told" ]; then
-      say "$POD_NAME is one of more than $replicas storage pods: it ends when the other nodes have its spans. $answer"
-      told=$answer
+    # Repeating the request is harmless, and it may succeed after an earlier failure.
+    output=$(vtctl drain "$node" --yes --addr "${others%,}" "${flags[@]}" 2>&1) && output='The drain is in progress.'
+    if [ "$output" != "$reported" ]; then
+      log "$POD_NAME is being removed by scaling to $replicas storage pods, and terminates once its node is drained. $output"
+      reported=$output
     fi
-  elif answer=$(vtctl get '/cluster/in_sync?wait=5s' --addr "$node" "${flags[@]}" 2>&1); then
+  elif output=$(vtctl get '/cluster/in_sync?wait=5s' --addr "$node" "${flags[@]}" 2>&1); then
     exit 0
-  elif [ "$SECONDS" -ge "$(longest "$answer")" ]; then
-    say "$POD_NAME ends although not every span may have all its copies: it has waited for $SECONDS seconds. $answer"
+  elif [ "$SECONDS" -ge "$(sync_timeout "$output")" ]; then
+    log "$POD_NAME terminates after waiting $SECONDS seconds, although some replicas may be out of sync. $output"
     exit 0
   fi
   sleep 2

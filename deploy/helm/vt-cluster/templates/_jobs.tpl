@@ -1,19 +1,19 @@
-{{/* Jobs that run a script of the chart with vtctl, before anything of a release is changed. */}}
+{{/* Jobs that run one of the chart's scripts with vtctl before a release is changed. */}}
 
-{{/* The specification of a Job. Takes root, and
-     file, arguments   what it runs
-     seconds           how long it may take
-     image, pull       the image and when it is pulled, if not those of storage nodes
-     account           a service account with rights of its own, whose token it gets
-     mounts, volumes */}}
+{{/* The spec of a Job. Takes "root", and:
+  file, arguments   the script and its arguments
+  seconds           the deadline
+  image, pull       the image and its pull policy; by default those of storage nodes
+  account           a dedicated service account, whose token is mounted
+  mounts, volumes */}}
 {{- define "vt.job" -}}
 {{- $values := .root.Values.vtstorage -}}
-{{- $at := dict "root" .root "name" "vtstorage" -}}
+{{- $ctx := dict "root" .root "name" "vtstorage" -}}
 backoffLimit: 3
 activeDeadlineSeconds: {{ int .seconds }}
-# Where nobody deletes it, as after `kubectl apply`, which cannot change a Job that is there.
+# Nothing else deletes the Job after `kubectl apply`, which cannot update an existing Job.
 ttlSecondsAfterFinished: 600
-# The script's own status for what another try does not mend.
+# The script exits with 3 if a retry would not help.
 podFailurePolicy:
   rules:
     - action: FailJob
@@ -21,11 +21,11 @@ podFailurePolicy:
 template:
   metadata:
     labels:
-      {{- /* Not those of storage pods: services must not find it. */}}
+      {{- /* Not the labels of storage pods: services must not select this pod. */}}
       {{- include "vt.labels" (dict "root" .root "name" "hook") | nindent 6 }}
   spec:
     restartPolicy: Never
-    {{- /* Before the first sync of Argo CD there is nothing of this release yet, its service account among it. */}}
+    {{- /* Before the first Argo CD sync, the release's service account does not exist yet. */}}
     {{- if .account }}
     serviceAccountName: {{ .account }}
     {{- else if not .root.Values.serviceAccount.create }}
@@ -47,7 +47,7 @@ template:
     tolerations:
       {{- toYaml . | nindent 6 }}
     {{- end }}
-    # Hosts of storage pods have the image.
+    # The hosts of storage pods already have the image.
     affinity:
       podAffinity:
         preferredDuringSchedulingIgnoredDuringExecution:
@@ -56,7 +56,7 @@ template:
               topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels:
-                  {{- include "vt.selector" $at | nindent 18 }}
+                  {{- include "vt.selector" $ctx | nindent 18 }}
     containers:
       - name: vtctl
         command: ["/bin/bash", "-euo", "pipefail", "-c"]
@@ -67,14 +67,14 @@ template:
           {{- range .arguments }}
           - {{ . | quote }}
           {{- end }}
-        image: {{ default (include "vt.image" $at) .image }}
-        imagePullPolicy: {{ default (include "vt.pullPolicy" $at) .pull }}
-        # Its last words, for `kubectl describe`.
+        image: {{ default (include "vt.image" $ctx) .image }}
+        imagePullPolicy: {{ default (include "vt.pullPolicy" $ctx) .pull }}
+        # Shows the last output in `kubectl describe`.
         terminationMessagePolicy: FallbackToLogsOnError
         {{- with include "vt.securityContext" (dict "root" .root "context" $values.securityContext) }}
         {{- . | nindent 8 }}
         {{- end }}
-        # No host is too full for it: an upgrade may be what makes room.
+        # Must fit on a full host, because the upgrade may be what frees resources.
         resources:
           requests: {cpu: 0, memory: 0}
           limits: {memory: 64Mi}

@@ -1,72 +1,73 @@
-{{/* The secret that nodes of the cluster know each other by. It is made once and kept for ever. For that one must see what there is: `helm template` and
-Argo CD cannot, and would make another one each time. There a Job makes it (files/secret.sh). */}}
+{{/* The cluster secret, by which nodes authenticate each other. It is created once and never changed, which requires cluster access.
+`helm template` and Argo CD have none and would generate a new secret each time, so there a Job creates it (files/secret.sh). */}}
 
 {{- define "vt.cluster.ownSecret" -}}
 {{- printf "%s-cluster" (include "vt.fullname" .) -}}
 {{- end -}}
 
-{{/* Whether the image is that of the first release, which cannot have a secret introduced: it does not know --cluster.secretOptional */}}
+{{/* True for an image of release 0.1, to which a secret cannot be introduced: it lacks --cluster.secretOptional. */}}
 {{- define "vt.isFirstImage" -}}
 {{- if regexMatch ":v?0[.]1[.]" (include "vt.image" (dict "root" . "name" "vtstorage")) }}true{{ end -}}
 {{- end -}}
 
-{{/* Whether Helm asks the Kubernetes cluster. In each namespace there is this account; and if the namespace is yet to be made, there is
-another one */}}
-{{- define "vt.canSee" -}}
+{{/* True if Helm can look up objects in the cluster. Every namespace has this service account, and the `default` namespace exists even
+if the release's does not yet. */}}
+{{- define "vt.canLookup" -}}
 {{- if or (lookup "v1" "ServiceAccount" .Release.Namespace "default") (lookup "v1" "Namespace" "" "default") -}}
 true
 {{- end -}}
 {{- end -}}
 
-{{/* Its name; nothing if there is none. Where insert, storage and select nodes are not of one release, the others would not know a secret that
-this one makes. A Job needs rights that `rbac.create: false` forbids to give. It is found once for all templates, which share the root */}}
+{{/* The Secret's name, or empty if there is none. None is generated if the components are in different releases, because the others
+would not know it, or if it needs a Job and `rbac.create` is false. The result is cached in the root context, which all templates
+share. */}}
 {{- define "vt.cluster.secretName" -}}
 {{- if not (hasKey . "vtClusterSecret") -}}
 {{- $name := .Values.cluster.secretName -}}
-{{- if and (not $name) (not (include "vt.isFirstImage" .)) (or (include "vt.canSee" .) (include "vt.storage.mayAsk" .)) -}}
-{{- $isWhole := and .Values.vtinsert.enabled .Values.vtstorage.enabled .Values.vtselect.enabled -}}
+{{- if and (not $name) (not (include "vt.isFirstImage" .)) (or (include "vt.canLookup" .) (include "vt.storage.hasRbac" .)) -}}
+{{- $hasAllComponents := and .Values.vtinsert.enabled .Values.vtstorage.enabled .Values.vtselect.enabled -}}
 {{- $own := include "vt.cluster.ownSecret" . -}}
-{{- if or $isWhole (lookup "v1" "Secret" .Release.Namespace $own) }}{{ $name = $own }}{{ end -}}
+{{- if or $hasAllComponents (lookup "v1" "Secret" .Release.Namespace $own) }}{{ $name = $own }}{{ end -}}
 {{- end -}}
 {{- $_ := set . "vtClusterSecret" $name -}}
 {{- end -}}
 {{- .vtClusterSecret -}}
 {{- end -}}
 
-{{/* Whether a Job makes it */}}
-{{- define "vt.cluster.isMadeByJob" -}}
-{{- if and (not .Values.cluster.secretName) (include "vt.cluster.secretName" .) (not (include "vt.canSee" .)) }}true{{ end -}}
+{{/* True if a Job creates the Secret. */}}
+{{- define "vt.cluster.isCreatedByJob" -}}
+{{- if and (not .Values.cluster.secretName) (include "vt.cluster.secretName" .) (not (include "vt.canLookup" .)) }}true{{ end -}}
 {{- end -}}
 
-{{/* The key that the Job gives the secret of a cluster that ran without one: with it, storage nodes let those in that show no secret. The next version
-looks for another key, and then all nodes have the secret */}}
+{{/* The key that the Job adds to the Secret of a cluster that ran without one. If it is set, storage nodes accept calls without the
+secret. The next chart version looks for another key, and by then all nodes have the secret. */}}
 {{- define "vt.cluster.optionalKey" -}}
 {{- printf "optional-%s" .Chart.Version | replace "+" "_" -}}
 {{- end -}}
 
-{{/* Whether storage nodes let those in that show no secret: in the upgrade that introduces it, pods of before have none. The next upgrade ends
-that, if all pods are new. Takes "live", the running StatefulSet, too */}}
+{{/* True if storage nodes accept calls without the secret. That is needed in the upgrade that introduces it, because the old pods have
+none. The next upgrade enforces it if all pods were replaced. Also takes "live", the running StatefulSet. */}}
 {{- define "vt.cluster.secretOptional" -}}
 {{- $given := .root.Values.cluster.secretOptional -}}
 {{- if kindIs "bool" $given -}}
 {{- if $given }}true{{ end -}}
 {{- else if and .live (include "vt.cluster.secretName" .root) (not (include "vt.isFirstImage" .root)) -}}
 {{- $flags := include "vt.liveFlags" .live -}}
-{{- $isLate := not (contains "--cluster.secretFile=" $flags) -}}
+{{- $hasOldPods := not (contains "--cluster.secretFile=" $flags) -}}
 {{- if contains "--cluster.secretOptional=true" $flags -}}
-{{- $isLate = not (include "vt.knowsSecret" .live) -}}
+{{- $hasOldPods = not (include "vt.allPodsHaveSecret" .live) -}}
 {{- range $name := list "vtinsert" "vtselect" -}}
 {{- with lookup "apps/v1" "Deployment" $.root.Release.Namespace (include "vt.component" (dict "root" $.root "name" $name)) -}}
-{{- if not (include "vt.knowsSecret" .) }}{{ $isLate = true }}{{ end -}}
+{{- if not (include "vt.allPodsHaveSecret" .) }}{{ $hasOldPods = true }}{{ end -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
-{{- if $isLate }}true{{ end -}}
+{{- if $hasOldPods }}true{{ end -}}
 {{- end -}}
 {{- end -}}
 
-{{/* Whether all pods of a running workload have been started with the secret */}}
-{{- define "vt.knowsSecret" -}}
+{{/* True if all pods of a running workload were started with the secret. */}}
+{{- define "vt.allPodsHaveSecret" -}}
 {{- $status := default (dict) .status -}}
 {{- $isNew := and (eq (int64 $status.observedGeneration) (int64 .metadata.generation)) (eq (int $status.updatedReplicas) (int $status.replicas)) -}}
 {{- if and $isNew (contains "--cluster.secretFile=" (include "vt.liveFlags" .)) -}}
@@ -74,14 +75,14 @@ true
 {{- end -}}
 {{- end -}}
 
-{{/* The secrets that a Secret holds, one a line, as JSON. Takes root and name */}}
+{{/* The secrets in a Secret, which has one per line, as a JSON list. Takes "root" and "name". */}}
 {{- define "vt.cluster.secrets" -}}
-{{- $held := lookup "v1" "Secret" .root.Release.Namespace .name | dig "data" "secret" "" | b64dec | trim -}}
-{{- ternary (list) (regexSplit `\s*\n\s*` $held -1) (empty $held) | toJson -}}
+{{- $content := lookup "v1" "Secret" .root.Release.Namespace .name | dig "data" "secret" "" | b64dec | trim -}}
+{{- ternary (list) (regexSplit `\s*\n\s*` $content -1) (empty $content) | toJson -}}
 {{- end -}}
 
-{{/* Whether storage nodes that run and those of this release would refuse each other, as their Secrets hold others. Each node shows the first one
-that it holds, and accepts all. Of a Secret that is yet to come from elsewhere, nobody can say */}}
+{{/* True if the running storage nodes and the new ones would reject each other's secrets. A node sends its first secret and accepts
+all of them. A Secret that does not exist yet cannot be checked. */}}
 {{- define "vt.cluster.changesSecret" -}}
 {{- $live := include "vt.live" (dict "root" . "name" "vtstorage") | fromYaml -}}
 {{- $name := include "vt.cluster.secretName" . -}}

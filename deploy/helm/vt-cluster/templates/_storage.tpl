@@ -1,6 +1,6 @@
-{{/* What concerns storage nodes, and how others reach them. */}}
+{{/* Settings and addresses of storage nodes. */}}
 
-{{/* Host of all storage nodes: the headless service */}}
+{{/* The headless service, which resolves to all storage nodes. */}}
 {{- define "vt.storage.host" -}}
 {{- $component := include "vt.component" (dict "root" . "name" "vtstorage") -}}
 {{- printf "%s.%s.svc.%s" $component .Release.Namespace .Values.global.cluster.dnsDomain -}}
@@ -10,22 +10,22 @@
 {{- printf "%s:%s" (include "vt.storage.host" .) (include "vt.port" (dict "root" . "name" "vtstorage")) -}}
 {{- end -}}
 
-{{/* Whether storage nodes that run speak TLS and shall not, or the other way round. One alone has nobody to lose. */}}
+{{/* True if the upgrade turns TLS on or off for running storage nodes. A single node has no peers to lose. */}}
 {{- define "vt.storage.changesTls" -}}
 {{- $live := include "vt.live" (dict "root" . "name" "vtstorage") | fromYaml -}}
 {{- if gt (dig "spec" "replicas" 0 $live | int) 1 -}}
-{{- /* Version 0.1.0 gave the flag without a value. */ -}}
-{{- $speaksTls := regexMatch "(?m)^--tls(=true)?$" (include "vt.liveFlags" $live) -}}
-{{- if ne $speaksTls (eq "true" (include "vt.hasTls" (dict "root" . "name" "vtstorage"))) }}true{{ end -}}
+{{- /* Chart 0.1.0 passed the flag without a value. */ -}}
+{{- $usesTls := regexMatch "(?m)^--tls(=true)?$" (include "vt.liveFlags" $live) -}}
+{{- if ne $usesTls (eq "true" (include "vt.hasTls" (dict "root" . "name" "vtstorage"))) }}true{{ end -}}
 {{- end -}}
 {{- end -}}
 
-{{/* Whether `extraArgs` set up the TLS of storage nodes, with files in their `extraVolumes` */}}
+{{/* True if TLS for storage nodes is configured through `extraArgs`, with files in `extraVolumes`. */}}
 {{- define "vt.storage.hasOwnTls" -}}
 {{- if and (not .Values.tls.secretName) (include "vt.hasTls" (dict "root" . "name" "vtstorage")) }}true{{ end -}}
 {{- end -}}
 
-{{/* vtctl's flags for storage nodes, as a list in JSON */}}
+{{/* vtctl's flags for storage nodes, as a JSON list. */}}
 {{- define "vt.storage.vtctlFlags" -}}
 {{- $flags := list -}}
 {{- if .Values.tls.secretName -}}
@@ -44,15 +44,15 @@
 {{- toJson $flags -}}
 {{- end -}}
 
-{{/* Whether storage pods may ask Kubernetes how many of them there shall be */}}
-{{- define "vt.storage.mayAsk" -}}
+{{/* True if the chart may create roles, which storage pods need to read their replica count. */}}
+{{- define "vt.storage.hasRbac" -}}
 {{- if dig "rbac" "create" true .Values.AsMap }}true{{ end -}}
 {{- end -}}
 
-{{/* What a storage pod does before its process is told to end. Without the right to ask Kubernetes how many pods there shall be, it waits for
-other nodes a while only, as it cannot tell whether the whole cluster is being taken away. */}}
+{{/* The preStop hook of storage pods. Without the permission to read the replica count, a pod waits only briefly for other nodes,
+because it cannot tell whether the whole cluster is being removed. */}}
 {{- define "vt.storage.preStop" -}}
-{{- if include "vt.storage.mayAsk" . -}}
+{{- if include "vt.storage.hasRbac" . -}}
 {{- $component := include "vt.component" (dict "root" . "name" "vtstorage") -}}
 exec:
   command:
@@ -75,7 +75,7 @@ httpGet: {path: "/cluster/in_sync?wait=45s", port: http}
 {{- end -}}
 {{- end -}}
 
-{{/* The hooks of storage pods. A `preStop` that earlier values.yaml had gives way to today's. */}}
+{{/* The lifecycle hooks of storage pods. The default `preStop` of earlier values files is replaced by the current one. */}}
 {{- define "vt.storage.lifecycle" -}}
 {{- $given := default (dict) .Values.vtstorage.lifecycle -}}
 {{- $path := dig "preStop" "httpGet" "path" "" $given -}}
@@ -85,12 +85,12 @@ httpGet: {path: "/cluster/in_sync?wait=45s", port: http}
 {{- toYaml $given -}}
 {{- end -}}
 
-{{/* How long a storage pod may take to end: to empty its node, or to wait for others; and then for its process to end */}}
+{{/* The termination grace period of a storage pod: time to drain or to wait for replicas, plus time to shut down. */}}
 {{- define "vt.storage.grace" -}}
-{{- ternary (add .Values.vtstorage.drainTimeoutSeconds 60) 90 (eq "true" (include "vt.storage.mayAsk" .)) -}}
+{{- ternary (add .Values.vtstorage.drainTimeoutSeconds 60) 90 (eq "true" (include "vt.storage.hasRbac" .)) -}}
 {{- end -}}
 
-{{/* Whether storage pods share a host, or one waits for a host. Takes "live", the running StatefulSet, too */}}
+{{/* True if storage pods share a host, or one is not scheduled yet. Also takes "live", the running StatefulSet. */}}
 {{- define "vt.storage.shareHosts" -}}
 {{- $hosts := list -}}
 {{- range $number := until (int .live.spec.replicas) -}}
@@ -101,17 +101,17 @@ httpGet: {path: "/cluster/in_sync?wait=45s", port: http}
 {{- if or (has "" $hosts) (ne (len $hosts) (len (uniq $hosts))) }}true{{ end -}}
 {{- end -}}
 
-{{/* The two copies of a span shall not be on one host. So no host gets a second pod while another has none; a single host takes them all.
-Kubernetes counts pods for that, and does not ask where their volumes are. Where pods share a host and another host is added, it would forbid a
-restarted pod the only host that has its volume. Then the rule becomes a wish. It stays one, since each change restarts all pods.
-The pods of a release that began without this may have volumes that no other host can mount. Where the values spread pods by something else, such as
-zones, it is new only if Helm sees that the release is. */}}
+{{/* Keeps the replicas of a span on different hosts: no host gets a second pod while another has none. A single host runs them all.
+Kubernetes counts pods and ignores where their volumes are. If pods share a host and a host is added, it would keep a restarted pod off
+the only host that has its volume. So the rule then becomes a preference, and stays one, because each change restarts all pods.
+A release that started without the rule does not get it, because its volumes may be bound to their hosts. If the values have other
+constraints, such as zones, the rule is added only if Helm can verify that the release is new. */}}
 {{- define "vt.storage.spread" -}}
 {{- $running := dict -}}
 {{- range dig "spec" "template" "spec" "topologySpreadConstraints" (list) .live -}}
 {{- if eq .topologyKey "kubernetes.io/hostname" }}{{ $running = . }}{{ end -}}
 {{- end -}}
-{{- $isNew := and (not .live) (or (not .root.Values.vtstorage.topologySpreadConstraints) (include "vt.canSee" .root)) -}}
+{{- $isNew := and (not .live) (or (not .root.Values.vtstorage.topologySpreadConstraints) (include "vt.canLookup" .root)) -}}
 {{- if or $isNew $running -}}
 {{- $isStrict := semverCompare ">=1.26-0" .root.Capabilities.KubeVersion.Version -}}
 {{- if and $isStrict $running -}}
@@ -124,7 +124,7 @@ zones, it is new only if Helm sees that the release is. */}}
 {{- end -}}
 {{- end -}}
 
-{{/* The flags of storage nodes, as JSON */}}
+{{/* The flags of storage nodes, as JSON. */}}
 {{- define "vt.storage.flags" -}}
 {{- $values := .root.Values.vtstorage -}}
 {{- $addr := include "vt.storage.addr" .root -}}
@@ -133,10 +133,10 @@ zones, it is new only if Helm sees that the release is. */}}
 {{- $_ := set $flags "storageDataPath" $values.persistentVolume.mountPath -}}
 {{- $_ := set $flags "replicationFactor" .root.Values.replicationFactor -}}
 {{- $_ := set $flags "cluster.peers" $addr -}}
-{{- /* More than half, so that no two clusters can be made; and three do not change as more are added. */ -}}
+{{- /* A majority, so that two clusters cannot form. Three stays the same when the cluster grows to five. */ -}}
 {{- $replicas := int $values.replicaCount -}}
-{{- $founders := max (min 3 $replicas) (add1 (div $replicas 2)) -}}
-{{- $_ := set $flags "cluster.bootstrapExpect" (default $founders $values.bootstrapExpect) -}}
+{{- $quorum := max (min 3 $replicas) (add1 (div $replicas 2)) -}}
+{{- $_ := set $flags "cluster.bootstrapExpect" (default $quorum $values.bootstrapExpect) -}}
 {{- $_ := set $flags "cluster.advertiseAddr" (printf "$(POD_NAME).%s" $addr) -}}
 {{- if $values.zoneLabel }}{{ $_ := set $flags "cluster.zone" "$(ZONE)" }}{{ end -}}
 {{- if include "vt.cluster.secretOptional" . }}{{ $_ := set $flags "cluster.secretOptional" true }}{{ end -}}

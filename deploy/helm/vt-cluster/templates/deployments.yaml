@@ -1,18 +1,18 @@
 {{- /* Insert and select nodes: stateless, so one template serves both. */}}
-{{- include "vt.begin" . }}
+{{- include "vt.init" . }}
 {{- range $name := list "vtinsert" "vtselect" }}
 {{- $values := get $.Values $name }}
-{{- $at := dict "root" $ "name" $name "path" (ternary "/insert" "/select" (eq $name "vtinsert")) }}
-{{- /* No pod has a volume without need: who empties hosts is asked about each. */}}
-{{- if include "vt.writesMetrics" $at }}
-{{- $_ := set $at "workingDir" "/var/lib/vt" }}
-{{- $_ := set $at "volumes" (list (dict "name" (printf "%s-volume" $name) "emptyDir" (dict))) }}
-{{- $_ := set $at "mounts" (list (dict "name" (printf "%s-volume" $name) "mountPath" $at.workingDir)) }}
+{{- $ctx := dict "root" $ "name" $name "path" (ternary "/insert" "/select" (eq $name "vtinsert")) }}
+{{- /* Add a volume only if it is needed, because `kubectl drain` needs confirmation for pods with local storage. */}}
+{{- if include "vt.writesMetrics" $ctx }}
+{{- $_ := set $ctx "workingDir" "/var/lib/vt" }}
+{{- $_ := set $ctx "volumes" (list (dict "name" (printf "%s-volume" $name) "emptyDir" (dict))) }}
+{{- $_ := set $ctx "mounts" (list (dict "name" (printf "%s-volume" $name) "mountPath" $ctx.workingDir)) }}
 {{- end }}
 {{- if $values.enabled }}
-{{- $grpc := include "vt.grpcPort" $at }}
-{{- $flags := include "vt.secretFlags" $at | fromJson }}
-{{- $_ := set $flags "httpListenAddr" (printf ":%s" (include "vt.port" $at)) }}
+{{- $grpc := include "vt.grpcPort" $ctx }}
+{{- $flags := include "vt.secretFlags" $ctx | fromJson }}
+{{- $_ := set $flags "httpListenAddr" (printf ":%s" (include "vt.port" $ctx)) }}
 {{- $_ := set $flags "storageNode" (include "vt.storage.addr" $) }}
 {{- if $grpc }}{{ $_ := set $flags "otlpGRPCListenAddr" (printf ":%s" $grpc) }}{{ end }}
 {{- if $.Values.tls.secretName }}
@@ -22,13 +22,13 @@
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  {{- include "vt.metadata" (merge (dict "labels" $values.extraLabels "annotations" $values.annotations) $at) | nindent 2 }}
+  {{- include "vt.metadata" (merge (dict "labels" $values.extraLabels "annotations" $values.annotations) $ctx) | nindent 2 }}
 spec:
   {{- if not $values.horizontalPodAutoscaler.enabled }}
   replicas: {{ $values.replicaCount }}
   {{- else }}
-  {{- /* As many as there are: without a number, an upgrade that introduces the autoscaler would leave one. */}}
-  {{- with dig "spec" "replicas" 0 (lookup "apps/v1" "Deployment" $.Release.Namespace (include "vt.component" $at)) }}
+  {{- /* Keep the current count. Without one, the upgrade that enables the autoscaler would scale down to one pod. */}}
+  {{- with dig "spec" "replicas" 0 (lookup "apps/v1" "Deployment" $.Release.Namespace (include "vt.component" $ctx)) }}
   replicas: {{ . }}
   {{- end }}
   {{- end }}
@@ -36,23 +36,23 @@ spec:
     {{- toYaml (default (dict "type" "RollingUpdate" "rollingUpdate" (dict "maxUnavailable" 0 "maxSurge" 1)) $values.strategy) | nindent 4 }}
   selector:
     matchLabels:
-      {{- include "vt.selector" $at | nindent 6 }}
+      {{- include "vt.selector" $ctx | nindent 6 }}
   template:
     metadata:
-      {{- include "vt.podMetadata" $at | nindent 6 }}
+      {{- include "vt.podMetadata" $ctx | nindent 6 }}
     spec:
-      {{- include "vt.pod" (merge (dict "affinity" (include "vt.apart" $at | fromYaml)) $at) | nindent 6 }}
+      {{- include "vt.pod" (merge (dict "affinity" (include "vt.antiAffinity" $ctx | fromYaml)) $ctx) | nindent 6 }}
       containers:
         - name: {{ $name }}
           command: {{ default (list (printf "/usr/local/bin/%s" $name)) $values.command | toJson }}
           args:
-            {{- include "vt.args" (merge (dict "flags" $flags) $at) | trim | nindent 12 }}
+            {{- include "vt.args" (merge (dict "flags" $flags) $ctx) | trim | nindent 12 }}
           ports:
-            - {name: http, containerPort: {{ include "vt.port" $at }}}
+            - {name: http, containerPort: {{ include "vt.port" $ctx }}}
             {{- if $grpc }}
             - {name: otlpgrpc-tcp, containerPort: {{ $grpc }}}
             {{- end }}
-          {{- include "vt.container" $at | nindent 10 }}
+          {{- include "vt.container" $ctx | nindent 10 }}
           {{- with $values.env }}
           env:
             {{- toYaml . | nindent 12 }}
@@ -62,19 +62,19 @@ spec:
         {{- end }}
 {{- if dig "enabled" true $values.service }}
 ---
-{{ include "vt.service" $at }}
+{{ include "vt.service" $ctx }}
 {{- end }}
 {{- if $values.horizontalPodAutoscaler.enabled }}
 ---
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:
-  {{- include "vt.metadata" $at | nindent 2 }}
+  {{- include "vt.metadata" $ctx | nindent 2 }}
 spec:
-  scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: {{ include "vt.component" $at }}}
+  scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: {{ include "vt.component" $ctx }}}
   minReplicas: {{ $values.horizontalPodAutoscaler.minReplicas }}
   maxReplicas: {{ $values.horizontalPodAutoscaler.maxReplicas }}
-  {{- with default (include "vt.cpuMetrics" $at | fromYamlArray) $values.horizontalPodAutoscaler.metrics }}
+  {{- with default (include "vt.cpuMetrics" $ctx | fromYamlArray) $values.horizontalPodAutoscaler.metrics }}
   metrics:
     {{- toYaml . | nindent 4 }}
   {{- end }}
@@ -85,11 +85,11 @@ spec:
 {{- end }}
 {{- if $values.ingress.enabled }}
 ---
-{{ include "vt.ingress" $at }}
+{{ include "vt.ingress" $ctx }}
 {{- end }}
 {{- if ($values.route).enabled }}
 ---
-{{ include "vt.route" $at }}
+{{ include "vt.route" $ctx }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -1,18 +1,18 @@
-{{- /* Empties storage nodes before their pods are taken away. Pods that are too many do so themselves, too; but here it happens before anything else
-changes, and where it cannot be done, nothing does.
+{{- /* Drains storage nodes before their pods are removed. Surplus pods also drain themselves, but this Job runs before anything else
+changes, and if it fails, nothing changes.
 
-An upgrade runs it only where Helm sees that nodes are too many, so that none waits for it in vain. A rollback does in any case, as nobody knows now how
-many pods will run then, and so does who cannot look: the script finds out by itself. */}}
-{{- include "vt.begin" . }}
+An upgrade runs it only if Helm sees surplus nodes, so that other upgrades do not wait for it. A rollback always runs it, because the
+number of pods at that time is unknown. So does an upgrade without cluster access. The script then finds the surplus nodes itself. */}}
+{{- include "vt.init" . }}
 {{- $values := .Values.vtstorage }}
-{{- $at := dict "root" $ "name" "vtstorage" }}
-{{- $live := include "vt.live" $at | fromYaml }}
+{{- $ctx := dict "root" $ "name" "vtstorage" }}
+{{- $live := include "vt.live" $ctx | fromYaml }}
 {{- $before := int (default (dig "spec" "replicas" 0 $live) $values.previousReplicaCount) }}
-{{- $isNeeded := or (not (include "vt.canSee" .)) (gt $before (int $values.replicaCount)) }}
+{{- $isNeeded := or (not (include "vt.canLookup" .)) (gt $before (int $values.replicaCount)) }}
 {{- if $values.enabled }}
 {{- $mounts := list }}
 {{- $volumes := list }}
-{{- range $folder, $secret := pick (include "vt.secrets" $at | fromJson) "tls" (ternary "operator" "cluster" (ne "" (include "vt.users.secretName" .))) }}
+{{- range $folder, $secret := pick (include "vt.secrets" $ctx | fromJson) "tls" (ternary "operator" "cluster" (ne "" (include "vt.users.secretName" .))) }}
 {{- $mounts = append $mounts (dict "name" $folder "mountPath" (printf "/etc/vt/%s" $folder) "readOnly" true) }}
 {{- $volumes = append $volumes (dict "name" $folder "secret" (dict "secretName" $secret "optional" true)) }}
 {{- end }}
@@ -20,17 +20,18 @@ many pods will run then, and so does who cannot look: the script finds out by it
 {{- $mounts = concat $mounts (default (list) $values.extraVolumeMounts) }}
 {{- $volumes = concat $volumes (default (list) $values.extraVolumes) }}
 {{- end }}
-{{- $arguments := list (include "vt.component" $at) (include "vt.storage.addr" .) (toString $values.replicaCount) (toString $before) (include "vt.storage.mayAsk" .) }}
+{{- $arguments := list (include "vt.component" $ctx) (include "vt.storage.addr" .) (toString $values.replicaCount) (toString $before) (include "vt.storage.hasRbac" .) }}
 {{- $job := dict "root" $ "file" "drain.sh" "mounts" $mounts "volumes" $volumes }}
 {{- $_ := set $job "arguments" (concat $arguments (include "vt.storage.vtctlFlags" . | fromJsonArray)) }}
 {{- $_ := set $job "seconds" $values.drainTimeoutSeconds }}
-{{- /* The image that runs is there, while the new one may be misspelt. Where nobody sees what runs, the Job has to end soon for that. */}}
+{{- /* Use the running image, because the new one may be misspelled. Without cluster access that is not possible, so the Job gets a
+shorter deadline. */}}
 {{- $running := include "vt.liveContainer" $live | fromYaml }}
 {{- if and $isNeeded $running }}
 {{- $_ := set $job "image" $running.image }}
 {{- $_ := set $job "pull" (ternary "Never" "IfNotPresent" (eq $running.imagePullPolicy "Never")) }}
 {{- end }}
-{{- if not (include "vt.canSee" .) }}
+{{- if not (include "vt.canLookup" .) }}
 {{- $_ := set $job "seconds" (min 3600 (int $values.drainTimeoutSeconds)) }}
 {{- end }}
 apiVersion: batch/v1
@@ -40,7 +41,7 @@ metadata:
   {{- $_ := set $annotations "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
   {{- $_ := set $annotations "helm.sh/hook-output-log-policy" "hook-failed" }}
   {{- $argo := dict "argocd.argoproj.io/hook" "PreSync" "argocd.argoproj.io/hook-delete-policy" "BeforeHookCreation,HookSucceeded" }}
-  {{- include "vt.metadata" (merge (dict "suffix" "-drain" "annotations" (merge $annotations $argo)) $at) | nindent 2 }}
+  {{- include "vt.metadata" (merge (dict "suffix" "-drain" "annotations" (merge $annotations $argo)) $ctx) | nindent 2 }}
 spec:
   {{- include "vt.job" $job | nindent 2 }}
 {{- end }}

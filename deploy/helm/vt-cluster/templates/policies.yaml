@@ -1,21 +1,21 @@
-{{- /* What each component may have beside its pods: disruption budget, network policy, scrape. */}}
-{{- include "vt.begin" . }}
+{{- /* Optional objects of each component: disruption budget, network policy and scrape configuration. */}}
+{{- include "vt.init" . }}
 {{- range $name := list "vtinsert" "vtstorage" "vtselect" }}
 {{- $values := get $.Values $name }}
-{{- $at := dict "root" $ "name" $name }}
+{{- $ctx := dict "root" $ "name" $name }}
 {{- if $values.enabled }}
-{{- /* VictoriaTraces' nodes have no copies, and its chart has no budget unless it is asked for. Here two hosts that are drained at a time would take
-all copies of some spans away. */}}
-{{- $isBrought := and (eq $name "vtstorage") (hasKey $values.podDisruptionBudget "minAvailable") }}
-{{- if or $values.podDisruptionBudget.enabled $isBrought }}
+{{- /* VictoriaTraces does not replicate, and its chart has no budget by default. vt needs one even with those values: draining two
+hosts at once would take all replicas of some spans offline. */}}
+{{- $hasUpstreamValues := and (eq $name "vtstorage") (hasKey $values.podDisruptionBudget "minAvailable") }}
+{{- if or $values.podDisruptionBudget.enabled $hasUpstreamValues }}
 ---
-{{ include "vt.budget" (merge (dict "budget" $values.podDisruptionBudget) $at) }}
+{{ include "vt.budget" (merge (dict "budget" $values.podDisruptionBudget) $ctx) }}
 {{- end }}
 {{- if $values.networkPolicy.enabled }}
-{{- $own := omit (include "vt.selector" $at | fromYaml) "app.kubernetes.io/component" }}
+{{- $own := omit (include "vt.selector" $ctx | fromYaml) "app.kubernetes.io/component" }}
 ---
-{{ include "vt.networkPolicy" (merge (dict "policy" $values.networkPolicy "own" (ternary $own (dict) (eq $name "vtstorage")) "called" $own) $at) }}
+{{ include "vt.networkPolicy" (merge (dict "policy" $values.networkPolicy "callers" (ternary $own (dict) (eq $name "vtstorage")) "callees" $own) $ctx) }}
 {{- end }}
-{{- include "vt.scrapes" $at }}
+{{- include "vt.scrapes" $ctx }}
 {{- end }}
 {{- end }}

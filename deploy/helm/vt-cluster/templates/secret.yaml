@@ -1,14 +1,14 @@
-{{- include "vt.begin" . }}
+{{- include "vt.init" . }}
 {{- $name := include "vt.cluster.ownSecret" . }}
-{{- $at := dict "root" $ "name" "cluster" }}
-{{- if include "vt.cluster.isMadeByJob" . }}
-{{- /* Without Helm's hooks: Helm makes the secret itself, and `helm template --no-hooks` has to have the Job. */}}
+{{- $ctx := dict "root" $ "name" "cluster" }}
+{{- if include "vt.cluster.isCreatedByJob" . }}
+{{- /* No Helm hooks: Helm creates the Secret itself, and `helm template --no-hooks` must include the Job. */}}
 {{- $argo := dict "argocd.argoproj.io/hook" "PreSync" "argocd.argoproj.io/hook-delete-policy" "BeforeHookCreation,HookSucceeded" }}
-{{- $_ := set $at "annotations" (merge (dict "argocd.argoproj.io/sync-wave" "-1") $argo) }}
-{{- $_ := set $at "suffix" "-secret" }}
-{{- $account := printf "%s-secret" (include "vt.component" $at) }}
+{{- $_ := set $ctx "annotations" (merge (dict "argocd.argoproj.io/sync-wave" "-1") $argo) }}
+{{- $_ := set $ctx "suffix" "-secret" }}
+{{- $account := printf "%s-secret" (include "vt.component" $ctx) }}
 {{- $storage := include "vt.component" (dict "root" $ "name" "vtstorage") }}
-{{- /* As Helm's own, so that it can take the release over. Not with the labels of the release: Argo CD would take it for a leftover. */}}
+{{- /* Helm's ownership metadata lets Helm adopt the release later. With the release's labels, Argo CD would prune the Secret. */}}
 {{- $kept := dict "helm.sh/resource-policy" "keep" "argocd.argoproj.io/sync-options" "Prune=false" }}
 {{- $owner := dict "meta.helm.sh/release-name" .Release.Name "meta.helm.sh/release-namespace" .Release.Namespace }}
 {{- $metadata := dict "name" $name "labels" (dict "app.kubernetes.io/managed-by" "Helm") "annotations" (merge $kept $owner) }}
@@ -19,15 +19,15 @@
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  {{- include "vt.metadata" $at | nindent 2 }}
+  {{- include "vt.metadata" $ctx | nindent 2 }}
 automountServiceAccountToken: false
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  {{- include "vt.metadata" $at | nindent 2 }}
+  {{- include "vt.metadata" $ctx | nindent 2 }}
 rules:
-  # Kubernetes cannot limit this to a name.
+  # Kubernetes cannot restrict `create` to a name.
   - {apiGroups: [""], resources: [secrets], verbs: [create]}
   - {apiGroups: [""], resources: [secrets], resourceNames: [{{ $name }}], verbs: [get]}
   - {apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ $storage }}], verbs: [get]}
@@ -35,7 +35,7 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  {{- include "vt.metadata" $at | nindent 2 }}
+  {{- include "vt.metadata" $ctx | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $account }}}
 subjects:
   - {kind: ServiceAccount, name: {{ $account }}, namespace: {{ .Release.Namespace }}}
@@ -43,8 +43,8 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  {{- /* `kubectl apply` cannot change a Job: another one has another name. */}}
-  {{- include "vt.metadata" (merge (dict "suffix" (printf "-secret-%s" (sha256sum $spec | trunc 8))) $at) | nindent 2 }}
+  {{- /* `kubectl apply` cannot update a Job, so a changed Job gets a new name. */}}
+  {{- include "vt.metadata" (merge (dict "suffix" (printf "-secret-%s" (sha256sum $spec | trunc 8))) $ctx) | nindent 2 }}
 spec:
   {{- $spec | nindent 2 }}
 {{- else if and (not .Values.cluster.secretName) (include "vt.cluster.secretName" .) }}
@@ -52,7 +52,7 @@ spec:
 apiVersion: v1
 kind: Secret
 metadata:
-  {{- $metadata := include "vt.metadata" (merge (dict "annotations" (dict "helm.sh/resource-policy" "keep")) $at) | fromYaml }}
+  {{- $metadata := include "vt.metadata" (merge (dict "annotations" (dict "helm.sh/resource-policy" "keep")) $ctx) | fromYaml }}
   {{- toYaml (set $metadata "name" $name) | nindent 2 }}
 data:
   {{- toYaml (merge (dict) (default (dict) $existing.data) (dict "secret" (randAlphaNum 48 | b64enc))) | nindent 2 }}

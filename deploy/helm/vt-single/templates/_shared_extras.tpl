@@ -1,5 +1,5 @@
-{{- /* A copy of deploy/helm/shared/_extras.tpl, by document.py: to be changed there. */}}
-{{/* The service account of all pods, the files that values have, and the objects that the values add */}}
+{{- /* Copied by document.py. Edit deploy/helm/shared/_extras.tpl instead. */}}
+{{/* The service account of all pods, the configuration files given in the values, and extraObjects. */}}
 {{- define "vt.extras" -}}
 {{- if .Values.serviceAccount.create }}
 ---

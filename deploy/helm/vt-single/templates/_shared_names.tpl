@@ -1,8 +1,8 @@
-{{- /* A copy of deploy/helm/shared/_names.tpl, by document.py: to be changed there. */}}
-{{/* Names, labels and annotations of objects. Most templates take (dict "root" $ "name" "vtinsert"): the chart's root and a
-component, whose values lie under its name. */}}
+{{- /* Copied by document.py. Edit deploy/helm/shared/_names.tpl instead. */}}
+{{/* Names, labels and annotations of objects. Most templates take (dict "root" $ "name" "vtinsert"): the chart's root context and the
+name of a component, which is also the key of its values. */}}
 
-{{/* What names of objects begin with */}}
+{{/* The prefix of all object names. */}}
 {{- define "vt.fullname" -}}
 {{- if .Values.fullnameOverride -}}
 {{- .Values.fullnameOverride | trunc 50 | trimSuffix "-" -}}
@@ -20,33 +20,33 @@ component, whose values lie under its name. */}}
 {{- printf "%s-%s" (include "vt.fullname" .root) .name -}}
 {{- end -}}
 
-{{/* The labels by which services and workloads find their pods. Kubernetes lets nobody change them later. */}}
+{{/* The labels by which services and workloads select their pods. They are immutable in Kubernetes. */}}
 {{- define "vt.selector" -}}
 app.kubernetes.io/name: {{ default .root.Chart.Name .root.Values.nameOverride | trunc 63 | quote }}
 app.kubernetes.io/instance: {{ .root.Release.Name | quote }}
 app.kubernetes.io/component: {{ .name }}
 {{- end -}}
 
-{{/* Labels or annotations as YAML. Kubernetes takes texts only, while `true` and 8080 are something else where nobody quotes them */}}
-{{- define "vt.texts" -}}
-{{- $texts := dict -}}
+{{/* Labels or annotations as YAML. Kubernetes accepts only strings, so unquoted values such as `true` and 8080 are converted. */}}
+{{- define "vt.stringMap" -}}
+{{- $strings := dict -}}
 {{- range $name, $value := . -}}
 {{- if not (kindIs "invalid" $value) -}}
-{{- $_ := set $texts $name (ternary $value (toJson $value) (kindIs "string" $value)) -}}
+{{- $_ := set $strings $name (ternary $value (toJson $value) (kindIs "string" $value)) -}}
 {{- end -}}
 {{- end -}}
-{{- toYaml $texts -}}
+{{- toYaml $strings -}}
 {{- end -}}
 
-{{/* "labels" may add some */}}
+{{/* The labels of an object. "labels" adds more. */}}
 {{- define "vt.labels" -}}
-{{- $own := dict "app.kubernetes.io/version" .root.Chart.AppVersion "app.kubernetes.io/managed-by" .root.Release.Service -}}
-{{- $_ := set $own "helm.sh/chart" (printf "%s-%s" .root.Chart.Name .root.Chart.Version) -}}
+{{- $chartLabels := dict "app.kubernetes.io/version" .root.Chart.AppVersion "app.kubernetes.io/managed-by" .root.Release.Service -}}
+{{- $_ := set $chartLabels "helm.sh/chart" (printf "%s-%s" .root.Chart.Name .root.Chart.Version) -}}
 {{- $given := merge (dict) (default (dict) .labels) (default (dict) .root.Values.global.extraLabels) -}}
-{{- include "vt.texts" (merge (include "vt.selector" . | fromYaml) $own $given) -}}
+{{- include "vt.stringMap" (merge (include "vt.selector" . | fromYaml) $chartLabels $given) -}}
 {{- end -}}
 
-{{/* metadata of an object; "suffix" names a further one of the component, "labels" and "annotations" add some */}}
+{{/* The metadata of an object. "suffix" is appended to its name. "labels" and "annotations" add more. */}}
 {{- define "vt.metadata" -}}
 name: {{ include "vt.component" . }}{{ .suffix }}
 namespace: {{ .root.Release.Namespace }}
@@ -54,7 +54,7 @@ labels:
   {{- include "vt.labels" . | nindent 2 }}
 {{- with merge (dict) (default (dict) .annotations) (default (dict) .root.Values.global.extraAnnotations) }}
 annotations:
-  {{- include "vt.texts" . | nindent 2 }}
+  {{- include "vt.stringMap" . | nindent 2 }}
 {{- end }}
 {{- end -}}
 
@@ -66,35 +66,35 @@ annotations:
 {{- end -}}
 {{- end -}}
 
-{{/* What values of VictoriaTraces' charts and their siblings name as images, as a regular expression */}}
-{{- define "vt.theirImages" -}}
+{{/* A regular expression for the images in the values of the VictoriaTraces charts and related charts. */}}
+{{- define "vt.upstreamImages" -}}
 victoriametrics/(victoria-(logs|metrics|traces)|v[lmt](insert|select|storage))
 {{- end -}}
 
-{{/* Their images do not hold these programs: ours stands in for them, whatever tag they have, but not where they publish theirs. There anybody
-could have that name. */}}
+{{/* Those images do not contain vt, so vt's image replaces them and their tag is ignored. Their public registry is ignored too,
+because anyone could own the name vt/vt there. */}}
 {{- define "vt.image" -}}
-{{- $theirs := printf "%s$" (include "vt.theirImages" .) -}}
+{{- $upstream := printf "%s$" (include "vt.upstreamImages" .) -}}
 {{- $public := "^(docker|quay)[.]io/?" -}}
 {{- $image := merge (dict) (get .root.Values .name).image (default (dict) (.root.Values.common).image) -}}
 {{- $tag := default .root.Chart.AppVersion $image.tag -}}
 {{- $registry := default .root.Values.global.image.registry $image.registry -}}
 {{- $repository := $image.repository -}}
-{{- if regexMatch $theirs $repository -}}
+{{- if regexMatch $upstream $repository -}}
 {{- $tag = .root.Chart.AppVersion -}}
 {{- $registry = regexReplaceAll $public (default "" $registry) "" -}}
-{{- $repository = regexReplaceAll $theirs (regexReplaceAll $public $repository "") "vt/vt" -}}
+{{- $repository = regexReplaceAll $upstream (regexReplaceAll $public $repository "") "vt/vt" -}}
 {{- end -}}
 {{- with $registry }}{{ . }}/{{ end -}}
 {{- $repository }}:{{ $tag -}}
 {{- end -}}
 
-{{/* Whether nobody has said where the image comes from. Without a registry, `vt/vt` would come from Docker Hub, where it could be anybody's */}}
-{{- define "vt.isNobodysImage" -}}
+{{/* True if the image has no registry. `vt/vt` would then come from Docker Hub, where anyone could own that name. */}}
+{{- define "vt.lacksRegistry" -}}
 {{- if hasPrefix "vt/vt:" (include "vt.image" .) }}true{{ end -}}
 {{- end -}}
 
-{{/* When an image is pulled: never if it is nobody's. Then only one that somebody has loaded onto the hosts runs */}}
+{{/* An image without a registry is never pulled, so it must be preloaded on the hosts. */}}
 {{- define "vt.pullPolicy" -}}
-{{- ternary "Never" (get .root.Values .name).image.pullPolicy (eq "true" (include "vt.isNobodysImage" .)) -}}
+{{- ternary "Never" (get .root.Values .name).image.pullPolicy (eq "true" (include "vt.lacksRegistry" .)) -}}
 {{- end -}}

@@ -1,4 +1,4 @@
-{{- /* A copy of deploy/helm/shared/_notes.tpl, by document.py: to be changed there. */}}
+{{- /* Copied by document.py. Edit deploy/helm/shared/_notes.tpl instead. */}}
 {{/* Installation notes with the addresses of a component. Empty if it is disabled or has no service. */}}
 
 {{- define "vt.notes.isServed" -}}
@@ -6,9 +6,9 @@
 {{- if and (dig "enabled" true $values) (dig "enabled" true $values.service) }}true{{ end -}}
 {{- end -}}
 
-{{/* Takes the first component that runs */}}
+{{/* Takes the first enabled component. */}}
 {{- define "vt.notes.image" -}}
-{{- if include "vt.isNobodysImage" . }}
+{{- if include "vt.lacksRegistry" . }}
 No registry is set, so {{ include "vt.image" . }} is not pulled and must be preloaded on the hosts, for example with `kind load docker-image`.
 To pull it, push it to your registry and set global.image.registry.
 {{ end }}

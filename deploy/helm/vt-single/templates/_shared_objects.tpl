@@ -1,7 +1,7 @@
-{{- /* A copy of deploy/helm/shared/_objects.tpl, by document.py: to be changed there. */}}
-{{/* Whole objects that components may have. All take (dict "root" $ "name" "vtinsert") and what they name beside it. */}}
+{{- /* Copied by document.py. Edit deploy/helm/shared/_objects.tpl instead. */}}
+{{/* Optional objects of a component. Each template takes (dict "root" $ "name" "vtinsert") plus the arguments in its comment. */}}
 
-{{/* The service that clients use */}}
+{{/* The service for clients. */}}
 {{- define "vt.service" -}}
 {{- $values := get .root.Values .name -}}
 {{- $service := $values.service -}}
@@ -11,7 +11,7 @@ metadata:
   {{- include "vt.metadata" (merge (dict "labels" $service.labels "annotations" $service.annotations) .) | nindent 2 }}
 spec:
   type: {{ $service.type }}
-  {{- /* A single node is reached as well without a headless service, and Kubernetes makes none of one that is there. */}}
+  {{- /* A single node needs no headless service, and Kubernetes cannot make an existing service headless. */}}
   {{- if and $service.clusterIP (eq $service.type "ClusterIP") (not (and (eq .name "server") (eq $service.clusterIP "None"))) }}
   clusterIP: {{ $service.clusterIP }}
   {{- end }}
@@ -35,7 +35,7 @@ spec:
     {{- end }}
 {{- end -}}
 
-{{/* How many pods may be away at a time. "budget": its values */}}
+{{/* A PodDisruptionBudget. "budget" holds its values. */}}
 {{- define "vt.budget" -}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -45,9 +45,9 @@ spec:
   {{- if .budget.minAvailable }}
   minAvailable: {{ .budget.minAvailable }}
   {{- else }}
-  {{- /* Beside `minAvailable`, as VictoriaTraces' charts have it, 0 stands for nothing said. */}}
-  {{- $isSaid := not (or (hasKey .budget "minAvailable") (kindIs "invalid" .budget.maxUnavailable)) }}
-  maxUnavailable: {{ ternary .budget.maxUnavailable (default 1 .budget.maxUnavailable) $isSaid }}
+  {{- /* The VictoriaTraces charts also have `minAvailable`, and use 0 for "not set". */}}
+  {{- $isSet := not (or (hasKey .budget "minAvailable") (kindIs "invalid" .budget.maxUnavailable)) }}
+  maxUnavailable: {{ ternary .budget.maxUnavailable (default 1 .budget.maxUnavailable) $isSet }}
   {{- end }}
   {{- with .budget.unhealthyPodEvictionPolicy }}
   unhealthyPodEvictionPolicy: {{ . }}
@@ -57,20 +57,20 @@ spec:
       {{- include "vt.selector" . | nindent 6 }}
 {{- end -}}
 
-{{/* Who may reach a component's pods, and whom they may. "policy": its values. With `ingress` or `egress`, which VictoriaTraces' charts
-have, only what these rules name is let in or out; else whoever `from` names may come, and everybody where it is empty. "own" selects
-pods that may come in any case, "called" those that may be called */}}
+{{/* A NetworkPolicy. "policy" holds its values. With `ingress` or `egress`, as in the VictoriaTraces charts, only those rules apply.
+Otherwise the peers in `from` are allowed, or everyone if it is empty. "callers" selects pods that may always connect, and "callees"
+pods that may always be called. */}}
 {{- define "vt.networkPolicy" -}}
-{{- $own := list -}}
-{{- with .own }}{{ $own = list (dict "podSelector" (dict "matchLabels" .)) }}{{ end -}}
+{{- $callers := list -}}
+{{- with .callers }}{{ $callers = list (dict "podSelector" (dict "matchLabels" .)) }}{{ end -}}
 {{- $ports := list (dict "port" "http") -}}
 {{- if include "vt.grpcPort" . }}{{ $ports = append $ports (dict "port" "otlpgrpc-tcp") }}{{ end -}}
-{{- /* Such as those of the receivers for Jaeger's clients */ -}}
+{{- /* For example, the ports of the Jaeger receivers. */ -}}
 {{- range (get .root.Values .name).service.extraPorts -}}
 {{- $ports = append $ports (dict "port" (default .port .targetPort) "protocol" (default "TCP" .protocol)) -}}
 {{- end -}}
 {{- $ingress := default (list) .policy.ingress -}}
-{{- $from := concat $own (default (list) .policy.from) -}}
+{{- $from := concat $callers (default (list) .policy.from) -}}
 {{- if or $from (not (or (hasKey .policy "ingress") (hasKey .policy "egress"))) -}}
 {{- $rule := dict "ports" $ports -}}
 {{- with $from }}{{ $_ := set $rule "from" . }}{{ end -}}
@@ -90,7 +90,7 @@ spec:
   {{- with .policy.egress }}
   egress:
     {{- toYaml . | nindent 4 }}
-    {{- with $.called }}
+    {{- with $.callees }}
     - to:
         - podSelector:
             matchLabels:
@@ -99,7 +99,7 @@ spec:
   {{- end }}
 {{- end -}}
 
-{{/* What has metrics asked for: values have a place for either operator, and one that can stand for both */}}
+{{/* The scrape objects. The values have one section per operator, and vmServiceScrape can produce either kind. */}}
 {{- define "vt.scrapes" -}}
 {{- $values := get .root.Values .name -}}
 {{- $scrape := $values.vmServiceScrape -}}
@@ -114,26 +114,26 @@ spec:
 {{- end }}
 {{- end -}}
 
-{{/* How metrics are asked for. "scrape": its values; "monitor": whether it is for the Prometheus operator */}}
+{{/* A scrape object. "scrape" holds its values. "monitor" is true for the Prometheus operator. */}}
 {{- define "vt.scrape" -}}
 {{- $scrape := .scrape -}}
 {{- $spec := default (dict) $scrape.spec -}}
 {{- $get := include "vt.handler" (merge (dict "handler" (dict "httpGet" (dict "path" "/metrics"))) .) | fromYaml -}}
-{{- $usual := dict "port" "http" "path" $get.httpGet.path -}}
+{{- $defaults := dict "port" "http" "path" $get.httpGet.path -}}
 {{- if include "vt.hasTls" . -}}
-{{- $_ := set $usual "scheme" "https" -}}
+{{- $_ := set $defaults "scheme" "https" -}}
 {{- with .root.Values.tls.secretName -}}
 {{- $name := printf "%s.%s.svc" (include "vt.component" $) $.root.Release.Namespace -}}
-{{- $_ := set $usual "tlsConfig" (dict "ca" (dict "secret" (dict "name" . "key" "ca.crt")) "serverName" $name) -}}
+{{- $_ := set $defaults "tlsConfig" (dict "ca" (dict "secret" (dict "name" . "key" "ca.crt")) "serverName" $name) -}}
 {{- end -}}
 {{- end -}}
 {{- range $field := list "basicAuth" "interval" "port" "scheme" "scrapeTimeout" "tlsConfig" -}}
-{{- with get $scrape $field }}{{ $_ := set $usual $field . }}{{ end -}}
+{{- with get $scrape $field }}{{ $_ := set $defaults $field . }}{{ end -}}
 {{- end -}}
 {{- range $field := list "relabelings" "metricRelabelings" -}}
-{{- with get $scrape $field }}{{ $_ := set $usual (ternary $field (replace "elabelings" "elabelConfigs" $field) $.monitor) . }}{{ end -}}
+{{- with get $scrape $field }}{{ $_ := set $defaults (ternary $field (replace "elabelings" "elabelConfigs" $field) $.monitor) . }}{{ end -}}
 {{- end -}}
-{{- with $scrape.targetPort }}{{ $usual = set (omit $usual "port") "targetPort" . }}{{ end -}}
+{{- with $scrape.targetPort }}{{ $defaults = set (omit $defaults "port") "targetPort" . }}{{ end -}}
 {{- if .monitor -}}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
@@ -155,18 +155,18 @@ spec:
     {{- toYaml (default (dict "matchLabels" (include "vt.selector" . | fromYaml)) $spec.selector) | nindent 4 }}
   endpoints:
     {{- range default (list (dict)) $spec.endpoints }}
-    {{- $endpoint := merge (dict) . $usual }}
+    {{- $endpoint := merge (dict) . $defaults }}
     {{- with $endpoint.port }}{{ $_ := set $endpoint "port" (include "vt.portName" (merge (dict "port" .) $)) }}{{ end }}
     - {{- toYaml $endpoint | nindent 6 }}
     {{- end }}
 {{- end -}}
 
-{{/* "path": where a host has none of its own, but for the prefix of all paths */}}
+{{/* An Ingress. "path" is the default path of a host, without --http.pathPrefix. */}}
 {{- define "vt.ingress" -}}
 {{- $ingress := (get .root.Values .name).ingress -}}
 {{- $annotations := merge (dict) (default (dict) $ingress.annotations) -}}
 {{- if include "vt.hasTls" . -}}
-{{- /* ingress-nginx would speak plain HTTP. */ -}}
+{{- /* ingress-nginx uses plain HTTP by default. */ -}}
 {{- $annotations = merge $annotations (dict "nginx.ingress.kubernetes.io/backend-protocol" "HTTPS") -}}
 {{- end -}}
 apiVersion: networking.k8s.io/v1
@@ -198,7 +198,7 @@ spec:
     {{- end }}
 {{- end -}}
 
-{{/* The same for the Gateway API */}}
+{{/* An HTTPRoute for the Gateway API. Takes the same arguments as vt.ingress. */}}
 {{- define "vt.route" -}}
 {{- $route := (get .root.Values .name).route -}}
 {{- $path := dict "type" "PathPrefix" "value" (printf "%s%s" (include "vt.pathPrefix" .) .path) -}}

@@ -1,7 +1,7 @@
-{{- /* A copy of deploy/helm/shared/_pod.tpl, by document.py: to be changed there. */}}
-{{/* What the pods of all components share. */}}
+{{- /* Copied by document.py. Edit deploy/helm/shared/_pod.tpl instead. */}}
+{{/* Pod and container settings shared by all components. */}}
 
-{{/* The arguments of a container: "flags" of the chart, outweighed by `extraArgs`. A list gives a flag several times */}}
+{{/* The arguments of a container: the chart's "flags", overridden by `extraArgs`. A list repeats the flag. */}}
 {{- define "vt.args" -}}
 {{- $flags := .flags -}}
 {{- range $name, $value := include "vt.extraArgs" . | fromJson -}}
@@ -9,13 +9,13 @@
 {{- end -}}
 {{- range $name, $value := $flags }}
 {{- range ternary $value (list $value) (kindIs "slice" $value) }}
-{{- /* Large numbers would get an exponent otherwise. */}}
+{{- /* Otherwise large numbers would be printed with an exponent. */}}
 - {{ printf "--%s=%s" $name (ternary (toJson .) (toString .) (kindIs "float64" .)) | quote }}
 {{- end }}
 {{- end }}
 {{- end -}}
 
-{{/* Without those that a values file has taken back by `null` */}}
+{{/* `extraArgs` as JSON, without the flags that a values file unsets with `null`. */}}
 {{- define "vt.extraArgs" -}}
 {{- $given := dict -}}
 {{- range $name, $value := (get .root.Values .name).extraArgs -}}
@@ -26,8 +26,7 @@
 {{- toJson $given -}}
 {{- end -}}
 
-{{/* A security context, or nothing: `enabled: false` leaves it out, and OpenShift chooses users and groups itself. Takes root
-and context */}}
+{{/* A security context. `enabled: false` omits it, and OpenShift assigns users and groups itself. Takes "root" and "context". */}}
 {{- define "vt.securityContext" -}}
 {{- $given := default (dict) .context -}}
 {{- $context := omit $given "enabled" -}}
@@ -41,7 +40,7 @@ securityContext:
 {{- end -}}
 {{- end -}}
 
-{{/* Names of pull secrets, or objects with a name */}}
+{{/* Takes a list of secret names, or of objects with a name. */}}
 {{- define "vt.pullSecrets" -}}
 {{- with . -}}
 imagePullSecrets:
@@ -51,8 +50,8 @@ imagePullSecrets:
 {{- end -}}
 {{- end -}}
 
-{{/* Where and as whom a pod runs. "grace" is the least number of seconds for its end. "affinity" and "spread", rules for hosts, are
-what holds where the values say nothing of it */}}
+{{/* Scheduling and identity of a pod. "grace" is the minimum termination grace period in seconds. "affinity" and "spread" are the
+default scheduling rules. */}}
 {{- define "vt.pod" -}}
 {{- $values := get .root.Values .name -}}
 serviceAccountName: {{ include "vt.serviceAccount" .root }}
@@ -101,8 +100,8 @@ initContainers:
 {{- end }}
 {{- end -}}
 
-{{/* On different hosts, if that is possible */}}
-{{- define "vt.apart" -}}
+{{/* Prefers different hosts for the pods of a component. */}}
+{{- define "vt.antiAffinity" -}}
 podAntiAffinity:
   preferredDuringSchedulingIgnoredDuringExecution:
     - weight: 100
@@ -113,8 +112,7 @@ podAntiAffinity:
             {{- include "vt.selector" . | nindent 12 }}
 {{- end -}}
 
-{{/* Labels and annotations of a component's pods. `app` is what VictoriaTraces' charts select pods by. "annotations" are those that hold where the
-values say nothing else */}}
+{{/* Labels and annotations of a component's pods. The VictoriaTraces charts select pods by `app`. "annotations" are defaults. */}}
 {{- define "vt.podMetadata" -}}
 {{- $values := get .root.Values .name -}}
 labels:
@@ -122,11 +120,11 @@ labels:
   {{- include "vt.labels" (merge (dict "labels" $more) .) | nindent 2 }}
 {{- with merge (dict) (default (dict) $values.podAnnotations) (default (dict) .root.Values.global.extraAnnotations) (default (dict) .annotations) }}
 annotations:
-  {{- include "vt.texts" . | nindent 2 }}
+  {{- include "vt.stringMap" . | nindent 2 }}
 {{- end }}
 {{- end -}}
 
-{{/* The listener among `http`, which VictoriaTraces' charts have, that is the program's here, as JSON: the primary one, or else the first */}}
+{{/* The entry of `http` (a VictoriaTraces value) that vt uses, as JSON: the primary listener, or else the first. */}}
 {{- define "vt.listener" -}}
 {{- $listeners := default (list) (get .root.Values .name).http -}}
 {{- $found := default (dict) (first $listeners) -}}
@@ -136,13 +134,13 @@ annotations:
 {{- toJson $found -}}
 {{- end -}}
 
-{{/* A port that values name, as the chart does: the listener's may have another name there. Takes "port", too */}}
+{{/* Maps "port", a port name in the values, to the chart's name. The values may give the listener another name. */}}
 {{- define "vt.portName" -}}
 {{- ternary "http" .port (eq .port (default "http" (include "vt.listener" . | fromJson).name)) -}}
 {{- end -}}
 
-{{/* The port that the component's program listens on: of `extraArgs`, of its listener in `http`, or `service.servicePort`, where pods may
-listen there */}}
+{{/* The component's HTTP port. In order of precedence: `extraArgs`, the listener in `http`, an unprivileged `service.servicePort`, the
+default. */}}
 {{- define "vt.port" -}}
 {{- $values := get .root.Values .name -}}
 {{- $port := dict "vtinsert" 10481 "vtselect" 10471 "vtstorage" 10491 "server" 10428 | dig .name 0 -}}
@@ -153,7 +151,7 @@ listen there */}}
 {{- get (include "vt.extraArgs" . | fromJson) "httpListenAddr" | toString | regexFind "[0-9]+$" | default $port -}}
 {{- end -}}
 
-{{/* The same for OTLP/gRPC; nothing where there is none */}}
+{{/* The OTLP/gRPC port, or empty if there is none. */}}
 {{- define "vt.grpcPort" -}}
 {{- $args := include "vt.extraArgs" . | fromJson -}}
 {{- if hasKey $args "otlpGRPCListenAddr" -}}
@@ -167,24 +165,23 @@ listen there */}}
 {{- default (include "vt.port" .) (get .root.Values .name).service.servicePort -}}
 {{- end -}}
 
-{{/* Whether the component's listener speaks TLS */}}
+{{/* True if the component's listener uses TLS. */}}
 {{- define "vt.hasTls" -}}
 {{- if or .root.Values.tls.secretName (eq "true" (toString (include "vt.extraArgs" . | fromJson).tls)) -}}
 true
 {{- end -}}
 {{- end -}}
 
-{{/* What all paths of the component's program begin with: --http.pathPrefix, as the program takes it */}}
+{{/* --http.pathPrefix, normalized as the binary does. */}}
 {{- define "vt.pathPrefix" -}}
 {{- with get (include "vt.extraArgs" . | fromJson) "http.pathPrefix" | default "" | trimAll "/" }}/{{ . }}{{ end -}}
 {{- end -}}
 
-{{/* A probe or hook, as the listener speaks: httpGet over TLS, and below --http.pathPrefix. Takes "handler", too, and "asks": a path
-where it has none */}}
+{{/* Adapts "handler", a probe or hook, to the listener's TLS and --http.pathPrefix. "defaultPath" applies if it has no path. */}}
 {{- define "vt.handler" -}}
 {{- $handler := deepCopy .handler -}}
 {{- if hasKey $handler "httpGet" -}}
-{{- $get := merge (dict) (default (dict) $handler.httpGet) (dict "path" (default "/-/ready" .asks) "port" "http") -}}
+{{- $get := merge (dict) (default (dict) $handler.httpGet) (dict "path" (default "/-/ready" .defaultPath) "port" "http") -}}
 {{- $_ := set $get "path" (printf "%s%s" (include "vt.pathPrefix" .) $get.path) -}}
 {{- if include "vt.hasTls" . -}}
 {{- $get = merge $get (dict "scheme" "HTTPS") -}}
@@ -200,27 +197,27 @@ where it has none */}}
 {{- toYaml $handler -}}
 {{- end -}}
 
-{{/* A probe of the "kind" readiness, liveness or startup. Only the first one asks whether the node is ready: one that fetches what it missed must not
-be killed. Of several ways to ask, that counts which is not the chart's own */}}
+{{/* A probe whose "kind" is readiness, liveness or startup. Only the readiness probe checks /-/ready, because a node that is catching
+up must not be killed. If a probe has several handlers, the user's replaces the chart's default. */}}
 {{- define "vt.probe" -}}
 {{- $probe := .probe -}}
 {{- $isReadiness := eq .kind "readiness" -}}
-{{- $way := ternary "httpGet" "tcpSocket" $isReadiness -}}
-{{- $own := ternary (dict "path" "/-/ready" "port" "http") (dict "port" "http") $isReadiness -}}
-{{- $others := pick (omit $probe $way) "exec" "grpc" "httpGet" "tcpSocket" -}}
-{{- if and $others (eq (toJson $own) (toJson (merge (dict) (default (dict) (get $probe $way | default (dict))) $own))) -}}
-{{- $probe = omit $probe $way -}}
+{{- $handlerType := ternary "httpGet" "tcpSocket" $isReadiness -}}
+{{- $default := ternary (dict "path" "/-/ready" "port" "http") (dict "port" "http") $isReadiness -}}
+{{- $others := pick (omit $probe $handlerType) "exec" "grpc" "httpGet" "tcpSocket" -}}
+{{- if and $others (eq (toJson $default) (toJson (merge (dict) (default (dict) (get $probe $handlerType | default (dict))) $default))) -}}
+{{- $probe = omit $probe $handlerType -}}
 {{- end -}}
-{{- include "vt.handler" (merge (dict "handler" $probe "asks" (ternary "/-/ready" "/health" $isReadiness)) .) -}}
+{{- include "vt.handler" (merge (dict "handler" $probe "defaultPath" (ternary "/-/ready" "/health" $isReadiness)) .) -}}
 {{- end -}}
 
-{{/* Whether the program writes metrics from spans. Samples wait in files until they are taken */}}
+{{/* True if the component writes span metrics. Samples are queued in files until they are accepted. */}}
 {{- define "vt.writesMetrics" -}}
 {{- if contains "remotewrite" (pick (get .root.Values .name) "env" "extraArgs" | toJson | lower) }}true{{ end -}}
 {{- end -}}
 
-{{/* What containers share, behind args; "lifecycle" stands in for that of the values. "workingDir" is where the program can write: relative paths of
-flags lead there, such as that of --remoteWrite.queuePath */}}
+{{/* Container settings that follow `args`. "lifecycle" replaces the one in the values. "workingDir" is a writable directory, the base
+of relative paths in flags such as --remoteWrite.queuePath. */}}
 {{- define "vt.container" -}}
 {{- $values := get .root.Values .name -}}
 image: {{ include "vt.image" . }}

@@ -1,9 +1,9 @@
-{{- /* A copy of deploy/helm/shared/_volume.tpl, by document.py: to be changed there. */}}
-{{/* Volumes of pods. Components that keep data have "live" beside root and name: their StatefulSet as it runs, or an empty object. */}}
+{{- /* Copied by document.py. Edit deploy/helm/shared/_volume.tpl instead. */}}
+{{/* Volumes of pods. Stateful components also pass "live": their running StatefulSet, or an empty object. */}}
 
-{{/* The StatefulSet of a component as it runs, as YAML; or what its first pod says of it, where somebody has deleted it around its pods to give
-them other volumes (docs/operate/kubernetes.md). Nothing in a first installation, and where Helm does not ask the Kubernetes cluster: `helm template` and
-Argo CD. Pods are asked for only where there can be some, as not everybody who may install may see them */}}
+{{/* A component's running StatefulSet, as YAML. If it was deleted without its pods to change the volumes (docs/operate/kubernetes.md),
+it is reconstructed from the first pod. Empty on the first installation, and where Helm has no cluster access (`helm template`, Argo
+CD). Pods are looked up only if some can exist, because the user may lack the permission to read them. */}}
 {{- define "vt.live" -}}
 {{- $name := include "vt.component" . -}}
 {{- $live := lookup "apps/v1" "StatefulSet" .root.Release.Namespace $name -}}
@@ -18,7 +18,7 @@ Argo CD. Pods are asked for only where there can be some, as not everybody who m
 {{- toYaml $live -}}
 {{- end -}}
 
-{{/* The container of the program of a running workload, as YAML */}}
+{{/* The vt container of a running workload, as YAML. */}}
 {{- define "vt.liveContainer" -}}
 {{- $found := dict -}}
 {{- range dig "spec" "template" "spec" "containers" (list) . -}}
@@ -27,13 +27,12 @@ Argo CD. Pods are asked for only where there can be some, as not everybody who m
 {{- toYaml $found -}}
 {{- end -}}
 
-{{/* Its flags, each in a line of its own. Elsewhere in the object the same words may say something else: in scripts, annotations and other
-containers */}}
+{{/* That container's flags, one per line. Searching the whole object would also match scripts, annotations and other containers. */}}
 {{- define "vt.liveFlags" -}}
 {{- join "\n" (include "vt.liveContainer" . | fromYaml).args -}}
 {{- end -}}
 
-{{/* "mounts" may add some to those of the values */}}
+{{/* A container's volume mounts. "mounts" adds more. */}}
 {{- define "vt.volumeMounts" -}}
 {{- $values := get .root.Values .name -}}
 {{- $mounts := list -}}
@@ -52,7 +51,7 @@ volumeMounts:
 {{- end -}}
 {{- end -}}
 
-{{/* "volumes" may add some to those of the values */}}
+{{/* A pod's volumes. "volumes" adds more. */}}
 {{- define "vt.volumes" -}}
 {{- $values := get .root.Values .name -}}
 {{- $volumes := list -}}
@@ -75,7 +74,7 @@ volumes:
 {{- end -}}
 {{- end -}}
 
-{{/* The claims that its pods get: those of the running StatefulSet "live", whose form Kubernetes lets nobody change, or as the values say */}}
+{{/* The volume claim templates: those of the running StatefulSet "live", which are immutable, or else those of the values. */}}
 {{- define "vt.volumeClaims" -}}
 {{- $volume := (get .root.Values .name).persistentVolume -}}
 {{- $claims := dig "spec" "volumeClaimTemplates" (list) .live -}}
@@ -114,7 +113,7 @@ volumes:
 {{- end }}
 {{- end -}}
 
-{{/* A claim that is there already: for one pod only, as several cannot share it */}}
+{{/* The existing claim, if there is only one pod. Several pods cannot share it. */}}
 {{- define "vt.existingClaim" -}}
 {{- $values := get .root.Values .name -}}
 {{- if and $values.persistentVolume.existingClaim (or (eq .name "server") (eq (int $values.replicaCount) 1)) -}}
@@ -122,34 +121,34 @@ volumes:
 {{- end -}}
 {{- end -}}
 
-{{/* What its container mounts */}}
+{{/* The name of the data volume. */}}
 {{- define "vt.volumeName" -}}
 {{- $name := default (printf "%s-volume" .name) (get .root.Values .name).persistentVolume.name -}}
 {{- range dig "spec" "volumeClaimTemplates" (list) .live }}{{ $name = .metadata.name }}{{ end -}}
 {{- $name -}}
 {{- end -}}
 
-{{/* How long spans are kept, as flags in JSON, with a bound by the disk, so that it does not fill up before the retention has its effect. Where a node
-has not lived with this bound and it would drop days, somebody is asked first. Programs of earlier releases drop them at once: one whose image
-stays as it is gets no new bound */}}
+{{/* The retention flags as JSON, with a disk usage limit so that the disk does not fill up before data expires. If a new limit would
+delete partitions, a node waits for confirmation. Earlier releases delete them at once, so no limit is added while the image is
+unchanged. */}}
 {{- define "vt.retentionFlags" -}}
 {{- $values := get .root.Values .name -}}
 {{- $flags := dict -}}
 {{- with $values.retentionPeriod }}{{ $_ := set $flags "retentionPeriod" . }}{{ end -}}
-{{- $bounds := dict "space" "retention.maxDiskSpaceUsageBytes" "percent" "retention.maxDiskUsagePercent" -}}
-{{- $given := pick (include "vt.extraArgs" . | fromJson) $bounds.space $bounds.percent -}}
+{{- $limits := dict "space" "retention.maxDiskSpaceUsageBytes" "percent" "retention.maxDiskUsagePercent" -}}
+{{- $given := pick (include "vt.extraArgs" . | fromJson) $limits.space $limits.percent -}}
 {{- $percent := get $values "retentionMaxDiskUsagePercent" | toString -}}
-{{- $isSameProgram := eq (include "vt.image" .) (toString (include "vt.liveContainer" .live | fromYaml).image) -}}
-{{- if and (eq $percent "") (or (not $isSameProgram) (contains $bounds.percent (include "vt.liveFlags" .live))) -}}
+{{- $isSameImage := eq (include "vt.image" .) (toString (include "vt.liveContainer" .live | fromYaml).image) -}}
+{{- if and (eq $percent "") (or (not $isSameImage) (contains $limits.percent (include "vt.liveFlags" .live))) -}}
 {{- $percent = "90" -}}
 {{- end -}}
 {{- if $given -}}
-{{- /* They exclude each other. */ -}}
+{{- /* The two limits are mutually exclusive. */ -}}
 {{- else if $values.retentionDiskSpaceUsage -}}
 {{- $size := toString $values.retentionDiskSpaceUsage -}}
-{{- $_ := set $flags $bounds.space (ternary (printf "%sGiB" $size) $size (regexMatch "^[0-9.]+$" $size)) -}}
+{{- $_ := set $flags $limits.space (ternary (printf "%sGiB" $size) $size (regexMatch "^[0-9.]+$" $size)) -}}
 {{- else if $percent -}}
-{{- $_ := set $flags $bounds.percent $percent -}}
+{{- $_ := set $flags $limits.percent $percent -}}
 {{- end -}}
 {{- toJson $flags -}}
 {{- end -}}

@@ -1,3 +1,3 @@
-{{- /* Makes nothing: ends the installation where values are wrong. */}}
-{{- include "vt.begin" . }}
-{{- include "vt.check" (dict "root" . "names" (list "server") "wrong" list) }}
+{{- /* Creates no objects. Fails the installation if values are invalid. */}}
+{{- include "vt.init" . }}
+{{- include "vt.check" (dict "root" . "names" (list "server") "errors" list) }}

@@ -1,2 +1,2 @@
-{{- include "vt.begin" . }}
+{{- include "vt.init" . }}
 {{- include "vt.extras" . }}

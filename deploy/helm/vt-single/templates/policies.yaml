@@ -1,8 +1,8 @@
-{{- /* What the node may have beside its pod: disruption budget, network policy, scrape. VictoriaTraces' chart has the first two at the top of its
-values, and they count beside those of the component. */}}
-{{- include "vt.begin" . }}
+{{- /* Optional objects: disruption budget, network policy and scrape configuration. The VictoriaTraces chart has the first two at the
+top level of its values, so both locations are read. */}}
+{{- include "vt.init" . }}
 {{- $values := .Values.server }}
-{{- $at := dict "root" $ "name" "server" }}
+{{- $ctx := dict "root" $ "name" "server" }}
 {{- if dig "enabled" true $values }}
 {{- $budget := default (dict) $values.podDisruptionBudget }}
 {{- if (.Values.podDisruptionBudget).enabled }}
@@ -10,7 +10,7 @@ values, and they count beside those of the component. */}}
 {{- end }}
 {{- if $budget.enabled }}
 ---
-{{ include "vt.budget" (merge (dict "budget" $budget) $at) }}
+{{ include "vt.budget" (merge (dict "budget" $budget) $ctx) }}
 {{- end }}
 {{- $policy := $values.networkPolicy }}
 {{- if (.Values.networkPolicy).enabled }}
@@ -18,7 +18,7 @@ values, and they count beside those of the component. */}}
 {{- end }}
 {{- if $policy.enabled }}
 ---
-{{ include "vt.networkPolicy" (merge (dict "policy" $policy) $at) }}
+{{ include "vt.networkPolicy" (merge (dict "policy" $policy) $ctx) }}
 {{- end }}
-{{- include "vt.scrapes" $at }}
+{{- include "vt.scrapes" $ctx }}
 {{- end }}

@@ -114,13 +114,13 @@ metadata:
     argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
     argocd.argoproj.io/sync-wave: "-1"
 rules:
-  # Kubernetes cannot limit this to a name.
+  # Kubernetes cannot restrict `create` to a name.
   - {apiGroups: [""], resources: [secrets], verbs: [create]}
   - {apiGroups: [""], resources: [secrets], resourceNames: [traces-vt-cluster-cluster], verbs: [get]}
   - {apiGroups: [apps], resources: [statefulsets], resourceNames: [traces-vt-cluster-vtstorage], verbs: [get]}
 ---
 # Source: vt-cluster/templates/storage.yaml
-# So that a pod that there is no place for any more empties its node before it ends: see files/leave.sh.
+# Lets a terminating pod check whether it must drain its node: see files/leave.sh.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -234,7 +234,7 @@ metadata:
     helm.sh/chart: vt-cluster-0.3.0
 spec:
   clusterIP: None
-  # Nodes find each other before they are ready, and while they are not.
+  # Nodes must find each other even while they are not ready.
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: "vt-cluster"
@@ -467,7 +467,7 @@ metadata:
 spec:
   replicas: 3
   serviceName: traces-vt-cluster-vtstorage
-  # All at once: the nodes of a new cluster wait for each other.
+  # Start all pods at once: the nodes of a new cluster wait for each other.
   podManagementPolicy: Parallel
   updateStrategy: {type: RollingUpdate}
   minReadySeconds: 5
@@ -582,43 +582,43 @@ spec:
                 - pipefail
                 - -c
                 - |
-                  # Runs in a storage pod that is to end (preStop), while its node still serves, and decides when it may.
+                  # The preStop hook of a storage pod. It runs while the node still serves, and delays the pod's termination.
                   #
-                  # A pod that the StatefulSet has no place for any more empties its node first, in whatever way the number of pods was changed. Any
-                  # other pod waits until every span has all its copies, so that the last one is never away.
+                  # A pod that is being scaled away drains its node first, however the replica count was changed. Any other pod waits until all replicas are
+                  # in sync, so that the last replica of a span never goes offline.
                   #
-                  # $1 is the StatefulSet as a path of the Kubernetes API, $2 what pods' names begin with, $3 the service with its port, and $4 how many
-                  # seconds all of this may take. Further arguments are vtctl's flags for storage nodes.
-                  statefulset=$1 pods=$2 service=$3 patience=$4 flags=("${@:5}")
+                  # $1 is the StatefulSet's path in the Kubernetes API, $2 the pod name prefix, $3 the service with its port, and $4 the timeout in seconds.
+                  # Further arguments are vtctl's flags for storage nodes.
+                  statefulset=$1 pods=$2 service=$3 timeout_seconds=$4 flags=("${@:5}")
                   node=$POD_NAME.$service ordinal=${POD_NAME##*-}
                   access=/etc/vt/kubernetes kubernetes=https://kubernetes.default.svc
               
-                  # Into the log of the container.
-                  say() { printf '%s\n' "$*" >/proc/1/fd/2 || :; } 2>/dev/null
+                  # Writes to the container's log.
+                  log() { printf '%s\n' "$*" >/proc/1/fd/2 || :; } 2>/dev/null
               
-                  # How many pods there shall be: 0 if they all go, and nothing where Kubernetes does not say.
+                  # Prints the desired number of pods: 0 if all are being removed, and nothing if it is unknown.
                   #
-                  # The StatefulSet contains this script. So what vtctl says of a failure counts only if it fails, and a field is told from the same
-                  # words in a text by its quotation marks: those in a text have a backslash.
-                  wanted() {
-                    local answer
-                    if answer=$(vtctl get "$statefulset" --addr "$kubernetes" "--tlsCAFile=$access/ca.crt" "--bearerTokenFile=$access/token" 2>&1); then
-                      if [[ $answer == *'"deletionTimestamp":'* ]]; then
+                  # The StatefulSet contains this script. So vtctl's output is matched against errors only if vtctl fails, and a field is distinguished from
+                  # the same word inside a string by its quotes, which are escaped in a string.
+                  desired_replicas() {
+                    local output
+                    if output=$(vtctl get "$statefulset" --addr "$kubernetes" "--tlsCAFile=$access/ca.crt" "--bearerTokenFile=$access/token" 2>&1); then
+                      if [[ $output == *'"deletionTimestamp":'* ]]; then
                         echo 0
-                      elif [[ $answer =~ '"replicas":'\ *([0-9]+) ]]; then
+                      elif [[ $output =~ '"replicas":'\ *([0-9]+) ]]; then
                         echo "${BASH_REMATCH[1]}"
                       fi
                       return
                     fi
-                    case $answer in
+                    case $output in
                       "vtctl: $kubernetes: status 404: "*) echo 0 ;;
-                      # The right to ask goes with the release, and so does the service.
+                      # Uninstalling the release removes both the permission and the service.
                       "vtctl: $kubernetes: status 401: "* | "vtctl: $kubernetes: status 403: "*)
                         getent hosts "${service%:*}" >/dev/null || echo 0 ;;
                     esac
                   }
               
-                  # Some other nodes of those that there shall be, to be asked: one that has left knows the cluster only as it was.
+                  # Prints some of the other remaining nodes to send requests to. A node that has left has a stale view of the cluster.
                   others() {
                     local number
                     for number in $(seq 0 "$(($1 > 9 ? 9 : $1 - 1))"); do
@@ -626,37 +626,38 @@ spec:
                     done
                   }
               
-                  # How long a pod that comes back waits for copies. Where the number of pods is not known, all of them may be about to end, and would wait
-                  # for each other. And a node that refuses to answer, as where the token is wrong, will go on so.
-                  longest() {
-                    local most=3600
-                    if [ -z "$replicas" ] || [[ $1 == "vtctl: $node: status 4"* ]]; then most=45; fi
-                    echo "$((most < patience ? most : patience))"
+                  # Prints how many seconds a restarting pod waits for replicas. The wait is short if the number of pods is unknown, because all of them may
+                  # be terminating and would wait for each other. It is also short if the node rejects the request, as with a wrong token, because that will
+                  # not change.
+                  sync_timeout() {
+                    local limit=3600
+                    if [ -z "$replicas" ] || [[ $1 == "vtctl: $node: status 4"* ]]; then limit=45; fi
+                    echo "$((limit < timeout_seconds ? limit : timeout_seconds))"
                   }
               
-                  replicas='' told=''
-                  while now=$(wanted); [ "$now" != 0 ]; do
-                    # What was known once holds: the token is not renewed any more, and emptying a node may take longer.
-                    replicas=${now:-$replicas}
+                  replicas='' reported=''
+                  while current=$(desired_replicas); [ "$current" != 0 ]; do
+                    # Keep the last known number: the token is no longer renewed, and the drain may outlast it.
+                    replicas=${current:-$replicas}
                     others=$(others "${replicas:-3}")
                     if members=$(vtctl members --json --addr "${others%,}" "${flags[@]}" 2>/dev/null) && [[ $members != *"\"$node\""* ]]; then
                       exit 0
                     fi
                     if [ -n "$replicas" ] && [ "$ordinal" -ge "$replicas" ]; then
-                      if [ "$SECONDS" -ge "$patience" ]; then
-                        say "$POD_NAME ends although its node still has spans, as $patience seconds are over. They are in its volume: raise the number of pods, and it comes back with them"
+                      if [ "$SECONDS" -ge "$timeout_seconds" ]; then
+                        log "The drain of $POD_NAME timed out after $timeout_seconds seconds, so it terminates with spans left in its volume. Increase the number of pods to bring them back."
                         exit 0
                       fi
-                      # Asked for again and again: it does no harm, and a cluster that could not do it may now.
-                      answer=$(vtctl drain "$node" --yes --addr "${others%,}" "${flags[@]}" 2>&1) && answer='the others take them'
-                      if [ "$answer" != "$told" ]; then
-                        say "$POD_NAME is one of more than $replicas storage pods: it ends when the other nodes have its spans. $answer"
-                        told=$answer
+                      # Repeating the request is harmless, and it may succeed after an earlier failure.
+                      output=$(vtctl drain "$node" --yes --addr "${others%,}" "${flags[@]}" 2>&1) && output='The drain is in progress.'
+                      if [ "$output" != "$reported" ]; then
+                        log "$POD_NAME is being removed by scaling to $replicas storage pods, and terminates once its node is drained. $output"
+                        reported=$output
                       fi
-                    elif answer=$(vtctl get '/cluster/in_sync?wait=5s' --addr "$node" "${flags[@]}" 2>&1); then
+                    elif output=$(vtctl get '/cluster/in_sync?wait=5s' --addr "$node" "${flags[@]}" 2>&1); then
                       exit 0
-                    elif [ "$SECONDS" -ge "$(longest "$answer")" ]; then
-                      say "$POD_NAME ends although not every span may have all its copies: it has waited for $SECONDS seconds. $answer"
+                    elif [ "$SECONDS" -ge "$(sync_timeout "$output")" ]; then
+                      log "$POD_NAME terminates after waiting $SECONDS seconds, although some replicas may be out of sync. $output"
                       exit 0
                     fi
                     sleep 2
@@ -695,7 +696,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: traces-vt-cluster-cluster-secret-bf75c6fd
+  name: traces-vt-cluster-cluster-secret-0f164d33
   namespace: tracing
   labels:
     app.kubernetes.io/component: cluster
@@ -711,9 +712,9 @@ metadata:
 spec:
   backoffLimit: 3
   activeDeadlineSeconds: 300
-  # Where nobody deletes it, as after `kubectl apply`, which cannot change a Job that is there.
+  # Nothing else deletes the Job after `kubectl apply`, which cannot update an existing Job.
   ttlSecondsAfterFinished: 600
-  # The script's own status for what another try does not mend.
+  # The script exits with 3 if a retry would not help.
   podFailurePolicy:
     rules:
       - action: FailJob
@@ -740,7 +741,7 @@ spec:
         runAsUser: 1000
         seccompProfile:
           type: RuntimeDefault
-      # Hosts of storage pods have the image.
+      # The hosts of storage pods already have the image.
       affinity:
         podAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -757,50 +758,51 @@ spec:
           command: ["/bin/bash", "-euo", "pipefail", "-c"]
           args:
             - |
-              # Makes the secret that the cluster's nodes know each other by, if there is none. Helm does so itself where it talks to Kubernetes; this is for
-              # Argo CD and for `helm template … | kubectl apply`.
+              # Creates the cluster secret if it does not exist. Helm does that itself if it has cluster access; this script is for Argo CD and `helm
+              # template … | kubectl apply`.
               #
-              # $1 is the path of Secrets in the Kubernetes API, $2 the name of this one, and $3 its metadata in JSON. $4 is the path of the storage nodes'
-              # StatefulSet. $5 is a key of the Secret: with it, nodes of this version also accept calls without the secret.
+              # $1 is the path of Secrets in the Kubernetes API, $2 the Secret's name, and $3 its metadata as JSON. $4 is the path of the storage
+              # StatefulSet. $5 is a key of the Secret: if it is set, nodes of this chart version also accept calls without the secret.
               secrets=$1 name=$2 metadata=$3 statefulset=$4 optional=$5
               access=/var/run/secrets/kubernetes.io/serviceaccount kubernetes=https://kubernetes.default.svc
-              to=(--addr "$kubernetes" "--tlsCAFile=$access/ca.crt" "--bearerTokenFile=$access/token")
+              api_flags=(--addr "$kubernetes" "--tlsCAFile=$access/ca.crt" "--bearerTokenFile=$access/token")
               
-              # Whether vtctl's answer is that there is no such thing. Texts within answers may say anything.
+              # Succeeds if vtctl's output is a 404 error. Only the start is matched, because a response body may contain any string.
               is_missing() { [[ $1 == "vtctl: $kubernetes: status 404: "* ]]; }
               
-              if answer=$(vtctl get "$secrets/$name" "${to[@]}" 2>&1); then
-                echo "The Secret $name is there."
+              if output=$(vtctl get "$secrets/$name" "${api_flags[@]}" 2>&1); then
+                echo "The Secret $name already exists."
                 exit
               fi
-              is_missing "$answer" || { echo "Kubernetes does not say whether there is a Secret $name: $answer"; exit 1; }
+              is_missing "$output" || { echo "Cannot check whether the Secret $name exists: $output"; exit 1; }
               
               data="\"secret\":\"$(head -c 32 /dev/urandom | base64 -w 0)\""
-              if running=$(vtctl get "$statefulset" "${to[@]}" 2>&1); then
+              if running=$(vtctl get "$statefulset" "${api_flags[@]}" 2>&1); then
                 has_secret='' is_own='' generation=0
-                # Fields, not the same words in a text: there, quotation marks have a backslash.
+                # Match fields, not the same words inside a string, where quotes are escaped.
                 [[ ! $running =~ [,[]\"--cluster\.secretFile= ]] || has_secret=1
                 [[ $running != *"\"secretName\":\"$name\""* ]] || is_own=1
                 [[ ! $running =~ \"generation\":\ *([0-9]+) ]] || generation=${BASH_REMATCH[1]}
                 if [ -n "$has_secret" ] && [ -z "$is_own" ]; then
-                  echo "Storage nodes run with another Secret, and would refuse nodes that have a new one: name it in cluster.secretName."
+                  echo "The storage nodes use another Secret, and would reject nodes with a new one. Set cluster.secretName to that Secret."
                   exit 3
                 fi
-                # While pods are replaced, some have no secret yet. `kubectl apply` changes the StatefulSet before this runs: then it is not its first form.
+                # During the rollout, some pods have no secret yet. `kubectl apply` changes the StatefulSet before this runs, which shows in its
+                # generation.
                 if [ -z "$has_secret" ] || [ "$generation" -gt 1 ]; then
                   data+=",\"$optional\":\"true\""
-                  echo 'Until the next version of the chart, storage nodes also accept calls without the secret, as pods that run have none.'
+                  echo 'The running pods have no secret, so storage nodes also accept calls without it until the next chart version.'
                 fi
               elif ! is_missing "$running"; then
-                echo "Kubernetes does not say whether storage nodes run: $running"
+                echo "Cannot check whether storage nodes are running: $running"
                 exit 1
               fi
               
               secret="{\"apiVersion\":\"v1\",\"kind\":\"Secret\",\"metadata\":$metadata,\"stringData\":{$data}}"
-              if answer=$(printf '%s' "$secret" | vtctl post "$secrets" "${to[@]}" 2>&1) || [[ $answer == "vtctl: $kubernetes: status 409: "* ]]; then
-                echo "The Secret $name is made."
+              if output=$(printf '%s' "$secret" | vtctl post "$secrets" "${api_flags[@]}" 2>&1) || [[ $output == "vtctl: $kubernetes: status 409: "* ]]; then
+                echo "Created the Secret $name."
               else
-                echo "The Secret $name cannot be made. Make one yourself, with a key \`secret\`, and name it in cluster.secretName. $answer"
+                echo "Cannot create the Secret $name: $output. Create a Secret with the key \`secret\`, and set cluster.secretName to its name."
                 exit 1
               fi
               
@@ -812,7 +814,7 @@ spec:
             - "optional-0.3.0"
           image: vt/vt:0.3.0
           imagePullPolicy: Never
-          # Its last words, for `kubectl describe`.
+          # Shows the last output in `kubectl describe`.
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
             allowPrivilegeEscalation: false
@@ -820,7 +822,7 @@ spec:
               drop:
               - ALL
             readOnlyRootFilesystem: true
-          # No host is too full for it: an upgrade may be what makes room.
+          # Must fit on a full host, because the upgrade may be what frees resources.
           resources:
             requests: {cpu: 0, memory: 0}
             limits: {memory: 64Mi}
@@ -847,9 +849,9 @@ metadata:
 spec:
   backoffLimit: 3
   activeDeadlineSeconds: 3600
-  # Where nobody deletes it, as after `kubectl apply`, which cannot change a Job that is there.
+  # Nothing else deletes the Job after `kubectl apply`, which cannot update an existing Job.
   ttlSecondsAfterFinished: 600
-  # The script's own status for what another try does not mend.
+  # The script exits with 3 if a retry would not help.
   podFailurePolicy:
     rules:
       - action: FailJob
@@ -875,7 +877,7 @@ spec:
         runAsUser: 1000
         seccompProfile:
           type: RuntimeDefault
-      # Hosts of storage pods have the image.
+      # The hosts of storage pods already have the image.
       affinity:
         podAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -892,94 +894,94 @@ spec:
           command: ["/bin/bash", "-euo", "pipefail", "-c"]
           args:
             - |
-              # Empties the storage nodes that are too many, before an upgrade, a rollback or a sync takes their pods away: all members whose
-              # pods have a number from $replicas on. Begun again, it goes on.
+              # Drains the surplus storage nodes, whose pod ordinal is $replicas or higher, before an upgrade, rollback or sync removes their pods. A
+              # restarted Job resumes the drain.
               #
-              # $1 is what pods' names begin with, $2 the service with its port, $3 how many pods there shall be, and $4 how many there were, or 0
-              # where that is not known. $5 is empty unless pods also empty their nodes themselves. Further arguments are vtctl's flags.
-              pods=$1 service=$2 replicas=$3 before=$4 by_themselves=$5 flags=("${@:6}")
+              # $1 is the pod name prefix, $2 the service with its port, $3 the desired number of pods, and $4 the previous number, or 0 if unknown. $5 is
+              # non-empty if pods also drain their own nodes. Further arguments are flags for vtctl.
+              pods=$1 service=$2 replicas=$3 previous=$4 pods_drain_themselves=$5 flags=("${@:6}")
               
-              # Where there are no users, orders to nodes need the cluster's secret. It is only mounted there. Earlier releases have no flag for it, and no such need.
+              # Without users, admin requests need the cluster secret, which is mounted only in that case. Earlier releases lack the flag and do not need
+              # it.
               secret=/etc/vt/cluster/secret
               if [ -r "$secret" ] && [[ $(vtctl --help) == *--cluster.secretFile* ]]; then flags+=("--cluster.secretFile=$secret"); fi
               
-              # What does not get better in this many seconds needs somebody's help.
-              patience=600
+              # A problem that lasts this many seconds needs an operator.
+              max_wait_seconds=600
               
-              # Some of those that stay, to be asked. Nodes that have left may still run, and know the cluster only as it was.
-              staying=$(seq -s, -f "$pods-%.0f.$service" 0 "$((replicas > 9 ? 9 : replicas - 1))")
+              # Requests go to some of the remaining nodes. A node that has left may still run, with a stale view of the cluster.
+              remaining=$(seq -s, -f "$pods-%.0f.$service" 0 "$((replicas > 9 ? 9 : replicas - 1))")
               
-              # Ends the Job for good (podFailurePolicy), with the reason as the last that it says.
+              # Fails the Job without a retry (podFailurePolicy), with the reason as its last output.
               give_up() {
                 printf '%s\n' "$*"
                 exit 3
               }
               
-              # Prints the addresses of members that are too many; fails if no cluster answers.
-              too_many() {
+              # Prints the addresses of the surplus members. Fails if the cluster does not respond.
+              surplus_nodes() {
                 local members addr
-                members=$(vtctl members --json --addr "$staying" "${flags[@]}") || return
+                members=$(vtctl members --json --addr "$remaining" "${flags[@]}") || return
                 printf '%s' "$members" | tr ',{}' '\n' | sed -n 's/^"addr": *"\(.*\)"$/\1/p' | while read -r addr; do
                   if [[ $addr =~ ^"$pods"-([0-9]+)\. && ${BASH_REMATCH[1]} -ge $replicas ]]; then printf '%s\n' "$addr"; fi
                 done
               }
               
-              # Whether there is a pod that is too many. One that runs has a name, also while its node does not answer.
-              has_too_many_pods() {
+              # Succeeds if there is a surplus pod. A running pod has a DNS name even while its node does not respond.
+              has_surplus_pods() {
                 local number
                 for number in $(seq "$replicas" "$((replicas + 9))"); do
                   ! getent hosts "$pods-$number.${service%:*}" >/dev/null || return 0
                 done
-                [ "$before" -gt "$replicas" ]
+                [ "$previous" -gt "$replicas" ]
               }
               
-              until leaving=$(too_many); do
-                if getent hosts kubernetes.default.svc >/dev/null && ! has_too_many_pods; then
-                  echo 'No storage node answers, and no pod will be taken away: there is nothing to do.'
+              until leaving=$(surplus_nodes); do
+                if getent hosts kubernetes.default.svc >/dev/null && ! has_surplus_pods; then
+                  echo 'No storage node responds, and no pod will be removed: there is nothing to do.'
                   exit
                 fi
-                [ "$SECONDS" -lt "$patience" ] || give_up "No cluster answers, so no storage pod can be taken away, and nothing was" \
-                  "changed. To mend the cluster first, upgrade with as many of them as there are (vtstorage.replicaCount)."
-                echo 'Storage pods are to be taken away, but no cluster answers. They stay until it does.'
+                [ "$SECONDS" -lt "$max_wait_seconds" ] || give_up "The cluster does not respond, so no storage pod can be removed. Nothing was" \
+                  "changed. To repair the cluster first, upgrade with vtstorage.replicaCount set to the current number of pods."
+                echo 'The cluster does not respond. Waiting for it before removing storage pods.'
                 sleep 5
               done
               
-              # Prints why nobody takes the spans, with the ways out: as where the number of copies shall be lowered at the same time, or somebody has
-              # paused all moves.
-              stuck() {
-                vtctl status --json --addr "$staying" "${flags[@]}" | sed -nE 's/.*"([^"]* cannot be drained, [^"]*|transfers are paused[^"]*)".*/\1/p'
+              # Prints why the drain is blocked and how to fix it: for example, the replication factor is too high, or transfers are paused.
+              blocking_reason() {
+                vtctl status --json --addr "$remaining" "${flags[@]}" | sed -nE 's/.*"([^"]* cannot be drained, [^"]*|transfers are paused[^"]*)".*/\1/p'
               }
               
-              told='' told_why='' since=0
+              reported='' reported_reason='' blocked_since=0
               while [ -n "$leaving" ]; do
-                if [ "$leaving" != "$told" ]; then
-                  printf 'The spans of these nodes are moved to the others (see vtctl transfers):\n%s\n' "$leaving"
-                  told=$leaving
+                if [ "$leaving" != "$reported" ]; then
+                  printf 'Draining these nodes (see vtctl transfers):\n%s\n' "$leaving"
+                  reported=$leaving
                 fi
-                refused=''
-                # All of them at once, so that nothing is moved to a node that is to leave, too. Said again, it does no harm: a node whose
-                # pod was started anew has joined again.
+                rejection=''
+                # Drain all nodes at once, so that no data moves to a node that also leaves. Repeating the request is harmless, and covers a node that
+                # rejoined after its pod restarted.
                 for node in $leaving; do
-                  answer=$(vtctl drain "$node" --yes --addr "$staying" "${flags[@]}" 2>&1 >/dev/null) || refused=${refused:-$answer}
+                  output=$(vtctl drain "$node" --yes --addr "$remaining" "${flags[@]}" 2>&1 >/dev/null) || rejection=${rejection:-$output}
                 done
-                if [[ $refused == *': status 401: '* ]] && [ -n "$by_themselves" ] && [ ! -r "$secret" ]; then
-                  echo 'These nodes take orders from their own hosts only, as the cluster has no secret. Their pods empty them before they end.'
+                if [[ $rejection == *': status 401: '* ]] && [ -n "$pods_drain_themselves" ] && [ ! -r "$secret" ]; then
+                  echo 'The cluster has no secret, so this Job cannot send admin requests. Each pod will drain its own node before it terminates.'
                   exit
                 fi
-                why=$(stuck) || why=''
-                why=${why:-$refused}
-                [ -n "$told_why" ] || since=$SECONDS
-                if [ "$why" != "$told_why" ]; then
-                  [ -z "$why" ] || printf '%s\n' "$why"
-                  told_why=$why
-                elif [ -n "$why" ] && [ "$((SECONDS - since))" -ge "$patience" ]; then
-                  give_up "No pod was taken away, as these nodes cannot be emptied: $why. To keep them, run vtctl join for each."
+                reason=$(blocking_reason) || reason=''
+                reason=${reason:-$rejection}
+                [ -n "$reported_reason" ] || blocked_since=$SECONDS
+                if [ "$reason" != "$reported_reason" ]; then
+                  [ -z "$reason" ] || printf '%s\n' "$reason"
+                  reported_reason=$reason
+                elif [ -n "$reason" ] && [ "$((SECONDS - blocked_since))" -ge "$max_wait_seconds" ]; then
+                  give_up "The drain is blocked: $reason. No pod was removed. To keep the nodes, run vtctl cancel-drain for each."
                 fi
                 sleep 5
-                # An answer that fails to come says nothing.
-                leaving=$(too_many) || leaving=$told
+                # If the request fails, keep the previous list.
+                leaving=$(surplus_nodes) || leaving=$reported
               done
-              echo 'No storage node is too many.'
+              echo 'No storage nodes are left to drain.'
               
             - drain.sh
             - "traces-vt-cluster-vtstorage"
@@ -989,7 +991,7 @@ spec:
             - "true"
           image: vt/vt:0.3.0
           imagePullPolicy: Never
-          # Its last words, for `kubectl describe`.
+          # Shows the last output in `kubectl describe`.
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
             allowPrivilegeEscalation: false
@@ -997,7 +999,7 @@ spec:
               drop:
               - ALL
             readOnlyRootFilesystem: true
-          # No host is too full for it: an upgrade may be what makes room.
+          # Must fit on a full host, because the upgrade may be what frees resources.
           resources:
             requests: {cpu: 0, memory: 0}
             limits: {memory: 64Mi}
