@@ -45,6 +45,7 @@ pod() {
       --httpListenAddr=*) flag=--httpListenAddr=$addr ;;
       --otlpGRPCListenAddr=*) flag=--otlpGRPCListenAddr=$receiver ;;
       --storageDataPath=*) flag=--storageDataPath=$dir/$name ;;
+      --selectNode=*) flag=--selectNode=${select[0]},${select[1]} ;;
       --cluster.secretFile=*) flag=--cluster.secretFile=$dir/secret ;;
       # The pod's own name, and the service's, which stands for all of them.
       --*="\$(POD_NAME).$service") flag=${flag%%=*}=$addr ;;

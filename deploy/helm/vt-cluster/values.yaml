@@ -277,7 +277,7 @@ vtselect:
     maxUnavailable: 1
   networkPolicy:
     enabled: false
-    # -- NetworkPolicy peers that may query. Default: all
+    # -- NetworkPolicy peers that may query, besides the storage pods. Default: all
     from: []
   vmServiceScrape:
     enabled: false

@@ -390,3 +390,41 @@ def test_without_a_secret_the_bucket_is_reached_as_the_service_account(chart, co
 def test_values_that_would_mask_nothing_are_refused(value):
     done = subprocess.run(["helm", "template", HELM / "vt-single", f"--set={value}"], capture_output=True, text=True)
     assert done.returncode != 0 and "mask." in done.stderr, done.stderr
+
+
+SELECT_HOST = "traces-vt-cluster-vtselect.tracing.svc.cluster.local"
+
+
+@pytest.mark.parametrize(
+    "values, addrs",
+    [
+        ("tls.secretName=tls", [f"{SELECT_HOST}:10471"]),
+        ("vtselect.service.servicePort=80", [f"{SELECT_HOST}:80"]),
+        ("vtselect.service.servicePort=80,vtselect.service.clusterIP=None", [f"{SELECT_HOST}:10471"]),
+        ("vtstorage.extraArgs.selectNode=other:10471", ["other:10471"]),
+        ("vtselect.enabled=false", []),
+        ("vtselect.extraArgs.http\\.pathPrefix=/vt", []),
+        # That release would not start with the flag.
+        ("common.image.tag=0.2.0", []),
+    ],
+)
+def test_storage_nodes_list_the_select_service_for_vtctl(values, addrs):
+    pod = find(template("vt-cluster", None, "--set", values), "StatefulSet", "vtstorage")["spec"]["template"]["spec"]
+    flags = [flag for flag in pod["containers"][0]["args"] if flag.startswith("--selectNode")]
+    assert flags == [f"--selectNode={addr}" for addr in addrs]
+
+
+def test_an_empty_list_omits_the_select_node_flag():
+    assert "--selectNode" not in text("vt-cluster", None, "--set-json", "vtstorage.extraArgs.selectNode=[]")
+
+
+def test_the_select_network_policy_admits_storage_pods():
+    def rule(*more):
+        objects = template("vt-cluster", None, "--set", "vtselect.networkPolicy.enabled=true", *more)
+        (only,) = find(objects, "NetworkPolicy", "vtselect")["spec"]["ingress"]
+        return only
+
+    storage = {"podSelector": find(template("vt-cluster"), "StatefulSet", "vtstorage")["spec"]["selector"]}
+    grafana = {"podSelector": {"matchLabels": {"app": "grafana"}}}
+    assert rule("--set", "vtselect.networkPolicy.from[0].podSelector.matchLabels.app=grafana")["from"] == [storage, grafana]
+    assert "from" not in rule(), "a policy without peers admits everyone"

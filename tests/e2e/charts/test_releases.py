@@ -452,3 +452,20 @@ def test_a_gateway_is_to_speak_tls_where_nodes_do(release, tls):
 
 def test_the_time_that_fewer_nodes_take_is_said(release):
     assert "--timeout 24h" in release.helm("install")
+
+
+def test_the_select_node_flag_is_added_only_with_a_new_image(release):
+    """The running image may predate the flag, whatever its tag."""
+    release.helm("install", "--set", "common.image.tag=old", "--set-json", "vtstorage.extraArgs.selectNode=[]")
+    for tag, has_flag in [("old", False), ("new", True), ("new", True)]:
+        release.helm("upgrade", "--set", f"common.image.tag={tag}")
+        assert any(flag.startswith("--selectNode=") for flag in release.flags()) == has_flag, tag
+
+
+@pytest.mark.parametrize(
+    "chart, addr", [("vt-cluster", "vtselect.tracing.svc:10471"), ("vt-single", "server.tracing.svc:10428")]
+)
+def test_the_notes_list_the_data_source_urls(release, chart, addr):
+    notes = release.helm("install", chart=chart)
+    for api in ("jaeger", "tempo", "prometheus"):
+        assert f"http://traces-{chart}-{addr}/select/{api}\n" in notes

@@ -124,6 +124,28 @@ constraints, such as zones, the rule is added only if Helm can verify that the r
 {{- end -}}
 {{- end -}}
 
+{{/* The address at which vtctl in a storage pod reaches the select nodes. Empty if they have no service, or a path prefix, which
+--selectNode cannot express. The host is the name that docs/security/tls.md requires in the certificate. */}}
+{{- define "vt.storage.selectAddr" -}}
+{{- $ctx := dict "root" . "name" "vtselect" -}}
+{{- if and (include "vt.notes.isServed" $ctx) (not (include "vt.pathPrefix" $ctx)) -}}
+{{- $service := .Values.vtselect.service -}}
+{{- /* A headless service does not map ports. */ -}}
+{{- $isHeadless := and (eq "None" (toString $service.clusterIP)) (eq "ClusterIP" $service.type) -}}
+{{- $port := include (ternary "vt.port" "vt.servicePort" $isHeadless) $ctx -}}
+{{- printf "%s.%s.svc.%s:%s" (include "vt.component" $ctx) .Release.Namespace .Values.global.cluster.dnsDomain $port -}}
+{{- end -}}
+{{- end -}}
+
+{{/* True unless the image may predate --selectNode, and would not start with it. A tag need not show the release, so the flag is also
+not added while the running image is unchanged. Also takes "live", the running StatefulSet. */}}
+{{- define "vt.storage.supportsSelectNode" -}}
+{{- $image := include "vt.image" . -}}
+{{- $isSameImage := eq $image (toString (include "vt.liveContainer" .live | fromYaml).image) -}}
+{{- $runsWithoutFlag := and $isSameImage (not (contains "--selectNode=" (include "vt.liveFlags" .live))) -}}
+{{- if not (or $runsWithoutFlag (regexMatch ":v?0[.][12][.][^:/]*$" $image)) }}true{{ end -}}
+{{- end -}}
+
 {{/* The flags of storage nodes, as JSON. */}}
 {{- define "vt.storage.flags" -}}
 {{- $values := .root.Values.vtstorage -}}
@@ -138,6 +160,9 @@ constraints, such as zones, the rule is added only if Helm can verify that the r
 {{- $quorum := max (min 3 $replicas) (add1 (div $replicas 2)) -}}
 {{- $_ := set $flags "cluster.bootstrapExpect" (default $quorum $values.bootstrapExpect) -}}
 {{- $_ := set $flags "cluster.advertiseAddr" (printf "$(POD_NAME).%s" $addr) -}}
+{{- if include "vt.storage.supportsSelectNode" . -}}
+{{- with include "vt.storage.selectAddr" .root }}{{ $_ := set $flags "selectNode" . }}{{ end -}}
+{{- end -}}
 {{- if $values.zoneLabel }}{{ $_ := set $flags "cluster.zone" "$(ZONE)" }}{{ end -}}
 {{- if include "vt.cluster.secretOptional" . }}{{ $_ := set $flags "cluster.secretOptional" true }}{{ end -}}
 {{- if .root.Values.tls.secretName -}}

@@ -12,9 +12,16 @@ hosts at once would take all replicas of some spans offline. */}}
 {{ include "vt.budget" (merge (dict "budget" $values.podDisruptionBudget) $ctx) }}
 {{- end }}
 {{- if $values.networkPolicy.enabled }}
-{{- $own := omit (include "vt.selector" $ctx | fromYaml) "app.kubernetes.io/component" }}
+{{- $releasePods := omit (include "vt.selector" $ctx | fromYaml) "app.kubernetes.io/component" }}
+{{- $callers := dict }}
+{{- if eq $name "vtstorage" }}
+{{- $callers = $releasePods }}
+{{- else if and (eq $name "vtselect") $values.networkPolicy.from $.Values.vtstorage.enabled }}
+{{- /* For vtctl in storage pods, which hold all the data anyway. An empty `from` admits everyone, and must stay empty. */}}
+{{- $callers = include "vt.selector" (dict "root" $ "name" "vtstorage") | fromYaml }}
+{{- end }}
 ---
-{{ include "vt.networkPolicy" (merge (dict "policy" $values.networkPolicy "callers" (ternary $own (dict) (eq $name "vtstorage")) "callees" $own) $ctx) }}
+{{ include "vt.networkPolicy" (merge (dict "policy" $values.networkPolicy "callers" $callers "callees" $releasePods) $ctx) }}
 {{- end }}
 {{- include "vt.scrapes" $ctx }}
 {{- end }}

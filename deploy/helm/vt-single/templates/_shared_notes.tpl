@@ -35,9 +35,10 @@ Send spans to
 {{- define "vt.notes.query" -}}
 {{- if include "vt.notes.isServed" . }}
 {{- $url := printf "%s://%s:%s%s" (include "vt.notes.scheme" .) (include "vt.notes.host" .) (include "vt.servicePort" .) (include "vt.pathPrefix" .) }}
-Add a Grafana data source of either type
-  Tempo: {{ $url }}/select/tempo
-  Jaeger: {{ $url }}/select/jaeger
+Add Grafana data sources with these URLs
+  Tempo:      {{ $url }}/select/tempo
+  Jaeger:     {{ $url }}/select/jaeger
+  Prometheus: {{ $url }}/select/prometheus
 The web UI is at {{ include "vt.notes.scheme" . }}://localhost:{{ include "vt.port" . }}{{ include "vt.pathPrefix" . }}/ui/ while this command runs:
   kubectl -n {{ .root.Release.Namespace }} port-forward svc/{{ include "vt.component" . }} {{ include "vt.port" . }}:{{ include "vt.servicePort" . }}
 {{- range .root.Values.auth.providers }}

@@ -551,6 +551,7 @@ spec:
             - "--replicationFactor=2"
             - "--retention.maxDiskUsagePercent=90"
             - "--retentionPeriod=7d"
+            - "--selectNode=traces-vt-cluster-vtselect.tracing.svc.cluster.local:10471"
             - "--storageDataPath=/storage"
           env:
             - name: POD_NAME

@@ -713,6 +713,7 @@ spec:
             - "--replicationFactor=3"
             - "--retention.maxDiskSpaceUsageBytes=50GiB"
             - "--retentionPeriod=30d"
+            - "--selectNode=traces-vt-cluster-vtselect.tracing.svc.cluster.local:10471"
             - "--storage.walSync=always"
             - "--storageDataPath=/storage"
           env:

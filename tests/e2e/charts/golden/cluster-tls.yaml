@@ -544,6 +544,7 @@ spec:
             - "--replicationFactor=2"
             - "--retention.maxDiskUsagePercent=90"
             - "--retentionPeriod=7d"
+            - "--selectNode=traces-vt-cluster-vtselect.tracing.svc.cluster.local:10471"
             - "--storageDataPath=/storage"
             - "--tls=true"
             - "--tlsCertFile=/etc/vt/tls/tls.crt"
