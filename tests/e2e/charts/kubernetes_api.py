@@ -1,5 +1,5 @@
-"""A server that stands in for Kubernetes' API, as far as Helm asks for it: it keeps objects, and refuses changes of a StatefulSet that
-Kubernetes refuses. Jobs are done as soon as they are made. Nothing runs."""
+"""A fake of the parts of the Kubernetes API that Helm uses. It stores objects, and rejects the StatefulSet changes that Kubernetes rejects.
+Jobs complete as soon as they are created. Nothing runs."""
 
 import base64
 import copy
@@ -8,7 +8,7 @@ import threading
 import urllib.parse
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-# By group and version: kinds with their names in paths.
+# Kinds and their resource names, by group and version.
 KINDS = {
     "v1": {
         "ConfigMap": "configmaps",
@@ -25,14 +25,14 @@ KINDS = {
     "policy/v1": {"PodDisruptionBudget": "poddisruptionbudgets"},
     "rbac.authorization.k8s.io/v1": {"Role": "roles", "RoleBinding": "rolebindings"},
 }
-# All that an update of a StatefulSet may change of its specification.
+# The mutable fields of a StatefulSet's spec.
 MUTABLE = {"replicas", "template", "updateStrategy", "persistentVolumeClaimRetentionPolicy", "minReadySeconds", "ordinals"}
-# What objects of a list are known by in a strategic merge patch.
+# The merge keys of lists in a strategic merge patch.
 MERGE_KEYS = {"ports": "containerPort", "volumeMounts": "mountPath", "topologySpreadConstraints": "topologyKey"}
 
 
-class Refused(Exception):
-    """An answer that is an error."""
+class ApiError(Exception):
+    """An error response."""
 
     def __init__(self, code, reason, message):
         super().__init__(message)
@@ -40,7 +40,7 @@ class Refused(Exception):
 
 
 def patched(value, patch, name=""):
-    """A value after a strategic merge patch, in the part of them that Helm makes."""
+    """Applies the subset of strategic merge patches that Helm generates."""
     if isinstance(patch, dict):
         result = copy.deepcopy(value) if isinstance(value, dict) and patch.get("$patch") != "replace" else {}
         for key, of in patch.items():
@@ -62,7 +62,7 @@ def patched(value, patch, name=""):
 
 
 def fields(message):
-    """The fields of a message in protobuf that are no numbers, as (number, bytes)."""
+    """Returns the length-delimited fields of a protobuf message as (number, bytes)."""
     at = 0
 
     def number():
@@ -83,7 +83,7 @@ def fields(message):
 
 
 def secret(body):
-    """A Secret as Helm keeps its releases: in protobuf."""
+    """Decodes a Secret from protobuf, in which Helm stores its releases."""
     raw = dict(fields(body.removeprefix(b"k8s\0")))[2]
     parts = list(fields(raw))
     metadata = list(fields(next(part for number, part in parts if number == 1)))
@@ -98,9 +98,11 @@ def secret(body):
 
 
 class Api:
-    """The server. `calls` are the changes that it took, as (verb, kind, name). Of `hidden`, pairs such as ("get", "Pod"), nobody is
-    told. With a `refusal`, such as (401, "Unauthorized"), it refuses everything, and of `cut` answers it sends the first half only.
-    `job` is the last one that was made."""
+    """The fake server.
+
+    `calls` are the accepted changes, as (verb, kind, name). `hidden` has forbidden pairs such as ("get", "Pod"). A `refusal` such as (401,
+    "Unauthorized") rejects every request, and `cut` truncates each response. `job` is the last Job that was created.
+    """
 
     def __init__(self):
         self.objects, self.calls, self.hidden, self.lock = {}, [], set(), threading.RLock()
@@ -109,7 +111,7 @@ class Api:
 
         class Handler(BaseHTTPRequestHandler):
             protocol_version = "HTTP/1.1"
-            # An answer goes out at once and as a whole.
+            # Send each response at once and in one piece.
             wbufsize = -1
             disable_nagle_algorithm = True
 
@@ -124,13 +126,13 @@ class Api:
                 query = dict(urllib.parse.parse_qsl(url.query))
                 try:
                     if api.refusal:
-                        raise Refused(*api.refusal, "as the test wants it")
+                        raise ApiError(*api.refusal, "as the test wants it")
                     code, answer = 200, api.answer(self.command, url.path, query, body)
-                except Refused as refused:
+                except ApiError as refused:
                     code = refused.code
                     answer = {"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": code}
                     answer.update(reason=refused.reason, message=str(refused))
-                # Whoever watches sees what there is by listing it.
+                # A watcher gets the current state from a list request.
                 text = b"" if "watch" in query else json.dumps(answer, separators=(",", ":")).encode()
                 self.send_response(code)
                 self.send_header("content-type", "application/json")
@@ -165,7 +167,7 @@ class Api:
             return copy.deepcopy(self.objects.get((kind, name)))
 
     def put(self, kind, name, **fields):
-        """Adds an object that nobody installed."""
+        """Adds an object that Helm did not install."""
         with self.lock:
             self.objects[kind, name] = {"kind": kind, "metadata": {"name": name}, **fields}
 
@@ -180,23 +182,23 @@ class Api:
             rest = rest[2:]
         kinds = {plural: kind for kind, plural in KINDS.get(version, {}).items()}
         if rest[0] not in kinds:
-            raise Refused(404, "NotFound", f"the server could not find {path}")
+            raise ApiError(404, "NotFound", f"the server could not find {path}")
         with self.lock:
             return self.keep(verb, kinds[rest[0]], rest[1] if len(rest) > 1 else None, query, body)
 
     def keep(self, verb, kind, name, query, body):
         if verb == "GET" and ("get" if name else "list", kind) in self.hidden:
-            raise Refused(403, "Forbidden", f"{kind} is forbidden")
+            raise ApiError(403, "Forbidden", f"{kind} is forbidden")
         if verb == "GET" and name is None:
             return self.list(kind, query)
         if verb == "POST":
             name = body["metadata"]["name"]
             if (kind, name) in self.objects:
-                raise Refused(409, "AlreadyExists", f"{kind} {name} already exists")
+                raise ApiError(409, "AlreadyExists", f"{kind} {name} already exists")
             return self.store("POST", kind, name, body)
         known = self.objects.get((kind, name))
         if known is None:
-            raise Refused(404, "NotFound", f"{kind} {name} not found")
+            raise ApiError(404, "NotFound", f"{kind} {name} not found")
         if verb == "GET":
             return known
         if verb == "DELETE":
@@ -224,7 +226,7 @@ class Api:
             old, now = known["spec"], new["spec"]
             changed = {key for key in old.keys() | now.keys() if old.get(key) != now.get(key)} - MUTABLE
             if changed:
-                raise Refused(422, "Invalid", f"updates to statefulset spec for {sorted(changed)} are forbidden")
+                raise ApiError(422, "Invalid", f"updates to statefulset spec for {sorted(changed)} are forbidden")
         if kind == "Job":
             self.job = new
             new["status"] = {"succeeded": 1, "conditions": [{"type": "Complete", "status": "True"}]}
@@ -238,7 +240,7 @@ class Api:
         return new
 
     def roll_out(self):
-        """All pods of all workloads are as their templates say."""
+        """Marks all workloads as fully rolled out."""
         with self.lock:
             for (kind, _), item in self.objects.items():
                 if kind in KINDS["apps/v1"]:
@@ -251,7 +253,7 @@ class Api:
 
 
 def discovery(path):
-    """What there is, for clients that ask first."""
+    """Returns the API discovery documents."""
     if path == "/version":
         return {"major": "1", "minor": "31", "gitVersion": "v1.31.0"}
     if path == "/api":
@@ -281,7 +283,7 @@ def discovery(path):
 
 
 def openapi(version):
-    """Says of all kinds that the server looks at fields itself, so that clients need no schema."""
+    """Declares server-side field validation for all kinds, so that clients need no schema."""
     group, _, number = version.rpartition("/")
     paths = {}
     for kind, plural in KINDS[version].items():

@@ -1,4 +1,4 @@
-"""What helm makes of a chart and values."""
+"""Helpers that render a chart with values."""
 
 import functools
 import os
@@ -16,7 +16,7 @@ BINARIES = pathlib.Path(os.environ["VT_BIN_DIR"])
 
 
 def helm(*arguments):
-    """The output of a helm command; its error is the test's."""
+    """Returns the output of a helm command, and fails the test on an error."""
     done = subprocess.run(["helm", *map(str, arguments)], capture_output=True, text=True)
     assert done.returncode == 0, done.stderr + done.stdout
     return done.stdout
@@ -24,7 +24,7 @@ def helm(*arguments):
 
 @functools.cache
 def text(chart, values=None, *more):
-    """What helm prints for a chart."""
+    """Returns the rendered manifests as a string."""
     files = ["--values", HERE / "values" / values] if values else []
     return helm("template", RELEASE, HELM / chart, "--namespace", "tracing", *files, *more)
 

@@ -1,4 +1,4 @@
-"""The charts render to what Kubernetes accepts, whatever values they get, and to what the golden files say."""
+"""The charts render valid Kubernetes objects for all tested values, and match the golden files."""
 
 import os
 import pathlib
@@ -28,13 +28,13 @@ CASES = [
     ("vt-single", "../released/0.2.0/vt-single-values.yaml"),
     ("vt-single", "../released/0.3.0/vt-single-values.yaml"),
 ]
-# Not of Kubernetes itself.
-FOREIGN = {"VMServiceScrape", "ServiceMonitor", "HTTPRoute"}
+# Custom resources, which have no schema here.
+CUSTOM_RESOURCES = {"VMServiceScrape", "ServiceMonitor", "HTTPRoute"}
 
 
 @pytest.mark.parametrize("chart", ["vt-cluster", "vt-single"])
-def test_charts_are_without_faults(chart):
-    """Nor does Helm warn of anything."""
+def test_charts_pass_helm_lint(chart):
+    """Warnings fail the test too."""
     done = subprocess.run(["helm", "lint", "--strict", HELM / chart], capture_output=True, text=True)
     assert done.returncode == 0 and not done.stderr, done.stdout + done.stderr
 
@@ -46,7 +46,7 @@ def test_objects_are_valid(chart, values):
     assert len(set(names)) == len(names)
     assert {"Service", "StatefulSet"} <= {kind for kind, _ in names}
     for o in objects:
-        if o["kind"] not in FOREIGN:
+        if o["kind"] not in CUSTOM_RESOURCES:
             kubernetes_validate.validate(o, "1.31", strict=True)
 
 
@@ -59,8 +59,8 @@ def test_objects_are_valid(chart, values):
         ("single-default", "vt-single", None, []),
     ],
 )
-def test_rendered_charts_are_the_golden_files(name, chart, values, more):
-    """UPDATE_GOLDEN=1 writes them anew; then look at what has changed."""
+def test_rendered_charts_match_the_golden_files(name, chart, values, more):
+    """UPDATE_GOLDEN=1 regenerates them. Review the diff afterwards."""
     golden = HERE / "golden" / f"{name}.yaml"
     rendered = text(chart, values, *more)
     if os.environ.get("UPDATE_GOLDEN"):
@@ -69,37 +69,37 @@ def test_rendered_charts_are_the_golden_files(name, chart, values, more):
 
 
 @pytest.mark.parametrize("chart, values", CASES)
-def test_pods_have_no_more_rights_than_they_need(chart, values):
+def test_pods_run_with_least_privilege(chart, values):
     for o in template(chart, values):
         if o["kind"] not in ("Deployment", "StatefulSet"):
             continue
         pod = o["spec"]["template"]["spec"]
         assert pod["securityContext"]["runAsNonRoot"] is True
-        # Who brings values of VictoriaTraces' charts asks for it.
+        # The default values of the VictoriaTraces charts enable it.
         assert pod["automountServiceAccountToken"] is (values or "").endswith("brought.yaml")
-        # Variables of services would be taken for flags.
+        # Service variables would be parsed as flags.
         assert pod["enableServiceLinks"] is False
         for container in pod["containers"]:
-            wanted = {
+            expected = {
                 "allowPrivilegeEscalation": False,
                 "readOnlyRootFilesystem": True,
                 "capabilities": {"drop": ["ALL"]},
             }
-            assert wanted.items() <= container["securityContext"].items()
+            assert expected.items() <= container["securityContext"].items()
 
 
 @pytest.mark.parametrize(
     "chart, kind, component", [("vt-cluster", "Deployment", "vtselect"), ("vt-single", "StatefulSet", "server")]
 )
-def test_a_program_can_write_where_relative_paths_lead(chart, kind, component):
-    """As the default of --remoteWrite.queuePath does. The root file system is read-only."""
+def test_the_working_directory_is_writable(chart, kind, component):
+    """The default --remoteWrite.queuePath is relative, and the root file system is read-only."""
     url = f"{component}.extraArgs.remoteWrite\\.url=http://prometheus"
     container = find(template(chart, None, "--set", url), kind, component)["spec"]["template"]["spec"]["containers"][0]
     assert container["workingDir"] in {mount["mountPath"] for mount in container["volumeMounts"] if not mount.get("readOnly")}
 
 
 def command_lines(objects):
-    """Programs of pods with the names of their flags."""
+    """Yields the binary of each workload with the names of its flags."""
     for o in objects:
         if o["kind"] in ("Deployment", "StatefulSet"):
             container = o["spec"]["template"]["spec"]["containers"][0]
@@ -108,13 +108,13 @@ def command_lines(objects):
 
 
 @pytest.mark.parametrize("chart, values", CASES)
-def test_programs_know_the_flags_that_they_get(chart, values):
+def test_binaries_support_all_rendered_flags(chart, values):
     for program, flags in command_lines(template(chart, values)):
-        shown = subprocess.run([BINARIES / program, "--help"], capture_output=True, text=True, check=True).stdout
-        assert flags <= set(re.findall(r"--([\w.]+)", shown)), program
+        help_text = subprocess.run([BINARIES / program, "--help"], capture_output=True, text=True, check=True).stdout
+        assert flags <= set(re.findall(r"--([\w.]+)", help_text)), program
 
 
-def test_with_tls_nothing_is_asked_without_it():
+def test_tls_applies_to_listeners_probes_and_scrapes():
     for o in template("vt-cluster", "cluster-tls.yaml"):
         if o["kind"] in ("Deployment", "StatefulSet"):
             container = o["spec"]["template"]["spec"]["containers"][0]
@@ -123,7 +123,7 @@ def test_with_tls_nothing_is_asked_without_it():
             assert container["readinessProbe"]["httpGet"]["scheme"] == "HTTPS"
             mounted = {mount["mountPath"] for mount in container["volumeMounts"]}
             assert {"/etc/vt/tls", "/etc/vt/cluster", "/etc/vt/auth"} <= mounted
-        if o["kind"] in FOREIGN:
+        if o["kind"] in CUSTOM_RESOURCES:
             assert o["spec"]["endpoints"][0]["scheme"] == "https"
 
 
@@ -132,7 +132,7 @@ def drain_job(*more, values=None):
 
 
 @pytest.mark.parametrize("more", [[], ["--is-upgrade"], ["--set", "vtstorage.previousReplicaCount=5"]])
-def test_nodes_are_emptied_also_where_nobody_says_that_it_is_an_upgrade(more):
+def test_the_drain_job_is_rendered_even_without_is_upgrade(more):
     """As with `helm template`, Argo CD and a rollback."""
     job = drain_job(*more)
     annotations = job["metadata"]["annotations"]
@@ -144,16 +144,16 @@ def test_nodes_are_emptied_also_where_nobody_says_that_it_is_an_upgrade(more):
     assert container["args"][4] == "3"
 
 
-def test_the_first_sync_of_argo_cd_finds_nothing_of_the_release():
-    """So the hook needs nothing that is made after it: no service account, and no secrets."""
+def test_the_drain_job_needs_no_other_object_of_the_release():
+    """On the first Argo CD sync, the hook runs before the service account and the secrets exist."""
     pod = drain_job(values="cluster-tls.yaml")["spec"]["template"]["spec"]
     assert "serviceAccountName" not in pod
     assert all(volume["secret"]["optional"] for volume in pod["volumes"])
 
 
-def test_upgrades_speak_tls_and_say_who_they_are():
-    """By flags that vtctl knows, with files that are mounted, and without what other nodes alone know; pods that end do, too."""
-    shown = subprocess.run([BINARIES / "vtctl", "--help"], capture_output=True, text=True, check=True).stdout
+def test_hooks_use_tls_and_credentials():
+    """The Job and the preStop hook use valid vtctl flags with mounted files. The Job does not get the cluster secret."""
+    help_text = subprocess.run([BINARIES / "vtctl", "--help"], capture_output=True, text=True, check=True).stdout
     hook = drain_job(values="cluster-tls.yaml")["spec"]["template"]["spec"]["containers"][0]
     storage = find(template("vt-cluster", "cluster-tls.yaml"), "StatefulSet", "vtstorage")
     storage = storage["spec"]["template"]["spec"]["containers"][0]
@@ -162,12 +162,12 @@ def test_upgrades_speak_tls_and_say_who_they_are():
         flags = dict(argument[2:].split("=") for argument in command if argument.startswith("--"))
         assert {"tlsCAFile", "bearerTokenFile"} <= set(flags)
         for flag, file in flags.items():
-            assert f"--{flag} " in shown, flag
+            assert f"--{flag} " in help_text, flag
             assert str(pathlib.Path(file).parent) in {mount["mountPath"] for mount in container["volumeMounts"]}, file
 
 
-def test_the_chart_speaks_tls_as_the_flags_of_storage_nodes_do(tmp_path):
-    """With files that come from elsewhere than from a Secret. Pods that end waited in vain for an answer."""
+def test_hooks_use_tls_configured_in_extra_args(tmp_path):
+    """The files do not come from a Secret. Without these flags, a terminating pod would wait in vain."""
     given = {"tls": True, "tlsCertFile": "/x/crt", "tlsKeyFile": "/x/key", "internal.tls": True, "internal.tlsCAFile": "/x/ca"}
     storage = {
         "extraArgs": given,
@@ -176,17 +176,17 @@ def test_the_chart_speaks_tls_as_the_flags_of_storage_nodes_do(tmp_path):
     }
     values = tmp_path / "values.yaml"
     values.write_text(yaml.safe_dump({"vtstorage": storage}))
-    wanted = ["--tls", "--tlsCAFile=/x/ca", "--tlsCertFile=/x/crt", "--tlsKeyFile=/x/key"]
+    expected = ["--tls", "--tlsCAFile=/x/ca", "--tlsCertFile=/x/crt", "--tlsKeyFile=/x/key"]
     job = drain_job("--values", values)["spec"]["template"]["spec"]
-    assert job["containers"][0]["args"][-4:] == wanted
+    assert job["containers"][0]["args"][-4:] == expected
     assert (
         storage["extraVolumeMounts"][0] in job["containers"][0]["volumeMounts"] and storage["extraVolumes"][0] in job["volumes"]
     )
     pod = find(template("vt-cluster", None, "--values", values), "StatefulSet", "vtstorage")["spec"]["template"]["spec"]
-    assert pod["containers"][0]["lifecycle"]["preStop"]["exec"]["command"][-4:] == wanted
+    assert pod["containers"][0]["lifecycle"]["preStop"]["exec"]["command"][-4:] == expected
 
 
-def test_users_without_one_for_upgrades_are_refused():
+def test_auth_without_an_admin_token_secret_is_rejected():
     with pytest.raises(AssertionError, match="auth.operatorSecretName"):
         helm("template", "x", HELM / "vt-cluster", "--set", "auth.secretName=users")
 
@@ -201,14 +201,14 @@ def test_changed_settings_reach_the_flags_of_storage_nodes():
     assert {"--replicationFactor=3", "--retentionPeriod=30d"} <= set(flags)
 
 
-def test_charts_render_to_the_same_every_time():
-    """With `helm template` and Argo CD nobody knows the secret of the last time: another one each time would part the nodes. So a Job makes it."""
+def test_rendering_is_deterministic():
+    """`helm template` and Argo CD cannot look up the secret, and a new one each time would split the cluster. So a Job creates it."""
     assert text.__wrapped__("vt-cluster") == text("vt-cluster")
     objects = template("vt-cluster", None, "--no-hooks")
     assert "Secret" not in {o["kind"] for o in objects}
     (job,) = [o for o in objects if o["kind"] == "Job"]
     assert job["metadata"]["annotations"]["argocd.argoproj.io/hook"] == "PreSync"
-    # What needs it comes later, or waits for it.
+    # The workloads are created later, or wait for the Secret.
     for o in objects:
         if o["kind"] in ("Deployment", "StatefulSet"):
             assert "--cluster.secretFile=/etc/vt/cluster/secret" in o["spec"]["template"]["spec"]["containers"][0]["args"]
@@ -217,13 +217,13 @@ def test_charts_render_to_the_same_every_time():
 @pytest.mark.parametrize(
     "given", ["cluster.secretName=own", "rbac.create=false", "vtselect.enabled=false", "common.image.tag=0.1.0"]
 )
-def test_no_secret_is_made_where_nobody_needs_it_or_may(given):
+def test_no_secret_job_if_it_is_unneeded_or_not_permitted(given):
     objects = template("vt-cluster", None, "--no-hooks", "--set", given)
     assert "Job" not in {o["kind"] for o in objects}
     assert "cluster_secretOptional" not in str(objects)
 
 
-def test_values_of_a_wrong_kind_are_refused():
+def test_values_of_the_wrong_type_are_rejected():
     for wrong in (
         "vtinsert.replicaCount=many",
         "replicationFactor=0",
@@ -234,32 +234,32 @@ def test_values_of_a_wrong_kind_are_refused():
             helm("template", "x", HELM / "vt-cluster", "--set", wrong)
 
 
-def test_readmes_and_schemas_are_those_of_the_values():
+def test_generated_chart_files_are_up_to_date():
     subprocess.run([sys.executable, HELM / "document.py", "--check"], check=True)
 
 
 @pytest.mark.parametrize("more", [[], ["--set", "vtstorage.terminationGracePeriodSeconds=5"], ["--set", "rbac.create=false"]])
-def test_a_pod_has_the_time_that_its_end_takes(more):
-    """Whatever the values say: Kubernetes kills it after that."""
+def test_the_grace_period_covers_the_pre_stop_hook(more):
+    """Regardless of the values, because Kubernetes kills the pod when it expires."""
     pod = find(template("vt-cluster", None, *more), "StatefulSet", "vtstorage")["spec"]["template"]["spec"]
-    before_the_end = pod["containers"][0]["lifecycle"]["preStop"]
+    pre_stop = pod["containers"][0]["lifecycle"]["preStop"]
     waits = 86400
-    if "httpGet" in before_the_end:
-        waits = int(re.fullmatch(r"/cluster/in_sync\?wait=(\d+)s", before_the_end["httpGet"]["path"])[1])
+    if "httpGet" in pre_stop:
+        waits = int(re.fullmatch(r"/cluster/in_sync\?wait=(\d+)s", pre_stop["httpGet"]["path"])[1])
     assert waits + 30 < pod["terminationGracePeriodSeconds"]
 
 
-def requested(pod, of):
-    """What Kubernetes keeps free for a pod: thousandths of a CPU, or MiB."""
+def requested(pod, resource):
+    """Returns a pod's resource request in millicores or MiB."""
     found = 0
     for container in pod["containers"]:
-        amount = str(container["resources"]["requests"][of])
+        amount = str(container["resources"]["requests"][resource])
         found += int(amount.removesuffix("m").removesuffix("Mi")) if amount.endswith(("m", "Mi")) else int(amount) * 1000
     return found
 
 
 def test_a_cluster_fits_onto_one_host_with_two_cpus():
-    """Also while an upgrade starts one more pod of each Deployment. In kind, the parts of Kubernetes request 0.95 CPUs."""
+    """Includes one surge pod per Deployment during an upgrade. In kind, Kubernetes itself requests 0.95 CPUs."""
     cpu = memory = 0
     for o in template("vt-cluster"):
         if o["kind"] in ("Deployment", "StatefulSet"):
@@ -278,7 +278,7 @@ def test_a_cluster_fits_onto_one_host_with_two_cpus():
         (["--set", "vtinsert.resources.requests.cpu=2"], {"type": "Utilization", "averageUtilization": 70}),
     ],
 )
-def test_an_autoscaler_does_not_go_by_a_request_that_is_small_to_fit(more, target):
+def test_the_autoscaler_uses_an_absolute_target_with_the_default_request(more, target):
     scaler = find(
         template("vt-cluster", None, "--set", "vtinsert.horizontalPodAutoscaler.enabled=true", *more),
         "HorizontalPodAutoscaler",
@@ -287,7 +287,7 @@ def test_an_autoscaler_does_not_go_by_a_request_that_is_small_to_fit(more, targe
     assert scaler["spec"]["metrics"] == [{"type": "Resource", "resource": {"name": "cpu", "target": target}}]
 
 
-def test_storage_pods_may_ask_for_nothing_but_their_number():
+def test_storage_pods_may_read_only_their_statefulset():
     objects = template("vt-cluster")
     (rule,) = find(objects, "Role", "vtstorage")["rules"]
     assert rule == {
@@ -305,8 +305,8 @@ def test_storage_pods_may_ask_for_nothing_but_their_number():
     assert "kubernetes" not in str(find(without, "StatefulSet", "vtstorage")["spec"]["template"]["spec"].get("volumes"))
 
 
-def test_no_host_gets_both_copies_while_another_has_none():
-    """A single host takes all pods, as in kind."""
+def test_pods_are_spread_across_hosts():
+    """A single host, as in kind, still runs all pods."""
     (spread,) = find(template("vt-cluster"), "StatefulSet", "vtstorage")["spec"]["template"]["spec"]["topologySpreadConstraints"]
     assert (spread["maxSkew"], spread["whenUnsatisfiable"], spread["topologyKey"]) == (
         1,
@@ -318,46 +318,46 @@ def test_no_host_gets_both_copies_while_another_has_none():
         assert "preferredDuringSchedulingIgnoredDuringExecution" in affinity["podAntiAffinity"]
 
 
-def test_more_copies_than_nodes_are_refused():
+def test_more_replicas_than_nodes_are_rejected():
     with pytest.raises(AssertionError, match="is less than replicationFactor"):
         helm("template", "x", HELM / "vt-cluster", "--set", "vtstorage.replicaCount=1")
 
 
-def test_autoscalers_leave_hosts_of_storage_pods_alone():
-    """They kill pods after ten minutes. Whoever wants that says so."""
+def test_the_cluster_autoscaler_does_not_evict_storage_pods_by_default():
+    """It kills pods after ten minutes, so eviction is opt-in."""
     key = "cluster-autoscaler.kubernetes.io/safe-to-evict"
     own = ["--set-json", f'vtstorage.podAnnotations={{"{key}":"true"}}']
-    for more, wanted in (([], "false"), (own, "true")):
+    for more, expected in (([], "false"), (own, "true")):
         pod = find(template("vt-cluster", None, *more), "StatefulSet", "vtstorage")["spec"]["template"]
-        assert pod["metadata"]["annotations"][key] == wanted
+        assert pod["metadata"]["annotations"][key] == expected
 
 
-def test_storage_nodes_find_each_other_before_they_serve():
+def test_storage_nodes_find_each_other_before_they_are_ready():
     objects = template("vt-cluster")
     assert find(objects, "Service", "vtstorage")["spec"]["publishNotReadyAddresses"] is True
     assert find(objects, "StatefulSet", "vtstorage")["spec"]["podManagementPolicy"] == "Parallel"
 
 
 @pytest.mark.parametrize("chart, component", [("vt-single", "server"), ("vt-cluster", "vtinsert")])
-def test_rules_for_masking_reach_those_who_take_spans(chart, component, tmp_path):
+def test_masking_rules_reach_only_ingesting_components(chart, component, tmp_path):
     rules = tmp_path / "mask.toml"
     rules.write_bytes("\ufeffbuiltin = \"all\"\r\n[[rule]]\r\nname = 'a'\r\npattern = '{{\\d+}}'\r\n".encode())
     objects = template(chart, None, f"--set-file=mask.rules={rules}", "--set=mask.hashKeySecretName=our-key")
-    made = find(objects, "ConfigMap", "mask")
-    kubernetes_validate.validate(made, "1.31", strict=True)
-    assert made["data"]["mask.toml"].encode() == rules.read_bytes()
+    config_map = find(objects, "ConfigMap", "mask")
+    kubernetes_validate.validate(config_map, "1.31", strict=True)
+    assert config_map["data"]["mask.toml"].encode() == rules.read_bytes()
     masking = [o for o in objects if "--mask." in str(o)]
     assert [o["metadata"]["name"].rsplit("-", 1)[1] for o in masking] == [component]
     pod = masking[0]["spec"]["template"]["spec"]
     volumes = {volume["name"]: volume for volume in pod["volumes"]}
     mounted = {mount["mountPath"]: volumes.get(mount["name"]) for mount in pod["containers"][0]["volumeMounts"]}
     flags = dict(arg.split("=", 1) for arg in pod["containers"][0]["args"])
-    assert mounted[flags["--mask.config"].removesuffix("/mask.toml")]["configMap"]["name"] == made["metadata"]["name"]
+    assert mounted[flags["--mask.config"].removesuffix("/mask.toml")]["configMap"]["name"] == config_map["metadata"]["name"]
     assert mounted[flags["--mask.hashKeyFile"].removesuffix("/key")]["secret"]["secretName"] == "our-key"
 
 
 @pytest.mark.parametrize("chart, component", [("vt-single", "server"), ("vt-cluster", "vtstorage")])
-def test_the_bucket_and_its_secret_reach_only_those_who_store_spans(chart, component):
+def test_bucket_settings_reach_only_storage_components(chart, component):
     objects = template(chart, None, "--set=bucket.url=s3://ours/vt,bucket.after=3d,bucket.secretName=our-keys")
     storing = [o for o in objects if "--bucket." in str(o) or "our-keys" in str(o)]
     assert [o["metadata"]["name"].rsplit("-", 1)[1] for o in storing] == [component]
@@ -372,7 +372,7 @@ def test_the_bucket_and_its_secret_reach_only_those_who_store_spans(chart, compo
 
 
 @pytest.mark.parametrize("chart, component", [("vt-single", "server"), ("vt-cluster", "vtstorage")])
-def test_without_a_secret_the_bucket_is_reached_as_the_service_account(chart, component):
+def test_without_a_secret_the_bucket_uses_workload_identity(chart, component):
     role = "arn:aws:iam::111122223333:role/vt"
     values = (
         f"bucket.url=s3://ours/vt,usage.bucketGigabytePrice=0.02,serviceAccount.annotations.eks\\.amazonaws\\.com/role-arn={role}"
@@ -382,12 +382,12 @@ def test_without_a_secret_the_bucket_is_reached_as_the_service_account(chart, co
     accounts = {o["metadata"]["name"]: o["metadata"] for o in objects if o["kind"] == "ServiceAccount"}
     assert accounts[pod["spec"]["serviceAccountName"]]["annotations"]["eks.amazonaws.com/role-arn"] == role
     assert pod["metadata"]["labels"]["azure.workload.identity/use"] == "true"
-    assert "--bucket.secretsDir" not in str(pod), "with it, the identity of the pod is not looked for"
+    assert "--bucket.secretsDir" not in str(pod), "that flag disables workload identity"
     assert "--usage.bucketGigabytePrice=0.02" in str(objects)
 
 
 @pytest.mark.parametrize("value", ["mask.hashKeySecretName=our-key", "mask.config=x", "mask.rule=x"])
-def test_values_that_would_mask_nothing_are_refused(value):
+def test_ineffective_masking_values_are_rejected(value):
     done = subprocess.run(["helm", "template", HELM / "vt-single", f"--set={value}"], capture_output=True, text=True)
     assert done.returncode != 0 and "mask." in done.stderr, done.stderr
 

@@ -1,5 +1,5 @@
-"""Processes that are started as the rendered manifests say form a cluster that takes and gives spans. Each pod has an
-address of its own on the loopback interface; only names of hosts are replaced."""
+"""Processes started from the rendered manifests form a cluster that ingests and returns spans. Each pod has its own loopback address; only
+host names are replaced."""
 
 import json
 import os
@@ -12,7 +12,7 @@ import urllib.request
 import pytest
 from rendered import BINARIES, RELEASE, find, template
 
-PATIENCE = 60
+TIMEOUT_SECONDS = 60
 SERVICE = f"{RELEASE}-vt-cluster-vtstorage"
 STORAGE_HOST = f"{SERVICE}.tracing.svc.cluster.local"
 SECRET = "/etc/vt/cluster/secret"
@@ -33,7 +33,7 @@ class Pod:
         self.start()
 
     def start(self):
-        # The tests' own variables would be taken for flags.
+        # The tests' own variables would be parsed as flags.
         environment = {name: value for name, value in os.environ.items() if not name.startswith("VT_")}
         self.process = subprocess.Popen(self.command, stderr=self.log.open("a"), stdin=subprocess.DEVNULL, env=environment)
 
@@ -41,7 +41,7 @@ class Pod:
     def resolve(argument, values, ip, directory, peers):
         for name, value in values.items():
             argument = argument.replace(f"$({name})", value)
-        # A pod's own name, then the service's, which stands for all of them.
+        # First the pod's own name, then the service name, which resolves to all pods.
         argument = argument.replace(f"{values['POD_NAME']}.{STORAGE_HOST}", ip)
         if STORAGE_HOST in argument:
             flag, addr = argument.split("=", 1)
@@ -57,20 +57,20 @@ class Pod:
         return argument
 
     def wait_until_ready(self):
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + TIMEOUT_SECONDS
         while get(self.base + self.probe)[0] != 200:
             assert self.process.poll() is None, self.log.read_text()
             assert time.monotonic() < deadline, self.log.read_text()
             time.sleep(0.1)
 
     def wait_until_stopped(self):
-        assert self.process.wait(PATIENCE) == 0, self.log.read_text()
+        assert self.process.wait(TIMEOUT_SECONDS) == 0, self.log.read_text()
 
 
 def get(url):
     try:
-        with urllib.request.urlopen(url, timeout=PATIENCE) as answer:
-            return answer.status, answer.read()
+        with urllib.request.urlopen(url, timeout=TIMEOUT_SECONDS) as response:
+            return response.status, response.read()
     except urllib.error.HTTPError as error:
         return error.code, error.read()
     except OSError as error:
@@ -109,7 +109,7 @@ class Cluster:
         return [f"127.0.77.{n + 1}" for n in range(replicas)]
 
     def scale(self, objects):
-        """Starts the storage pods that are missing, as the StatefulSet would; takes those away that are too many."""
+        """Starts missing storage pods and stops surplus ones, as the StatefulSet would."""
         replicas = find(objects, "StatefulSet", "vtstorage")["spec"]["replicas"]
         peers = self.ips(replicas)
         for ordinal in range(len(self.storage), replicas):
@@ -136,12 +136,12 @@ class Cluster:
         status, body = get(f"{self.storage[0].base}/cluster/members")
         return json.loads(body)["members"] if status == 200 else []
 
-    def gate(self):
-        """Waits until every span has all its copies."""
-        return get(f"{self.storage[0].base}/cluster/in_sync?wait={PATIENCE}s")
+    def wait_in_sync(self):
+        """Waits until all replicas are in sync."""
+        return get(f"{self.storage[0].base}/cluster/in_sync?wait={TIMEOUT_SECONDS}s")
 
     def run(self, command, replicas, **variables):
-        """Runs a script of the chart to its end, with names of pods for their addresses, and a StatefulSet of so many."""
+        """Runs a chart script to completion, with addresses in place of pod names, and a StatefulSet with this replica count."""
         programs = self.directory / "programs"
         programs.mkdir(exist_ok=True)
         names = [(f"{SERVICE}-{n}.{STORAGE_HOST}", ip) for n, ip in enumerate(self.ips(9))]
@@ -160,14 +160,14 @@ class Cluster:
         (programs / "vtctl").chmod(0o755)
         environment = {"PATH": f"{programs}:{os.environ['PATH']}", **variables}
         command = [part.replace(SECRET, f"{self.directory}/secret") for part in command]
-        done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=2 * PATIENCE)
+        done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=2 * TIMEOUT_SECONDS)
         assert done.returncode == 0, done.stdout + done.stderr
 
     def send(self, first, spans):
         url = f"{self.insert.base}/insert/opentelemetry/v1/traces"
         request = urllib.request.Request(url, data=otlp(first, spans), headers={"Content-Type": "application/json"})
-        with urllib.request.urlopen(request, timeout=PATIENCE) as answer:
-            assert answer.status == 200
+        with urllib.request.urlopen(request, timeout=TIMEOUT_SECONDS) as response:
+            assert response.status == 200
 
     def found(self):
         status, body = get(f"{self.select.base}/select/jaeger/api/traces?service=shop&limit=1000")
@@ -177,7 +177,7 @@ class Cluster:
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    """A cluster as the chart makes it by default."""
+    """A cluster with the chart's default values."""
     made = Cluster(tmp_path_factory.mktemp("pods"))
     try:
         made.start(template("vt-cluster"))
@@ -193,21 +193,21 @@ def cluster(tmp_path_factory):
             pod.process.wait()
 
 
-def until(holds, why):
-    deadline = time.monotonic() + PATIENCE
-    while not holds():
-        assert time.monotonic() < deadline, why()
+def wait_until(condition, describe):
+    deadline = time.monotonic() + TIMEOUT_SECONDS
+    while not condition():
+        assert time.monotonic() < deadline, describe()
         time.sleep(0.1)
 
 
-def test_they_form_a_cluster(cluster):
+def test_the_pods_form_a_cluster(cluster):
     cluster.send(1, 100)
     assert cluster.found() == 100
-    status, body = cluster.gate()
+    status, body = cluster.wait_in_sync()
     assert status == 200, body
 
 
-def test_the_gate_closes_while_a_node_is_away(cluster):
+def test_in_sync_fails_while_a_node_is_down(cluster):
     away = cluster.storage[2]
     away.process.kill()
     away.process.wait()
@@ -217,58 +217,58 @@ def test_the_gate_closes_while_a_node_is_away(cluster):
         status, body = get(f"{base}/cluster/in_sync")
         return len(json.loads(body)["missing"] or []) if status == 503 else 0
 
-    # A leader that is new knows of nobody first.
-    until(lambda: missing() == 1, cluster.members)
+    # A new leader does not know of any live node at first.
+    wait_until(lambda: missing() == 1, cluster.members)
     away.start()
     away.wait_until_ready()
-    status, body = cluster.gate()
+    status, body = cluster.wait_in_sync()
     assert status == 200, body
     assert cluster.found() == 100
 
 
-def test_another_node_joins_by_a_number(cluster):
+def test_scaling_up_adds_a_node(cluster):
     before = container(template("vt-cluster"), "StatefulSet", "vtstorage")
     objects = template("vt-cluster", None, "--set", "vtstorage.replicaCount=4")
     assert container(objects, "StatefulSet", "vtstorage") == before, "the others are not started again"
     cluster.scale(objects)
-    until(lambda: len(cluster.members()) == 4, cluster.members)
-    status, body = cluster.gate()
+    wait_until(lambda: len(cluster.members()) == 4, cluster.members)
+    status, body = cluster.wait_in_sync()
     assert status == 200, body
     cluster.send(101, 100)
     assert cluster.found() == 200
 
 
-def test_a_pod_may_end_when_all_copies_are_there(cluster):
+def test_a_pod_terminates_when_all_replicas_are_in_sync(cluster):
     command = container(template("vt-cluster"), "StatefulSet", "vtstorage")["lifecycle"]["preStop"]["exec"]["command"]
     cluster.run(command, 4, POD_NAME=f"{SERVICE}-2")
 
 
-def test_a_pod_that_is_too_many_empties_its_node_before_it_ends(cluster):
-    """As after `kubectl scale`, which runs nothing before pods end but their own hook."""
+def test_a_surplus_pod_drains_its_node_before_terminating(cluster):
+    """`kubectl scale` runs only the pod's own preStop hook."""
     cluster.scale(template("vt-cluster", None, "--set", "vtstorage.replicaCount=4"))
-    until(lambda: len(cluster.members()) == 4, cluster.members)
+    wait_until(lambda: len(cluster.members()) == 4, cluster.members)
     before = cluster.found()
     objects = template("vt-cluster")
     command = container(objects, "StatefulSet", "vtstorage")["lifecycle"]["preStop"]["exec"]["command"]
     cluster.run(command, 3, POD_NAME=f"{SERVICE}-3")
-    until(lambda: len(cluster.members()) == 3, cluster.members)
+    wait_until(lambda: len(cluster.members()) == 3, cluster.members)
     cluster.scale(objects)
-    status, body = cluster.gate()
+    status, body = cluster.wait_in_sync()
     assert status == 200, body
     assert cluster.found() == before
 
 
-def test_a_node_is_emptied_before_it_is_taken_away(cluster):
+def test_the_job_drains_a_node_before_it_is_removed(cluster):
     cluster.scale(template("vt-cluster", None, "--set", "vtstorage.replicaCount=4"))
-    until(lambda: len(cluster.members()) == 4, cluster.members)
+    wait_until(lambda: len(cluster.members()) == 4, cluster.members)
     before = cluster.found()
     objects = template("vt-cluster")
     job = container(objects, "Job", "vtstorage-drain")
     cluster.run([*job["command"], *job["args"]], 4)
-    # The node that is asked here may hear of it a moment later.
-    until(lambda: len(cluster.members()) == 3, cluster.members)
+    # This node may learn of the change a moment later.
+    wait_until(lambda: len(cluster.members()) == 3, cluster.members)
     cluster.scale(objects)
-    status, body = cluster.gate()
+    status, body = cluster.wait_in_sync()
     assert status == 200, body
     assert cluster.found() == before
     cluster.send(1001, 50)

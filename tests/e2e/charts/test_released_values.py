@@ -1,4 +1,4 @@
-"""Each value that a released chart had still has an effect. A chart installs with unknown values, so rendering alone would not show that."""
+"""Each value of a released chart still has an effect. Unknown values may install, so rendering alone would not show this."""
 
 import json
 import sys

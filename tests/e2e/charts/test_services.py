@@ -1,4 +1,4 @@
-"""What systemd does with the services of the packages, as far as their files say it."""
+"""Checks the settings of the packaged systemd units."""
 
 import configparser
 
@@ -16,8 +16,8 @@ def read(service):
 
 
 @pytest.mark.parametrize("service", SERVICES, ids=lambda path: path.stem)
-def test_a_service_is_started_again_until_it_runs(service):
-    """However often it has failed. By default, systemd gives up after five starts within ten seconds."""
+def test_a_service_restarts_without_limit(service):
+    """By default, systemd gives up after five starts within ten seconds."""
     file = read(service)
     assert file["Service"]["Restart"] == "always"
     interval = int(file["Unit"].get("StartLimitIntervalSec", 10))
@@ -26,8 +26,8 @@ def test_a_service_is_started_again_until_it_runs(service):
 
 
 @pytest.mark.parametrize("name", ["vtsingle", "vtselect"])
-def test_a_service_can_write_where_relative_paths_lead(name):
-    """As the default of --remoteWrite.queuePath does. All other directories are read-only to it."""
+def test_the_working_directory_is_writable(name):
+    """The default --remoteWrite.queuePath is relative, and all other directories are read-only."""
     service = read(HELM.parent / "systemd" / f"{name}.service")["Service"]
     made = {f"{root}/{service.get(key)}" for root, key in [("/var/lib", "StateDirectory"), ("/var/cache", "CacheDirectory")]}
     assert service["WorkingDirectory"] in made

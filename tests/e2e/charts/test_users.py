@@ -1,5 +1,5 @@
-"""Users, providers and the audit log of values: what the charts make of them, and a sign-in across the two select nodes of the default
-chart with the values of docs/security/sso-providers.md."""
+"""Tests the values for users, providers and the audit log, and an SSO login across the default chart's two select nodes with the values of
+docs/security/sso-providers.md."""
 
 import base64
 import hashlib
@@ -20,15 +20,15 @@ import pytest
 import yaml
 from rendered import BINARIES, HELM, find, template
 
-PATIENCE = 60
+TIMEOUT_SECONDS = 60
 CLIENT_SECRET = "of the client"
-# A key of RSA that needs no library: both numbers are prime.
+# An RSA key that needs no library: both numbers are prime.
 P, Q, E = 2**1279 - 1, 2**2203 - 1, 65537
 SHA256_INFO = bytes.fromhex("3031300d060960864801650304020105000420")
 
 
 def documented():
-    """The values of the manual, with digests where it has placeholders."""
+    """Returns the values from the manual, with digests in place of its placeholders."""
     page = HELM.parents[1] / "docs" / "security" / "sso-providers.md"
     text = re.findall(r"```yaml\n(.*?)```", page.read_text(), re.DOTALL)[-1]
     return yaml.safe_load(
@@ -46,7 +46,7 @@ def pod(objects, kind, component):
 
 
 def mounted(objects, spec, others):
-    """The files that a pod sees, by path. `others` are the Secrets that the chart does not make."""
+    """Returns the files that a pod sees, by path. `others` are the Secrets that the chart does not create."""
     made = {o["metadata"]["name"]: o for o in objects if o["kind"] in ("Secret", "ConfigMap")}
     volumes, files = {volume["name"]: volume for volume in spec["volumes"]}, {}
     for mount in spec["containers"][0]["volumeMounts"]:
@@ -87,7 +87,7 @@ def test_each_pod_has_the_files_that_it_reads_and_no_other_secret(tmp_path):
 
 
 @pytest.mark.parametrize(
-    "change, said",
+    "change, message",
     [
         (lambda values: values["auth"].update(secretName="ours"), "cannot be combined"),
         (lambda values: values["auth"].pop("publicUrl"), "needs auth.publicUrl"),
@@ -98,11 +98,11 @@ def test_each_pod_has_the_files_that_it_reads_and_no_other_secret(tmp_path):
         (lambda values: values.update(rbac={"create": False}), "needs cluster.secretName"),
     ],
 )
-def test_values_with_which_nobody_could_sign_in_are_refused(tmp_path, change, said):
+def test_values_that_prevent_login_are_rejected(tmp_path, change, message):
     values = documented()
     change(values)
     done = subprocess.run(["helm", "template", HELM / "vt-cluster", *arguments(tmp_path, values)], capture_output=True, text=True)
-    assert done.returncode != 0 and said in done.stderr, done.stderr
+    assert done.returncode != 0 and message in done.stderr, done.stderr
 
 
 def encoded(data):
@@ -122,7 +122,7 @@ def signed(claims):
 
 
 class Provider(http.server.BaseHTTPRequestHandler):
-    """Gives an ID token for `server.asked`, the parameters that the browser was sent to it with."""
+    """Issues an ID token for `server.auth_params`, the parameters of the browser's authorization request."""
 
     def do_GET(self):
         issuer = self.server.issuer
@@ -135,11 +135,18 @@ class Provider(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         form = dict(urllib.parse.parse_qsl(self.rfile.read(int(self.headers["Content-Length"])).decode()))
         client = urllib.parse.unquote_plus(base64.b64decode(self.headers["Authorization"].split()[1]).decode())
-        asked, now = self.server.asked, int(time.time())
+        auth_params, now = self.server.auth_params, int(time.time())
         challenge = encoded(hashlib.sha256(form["code_verifier"].encode()).digest())
-        if (client, challenge) != (f"vt:{CLIENT_SECRET}", asked["code_challenge"]):
+        if (client, challenge) != (f"vt:{CLIENT_SECRET}", auth_params["code_challenge"]):
             return self.answer(400, {"error": "invalid_grant"})
-        claims = {"iss": self.server.issuer, "aud": "vt", "sub": "ann", "iat": now, "exp": now + 600, "nonce": asked["nonce"]}
+        claims = {
+            "iss": self.server.issuer,
+            "aud": "vt",
+            "sub": "ann",
+            "iat": now,
+            "exp": now + 600,
+            "nonce": auth_params["nonce"],
+        }
         return self.answer(200, {"id_token": signed(claims | {"groups": ["/teams/shop"]})})
 
     def answer(self, status, value):
@@ -160,7 +167,7 @@ def provider():
 
 
 class Pod:
-    """A pod's program, on a free port and with its files below `root`."""
+    """A pod's process, on a free port and with its files below `root`."""
 
     def __init__(self, objects, spec, root, flags):
         def moved(text):
@@ -178,15 +185,15 @@ class Pod:
             self.process = subprocess.Popen(command, stdout=output, stderr=log, stdin=subprocess.DEVNULL, env=environment)
 
     def addr(self):
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + TIMEOUT_SECONDS
         while not (found := re.search(r'"listener":"http","addr":"([^"]+)"', self.log.read_text())):
             assert self.process.poll() is None and time.monotonic() < deadline, self.log.read_text()
             time.sleep(0.05)
         return found[1]
 
     def get(self, path, cookies):
-        """The answer, and its body. `cookies` are sent, and get those that it sets."""
-        connection = http.client.HTTPConnection(self.addr(), timeout=PATIENCE)
+        """Returns the response and its body. Sends `cookies`, and updates them from the response."""
+        connection = http.client.HTTPConnection(self.addr(), timeout=TIMEOUT_SECONDS)
         connection.request("GET", path, headers={"Cookie": "; ".join(f"{name}={value}" for name, value in cookies.items())})
         answer = connection.getresponse()
         cookies.update(cookie.split(";")[0].split("=", 1) for cookie in answer.headers.get_all("Set-Cookie", []))
@@ -207,14 +214,14 @@ def start(tmp_path):
         running.process.wait()
 
 
-def sign_in(provider, begins, ends):
-    """The cookies of a browser that has signed in."""
+def log_in(provider, begins, ends):
+    """Returns the cookies of a logged-in browser."""
     cookies = {}
     answer, body = begins.get("/select/ui/session/keycloak", cookies)
     assert answer.headers.get("Location", "").startswith(f"{provider.issuer}/auth?"), body
-    provider.asked = dict(urllib.parse.parse_qsl(urllib.parse.urlsplit(answer.headers["Location"]).query))
-    back = provider.asked["redirect_uri"].removeprefix("https://traces.example")
-    ends.get(f"{back}?{urllib.parse.urlencode({'code': 'once', 'state': provider.asked['state']})}", cookies)
+    provider.auth_params = dict(urllib.parse.parse_qsl(urllib.parse.urlsplit(answer.headers["Location"]).query))
+    back = provider.auth_params["redirect_uri"].removeprefix("https://traces.example")
+    ends.get(f"{back}?{urllib.parse.urlencode({'code': 'once', 'state': provider.auth_params['state']})}", cookies)
     line = json.loads(ends.output.read_text())
     assert (line["event"]["action"], line["event"]["outcome"], line["user"]["name"]) == ("sign-in", "success", "keycloak:ann"), (
         line
@@ -222,21 +229,21 @@ def sign_in(provider, begins, ends):
     return cookies
 
 
-def test_one_select_node_ends_the_sign_in_that_the_other_began(tmp_path, provider, start):
+def test_a_login_can_finish_on_another_select_node(tmp_path, provider, start):
     values = documented()
     values["auth"]["providers"][0]["issuer"] = provider.issuer
     objects = template("vt-cluster", None, *arguments(tmp_path, values))
     spec = pod(objects, "Deployment", "vtselect")
-    # Who somebody is does not depend on storage nodes: this provider answers their calls with errors.
+    # Authentication does not depend on storage nodes: the provider responds to their RPCs with errors.
     nowhere = {"--storageNode": f"127.0.0.1:{provider.server_port}"}
     one, other = (start(objects, spec, nowhere) for _ in range(find(objects, "Deployment", "vtselect")["spec"]["replicas"]))
-    cookies = sign_in(provider, one, other)
+    cookies = log_in(provider, one, other)
     for node in (one, other):
         about = json.loads(node.get("/select/ui/about", cookies)[1])
         assert (about["user"], about["tenants"]) == ("keycloak:ann", [{"id": "1:0", "name": "shop"}])
 
 
-def test_a_single_node_takes_the_same_values(tmp_path, provider, start):
+def test_a_single_node_accepts_the_same_values(tmp_path, provider, start):
     values = {key: value for key, value in documented().items() if key != "vtselect"}
     values["auth"]["providers"][0]["issuer"] = provider.issuer
     values["usage"] = {"gigabytePrice": 0.08, "currency": "EUR"}
@@ -245,5 +252,5 @@ def test_a_single_node_takes_the_same_values(tmp_path, provider, start):
     node = start(
         objects, pod(objects, "StatefulSet", "server"), {"--storageDataPath": tmp_path / "data", "--otlpGRPCListenAddr": ""}
     )
-    answer, usage = node.get("/select/usage", sign_in(provider, node, node))
+    answer, usage = node.get("/select/usage", log_in(provider, node, node))
     assert answer.status == 200 and "0.08" in usage and "EUR" in usage, usage

@@ -1,4 +1,4 @@
-"""Values of VictoriaTraces' charts do here what they do there. One that guards access is never ignored, and a misspelt one is named."""
+"""VictoriaTraces values keep their meaning. Security settings are never ignored, and misspelled values are reported."""
 
 import subprocess
 
@@ -7,21 +7,21 @@ import pytest
 import yaml
 from rendered import HELM, HERE, RELEASE, find, template
 
-FOREIGN = {"VMServiceScrape", "ServiceMonitor", "HTTPRoute"}
+CUSTOM_RESOURCES = {"VMServiceScrape", "ServiceMonitor", "HTTPRoute"}
 
 
-def made(scratch, chart, values, kind, component):
-    """An object with complete values of theirs, and `values` changed."""
+def render_object(scratch, chart, values, kind, component):
+    """Renders an object with the complete VictoriaTraces values, overridden by `values`."""
     changed = scratch / "values.yaml"
     changed.write_text(yaml.safe_dump(values))
     found = find(template(chart, f"{chart.removeprefix('vt-')}-brought.yaml", "--values", changed), kind, component)
-    if kind not in FOREIGN:
+    if kind not in CUSTOM_RESOURCES:
         kubernetes_validate.validate(found, "1.31", strict=True)
     return found
 
 
-def at(value, path):
-    """What lies at a path; numbers are places in lists."""
+def get_path(value, path):
+    """Returns the value at a path. Numbers are list indexes."""
     for key in path.split("/"):
         value = value[int(key)] if isinstance(value, list) else value.get(key)
     return value
@@ -67,7 +67,7 @@ CONTAINER = f"{POD}/containers/0"
         ("vt-single", "server", {"service": {"type": "LoadBalancer", "externalTrafficPolicy": "Local"}}, "Service", "spec/externalTrafficPolicy", "Local"),
         ("vt-cluster", "vtselect", {"ingress": {"enabled": True, "ingressClassName": "nginx"}}, "Ingress", "spec/ingressClassName", "nginx"),
         ("vt-cluster", "vtselect", {"route": {"enabled": True}}, "HTTPRoute", "spec/rules/0/matches/0/path/value", "/select"),
-        # Guards
+        # Security and availability
         ("vt-cluster", "vtinsert", {"networkPolicy": {"enabled": True, "ingress": [{"from": [{"podSelector": {}}]}]}}, "NetworkPolicy", "spec/ingress", [{"from": [{"podSelector": {}}]}]),
         ("vt-cluster", "vtselect", {"networkPolicy": {"enabled": True}}, "NetworkPolicy", "spec/ingress", []),
         ("vt-cluster", "vtselect", {"networkPolicy": {"enabled": True, "egress": [{"ports": [{"port": 53}]}]}}, "NetworkPolicy", "spec/policyTypes", ["Ingress", "Egress"]),
@@ -83,64 +83,67 @@ CONTAINER = f"{POD}/containers/0"
         ("vt-single", "server", {"vmServiceScrape": {"enabled": True, "relabelings": [{"action": "drop"}]}}, "VMServiceScrape", "spec/endpoints/0/relabelConfigs", [{"action": "drop"}]),
     ],
 )  # fmt: skip
-def test_values_of_a_component_do_what_they_say(tmp_path, chart, component, values, kind, path, wanted):
-    assert at(made(tmp_path, chart, {component: values}, kind, component), path) == wanted
+def test_component_values_reach_the_objects(tmp_path, chart, component, values, kind, path, wanted):
+    assert get_path(render_object(tmp_path, chart, {component: values}, kind, component), path) == wanted
 
 
 @pytest.mark.parametrize(
     "chart, component, kind", [("vt-cluster", "vtinsert", "Deployment"), ("vt-single", "server", "StatefulSet")]
 )
 def test_a_listener_may_have_any_name(tmp_path, chart, component, kind):
-    """Who asks for its port by that name reaches it. Of several that say nothing of it, the first is the primary one."""
+    """References to the port by that name keep working. If no listener is marked primary, the first one is."""
     values = {
         "http": [{"name": "web", "value": ":8480"}, {"name": "admin", "value": ":9999"}],
         "ingress": {"enabled": True, "hosts": [{"name": "x", "port": "web"}]},
         "vmServiceScrape": {"enabled": True, "spec": {"endpoints": [{"port": "web"}]}},
         "probe": {"readiness": {"httpGet": {"port": "web"}}, "liveness": {"tcpSocket": {"port": "web"}}},
     }
-    container = at(made(tmp_path, chart, {component: values}, kind, component), CONTAINER)
+    container = get_path(render_object(tmp_path, chart, {component: values}, kind, component), CONTAINER)
     assert "--httpListenAddr=:8480" in container["args"]
     own = container["ports"][0]
     assert own["containerPort"] == 8480
-    service = at(made(tmp_path, chart, {component: values}, "Service", component), "spec/ports/0")
+    service = get_path(render_object(tmp_path, chart, {component: values}, "Service", component), "spec/ports/0")
     assert service == {"name": own["name"], "port": 8480, "targetPort": own["name"]}
-    assert at(container, "readinessProbe/httpGet/port") == at(container, "livenessProbe/tcpSocket/port") == own["name"]
-    ingress = made(tmp_path, chart, {component: values}, "Ingress", component)
-    assert at(ingress, "spec/rules/0/http/paths/0/backend/service/port/name") == service["name"]
     assert (
-        at(made(tmp_path, chart, {component: values}, "VMServiceScrape", component), "spec/endpoints/0/port") == service["name"]
+        get_path(container, "readinessProbe/httpGet/port") == get_path(container, "livenessProbe/tcpSocket/port") == own["name"]
+    )
+    ingress = render_object(tmp_path, chart, {component: values}, "Ingress", component)
+    assert get_path(ingress, "spec/rules/0/http/paths/0/backend/service/port/name") == service["name"]
+    assert (
+        get_path(render_object(tmp_path, chart, {component: values}, "VMServiceScrape", component), "spec/endpoints/0/port")
+        == service["name"]
     )
 
 
 @pytest.mark.parametrize("prefix", ["/vt", "vt/"])
 @pytest.mark.parametrize("chart, component, inner", [("vt-cluster", "vtselect", "/select"), ("vt-single", "server", "/")])
-def test_what_is_routed_is_where_the_program_answers(tmp_path, chart, component, inner, prefix):
+def test_routes_include_the_path_prefix(tmp_path, chart, component, inner, prefix):
     outside = {"ingress": {"enabled": True, "hosts": [{"name": "x"}]}, "route": {"enabled": True}}
     changed = tmp_path / "values.yaml"
     changed.write_text(yaml.safe_dump({component: {**outside, "extraArgs": {"http.pathPrefix": prefix}}}))
     objects = template(chart, None, "--values", changed)
-    assert at(find(objects, "Ingress", component), "spec/rules/0/http/paths/0/path") == f"/vt{inner}"
-    assert at(find(objects, "HTTPRoute", component), "spec/rules/0/matches/0/path/value") == f"/vt{inner}"
+    assert get_path(find(objects, "Ingress", component), "spec/rules/0/http/paths/0/path") == f"/vt{inner}"
+    assert get_path(find(objects, "HTTPRoute", component), "spec/rules/0/matches/0/path/value") == f"/vt{inner}"
 
 
 @pytest.mark.parametrize("theirs", ["victoria-traces", "victoria-logs", "vmselect"])
-def test_an_image_that_lacks_the_programs_is_not_run(theirs):
-    """Nor is its tag taken for one of ours."""
+def test_upstream_images_are_replaced(theirs):
+    """Their tag is ignored too."""
     image = f"vtselect.image.repository=victoriametrics/{theirs},vtselect.image.tag=v9"
     assert template("vt-cluster", None, "--set", image) == template("vt-cluster")
 
 
 def image_of(*given, chart="vt-cluster"):
-    """The image of a chart's storage, and when it is pulled."""
+    """Returns the storage image and its pull policy."""
     node = find(template(chart, None, *given), "StatefulSet", "vtstorage" if chart == "vt-cluster" else "server")
-    return at(node, f"{CONTAINER}/image").rpartition(":")[0], at(node, f"{CONTAINER}/imagePullPolicy")
+    return get_path(node, f"{CONTAINER}/image").rpartition(":")[0], get_path(node, f"{CONTAINER}/imagePullPolicy")
 
 
 @pytest.mark.parametrize("chart, component", [("vt-cluster", "vtstorage"), ("vt-single", "server")])
 @pytest.mark.parametrize(
     "given, image",
     [
-        # Docker Hub may have an image of this name, whoever has made it. One that was loaded by hand runs.
+        # Anyone could own this name on Docker Hub. A preloaded image still runs.
         ("{}.image.tag=x", ("vt/vt", "Never")),
         ("{}.image.pullPolicy=Always", ("vt/vt", "Never")),
         ("{}.image.repository=victoriametrics/victoria-traces,{}.image.registry=docker.io", ("vt/vt", "Never")),
@@ -151,41 +154,41 @@ def image_of(*given, chart="vt-cluster"):
         ("{}.image.repository=ours/vt", ("ours/vt", "IfNotPresent")),
     ],
 )
-def test_no_strangers_image_is_pulled(chart, component, given, image):
+def test_an_image_without_a_registry_is_never_pulled(chart, component, given, image):
     assert image_of("--set", given.replace("{}", component), chart=chart) == image
 
 
-def test_a_flag_without_a_value_is_not_given():
-    """As where a values file takes back what another one has set."""
+def test_a_null_flag_is_omitted():
+    """A values file can unset a flag that another file sets."""
     for flag in ("search\\.maxQueryDuration", "httpListenAddr"):
         assert template("vt-cluster", None, "--set", f"vtselect.extraArgs.{flag}=null") == template("vt-cluster")
 
 
 def test_openshift_chooses_users_and_groups_itself():
     (node,) = [o for o in template("vt-single", None, "--api-versions", "security.openshift.io/v1") if o["kind"] == "StatefulSet"]
-    assert not {"runAsUser", "runAsGroup", "fsGroup"} & set(at(node, f"{POD}/securityContext"))
+    assert not {"runAsUser", "runAsGroup", "fsGroup"} & set(get_path(node, f"{POD}/securityContext"))
 
 
 def test_the_policy_of_a_single_node_is_not_ignored(tmp_path):
-    """It stands at the top of the values there."""
+    """The VictoriaTraces chart has it at the top level of its values."""
     policy = {"networkPolicy": {"enabled": True, "ingress": [{"from": [{"podSelector": {}}]}]}}
-    found = made(tmp_path, "vt-single", policy, "NetworkPolicy", "server")
+    found = render_object(tmp_path, "vt-single", policy, "NetworkPolicy", "server")
     assert found["spec"]["ingress"] == policy["networkPolicy"]["ingress"]
 
 
-def test_a_budget_that_says_no_number_lets_the_only_pod_go():
-    """Or its host could not be emptied."""
+def test_the_default_budget_allows_evicting_the_only_pod():
+    """Otherwise its host could not be drained."""
     (budget,) = [
         o for o in template("vt-single", None, "--set", "podDisruptionBudget.enabled=true") if o["kind"] == "PodDisruptionBudget"
     ]
     assert budget["spec"]["maxUnavailable"] == 1
 
 
-def test_annotations_of_all_objects_are_on_pods_too():
-    """Labels are, and policies of a Kubernetes cluster look there."""
+def test_global_annotations_apply_to_pods():
+    """Labels do too, and cluster policies look there."""
     objects = template("vt-cluster", None, "--set", "global.extraAnnotations.owner=x,vtselect.podAnnotations.owner=y")
     owners = {
-        name: at(find(objects, "Deployment", name), "spec/template/metadata/annotations/owner")
+        name: get_path(find(objects, "Deployment", name), "spec/template/metadata/annotations/owner")
         for name in ("vtinsert", "vtselect")
     }
     assert owners == {"vtinsert": "x", "vtselect": "y"}
@@ -202,45 +205,49 @@ def test_a_policy_lets_its_peers_reach_all_ports_of_the_service(tmp_path):
             ]
         },
     }
-    (rule,) = made(tmp_path, "vt-cluster", {"vtinsert": values}, "NetworkPolicy", "vtinsert")["spec"]["ingress"]
+    (rule,) = render_object(tmp_path, "vt-cluster", {"vtinsert": values}, "NetworkPolicy", "vtinsert")["spec"]["ingress"]
     assert rule["from"] == peers
     assert rule["ports"][2:] == [{"port": 14250, "protocol": "TCP"}, {"port": 6831, "protocol": "UDP"}]
 
 
 def test_a_policy_for_storage_nodes_lets_the_cluster_in(tmp_path):
-    found = made(tmp_path, "vt-cluster", {"vtstorage": {"networkPolicy": {"enabled": True}}}, "NetworkPolicy", "vtstorage")
+    found = render_object(
+        tmp_path, "vt-cluster", {"vtstorage": {"networkPolicy": {"enabled": True}}}, "NetworkPolicy", "vtstorage"
+    )
     (rule,) = found["spec"]["ingress"]
     own = {"app.kubernetes.io/instance": RELEASE, "app.kubernetes.io/name": "vt-cluster"}
     assert rule["from"] == [{"podSelector": {"matchLabels": own}}]
 
 
 @pytest.mark.parametrize("given, flag", [("100GB", "100GB"), (50, "50GiB"), ("50", "50GiB")])
-def test_a_bound_of_the_disk_space_may_have_a_unit(tmp_path, given, flag):
+def test_the_disk_space_limit_may_have_a_unit(tmp_path, given, flag):
     for chart, component in (("vt-cluster", "vtstorage"), ("vt-single", "server")):
-        node = made(tmp_path, chart, {component: {"retentionDiskSpaceUsage": given}}, "StatefulSet", component)
-        flags = [flag for flag in at(node, f"{CONTAINER}/args") if flag.startswith("--retention.")]
+        node = render_object(tmp_path, chart, {component: {"retentionDiskSpaceUsage": given}}, "StatefulSet", component)
+        flags = [flag for flag in get_path(node, f"{CONTAINER}/args") if flag.startswith("--retention.")]
         assert flags == [f"--retention.maxDiskSpaceUsageBytes={flag}"]
 
 
-def test_a_bound_of_the_disk_can_be_switched_off():
+def test_the_disk_usage_limit_can_be_disabled():
     for given in ("retentionMaxDiskUsagePercent=0", "extraArgs.retention\\.maxDiskSpaceUsageBytes=1GB"):
         node = find(template("vt-single", None, "--set", f"server.{given}"), "StatefulSet", "server")
-        assert "--retention.maxDiskUsagePercent=90" not in at(node, f"{CONTAINER}/args")
+        assert "--retention.maxDiskUsagePercent=90" not in get_path(node, f"{CONTAINER}/args")
 
 
 def groups(values):
-    """The values of a chart that are groups of others, but for those that somebody may want to be empty."""
+    """Returns the values that are maps, except those that a user may want to be empty."""
     free = {"affinity", "extraArgs", "podSecurityContext", "probe", "resources", "securityContext"}
-    return {key: of for key, of in values.items() if isinstance(of, dict) and key not in free}
+    return {key: child for key, child in values.items() if isinstance(child, dict) and key not in free}
 
 
 @pytest.mark.parametrize("chart", ["vt-cluster", "vt-single"])
 @pytest.mark.parametrize("depth", [1, 2])
-def test_a_key_below_which_all_is_commented_out_changes_nothing(tmp_path, chart, depth):
-    """Helm then drops the chart's own values, too."""
+def test_a_null_section_changes_nothing(tmp_path, chart, depth):
+    """YAML gives null if all keys of a section are commented out, and Helm then drops the chart's defaults too."""
     outer = groups(yaml.safe_load((HELM / chart / "values.yaml").read_text()))
     changed = tmp_path / "values.yaml"
-    changed.write_text(yaml.safe_dump({key: None if depth == 1 else dict.fromkeys(groups(of)) for key, of in outer.items()}))
+    changed.write_text(
+        yaml.safe_dump({key: None if depth == 1 else dict.fromkeys(groups(child)) for key, child in outer.items()})
+    )
     assert template(chart, None, "--values", changed) == template(chart)
 
 
@@ -257,12 +264,12 @@ def test_a_key_below_which_all_is_commented_out_changes_nothing(tmp_path, chart,
         ("vt-single", "server", {"persistentVolume": {"mountPath": None, "size": None}}, "StatefulSet"),
     ],
 )
-def test_what_an_object_needs_has_a_default_when_it_is_commented_out(tmp_path, chart, component, values, kind):
-    assert "<nil>" not in str(made(tmp_path, chart, {component: values}, kind, component))
+def test_required_values_keep_their_default_when_null(tmp_path, chart, component, values, kind):
+    assert "<nil>" not in str(render_object(tmp_path, chart, {component: values}, kind, component))
 
 
-def refusal(chart, *given):
-    """Why values are refused."""
+def render_error(chart, *given):
+    """Returns the error for invalid values."""
     arguments = [part for value in given for part in ("--set", value)]
     done = subprocess.run(["helm", "template", RELEASE, HELM / chart, *arguments], capture_output=True, text=True)
     assert done.returncode != 0, given
@@ -278,25 +285,25 @@ def refusal(chart, *given):
         ("vt-single", "server.http[0].tls=true", "tls.secretName"),
     ],
 )
-def test_a_guard_that_does_not_exist_here_is_refused(chart, value, remedy):
-    why = refusal(chart, value)
-    assert value.partition("[")[0].partition("=")[0] in why and remedy in why, why
+def test_unsupported_security_settings_are_rejected(chart, value, remedy):
+    error = render_error(chart, value)
+    assert value.partition("[")[0].partition("=")[0] in error and remedy in error, error
 
 
-def test_nodes_that_would_find_no_storage_nodes_are_refused():
+def test_components_without_storage_nodes_are_rejected():
     without = "vtstorage.enabled=false"
-    why = refusal("vt-cluster", without, "vtselect.extraArgs.storageNode=s1:10491")
-    assert "vtinsert.extraArgs.storageNode" in why and "vtselect" not in why, why
-    for told in ("vtinsert.extraArgs.storageNode=s1:10491", "vtinsert.env[0].name=VT_STORAGENODE", "fullnameOverride=shared"):
-        template("vt-cluster", None, "--set", f"{without},vtselect.enabled=false,{told}")
+    error = render_error("vt-cluster", without, "vtselect.extraArgs.storageNode=s1:10491")
+    assert "vtinsert.extraArgs.storageNode" in error and "vtselect" not in error, error
+    for setting in ("vtinsert.extraArgs.storageNode=s1:10491", "vtinsert.env[0].name=VT_STORAGENODE", "fullnameOverride=shared"):
+        template("vt-cluster", None, "--set", f"{without},vtselect.enabled=false,{setting}")
 
 
 @pytest.mark.parametrize("chart, component", [("vt-cluster", "vtstorage"), ("vt-single", "server")])
-def test_a_name_is_refused_that_kubernetes_makes_no_pods_for(chart, component):
-    """They get a label of the StatefulSet's name and eleven letters, and labels have 63 at most."""
+def test_a_name_too_long_for_pods_is_rejected(chart, component):
+    """Pods get a label with the StatefulSet's name plus 11 characters, and labels are limited to 63."""
     longest = "x" * (63 - 11 - len(f"-{component}"))
     template(chart, None, "--set", f"fullnameOverride={longest}")
-    assert f"set fullnameOverride to at most {len(longest)}" in refusal(chart, f"fullnameOverride={longest}x")
+    assert f"set fullnameOverride to at most {len(longest)}" in render_error(chart, f"fullnameOverride={longest}x")
 
 
 AUTH = ["secretName", "operatorSecretName", "users", "providers", "grants", "publicUrl", "openMetrics"]
@@ -314,7 +321,7 @@ AUTH = ["secretName", "operatorSecretName", "users", "providers", "grants", "pub
         ("vt-cluster", "vtstorage.services", "vtstorage.service"),
         ("vt-cluster", "vtstorage.replicationFactor", "replicationFactor"),
         ("vt-single", "retentionPeriod", "server.retentionPeriod"),
-        # Without effect, they would leave access open.
+        # Ignoring these would leave access open.
         ("vt-cluster", "networkPolicy", "vtinsert.networkPolicy or vtselect.networkPolicy or vtstorage.networkPolicy"),
         ("vt-cluster", "vtinsert.tls", "tls"),
         ("vt-cluster", "vtstorage.cluster", "cluster"),
@@ -326,11 +333,11 @@ AUTH = ["secretName", "operatorSecretName", "users", "providers", "grants", "pub
         ("vt-single", "server.loadBalancerSourceRanges", "server.service.loadBalancerSourceRanges"),
     ],
 )
-def test_a_misspelt_value_is_refused_with_the_right_one(chart, wrong, right):
-    assert f"{wrong} is not a value of this chart: did you mean {right}?" in refusal(chart, f"{wrong}=5")
+def test_a_misspelled_value_is_rejected_with_a_suggestion(chart, wrong, right):
+    assert f"{wrong} is not a value of this chart: did you mean {right}?" in render_error(chart, f"{wrong}=5")
 
 
-def test_what_has_no_effect_is_not_offered_as_the_right_spelling():
+def test_values_without_effect_are_not_suggested():
     template("vt-single", None, "--set", "server.horizontalPodAutoscaler.enabled=true")
 
 
@@ -338,9 +345,9 @@ def test_what_has_no_effect_is_not_offered_as_the_right_spelling():
     "host, found", [("host=x", "host"), ("name=x,vtselect.ingress.hosts[0].paths[0]=/", "paths"), ("path=/", "no name")]
 )
 def test_a_host_of_an_ingress_has_a_name_and_a_path(host, found):
-    """Other charts call them otherwise. Without its path, more than was meant would be open."""
-    why = refusal("vt-cluster", "vtselect.ingress.enabled=true", f"vtselect.ingress.hosts[0].{host}")
-    assert f"vtselect.ingress.hosts[0] has {found}: use the keys name, path" in why
+    """Other charts use other keys. Without its path, a host would expose more than intended."""
+    error = render_error("vt-cluster", "vtselect.ingress.enabled=true", f"vtselect.ingress.hosts[0].{host}")
+    assert f"vtselect.ingress.hosts[0] has {found}: use the keys name, path" in error
 
 
 def test_a_host_of_an_ingress_may_have_what_other_charts_need():
@@ -349,24 +356,24 @@ def test_a_host_of_an_ingress_may_have_what_other_charts_need():
         template("vt-cluster", None, "--set", f"vtselect.ingress.enabled=true,{host}.name=x,{more}")
 
 
-def test_all_misspelt_values_are_named_at_once():
-    why = refusal("vt-cluster", "vtstorage.replicaCout=5", "vtselect.replicaCout=5")
-    assert "vtstorage.replicaCout" in why and "vtselect.replicaCout" in why
+def test_all_misspelled_values_are_reported_together():
+    error = render_error("vt-cluster", "vtstorage.replicaCout=5", "vtselect.replicaCout=5")
+    assert "vtstorage.replicaCout" in error and "vtselect.replicaCout" in error
 
 
-def test_values_of_a_parent_chart_are_let_pass():
-    """As where this chart is a dependency: its parent's globals, and the switch that it is installed by."""
+def test_values_of_a_parent_chart_are_accepted():
+    """A dependency receives its parent's globals and the condition that enables it."""
     template("vt-cluster", None, "--set", "global.storageClass=x", "--set", "enabled=true", "--set", "tags.tracing=true")
 
 
 @pytest.mark.parametrize("version", ["0.1.0", "0.2.0", "0.3.0"])
 @pytest.mark.parametrize("chart", ["vt-cluster", "vt-single"])
-def test_values_of_releases_still_fit(tmp_path, chart, version):
-    """Who keeps them in a file keeps what they request, too."""
+def test_released_values_files_still_work(tmp_path, chart, version):
+    """Such a file also keeps its resource requests."""
     file = HERE / "released" / version / f"{chart}-values.yaml"
     values = yaml.safe_load(file.read_text())
-    parts = {name: of for name, of in values.items() if isinstance(of, dict) and "resources" in of}
-    requested = {name: {"resources": of["resources"]} for name, of in parts.items()}
+    parts = {name: child for name, child in values.items() if isinstance(child, dict) and "resources" in child}
+    requested = {name: {"resources": child["resources"]} for name, child in parts.items()}
     assert requested
     changed = tmp_path / "values.yaml"
     changed.write_text(yaml.safe_dump(requested))

@@ -1,4 +1,4 @@
-"""Running nodes, as an operator's Prometheus sees them: a single node, and a cluster of which one storage node is away."""
+"""Running nodes to scrape: a single node, and a cluster with one storage node down."""
 
 import json
 import os
@@ -12,8 +12,8 @@ import urllib.request
 
 import pytest
 
-PATIENCE = 60
-# Of the loopback interface, where nobody else takes a port that was free a moment ago.
+TIMEOUT_SECONDS = 60
+# A private loopback address, so that no other process takes a port that was just free.
 HOST = "127.0.78.1"
 BINARIES = pathlib.Path(os.environ["VT_BIN_DIR"])
 SERVICE = "shop"
@@ -26,7 +26,7 @@ class Node:
         self.program = program
         self.addr = f"{HOST}:{port}"
         self.log = directory / f"{program}-{port}.log"
-        # The tests' own variables would be taken for flags.
+        # The tests' own variables would be parsed as flags.
         environment = {name: value for name, value in os.environ.items() if not name.startswith("VT_")}
         self.process = subprocess.Popen(
             [BINARIES / program, f"--httpListenAddr={self.addr}", *flags],
@@ -48,7 +48,7 @@ class Node:
 
 
 def until(holds, why):
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + TIMEOUT_SECONDS
     while not holds():
         assert time.monotonic() < deadline, why()
         time.sleep(0.1)
@@ -68,7 +68,7 @@ def free_ports(count):
 def get(addr, path, data=None, kind=None):
     request = urllib.request.Request(f"http://{addr}{path}", data=data, headers={"Content-Type": kind} if kind else {})
     try:
-        with urllib.request.urlopen(request, timeout=PATIENCE) as answer:
+        with urllib.request.urlopen(request, timeout=TIMEOUT_SECONDS) as answer:
             return answer.status, answer.read()
     except urllib.error.HTTPError as error:
         return error.code, error.read()
@@ -97,8 +97,8 @@ def spans(first, count, service=SERVICE, error_every=8, seconds_ago=0):
 
 
 def use(insert, select):
-    """A write, and queries of each kind: all is well."""
-    # TraceQL's numbers over time leave out the last half a minute, and the interval that is not over.
+    """Sends a valid write, and queries of each kind."""
+    # TraceQL metrics omit the last 30 seconds and the current interval.
     sent = spans(1, 200, seconds_ago=120)
     status, body = get(insert.addr, "/insert/opentelemetry/v1/traces", sent, "application/json")
     assert status == 200, body
@@ -113,20 +113,20 @@ def use(insert, select):
 
 
 def misuse(insert, select):
-    """A write and a query that are refused."""
+    """Sends a write and a query that are rejected."""
     assert get(insert.addr, "/insert/opentelemetry/v1/traces", b"{", "application/json")[0] == 400
     assert get(select.addr, "/select/logsql/query?query=(")[0] == 400
 
 
 def bucket_in(directory):
-    """Flags for a bucket: some metrics are there only with one."""
+    """Returns flags for a bucket. Some metrics exist only with one."""
     (directory / "bucket").mkdir(exist_ok=True)
     return [f"--bucket.url=file://{directory}/bucket", "--bucket.after=3d"]
 
 
 @pytest.fixture(scope="session")
 def single(tmp_path_factory):
-    """A single node that has taken and given spans."""
+    """A single node that has served writes and queries."""
     directory = tmp_path_factory.mktemp("single")
     (port,) = free_ports(1)
     flags = ["--otlpGRPCListenAddr=127.0.0.1:0", f"--storageDataPath={directory}/data", *bucket_in(directory)]
@@ -143,7 +143,7 @@ def single(tmp_path_factory):
 
 @pytest.fixture(scope="session")
 def cluster(tmp_path_factory):
-    """The nodes of a cluster by role; the last storage node was killed, and spans came since."""
+    """The nodes of a cluster by role. The last storage node was killed, and spans have arrived since."""
     directory = tmp_path_factory.mktemp("cluster")
     ports = free_ports(5)
     peers = ",".join(f"{HOST}:{port}" for port in ports[:3])
@@ -166,7 +166,7 @@ def cluster(tmp_path_factory):
     try:
         for node in nodes:
             node.wait_until_ready()
-        status, body = get(storage[0].addr, f"/cluster/in_sync?wait={PATIENCE}s")
+        status, body = get(storage[0].addr, f"/cluster/in_sync?wait={TIMEOUT_SECONDS}s")
         assert status == 200, body
         use(insert, select)
         for node in nodes:

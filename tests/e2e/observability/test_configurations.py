@@ -1,5 +1,4 @@
-"""The compose file, the Collector's configurations, the data sources and the rules over spans fit to each other and to the
-programs."""
+"""The compose file, Collector configurations, data sources and span rules are consistent with each other and with the binaries."""
 
 import json
 import pathlib
@@ -27,7 +26,7 @@ def known_flags(program):
     return set(re.findall(r"^\s+(?:-\w, )?--([\w.]+)", text, re.MULTILINE))
 
 
-def test_the_compose_files_services_have_what_they_name():
+def test_compose_references_resolve():
     file = compose()
     services, volumes = file["services"], set(file["volumes"])
     for name, service in services.items():
@@ -49,7 +48,7 @@ def test_the_image_is_built_from_all_of_the_workspace():
     assert members and {f"!{name}" for name in members} <= set(sent)
 
 
-def test_the_compose_files_programs_know_their_flags():
+def test_compose_flags_are_supported():
     programs = 0
     for name, service in compose()["services"].items():
         program = pathlib.Path(service.get("command", [""])[0]).name
@@ -61,8 +60,8 @@ def test_the_compose_files_programs_know_their_flags():
     assert programs == 5
 
 
-def test_nodes_have_descriptors_for_the_connections_that_they_take():
-    """10,000 by default, --http.maxConnections. Docker and systemd often give 1,024."""
+def test_the_file_descriptor_limit_covers_max_connections():
+    """--http.maxConnections is 10,000 by default. Docker and systemd often allow 1,024."""
     units = [unit.read_text() for unit in (DEPLOY / "systemd").glob("*.service")]
     given = [int(re.search(r"^LimitNOFILE=(\d+)$", unit, re.MULTILINE)[1]) for unit in units]
     services = compose()["services"]
@@ -70,7 +69,7 @@ def test_nodes_have_descriptors_for_the_connections_that_they_take():
     assert len(given) == 4 + 5 and min(given) > 20000
 
 
-def test_hosts_that_are_named_are_services():
+def test_referenced_hosts_are_services():
     services = compose()["services"]
     text = "\n".join(
         DEPLOY.joinpath(*path).read_text()
@@ -87,23 +86,23 @@ def test_the_collectors_pipelines_use_what_is_configured(name):
     for pipeline in config["service"]["pipelines"].values():
         for kind in ("receivers", "processors", "exporters"):
             assert pipeline[kind] and set(pipeline[kind]) == set(config[kind]), kind
-        # What is refused for want of memory must not have been taken into a batch.
+        # Spans must be rejected for lack of memory before they are batched.
         assert pipeline["processors"][0] == "memory_limiter" and pipeline["processors"][-1] == "batch"
     assert set(config["receivers"]["otlp"]["protocols"]) == {"grpc", "http"}
-    # The name `otlp` is deprecated for exporters: the Collector warns of it each time that it starts.
+    # The exporter name `otlp` is deprecated, and the Collector warns about it on each start.
     exporter = config["exporters"]["otlp_grpc"]
     assert "sending_queue" in exporter and exporter["retry_on_failure"]["max_elapsed_time"] == "0s"
 
 
 def test_data_sources_refer_to_each_other():
     sources = read("grafana", "provisioning", "datasources.yaml")["datasources"]
-    # Logs are elsewhere: the file says how to add their data source.
+    # Logs are stored elsewhere; the file explains how to add their data source.
     uids = {source["uid"] for source in sources} | {"logs"}
     assert set(re.findall(r"datasourceUid\W+(\w+)", json.dumps(sources))) <= uids
     assert {source["type"] for source in sources} == {"jaeger", "tempo", "prometheus"}
 
 
-def test_metrics_that_data_sources_ask_for_are_recorded():
+def test_metrics_queried_by_data_sources_are_recorded():
     text = (DEPLOY / "grafana" / "provisioning" / "datasources.yaml").read_text()
     groups = read("vmalert", "rules.yaml")["groups"]
     recorded = {rule.get("record") for group in groups for rule in group["rules"]}

@@ -1,4 +1,4 @@
-"""Links within the documentation lead somewhere."""
+"""Links within the documentation resolve."""
 
 import pathlib
 import re
@@ -14,7 +14,7 @@ def pages():
 
 
 def anchors(page):
-    """Headings as GitHub makes anchors of them."""
+    """Returns the anchors that GitHub generates for the headings."""
     headings = re.findall(r"^#+ (.+)$", page.read_text(), re.MULTILINE)
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
@@ -31,6 +31,6 @@ def broken(page):
             yield f"{page.relative_to(ROOT)}: {link}: no such heading"
 
 
-def test_links_lead_somewhere():
+def test_links_resolve():
     assert len(pages()) > 5
     assert not [fault for page in pages() for fault in broken(page)]

@@ -12,7 +12,7 @@ PRICES = '[[model]]\nmatch = "large"\ninput = 2\noutput = 10\n'
 
 
 def run(number, service, model, tokens):
-    """An agent's run a minute ago, with a call of a model and one of a tool."""
+    """An agent run one minute ago, with a model call and a tool call."""
     start = time.time_ns() - 60 * 10**9
     call = {
         "request.model": model,
@@ -57,7 +57,7 @@ def node(tmp_path_factory):
         node.kill()
 
 
-def test_alerts_name_what_is_dear_and_what_has_no_price(node):
+def test_alerts_report_high_cost_and_missing_prices(node):
     found = {rule["alert"]: list(evaluate(rule, interval, node.addr)) for rule, interval in rules("models")}
     assert found == {
         "HighModelCost": [({"service": "dear", "stats_result": "cost"}, 12)],

@@ -1,4 +1,4 @@
-"""Every metric that a dashboard or an alert names is there on running nodes, with the labels that it is asked for."""
+"""Running nodes export every metric and label that a dashboard or an alert uses."""
 
 import json
 import pathlib
@@ -29,7 +29,7 @@ def alerts():
 
 
 def names(expression):
-    """Metrics of an expression: what is no label of `by` or of a selector."""
+    """Returns the metric names in an expression, ignoring labels in `by` and in selectors."""
     without_labels = re.sub(r"\b(?:by|on)\s*\([^)]*\)|\{[^}]*\}", "", expression)
     return set(METRIC.findall(without_labels))
 
@@ -52,26 +52,26 @@ def missing(expression, found):
     return unknown + sorted(grouped - known)
 
 
-def test_the_single_nodes_dashboard_shows_what_there_is(single):
+def test_the_single_node_dashboard_uses_exported_metrics(single):
     found = exported(single)
     wanted = expressions("vt-single")
     assert len(wanted) > 20
     assert not {e: m for e in wanted if (m := missing(e, found))}
 
 
-def test_the_clusters_dashboard_shows_what_there_is(cluster):
+def test_the_cluster_dashboard_uses_exported_metrics(cluster):
     found = exported(*cluster)
     wanted = expressions("vt-cluster")
     assert len(wanted) > 30
     assert not {e: m for e in wanted if (m := missing(e, found))}
 
 
-def test_alerts_ask_for_what_there_is(cluster):
+def test_alerts_use_exported_metrics(cluster):
     found = exported(*cluster)
     assert not {rule["alert"]: m for rule in alerts() if (m := missing(rule["expr"], found))}
 
 
-def test_a_metric_that_is_not_there_is_found_missing(single):
+def test_a_missing_metric_is_detected(single):
     assert missing("sum by (nothing) (rate(vt_no_such_total[5m]))", exported(single)) == ["vt_no_such_total", "nothing"]
 
 

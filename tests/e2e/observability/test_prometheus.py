@@ -1,4 +1,4 @@
-"""A real Prometheus takes what vt writes of its spans, and answers what vt answers itself."""
+"""A real Prometheus receives vt's span metrics through remote write, and returns the same results as vt."""
 
 import json
 import shutil
@@ -14,7 +14,7 @@ CALLS = "sum by (status_code) (traces_spanmetrics_calls_total)"
 
 
 class Prometheus:
-    """A server that asks nobody, and takes what it is sent."""
+    """A server that scrapes nothing and accepts remote writes."""
 
     def __init__(self, directory, port):
         self.addr = f"{HOST}:{port}"
@@ -41,14 +41,14 @@ class Prometheus:
         self.process.wait()
 
 
-def ask(addr, query):
-    """Values by the labels of their series, but for names."""
+def instant_query(addr, query):
+    """Returns the values by series labels, without the metric name."""
     status, body = get(addr, "/api/v1/query?" + urllib.parse.urlencode({"query": query}))
     assert status == 200, (query, body)
     return {tuple(sorted(series["metric"].items())): float(series["value"][1]) for series in json.loads(body)["data"]["result"]}
 
 
-def test_prometheus_has_every_span_once_whoever_was_away(tmp_path):
+def test_every_span_is_counted_once_across_outages(tmp_path):
     vt_port, port = free_ports(2)
     prometheus = Prometheus(tmp_path, port)
     flags = [
@@ -67,13 +67,16 @@ def test_prometheus_has_every_span_once_whoever_was_away(tmp_path):
 
     def arrive(calls, failed):
         wanted = {(("status_code", "STATUS_CODE_ERROR"),): failed, (("status_code", "STATUS_CODE_UNSET"),): calls - failed}
-        until(lambda: ask(prometheus.addr, CALLS) == wanted, lambda: (ask(prometheus.addr, CALLS), nodes[-1].log.read_text()))
+        until(
+            lambda: instant_query(prometheus.addr, CALLS) == wanted,
+            lambda: (instant_query(prometheus.addr, CALLS), nodes[-1].log.read_text()),
+        )
 
     try:
         nodes[0].wait_until_ready()
         send(1)
         arrive(80, 10)
-        # What is written while nobody takes it waits, and goes on after the writer was killed, too.
+        # Samples are queued while Prometheus is down, and the queue survives a crash of the writer.
         prometheus.stop()
         send(1000)
         until(lambda: any((tmp_path / "queue").glob("*.request")), nodes[0].log.read_text)
@@ -83,16 +86,18 @@ def test_prometheus_has_every_span_once_whoever_was_away(tmp_path):
         prometheus.start()
         send(2000)
         arrive(240, 30)
-        assert set(ask(prometheus.addr, "resets(traces_spanmetrics_calls_total[10m])").values()) == {0}
-        # The same questions to both.
+        assert set(instant_query(prometheus.addr, "resets(traces_spanmetrics_calls_total[10m])").values()) == {0}
+        # Send the same queries to both.
         for query in (
             "sum by (client, server) (traces_service_graph_request_total)",
             "sum by (service, span_name) (traces_spanmetrics_latency_count)",
             'sum by (le) (traces_spanmetrics_latency_bucket{le=~"0.008|\\\\+Inf"})',
         ):
-            found = ask(prometheus.addr, query)
-            assert found and found == ask(f"{nodes[-1].addr}/select/prometheus", query), query
-        assert ask(prometheus.addr, "count(traces_service_graph_request_total) by (server)").keys() == {(("server", SERVICE),)}
+            found = instant_query(prometheus.addr, query)
+            assert found and found == instant_query(f"{nodes[-1].addr}/select/prometheus", query), query
+        assert instant_query(prometheus.addr, "count(traces_service_graph_request_total) by (server)").keys() == {
+            (("server", SERVICE),)
+        }
     finally:
         prometheus.stop()
         for node in nodes:

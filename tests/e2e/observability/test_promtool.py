@@ -1,4 +1,4 @@
-"""What Prometheus' own tool says of the metrics that nodes show, and of the dashboards' panels over them."""
+"""Checks the exported metrics and the dashboard queries with promtool."""
 
 import re
 import shutil
@@ -28,7 +28,7 @@ def test_the_metrics_of_a_clusters_nodes_are_well_formed(cluster):
 
 
 def scraped(node):
-    """The series of a node as Prometheus has stored them for some minutes."""
+    """Returns a node's series as if Prometheus had scraped them for a few minutes."""
     for line in node.metrics_when_well.splitlines():
         if found := SERIES.match(line):
             name, labels, value = found.groups()
@@ -36,8 +36,8 @@ def scraped(node):
             yield {"series": f"{name}{{{', '.join(filter(None, [labels, target]))}}}", "values": f"{value}x10"}
 
 
-def without_answer(nodes, expressions, directory):
-    """Those of the expressions that Prometheus answers with no series, while all is well."""
+def empty_expressions(nodes, expressions, directory):
+    """Returns the expressions that give no series on healthy nodes."""
     tests = [
         {
             "interval": "1m",
@@ -57,20 +57,20 @@ def without_answer(nodes, expressions, directory):
 
 
 def shown(name):
-    """What the panels ask Prometheus for, once Grafana has filled in its variables."""
+    """Returns the panels' queries with Grafana's variables filled in."""
     variables = {"$job": ".*", "$instance": ".*", "$__rate_interval": "5m"}
     for panel in dashboard(name)["panels"]:
         for target in panel.get("targets", []):
             yield re.sub(r"\$\w+", lambda variable: variables[variable[0]], target["expr"])
 
 
-def test_no_panel_of_a_single_node_is_empty_while_all_is_well(single, tmp_path):
-    assert without_answer([single], shown("vt-single"), tmp_path) == []
+def test_no_panel_of_a_healthy_single_node_is_empty(single, tmp_path):
+    assert empty_expressions([single], shown("vt-single"), tmp_path) == []
 
 
-def test_no_panel_of_a_cluster_is_empty_while_all_is_well(cluster, tmp_path):
-    assert without_answer(cluster, shown("vt-cluster"), tmp_path) == []
+def test_no_panel_of_a_healthy_cluster_is_empty(cluster, tmp_path):
+    assert empty_expressions(cluster, shown("vt-cluster"), tmp_path) == []
 
 
 def test_an_empty_panel_is_noticed(single, tmp_path):
-    assert len(without_answer([single], ["vt_app_version", "vt_no_such_total"], tmp_path)) == 1
+    assert len(empty_expressions([single], ["vt_app_version", "vt_no_such_total"], tmp_path)) == 1

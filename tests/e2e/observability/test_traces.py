@@ -1,4 +1,4 @@
-"""The data source for Tempo and the dashboard of TraceQL panels, as Grafana uses them: against a running node."""
+"""Tests the Tempo data source and the TraceQL dashboard against a running node, with the requests that Grafana sends."""
 
 import json
 import pathlib
@@ -44,7 +44,7 @@ def test_the_filters_that_grafana_offers_have_values(single):
 
 
 @pytest.mark.parametrize("panel", panels(), ids=lambda panel: panel["title"])
-def test_a_panels_query_is_answered(single, panel):
+def test_panel_queries_succeed(single, panel):
     (target,) = panel["targets"]
     query = target["query"].replace("$service", SERVICE)
     end = int(time.time()) + 60

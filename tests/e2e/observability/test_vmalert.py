@@ -1,4 +1,4 @@
-"""The rules over spans, evaluated as vmalert does it: each gives one series for each service, or operation."""
+"""Evaluates the span rules as vmalert does. Each gives one series per service or operation."""
 
 import datetime
 import json
@@ -26,8 +26,8 @@ def rules(name):
 
 
 def evaluate(rule, interval, addr):
-    """Labels and value of each series. vmalert asks for the rule's last interval, in whole seconds, unless the query says a
-    time, and then keeps a column's name as a label."""
+    """Returns the labels and value of each series. vmalert queries the rule's last interval, in whole seconds, unless the query has a time
+    filter, and keeps a column's name as a label."""
     end = int(time.time()) + 1
     moments = {"start": end - interval, "end": end, "time": end}
     if "_time:" in rule["expr"]:
@@ -63,7 +63,7 @@ def test_each_rule_gives_one_series_for_each_service(single):
 
 
 def commands():
-    """The flags of vmalert: in the head of the rules, and in the compose file."""
+    """Returns vmalert's flags from the header of the rules and from the compose file."""
     head = "".join(re.findall(r"^#(   .*)$", RULES.read_text(), re.MULTILINE)).replace("\\", "")
     yield shlex.split(head)[1:]
     yield yaml.safe_load((DEPLOY / "compose" / "compose.yaml").read_text())["services"]["vmalert"]["command"]

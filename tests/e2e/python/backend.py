@@ -1,4 +1,4 @@
-"""A real vtsingle process, and its Jaeger API as a client sees it."""
+"""A real vtsingle process, and a client for its Jaeger API."""
 
 import json
 import os
@@ -9,13 +9,13 @@ from pathlib import Path
 
 import httpx
 
-# How long anything may take before a test fails: generous, for loaded machines.
-PATIENCE_SECONDS = 60
+# The timeout of every wait. It is generous, for loaded machines.
+TIMEOUT_SECONDS = 60
 
 
 def wait_until(condition, what):
     """Polls until `condition` returns something true, and returns that."""
-    deadline = time.monotonic() + PATIENCE_SECONDS
+    deadline = time.monotonic() + TIMEOUT_SECONDS
     while not (found := condition()):
         if time.monotonic() > deadline:
             raise TimeoutError(what)
@@ -33,7 +33,7 @@ class Backend:
         self.start()
 
     def start(self):
-        """Starts, on the data that is there, and waits until it serves."""
+        """Starts the process on the existing data, and waits until it is ready."""
         flags = [
             "--httpListenAddr=127.0.0.1:0",
             "--otlpGRPCListenAddr=127.0.0.1:0",
@@ -49,7 +49,7 @@ class Backend:
         self.listening = {e["listener"]: e["addr"] for e in self._events() if e["message"] == "listening"}
         self.url = f"http://{self.listening['http']}"
         self.grpc = self.listening["otlp-grpc"]
-        self.http = httpx.Client(base_url=self.url, timeout=PATIENCE_SECONDS, trust_env=False)
+        self.http = httpx.Client(base_url=self.url, timeout=TIMEOUT_SECONDS, trust_env=False)
 
     def _serves(self):
         if self.process.poll() is not None:
@@ -61,17 +61,17 @@ class Backend:
         return [json.loads(line) for line in self.log.read_text().splitlines(keepends=True) if line.endswith("\n")]
 
     def kill(self):
-        """Ends it as a crash does."""
+        """Simulates a crash."""
         self.http.close()
         self.process.kill()
         self.process.wait()
 
     def stop(self):
-        """Ends it as an operator does, and sees that nothing went wrong meanwhile."""
+        """Shuts down gracefully, and checks that no error occurred."""
         self.http.close()
         self.process.send_signal(signal.SIGTERM)
         try:
-            status = self.process.wait(PATIENCE_SECONDS)
+            status = self.process.wait(TIMEOUT_SECONDS)
         except subprocess.TimeoutExpired:
             self.process.kill()
             raise
@@ -84,7 +84,7 @@ class Backend:
         self.http.post("/internal/force_flush").raise_for_status()
 
     def jaeger(self, path, params=None, headers=None):
-        """The `data` of an answer."""
+        """Returns the `data` of a response."""
         answer = self.http.get(f"/select/jaeger/api/{path}", params=params, headers=headers)
         assert answer.status_code == 200, f"{answer.url}: {answer.status_code} {answer.text}"
         assert answer.headers["content-type"] == "application/json"
@@ -100,7 +100,7 @@ class Backend:
         return {(o["name"], o["spanKind"]) for o in self.jaeger("operations", {"service": service})}
 
     def calls(self):
-        """How often a service called another, by the names of both."""
+        """Returns the call counts by caller and callee."""
         edges = self.jaeger("dependencies", {"endTs": time.time_ns() // 1_000_000 + 1})
         return {(edge["parent"], edge["child"]): edge["callCount"] for edge in edges}
 

@@ -1,4 +1,4 @@
-"""Fixtures: the backend, ways to send, and services with names of their own."""
+"""Fixtures: the backend, transports, and services with unique names."""
 
 import itertools
 import logging
@@ -6,17 +6,17 @@ import os
 import signal
 
 import pytest
-from backend import PATIENCE_SECONDS, Backend
+from backend import TIMEOUT_SECONDS, Backend
 from opentelemetry.sdk.resources import Resource
 from sending import TRANSPORTS, Service
 
-# To be told to end is to clear up first.
+# Clean up on termination.
 signal.signal(signal.SIGTERM, signal.default_int_handler)
 
-# The SDK's exporters, here and in services that are started, shall go by the tests alone.
+# Only the tests configure the SDK's exporters, here and in child processes.
 for name in [name for name in os.environ if name.startswith("OTEL_")]:
     del os.environ[name]
-os.environ["OTEL_EXPORTER_OTLP_TIMEOUT"] = str(PATIENCE_SECONDS)
+os.environ["OTEL_EXPORTER_OTLP_TIMEOUT"] = str(TIMEOUT_SECONDS)
 os.environ["no_proxy"] = os.environ["NO_PROXY"] = "127.0.0.1"
 
 
@@ -33,7 +33,7 @@ class Collected(logging.Handler):
 
 @pytest.fixture(autouse=True)
 def complaints():
-    """What the SDK complains about. A test takes from it what it wants to provoke; nothing may be left."""
+    """The SDK's warnings and errors. A test removes those that it expects, and none may remain."""
     handler = Collected()
     logger = logging.getLogger("opentelemetry")
     logger.addHandler(handler)
@@ -68,7 +68,7 @@ def service_name():
 
 @pytest.fixture
 def new_service(backend, transport):
-    """Makes services, and ends them."""
+    """A factory of services, which are shut down after the test."""
     made = []
 
     def make(resource, **options):

@@ -1,7 +1,7 @@
-"""What the Jaeger API must answer for spans of the OpenTelemetry SDK, worked out from the SDK's own objects.
+"""Computes the expected Jaeger API response from the OpenTelemetry SDK's own span objects.
 
-The mapping is that of the OpenTelemetry Collector's translator to Jaeger. Both sides are brought into one form: a list
-of spans by their ids, each with its process in the place of the process's id.
+The mapping is that of the OpenTelemetry Collector's Jaeger translator. Both sides are normalized to spans by id, each with its process
+inlined.
 """
 
 import base64
@@ -17,7 +17,7 @@ NO_SERVICE = "unknown_service"
 
 
 class JsonText:
-    """Equals every text that is the JSON of a value: white space and the notation of numbers are free."""
+    """Equals any JSON encoding of a value, regardless of whitespace and number notation."""
 
     def __init__(self, value):
         self.value = value
@@ -30,7 +30,7 @@ class JsonText:
 
 
 def alike(a, b):
-    """Equality that tells true from 1."""
+    """Equality that distinguishes True from 1."""
     if isinstance(a, list) and isinstance(b, list):
         return len(a) == len(b) and all(map(alike, a, b))
     if isinstance(a, dict) and isinstance(b, dict):
@@ -71,7 +71,7 @@ def typed(value):
 
 
 def plain(value):
-    """As it is read back from JSON."""
+    """Returns the value as it is read back from JSON."""
     if isinstance(value, Mapping):
         return {key: plain(item) for key, item in value.items()}
     if isinstance(value, bytes):
@@ -94,7 +94,7 @@ def tags(attributes, raw):
 
 
 def expected(span: ReadableSpan, raw: bool):
-    """The span as the API shows it, `raw` or with the API's repairs, of which these spans need the sorting alone."""
+    """Returns the span as the API shows it, `raw` or adjusted. The only adjustment that these spans need is sorting."""
     context = span.get_span_context()
     events = span.events if raw else sorted(span.events, key=lambda event: event.timestamp)
     return {
@@ -119,7 +119,7 @@ def span_tags(span, raw):
     if scope and scope.version:
         shown.append(tag("otel.scope.version", scope.version))
     shown += tags(span.attributes, raw)
-    # The SDK knows no span without a kind.
+    # SDK spans always have a kind.
     shown.append(tag("span.kind", kind_text(span.kind)))
     if status.status_code is not StatusCode.UNSET:
         shown.append(tag("otel.status_code", status.status_code.name))
@@ -154,7 +154,7 @@ def references(span):
         return "CHILD_OF" if (link.attributes or {}).get("opentracing.ref_type") == "child_of" else "FOLLOWS_FROM"
 
     if parent:
-        # A link to the parent tells what kind of reference that is.
+        # A link to the parent determines the type of that reference.
         kinds = [kind_of(link) for link in span.links if is_parent(link)]
         shown.append(reference(kinds[-1] if kinds else "CHILD_OF", context.trace_id, parent.span_id))
     for link in span.links:
@@ -170,7 +170,7 @@ def process(resource, raw):
 
 
 def answered(trace):
-    """The spans of a trace of an answer, by id."""
+    """Returns the spans of a trace in a response, by id."""
     assert set(trace) == {"traceID", "spans", "processes", "warnings"} and trace["warnings"] is None
     spans = []
     for span in sorted(trace["spans"], key=lambda span: span["spanID"]):
@@ -187,7 +187,7 @@ def answered(trace):
 
 
 def check_json_type(shown):
-    """The value's type in JSON must be what its `type` says; Python's comparison takes true for 1 and 1 for 1.0."""
+    """The value's JSON type must match its `type`. Python's comparison treats True, 1 and 1.0 as equal."""
     value = shown["value"]
     match shown["type"]:
         case "string" | "binary":
@@ -195,7 +195,7 @@ def check_json_type(shown):
         case "bool":
             fits = isinstance(value, bool)
         case "int64":
-            # As text where JavaScript would lose digits.
+            # A string if JavaScript would lose digits.
             fits = isinstance(value, str) if abs(int(value)) > MAX_SAFE_INTEGER else type(value) is int
         case "float64":
             fits = type(value) in (int, float) or value in ("NaN", "+Inf", "-Inf")

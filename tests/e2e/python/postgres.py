@@ -1,4 +1,4 @@
-"""A PostgreSQL server of the tests' own, on a free port of the loopback interface."""
+"""A private PostgreSQL server for the tests, on a free loopback port."""
 
 import getpass
 import os
@@ -8,15 +8,15 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from backend import PATIENCE_SECONDS
+from backend import TIMEOUT_SECONDS
 
 USER = "shop"
-# The server refuses to run as root; Debian's package makes this account.
+# The server refuses to run as root; the Debian package creates this account.
 ACCOUNT = "postgres"
 
 
 def programs():
-    """The folder of the newest installed server's programs."""
+    """Returns the binary directory of the newest installed server."""
     versions = Path("/usr/lib/postgresql").glob("*/bin/postgres")
     if newest := max(versions, key=lambda path: float(path.parts[-3]), default=None):
         return newest.parent
@@ -46,7 +46,7 @@ class Postgres:
 
     def run(self, program, *arguments):
         command = [self.programs / program, f"--pgdata={self.directory / 'data'}", *arguments]
-        # A file: a server that is started in the background would keep a pipe open.
+        # Use a file, because a background server would keep a pipe open.
         with (self.directory / "output").open("w+") as output:
             result = subprocess.run(
                 command,
@@ -55,14 +55,14 @@ class Postgres:
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,
-                timeout=PATIENCE_SECONDS,
+                timeout=TIMEOUT_SECONDS,
                 **self.account,
             )
             output.seek(0)
             assert result.returncode == 0, output.read()
 
     def start(self):
-        """Tries again where the port that was free is taken meanwhile."""
+        """Retries if another process takes the free port first."""
         for _ in range(4):
             try:
                 return self.start_on(free_port())

@@ -12,7 +12,7 @@ from opentelemetry.sdk.resources import Resource
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import BatchSpanProcessor, SpanExporter, SpanExportResult
 
-# The ways in which the SDK can send.
+# The SDK's transports.
 TRANSPORTS = {
     "grpc": lambda backend, headers: GrpcExporter(backend.grpc, insecure=True, headers=headers),
     "grpc-gzip": lambda backend, headers: GrpcExporter(
@@ -29,7 +29,7 @@ TRANSPORTS = {
 
 
 class Acknowledged(SpanExporter):
-    """Passes spans on, and keeps those that the receiver has acknowledged."""
+    """Forwards spans, and keeps those that the receiver has acknowledged."""
 
     def __init__(self, exporter):
         self.exporter = exporter
@@ -63,14 +63,14 @@ class Service:
         return self.provider.get_tracer(name, *args, **kwargs)
 
     def send(self):
-        """Returns when all ended spans are acknowledged, with all that ever were."""
+        """Waits until all ended spans are acknowledged, and returns all spans acknowledged so far."""
         assert self.provider.force_flush()
         assert self.acknowledged.refused == 0
         return list(self.acknowledged.spans)
 
 
 def compare(backend: Backend, spans):
-    """Reads the traces of `spans` back, which must be all of those traces, and compares everything in them."""
+    """Reads back the traces of `spans`, which must be complete traces, and compares every field."""
     traces = defaultdict(list)
     for span in spans:
         traces[span.get_span_context().trace_id].append(span)
@@ -81,7 +81,7 @@ def compare(backend: Backend, spans):
 
 
 def compare_before_and_after_writing(backend: Backend, spans):
-    """As `compare`: at once, while the spans are in memory, and when they are in blocks."""
+    """Runs `compare` while the spans are in memory, and again when they are in blocks."""
     compare(backend, spans)
     backend.write_blocks()
     compare(backend, spans)

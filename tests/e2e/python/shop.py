@@ -1,5 +1,4 @@
-"""A small web service as people write them: FastAPI, and PostgreSQL through asyncpg. It knows nothing of tracing but
-one span of its own; the rest is instrumented from outside."""
+"""A typical small web service: FastAPI, and PostgreSQL through asyncpg. It creates one span itself; the rest is auto-instrumented."""
 
 import os
 from contextlib import asynccontextmanager

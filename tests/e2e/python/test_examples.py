@@ -7,7 +7,7 @@ import textwrap
 from pathlib import Path
 
 import pytest
-from backend import PATIENCE_SECONDS, Backend
+from backend import TIMEOUT_SECONDS, Backend
 
 ROOT = Path(__file__).parents[3]
 TUTORIAL = "docs/start/tutorial.md"
@@ -45,7 +45,7 @@ def commands(page):
 
 
 def run(command, script):
-    done = subprocess.run([*command, script], cwd=ROOT, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
+    done = subprocess.run([*command, script], cwd=ROOT, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False)
     assert done.returncode == 0, f"{script}\n{done.stdout}\n{done.stderr}"
     return done
 

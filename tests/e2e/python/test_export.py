@@ -1,4 +1,4 @@
-"""`vtctl export` writes files that DuckDB reads, and that another store takes."""
+"""`vtctl export` writes files that DuckDB reads and that another server can ingest."""
 
 import json
 import os
@@ -9,11 +9,11 @@ from pathlib import Path
 
 import duckdb
 import pytest
-from backend import PATIENCE_SECONDS, Backend
+from backend import TIMEOUT_SECONDS, Backend
 
 DAY = 86_400 * 10**9
 MIDNIGHT = (time.time_ns() // DAY - 2) * DAY
-# No quantile that is asked for falls between two of so many spans, where programs differ in which they take.
+# With this many spans, no tested quantile falls between two values, where implementations differ.
 SPANS = 3_001
 
 
@@ -82,7 +82,7 @@ def vtctl_export(backend, folder, *arguments):
     program = Path(os.environ["VT_BIN_DIR"]) / "vtctl"
     command = [program, "export", *arguments, "--out", folder, "--addr", backend.url, "--json"]
     environment = {k: v for k, v in os.environ.items() if not k.upper().startswith("VT_")}
-    return subprocess.run(command, capture_output=True, text=True, env=environment, timeout=PATIENCE_SECONDS, check=False)
+    return subprocess.run(command, capture_output=True, text=True, env=environment, timeout=TIMEOUT_SECONDS, check=False)
 
 
 def exported(backend, folder, *arguments):
@@ -96,7 +96,7 @@ def logsql(backend, query):
     return [json.loads(line) for line in answer.raise_for_status().text.splitlines()]
 
 
-def test_duckdb_counts_and_measures_as_we_do(stored, tmp_path):
+def test_duckdb_and_logsql_agree(stored, tmp_path):
     [made] = exported(stored, tmp_path, date(MIDNIGHT))
     assert made["spans"] == 2 * SPANS + 3
     numbers = "count(*), sum(duration_nano), quantile_disc(duration_nano, [0.5, 0.99])"
@@ -157,7 +157,7 @@ def test_each_span_is_in_the_file_of_its_day_and_tenant(stored, tmp_path):
     assert sorted(os.listdir(tmp_path)) == sorted(names)
 
 
-def test_another_store_takes_the_lines_of_otlp(stored, tmp_path):
+def test_another_server_ingests_the_otlp_export(stored, tmp_path):
     [made] = exported(stored, tmp_path, date(MIDNIGHT), "--format", "otlp")
     other = Backend(tmp_path)
     try:
@@ -168,7 +168,7 @@ def test_another_store_takes_the_lines_of_otlp(stored, tmp_path):
         other.stop()
 
 
-def test_a_day_that_is_too_large_for_one_answer_comes_in_pieces(backend, tmp_path):
+def test_a_large_day_is_exported_in_several_requests(backend, tmp_path):
     chance, tenant = random.Random(2), {"AccountID": "6"}
     for number in range(1, 41):
         large = [pair("body", "string", chance.randbytes(500_000).hex())]
@@ -186,14 +186,14 @@ def test_a_day_that_is_too_large_for_one_answer_comes_in_pieces(backend, tmp_pat
         ([date(MIDNIGHT), "--traceql", "{ true } >> { status = error }"], "span-level condition"),
     ],
 )
-def test_a_mistake_leaves_no_file(stored, tmp_path, arguments, said):
+def test_an_invalid_request_leaves_no_file(stored, tmp_path, arguments, said):
     done = vtctl_export(stored, tmp_path, *arguments)
     assert done.returncode == 1
     assert said in done.stderr
     assert os.listdir(tmp_path) == []
 
 
-def test_no_file_is_written_over(stored, tmp_path):
+def test_existing_files_are_not_overwritten(stored, tmp_path):
     there = tmp_path / f"spans-{date(MIDNIGHT)}.parquet"
     there.write_text("of last week")
     assert "already exists" in vtctl_export(stored, tmp_path, date(MIDNIGHT)).stderr

@@ -1,5 +1,4 @@
-"""A FastAPI service on PostgreSQL, instrumented from outside as the OpenTelemetry documentation tells it, and a client
-that calls it: their traces are what they sent, and Jaeger's API shows what happened."""
+"""Runs an auto-instrumented FastAPI service on PostgreSQL and a client that calls it. The Jaeger API must return the spans that they sent."""
 
 import json
 import os
@@ -14,7 +13,7 @@ from pathlib import Path
 import httpx
 import postgres
 import pytest
-from backend import PATIENCE_SECONDS, wait_until
+from backend import TIMEOUT_SECONDS, wait_until
 from jaeger_form import answered, expected, trace_id_text
 from opentelemetry.instrumentation.httpx import HTTPXClientInstrumentor
 from opentelemetry.sdk.resources import Resource
@@ -22,7 +21,7 @@ from opentelemetry.sdk.trace import Event, ReadableSpan
 from opentelemetry.trace import Link, SpanContext, SpanKind, Status, StatusCode
 from sending import Service
 
-# Protocols of the exporter with the endpoint that it is given.
+# Exporter protocols and their endpoints.
 PROTOCOLS = {"grpc": lambda backend: f"http://{backend.grpc}", "http/protobuf": lambda backend: backend.url}
 
 
@@ -36,7 +35,7 @@ def database():
 
 
 class Shop:
-    """The service as a process of its own. It writes its spans to the standard output too, to compare with."""
+    """The service as a separate process. It also writes its spans to standard output, for comparison."""
 
     def __init__(self, name, protocol, endpoint, database, directory):
         self.name = name
@@ -71,11 +70,11 @@ class Shop:
         return line and line[1]
 
     def stop(self):
-        """Returns when the service has ended, and with that has sent all its spans."""
-        # Not SIGTERM: to that uvicorn ends without running what is to run at exit.
+        """Waits until the service has exited, and so has sent all its spans."""
+        # Not SIGTERM, on which uvicorn exits without running exit handlers.
         self.process.send_signal(signal.SIGINT)
         try:
-            self.process.wait(PATIENCE_SECONDS)
+            self.process.wait(TIMEOUT_SECONDS)
         except subprocess.TimeoutExpired:
             self.process.kill()
             raise
@@ -92,7 +91,7 @@ class Shop:
 
 
 def span_of(shown):
-    """A span from its JSON, in which its scope is missing."""
+    """Parses a span from its JSON, which lacks the scope."""
 
     def context(of):
         return SpanContext(int(of["trace_id"], 16), int(of["span_id"], 16), is_remote=False)
@@ -117,36 +116,36 @@ def span_of(shown):
     )
 
 
-class Story:
-    """What was done, and what came of it."""
+class Scenario:
+    """The requests that were made, and their results."""
 
     def __init__(self):
         self.statuses = {}
         self.trace_ids = {}
-        # Of the shop and of its client, by what they sent.
+        # The spans that the shop and its client sent.
         self.spans = []
 
 
 @pytest.fixture(scope="module", params=PROTOCOLS)
-def story(backend, database, request, tmp_path_factory):
+def scenario(backend, database, request, tmp_path_factory):
     protocol = request.param
-    story = Story()
+    scenario = Scenario()
     suffix = protocol.replace("/", "-")
-    story.shop, story.client = f"shop-{suffix}", f"storefront-{suffix}"
-    shop = Shop(story.shop, protocol, PROTOCOLS[protocol](backend), database, tmp_path_factory.mktemp("shop"))
+    scenario.shop, scenario.client = f"shop-{suffix}", f"storefront-{suffix}"
+    shop = Shop(scenario.shop, protocol, PROTOCOLS[protocol](backend), database, tmp_path_factory.mktemp("shop"))
     try:
-        client = Service(backend, protocol.split("/")[0], Resource.create({"service.name": story.client}))
-        visit(shop.url, client, story)
+        client = Service(backend, protocol.split("/")[0], Resource.create({"service.name": scenario.client}))
+        visit(shop.url, client, scenario)
     finally:
         shop.stop()
-    # The service has ended: nothing is under way, and nothing has to be waited for.
-    story.spans = shop.spans() + client.send()
+    # The service has exited, so no export is in flight.
+    scenario.spans = shop.spans() + client.send()
     client.provider.shutdown()
-    return story
+    return scenario
 
 
-def visit(url, client, story):
-    """Makes requests, each in a trace of its own."""
+def visit(url, client, scenario):
+    """Makes requests, each in its own trace."""
     lamp = {"name": "Lampe »Grün« 💡", "price": "19.90", "stock": 5}
     requests = {
         "create": ("POST", "/products", lamp),
@@ -163,19 +162,19 @@ def visit(url, client, story):
         "delete": ("DELETE", "/products/2", None),
         "no route": ("GET", "/nowhere", None),
     }
-    # After a fault the server drops the connection: each request has one of its own.
+    # The server drops the connection after an error, so each request uses a new one.
     headers = {"connection": "close"}
-    with httpx.Client(base_url=url, headers=headers, timeout=PATIENCE_SECONDS, trust_env=False) as http:
+    with httpx.Client(base_url=url, headers=headers, timeout=TIMEOUT_SECONDS, trust_env=False) as http:
         HTTPXClientInstrumentor.instrument_client(http, tracer_provider=client.provider)
         for name, (method, path, body) in requests.items():
             with client.tracer("storefront").start_as_current_span(name) as span:
-                story.statuses[name] = http.request(method, path, json=body).status_code
-            story.trace_ids[name] = trace_id_text(span.get_span_context().trace_id)
+                scenario.statuses[name] = http.request(method, path, json=body).status_code
+            scenario.trace_ids[name] = trace_id_text(span.get_span_context().trace_id)
 
 
-def spans_of(backend, story, name):
-    """The spans of a request's trace by operation, as the API answers them; but for what the connection pool does."""
-    spans = [span | {"tags": tags_of(span)} for span in answered(backend.trace(story.trace_ids[name]))]
+def spans_of(backend, scenario, name):
+    """Returns the spans of a request's trace by operation, except those of the connection pool."""
+    spans = [span | {"tags": tags_of(span)} for span in answered(backend.trace(scenario.trace_ids[name]))]
     return {
         span["operationName"]: span
         for span in spans
@@ -187,8 +186,8 @@ def tags_of(span):
     return {tag["key"]: tag["value"] for tag in span["tags"]}
 
 
-def test_the_service_worked(story):
-    assert story.statuses == {
+def test_the_service_worked(scenario):
+    assert scenario.statuses == {
         "create": 201,
         "create another": 201,
         "list": 200,
@@ -206,31 +205,31 @@ def test_the_service_worked(story):
 
 
 def comparable(span):
-    """Without what the service's own JSON leaves out or rounds."""
+    """Removes what the service's own JSON omits or rounds."""
     span = {key: value for key, value in span.items() if key not in ("startTime", "duration")}
     span["tags"] = [tag for tag in span["tags"] if not tag["key"].startswith("otel.scope.")]
     span["logs"] = [log["fields"] for log in span["logs"]]
     return span
 
 
-def test_all_that_was_sent_is_there(backend, story):
+def test_all_sent_spans_are_stored(backend, scenario):
     by_trace = {}
-    for span in story.spans:
+    for span in scenario.spans:
         by_trace.setdefault(trace_id_text(span.get_span_context().trace_id), []).append(span)
-    assert len(by_trace) > len(story.trace_ids), "the service has traces of its own, from its start"
+    assert len(by_trace) > len(scenario.trace_ids), "the service has traces of its own, from its start"
     for trace_id, sent in by_trace.items():
         sent = sorted((expected(span, raw=True) for span in sent), key=lambda span: span["spanID"])
         shown = answered(backend.trace(trace_id, raw=True))
         assert [comparable(span) for span in shown] == [comparable(span) for span in sent]
         for a, b in zip(shown, sent, strict=True):
-            # Rounded in the service's JSON, cut in answers.
+            # The service's JSON rounds, and the API truncates.
             assert abs(a["startTime"] - b["startTime"]) <= 1 and abs(a["duration"] - b["duration"]) <= 2
 
 
-def test_a_request_is_seen_from_the_client_to_the_database(backend, story):
-    spans = spans_of(backend, story, "read")
+def test_a_request_is_seen_from_the_client_to_the_database(backend, scenario):
+    spans = spans_of(backend, scenario, "read")
     way = [spans[name] for name in ("read", "GET", "GET /products/{product_id}", "SELECT")]
-    assert [span["process"]["serviceName"] for span in way] == [story.client] * 2 + [story.shop] * 2
+    assert [span["process"]["serviceName"] for span in way] == [scenario.client] * 2 + [scenario.shop] * 2
     assert [span["tags"]["span.kind"] for span in way] == ["internal", "client", "server", "client"]
     root, call, server, query = way
     for child, parent in ((call, root), (server, call), (query, server)):
@@ -249,8 +248,8 @@ def test_a_request_is_seen_from_the_client_to_the_database(backend, story):
     assert process["telemetry.sdk.language"] == "python"
 
 
-def test_a_transaction_with_a_span_of_its_own(backend, story):
-    spans = spans_of(backend, story, "order")
+def test_a_transaction_with_a_manual_span(backend, scenario):
+    spans = spans_of(backend, scenario, "order")
     reserve = spans["reserve"]
     assert {key: reserve["tags"][key] for key in ("order.count", "order.rush", "order.total")} == {
         "order.count": 3,
@@ -266,8 +265,8 @@ def test_a_transaction_with_a_span_of_its_own(backend, story):
         assert [reference["spanID"] for reference in spans[name]["references"]] == [reserve["spanID"]], name
 
 
-def test_errors(backend, story):
-    spans = spans_of(backend, story, "duplicate")
+def test_errors(backend, scenario):
+    spans = spans_of(backend, scenario, "duplicate")
     failed = {name for name, span in spans.items() if span["tags"].get("error") is True}
     assert {"POST /products", "INSERT", "POST"} <= failed
     insert = spans["INSERT"]
@@ -276,22 +275,22 @@ def test_errors(backend, story):
     fields = {field["key"]: field["value"] for field in exception["fields"]}
     assert fields["event"] == "exception" and fields["exception.type"] == "asyncpg.exceptions.UniqueViolationError"
     assert "products_name_key" in fields["exception.message"] and "Traceback" in fields["exception.stacktrace"]
-    # What the client did wrong is no error of the server.
-    assert "error" not in spans_of(backend, story, "missing")["GET /products/{product_id}"]["tags"]
+    # A client error is not a server error.
+    assert "error" not in spans_of(backend, scenario, "missing")["GET /products/{product_id}"]["tags"]
 
 
-def test_searches(backend, story):
-    """At once while the spans are in memory, and when they are in blocks."""
+def test_searches(backend, scenario):
+    """Searches while the spans are in memory, and again when they are in blocks."""
 
     def ids(*names):
-        return {story.trace_ids[name] for name in names}
+        return {scenario.trace_ids[name] for name in names}
 
     def search(*args, **params):
-        return set(backend.search(story.shop, *args, **params))
+        return set(backend.search(scenario.shop, *args, **params))
 
     slow_queries = {
         trace_id_text(span.get_span_context().trace_id)
-        for span in story.spans
+        for span in scenario.spans
         if "db.system" in span.attributes and span.end_time - span.start_time >= 300_000_000
     }
     for _ in range(2):
@@ -302,36 +301,36 @@ def test_searches(backend, story):
         assert search({"db.statement": "SELECT pg_sleep(0.3)"}) == ids("slow")
         assert search({"order.total": "59.7", "order.count": "3", "order.rush": "false"}) == ids("order")
         assert search(operation="DELETE /products/{product_id}") == ids("delete")
-        assert story.trace_ids["slow"] in slow_queries
+        assert scenario.trace_ids["slow"] in slow_queries
         assert search({"db.system": "postgresql"}, minDuration="300ms") == slow_queries
-        assert search({"shop.floor": "3", "span.kind": "server"}) == ids(*story.trace_ids)
-        assert backend.search(story.client, limit=1) == [story.trace_ids["no route"]]
+        assert search({"shop.floor": "3", "span.kind": "server"}) == ids(*scenario.trace_ids)
+        assert backend.search(scenario.client, limit=1) == [scenario.trace_ids["no route"]]
         backend.write_blocks()
 
 
-def test_services_operations_and_calls(backend, story):
+def test_services_operations_and_calls(backend, scenario):
 
     def name_of(span):
         return span.resource.attributes["service.name"]
 
     spans = {}
-    for span in story.spans:
+    for span in scenario.spans:
         context = span.get_span_context()
         spans[context.trace_id, context.span_id] = span
     calls = Counter()
     for (trace_id, _), span in spans.items():
         parent = span.parent and spans.get((trace_id, span.parent.span_id))
-        # Spans within a service are no calls.
+        # Spans within a service are not calls.
         if parent and name_of(parent) != name_of(span):
             calls[name_of(parent), name_of(span)] += 1
     # One call per request that the client made.
-    assert calls[story.client, story.shop] == len(story.statuses)
-    assert {story.shop, story.client} <= set(backend.services())
+    assert calls[scenario.client, scenario.shop] == len(scenario.statuses)
+    assert {scenario.shop, scenario.client} <= set(backend.services())
     for _ in range(2):
         shown = backend.calls().items()
-        assert {edge: count for edge, count in shown if {story.shop, story.client} & set(edge)} == calls
-        for service in (story.shop, story.client):
+        assert {edge: count for edge, count in shown if {scenario.shop, scenario.client} & set(edge)} == calls
+        for service in (scenario.shop, scenario.client):
             sent = {(span.name, span.kind.name.lower()) for span in spans.values() if name_of(span) == service}
             assert backend.operations(service) == sent
-        assert ("GET /products/{product_id}", "server") in backend.operations(story.shop)
+        assert ("GET /products/{product_id}", "server") in backend.operations(scenario.shop)
         backend.write_blocks()

@@ -8,7 +8,7 @@ import time
 from pathlib import Path
 
 import pytest
-from backend import PATIENCE_SECONDS, Backend
+from backend import TIMEOUT_SECONDS, Backend
 from mcp import Client
 from mcp.client.streamable_http import streamable_http_client
 from mcp.shared._httpx_utils import create_mcp_http_client
@@ -43,14 +43,14 @@ def server(tmp_path_factory):
 
 
 def converse(server, talk, user="shop", mode="auto", path="/select/mcp"):
-    """What `talk` makes of a client."""
+    """Calls `talk` with a connected client, and returns its result."""
 
     async def run():
         http = create_mcp_http_client(headers=bearer(user))
         async with http, Client(streamable_http_client(server.url + path, http_client=http), mode=mode) as client:
             return await talk(client)
 
-    return asyncio.run(asyncio.wait_for(run(), PATIENCE_SECONDS))
+    return asyncio.run(asyncio.wait_for(run(), TIMEOUT_SECONDS))
 
 
 async def text_of(client, tool, arguments):
@@ -61,13 +61,13 @@ async def text_of(client, tool, arguments):
 
 
 def proposed(text):
-    """The first call that an answer proposes."""
+    """Returns the first call that a result suggests."""
     _, tool, arguments = next(line for line in text.splitlines() if line.startswith("Next: ")).split(" ", 2)
     return tool, json.loads(arguments)
 
 
 async def call_all(client):
-    """The arguments and the answer of a call of each tool."""
+    """Calls each tool, and returns the arguments and results."""
     calls = {}
 
     async def call(tool, arguments):
@@ -92,7 +92,7 @@ async def call_all(client):
         ("legacy", "/select/tempo/api/mcp", "2025-11-25"),
     ],
 )
-def test_every_tool_answers_in_every_mode(server, mode, path, version):
+def test_every_tool_works_in_every_mode(server, mode, path, version):
     async def talk(client):
         return client.protocol_version, (await client.list_tools()).tools, await call_all(client)
 
@@ -105,14 +105,14 @@ def test_every_tool_answers_in_every_mode(server, mode, path, version):
     assert "3.1.0" in calls["find_problems"][1]
 
 
-def test_a_token_gets_nothing_of_another_tenant(server):
+def test_a_token_cannot_read_another_tenant(server):
     calls = converse(server, call_all)
 
     async def repeat(client):
         return {tool: (await client.call_tool(tool, arguments)).content[0].text for tool, (arguments, _) in calls.items()}
 
     for tool, text in converse(server, repeat, user="neighbour").items():
-        # What it has asked for itself may come back.
+        # A result may echo the request's own arguments.
         asked = json.dumps(calls[tool][0])
         secrets = [word for word in ["checkout", "frontend", "payment", "acme", "3.1.0", "orders"] if word not in asked]
         assert not [word for word in secrets if word in text], f"{tool}: {text}"
@@ -120,7 +120,7 @@ def test_a_token_gets_nothing_of_another_tenant(server):
 
 
 @pytest.mark.parametrize("path", ["/select/mcp", "/select/tempo/api/mcp"])
-def test_who_may_not_is_refused(server, path):
+def test_unauthorized_requests_are_rejected(server, path):
     def post(headers):
         return server.http.post(path, json={"jsonrpc": "2.0", "id": 1, "method": "ping"}, headers={**ACCEPT, **headers})
 
@@ -132,7 +132,7 @@ def test_who_may_not_is_refused(server, path):
         assert (nobody.status_code, nobody.headers["www-authenticate"]) == (401, 'Bearer realm="traces"')
 
 
-def test_clients_that_look_for_oauth_learn_that_there_is_none(server):
+def test_oauth_discovery_finds_nothing(server):
     for path in ["oauth-protected-resource/select/mcp", "oauth-authorization-server", "openid-configuration"]:
         answer = server.http.get(f"/.well-known/{path}")
         assert (answer.status_code, answer.json()) == (404, {"error": "not_found"})

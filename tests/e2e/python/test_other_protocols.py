@@ -1,4 +1,4 @@
-"""Exporters for Zipkin, as older services have them."""
+"""Zipkin exporters, as used by older services."""
 
 import pytest
 from backend import Backend
@@ -19,7 +19,7 @@ def ports(tmp_path_factory):
 
 
 def spans_of(ports, trace_id):
-    """By their names; none while the trace is not there."""
+    """Returns the spans by name; empty until the trace exists."""
     answer = ports.http.get(f"/select/jaeger/api/traces/{trace_id}")
     if answer.status_code != 200:
         return {}
@@ -54,7 +54,7 @@ def test_spans_of_the_sdk_keep_kind_status_and_events(ports):
 
 
 @pytest.mark.parametrize("encoding", [Encoding.V1_JSON, Encoding.V2_JSON, Encoding.V2_PROTO3])
-def test_each_encoding_of_zipkin_says_the_same(ports, encoding):
+def test_all_zipkin_encodings_give_the_same_spans(ports, encoding):
     version = "v1" if encoding == Encoding.V1_JSON else "v2"
     types = {Encoding.V2_PROTO3: "application/x-protobuf"}
     statuses = []

@@ -1,5 +1,5 @@
-"""The OpenTelemetry SDK for Python, by each of its ways to send: what it sends is read back as soon as the export is
-acknowledged, without a wait, with every attribute and its type; and again when it is in blocks."""
+"""Tests the OpenTelemetry SDK for Python over each transport. Spans are read back with all attributes and types right after the export is
+acknowledged, and again when they are in blocks."""
 
 import threading
 import time
@@ -66,7 +66,7 @@ VALUES = {
 }
 
 
-def test_attributes_of_all_types_at_all_places(backend, new_service, service_name):
+def test_attributes_of_all_types_at_all_levels(backend, new_service, service_name):
     service = new_service(Resource({"service.name": service_name, **VALUES}, schema_url="https://example.test/1"))
     tracer = service.tracer("scope", "1.2.3", "https://example.test/2", {"scope.attribute": "x"})
     with tracer.start_as_current_span("all", attributes=VALUES) as span:
@@ -76,7 +76,7 @@ def test_attributes_of_all_types_at_all_places(backend, new_service, service_nam
 
 
 def test_each_attribute_by_itself(backend, service):
-    """Columns of blocks are made differently where a key has one type only, or several."""
+    """Blocks encode a column differently if its key has one type or several."""
     for key, value in VALUES.items():
         for name, attributes in (("one type", {key: value}), ("any type", {"any": value})):
             service.tracer().start_span(name, attributes=attributes).end()
@@ -84,7 +84,7 @@ def test_each_attribute_by_itself(backend, service):
 
 
 def test_a_large_request(backend, service, service_name):
-    """Beyond the 4 MiB that gRPC's libraries take by default."""
+    """Larger than gRPC's default limit of 4 MiB."""
     big = "0123456789abcdef" * (1 << 18)
     span = service.tracer().start_span("big", attributes={"big": big, "small": 1})
     span.add_event("big", {"big": big[1:]})
@@ -165,14 +165,14 @@ def test_links(backend, service, service_name):
             pass
         service.tracer().start_span("many links", links=[Link(remote_context(), {"n": n}) for n in range(100)]).end()
     compare_before_and_after_writing(backend, service.send())
-    # Attributes of links are not shown, but found.
+    # Link attributes are not shown, but are searchable.
     found = [trace_id_text(here.trace_id)]
     for tags in ({"why": "again"}, {"n": "99"}, {"ratio": "0.5"}, {"opentracing.ref_type": "child_of"}):
         assert backend.search(service_name, tags) == found, tags
     assert backend.search(service_name, {"why": "never"}) == []
 
 
-def test_a_link_without_a_trace_is_kept_and_left_out_of_repaired_answers(backend, service):
+def test_a_link_without_a_trace_is_kept_and_omitted_from_adjusted_responses(backend, service):
     nowhere = SpanContext(0, 0, is_remote=True)
     span = service.tracer().start_span("s", links=[Link(nowhere, {"kept": "for its attributes"})])
     span.end()
@@ -188,7 +188,7 @@ def test_a_link_without_a_trace_is_kept_and_left_out_of_repaired_answers(backend
 
 
 def test_a_trace_through_three_services(backend, new_service, service_name):
-    """Contexts travel in headers, with a trace state; each service exports for itself, the callee first."""
+    """The context and trace state propagate in headers. Each service exports separately, the callee first."""
     names = [f"{service_name}-{role}" for role in ("web", "orders", "database")]
     services = [new_service(Resource.create({"service.name": name, "tier": i})) for i, name in enumerate(names)]
     web, orders, database = services
@@ -208,7 +208,7 @@ def test_a_trace_through_three_services(backend, new_service, service_name):
     trace_id, spans = trace_id_text(root.get_span_context().trace_id), []
     for number, service in enumerate(reversed(services), 1):
         spans += service.send()
-        # What is there so far is shown, parents or not.
+        # A partial trace is shown even if parents are missing.
         shown = backend.trace(trace_id, raw=True)
         assert len(shown["spans"]) == len(spans) and len(shown["processes"]) == number
 
@@ -218,7 +218,7 @@ def test_a_trace_through_three_services(backend, new_service, service_name):
 
     for _ in range(2):
         calls = {edge: count for edge, count in backend.calls().items() if edge[0].startswith(f"{service_name}-")}
-        # Spans within a service are no calls.
+        # Spans within a service are not calls.
         assert calls == {(names[0], names[1]): 2, (names[1], names[2]): 2}
         assert backend.search(names[1], {"span.kind": "server"}) == [trace_id]
         assert backend.search(names[1], {"w3c.tracestate": incoming["tracestate"]}) == [trace_id]
@@ -289,7 +289,7 @@ def test_times(backend, service, service_name):
     assert len(backend.search(service_name, start=old, end=old)) == 1
 
 
-# What is searched for each value: what the user sees, as text.
+# The search string for each value, which is what the user sees.
 SEARCHES = {
     "str": "plain",
     "str.empty": "",
@@ -343,7 +343,7 @@ def test_search_by_tags_of_all_types(backend, new_service, service_name, place):
     span = tracer.start_span("with", attributes=on("span"), links=[Link(remote_context(), on("link"))])
     span.add_event("event", on("event"))
     span.end()
-    # Another service must not be found, nor, where the place allows it, another span of the same.
+    # Another service must not match, nor, if the attribute's level allows it, another span of the same service.
     other = new_service(f"{service_name}-other")
     other.tracer().start_span("with").end()
     other.send()
@@ -364,7 +364,7 @@ def test_search_by_tags_of_all_types(backend, new_service, service_name, place):
         backend.write_blocks()
 
 
-def test_search_by_what_the_answer_shows(backend, service, service_name):
+def test_search_by_displayed_values(backend, service, service_name):
     with service.tracer().start_as_current_span("fails", kind=SpanKind.CONSUMER) as failed:
         failed.set_status(StatusCode.ERROR, "it broke")
         failed.add_event("exception", {"exception.type": "ValueError"})
@@ -391,7 +391,7 @@ def test_search_by_what_the_answer_shows(backend, service, service_name):
 
 
 def test_many_threads(backend, new_service, service_name):
-    """Each thread finds its own trace as soon as its export is acknowledged, whatever the others do."""
+    """Each thread finds its own trace as soon as its export is acknowledged, regardless of the others."""
     faults = []
 
     def work(number):
@@ -406,7 +406,7 @@ def test_many_threads(backend, new_service, service_name):
                 assert len(backend.trace(trace_id)["spans"]) == 101
                 assert backend.search(f"{service_name}-{number}", {"round": str(round_), "n": "99"}) == [trace_id]
             compare(backend, service.send())
-        except BaseException as fault:  # noqa: BLE001, those of pytest are no exceptions
+        except BaseException as fault:  # noqa: BLE001, pytest's failures are not Exception subclasses
             faults.append(fault)
 
     threads = [threading.Thread(target=work, args=(number,)) for number in range(8)]
@@ -417,7 +417,7 @@ def test_many_threads(backend, new_service, service_name):
     assert faults == []
 
 
-def test_tenants_see_their_own(backend, new_service, service_name):
+def test_tenants_are_isolated(backend, new_service, service_name):
     service = new_service(service_name, headers={"accountid": "7", "projectid": "3"})
     span = service.tracer().start_span("s", attributes={"k": "v"})
     span.end()
@@ -452,7 +452,7 @@ def test_spans_survive_a_crash_right_after_the_acknowledgement(tmp_path, transpo
 
 
 def remote_context(trace_id=None):
-    """Where a link may lead."""
+    """Returns a link target."""
     ids = RandomIdGenerator()
     context = SpanContext(trace_id or ids.generate_trace_id(), ids.generate_span_id(), is_remote=True, trace_flags=TraceFlags(1))
     return trace.get_current_span(trace.set_span_in_context(NonRecordingSpan(context))).get_span_context()

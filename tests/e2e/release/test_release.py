@@ -1,4 +1,4 @@
-"""A release, assembled from the programs of the tests."""
+"""Tests a release that is assembled from the test binaries."""
 
 import gzip
 import hashlib
@@ -21,7 +21,7 @@ ROOT = pathlib.Path(__file__).parents[3]
 BINARIES = pathlib.Path(os.environ["VT_BIN_DIR"])
 VERSION = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
 REGISTRY = "registry.example/team"
-# Runs a command with mounts of its own.
+# Runs a command in its own mount namespace.
 APART = ["unshare", "--mount", *([] if os.geteuid() == 0 else ["--map-root-user"])]
 
 
@@ -33,7 +33,7 @@ def assemble(checkout, out, *arguments, umask=0o022, **variables):
 
 @pytest.fixture(scope="module")
 def programs(tmp_path_factory):
-    """The two that are run here. Small ones stand in for the others, which would only take long to compress."""
+    """The two binaries that the tests run. Small stand-ins replace the others, which would be slow to compress."""
     folder = tmp_path_factory.mktemp("programs")
     for name in ("vtsingle", "vtctl"):
         subprocess.run(["strip", "-o", folder / name, BINARIES / name], check=True)
@@ -51,7 +51,7 @@ def release(programs, tmp_path_factory):
 
 
 class Image:
-    """Unpacked as an engine does it, which trusts no digest."""
+    """An image, unpacked with digest verification as by a container engine."""
 
     def __init__(self, file, root):
         self.root = root
@@ -73,7 +73,7 @@ class Image:
         return content
 
     def start(self, *command, **options):
-        """As its user, with nothing but its files, its variables, and the devices that every engine gives."""
+        """Starts a command as the image's user, with only its files, its variables and the standard devices."""
         user, group = self.config["User"].split(":")
         if os.geteuid() == 0:
             enter = [shutil.which("chroot", path="/usr/sbin:/usr/bin"), f"--userspec={user}:{group}", self.root]
@@ -104,8 +104,8 @@ def runnable(image):
     return image
 
 
-def test_the_image_runs_as_its_user_and_a_span_goes_in_and_comes_out(runnable, tmp_path):
-    # An address of the loopback interface that this process has for itself
+def test_the_image_runs_as_its_user_and_stores_a_span(runnable, tmp_path):
+    # A loopback address that is unique to this process.
     host = socket.inet_ntoa((0x7F80_0000 | os.getpid()).to_bytes(4))
     kind, *health = [word.replace("127.0.0.1", host) for word in runnable.config["Healthcheck"]["Test"]]
     assert kind == "CMD" and runnable.run(*health)[0] == 1
@@ -159,7 +159,7 @@ def test_a_packaged_chart_runs_the_image_of_its_release(release, chart):
     assert set(re.findall(r" imagePullPolicy: (\S+)", rendered)) == {"IfNotPresent"}
 
 
-def test_the_lists_tell_what_is_there(release):
+def test_checksums_and_sbom_match_the_files(release):
     subprocess.run(["sha256sum", "--check", "--quiet", "SHA256SUMS"], cwd=release, check=True)
     assert len((release / "SHA256SUMS").read_text().splitlines()) == len(list(release.iterdir())) - 1
     names = {component["name"] for component in json.loads((release / f"vt-{VERSION}.cdx.json").read_text())["components"]}
@@ -169,7 +169,7 @@ def test_the_lists_tell_what_is_there(release):
     assert notes.startswith(f"# vt {VERSION}\n\n### ") and "\n## " not in notes and "](docs/" not in notes
 
 
-def test_another_checkout_gives_the_same_bytes_later(release, programs, tmp_path):
+def test_the_release_is_reproducible(release, programs, tmp_path):
     checkout, out = tmp_path / "another place", tmp_path / "out"
     for name in subprocess.check_output(["git", "ls-files"], cwd=ROOT, text=True).splitlines():
         if (ROOT / name).is_file():
@@ -181,8 +181,8 @@ def test_another_checkout_gives_the_same_bytes_later(release, programs, tmp_path
     assert (out / "SHA256SUMS").read_text() == (release / "SHA256SUMS").read_text()
 
 
-def test_build_scripts_alone_get_the_same_random_bytes_each_time(tmp_path):
-    """As Rust's hash maps ask for them."""
+def test_only_build_scripts_get_fixed_random_bytes(tmp_path):
+    """Requests them as Rust's hash maps do."""
     library, source = tmp_path / "fixed_random.so", tmp_path / "main.rs"
     subprocess.run(["gcc", "-shared", "-fPIC", "-o", library, ROOT / "scripts/release/fixed_random.c"], check=True)
     source.write_text('fn main() { println!("{:?}", std::collections::HashSet::<u8>::from_iter(0..100)); }')
@@ -196,13 +196,13 @@ def test_build_scripts_alone_get_the_same_random_bytes_each_time(tmp_path):
     ("argument", "named"),
     [
         ("--tag=v0.0.1", f"its tag is v{VERSION}"),
-        ("--registry=team", "is no registry"),
+        ("--registry=team", "is not a valid registry"),
         ("--registry=registry.example/Team", "lower case"),
-        ("--registry=https://registry.example", "is no registry"),
+        ("--registry=https://registry.example", "is not a valid registry"),
         (f"--out={ROOT}", "is not empty"),
     ],
 )
-def test_mistakes_are_named_before_anything_is_compiled(argument, named, tmp_path):
+def test_invalid_options_are_reported_before_the_build(argument, named, tmp_path):
     done = assemble(ROOT, tmp_path, "--check", argument)
     assert done.returncode == 1 and named in done.stderr
 

@@ -1,4 +1,4 @@
-# One copy of everything, and nothing beside.
+# One replica of each component, and no optional objects.
 replicationFactor: 1
 serviceAccount: {create: false}
 vtinsert: {replicaCount: 1, podDisruptionBudget: {enabled: false}, otlpGRPCPort: 0}

@@ -1,4 +1,4 @@
-# TLS everywhere, users, zones, and a secret of the cluster that is being introduced.
+# TLS everywhere, users, zones, and a cluster secret that is being introduced.
 tls: {secretName: vt-tls}
 auth: {secretName: vt-auth, operatorSecretName: vt-operator}
 cluster: {secretName: vt-cluster, secretOptional: true}

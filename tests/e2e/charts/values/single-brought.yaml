@@ -1,4 +1,4 @@
-# All values of the victoria-traces-single chart with their defaults, as `helm show values` gives them to somebody who edits them.
+# All values of the victoria-traces-single chart with their defaults, as `helm show values` prints them.
 global:
   imagePullSecrets: []
   image: {registry: ""}
