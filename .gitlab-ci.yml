@@ -1,4 +1,4 @@
-# Publishes a release when its tag is pushed. docs/internals/releasing.md tells how to check the signatures.
+# Publishes a release when its tag is pushed. docs/internals/releasing.md explains how to verify the signatures.
 workflow:
   rules:
     - if: $CI_COMMIT_TAG =~ /^v/
@@ -19,7 +19,7 @@ sign:
   image: alpine:3.22
   variables:
     GIT_STRATEGY: none
-  # Signatures name this pipeline, and need no key. The public Sigstore knows gitlab.com; elsewhere, give cosign a --key.
+  # Keyless signing with this pipeline's identity. The public Sigstore trusts gitlab.com; elsewhere, pass --key to cosign.
   id_tokens:
     SIGSTORE_ID_TOKEN:
       aud: sigstore

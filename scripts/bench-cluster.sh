@@ -11,13 +11,13 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 . scripts/nodes.sh
-nodes=${NODES:-3} rf=${RF:-2} runs=${RUNS:-15} wanted=${SPANS:-5000000} rate=${RATE:-11600}
-programs=(vtgen vtstorage vtinsert vtselect)
-[ "$nodes" != 0 ] || programs=(vtgen vtsingle)
-need_programs "${programs[@]}"
+nodes=${NODES:-3} rf=${RF:-2} runs=${RUNS:-15} span_count=${SPANS:-5000000} rate=${RATE:-11600}
+binaries=(vtgen vtstorage vtinsert vtselect)
+[ "$nodes" != 0 ] || binaries=(vtgen vtsingle)
+need_binaries "${binaries[@]}"
 
-# of ROLE: the pids of a role, with commas.
-of() {
+# pids_of ROLE: prints the pids of a role, separated by commas.
+pids_of() {
   local all=()
   for name in "${!pids[@]}"; do [[ $name != "$1"* ]] || all+=("${pids[$name]}"); done
   (IFS=,; printf '%s' "${all[*]}")
@@ -27,28 +27,28 @@ storage=()
 if [ "$nodes" = 0 ]; then
   next_port
   storage=("127.0.0.1:$port")
-  to=${storage[0]} from=${storage[0]} roles=(single)
-  run single vtsingle --httpListenAddr="$to" --otlpGRPCListenAddr=127.0.0.1:0 --storageDataPath="$dir/data" --retentionPeriod=30d
-  healthy single "$to"
+  insert=${storage[0]} select=${storage[0]} roles=(single)
+  run single vtsingle --httpListenAddr="$insert" --otlpGRPCListenAddr=127.0.0.1:0 --storageDataPath="$dir/data" --retentionPeriod=30d
+  wait_healthy single "$insert"
 else
   for _ in $(seq "$nodes"); do next_port; storage+=("127.0.0.1:$port"); done
-  next_port; to=127.0.0.1:$port
-  next_port; from=127.0.0.1:$port
+  next_port; insert=127.0.0.1:$port
+  next_port; select=127.0.0.1:$port
   roles=(insert storage)
   peers=$(IFS=,; printf '%s' "${storage[*]}")
   for n in $(seq 0 $((nodes - 1))); do
     run "storage-$n" vtstorage --httpListenAddr="${storage[$n]}" --storageDataPath="$dir/data/$n" --cluster.peers="$peers" \
       --cluster.advertiseAddr="${storage[$n]}" --replicationFactor="$rf" --retentionPeriod=30d
   done
-  run insert vtinsert --httpListenAddr="$to" --otlpGRPCListenAddr=127.0.0.1:0 --storageNode="$peers"
-  run select vtselect --httpListenAddr="$from" --storageNode="$peers"
-  for n in $(seq 0 $((nodes - 1))); do healthy "storage-$n" "${storage[$n]}"; done
-  healthy insert "$to"
-  healthy select "$from"
-  in_sync "$nodes" "${storage[@]}"
+  run insert vtinsert --httpListenAddr="$insert" --otlpGRPCListenAddr=127.0.0.1:0 --storageNode="$peers"
+  run select vtselect --httpListenAddr="$select" --storageNode="$peers"
+  for n in $(seq 0 $((nodes - 1))); do wait_healthy "storage-$n" "${storage[$n]}"; done
+  wait_healthy insert "$insert"
+  wait_healthy select "$select"
+  wait_in_sync "$nodes" "${storage[@]}"
 fi
 
-# cpu_per_span: by role, since `before`.
+# cpu_per_span: prints the CPU time per span of each role since `before`.
 declare -A before=()
 for role in "${roles[@]}"; do before[$role]=$(cpu_seconds "$role"); done
 cpu_per_span() {
@@ -59,24 +59,24 @@ cpu_per_span() {
   done
 }
 
-# latency WHAT PATH [PARAMETER…]: the median of all requests that the path stands for, over one connection.
+# latency LABEL PATH [PARAMETER…]: prints the median latency of the requests that the curl glob in PATH expands to, over one connection.
 latency() {
-  local what=$1 path=$2 parameter given=()
+  local label=$1 path=$2 parameter given=()
   shift 2
   for parameter in "$@"; do given+=(--data-urlencode "$parameter"); done
-  curl -fsS -G "${given[@]}" -o /dev/null -w '%{time_total}\n' "http://$from$path" | sort -n |
-    awk -v what="$what" '{ took[NR] = $1 } END { printf "%-50s %7.1f ms\n", what, took[int((NR + 1) / 2)] * 1000 }'
+  curl -fsS -G "${given[@]}" -o /dev/null -w '%{time_total}\n' "http://$select$path" | sort -n |
+    awk -v label="$label" '{ times[NR] = $1 } END { printf "%-50s %7.1f ms\n", label, times[int((NR + 1) / 2)] * 1000 }'
 }
 
 queries() {
   local jaeger=/select/jaeger/api logsql=/select/logsql ids user now
-  local service='"resource_attr:service.name"' user_of='"span_attr:enduser.id"' p95='quantile(0.95, duration)'
+  local service='"resource_attr:service.name"' user_field='"span_attr:enduser.id"' p95='quantile(0.95, duration)'
   # The root span of each order: one for each trace.
-  curl -fsS -G "http://$from$logsql/query" -d limit="$runs" --data-urlencode 'query=name:="POST /orders"' >"$dir/orders.json"
+  curl -fsS -G "http://$select$logsql/query" -d limit="$runs" --data-urlencode 'query=name:="POST /orders"' >"$dir/orders.json"
   ids=$(sed 's/.*"trace_id":"\([0-9a-f]*\)".*/\1/' "$dir/orders.json" | paste -sd ,)
   user=$(sed -n '1s/.*"span_attr:enduser.id":"\([^"]*\)".*/\1/p' "$dir/orders.json")
   now=$(date +%s)
-  # What is behind # is not sent: it makes one request per run. Times that end later each time make each search a new one.
+  # The fragment is not sent; its glob makes one request per run. A different end time keeps each search out of the caches.
   local again="#[1-$runs]" until="?end=[$((now + 1))-$((now + runs))]"
 
   latency 'trace by id, not read before' "$jaeger/traces/{$ids}"
@@ -96,9 +96,9 @@ queries() {
   latency '95th percentile by service' "$logsql/query$until" "query=* | stats by ($service) $p95"
   latency '95th percentile by route' "$logsql/query$until" "query=\"span_attr:http.route\":* | stats by ($service, \"span_attr:http.route\") $p95"
   latency 'regular expression on URLs' "$logsql/query$until" 'query="span_attr:url.full":~"products/12[0-9]+[?]" | stats count()'
-  latency 'distinct users' "$logsql/query$until" "query=* | stats count_uniq($user_of)"
+  latency 'distinct users' "$logsql/query$until" "query=* | stats count_uniq($user_field)"
   latency 'slowest 20' "$logsql/query$until" 'query=duration:>500ms | sort by (duration desc) limit 20 | fields trace_id, name, duration'
-  latency 'spans with a rare value' "$logsql/query$until" "query=$user_of:=\"$user\""
+  latency 'spans with a rare value' "$logsql/query$until" "query=$user_field:=\"$user\""
 
   # The range covers all spans. The first request fills the caches that later ones use.
   local graph="query=sum by (client, server) (rate(traces_service_graph_request_total[$((history + 3600))s]))"
@@ -118,26 +118,26 @@ wait_for_merges() {
   fail "$1 is still merging"
 }
 
-history=$(((wanted + rate - 1) / rate))
-"$bin/vtgen" --insert "http://$to" --select "http://$from" --history "$history" --spans "$wanted" --sample 10000 "$@" \
+history=$(((span_count + rate - 1) / rate))
+"$bin/vtgen" --insert "http://$insert" --select "http://$select" --history "$history" --spans "$span_count" --sample 10000 "$@" \
   >"$dir/report.json" 2>"$dir/load.log" || fail 'the load failed'
 spans=$(sed -n 's/.*"acknowledged":\([0-9]*\).*/\1/p' "$dir/report.json")
 for addr in "${storage[@]}"; do curl -fsS -X POST "http://$addr/internal/force_flush" >/dev/null; done
 for addr in "${storage[@]}"; do wait_for_merges "$addr"; done
-say "$spans spans"
+heading "$spans spans"
 cpu_per_span
 for role in "${roles[@]}"; do
-  for pid in $(of "$role" | tr , ' '); do
-    awk -v role="$role" '/^VmHWM/ { printf "%-8s %6d MiB of memory at most\n", role, $2 / 1024 }' "/proc/$pid/status"
+  for pid in $(pids_of "$role" | tr , ' '); do
+    awk -v role="$role" '/^VmHWM/ { printf "%-8s %6d MiB of peak memory\n", role, $2 / 1024 }' "/proc/$pid/status"
   done
 done
-# Without the log, and without what is kept free for a full disk.
+# Excludes the WAL and the space reserved for a full disk.
 du -sb --exclude='*.log' --exclude=reserve "$dir/data" | awk -v spans="$spans" '{ printf "%-8s %6.1f bytes per span\n", "disk", $1 / spans }'
 
 [ "$runs" != 0 ] || exit 0
-say "Queries, median of $runs"
+heading "Queries, median of $runs"
 queries
 if [ -n "${RATIOS:-}" ]; then
-  say 'Ratios'
-  scripts/bench-queries.py "http://$from" --rounds "$runs"
+  heading 'Ratios'
+  scripts/bench-queries.py "http://$select" --rounds "$runs"
 fi

@@ -1,18 +1,15 @@
 #!/usr/bin/env python3
-"""Measures light questions beside heavy ones, on a server that has spans already.
+"""Measures the latency of light queries while heavy ones run, on a server that already has spans.
 
     scripts/bench-fairness.py http://127.0.0.1:10428 [--seconds 20] [--pid PID] [--heavy QUERY]... [--only-mixed]
 
-First the light questions are asked alone, then beside each heavy query, then beside four of them at a time. They are asked ten
-times a second each, whether or not earlier ones have been answered; a heavy query is asked again as soon as it has ended. Each
-line has the median, the 95th percentile and the longest time of a question in milliseconds. A percentile of more than three
-times the one alone plus 50 ms is marked, and so are refusals; then the exit status is 1.
+The light queries run alone, then with each heavy query, then with four at once. Each is sent ten times per second without waiting for
+responses; a heavy query restarts as soon as it ends. Each line shows the median, p95 and maximum latency in milliseconds. A p95 above three
+times the baseline plus 50 ms is marked, as are rejections, and the exit status is then 1.
 
-In the end eight clients ask a fixed number of mixed questions: with --pid, what the server used of the CPU for these is printed,
-to compare two builds.
+Finally, eight clients send a fixed mix of queries. With --pid, the server's CPU time for them is printed, to compare two builds.
 
-LogsQL is asked at /select/logsql, Jaeger's API at /select/jaeger. The time ranges of questions are shifted each time, so that no
-answer is one from before.
+The script uses /select/logsql and /select/jaeger. Time ranges shift with every query, so that no result comes from a cache.
 """
 
 import argparse
@@ -28,11 +25,11 @@ import urllib.request
 from collections.abc import Callable
 from typing import Any
 
-Question = Callable[[], object]
-# Of the light questions, by kind: in milliseconds, None for a refusal
+Request = Callable[[], object]
+# Latencies of the light queries by kind, in milliseconds. None is a rejection.
 Times = dict[str, list[float | None]]
 
-# Those that any build answers are also among the mixed questions.
+# The first IN_MIXED, which every build supports, are also part of the mixed workload.
 HEAVY = {
     "distinct": "* | stats count_uniq(trace_id)",
     "quantiles": "* | stats by (name) quantile(0.95, duration)",
@@ -46,11 +43,11 @@ FACTOR, SPARE_MS = 3, 50
 
 
 class Server:
-    """A server, and what is asked of it."""
+    """A client for the server under test."""
 
     def __init__(self, base: str) -> None:
         self.base = base.rstrip("/")
-        self.asked = 0
+        self.request_count = 0
         rows = self.logsql("* | sort by (_time) desc | limit 2000 | fields _time, trace_id").splitlines()
         if not rows:
             sys.exit("bench-fairness: the server has no spans")
@@ -61,15 +58,15 @@ class Server:
 
     def get(self, path: str, **params: Any) -> str:
         url = self.base + path + ("?" + urllib.parse.urlencode(params) if params else "")
-        with urllib.request.urlopen(url, timeout=120) as answer:
-            return answer.read().decode()
+        with urllib.request.urlopen(url, timeout=120) as response:
+            return response.read().decode()
 
     def logsql(self, query: str) -> str:
-        """Over all spans: the start rules out nothing."""
-        self.asked += 1
-        return self.get("/select/logsql/query", query=query, start=1_000_000_000 + self.asked)
+        """Queries all spans: the start time excludes nothing."""
+        self.request_count += 1
+        return self.get("/select/logsql/query", query=query, start=1_000_000_000 + self.request_count)
 
-    def light(self) -> dict[str, Question]:
+    def light(self) -> dict[str, Request]:
         return {
             "services": lambda: self.get("/select/jaeger/api/services"),
             "trace": self.by_id,
@@ -78,13 +75,13 @@ class Server:
         }
 
     def newest(self) -> int:
-        """The end of the spans in seconds, or a little later."""
-        self.asked += 1
-        return self.end + 1 + self.asked % 600
+        """Returns a time shortly after the newest span, in seconds."""
+        self.request_count += 1
+        return self.end + 1 + self.request_count % 600
 
     def by_id(self) -> str:
-        self.asked += 1
-        return self.get(f"/select/jaeger/api/traces/{self.traces[self.asked % len(self.traces)]}")
+        self.request_count += 1
+        return self.get(f"/select/jaeger/api/traces/{self.traces[self.request_count % len(self.traces)]}")
 
     def search(self) -> str:
         end = self.newest()
@@ -99,69 +96,71 @@ class Server:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("base")
-    parser.add_argument("--seconds", type=float, default=20, help="for each line of heavy queries")
-    parser.add_argument("--pid", type=int, help="the server's process")
-    parser.add_argument("--heavy", action="append", help="LogsQL, instead of the usual heavy queries")
+    parser.add_argument("--seconds", type=float, default=20, help="duration of each measurement")
+    parser.add_argument("--pid", type=int, help="the server's process id")
+    parser.add_argument("--heavy", action="append", help="LogsQL, instead of the default heavy queries")
     parser.add_argument("--only-mixed", action="store_true")
     arguments = parser.parse_args()
     server = Server(arguments.base)
     heavy = {str(number): query for number, query in enumerate(arguments.heavy, 1)} if arguments.heavy else HEAVY
-    for question in server.light().values():
-        question()
-    is_good = True
+    for request in server.light().values():
+        request()
+    passed = True
     if not arguments.only_mixed:
         alone, _ = measure(server, [], arguments.seconds)
         show("alone", alone, None, "")
-        beside = [(name, [query]) for name, query in heavy.items()]
-        beside.append(("four", (list(heavy.values()) * 4)[:4]))
-        for name, queries in beside:
+        scenarios = [(name, [query]) for name, query in heavy.items()]
+        scenarios.append(("four", (list(heavy.values()) * 4)[:4]))
+        for name, queries in scenarios:
             found, ended = measure(server, queries, arguments.seconds)
-            is_good &= show(f"beside {name}", found, alone, ended)
+            passed &= show(f"with {name}", found, alone, ended)
     mixed(server, heavy, arguments.pid)
-    sys.exit(0 if is_good else 1)
+    sys.exit(0 if passed else 1)
 
 
 def measure(server: Server, heavy: list[str], seconds: float) -> tuple[Times, str]:
-    """Times of the light questions, and how the heavy ones ended."""
-    over = threading.Event()
+    """Returns the latencies of the light queries, and a summary of the heavy queries' outcomes."""
+    stop = threading.Event()
     ended: list[tuple[int | str, float]] = []
     threads: list[threading.Thread] = []
 
-    def ask_again(query: str) -> None:
-        while not over.is_set():
+    def repeat_query(query: str) -> None:
+        while not stop.is_set():
             since = time.monotonic()
             outcome = status_of(lambda: server.logsql(query))
             ended.append((outcome, time.monotonic() - since))
-            over.wait(0.05 if outcome == 200 else 1)
+            stop.wait(0.05 if outcome == 200 else 1)
 
     for query in heavy:
-        threads.append(threading.Thread(target=ask_again, args=(query,), daemon=True))
+        threads.append(threading.Thread(target=repeat_query, args=(query,), daemon=True))
         threads[-1].start()
     if heavy:
         time.sleep(1)
     times: Times = {kind: [] for kind in server.light()}
 
-    def ask(kind: str, question: Question, due: float) -> None:
-        outcome = status_of(question)
+    def send(kind: str, request: Request, due: float) -> None:
+        outcome = status_of(request)
         times[kind].append((time.monotonic() - due) * 1e3 if outcome == 200 else None)
 
-    begun = time.monotonic()
+    started = time.monotonic()
     for number in range(int(seconds * PER_SECOND)):
-        for place, (kind, question) in enumerate(server.light().items()):
-            due = begun + (number + place / len(times)) / PER_SECOND
+        for index, (kind, request) in enumerate(server.light().items()):
+            due = started + (number + index / len(times)) / PER_SECOND
             time.sleep(max(0, due - time.monotonic()))
-            threads.append(threading.Thread(target=ask, args=(kind, question, due), daemon=True))
+            threads.append(threading.Thread(target=send, args=(kind, request, due), daemon=True))
             threads[-1].start()
-    over.set()
+    stop.set()
     for thread in threads:
         thread.join()
-    outcomes = {outcome: sorted(took for other, took in ended if other == outcome) for outcome, _ in ended}
-    return times, ", ".join(f"{len(took)} x {outcome} in {at(took, 0.5):.1f} s" for outcome, took in outcomes.items())
+    outcomes = {outcome: sorted(elapsed for other, elapsed in ended if other == outcome) for outcome, _ in ended}
+    return times, ", ".join(
+        f"{len(elapsed)} x {outcome} in {percentile(elapsed, 0.5):.1f} s" for outcome, elapsed in outcomes.items()
+    )
 
 
-def status_of(question: Question) -> int | str:
+def status_of(request: Request) -> int | str:
     try:
-        question()
+        request()
         return 200
     except urllib.error.HTTPError as error:
         return error.code
@@ -170,31 +169,34 @@ def status_of(question: Question) -> int | str:
 
 
 def show(title: str, found: Times, alone: Times | None, note: str) -> bool:
-    """Prints a line for each kind; whether all is well."""
-    is_good = True
+    """Prints a line for each kind, and returns True if all are within the limit."""
+    passed = True
     print(f"{title}{': ' if note else ''}{note}")
     for kind, times in found.items():
-        answered = sorted(time for time in times if time is not None)
-        refused = len(times) - len(answered)
-        usual = sorted(time for time in (alone or {}).get(kind, []) if time is not None)
-        limit = FACTOR * at(usual, 0.95) + SPARE_MS
-        is_late = at(answered, 0.95) > limit
-        marks = (f"  more than {limit:.0f}" if is_late else "") + (f"  refused: {refused}" if refused else "")
-        print(f"  {kind:9} {at(answered, 0.5):8.1f} {at(answered, 0.95):8.1f} {at(answered, 1):8.1f}{marks}", flush=True)
-        is_good &= not (is_late or refused)
-    return is_good
+        latencies = sorted(time for time in times if time is not None)
+        rejected = len(times) - len(latencies)
+        baseline = sorted(time for time in (alone or {}).get(kind, []) if time is not None)
+        limit = FACTOR * percentile(baseline, 0.95) + SPARE_MS
+        is_late = percentile(latencies, 0.95) > limit
+        marks = (f"  more than {limit:.0f}" if is_late else "") + (f"  rejected: {rejected}" if rejected else "")
+        print(
+            f"  {kind:9} {percentile(latencies, 0.5):8.1f} {percentile(latencies, 0.95):8.1f} {percentile(latencies, 1):8.1f}{marks}",
+            flush=True,
+        )
+        passed &= not (is_late or rejected)
+    return passed
 
 
-def at(times: list[float], share: float) -> float:
+def percentile(times: list[float], share: float) -> float:
     return times[min(len(times) - 1, int(len(times) * share))] if times else float("inf")
 
 
 def mixed(server: Server, heavy: dict[str, str], pid: int | None) -> None:
-    """A fixed number of questions by some clients, and the CPU time that they took."""
+    """Sends a fixed number of queries from several clients, and prints the CPU time used."""
     light = list(server.light().values())
     failed: list[bool] = []
 
-    def ask(number: int) -> None:
+    def send(number: int) -> None:
         for turn in range(40):
             failed.append(status_of(light[(number + turn) % len(light)]) != 200)
         query = list(heavy.values())[number % min(IN_MIXED, len(heavy))]
@@ -202,14 +204,14 @@ def mixed(server: Server, heavy: dict[str, str], pid: int | None) -> None:
             failed.append(status_of(lambda: server.logsql(query)) != 200)
 
     before, since = cpu_seconds(pid), time.monotonic()
-    clients = [threading.Thread(target=ask, args=(number,)) for number in range(CLIENTS)]
+    clients = [threading.Thread(target=send, args=(number,)) for number in range(CLIENTS)]
     for client in clients:
         client.start()
     for client in clients:
         client.join()
-    took, used = time.monotonic() - since, cpu_seconds(pid) - before
+    elapsed, used = time.monotonic() - since, cpu_seconds(pid) - before
     cpu = f", {used:.2f} s of the server's CPU" if pid else ""
-    print(f"mixed: {len(failed)} questions by {CLIENTS} clients in {took:.1f} s, {sum(failed)} failed{cpu}")
+    print(f"mixed: {len(failed)} queries by {CLIENTS} clients in {elapsed:.1f} s, {sum(failed)} failed{cpu}")
 
 
 def cpu_seconds(pid: int | None) -> float:

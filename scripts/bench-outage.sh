@@ -1,26 +1,26 @@
 #!/usr/bin/env bash
-# Measures what outages do to a cluster on this machine (three storage nodes, two copies, one insert and one select node)
-# under a steady load of `vtgen`, and prints it beside the bars that it should stay below:
+# Measures the effect of outages on a local cluster (three storage nodes, two replicas, one insert and one select node) under a steady
+# `vtgen` load:
 #
-# - a storage node is killed (kill -9), stays away, and comes back: the time until it is in sync, exports that failed, reads
-#   meanwhile, and reads when another node is killed then; the time until all copies are equal;
-# - the leader of the metadata is killed, and another one is stopped (SIGTERM): the time until a new leader is known to all.
+# - A storage node is killed (kill -9) and later restarted: the time until it is in sync, failed exports, reads during the outage, reads
+# when another node is killed next, and the time until all replicas are equal.
+# - The Raft leader is killed, and the next one is stopped (SIGTERM): the time until all nodes know a new leader.
 #
 #   [RATE=40000] [OUTAGE=60] [WARMUP=10] [AFTER=60] scripts/bench-outage.sh
 #
-# RATE is in spans per second; the times are in seconds: of the outage, and of the load before and after it. VT_BIN_DIR holds
-# the programs, `vtgen` too; otherwise they are those of a release build. KEEP=1 leaves the data. The status says whether
-# all figures are below their bars.
+# RATE is in spans per second. OUTAGE, WARMUP and AFTER are the seconds of the outage and of the load before and after it. VT_BIN_DIR holds
+# the binaries, including `vtgen`; the default is the release build. KEEP=1 keeps the data. The exit status is 1 if a result exceeds its
+# limit.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 . scripts/nodes.sh
 . scripts/figures.sh
 rate=${RATE:-40000} outage=${OUTAGE:-60} warmup=${WARMUP:-10} after=${AFTER:-60}
-need_programs vtstorage vtinsert vtselect vtgen
+need_binaries vtstorage vtinsert vtselect vtgen
 need_curl
 
-# leaders ADDR…: what these nodes say of who leads, each once; nothing for one that knows none.
+# leaders ADDR…: prints the distinct leaders that these nodes report.
 leaders() {
   local addr
   for addr in "$@"; do
@@ -28,8 +28,8 @@ leaders() {
       sed -n 's/.*"leader":\("[^"]*"\|null\).*/\1/p'
   done | sort -u
 }
-# lead: sets leader to the number of the node that leads.
-lead() {
+# find_leader: sets leader to the index of the Raft leader.
+find_leader() {
   local n
   for _ in $(seq 300); do
     for n in 0 1 2; do
@@ -40,75 +40,75 @@ lead() {
   fail 'there is no leader'
 }
 others() { local n; for n in 0 1 2; do [ "$n" = "$1" ] || printf '%s\n' "${storage[$n]}"; done; }
-# until_led OLD BEGUN: waits until all nodes but the number OLD name the same other leader, and sets took.
-until_led() {
-  local told rest
+# wait_for_new_leader OLD START: waits until all nodes except the index OLD report the same new leader, and sets elapsed.
+wait_for_new_leader() {
+  local reported rest
   mapfile -t rest < <(others "$1")
   for _ in $(seq 600); do
-    told=$(leaders "${rest[@]}")
-    case $told in
+    reported=$(leaders "${rest[@]}")
+    case $reported in
       "$old_leader" | null | *$'\n'* | *none*) ;;
-      *) took=$(since "$2"); return ;;
+      *) elapsed=$(since "$2"); return ;;
     esac
     sleep 0.02
   done
   fail 'no new leader'
 }
 
-back() { # NUMBER: starts a node again; sets took to the seconds from its health to all in sync
-  local begun other
+restart() { # INDEX: restarts a node; sets elapsed to the seconds from healthy to all in sync
+  local start other
   storage_node "$1"
-  healthy "storage-$1" "${storage[$1]}"
-  begun=$(now)
+  wait_healthy "storage-$1" "${storage[$1]}"
+  start=$(now)
   other=$(others "$1" | head -n 1)
-  curl -fsS -m 310 -o /dev/null "http://$other/cluster/in_sync?wait=300s" || fail "storage-$1 does not get in sync"
-  took=$(since "$begun")
+  curl -fsS -m 310 -o /dev/null "http://$other/cluster/in_sync?wait=300s" || fail "storage-$1 did not catch up"
+  elapsed=$(since "$start")
 }
 
-# lose_leader HOW SIGNAL: ends the leader under load, and has it back.
+# lose_leader LABEL SIGNAL: stops the leader under load, and restarts it.
 lose_leader() {
-  local old_leader begun
-  say "The leader is $1"
+  local old_leader start
+  heading "The leader is $1"
   load "$1" $((warmup + 15))
   sleep "$warmup"
-  lead
+  find_leader
   old_leader=$(leaders "${storage[$leader]}")
-  begun=$(now)
+  start=$(now)
   kill -"$2" "${pids[storage-$leader]}"
-  until_led "$leader" "$begun"
-  row "leader $1: until all others know a new one, s" "$took" 2
-  wait "${pids[storage-$leader]}" || [ "$2" = KILL ] || fail 'the node ended badly'
+  wait_for_new_leader "$leader" "$start"
+  row "leader $1: time until all nodes know a new leader, s" "$elapsed" 2
+  wait "${pids[storage-$leader]}" || [ "$2" = KILL ] || fail 'the node exited with an error'
   unset "pids[storage-$leader]"
   read_for 5
-  rows_of_reads "leader $1"
-  back "$leader"
-  end_of_load "$1"
-  rows_of_load "leader $1" "$1"
+  add_read_rows "leader $1"
+  restart "$leader"
+  wait_for_load "$1"
+  add_load_rows "leader $1" "$1"
 }
 
 start_cluster
 
-say "A storage node is away for $outage s, under $rate spans/s"
-lead
-away=$(((leader + 1) % 3)) other=$(((leader + 2) % 3))
+heading "A storage node is down for $outage s, under $rate spans/s"
+find_leader
+down=$(((leader + 1) % 3)) other=$(((leader + 2) % 3))
 load outage $((warmup + outage + after))
 sleep "$warmup"
-kill_node "storage-$away"
+kill_node "storage-$down"
 read_for "$outage"
-rows_of_reads 'storage node away'
-back "$away"
-row 'storage node back: from its health to in sync, s' "$took" 20
+add_read_rows 'storage node down'
+restart "$down"
+row 'restarted node: time from healthy to in sync, s' "$elapsed" 20
 kill_node "storage-$other"
 read_for 10
-rows_of_reads 'another one away then'
-back "$other"
-row 'that one back: from its health to in sync, s' "$took" 20
-end_of_load outage
-until_equal
-row 'all copies equal after the load, s' "$took" 60
-rows_of_load 'storage nodes away' outage
+add_read_rows 'second node down'
+restart "$other"
+row 'second restarted node: time from healthy to in sync, s' "$elapsed" 20
+wait_for_load outage
+wait_for_equal_replicas
+row 'time until replicas are equal after the load, s' "$elapsed" 60
+add_load_rows 'storage nodes down' outage
 
 lose_leader killed KILL
 lose_leader stopped TERM
 
-end_of_figures
+print_results

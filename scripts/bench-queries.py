@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""Compares what questions take with simpler ones about the same spans, on a server that has spans already.
+"""Compares the latency of queries with that of simpler ones over the same spans, on a server that already has spans.
 
     scripts/bench-queries.py http://127.0.0.1:10428 [--rounds 15] [--only WORD]
 
-Each line has a question's median in milliseconds, that of the simpler question, and how many times as long the first one takes.
-Both are asked in turn, so that a busy machine slows both. Ratios above their bar are marked; then the exit status is 1.
+Each line shows a query's median in milliseconds, that of the simpler query, and their ratio. The two alternate, so that a busy machine
+slows both. A ratio above its target is marked, and the exit status is then 1.
 
-All questions are about all spans. The time ranges are shifted each time, so that no answer is one from before.
+All queries cover all spans. Time ranges shift with every query, so that no result comes from a cache.
 """
 
 import argparse
@@ -20,7 +20,7 @@ import urllib.parse
 from collections.abc import Callable
 from typing import Any
 
-Question = Callable[[], object]
+Request = Callable[[], object]
 SERVICE = '"resource_attr:service.name"'
 CALLS, BUCKETS = "traces_spanmetrics_calls_total", "traces_spanmetrics_latency_bucket"
 NOTHING = "no-such-name"
@@ -33,30 +33,30 @@ GRAPH = [
 
 
 class Server:
-    """A server, and what is asked of it."""
+    """A client for the server under test."""
 
     def __init__(self, base: str) -> None:
         url = urllib.parse.urlparse(base)
         self.connection = http.client.HTTPConnection(url.hostname or "localhost", url.port or 80, timeout=300)
-        self.prefix, self.asked = url.path.rstrip("/"), 0
+        self.prefix, self.request_count = url.path.rstrip("/"), 0
         self.first, self.last = 86_400, int(time.time()) + 86_400
         self.first, self.last = self.time_of("min"), self.time_of("max") + 1
 
     def get(self, path: str, **params: Any) -> str:
         try:
             self.connection.request("GET", f"{self.prefix}{path}?{urllib.parse.urlencode(params)}")
-            answer = self.connection.getresponse()
+            response = self.connection.getresponse()
         except OSError as error:
             sys.exit(f"bench-queries: {self.connection.host}:{self.connection.port}: {error}")
-        body = answer.read().decode()
-        if answer.status != 200:
-            sys.exit(f"bench-queries: {path} {params}: {answer.status} {body}")
+        body = response.read().decode()
+        if response.status != 200:
+            sys.exit(f"bench-queries: {path} {params}: {response.status} {body}")
         return body
 
-    def within(self) -> dict[str, int]:
-        """All spans, and a time before and after them that no earlier question had."""
-        self.asked += 1
-        return {"start": self.first - self.asked % 600, "end": self.last + self.asked % 600}
+    def time_range(self) -> dict[str, int]:
+        """Returns a time range that covers all spans and differs from that of recent queries."""
+        self.request_count += 1
+        return {"start": self.first - self.request_count % 600, "end": self.last + self.request_count % 600}
 
     def time_of(self, which: str) -> int:
         text = json.loads(self.logsql(f"* | stats {which}(_time) t | format '<t>' as t"))["t"]
@@ -65,42 +65,44 @@ class Server:
         return calendar.timegm(time.strptime(text[:19], "%Y-%m-%dT%H:%M:%S"))
 
     def logsql(self, query: str) -> str:
-        return self.get("/select/logsql/query", query=query, **self.within())
+        return self.get("/select/logsql/query", query=query, **self.time_range())
 
     def logsql_by_minute(self, query: str) -> str:
-        return self.get("/select/logsql/stats_query_range", query=query, step="1m", **self.within())
+        return self.get("/select/logsql/stats_query_range", query=query, step="1m", **self.time_range())
 
     def jaeger(self, **params: Any) -> str:
-        times = {name: second * 1_000_000 for name, second in self.within().items()}
+        times = {name: second * 1_000_000 for name, second in self.time_range().items()}
         return self.get("/select/jaeger/api/traces", limit=20, **params, **times)
 
     def traceql(self, query: str) -> str:
-        return self.get("/select/tempo/api/search", q=query, limit=20, **self.within())
+        return self.get("/select/tempo/api/search", q=query, limit=20, **self.time_range())
 
     def traceql_by_minute(self, query: str) -> str:
-        return self.get("/select/tempo/api/metrics/query_range", q=query, step="1m", **self.within())
+        return self.get("/select/tempo/api/metrics/query_range", q=query, step="1m", **self.time_range())
 
     def promql(self, query: str) -> str:
-        within = self.within()
-        query = query.replace("RANGE", f"{within['end'] - within['start']}s")
-        return self.get("/select/prometheus/api/v1/query", query=query, time=within["end"])
+        time_range = self.time_range()
+        query = query.replace("RANGE", f"{time_range['end'] - time_range['start']}s")
+        return self.get("/select/prometheus/api/v1/query", query=query, time=time_range["end"])
 
     def promql_by_minute(self, query: str) -> str:
-        return self.get("/select/prometheus/api/v1/query_range", query=query, step="1m", **self.within())
+        return self.get("/select/prometheus/api/v1/query_range", query=query, step="1m", **self.time_range())
 
     def differences(self, selection: str) -> str:
-        return self.get("/select/logsql/differences", query="*", selection=selection, **self.within())
+        return self.get("/select/logsql/differences", query="*", selection=selection, **self.time_range())
 
     def by_frequency(self, spans: str, field: str) -> list[str]:
-        """The values that some spans have of a field, the most frequent first."""
+        """Returns the values of a field in the matching spans, the most frequent first."""
         rows = self.logsql(f"{spans} | stats by ({field}) count() spans | sort by (spans desc) | rename {field} as value")
         return [json.loads(row).get("value", "") for row in rows.splitlines()]
 
 
-def questions(server: Server) -> dict[str, tuple[Question, Question, float | None]]:
-    """What is asked, by name: the question, the simpler one, and how many times as long it may take."""
-    answer = server.get("/select/jaeger/api/dependencies", endTs=server.last * 1000, lookback=(server.last - server.first) * 1000)
-    calls = sorted(json.loads(answer)["data"], key=lambda call: -call["callCount"])
+def comparisons(server: Server) -> dict[str, tuple[Request, Request, float | None]]:
+    """Returns the comparisons by name: the query, the simpler query, and the maximum ratio."""
+    response = server.get(
+        "/select/jaeger/api/dependencies", endTs=server.last * 1000, lookback=(server.last - server.first) * 1000
+    )
+    calls = sorted(json.loads(response)["data"], key=lambda call: -call["callCount"])
     called = {(call["parent"], call["child"]) for call in calls}
     one_way = [(parent, child) for parent, child in called if (child, parent) not in called and parent != child]
     client, callee = max(one_way, key=lambda pair: next(c["callCount"] for c in calls if (c["parent"], c["child"]) == pair))
@@ -128,7 +130,7 @@ def questions(server: Server) -> dict[str, tuple[Question, Question, float | Non
             lambda: server.traceql_by_minute(f"{above} | count_over_time()"),
             None,
         ),
-        **questions_of_roots(server),
+        **root_comparisons(server),
         "TraceQL: compare / differences": (
             lambda: server.traceql_by_minute("{} | compare({status=error})"),
             lambda: server.differences("status_code:=2"),
@@ -157,22 +159,22 @@ def questions(server: Server) -> dict[str, tuple[Question, Question, float | Non
     }
 
 
-def questions_of_roots(server: Server) -> dict[str, tuple[Question, Question, float | None]]:
-    """Conditions on the root against the same on the span, for names that many roots have, few, only other spans, and none."""
+def root_comparisons(server: Server) -> dict[str, tuple[Request, Request, float | None]]:
+    """Compares conditions on the root with the same on the span, for names of many roots, few roots, only other spans, and none."""
     roots = server.by_frequency('parent_span_id:""', "name")
     others = [name for name in server.by_frequency("*", "name") if name not in roots]
     service = json.dumps(server.by_frequency('parent_span_id:""', SERVICE)[0])
     many = json.dumps(roots[0])
 
-    def both(ask: Callable[[str], str], query: str) -> tuple[Question, Question, float | None]:
-        of_span = query.replace("rootName", "name").replace("rootServiceName", "resource.service.name")
-        return lambda: ask(query), lambda: ask(of_span), 20
+    def both(run: Callable[[str], str], query: str) -> tuple[Request, Request, float | None]:
+        span_query = query.replace("rootName", "name").replace("rootServiceName", "resource.service.name")
+        return lambda: run(query), lambda: run(span_query), 20
 
     names = {"many": roots[0], "few": roots[-1], "no roots": (others or [NOTHING])[0], "no spans": NOTHING}
     return {
         **{
-            f"TraceQL: rootName of {who} / name": both(server.traceql, f"{{rootName={json.dumps(name)}}}")
-            for who, name in names.items()
+            f"TraceQL: rootName of {label} / name": both(server.traceql, f"{{rootName={json.dumps(name)}}}")
+            for label, name in names.items()
         },
         "TraceQL: rootName and an error / name": both(server.traceql, f"{{rootName={json.dumps(roots[-1])} && status=error}}"),
         "TraceQL: rate of a rootName / name": both(server.traceql_by_minute, f"{{rootName={many}}} | rate()"),
@@ -185,25 +187,28 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("base")
     parser.add_argument("--rounds", type=int, default=15)
-    parser.add_argument("--only", default="", help="the questions whose names contain this")
+    parser.add_argument("--only", default="", help="run only the comparisons whose names contain this")
     arguments = parser.parse_args()
-    is_good = True
-    print(f"{'':50} {'ms':>8} {'ms':>8} {'ratio':>7} {'bar':>5}")
-    for name, (question, simpler, bar) in questions(Server(arguments.base)).items():
+    passed = True
+    print(f"{'':50} {'ms':>8} {'ms':>8} {'ratio':>7} {'max':>5}")
+    for name, (request, simpler, max_ratio) in comparisons(Server(arguments.base)).items():
         if arguments.only not in name:
             continue
-        question(), simpler()
-        times = [(milliseconds(question), milliseconds(simpler)) for _ in range(arguments.rounds)]
-        took, usual = (statistics.median(column) for column in zip(*times))
-        is_over = bar is not None and took > bar * usual
-        is_good &= not is_over
-        print(f"{name:50} {took:8.1f} {usual:8.1f} {took / usual:7.1f} {bar or '':>5}{'  over' * is_over}", flush=True)
-    sys.exit(0 if is_good else 1)
+        request(), simpler()
+        times = [(milliseconds(request), milliseconds(simpler)) for _ in range(arguments.rounds)]
+        latency, baseline = (statistics.median(column) for column in zip(*times))
+        is_over = max_ratio is not None and latency > max_ratio * baseline
+        passed &= not is_over
+        print(
+            f"{name:50} {latency:8.1f} {baseline:8.1f} {latency / baseline:7.1f} {max_ratio or '':>5}{'  over' * is_over}",
+            flush=True,
+        )
+    sys.exit(0 if passed else 1)
 
 
-def milliseconds(question: Question) -> float:
+def milliseconds(request: Request) -> float:
     since = time.monotonic()
-    question()
+    request()
     return (time.monotonic() - since) * 1e3
 
 

@@ -1,20 +1,18 @@
 #!/usr/bin/env bash
-# Starts a cluster on this machine (three storage nodes, two insert nodes, two select nodes, two copies of each span) in a
-# temporary directory, with the flags that the Helm chart gives to its pods, sends it a load of sample traces, kills a
-# storage node in the middle of it, and shows that nothing is lost and that reads stay complete. Stays up until Ctrl-C; with
-# DEMO_EXIT=1 it stops by itself, with a status that says whether all of that was so. Run by `make demo-cluster`, which
-# builds the programs first.
+# Starts a local cluster (three storage, two insert and two select nodes, two replicas) in a temporary directory, with the flags of the Helm
+# chart. Sends sample traces, kills a storage node under load, and shows that nothing is lost and that results stay complete. Runs until
+# Ctrl-C. With DEMO_EXIT=1 it exits by itself, and fails if a check failed. `make demo-cluster` builds the binaries and runs this script.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 . scripts/nodes.sh
-need_programs vtstorage vtinsert vtselect vtctl
+need_binaries vtstorage vtinsert vtselect vtctl
 need_curl
 
-# What `helm template` makes of the chart's default values. A test keeps it so, and no helm is needed here.
+# The output of `helm template` for the default values. A test keeps it current, so helm is not needed here.
 manifests=tests/e2e/charts/golden/cluster-default.yaml
 
-# flags_of PROGRAM: the flags of its container, one a line.
+# flags_of BINARY: prints the flags of its container, one per line.
 flags_of() {
   awk -v command="command: [\"/usr/local/bin/$1\"]" '
     index($0, command) { found = 1 }
@@ -32,48 +30,48 @@ peers=$(IFS=,; printf '%s' "${storage[*]}")
 service=$(flags_of vtstorage | sed -n 's/^--cluster.peers=//p')
 [ -n "$service" ] || die "no flags in $manifests"
 
-# In Kubernetes, the chart makes it.
+# In Kubernetes, the chart creates the secret.
 od -An -N32 -tx1 /dev/urandom | tr -d ' \n' >"$dir/secret"
 
-# pod NAME PROGRAM ADDR [RECEIVER]: starts a pod's program, with addresses and directories of this machine.
+# pod NAME BINARY ADDR [RECEIVER]: starts a pod's binary with local addresses and directories.
 pod() {
-  local name=$1 program=$2 addr=$3 receiver=${4:-} flag flags=()
+  local name=$1 binary=$2 addr=$3 receiver=${4:-} flag flags=()
   while IFS= read -r flag; do
     case $flag in
-      # Nobody has to notice that it leaves.
+      # No load balancer has to notice the shutdown.
       --http.shutdownDelay=*) continue ;;
       --httpListenAddr=*) flag=--httpListenAddr=$addr ;;
       --otlpGRPCListenAddr=*) flag=--otlpGRPCListenAddr=$receiver ;;
       --storageDataPath=*) flag=--storageDataPath=$dir/$name ;;
       --selectNode=*) flag=--selectNode=${select[0]},${select[1]} ;;
       --cluster.secretFile=*) flag=--cluster.secretFile=$dir/secret ;;
-      # The pod's own name, and the service's, which stands for all of them.
+      # The pod's own name, and the service name, which resolves to all pods.
       --*="\$(POD_NAME).$service") flag=${flag%%=*}=$addr ;;
       --*="$service") flag=${flag%%=*}=$peers ;;
     esac
     flags+=("$flag")
-  done < <(flags_of "$program")
-  run "$name" "$program" "${flags[@]}"
+  done < <(flags_of "$binary")
+  run "$name" "$binary" "${flags[@]}"
 }
 storage_node() { pod "storage-$1" vtstorage "${storage[$1]}"; }
 
-say 'Starting 3 storage, 2 insert and 2 select nodes'
+heading 'Starting 3 storage, 2 insert and 2 select nodes'
 for n in 0 1 2; do storage_node "$n"; done
 for n in 0 1; do
   pod "insert-$n" vtinsert "${insert[$n]}" "${receivers[$n]}"
   pod "select-$n" vtselect "${select[$n]}"
 done
-for n in 0 1 2; do healthy "storage-$n" "${storage[$n]}"; done
+for n in 0 1 2; do wait_healthy "storage-$n" "${storage[$n]}"; done
 for n in 0 1; do
-  healthy "insert-$n" "${insert[$n]}"
-  healthy "select-$n" "${select[$n]}"
+  wait_healthy "insert-$n" "${insert[$n]}"
+  wait_healthy "select-$n" "${select[$n]}"
 done
-in_sync 3 "${storage[@]}"
+wait_in_sync 3 "${storage[@]}"
 printf 'vtctl members --addr %s\n' "${storage[0]}"
 "$bin/vtctl" members --addr "$peers"
 
-# The load: a request over and over under new trace ids, to both insert nodes by turns. A request that fails is sent to
-# the other one, as an OpenTelemetry exporter behind a load balancer would. What was acknowledged is counted.
+# The load repeats one request with new trace ids, alternating between the insert nodes. A failed request is retried on the other node, as
+# by an OpenTelemetry exporter behind a load balancer. Acknowledged spans are counted.
 orders=60
 scripts/sample-traces.sh "$orders" >"$dir/sample.json"
 spans_each=$(grep -o '"parentSpanId"' "$dir/sample.json" | wc -l)
@@ -101,12 +99,12 @@ printf '0' >"$dir/acknowledged"
 printf '0' >"$dir/retries"
 
 ok=1
-# count NODE: spans that a select node finds; what was acknowledged before must be among them, and nothing be missing.
+# count NODE: counts the spans through a select node. The result must be complete and include all spans acknowledged so far.
 count() {
   local before found
   before=$(<"$dir/acknowledged")
   curl -fsS -D "$dir/headers" -G "http://${select[$1]}/select/logsql/query" --data-urlencode 'query=* | stats count() spans' >"$dir/count.json" \
-    || { printf 'select node %s does not answer\n' "$1" >&2; ok=; return; }
+    || { printf 'select node %s does not respond\n' "$1" >&2; ok=; return; }
   found=$(tr -dc '0-9' <"$dir/count.json")
   local complete=complete
   if grep -qi '^x-partial-response' "$dir/headers"; then complete='PARTIAL'; ok=; fi
@@ -114,14 +112,14 @@ count() {
   [ "${found:-0}" -ge "$before" ] || { printf 'demo-cluster: spans are missing\n' >&2; ok=; }
 }
 
-say 'Sending a load, and counting meanwhile'
+heading 'Sending spans and counting them'
 send_load &
 pids[load]=$!
 sleep 3
 count 0
 count 1
 
-say "Killing storage node 0 (kill -9), with the load going on"
+heading "Killing storage node 0 (kill -9) under load"
 kill_node storage-0
 for _ in 1 2 3 4; do
   sleep 1.5
@@ -130,14 +128,14 @@ for _ in 1 2 3 4; do
 done
 "$bin/vtctl" members --addr "$peers"
 
-say 'Starting it again: it gets what it missed'
+heading 'Restarting it: it catches up on the spans that it missed'
 storage_node 0
-healthy storage-0 "${storage[0]}"
-in_sync 3 "${storage[@]}"
+wait_healthy storage-0 "${storage[0]}"
+wait_in_sync 3 "${storage[@]}"
 count 0
 "$bin/vtctl" members --addr "$peers"
 
-say 'Killing storage node 1'
+heading 'Killing storage node 1'
 kill_node storage-1
 sleep 4
 count 0
@@ -149,7 +147,7 @@ unset 'pids[load]'
 acknowledged=$(<"$dir/acknowledged")
 count 0
 found=$(tr -dc '0-9' <"$dir/count.json")
-say "$found of $acknowledged acknowledged spans are there, each once; $(<"$dir/retries") requests had to be sent again"
+heading "$found of $acknowledged acknowledged spans are stored, without duplicates; $(<"$dir/retries") requests were retried"
 [ "$found" = "$acknowledged" ] || ok=
 
 cat <<TEXT
@@ -158,13 +156,13 @@ cat <<TEXT
   Jaeger API     http://${select[0]}/select/jaeger   (as the URL of Grafana's Jaeger data source); and ${select[1]}
   LogsQL         http://${select[0]}/select/logsql
   Storage nodes  ${storage[*]}
-  Operators      vtctl status --addr ${storage[0]}
+  Status         vtctl status --addr ${storage[0]}
   Data, logs     $dir
 TEXT
 
 if [ -n "${DEMO_EXIT:-}" ]; then
-  [ -n "$ok" ] || fail 'not everything was as it should be'
+  [ -n "$ok" ] || fail 'a check failed: see the output above'
   exit 0
 fi
-say 'Ctrl-C stops it and removes the data'
+heading 'Press Ctrl-C to stop the cluster and delete its data'
 wait

@@ -6,16 +6,16 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 . scripts/nodes.sh
-need_programs vtsingle
+need_binaries vtsingle
 need_curl
 
-# The port itself when it is free, else the next free one from 20000 above.
+# Prints the port if it is free, or else the first free port at least 20000 higher.
 free_port() {
   local port=$1
-  if taken "$port"; then
+  if port_in_use "$port"; then
     port=$(($1 + 20000))
-    while taken "$port"; do port=$((port + 1)); done
-    printf 'demo: port %s is taken, using %s\n' "$1" "$port" >&2
+    while port_in_use "$port"; do port=$((port + 1)); done
+    printf 'demo: port %s is in use, using %s\n' "$1" "$port" >&2
   fi
   printf '%s' "$port"
 }
@@ -34,7 +34,7 @@ http=$(free_port 10428) grpc=$(free_port 4317)
 base=http://127.0.0.1:$http
 run vtsingle vtsingle --storageDataPath="$dir/data" --httpListenAddr="127.0.0.1:$http" --otlpGRPCListenAddr="127.0.0.1:$grpc" \
   --prices.config="$dir/prices.toml"
-healthy vtsingle "127.0.0.1:$http"
+wait_healthy vtsingle "127.0.0.1:$http"
 
 sent=0
 # send [ARGUMENT of sample-traces.sh]
@@ -66,7 +66,7 @@ verify() {
 
 send $((3600 / seconds_per_order))
 
-say "vt is running. Open $base/ui/"
+heading "vt is running. Open $base/ui/"
 cat <<TEXT
 
 It has $sent spans from the last hour of a small shop, and receives a new order every $seconds_per_order seconds.

@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
-# earlier-programs.sh COMMIT: builds the programs of an earlier commit of this repository, once, and prints the folder that they are in.
-# Tests run them beside today's programs. What today's build has compiled of other crates is used again, which leaves a minute
-# or two.
+# earlier-programs.sh COMMIT: builds and caches the binaries of an earlier commit, and prints their directory. Compatibility tests run them
+# next to the current ones. Dependencies are reused from the current build, so this takes a minute or two.
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
@@ -9,41 +8,41 @@ cache=${VT_CACHE_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/vt}
 
 die() { printf 'earlier-programs.sh: %s\n' "$*" >&2; exit 1; }
 
-[ $# = 1 ] || die 'name a commit'
+[ $# = 1 ] || die 'usage: earlier-programs.sh COMMIT'
 commit=$(git -C "$root" rev-parse --verify --quiet "$1^{commit}") ||
-  die "commit $1 is not in this clone; a shallow one gets it by: git fetch --unshallow"
-programs=$cache/releases/$commit
-if [ ! -d "$programs" ]; then
+  die "commit $1 is not in this clone. If the clone is shallow, run: git fetch --unshallow"
+binaries=$cache/releases/$commit
+if [ ! -d "$binaries" ]; then
   mkdir -p "$cache/releases"
   exec 9>"$cache/releases/lock"
   flock 9
 fi
-if [ ! -d "$programs" ]; then
-  today=${CARGO_TARGET_DIR:-$cache/target}
-  mkdir -p "$today"
-  scratch=$(mktemp -d "$today/earlier.XXXXXX")
+if [ ! -d "$binaries" ]; then
+  current_target=${CARGO_TARGET_DIR:-$cache/target}
+  mkdir -p "$current_target"
+  scratch=$(mktemp -d "$current_target/earlier.XXXXXX")
   trap 'rm -rf "$scratch"' EXIT
   mkdir -p "$scratch/source" "$scratch/programs" "$scratch/target/debug"
   git -C "$root" archive "$commit" | tar -x -C "$scratch/source"
-  # Of today's build, the other crates: this repository's own have the same names in each commit, and would be taken for built.
+  # Reuse only dependencies. The workspace's crates have the same names in every commit, and cargo would consider them up to date.
   (
     cd "$scratch/target/debug"
-    cp -a "$today/debug/build" "$today/debug/.fingerprint" .
-    cp -al "$today/debug/deps" .
+    cp -a "$current_target/debug/build" "$current_target/debug/.fingerprint" .
+    cp -al "$current_target/debug/deps" .
     for crate in "$root"/*/Cargo.toml; do
       crate=$(basename "$(dirname "$crate")")
       rm -rf build/"$crate"-* .fingerprint/"$crate"-* deps/{,lib}"$crate"-*
     done
-  ) || printf 'earlier-programs.sh: nothing is built yet that can be used again; this takes long\n' >&2
+  ) || printf 'earlier-programs.sh: there is no build to reuse, so this will take a while\n' >&2
   cd "$scratch/source"
   names=(vtsingle vtstorage vtinsert vtselect)
-  # With the features that the whole workspace gives to other crates, as in today's build.
+  # Build with the workspace's unified features, as the current build does.
   CARGO_TARGET_DIR=$scratch/target CARGO_INCREMENTAL=0 "$root/scripts/with-env.sh" \
     nice cargo build --quiet --locked --workspace "${names[@]/#/--bin=}" >&2 ||
-    die "the programs of $1 cannot be built"
+    die "cannot build the binaries of $1"
   for name in "${names[@]}"; do
     strip -o "$scratch/programs/$name" "$scratch/target/debug/$name"
   done
-  mv "$scratch/programs" "$programs"
+  mv "$scratch/programs" "$binaries"
 fi
-printf '%s\n' "$programs"
+printf '%s\n' "$binaries"

@@ -1,4 +1,4 @@
 #!/bin/sh
-# What cargo calls in place of rustc for our crates in `make check` and `make test`. Clippy is a compiler, too: so a crate is analysed
-# once for its lints and its tests. Not for releases, as it optimises less.
+# The rustc wrapper for workspace crates in `make check` and `make test`. Clippy also compiles, so each crate is analyzed once for both
+# lints and tests. Release builds do not use it, because it optimizes less.
 exec clippy-driver "$@" -D warnings

@@ -1,32 +1,32 @@
 #!/usr/bin/env bash
-# package.sh PROGRAMS [TARGET]: makes a .deb (where there is dpkg-deb) and a .tar.gz of the programs in the folder PROGRAMS, and
-# prints their paths. Both have the same files: deploy/package and deploy/systemd hold what is not compiled.
+# package.sh BINARIES [TARGET]: builds a .tar.gz and, if dpkg-deb is installed, a .deb from the binaries in the directory BINARIES, and
+# prints their paths. Both contain the same files. Configuration and units come from deploy/package and deploy/systemd.
 #
-#   PACKAGE_GZIP  how hard to compress, from 1 to 9 (default: 9)
-#   VTCTL         a vtctl that runs on this machine, where those in PROGRAMS do not: it writes the completions for shells
+#   PACKAGE_GZIP  compression level, from 1 to 9 (default: 9)
+#   VTCTL         a native vtctl to generate shell completions, if BINARIES is cross-compiled
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-programs=(vtsingle vtstorage vtinsert vtselect vtctl)
+binaries=(vtsingle vtstorage vtinsert vtselect vtctl)
 
 die() { printf 'package.sh: %s\n' "$*" >&2; exit 1; }
 
-[ $# -ge 1 ] || die 'name the folder of the built programs'
+[ $# -ge 1 ] || die 'usage: package.sh BINARIES [TARGET]'
 built=$1
 target=${2:-$1/packages}
 level=${PACKAGE_GZIP:-9}
-for name in "${programs[@]}"; do [ -x "$built/$name" ] || die "no $built/$name: run make build"; done
+for name in "${binaries[@]}"; do [ -x "$built/$name" ] || die "no $built/$name: run make build"; done
 
 version=$(sed -n '/^\[workspace.package\]/,/^$/s/^version = "\(.*\)"/\1/p' "$root/Cargo.toml")
 export LC_ALL=C
 case $(readelf --file-header "$built/vtsingle") in
   *X86-64*) arch=amd64 machine=x86_64 ;;
   *AArch64*) arch=arm64 machine=aarch64 ;;
-  *) die "$built/vtsingle is a program neither for x86-64 nor for ARM64" ;;
+  *) die "$built/vtsingle is neither an x86-64 nor an ARM64 binary" ;;
 esac
 cross=''
 [ "$machine" = "$(uname -m)" ] || cross=$machine-linux-gnu-
-# Times in the packages are those of the commit, so that the same programs give the same packages.
+# Use the commit time for all timestamps, so that the packages are reproducible.
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git -C "$root" log -1 --format=%ct 2>/dev/null || date +%s)}
 export SOURCE_DATE_EPOCH
 
@@ -35,39 +35,39 @@ trap 'rm -rf "$scratch"' EXIT
 umask 022
 mkdir -p "$target"
 
-# The files as they are installed.
+# The installed file tree.
 tree=$scratch/vt
 doc=$tree/usr/share/doc/vt
 mkdir -p "$tree"/usr/{bin,lib/systemd/system} "$doc" "$tree/etc/vt"
-for name in "${programs[@]}"; do "${cross}strip" --strip-debug -o "$tree/usr/bin/$name" "$built/$name"; done
+for name in "${binaries[@]}"; do "${cross}strip" --strip-debug -o "$tree/usr/bin/$name" "$built/$name"; done
 chmod 755 "$tree"/usr/bin/*
-for place in bash:bash-completion/completions/vtctl zsh:zsh/vendor-completions/_vtctl fish:fish/vendor_completions.d/vtctl.fish; do
-  file=$tree/usr/share/${place#*:}
+for entry in bash:bash-completion/completions/vtctl zsh:zsh/vendor-completions/_vtctl fish:fish/vendor_completions.d/vtctl.fish; do
+  file=$tree/usr/share/${entry#*:}
   mkdir -p "${file%/*}"
-  "${VTCTL:-$built/vtctl}" completions "${place%%:*}" >"$file"
+  "${VTCTL:-$built/vtctl}" completions "${entry%%:*}" >"$file"
 done
 install -m 644 "$root"/deploy/systemd/*.service "$tree/usr/lib/systemd/system/"
 install -m 644 "$root"/deploy/package/*.toml "$tree/etc/vt/"
 install -m 644 "$root/LICENSE" "$doc/copyright"
-# As in the repository, so that links lead somewhere; with alerts, dashboards and configurations of Collectors.
+# Keep the repository's layout so that links resolve. This includes alerts, dashboards and Collector configurations.
 install -m 644 "$root"/{LICENSE,README.md,CHANGELOG.md,ARCHITECTURE.md,CONTRIBUTING.md} "$doc/"
 cp -r "$root"/{docs,deploy} "$doc/"
 find "$doc" -name __pycache__ -prune -exec rm -r {} +
 chmod -R u=rwX,go=rX "$doc"
 
 archive=$target/vt-$version-linux-$arch.tar.gz
-# Files only: unpacked at /, it leaves the directories there as they are.
+# Files only, so that unpacking at / does not change existing directories.
 (cd "$tree" && find . -type f | sort) \
   | tar -C "$tree" --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -c -T - | gzip -n -"$level" >"$archive.new"
 mv "$archive.new" "$archive"
 printf '%s\n' "$archive"
 
 if ! command -v dpkg-deb >/dev/null; then
-  printf 'package.sh: no .deb, for want of dpkg-deb\n' >&2
+  printf 'package.sh: dpkg-deb is missing, so no .deb was built\n' >&2
   exit
 fi
 
-# What the programs are linked to, vtsingle to all of it. dpkg-shlibdeps knows which versions they need, and demands a source package.
+# Prints the library dependencies; vtsingle has all of them. dpkg-shlibdeps finds the required versions, but needs a source package.
 depends() {
   if [ -z "$cross" ] && command -v dpkg-shlibdeps >/dev/null; then
     mkdir -p "$scratch/source/debian"
@@ -79,7 +79,7 @@ depends() {
   fi
 }
 
-# Not by du, whose answer depends on the file system.
+# The result of du would depend on the file system.
 kib=$(find "$tree" -type f -printf '%s\n' | awk '{ sum += int(($1 + 1023) / 1024) } END { print sum }')
 mkdir "$tree/DEBIAN"
 cat >"$tree/DEBIAN/control" <<END
@@ -91,8 +91,8 @@ Installed-Size: $kib
 Depends: $(depends), passwd
 Section: net
 Priority: optional
-Description: Store for distributed traces
- Takes spans over OTLP, keeps them on disk, and answers the APIs of Jaeger, Tempo and Prometheus, and LogsQL: as one process (vtsingle) or as a cluster
+Description: Distributed tracing backend
+ Ingests spans over OTLP, stores them on disk, and serves the Jaeger, Tempo, Prometheus and LogsQL APIs, as one process (vtsingle) or as a cluster
  (vtstorage, vtinsert, vtselect). Services are installed, but not started.
 END
 (cd "$tree" && find etc -type f -printf '/%p\n' | sort) >"$tree/DEBIAN/conffiles"

@@ -1,15 +1,14 @@
 #!/usr/bin/env bash
 # Builds RocksDB once, outside the checkout, and writes the variables that make cargo use it.
 #
-# Without this step `cargo build` still works: librocksdb-sys then compiles 343 C++ files by itself, for each
-# profile and each target directory again. Here the same sources, with the same defines and machine flags, are
-# compiled in chunks of several files, which costs a quarter of the time, and only once for all builds.
+# `cargo build` also works without this step, but librocksdb-sys then compiles 343 C++ files for each profile and target directory. This
+# script compiles the same sources with the same defines and machine flags in chunks of several files, which takes a quarter of the time,
+# and shares the result between all builds.
 #
-# Result: $VT_CACHE_DIR/env.sh, to be sourced before cargo. Quick when everything is there already; an
-# interrupted run leaves nothing that a later run would mistake for a result.
+# The result is $VT_CACHE_DIR/env.sh; source it before running cargo. The script is fast if the cache is current, and safe to interrupt.
 #
-#   VT_CACHE_DIR  where to keep it all (default: ${XDG_CACHE_HOME:-$HOME/.cache}/vt)
-#   VT_JOBS       compilers at once (default: number of processors)
+#   VT_CACHE_DIR  the cache directory (default: ${XDG_CACHE_HOME:-$HOME/.cache}/vt)
+#   VT_JOBS       parallel compiler jobs (default: number of processors)
 #   CXX, CXXFLAGS as usual
 set -euo pipefail
 
@@ -87,8 +86,8 @@ check_reviewed() {
   fi
 }
 
-# Compiles the headers that many sources read into $1.gch, which the compiler takes instead: reading them takes a quarter of its time
-# otherwise. Where that fails, it reads them each time.
+# Precompiles the most used headers into $1.gch, because parsing them takes a quarter of the compile time. If that fails, the compiler
+# parses them for each chunk.
 precompile_headers() {
   (cd "$sys/rocksdb" && xargs grep -hoE '^#include ["<][^">]+[">]' <"$2") | sort | uniq -c |
     awk '$1 >= 20 { print $2, $3 }' >"$1"
@@ -122,11 +121,11 @@ build_library() {
   local target=$1 work
   rm -rf "$cache"/rocksdb/.build.*
   work=$(mktemp -d "$cache/rocksdb/.build.XXXXXX")
-  # shellcheck disable=SC2064  # the folder of now
+  # shellcheck disable=SC2064  # expand $work now
   trap "rm -rf '$work'" EXIT
-  say "compiling RocksDB $version with $jobs jobs into $target: some minutes, once for all builds"
+  say "compiling RocksDB $version with $jobs jobs into $target: this takes a few minutes, once for all builds"
   {
-    # build_version.cc wants values from RocksDB's own build; the crate brings a filled-in one.
+    # build_version.cc needs values from RocksDB's own build; the crate provides a filled-in copy.
     grep -vx 'util/build_version.cc' "$sys/rocksdb_lib_sources.txt" | tr -d '\r' | sed '/^ *$/d; s/^ *//; s/ *$//'
     printf '%s\n' "$sys/build_version.cc"
   } >"$work/sources"
@@ -137,7 +136,7 @@ build_library() {
   export cxx flags includes headers parts
   export -f compile_chunk
   # shellcheck disable=SC2016  # expanded by the inner shell
-  # Without the lock (9), which compilers that outlive a killed script would keep.
+  # Close the lock (9), so that compilers that outlive a killed script do not hold it.
   find "$work" -name 'chunk.*' -print0 | sort -z \
     | xargs -0 -n 1 -P "$jobs" bash -c '
       set -eu
@@ -176,7 +175,7 @@ provide_libclang() {
     for python in python3 python; do
       [ ! -f "$found" ] || break
       say "fetching libclang $libclang_wheel for bindgen"
-      # No pip, or no network: there is another way below.
+      # If pip or the network is missing, fall back to apt-get below.
       "$python" -m pip install --quiet --disable-pip-version-check --no-deps \
         --target "$dir/wheel" "libclang==$libclang_wheel" >/dev/null 2>&1 || true
     done

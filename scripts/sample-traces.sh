@@ -22,17 +22,17 @@ function double(key, value) { return sprintf("{\"key\":\"%s\",\"value\":{\"doubl
 function bool(key, value) { return "{\"key\":\"" key "\",\"value\":{\"boolValue\":" (value ? "true" : "false") "}}" }
 function trace_id(trace) { return sprintf("%s%024x", seed, trace) }
 function span_id(span) { return sprintf("%s%08x", seed, span) }
-# Nanoseconds since 1970: more digits than numbers have here.
+# Nanoseconds since 1970, which have more digits than an awk number can hold.
 function nanos(ms) { return sprintf("%.0f%06d", int(ms), (ms - int(ms)) * 1000000) }
-# A duration as they are: most near the usual one, some longer.
+# A realistic duration: mostly near the given one, sometimes longer.
 function about(ms) { return ms * (0.8 + 0.5 * rand() * rand() + (rand() < 0.05 ? rand() : 0)) }
 
 # Adds a span of a service in a version, and returns its number; parent 0 means none.
-function span(service, version, trace, parent, name, kind, start, ms, attributes, more,   of) {
-  of = service " " version
-  if (!(of in counts)) origins[++origin_count] = of
+function span(service, version, trace, parent, name, kind, start, ms, attributes, more,   origin) {
+  origin = service " " version
+  if (!(origin in counts)) origins[++origin_count] = origin
   spans++
-  listed[of, ++counts[of]] = sprintf("{\"traceId\":\"%s\",\"spanId\":\"%s\",\"parentSpanId\":\"%s\",\"name\":\"%s\",\"kind\":%d,\"startTimeUnixNano\":\"%s\",\"endTimeUnixNano\":\"%s\",\"attributes\":[%s]%s}",
+  listed[origin, ++counts[origin]] = sprintf("{\"traceId\":\"%s\",\"spanId\":\"%s\",\"parentSpanId\":\"%s\",\"name\":\"%s\",\"kind\":%d,\"startTimeUnixNano\":\"%s\",\"endTimeUnixNano\":\"%s\",\"attributes\":[%s]%s}",
     trace_id(trace), span_id(spans), parent ? span_id(parent) : "", name, kind, nanos(start), nanos(start + ms), attributes, more ? "," more : "")
   return spans
 }
@@ -73,7 +73,7 @@ function order(trace, at,   late, version, refused, prices, price, stock, pay, c
   return refused ? 0 : checkout
 }
 
-# What follows an order, in a trace of its own that links to it.
+# The mail that follows an order, in a separate trace that links to it.
 function mail(trace, to, span_of_order, at,   root) {
   root = span("mailer", "0.8.3", trace, 0, "orders process", 5, at, 40, text("messaging.system", "rabbitmq"), \
     "\"links\":[{\"traceId\":\"" trace_id(to) "\",\"spanId\":\"" span_id(span_of_order) "\",\"attributes\":[" text("link.reason", "order") "]}]")
@@ -145,8 +145,8 @@ BEGIN {
   if (!live) agent_run(2 * orders + 1, now - 5 * 60000)
   printf "{\"resourceSpans\":["
   for (o = 1; o <= origin_count; o++) {
-    split(origins[o], of, " ")
-    printf "%s{\"resource\":{\"attributes\":[%s,%s,%s]},", (o > 1 ? "," : ""), text("service.name", of[1]), text("service.version", of[2]), text("deployment.environment.name", "demo")
+    split(origins[o], origin, " ")
+    printf "%s{\"resource\":{\"attributes\":[%s,%s,%s]},", (o > 1 ? "," : ""), text("service.name", origin[1]), text("service.version", origin[2]), text("deployment.environment.name", "demo")
     printf "\"scopeSpans\":[{\"scope\":{\"name\":\"sample-traces\",\"version\":\"1.0.0\"},\"spans\":["
     for (s = 1; s <= counts[origins[o]]; s++) printf "%s%s", (s > 1 ? "," : ""), listed[origins[o], s]
     printf "]}]}"

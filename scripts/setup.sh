@@ -1,11 +1,10 @@
 #!/usr/bin/env bash
-# Brings a machine that has Rust to where this repository builds and tests: system packages (through apt-get,
-# when root), rustfmt and clippy, RocksDB, and a Python environment for the end-to-end tests. Does only what is
-# missing, says nothing when all is there.
+# Installs what this repository needs on a machine that has Rust: system packages (with apt-get, as root), rustfmt and clippy, RocksDB, and
+# a Python environment for the end-to-end tests. Installs only what is missing, and is silent otherwise.
 #
-#   setup.sh build    what a build needs
-#   setup.sh release  that, and what packages and the image are made with
-#   setup.sh test     both, and what the checks and end-to-end tests need
+#   setup.sh build    build dependencies
+#   setup.sh release  also the tools for packages and the image
+#   setup.sh test     also the tools for checks and end-to-end tests
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
@@ -34,7 +33,7 @@ need_component() {
   cargo "$1" --version >/dev/null 2>&1 || rustup component add "$2" >&2 || die "no cargo $1: add the component $2"
 }
 
-# Elsewhere than on Debian and its relatives, `make release` says what it misses, and its tests are skipped.
+# On systems not based on Debian, `make release` reports what is missing, and its tests are skipped.
 release_tools() {
   need_commands git:git python3:python3
   command -v dpkg >/dev/null || return 0
@@ -44,7 +43,7 @@ release_tools() {
   fi
 }
 
-# A virtual environment with the packages of tests/requirements.txt, one for each content of that file.
+# A virtual environment with the packages of tests/requirements.txt, cached by that file's checksum.
 python_environment() {
   local wanted=$root/tests/requirements.txt venv
   [ -f "$wanted" ] || return 0
@@ -54,17 +53,17 @@ python_environment() {
     rm -rf "$venv"
     mkdir -p "$cache/python"
     python3 -m venv "$venv" >&2
-    # Tests say what they skip for want of a package.
+    # Tests that need a missing package report themselves as skipped.
     if "$venv/bin/pip" install --quiet --disable-pip-version-check -r "$wanted" >&2; then
       touch "$venv/complete"
     else
-      printf 'setup.sh: not all packages of %s can be had\n' "$wanted" >&2
+      printf 'setup.sh: some packages of %s cannot be installed\n' "$wanted" >&2
     fi
   fi
   ln -sfn "$venv" "$cache/python/current"
 }
 
-# Prometheus and promtool, out of Debian's package, which would start a server.
+# Extracts Prometheus and promtool from the Debian package. Installing it would start a server.
 prometheus_tools() {
   local tools=$cache/tools scratch
   has_prometheus && return
@@ -77,14 +76,14 @@ prometheus_tools() {
     fi
     rm -rf "$scratch"
   fi
-  # Tests say what they skip for want of it.
-  has_prometheus || printf 'setup.sh: Prometheus cannot be had\n' >&2
+  # Tests that need it report themselves as skipped.
+  has_prometheus || printf 'setup.sh: Prometheus cannot be installed: put prometheus and promtool on PATH\n' >&2
 }
 
 has_prometheus() {
-  local program
-  for program in prometheus promtool; do
-    command -v "$program" >/dev/null || [ -x "$cache/tools/usr/bin/$program" ] || return 1
+  local binary
+  for binary in prometheus promtool; do
+    command -v "$binary" >/dev/null || [ -x "$cache/tools/usr/bin/$binary" ] || return 1
   done
 }
 
@@ -98,17 +97,17 @@ seaweedfs() {
     mkdir -p "$tools/usr/bin"
     ln -sfn ../../seaweedfs/bin/weed "$tools/usr/bin/weed"
   else
-    # Tests say what they skip for want of it.
+    # Tests that need it report themselves as skipped.
     printf 'setup.sh: SeaweedFS cannot be installed: put weed or micromamba on PATH\n' >&2
   fi
 }
 
-# The packages of the browser tests, one folder for each content of the lock file, and a link to it beside the tests.
+# The npm packages of the browser tests, cached by the lock file's checksum and linked into tests/ui.
 browser_tests() {
   local tests=$root/tests/ui modules
-  # Node from elsewhere does not go together with Debian's npm: only what is missing is installed.
+  # Node from another source conflicts with Debian's npm, so install only what is missing.
   need_commands node:nodejs npm:npm
-  # The shell takes half of the whole browser's CPU time, but not every system has it.
+  # The headless shell needs half the CPU time of the full browser, but not every system has it.
   command -v chromium-headless-shell >/dev/null || install_packages chromium-headless-shell || need_commands chromium:chromium
   modules=$cache/node/$(cat "$tests/package.json" "$tests/package-lock.json" | cksum | cut -d' ' -f1)
   if [ ! -f "$modules/complete" ]; then

@@ -8,7 +8,7 @@ LOG is the file that TEST_SKIP_LOG named while the tests ran, with a line `TEST<
     pytest    its own skips, through tests/e2e/conftest.py
     browser   those of node:test, through tests/ui/support/skip_reporter.js
 
-TEST_CASES is the output of `cargo nextest list --message-format=json`, which tells the tests that were not started.
+TEST_CASES is the output of `cargo nextest list --message-format=json`, which lists the tests that were not started.
 """
 
 import json
@@ -47,7 +47,7 @@ def main(log: Path, test_cases: Path) -> int:
     if not tests_by_reason:
         print("None.")
     if long_tests := not_started(listing, "default-filter"):
-        print(f"{len(long_tests)} more tests in Rust run only in `make test-long`.")
+        print(f"{len(long_tests)} more Rust tests run only in `make test-long`.")
     if forbidden and os.environ.get("CI") == "true":
         print(f"FAILED: {forbidden} skipped tests are not allowed by {ALLOWED}.")
         return 1

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs a command with the environment of this repository's builds (see setup.sh): the prebuilt RocksDB, a target
-# directory outside the checkout, the Python environment and the tools of the tests first in PATH.
+# Runs a command in the build environment (see setup.sh): the prebuilt RocksDB, a target directory outside the checkout, and the Python
+# environment and test tools first in PATH.
 set -euo pipefail
 
 cache=${VT_CACHE_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/vt}

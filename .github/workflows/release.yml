@@ -1,4 +1,4 @@
-# Publishes a release when its tag is pushed. docs/internals/releasing.md tells how to check the signatures.
+# Publishes a release when its tag is pushed. docs/internals/releasing.md explains how to verify the signatures.
 name: release
 
 on:
@@ -8,7 +8,7 @@ on:
 permissions: {}
 
 jobs:
-  # Runs the build scripts of dependencies, and so may neither sign nor publish.
+  # Runs the build scripts of dependencies, so it has no permission to sign or publish.
   make:
     runs-on: ubuntu-24.04
     container: rust:1.95-bookworm
@@ -18,7 +18,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - name: Make the release
+      - name: Build the release
         shell: bash
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
@@ -34,7 +34,7 @@ jobs:
     permissions:
       contents: write
       packages: write
-      id-token: write # signatures name this workflow, and need no key
+      id-token: write # keyless signing with this workflow's identity
     env:
       GH_TOKEN: ${{ github.token }}
     steps:

@@ -1,7 +1,7 @@
 # syntax=docker/dockerfile:1
-# One image with all programs, for amd64 and arm64: docker build -f deploy/docker/Dockerfile -t vt/vt:0.3.0 .
-# `make release` makes a smaller one without Docker (scripts/release/image.py): keep both alike.
-# The RocksDB library and cargo's outputs stay in a cache of the builder, so that a second build compiles what has changed.
+# One image with all binaries, for amd64 and arm64: docker build -f deploy/docker/Dockerfile -t vt/vt:0.3.0 .
+# `make release` builds a smaller one without Docker (scripts/release/image.py): keep the two in sync.
+# RocksDB and cargo's outputs stay in the builder's cache, so that a rebuild compiles only what changed.
 FROM rust:1.95-bookworm AS build
 WORKDIR /src
 COPY . .
@@ -16,17 +16,17 @@ RUN --mount=type=cache,target=/cache,id=vt-build \
 FROM debian:bookworm-slim
 LABEL org.opencontainers.image.title="vt" \
       org.opencontainers.image.licenses="Apache-2.0"
-# The default of --remoteWrite.queuePath leads to /vt-remote-write. The working directory stays the root: from there, relative
-# paths that people have given to flags lead to their volumes.
+# The default --remoteWrite.queuePath resolves to /vt-remote-write. The working directory stays /, because existing relative paths in flags
+# must keep resolving to their volumes.
 RUN groupadd --gid 1000 vt && useradd --uid 1000 --gid vt --no-create-home --shell /usr/sbin/nologin vt \
     && install -d -o vt -g vt /storage /vt-remote-write
 COPY --from=build /out/ /usr/local/bin/
-# The authorities that TLS trusts where no file of them is named.
+# The default CA certificates for TLS.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 USER 1000:1000
 VOLUME /storage
 EXPOSE 4317 10428 10471 10481 10491
 HEALTHCHECK --interval=10s --timeout=10s --start-period=120s \
   CMD ["vtctl", "get", "/health", "--addr=127.0.0.1:10428,127.0.0.1:10491,127.0.0.1:10481,127.0.0.1:10471"]
-# vtsingle, unless another program is named.
+# vtsingle is the default command.
 CMD ["/usr/local/bin/vtsingle", "--storageDataPath=/storage"]

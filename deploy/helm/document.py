@@ -233,7 +233,9 @@ def known(value: Json) -> Json:
 
 def needed(value: Json) -> Json:
     """The tree of keys that the templates read without checking that they exist."""
-    within = {key: needed(child) for key, child in value.items() if isinstance(child, dict) and child and key not in OPAQUE | {"probe"}}
+    within = {
+        key: needed(child) for key, child in value.items() if isinstance(child, dict) and child and key not in OPAQUE | {"probe"}
+    }
     return within | {key: {} for key in value if key in NEEDED}
 
 

@@ -1,4 +1,4 @@
-"""Archives whose bytes follow from their files alone, not from the machine, the user or the clock."""
+"""Reproducible archives, which do not depend on the machine, the user or the clock."""
 
 import gzip
 import io
@@ -22,13 +22,13 @@ DIRECTORY = Entry(mode=0o755)
 
 @dataclass(frozen=True)
 class Packer:
-    # Of all files, in seconds since 1970
+    # Modification time of all files, in seconds since 1970.
     time: int
-    # How hard to compress, from 1 to 9
+    # Compression level, from 1 to 9.
     level: int
 
     def tar(self, entries: dict[str, Entry], *, with_parents: bool = True) -> bytes:
-        """Entries go by their paths, which are relative."""
+        """The keys of `entries` are relative paths."""
         parents = {str(parent) for path in entries for parent in pathlib.PurePosixPath(path).parents[:-1]}
         everything = (dict.fromkeys(parents, DIRECTORY) if with_parents else {}) | entries
         packed = io.BytesIO()

@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
-"""Makes all files of a release from programs that are built already. docs/internals/releasing.md lists them.
+"""Assembles the files of a release from built binaries. docs/internals/releasing.md lists them.
 
-The same programs, checkout and Debian packages give the same bytes. All files have the time SOURCE_DATE_EPOCH, by default that of the
+The same binaries, checkout and Debian packages give identical output. All files have the time SOURCE_DATE_EPOCH, by default that of the
 last commit.
 """
 
@@ -26,46 +26,48 @@ PROGRAMS = ["vtsingle", "vtstorage", "vtinsert", "vtselect", "vtctl"]
 VERSION = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
 CHARTS = sorted(path.parent for path in ROOT.glob("deploy/helm/*/Chart.yaml"))
 TARGETS = {"amd64": "x86_64-unknown-linux-gnu", "arm64": "aarch64-unknown-linux-gnu"}
-# A host, which a dot, a port or its name tells from a user of Docker Hub, and perhaps a path
+# A host with an optional path. A dot, a port or its name distinguishes it from a Docker Hub user.
 REGISTRY = re.compile(r"(localhost|[a-z0-9-]+(?=[.:])[a-z0-9.-]*)(:\d+)?(/[a-z0-9]+([._-]+[a-z0-9]+)*)*")
 
 
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     add = parser.add_argument
-    add("programs", nargs="*", type=pathlib.Path, help="a folder of programs for each architecture, this machine's first")
-    add("--out", required=True, type=pathlib.Path, help="the folder to make")
+    add("programs", nargs="*", type=pathlib.Path, help="a directory of binaries for each architecture, this machine's first")
+    add("--out", required=True, type=pathlib.Path, help="the output directory")
     add("--registry", default="", help="where the image will be published, as REGISTRY/vt/vt")
-    add("--tag", default="", help="the tag that is released, which must be that of this version")
-    add("--record", type=pathlib.Path, help="a text that says how the programs were built, to be added")
-    add("--level", type=int, choices=range(1, 10), default=9, help="how hard to compress")
-    add("--check", action="store_true", help="only say what stands in the way")
+    add("--tag", default="", help="the release tag, which must match the version")
+    add("--record", type=pathlib.Path, help="a file that describes the build, to include in the release")
+    add("--level", type=int, choices=range(1, 10), default=9, help="compression level")
+    add("--check", action="store_true", help="only check the preconditions")
     return parser.parse_args()
 
 
-def die(why: str) -> NoReturn:
-    raise SystemExit(f"release: {why}")
+def die(reason: str) -> NoReturn:
+    raise SystemExit(f"release: {reason}")
 
 
-def check(given: argparse.Namespace) -> None:
-    if given.out.exists() and (not given.out.is_dir() or any(given.out.iterdir())):
-        die(f"{given.out} is not empty: remove it, or name another folder (make release OUT=FOLDER)")
-    if given.registry and not REGISTRY.fullmatch(given.registry):
-        die(f"{given.registry!r} is no registry: write a host and perhaps a path, in lower case, such as registry.example/team")
+def check(options: argparse.Namespace) -> None:
+    if options.out.exists() and (not options.out.is_dir() or any(options.out.iterdir())):
+        die(f"{options.out} is not empty: remove it, or choose another directory (make release OUT=FOLDER)")
+    if options.registry and not REGISTRY.fullmatch(options.registry):
+        die(
+            f"{options.registry!r} is not a valid registry: use a host with an optional path, in lower case, such as registry.example/team"
+        )
     if absent := base.missing():
-        die(f"the image is made of this machine's Debian packages, and these are missing: {', '.join(absent)}")
+        die(f"the image is built from this machine's Debian packages, and these are missing: {', '.join(absent)}")
     for chart in CHARTS:
         if set(re.findall(r"^(?:appV|v)ersion: (.*)", (chart / "Chart.yaml").read_text(), re.MULTILINE)) != {VERSION}:
-            die(f"{chart.relative_to(ROOT)}/Chart.yaml has another version than Cargo.toml, {VERSION}")
+            die(f"{chart.relative_to(ROOT)}/Chart.yaml does not match the version in Cargo.toml, {VERSION}")
     heading, _ = changes()
-    if given.tag and given.tag != f"v{VERSION}":
-        die(f"the tag is {given.tag}, but Cargo.toml has the version {VERSION}: its tag is v{VERSION}")
-    if given.tag and "not released" in heading:
+    if options.tag and options.tag != f"v{VERSION}":
+        die(f"the tag is {options.tag}, but Cargo.toml has the version {VERSION}: its tag is v{VERSION}")
+    if options.tag and "not released" in heading:
         die(f"CHANGELOG.md says {heading!r}")
 
 
 def changes() -> tuple[str, str]:
-    """The heading and the text that the changelog has for this version."""
+    """Returns the heading and the text of this version's changelog entry."""
     changelog = (ROOT / "CHANGELOG.md").read_text("utf-8")
     found = re.search(rf"^## ({re.escape(VERSION)}(?:[, ][^\n]*)?)\n(.*?)(?=^## |\Z)", changelog, re.MULTILINE | re.DOTALL)
     if not found:
@@ -74,20 +76,20 @@ def changes() -> tuple[str, str]:
 
 
 def notes() -> bytes:
-    # Links into the repository lead nowhere from the page of a release.
+    # Relative links do not resolve on a release page.
     text = re.sub(r"\[([^\]]+)\]\((?!\w+:)([^)#]+)[^)]*\)", r"\1 (`\2`)", changes()[1])
     return f"# vt {VERSION}\n\n{text}\n".encode()
 
 
 def packages(folders: list[pathlib.Path], out: pathlib.Path, packer: Packer) -> list[str]:
-    """Makes the .deb and the archive of each folder, and returns their architectures."""
+    """Builds the .deb and the archive for each directory, and returns their architectures."""
     variables = {"SOURCE_DATE_EPOCH": str(packer.time), "PACKAGE_GZIP": str(packer.level), "VTCTL": str(folders[0] / "vtctl")}
     architectures = []
     for folder in folders:
         command = [ROOT / "scripts/package.sh", folder, out]
         made = subprocess.run(command, env=os.environ | variables, stdout=subprocess.PIPE, text=True)
         if made.returncode:
-            die(f"no packages of {folder}")
+            die(f"cannot build packages from {folder}")
         architectures += re.findall(r"-linux-(\w+)\.tar\.gz$", made.stdout, re.MULTILINE)
     return architectures
 
@@ -100,18 +102,18 @@ def stripped(program: pathlib.Path) -> bytes:
 
 
 def chart_archive(chart: pathlib.Path, registry: str, packer: Packer) -> bytes:
-    """As `helm package` makes it, which would write the time of now into it."""
+    """Like `helm package`, but without the current time in the archive."""
     files = {path.relative_to(chart).as_posix(): path.read_bytes() for path in chart.rglob("*") if path.is_file()}
-    # That of `global` is the first.
+    # The first match is the one under `global`.
     files["values.yaml"] = files["values.yaml"].replace(b'registry: ""', f'registry: "{registry}"'.encode(), 1)
     entries = {f"{chart.name}/{path}": Entry(content) for path, content in files.items()}
     return packer.gzip(packer.tar(entries, with_parents=False))
 
 
-def assemble(given: argparse.Namespace, out: pathlib.Path) -> None:
+def assemble(options: argparse.Namespace, out: pathlib.Path) -> None:
     time = os.environ.get("SOURCE_DATE_EPOCH") or subprocess.check_output(["git", "-C", ROOT, "log", "-1", "--format=%ct"])
-    packer = Packer(int(time), given.level)
-    folders = [folder.resolve() for folder in given.programs]
+    packer = Packer(int(time), options.level)
+    folders = [folder.resolve() for folder in options.programs]
     architectures = packages(folders, out, packer)
     crates = components.crates(ROOT, [TARGETS[architecture] for architecture in architectures])
     licences = components.licences(crates)
@@ -123,15 +125,15 @@ def assemble(given: argparse.Namespace, out: pathlib.Path) -> None:
     own["usr/share/doc/vt/licenses.txt"] = Entry(licences)
     files = {
         f"vt-{VERSION}-image-{architectures[0]}.tar": image(
-            packer, [below.entries, own], registry=given.registry, version=VERSION, architecture=architectures[0]
+            packer, [below.entries, own], registry=options.registry, version=VERSION, architecture=architectures[0]
         ),
-        **{f"{chart.name}-{VERSION}.tgz": chart_archive(chart, given.registry, packer) for chart in CHARTS},
+        **{f"{chart.name}-{VERSION}.tgz": chart_archive(chart, options.registry, packer) for chart in CHARTS},
         f"vt-{VERSION}.cdx.json": components.cyclonedx(VERSION, crates, below.packages),
         f"vt-{VERSION}-licenses.txt": licences,
         "NOTES.md": notes(),
     }
-    if given.record:
-        files[f"vt-{VERSION}-build.txt"] = given.record.read_bytes()
+    if options.record:
+        files[f"vt-{VERSION}-build.txt"] = options.record.read_bytes()
     for name, content in files.items():
         (out / name).write_bytes(content)
     sums = [f"{hashlib.sha256(path.read_bytes()).hexdigest()}  {path.name}\n" for path in sorted(out.iterdir())]
@@ -139,19 +141,19 @@ def assemble(given: argparse.Namespace, out: pathlib.Path) -> None:
 
 
 def main() -> None:
-    given = arguments()
-    check(given)
-    if given.check:
+    options = arguments()
+    check(options)
+    if options.check:
         return
-    if not given.programs:
-        die("name the folder of the built programs")
-    # Elsewhere first: what fails leaves nothing that looks like a release.
+    if not options.programs:
+        die("no binaries given: pass their directory")
+    # Build in a temporary directory, so that a failure leaves no partial release.
     with tempfile.TemporaryDirectory() as scratch:
-        assemble(given, pathlib.Path(scratch))
-        given.out.mkdir(parents=True, exist_ok=True)
+        assemble(options, pathlib.Path(scratch))
+        options.out.mkdir(parents=True, exist_ok=True)
         for path in sorted(pathlib.Path(scratch).iterdir()):
-            print(f"{path.stat().st_size / 1e6:7.1f} MB  {given.out / path.name}")
-            shutil.move(path, given.out)
+            print(f"{path.stat().st_size / 1e6:7.1f} MB  {options.out / path.name}")
+            shutil.move(path, options.out)
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
-"""What the image has beside vt's programs: their libraries, a few tools, certificates and time zones.
+"""The base layer of the image: shared libraries, a few tools, CA certificates and time zones.
 
-All of it is copied from the Debian packages of this machine. So the libraries are those that the programs were linked to, and no
-registry is asked for a base image.
+Everything is copied from this machine's Debian packages. So the libraries are those that the binaries were linked against, and no base
+image is pulled.
 """
 
 import os
@@ -14,9 +14,9 @@ from dataclasses import dataclass
 from archives import DIRECTORY, Entry
 
 USER = 1000
-# What the charts' scripts, the compose file and docs/operate/backup.md run, and what one needs to look around.
+# Tools for the charts' scripts, the compose file, docs/operate/backup.md and basic debugging.
 TOOLS = ["base64", "bash", "cat", "df", "du", "getent", "grep", "head", "ls", "mkdir", "rm", "sed", "seq", "sleep", "tar", "tr"]
-# Not /etc/ssl/certs, which also has the authorities that somebody has added to this machine.
+# Not /etc/ssl/certs, which also has the CAs that were added on this machine.
 AUTHORITIES = pathlib.Path("/usr/share/ca-certificates/mozilla")
 ZONES = pathlib.Path("/usr/share/zoneinfo")
 
@@ -40,7 +40,7 @@ class Base:
 
 
 def missing() -> list[str]:
-    """What this machine lacks to make a base of."""
+    """Returns the prerequisites that this machine lacks."""
     tools = [name for name in [*TOOLS, "dpkg-query", "ldd"] if not shutil.which(name, path=os.defpath)]
     return tools + [name for name, path in [("ca-certificates", AUTHORITIES), ("tzdata", ZONES / "UTC")] if not path.exists()]
 
@@ -48,12 +48,12 @@ def missing() -> list[str]:
 def base_for(programs: list[pathlib.Path]) -> Base:
     tools = [pathlib.Path(str(shutil.which(name, path=os.defpath))) for name in TOOLS]
     copied = tools + libraries(programs + tools)
-    packages = described({owner(path) for path in copied} | {"ca-certificates", "tzdata"})
+    packages = describe_packages({owner(path) for path in copied} | {"ca-certificates", "tzdata"})
     entries = skeleton() | zones()
     entries |= {below_usr(path): Entry(path.read_bytes(), mode=0o755) for path in copied}
     entries["etc/ssl/certs/ca-certificates.crt"] = Entry(b"\n".join(map(pathlib.Path.read_bytes, sorted(AUTHORITIES.iterdir()))))
     for package in packages:
-        # Scanners for known faults read these, and etc/os-release.
+        # Vulnerability scanners read these, and etc/os-release.
         status = f"Package: {package.name}\nStatus: install ok installed\nVersion: {package.version}\n"
         status += f"Architecture: {package.architecture}\nSource: {package.source}\n"
         entries[f"var/lib/dpkg/status.d/{package.name}"] = Entry(status.encode())
@@ -67,7 +67,7 @@ def skeleton() -> dict[str, Entry]:
     return {
         **{name: Entry(link=f"usr/{name}") for name in ("bin", "lib", "lib64")},
         **dict.fromkeys(["dev", "proc", "sys", "usr/lib64"], DIRECTORY),
-        # The default of --remoteWrite.queuePath leads to the second.
+        # The default --remoteWrite.queuePath resolves to the second.
         **dict.fromkeys(["storage", "vt-remote-write"], Entry(mode=0o755, owner=USER)),
         "tmp": Entry(mode=0o1777),
         "usr/bin/sh": Entry(link="bash"),
@@ -79,16 +79,16 @@ def skeleton() -> dict[str, Entry]:
 
 
 def zones() -> dict[str, Entry]:
-    """For the variable TZ, which says where days of LogsQL begin."""
+    """Time zones for the TZ variable, which sets day boundaries in LogsQL."""
     paths = [path for path in ZONES.rglob("*") if path.relative_to(ZONES).parts[0] not in ("localtime", "posix", "right")]
     return {below_usr(path): Entry(path.read_bytes()) for path in paths if path.is_file()}
 
 
 def libraries(programs: list[pathlib.Path]) -> list[pathlib.Path]:
-    """By the names under which the loader looks for them, itself among them."""
+    """Returns the shared libraries under the names that the loader uses, including the loader itself."""
     listed = output("ldd", *map(str, programs))
     if absent := re.findall(r"(\S+) => not found", listed):
-        raise SystemExit(f"release: this machine lacks libraries of the programs: {', '.join(absent)}")
+        raise SystemExit(f"release: this machine lacks libraries that the binaries need: {', '.join(absent)}")
     found = {pathlib.Path(path) for path in re.findall(r"(/\S+) \(0x", listed)}
     # Before version 2.34, the C library loads these when it looks up a name.
     folder = next(path.parent for path in found if path.name == "libc.so.6")
@@ -97,20 +97,20 @@ def libraries(programs: list[pathlib.Path]) -> list[pathlib.Path]:
 
 
 def below_usr(path: pathlib.Path) -> str:
-    """Its path in the image, where /bin and /lib lead into /usr."""
+    """Returns the path in the image, where /bin and /lib are symlinks into /usr."""
     return "usr" + str(path).removeprefix("/usr")
 
 
 def owner(path: pathlib.Path) -> str:
-    """The package of a file. dpkg knows it either with or without /usr."""
+    """Returns the package that owns a file. dpkg may know the path with or without /usr."""
     short = str(path.resolve()).removeprefix("/usr")
     found = re.search(r"^([a-z0-9.+-]+)(:\w+)?: /", output("dpkg-query", "--search", short, f"/usr{short}"), re.MULTILINE)
     if not found:
-        raise SystemExit(f"release: {path} is of no Debian package, so the list of components could not name it")
+        raise SystemExit(f"release: {path} belongs to no Debian package, so the SBOM cannot list it")
     return found[1]
 
 
-def described(names: set[str]) -> list[Package]:
+def describe_packages(names: set[str]) -> list[Package]:
     form = "${Package}\t${Version}\t${Architecture}\t${source:Package} (${source:Version})\n"
     lines = output("dpkg-query", "--show", f"--showformat={form}", *sorted(names)).splitlines()
     own = ("all", output("dpkg", "--print-architecture").strip())
@@ -118,5 +118,5 @@ def described(names: set[str]) -> list[Package]:
 
 
 def output(*command: str) -> str:
-    """Without the caller's language and search path for libraries. The callers judge the text: a part that fails is no failure."""
+    """Runs a command without the caller's locale and library path. The exit status is ignored, because callers check the output."""
     return subprocess.run(command, env={"PATH": os.defpath}, capture_output=True, text=True).stdout

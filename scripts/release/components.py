@@ -1,4 +1,4 @@
-"""What a release is made of: the crates in its programs and the Debian packages in its image, as CycloneDX, and their licences."""
+"""The SBOM in CycloneDX format, and the license texts: the crates in the binaries and the Debian packages in the image."""
 
 import json
 import pathlib
@@ -16,7 +16,7 @@ LICENCE_FILE = re.compile(r"licen[cs]e|copying|copyright|notice|unlicense", re.I
 
 
 def crates(root: pathlib.Path, targets: list[str]) -> list[Json]:
-    """The crates of others that are linked into the programs, as `cargo metadata` describes them, with their checksums."""
+    """Returns the third-party crates linked into the binaries, as `cargo metadata` describes them, with their checksums."""
 
     def cargo(*arguments: str) -> str:
         return subprocess.run(["cargo", *arguments, "--locked"], cwd=root, stdout=subprocess.PIPE, text=True, check=True).stdout
@@ -33,7 +33,7 @@ def crates(root: pathlib.Path, targets: list[str]) -> list[Json]:
 
 
 def cyclonedx(version: str, linked: list[Json], packages: list[Package]) -> bytes:
-    """Without a serial number and a time, which would differ from build to build."""
+    """Omits the serial number and timestamp, which would differ between builds."""
     document = {
         "bomFormat": "CycloneDX",
         "specVersion": "1.5",
@@ -41,12 +41,12 @@ def cyclonedx(version: str, linked: list[Json], packages: list[Package]) -> byte
         "metadata": {
             "component": {"type": "application", "name": "vt", "version": version, "licenses": [{"expression": "Apache-2.0"}]}
         },
-        "components": [*map(of_crate, linked), *map(of_package, packages)],
+        "components": [*map(crate_component, linked), *map(package_component, packages)],
     }
     return json.dumps(document, indent=1).encode() + b"\n"
 
 
-def of_crate(crate: Json) -> Json:
+def crate_component(crate: Json) -> Json:
     return component("cargo", crate["name"], crate["version"]) | {
         # Old crates write a slash for OR.
         "licenses": [{"expression": re.sub(r"\s*/\s*", " OR ", crate["license"])}],
@@ -54,7 +54,7 @@ def of_crate(crate: Json) -> Json:
     }
 
 
-def of_package(package: Package) -> Json:
+def package_component(package: Package) -> Json:
     vendor = platform.freedesktop_os_release()["ID"]
     described = component(f"deb/{vendor}", package.name, package.version, f"?arch={package.architecture}")
     return described | {"description": "In the image only"}
@@ -66,7 +66,7 @@ def component(kind: str, name: str, version: str, qualifiers: str = "") -> Json:
 
 
 def licences(linked: list[Json]) -> bytes:
-    """The texts that must go with the programs, each once. One folder down are those of bundled libraries, such as RocksDB."""
+    """Returns the distinct license texts to ship. Those of bundled libraries, such as RocksDB, are one directory down."""
     users: dict[str, list[str]] = {}
     for crate in linked:
         folder = pathlib.Path(crate["manifest_path"]).parent

@@ -1,7 +1,7 @@
-// Preloaded while a release is compiled: gives cargo's build scripts, and no other program, the same "random" bytes each time.
+// Preloaded during a release build. Gives cargo's build scripts, and no other process, the same "random" bytes each time.
 //
-// Rust seeds its hash maps with them. The parser generator of promql-parser writes its tables in the order of such a map, so that
-// vtselect and vtsingle would differ from build to build.
+// Rust seeds its hash maps with them. The parser generator of promql-parser writes its tables in hash map order, so vtselect and vtsingle
+// would otherwise differ between builds.
 #define _GNU_SOURCE
 #include <errno.h>
 #include <string.h>

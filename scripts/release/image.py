@@ -1,7 +1,7 @@
-"""The container image as one tar file, made without a container engine.
+"""Builds the container image as one tar file, without a container engine.
 
-The file is an OCI image layout (https://github.com/opencontainers/image-spec) with Docker's `manifest.json` beside it, which is what
-`docker save` writes. It runs as the image of deploy/docker/Dockerfile does.
+The file is an OCI image layout (https://github.com/opencontainers/image-spec) plus Docker's `manifest.json`, as `docker save` writes it. It
+behaves like the image of deploy/docker/Dockerfile.
 """
 
 import datetime
@@ -15,11 +15,11 @@ from base import USER
 Json = dict[str, Any]
 MEDIA = "application/vnd.oci.image"
 SECOND = 1_000_000_000
-# Of vtsingle, vtstorage, vtinsert and vtselect
+# The ports of vtsingle, vtstorage, vtinsert and vtselect.
 HTTP_PORTS = [10428, 10491, 10481, 10471]
 
 
-def how_it_runs(version: str) -> Json:
+def runtime_config(version: str) -> Json:
     return {
         "User": f"{USER}:{USER}",
         "Env": ["PATH=/usr/local/bin:/usr/bin"],
@@ -27,7 +27,7 @@ def how_it_runs(version: str) -> Json:
         "WorkingDir": "/",
         "Volumes": {"/storage": {}},
         "ExposedPorts": {f"{port}/tcp": {} for port in [4317, *HTTP_PORTS]},
-        # Whichever program runs: the first port that answers counts.
+        # Works for every binary: the first port that responds is used.
         "Healthcheck": {
             "Test": ["CMD", "vtctl", "get", "/health", "--addr=" + ",".join(f"127.0.0.1:{port}" for port in HTTP_PORTS)],
             "Interval": 10 * SECOND,
@@ -57,13 +57,13 @@ def image(packer: Packer, layers: list[dict[str, Entry]], *, registry: str, vers
     about = {
         **platform,
         "created": created,
-        "config": how_it_runs(version),
+        "config": runtime_config(version),
         "rootfs": {"type": "layers", "diff_ids": [digest(tar) for tar in tars]},
         "history": [{"created": created, "created_by": "make release"} for _ in tars],
     }
     config = blob("config.v1+json", encoded(about))
     manifest = {"schemaVersion": 2, "mediaType": f"{MEDIA}.manifest.v1+json", "config": config, "layers": packed}
-    # In full, as Kubernetes completes `vt/vt`. Podman would take the short name for localhost/vt/vt.
+    # The full name, as Kubernetes expands `vt/vt`. Podman would expand the short name to localhost/vt/vt.
     name = f"{registry or 'docker.io'}/vt/vt:{version}"
     names = {"io.containerd.image.name": name, "org.opencontainers.image.ref.name": version}
     listed = blob("manifest.v1+json", encoded(manifest)) | {"platform": platform, "annotations": names}

@@ -1,36 +1,36 @@
 #!/usr/bin/env bash
-# make.sh FOLDER [REGISTRY [TAG]]: compiles the commit that is checked out, and has assemble.py make a release of it in FOLDER. This is
-# `make release`; docs/internals/releasing.md tells the rest. Runs under with-env.sh.
+# make.sh FOLDER [REGISTRY [TAG]]: compiles the checked-out commit, and calls assemble.py to build the release in FOLDER. This implements
+# `make release`: see docs/internals/releasing.md. Run it under with-env.sh.
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
-programs=(vtsingle vtstorage vtinsert vtselect vtctl)
+binaries=(vtsingle vtstorage vtinsert vtselect vtctl)
 arm=aarch64-unknown-linux-gnu
 
 die() { printf 'release: %s\n' "$*" >&2; exit 1; }
 
-[ $# -ge 1 ] || die 'name the folder for the release'
+[ $# -ge 1 ] || die 'usage: make.sh FOLDER [REGISTRY [TAG]]'
 options=(--out="$(realpath -m "$1")" --registry="${2:-}" --tag="${3:-}")
 
-# Everything that can be wrong is said before the compiler has run for half an hour.
-git -C "$root" rev-parse --verify --quiet HEAD >/dev/null || die 'a release is made of a commit, and this is no clone'
-[ -z "$(git -C "$root" status --porcelain --untracked-files=no)" ] || die 'a release is made of a commit: commit or stash your changes'
+# Check all preconditions before the build, which takes half an hour.
+git -C "$root" rev-parse --verify --quiet HEAD >/dev/null || die 'this is not a Git clone: build the release from a clone'
+[ -z "$(git -C "$root" status --porcelain --untracked-files=no)" ] || die 'there are uncommitted changes: commit or stash them'
 for name in $(compgen -e); do
   case $name in
     *RUSTFLAGS | CFLAGS | CXXFLAGS | CPPFLAGS | LDFLAGS | CARGO_PROFILE_RELEASE_* | CARGO_BUILD_TARGET)
-      die "$name is set, so the programs would not be those of this commit alone: unset it" ;;
+      die "$name is set, so the build would not be reproducible: unset it" ;;
   esac
 done
 "$root/scripts/release/assemble.py" --check "${options[@]}"
-[[ $CARGO_TARGET_DIR == /* && $CARGO_TARGET_DIR != *[\ :]* ]] || die "CARGO_TARGET_DIR must be a whole path without spaces and colons: $CARGO_TARGET_DIR"
+[[ $CARGO_TARGET_DIR == /* && $CARGO_TARGET_DIR != *[\ :]* ]] || die "CARGO_TARGET_DIR must be an absolute path without spaces and colons: $CARGO_TARGET_DIR"
 cross=''
 if [ "$(uname -m)" != aarch64 ] && command -v aarch64-linux-gnu-g++ >/dev/null; then
   cross=aarch64-linux-gnu
-  [ -d "$(rustc --print target-libdir --target "$arm")" ] || die "there is a cross compiler, but Rust lacks its part: rustup target add $arm"
+  [ -d "$(rustc --print target-libdir --target "$arm")" ] || die "a cross compiler is installed, but the Rust target is missing: rustup target add $arm"
 fi
 
-# The compiler sees the same path wherever the clone is. The files get the time of now (-m): with that of the commit, cargo would take
-# what it has built of another commit for up to date.
+# Build at a fixed path, independent of the clone's location. The files get the current time (-m): with the commit time, cargo could
+# consider the outputs of another commit up to date.
 source=$CARGO_TARGET_DIR/release-source
 mkdir -p "$CARGO_TARGET_DIR"
 exec 9>"$source.lock"
@@ -41,11 +41,11 @@ mkdir "$source"
 git -C "$root" archive HEAD | tar -xm -C "$source"
 cd "$source"
 
-# With the features that the whole workspace gives to other crates: these are then shared with `make build`.
-build=(env LD_PRELOAD="$source/fixed_random.so" cargo build --release --locked --workspace "${programs[@]/#/--bin=}")
+# Use the workspace's unified features, so that dependencies are shared with `make build`.
+build=(env LD_PRELOAD="$source/fixed_random.so" cargo build --release --locked --workspace "${binaries[@]/#/--bin=}")
 export CARGO_INCREMENTAL=0
 gcc -O -shared -fPIC -o fixed_random.so scripts/release/fixed_random.c
-# `make build` may have left it as chance had it.
+# `make build` may have built it with a random hash seed.
 cargo clean --quiet --release --locked --package promql-parser
 "${build[@]}"
 built=("$CARGO_TARGET_DIR/release")
@@ -56,10 +56,10 @@ if [ -n "$cross" ]; then
     BINDGEN_EXTRA_CLANG_ARGS="-I$("$cross-gcc" -print-file-name=include) -I/usr/$cross/include" "${build[@]}" --target "$arm"
   built+=("$CARGO_TARGET_DIR/$arm/release")
 else
-  printf 'release: for this architecture only, as there is no cross compiler for another (aarch64-linux-gnu-g++)\n' >&2
+  printf 'release: no cross compiler (aarch64-linux-gnu-g++), so building only for this architecture\n' >&2
 fi
 
-# What else decides on the bytes. The two paths stand in messages of dependencies and of generated code.
+# Record everything else that affects the output. The two paths appear in messages of dependencies and generated code.
 {
   printf 'commit %s\n' "$(git -C "$root" rev-parse HEAD)"
   printf 'CARGO_HOME %s\nCARGO_TARGET_DIR %s\n' "${CARGO_HOME:-$HOME/.cargo}" "$CARGO_TARGET_DIR"

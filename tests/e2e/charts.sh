@@ -1,10 +1,9 @@
 #!/usr/bin/env bash
-# The Helm charts: linted, rendered, validated against the schemas of Kubernetes, and played through with real processes;
-# the Dockerfile, linted; and the services for systemd. Needs VT_BIN_DIR; arguments go to pytest. What cannot be had on this
-# machine is skipped, and said so.
+# Lints, renders and validates the Helm charts, and runs them with real processes. Also checks the Dockerfile and the systemd units. Needs
+# VT_BIN_DIR; arguments go to pytest. Tests whose tools are missing are reported as skipped.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
-: "${VT_BIN_DIR:?the folder of the built programs}"
+: "${VT_BIN_DIR:?set it to the directory of the built binaries}"
 # shellcheck source=tests/e2e/support/skip.sh
 . support/skip.sh
 

@@ -1,10 +1,9 @@
 #!/usr/bin/env bash
-# What operators watch a cluster with: dashboards, alert and recording rules, the compose file, the Collector's
-# configurations; against running nodes. Needs VT_BIN_DIR; arguments go to pytest. What cannot be had on this machine is
-# skipped, and said so.
+# Tests the dashboards, alerting and recording rules, compose file and Collector configurations against running nodes. Needs VT_BIN_DIR;
+# arguments go to pytest. Tests whose tools are missing are reported as skipped.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
-: "${VT_BIN_DIR:?the folder of the built programs}"
+: "${VT_BIN_DIR:?set it to the directory of the built binaries}"
 # shellcheck source=tests/e2e/support/skip.sh
 . support/skip.sh
 

@@ -1,50 +1,50 @@
 #!/usr/bin/env bash
-# The packages: installed into an empty root, where the programs, with the configuration that is shipped, take spans and give them
-# back; upgraded and removed. Needs VT_BIN_DIR. What cannot be had on this machine is skipped, and said so.
+# Installs the packages into an empty root, sends and queries spans with the shipped configuration, and then upgrades and removes them.
+# Needs VT_BIN_DIR. Tests whose tools are missing are reported as skipped.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
-: "${VT_BIN_DIR:?the folder of the built programs}"
+: "${VT_BIN_DIR:?set it to the directory of the built binaries}"
 . tests/e2e/support/skip.sh
 
 built=$VT_BIN_DIR
 . scripts/nodes.sh
 need_curl
-# Without optimisation, names of functions are much of a program, and would only take long to compress.
+# Symbols are much of a debug binary, and would only slow down compression.
 mkdir "$dir/programs"
 for name in vtsingle vtstorage vtinsert vtselect vtctl; do strip -o "$dir/programs/$name" "$built/$name"; done
 PACKAGE_GZIP=1 scripts/package.sh "$dir/programs" "$dir/packages" >/dev/null
 
-expect() { "$@" || fail "not so: $*"; }
+expect() { "$@" || fail "check failed: $*"; }
 
-# exchange INSERT SELECT: sends the sample, and finds a service of it.
-exchange() {
+# round_trip INSERT SELECT: sends the sample traces, and checks that one of their services is found.
+round_trip() {
   scripts/sample-traces.sh | curl -fsS -H 'Content-Type: application/json' --data-binary @- "http://$1/v1/traces" >/dev/null
   expect grep -q '"checkout"' <(curl -fsS "http://$2/select/jaeger/api/services")
 }
 
-# installed PROGRAM FLAG…: starts a program as its service does, but that paths lead into the root, and that it listens at $addr.
-installed() {
+# start_service NAME FLAG…: starts a binary as its unit does, but with paths inside the root, and listening on $addr.
+start_service() {
   local name=$1 command word flags=()
   shift
   read -ra command < <(sed -n 's/^ExecStart=//p' "$root/usr/lib/systemd/system/$name.service")
   for word in "${command[@]:1}"; do flags+=("${word/=\//=$root/}"); done
   bin=$root${command[0]%/*}
   run "$name" "$name" "${flags[@]}" --httpListenAddr="$addr" "$@"
-  healthy "$name" "$addr"
+  wait_healthy "$name" "$addr"
 }
 next_addr() { next_port; addr=127.0.0.1:$port; }
 
-# data_path PROGRAM: where it keeps spans, by its configuration.
+# data_path NAME: prints the configured data directory.
 data_path() { sed -n "s|^storageDataPath = \"\(.*\)\"|$root\1|p" "$root/etc/vt/$1.toml"; }
 
-# new_root NAME: an empty host, for `package`.
+# new_root NAME: creates an empty root for `package`.
 new_root() {
   root=$dir/$1
   mkdir -p "$root"/etc "$root"/var/lib/dpkg/{info,updates}
   touch "$root"/etc/{passwd,group,shadow,gshadow} "$root/var/lib/dpkg/status"
 }
 
-# Scripts run with the tools of this machine, for the other root. What the package depends on is not there.
+# Runs dpkg on the other root. Maintainer scripts use this machine's tools, because the package's dependencies are not installed there.
 package() {
   dpkg --root="$root" --force-script-chrootless --force-depends "$@" </dev/null >>"$dir/dpkg.log" 2>&1 || fail "dpkg $*"
 }
@@ -76,23 +76,23 @@ fi
 
 single=$(data_path vtsingle)
 next_addr
-installed vtsingle --storageDataPath="$single" --otlpGRPCListenAddr=127.0.0.1:0
-exchange "$addr" "$addr"
+start_service vtsingle --storageDataPath="$single" --otlpGRPCListenAddr=127.0.0.1:0
+round_trip "$addr" "$addr"
 next_addr
 storage=$addr
-installed vtstorage --storageDataPath="$(data_path vtstorage)" --cluster.advertiseAddr="$storage"
+start_service vtstorage --storageDataPath="$(data_path vtstorage)" --cluster.advertiseAddr="$storage"
 next_addr
 insert=$addr
-installed vtinsert --storageNode="$storage" --otlpGRPCListenAddr=127.0.0.1:0
+start_service vtinsert --storageNode="$storage" --otlpGRPCListenAddr=127.0.0.1:0
 next_addr
-installed vtselect --storageNode="$storage"
-exchange "$insert" "$addr"
+start_service vtselect --storageNode="$storage"
+round_trip "$insert" "$addr"
 expect grep -q "$storage" <("$bin/vtctl" members --addr "$storage")
 for name in "${!pids[@]}"; do kill_node "$name"; done
-printf 'what is installed works\n'
+printf 'the installed binaries work\n'
 
 if command -v systemd-analyze >/dev/null && [ -e /usr/lib/systemd/system/sysinit.target ]; then
-  # Units that theirs refer to.
+  # The units that vt's units refer to.
   cp -n /usr/lib/systemd/system/*.{target,slice,mount} "$root/usr/lib/systemd/system/"
   expect systemd-analyze verify --man=no --root="$root" "$root"/usr/lib/systemd/system/vt*.service
 else
@@ -100,7 +100,7 @@ else
 fi
 
 if [ "$root" = "$dir/debian" ]; then
-  # An upgrade keeps the configuration, and so does removal; spans stay in any case.
+  # An upgrade and a removal keep the configuration. Even a purge keeps the data.
   printf 'retentionPeriod = "30d"\n' >>"$root/etc/vt/vtsingle.toml"
   package --install "$dir"/packages/*.deb
   expect grep -q 30d "$root/etc/vt/vtsingle.toml"
@@ -111,7 +111,7 @@ if [ "$root" = "$dir/debian" ]; then
   expect test ! -e "$root/etc/vt/vtsingle.toml"
   expect test -e "$single/data"
 
-  # Packages of before had one directory for both programs. Whichever used it goes on with its spans, and leaves the other one alone.
+  # Earlier packages had one data directory for both binaries. The one that used it keeps its data, and the other does not get it.
   dpkg-deb --raw-extract "$dir"/packages/*.deb "$dir/before"
   rm "$dir/before/DEBIAN/preinst"
   sed -i 's/^Version: .*/Version: 0.1.9/' "$dir/before/DEBIAN/control"
@@ -124,16 +124,16 @@ if [ "$root" = "$dir/debian" ]; then
     next_addr
     flags=(--otlpGRPCListenAddr=127.0.0.1:0)
     [ "$name" = vtsingle ] || flags=(--cluster.advertiseAddr="$addr")
-    installed "$name" --storageDataPath="$(data_path "$name")" "${flags[@]}"
-    [ "$name" != vtsingle ] || exchange "$addr" "$addr"
+    start_service "$name" --storageDataPath="$(data_path "$name")" "${flags[@]}"
+    [ "$name" != vtsingle ] || round_trip "$addr" "$addr"
     kill_node "$name"
     package --install "$dir"/packages/*.deb
     expect test "$(data_path "$name")" != "$root/var/lib/vt"
     expect test "$(data_path "$name")" -ef "$root/var/lib/vt"
-    installed "$name" --storageDataPath="$(data_path "$name")" "${flags[@]}"
+    start_service "$name" --storageDataPath="$(data_path "$name")" "${flags[@]}"
     [ "$name" != vtsingle ] || expect grep -q '"checkout"' <(curl -fsS "http://$addr/select/jaeger/api/services")
     kill_node "$name"
   done
   expect test ! -e "$(data_path vtsingle)"
-  printf 'the .deb is upgraded and removed as it should be\n'
+  printf 'upgrade and removal of the .deb work\n'
 fi

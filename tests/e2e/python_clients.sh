@@ -1,10 +1,9 @@
 #!/usr/bin/env bash
-# Clients as people run them, against a real vtsingle: the OpenTelemetry SDK for Python, an instrumented FastAPI
-# service on PostgreSQL, and the client of MCP. Needs VT_BIN_DIR; arguments go to pytest. What cannot be had on this
-# machine is skipped, and said so.
+# Tests real clients against vtsingle: the OpenTelemetry SDK for Python, an instrumented FastAPI service on PostgreSQL, and the MCP client.
+# Needs VT_BIN_DIR; arguments go to pytest. Tests whose tools are missing are reported as skipped.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
-: "${VT_BIN_DIR:?the folder of the built programs}"
+: "${VT_BIN_DIR:?set it to the directory of the built binaries}"
 # shellcheck source=tests/e2e/support/skip.sh
 . support/skip.sh
 
@@ -30,7 +29,7 @@ fi
 
 have_postgres() { command -v postgres >/dev/null || compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null; }
 
-# Debian's package would start a server of its own; the tests start theirs.
+# The Debian package would start a server by default. The tests start their own.
 install_postgres() {
   [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null || return 1
   local config=/etc/postgresql-common/createcluster.d/no-main-cluster.conf installed=0
@@ -47,6 +46,6 @@ have_postgres || install_postgres || true
 export PYTHONDONTWRITEBYTECODE=1
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
-# Tests that hang end as if they were interrupted, so that they still clear up.
+# A hanging test is terminated like an interrupted one, so that it still cleans up.
 timeout --foreground --kill-after=30 900 \
   python3 -m pytest -p no:cacheprovider --basetemp="$scratch/pytest" -q -rsfE python "$@"

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# What `make release` makes of built programs: the image, the charts, the lists, and the same bytes twice. packages.sh tries the .deb
-# and the archive. Needs VT_BIN_DIR; arguments go to pytest. What cannot be had on this machine is skipped, and said so.
+# Tests the output of `make release`: the image, the charts, the SBOM and checksums, and reproducibility. packages.sh tests the .deb and the
+# archive. Needs VT_BIN_DIR; arguments go to pytest. Tests whose tools are missing are reported as skipped.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
-: "${VT_BIN_DIR:?the folder of the built programs}"
+: "${VT_BIN_DIR:?set it to the directory of the built binaries}"
 # shellcheck source=tests/e2e/support/skip.sh
 . support/skip.sh
 

@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
-# A skipped test fails in CI. The demonstrations run; that of a cluster only with TEST_LONG, as tests/tests/cluster kills a storage node, too. Needs VT_BIN_DIR.
+# Checks that a skipped test fails in CI, and runs the demos. The cluster demo runs only with TEST_LONG, because tests/tests/cluster also
+# kills a storage node. Needs VT_BIN_DIR.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
-: "${VT_BIN_DIR:?the folder of the built programs}"
+: "${VT_BIN_DIR:?set it to the directory of the built binaries}"
 
 output=$(mktemp)
 trap 'rm -f "$output"' EXIT
 
-# report CI REASON: the report on one test that was skipped for that reason.
+# report CI REASON: prints the report for one test that was skipped for that reason.
 report() {
   : >"$output"
   TEST_SKIP_LOG=$output bash -c '. tests/e2e/support/skip.sh; skip example "$1"' example.sh "$2"
@@ -26,5 +27,5 @@ for demo in demo ${TEST_LONG:+demo-cluster}; do
     printf 'scripts/%s.sh failed\n' "$demo" >&2
     exit 1
   fi
-  printf 'scripts/%s.sh is well\n' "$demo"
+  printf 'scripts/%s.sh passed\n' "$demo"
 done

@@ -1,5 +1,4 @@
-# Grafana reads this from /etc/grafana/provisioning/datasources. Names of hosts are those of deploy/compose; two dollar signs
-# stand for one.
+# Grafana reads this from /etc/grafana/provisioning/datasources. The host names are those of deploy/compose. `$$` is an escaped `$`.
 apiVersion: 1
 datasources:
   - name: Traces
@@ -9,7 +8,7 @@ datasources:
     url: http://vtselect:10471/select/jaeger
     jsonData:
       nodeGraph: {enabled: true}
-      # From a span to its service's figures, and to the rules of deploy/vmalert.
+      # Links from a span to its service's metrics, and to the rules of deploy/vmalert.
       tracesToMetrics:
         datasourceUid: metrics
         spanStartTimeShift: -10m
@@ -37,7 +36,7 @@ datasources:
     jsonData:
       nodeGraph: {enabled: true}
       serviceMap: {datasourceUid: spans}
-      # Shows what has been found while a search goes on.
+      # Streams results while a search is running.
       streamingEnabled: {search: true, metrics: true}
       tracesToMetrics:
         datasourceUid: metrics
@@ -77,7 +76,7 @@ datasources:
     jsonData:
       exemplarTraceIdDestinations: [{name: trace_id, datasourceUid: vt}]
 
-  # From a log line to its trace: a data source for logs with a derived field. Uncomment what there is.
+  # From a log line to its trace: a data source for logs with a derived field. Uncomment the one that you use.
   # - name: Logs
   #   uid: logs
   #   type: victoriametrics-logs-datasource

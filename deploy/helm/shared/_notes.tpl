@@ -1,10 +1,5 @@
 {{/* Installation notes with the addresses of a component. Empty if it is disabled or has no service. */}}
 
-{{- define "vt.notes.isServed" -}}
-{{- $values := get .root.Values .name -}}
-{{- if and (dig "enabled" true $values) (dig "enabled" true $values.service) }}true{{ end -}}
-{{- end -}}
-
 {{/* Takes the first enabled component. */}}
 {{- define "vt.notes.image" -}}
 {{- if include "vt.lacksRegistry" . }}
@@ -22,7 +17,7 @@ To pull it, push it to your registry and set global.image.registry.
 {{- end -}}
 
 {{- define "vt.notes.send" -}}
-{{- if include "vt.notes.isServed" . }}
+{{- if include "vt.hasService" . }}
 Send spans to
 {{- with include "vt.grpcPort" . }}
   {{ include "vt.notes.host" $ }}:{{ . }} (OTLP/gRPC)
@@ -32,7 +27,7 @@ Send spans to
 {{- end -}}
 
 {{- define "vt.notes.query" -}}
-{{- if include "vt.notes.isServed" . }}
+{{- if include "vt.hasService" . }}
 {{- $url := printf "%s://%s:%s%s" (include "vt.notes.scheme" .) (include "vt.notes.host" .) (include "vt.servicePort" .) (include "vt.pathPrefix" .) }}
 Add Grafana data sources with these URLs
   Tempo:      {{ $url }}/select/tempo
@@ -54,7 +49,7 @@ If browsers use a public host name, set {{ .name }}.extraArgs."http.hostNames" t
 
 {{/* Unlike an ingress, a route cannot tell its gateway to use TLS for the backend. */}}
 {{- define "vt.notes.gateway" -}}
-{{- if and (include "vt.notes.isServed" .) ((get .root.Values .name).route).enabled (include "vt.hasTls" .) }}
+{{- if and (include "vt.hasService" .) ((get .root.Values .name).route).enabled (include "vt.hasTls" .) }}
 
 The gateway must call {{ include "vt.component" . }} over TLS. Create a BackendTLSPolicy for this service.
 {{- end }}

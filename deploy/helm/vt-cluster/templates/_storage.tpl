@@ -128,7 +128,7 @@ constraints, such as zones, the rule is added only if Helm can verify that the r
 --selectNode cannot express. The host is the name that docs/security/tls.md requires in the certificate. */}}
 {{- define "vt.storage.selectAddr" -}}
 {{- $ctx := dict "root" . "name" "vtselect" -}}
-{{- if and (include "vt.notes.isServed" $ctx) (not (include "vt.pathPrefix" $ctx)) -}}
+{{- if and (include "vt.hasService" $ctx) (not (include "vt.pathPrefix" $ctx)) -}}
 {{- $service := .Values.vtselect.service -}}
 {{- /* A headless service does not map ports. */ -}}
 {{- $isHeadless := and (eq "None" (toString $service.clusterIP)) (eq "ClusterIP" $service.type) -}}

@@ -1,6 +1,12 @@
 {{- /* Copied by document.py. Edit deploy/helm/shared/_objects.tpl instead. */}}
 {{/* Optional objects of a component. Each template takes (dict "root" $ "name" "vtinsert") plus the arguments in its comment. */}}
 
+{{/* True if the component is enabled and has a service. */}}
+{{- define "vt.hasService" -}}
+{{- $values := get .root.Values .name -}}
+{{- if and (dig "enabled" true $values) (dig "enabled" true $values.service) }}true{{ end -}}
+{{- end -}}
+
 {{/* The service for clients. */}}
 {{- define "vt.service" -}}
 {{- $values := get .root.Values .name -}}
