@@ -122,7 +122,7 @@ impl PipeExec for JoinExec {
             }
             for right_row in right_rows {
                 pairs.push((row, Some(*right_row)));
-                if pairs.len() == OUTPUT_BLOCK_ROWS && demand == RowDemand::More {
+                if pairs.len() >= OUTPUT_BLOCK_ROWS && demand == RowDemand::More {
                     self.memory.check_and_yield()?;
                     demand = out(self.build_output(&rows, &right, &pairs))?;
                     pairs.clear();

@@ -301,6 +301,22 @@ fn over_budget_error_names_the_pipe() {
 }
 
 #[test]
+fn join_output_stays_in_small_blocks_after_unmatched_rows() {
+    // The unmatched rows fill an output block exactly. Each of the others matches two rows of the subquery.
+    let mut rows = vec![["", "", "unmatched", "", "", ""]; 1_024];
+    rows.extend(vec![["", "", "1", "", "", ""]; 2_000]);
+    let mut block_sizes = Vec::new();
+    let mut pipeline = pipeline(&["join by (a) (x)"], &context()).expect("supported");
+    let mut out = |block: RowBlock| {
+        block_sizes.push(block.len());
+        Ok(RowDemand::More)
+    };
+    pipeline.push(block_from_values(&rows), &mut out).expect("no error");
+    assert_eq!(block_sizes.iter().sum::<usize>(), 5_024);
+    assert!(block_sizes.iter().all(|size| *size < 2_048), "{block_sizes:?}");
+}
+
+#[test]
 fn canceled_query_stops() {
     let context = context();
     let mut pipeline = pipeline(&["generate_sequence 1000000000000"], &context).expect("supported");
