@@ -210,6 +210,7 @@ fn is_function(word: &str) -> bool {
 fn parse_percentile(name: &str) -> Option<f64> {
     match name {
         "median" => Some(0.5),
+        "p100" => Some(1.0),
         name => {
             let digits = name
                 .strip_prefix('p')

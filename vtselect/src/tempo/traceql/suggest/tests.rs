@@ -15,6 +15,7 @@ const SUGGESTION_CASES: &str = r#"
 { } | avg(duration) by (name) => { } | avg_over_time(duration) by (name)
 { } | duration => { } | quantile_over_time(duration, 0.5, 0.95)
 { } | p99(duration) => { } | quantile_over_time(duration, 0.99)
+{ } | p100(duration) => { } | quantile_over_time(duration, 1)
 { } | quantile_over_time(0.9, duration) => { } | quantile_over_time(duration, 0.9)
 topk(3, sum by (span_name) (rate({ }[1m]))) => { } | rate() by (name) | topk(3)
 sum(rate(traces_spanmetrics_calls_total{service="a",status_code="STATUS_CODE_ERROR"}[5m])) => { resource.service.name = "a" && status = error } | rate()
