@@ -190,7 +190,8 @@ impl RemoteWriteProducer {
         let requests = encode_requests(&all_series).map_err(|error| error.to_string())?;
         let persisted = self.persist(end, &requests);
         persisted.map_err(|error| format!("{}: {error}", self.queue.directory().display()))?;
-        counter!("vt_remote_write_samples_total").increment(all_series.len() as u64);
+        let sample_count: usize = all_series.iter().map(|series| series.samples.len()).sum();
+        counter!("vt_remote_write_samples_total").increment(sample_count as u64);
         (self.totals, self.gauges, self.written_until) = (totals, gauges, Some(end));
         Ok(())
     }
