@@ -49,6 +49,10 @@ pub(super) struct WalReceipt {
     pub(super) sync_ticket: u64,
 }
 
+const HEADS_FULL: &str =
+    "spans arrive faster than they can be written to disk, and the memory buffer is full (--storage.maxHeadBytes)";
+const CPUS_BUSY: &str = "spans arrive faster than the node can decode them: add CPUs or storage nodes";
+
 impl From<StorageError> for WriteError {
     fn from(e: StorageError) -> Self {
         match e {
@@ -144,24 +148,21 @@ impl StoreInner {
                 return Ok(());
             }
             let freed = tokio::time::timeout_at(deadline, freed);
-            freed.await.map_err(|_| self.overload_error())?;
+            freed.await.map_err(|_| self.overload_error(HEADS_FULL))?;
         }
     }
 
     /// Waits for a CPU permit for decoding and logging.
     pub(super) async fn acquire_cpu(&self) -> Result<OwnedSemaphorePermit, WriteError> {
         let permit = tokio::time::timeout(BACKPRESSURE_TIMEOUT, self.ingest_permits.clone().acquire_owned());
-        let permit = permit.await.map_err(|_| self.overload_error())?;
+        let permit = permit.await.map_err(|_| self.overload_error(CPUS_BUSY))?;
         Ok(permit.map_err(|_| StorageError::Closed)?)
     }
 
-    fn overload_error(&self) -> WriteError {
+    fn overload_error(&self, reason: &str) -> WriteError {
         self.counters.overloaded_writes.increment();
-        let reason =
-            "spans arrive faster than they can be written to disk, and the memory buffer is full (--storage.maxHeadBytes)"
-                .into();
         WriteError::Overloaded {
-            reason,
+            reason: reason.into(),
             retry_after: RETRY_AFTER,
         }
     }
