@@ -102,11 +102,17 @@ mod tests {
 
     #[test]
     fn incremental_pruning_matches_a_full_sort() {
+        assert_matches_a_full_sort(100);
+        assert_matches_a_full_sort(BATCHED_PRUNING_THRESHOLD + 1);
+    }
+
+    fn assert_matches_a_full_sort(limit: usize) {
+        let distinct_ids = 5 * limit as u64;
         let id = |n: u64| TraceId(u128::from(n).to_be_bytes());
-        let found = |n: u64| (id(n * 7 % 500), n * 7_919 % 10_007);
-        let mut top = TopTraces::new(100);
+        let found = |n: u64| (id(n * 3 % distinct_ids), n * 7_919 % 10_007);
+        let mut top = TopTraces::new(limit);
         let mut all = std::collections::BTreeMap::new();
-        for part in (0..3_000).collect::<Vec<u64>>().chunks(30) {
+        for part in (0..6 * distinct_ids).collect::<Vec<u64>>().chunks(limit / 3) {
             top.add(part.iter().copied().map(found));
             for (trace, rank) in part.iter().copied().map(found) {
                 let known = all.entry(trace).or_insert(rank);
@@ -114,11 +120,11 @@ mod tests {
             }
             let mut ranks: Vec<u64> = all.values().copied().collect();
             ranks.sort_unstable_by_key(|rank| std::cmp::Reverse(*rank));
-            assert!(top.threshold().unwrap_or_default() <= ranks.get(99).copied().unwrap_or_default());
+            assert!(top.threshold().unwrap_or_default() <= ranks.get(limit - 1).copied().unwrap_or_default());
         }
         let mut sorted: Vec<_> = all.into_iter().map(|(trace, rank)| (rank, trace)).collect();
         sorted.sort_unstable_by(compare_ranked);
-        sorted.truncate(100);
+        sorted.truncate(limit);
         assert_eq!(top.into_sorted(), sorted);
     }
 }
