@@ -4,6 +4,7 @@
 
 pub mod access;
 pub mod audit;
+pub mod backoff;
 pub mod calendar;
 pub mod cluster;
 pub mod config;

@@ -26,7 +26,7 @@ const STORAGE_ONLY_CRATES: &str = "rocksdb openraft";
 const LAYERS: &[(&str, &str)] = &[
     (
         "common/src",
-        "ids text reload calendar < contract erasure otlp query span time value wire < cluster|mask|memory|schedule < \
+        "ids text reload calendar backoff < contract erasure otlp query span time value wire < cluster|mask|memory|schedule < \
          config telemetry tls < audit|tenancy < access < http rpc < process|running",
     ),
     (

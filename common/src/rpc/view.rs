@@ -9,6 +9,7 @@ use super::nodes::NodeClientPool;
 use super::proto::StateFrame;
 use super::state_from_frame;
 use super::status::message_with_cause;
+use crate::backoff::Backoff;
 use crate::cluster::{ClusterMember, ClusterState, ClusterView, NodeId, StorageNode, StoreStats};
 use futures::future::join_all;
 use futures::stream::{FuturesUnordered, StreamExt as _};
@@ -27,8 +28,8 @@ const WATCH_IDLE_TIMEOUT: Duration = Duration::from_secs(6);
 const CROSS_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Timeout for a request to one node.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
-/// Backoff after all nodes have failed. It doubles each time, up to the maximum.
-const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
+/// Backoff after all nodes have failed.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), MAX_BACKOFF);
 const MAX_BACKOFF: Duration = Duration::from_secs(2);
 /// Delay between two rounds of polling for a newer state.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
@@ -133,7 +134,7 @@ impl RemoteClusterViewInner {
     }
 
     async fn watch_loop(self: Arc<Self>) {
-        let mut backoff = INITIAL_BACKOFF;
+        let mut backoff = BACKOFF;
         let mut round = 0usize;
         let mut last_error = None;
         loop {
@@ -143,7 +144,7 @@ impl RemoteClusterViewInner {
                     continue;
                 };
                 match self.follow(addr, &candidates).await {
-                    Ok(()) => backoff = INITIAL_BACKOFF,
+                    Ok(()) => backoff.reset(),
                     Err(status) => {
                         tracing::debug!(%addr, %status, "cannot get the cluster state from a storage node");
                         last_error = Some(format!("{addr}: {}", message_with_cause(&status)));
@@ -151,7 +152,7 @@ impl RemoteClusterViewInner {
                 }
             }
             round = round.wrapping_add(1);
-            if self.state.borrow().is_none() && backoff == MAX_BACKOFF {
+            if self.state.borrow().is_none() && backoff.delay() == MAX_BACKOFF {
                 tracing::warn!(
                     nodes = ?self.addresses,
                     last = last_error,
@@ -159,8 +160,7 @@ impl RemoteClusterViewInner {
                      the certificates"
                 );
             }
-            tokio::time::sleep(backoff).await;
-            backoff = (backoff * 2).min(MAX_BACKOFF);
+            tokio::time::sleep(backoff.next_delay()).await;
         }
     }
 

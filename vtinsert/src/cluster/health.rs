@@ -1,6 +1,7 @@
 //! Tracks the health of a storage node as seen by one insert node, and decides whether to send to it. Pure: the current
 //! time is passed in.
 
+use common::backoff::Backoff;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -35,6 +36,8 @@ pub(super) struct PeerHealth {
 struct ProbeBackoff {
     next_probe: Instant,
     probe_interval: Duration,
+    /// The intervals that follow further failures.
+    later_intervals: Backoff,
     /// Generation of the node's last cleared stale marker at the time of the failure.
     cleared_generation: u64,
     /// True if other storage nodes can reach the node but this process cannot.
@@ -78,7 +81,7 @@ impl PeerHealth {
     /// the first such failure.
     pub(super) fn record_partitioned(&mut self, now: Instant) -> bool {
         let Some(backoff) = &mut self.backoff else { return false };
-        backoff.probe_interval = (backoff.probe_interval * 2).min(MAX_PROBE_INTERVAL);
+        backoff.probe_interval = backoff.later_intervals.next_delay();
         backoff.next_probe = now + backoff.probe_interval;
         !std::mem::replace(&mut backoff.is_partitioned, true)
     }
@@ -91,12 +94,13 @@ impl PeerHealth {
     /// Records that the node did not respond or failed to store a write. `cleared_generation` is the generation of its
     /// last cleared stale marker, not of its current one.
     pub(super) fn record_failure(&mut self, now: Instant, cleared_generation: u64) {
-        let probe_interval = self.backoff.map_or(INITIAL_PROBE_INTERVAL, |backoff| {
-            (backoff.probe_interval * 2).min(MAX_PROBE_INTERVAL)
-        });
+        let initial = Backoff::new(INITIAL_PROBE_INTERVAL, MAX_PROBE_INTERVAL);
+        let mut later_intervals = self.backoff.map_or(initial, |backoff| backoff.later_intervals);
+        let probe_interval = later_intervals.next_delay();
         self.backoff = Some(ProbeBackoff {
             next_probe: now + probe_interval,
             probe_interval,
+            later_intervals,
             cleared_generation,
             is_partitioned: false,
         });

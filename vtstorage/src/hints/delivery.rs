@@ -7,6 +7,7 @@ use super::rate_limiter::ByteRateLimiter;
 use crate::engine::error::StorageError;
 use crate::engine::store::Hint;
 use async_trait::async_trait;
+use common::backoff::Backoff;
 use common::cluster::{HintAction, HintActionFn, NodeId, ReplicaWrite};
 use common::contract::WriteError;
 use futures::stream::{self, StreamExt};
@@ -23,8 +24,9 @@ const MAX_BYTES_PER_ROUND: u64 = 16 << 20;
 const MAX_MESSAGES_IN_FLIGHT: usize = 4;
 /// Timeout for delivering one message, after which it is retried.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
-/// Minimum and maximum delay between attempts. The delay doubles after each failure.
-const RETRY_BACKOFF: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
+/// Backoff between delivery attempts.
+const RETRY_BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), MAX_RETRY_DELAY);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Poll interval while all remaining hints are still being stored or cannot be delivered.
 const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -127,20 +129,19 @@ impl HintDeliveryWorker {
 
     /// Delivers hints to `target` until none are left.
     async fn deliver_all(&self, target: NodeId) {
-        let mut pause = RETRY_BACKOFF.0;
+        let mut backoff = RETRY_BACKOFF;
         let mut rejections = RejectedHints::default();
         while self.store.count(target).hints > 0 {
             match self.deliver_round(target, &mut rejections).await {
-                Ok(DeliveryRoundOutcome::Sent) => pause = RETRY_BACKOFF.0,
+                Ok(DeliveryRoundOutcome::Sent) => backoff.reset(),
                 Ok(DeliveryRoundOutcome::Idle) => self.wait_for_hints().await,
                 Ok(DeliveryRoundOutcome::Failed(e)) => {
                     tracing::debug!(error = %e, %target, "the target node does not accept its hints yet; retrying");
-                    sleep(pause).await;
-                    pause = (pause * 2).min(RETRY_BACKOFF.1);
+                    sleep(backoff.next_delay()).await;
                 }
                 Err(e) => {
                     tracing::error!(error = %e, %target, "cannot read or delete hints; trying again");
-                    sleep(RETRY_BACKOFF.1).await;
+                    sleep(MAX_RETRY_DELAY).await;
                 }
             }
         }

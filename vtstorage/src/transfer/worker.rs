@@ -14,6 +14,7 @@ use crate::cluster::{ClusterNode, ProposeError};
 use crate::engine::store::Engine;
 use crate::hints::ByteRateLimiter;
 use crate::replicas::ReplicaStore;
+use common::backoff::Backoff;
 use common::cluster::{ClusterState, CommandRejection, SlotTransfer};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,8 +23,8 @@ use tokio::sync::RwLock;
 use tokio::task::{AbortHandle, JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 
-/// Initial and maximum backoff between attempts. It doubles each time.
-const TRANSFER_BACKOFF: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
+/// Backoff between the attempts of a transfer.
+const TRANSFER_BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
 /// Garbage collection rewrites blocks once, after all transfers that involve this node are done, or after this long at
 /// the latest.
 const MAX_GC_DELAY: Duration = Duration::from_secs(300);
@@ -136,7 +137,7 @@ impl TransferContext {
 
     /// Retries until the transfer is completed or aborted.
     async fn run_transfer(self: Arc<Self>, transfer: SlotTransfer) {
-        let mut backoff = TRANSFER_BACKOFF.0;
+        let mut backoff = TRANSFER_BACKOFF;
         loop {
             match self.attempt_transfer(&transfer).await {
                 Ok(())
@@ -152,8 +153,7 @@ impl TransferContext {
                     tracing::info!(id = transfer.id, from = %transfer.spec.from, why = %error, "could not fetch the spans of a transfer; trying again");
                 }
             }
-            sleep(backoff).await;
-            backoff = (backoff * 2).min(TRANSFER_BACKOFF.1);
+            sleep(backoff.next_delay()).await;
         }
     }
 

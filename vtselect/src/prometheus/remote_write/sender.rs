@@ -4,6 +4,7 @@ use super::queue::RemoteWriteQueue;
 use super::rules::RemoteWriteRules;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use common::backoff::Backoff;
 use common::config::redact_secrets;
 use common::reload::HotReloaded;
 use common::time::UnixNanos;
@@ -108,7 +109,7 @@ impl RemoteWriteSender {
     async fn send_oldest(self: &Arc<Self>) -> std::io::Result<()> {
         let (name, request) = self.queue.peek_oldest().await?;
         let request = Arc::new(request);
-        let mut backoff = INITIAL_BACKOFF;
+        let mut backoff = Backoff::new(INITIAL_BACKOFF, MAX_BACKOFF);
         while self.queue.contains(&name) {
             let sender = self.clone();
             let body = request.clone();
@@ -127,11 +128,10 @@ impl RemoteWriteSender {
                 }
                 RemoteWriteOutcome::Retry(error, retry_after) => {
                     counter!("vt_remote_write_requests_total", "outcome" => "failed").increment(1);
-                    if backoff == INITIAL_BACKOFF {
+                    if backoff.delay() == INITIAL_BACKOFF {
                         tracing::warn!(%error, url = self.redacted_url, "cannot send remote write samples; they stay in the queue");
                     }
-                    tokio::time::sleep(backoff.max(retry_after)).await;
-                    backoff = MAX_BACKOFF.min(backoff * 2);
+                    tokio::time::sleep(backoff.next_delay().max(retry_after)).await;
                 }
             }
         }

@@ -7,6 +7,7 @@ use super::plans::ReadPlanCache;
 use super::response_buffer::ResultSender;
 use super::sent_rows::DeliveredRows;
 use super::unavailable::{NodeProblem, partial_cause, unavailable_error};
+use common::backoff::Backoff;
 use common::cluster::{ClusterState, ClusterView, Extent, NodeId, ReadPlan, plan_reads, plan_whole_trace_reads};
 use common::contract::QueryError;
 use common::query::{QueryPlan, QueryShape};
@@ -26,9 +27,10 @@ const WAIT_BEFORE_FAILURE: Duration = Duration::from_secs(10);
 /// this process may have an outdated cluster state: in a rolling restart, the next node stops as soon as the previous
 /// node's stale marker is cleared.
 const WAIT_AFTER_EARLIER_TIMEOUT: Duration = Duration::from_secs(1);
-/// Initial delay before a node is retried. It doubles each time, because the node's work is wasted while it is out of
-/// sync.
-const INITIAL_RETRY_DELAY: Duration = Duration::from_millis(50);
+/// Backoff before a node is retried, because its work is wasted while it is out of sync. Only the deadline limits it.
+const RETRY_BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::MAX);
+/// Interval between two checks for the first cluster state.
+const STATE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// State shared by all extent readers of one query.
 #[derive(Clone)]
@@ -49,8 +51,8 @@ struct PendingExtent {
     /// Nodes that could not confirm that they have all data.
     out_of_sync: BTreeSet<NodeId>,
     delivered: DeliveredRows,
-    /// The deadline for waiting for a node, and the next retry delay.
-    backoff: Option<(Instant, Duration)>,
+    /// The deadline for waiting for a node, and the backoff between retries.
+    backoff: Option<(Instant, Backoff)>,
     /// The last error of an unreachable node.
     error: Option<(NodeId, QueryError)>,
     /// The most recent read error of a node in `failed`, such as a missing object in object storage.
@@ -247,13 +249,14 @@ impl ExtentReader {
             // Leave half of the remaining time for reading from whichever nodes are available then.
             let wait = max_wait.min(context.remaining() / 2);
             let now = Instant::now();
-            let (deadline, delay) = pending.backoff.unwrap_or((now + wait, INITIAL_RETRY_DELAY));
+            let (deadline, mut backoff) = pending.backoff.unwrap_or((now + wait, RETRY_BACKOFF));
             if now < deadline {
                 // These nodes may be back after the delay. Nodes with read errors stay excluded, because waiting does
                 // not fix them.
                 pending.out_of_sync.clear();
                 pending.unreachable.clear();
-                pending.backoff = Some((deadline, delay * 2));
+                let delay = backoff.next_delay();
+                pending.backoff = Some((deadline, backoff));
                 self.tasks.spawn(async move {
                     tokio::time::sleep_until(deadline.min(now + delay)).await;
                     ExtentReadEvent::Retry(pending)
@@ -373,7 +376,7 @@ impl FanoutContext {
         let deadline = Instant::now() + self.output.context.remaining().min(WAIT_BEFORE_PARTIAL);
         while self.view.state().is_none() && Instant::now() < deadline {
             self.output.context.check()?;
-            tokio::time::sleep(INITIAL_RETRY_DELAY).await;
+            tokio::time::sleep(STATE_POLL_INTERVAL).await;
         }
         self.state()
     }

@@ -10,6 +10,7 @@ use super::core::ClusterCore;
 use super::moved_members::pre_restore_addr;
 use super::peer::{NodeIntroduction, PeerError};
 use super::reconcilers;
+use common::backoff::Backoff;
 use common::cluster::{
     ClusterCommand, ClusterId, ClusterMember, ClusterSettings, NewMember, NodeId, compute_placement,
 };
@@ -266,7 +267,7 @@ pub(super) async fn find_restored_members(core: &ClusterCore, discovery: &PeerDi
 /// Returns the address and cluster id of a peer that belongs to a different cluster.
 pub(super) async fn find_foreign_peer(core: &ClusterCore, discovery: &PeerDiscovery) -> Option<(String, ClusterId)> {
     let own_cluster = core.identity.cluster()?;
-    let mut pause = DISCOVERY_INTERVAL;
+    let mut backoff = Backoff::new(DISCOVERY_INTERVAL, MAX_DISCOVERY_INTERVAL);
     loop {
         let mut others = probe_peers(core, discovery).await.responses;
         others.retain(|_, response| response.member.id != core.id());
@@ -281,7 +282,6 @@ pub(super) async fn find_foreign_peer(core: &ClusterCore, discovery: &PeerDiscov
         if !clusters.is_empty() {
             return clusters.into_iter().find(|(_, cluster)| *cluster != own_cluster);
         }
-        sleep(pause).await;
-        pause = (pause * 2).min(MAX_DISCOVERY_INTERVAL);
+        sleep(backoff.next_delay()).await;
     }
 }

@@ -3,6 +3,7 @@
 
 use super::metadata_store::DownsamplingSnapshot;
 use super::{DownsamplingService, POLL_INTERVAL};
+use common::backoff::Backoff;
 use common::cluster::{DownsamplingAttempt, DownsamplingChange, DownsamplingStage, DownsamplingState};
 use common::date::Date;
 use common::time::UnixNanos;
@@ -12,9 +13,9 @@ use tokio::time::{Instant, sleep};
 /// Interval at which the countdown is committed, in seconds. A leader change loses at most this much progress, which
 /// only extends the undo period.
 const COUNTDOWN_INTERVAL_SECS: u64 = 300;
-/// Initial and maximum backoff after replicas disagreed; it doubles each time. A first mismatch is not a fault: the
-/// replicas resolve it by fetching from each other.
-const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3_600));
+/// Backoff after replicas disagreed. A first mismatch is not a fault: the replicas resolve it by fetching from each
+/// other.
+const MISMATCH_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(3_600));
 
 /// State that a node keeps for as long as it is the leader.
 #[derive(Default)]
@@ -22,7 +23,8 @@ struct DownsamplingLeaderState {
     /// The partitions whose countdown is running, and a time since which no countdown step has been committed for them.
     countdown: Option<(Instant, Vec<u32>)>,
     mismatch_since: Option<Instant>,
-    backoff: Duration,
+    /// Number of consecutive attempts that were aborted because of a mismatch.
+    mismatches: u32,
 }
 
 /// Returns the partitions whose downsampling can be undone, each with its remaining seconds.
@@ -117,7 +119,7 @@ impl DownsamplingLeaderState {
 
     fn abort_mismatched_attempt(&mut self, downsampling: &DownsamplingState) -> Option<DownsamplingChange> {
         if downsampling.differing_slots.is_empty() {
-            self.backoff = Duration::ZERO;
+            self.mismatches = 0;
         }
         // Wait until all replicas have reported, so that all differing slots are known.
         let has_failed = |current: &&DownsamplingAttempt| current.differs.is_some() && current.awaited.is_empty();
@@ -125,7 +127,7 @@ impl DownsamplingLeaderState {
             self.mismatch_since = None;
             return None;
         };
-        let backoff = self.backoff.max(BACKOFF_RANGE.0);
+        let backoff = MISMATCH_BACKOFF.delay_after(self.mismatches);
         if self.mismatch_since.get_or_insert_with(Instant::now).elapsed() < backoff {
             return None;
         }
@@ -133,7 +135,8 @@ impl DownsamplingLeaderState {
             day = %Date(current.day), why = current.differs,
             "the replicas would downsample a partition differently: they will fetch missing spans from each other and retry"
         );
-        (self.backoff, self.mismatch_since) = ((2 * backoff).min(BACKOFF_RANGE.1), None);
+        self.mismatches += 1;
+        self.mismatch_since = None;
         let attempt = current.attempt;
         Some(DownsamplingChange::Abort { attempt })
     }

@@ -10,6 +10,7 @@ use super::metadata_store::TieringSnapshot;
 use super::{TieringError, TieringService, to_cold_run, to_stored_run, visible_runs};
 use crate::engine::store::Failpoint;
 use crate::object_storage::BucketStore;
+use common::backoff::Backoff;
 use common::cluster::{CountdownTick, DownsampledRuns, RetentionRules, TieringChange};
 use common::date::Date;
 use common::time::UnixNanos;
@@ -17,9 +18,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Initial and maximum backoff after a partition has failed. It doubles each time, because an attempt may read the
-/// whole partition.
-const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(3_600));
+/// Backoff after a partition has failed. An attempt may read the whole partition.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(3_600));
 
 /// Partitions that could not be downsampled. They do not block the others.
 #[derive(Default)]
@@ -30,8 +30,8 @@ pub(super) struct DownsamplingFailures {
 }
 
 struct DownsamplingFailure {
-    failed_at: Instant,
-    backoff: Duration,
+    retry_at: Instant,
+    backoff: Backoff,
     reason: String,
 }
 
@@ -51,21 +51,18 @@ impl DownsamplingFailures {
         let is_ready = |day: &u32| {
             self.partitions
                 .get(day)
-                .is_none_or(|failure| failure.failed_at.elapsed() >= failure.backoff)
+                .is_none_or(|failure| Instant::now() >= failure.retry_at)
         };
         due.into_iter().find(is_ready)
     }
 
     fn record(&mut self, day: u32, reason: String) {
-        let backoff = self
-            .partitions
-            .get(&day)
-            .map_or(BACKOFF_RANGE.0, |failure| (2 * failure.backoff).min(BACKOFF_RANGE.1));
-        let failed_at = Instant::now();
+        let mut backoff = self.partitions.get(&day).map_or(BACKOFF, |failure| failure.backoff);
+        let retry_at = Instant::now() + backoff.next_delay();
         self.partitions.insert(
             day,
             DownsamplingFailure {
-                failed_at,
+                retry_at,
                 backoff,
                 reason,
             },

@@ -2,12 +2,12 @@
 
 use super::BucketClient;
 use crate::object_storage::error::BucketError;
+use common::backoff::Backoff;
 use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
-const INITIAL_BACKOFF: Duration = Duration::from_millis(200);
-const MAX_BACKOFF: Duration = Duration::from_secs(4);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(4));
 
 /// A transfer is reported as failing once one of its requests has been retried for this long.
 const REPORT_AFTER: Duration = Duration::from_secs(3);
@@ -86,7 +86,7 @@ impl BucketClient {
         F: Future<Output = Result<T, BucketError>>,
     {
         let started = Instant::now();
-        let mut backoff = INITIAL_BACKOFF;
+        let mut backoff = BACKOFF;
         let mut report = None;
         let mut outcome = attempt().await;
         loop {
@@ -95,7 +95,8 @@ impl BucketClient {
                 outcome => return outcome,
             };
             let time_left = self.time_left(started.elapsed());
-            if time_left <= backoff {
+            let delay = backoff.next_delay();
+            if time_left <= delay {
                 return Err(error);
             }
             let is_transfer = matches!(self.retries, BucketRetryPolicy::Transfer);
@@ -106,14 +107,13 @@ impl BucketClient {
                     RetryReportGuard(&self.health)
                 });
             }
-            sleep(backoff).await;
+            sleep(delay).await;
             outcome = if is_transfer {
                 // Never canceled: a write must not reach the bucket after its caller has cleaned up.
                 attempt().await
             } else {
-                timeout(time_left - backoff, attempt()).await.unwrap_or(Err(error))
+                timeout(time_left - delay, attempt()).await.unwrap_or(Err(error))
             };
-            backoff = (backoff * 2).min(MAX_BACKOFF);
         }
     }
 
