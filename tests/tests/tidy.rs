@@ -47,7 +47,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "vtstorage/src",
-        "engine < cluster|hints|leaf < object_storage < replicas|server < transfer < node",
+        "job < engine < cluster|hints|leaf < object_storage < replicas|server < transfer < node",
     ),
     (
         "vtstorage/src/engine",

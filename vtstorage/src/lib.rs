@@ -7,6 +7,7 @@ pub mod engine;
 #[path = "../../common/src/golden.rs"]
 mod golden;
 pub mod hints;
+mod job;
 pub mod leaf;
 pub mod node;
 pub mod object_storage;

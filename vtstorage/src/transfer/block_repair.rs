@@ -10,6 +10,9 @@ use super::anti_entropy::AntiEntropySync;
 use super::attempt::{SOURCE_IDLE_TIMEOUT, TransferError};
 use super::context::{POLL_INTERVAL, TransferContext};
 use crate::engine::store::{CorruptPart, Engine};
+use crate::job::BackgroundJob;
+use async_trait::async_trait;
+use common::backoff::Backoff;
 use common::cluster::{
     ClusterCommand, ClusterState, Extent, ExtentRange, MemberState, NodeId, PullScope, ReadPlan, Slot, SlotSet,
     SpanPullRequest, plan_repair,
@@ -22,10 +25,10 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
-/// Initial and maximum backoff after a failed attempt. It doubles each time.
-pub(super) const REPAIR_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+/// Backoff after a failed attempt.
+pub(super) const REPAIR_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 /// Interval between log messages about corruption that cannot be repaired.
 const UNREPAIRABLE_LOG_INTERVAL: Duration = Duration::from_secs(3_600);
 
@@ -77,6 +80,39 @@ enum BlockRepairOutcome {
     NoReplica,
 }
 
+#[async_trait]
+impl BackgroundJob for BlockRepair {
+    const NAME: &'static str = "block_repair";
+    const INTERVAL: Duration = POLL_INTERVAL;
+    const BACKOFF: Backoff = REPAIR_BACKOFF;
+    type Error = TransferError;
+
+    /// A partition that fails does not block the others.
+    async fn step(&mut self) -> Result<(), TransferError> {
+        let mut result = Ok(());
+        for (day, parts) in group_by_day(self.engine.corrupt_parts()) {
+            let outcome = self.repair_partition(day, parts).await;
+            self.unrepairable.record(day, &outcome);
+            match outcome {
+                Ok(BlockRepairOutcome::Waiting) => {}
+                Ok(BlockRepairOutcome::Repaired { spans }) => {
+                    tracing::info!(day = %Date(day), spans, "repaired the damaged data of a partition");
+                }
+                Ok(BlockRepairOutcome::NoReplica) => self.warn_unrepairable(day),
+                Err(error) => {
+                    self.context.metrics.repair_failures.increment(1);
+                    tracing::warn!(day = %Date(day), why = %error, "cannot repair the damaged data of a partition yet");
+                    result = Err(error);
+                }
+            }
+        }
+        result
+    }
+
+    /// The step has logged each failure with its partition.
+    fn log_failure(&self, _: &TransferError) {}
+}
+
 impl BlockRepair {
     pub(super) fn new(
         context: Arc<TransferContext>,
@@ -92,39 +128,6 @@ impl BlockRepair {
             unrepairable,
             failed_sources: BTreeMap::new(),
             last_warned_at: None,
-        }
-    }
-
-    /// Checks for corruption in an endless loop, and repairs it.
-    pub(super) async fn run(mut self) {
-        let mut backoff = REPAIR_BACKOFF.0;
-        loop {
-            sleep(POLL_INTERVAL).await;
-            let mut failed = false;
-            for (day, parts) in group_by_day(self.engine.corrupt_parts()) {
-                let outcome = self.repair_partition(day, parts).await;
-                self.unrepairable.record(day, &outcome);
-                match outcome {
-                    Ok(BlockRepairOutcome::Waiting) => {}
-                    Ok(BlockRepairOutcome::Repaired { spans }) => {
-                        tracing::info!(day = %Date(day), spans, "repaired the damaged data of a partition");
-                    }
-                    Ok(BlockRepairOutcome::NoReplica) => self.warn_unrepairable(day),
-                    Err(error) => {
-                        failed = true;
-                        self.context.metrics.repair_failures.increment(1);
-                        tracing::warn!(day = %Date(day), why = %error, "cannot repair the damaged data of a partition yet");
-                    }
-                }
-            }
-            if failed {
-                sleep(backoff).await;
-            }
-            backoff = if failed {
-                (backoff * 2).min(REPAIR_BACKOFF.1)
-            } else {
-                REPAIR_BACKOFF.0
-            };
         }
     }
 

@@ -9,7 +9,10 @@ use super::attempt::{SOURCE_IDLE_TIMEOUT, TransferError, check_within_extent};
 use super::block_repair::{REPAIR_BACKOFF, extent_portion};
 use super::context::{POLL_INTERVAL, TransferContext};
 use crate::engine::store::{CorruptPart, Engine};
+use crate::job::BackgroundJob;
 use crate::leaf::{Leaf, WalRepairState};
+use async_trait::async_trait;
+use common::backoff::Backoff;
 use common::cluster::{
     ClusterCommand, ClusterState, Extent, FeatureLevel, MemberState, NodeId, PullItem, PullScope, SpanPullRequest,
     plan_peer_sync,
@@ -19,7 +22,7 @@ use common::time::UnixNanos;
 use futures::StreamExt as _;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 /// A replica may have received spans this much earlier than this node, because clients retry a request for several
 /// minutes. Clocks may also have been adjusted in between.
@@ -36,6 +39,23 @@ pub(super) struct LostWalRepair {
     current_loss: Option<(CorruptPart, Epoch)>,
 }
 
+#[async_trait]
+impl BackgroundJob for LostWalRepair {
+    const NAME: &'static str = "wal_repair";
+    const INTERVAL: Duration = POLL_INTERVAL;
+    const BACKOFF: Backoff = REPAIR_BACKOFF;
+    type Error = TransferError;
+
+    async fn step(&mut self) -> Result<(), TransferError> {
+        let mut parts = self.engine.corrupt_parts().into_iter();
+        let Some((arrival_times, part)) = parts.find_map(|part| Some((part.received_between?, part))) else {
+            return Ok(());
+        };
+        let fetched = self.fetch(part, UnixNanos(arrival_times.0)).await;
+        fetched.inspect_err(|_| self.context.metrics.repair_failures.increment(1))
+    }
+}
+
 impl LostWalRepair {
     pub(super) fn new(context: Arc<TransferContext>, engine: Arc<Engine>) -> Self {
         let current_loss = None;
@@ -43,31 +63,6 @@ impl LostWalRepair {
             context,
             engine,
             current_loss,
-        }
-    }
-
-    /// Checks for lost spans in an endless loop, and repairs them.
-    pub(super) async fn run(mut self) {
-        let mut backoff = REPAIR_BACKOFF.0;
-        loop {
-            sleep(POLL_INTERVAL).await;
-            let lost = self
-                .engine
-                .corrupt_parts()
-                .into_iter()
-                .find(|part| part.received_between.is_some());
-            let Some((part, arrival_times)) = lost.and_then(|part| Some((part.clone(), part.received_between?))) else {
-                continue;
-            };
-            match self.fetch(part, UnixNanos(arrival_times.0)).await {
-                Ok(()) => backoff = REPAIR_BACKOFF.0,
-                Err(error) => {
-                    self.context.metrics.repair_failures.increment(1);
-                    tracing::warn!(why = %error, "cannot fetch the spans lost from the WAL yet");
-                    sleep(backoff).await;
-                    backoff = (backoff * 2).min(REPAIR_BACKOFF.1);
-                }
-            }
         }
     }
 

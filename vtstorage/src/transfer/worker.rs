@@ -13,7 +13,9 @@ use super::wal_repair::LostWalRepair;
 use crate::cluster::{ClusterNode, ProposeError};
 use crate::engine::store::Engine;
 use crate::hints::ByteRateLimiter;
+use crate::job::{BackgroundJob, JobRunner};
 use crate::replicas::ReplicaStore;
+use async_trait::async_trait;
 use common::backoff::Backoff;
 use common::cluster::{ClusterState, CommandRejection, SlotTransfer};
 use std::collections::BTreeMap;
@@ -21,7 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::RwLock;
 use tokio::task::{AbortHandle, JoinHandle, JoinSet};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 /// Backoff between the attempts of a transfer.
 const TRANSFER_BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
@@ -57,10 +59,12 @@ impl TransferWorker {
             extents_lock: RwLock::default(),
         });
         let gc_progress = ReplicaGcProgress::default();
-        let tasks = vec![
-            tokio::spawn(context.clone().run_transfer_loop()),
-            tokio::spawn(context.clone().run_gc_loop(gc_progress.clone())),
-        ];
+        let gc = ReplicaGcJob {
+            context: context.clone(),
+            progress: gc_progress.clone(),
+            last_gc: Instant::now(),
+        };
+        let tasks = vec![tokio::spawn(context.clone().run_transfer_loop()), context.spawn_job(gc)];
         Self {
             context,
             unrepairable: UnrepairablePartitions::default(),
@@ -74,7 +78,7 @@ impl TransferWorker {
         let repair = BlockRepair::new(self.context.clone(), engine.clone(), self.unrepairable.clone());
         let wal_repair = LostWalRepair::new(self.context.clone(), engine);
         self.tasks
-            .extend([tokio::spawn(repair.run()), tokio::spawn(wal_repair.run())]);
+            .extend([self.context.spawn_job(repair), self.context.spawn_job(wal_repair)]);
         self
     }
 
@@ -102,6 +106,11 @@ impl Drop for TransferWorker {
 }
 
 impl TransferContext {
+    fn spawn_job(&self, job: impl BackgroundJob + 'static) -> JoinHandle<()> {
+        let runner = JobRunner::watching(self.cluster.states());
+        tokio::spawn(async move { runner.run(job).await })
+    }
+
     /// Spawns a task for each transfer to this node.
     async fn run_transfer_loop(self: Arc<Self>) {
         let mut states = self.cluster.states();
@@ -135,7 +144,8 @@ impl TransferContext {
         incoming.map(|transfer| (transfer.id, transfer.clone())).collect()
     }
 
-    /// Retries until the transfer is completed or aborted.
+    /// Retries until the transfer is completed or aborted. This is not a [`BackgroundJob`], because it ends, and
+    /// several run at once.
     async fn run_transfer(self: Arc<Self>, transfer: SlotTransfer) {
         let mut backoff = TRANSFER_BACKOFF;
         loop {
@@ -156,35 +166,42 @@ impl TransferContext {
             sleep(backoff.next_delay()).await;
         }
     }
+}
 
-    /// Collects garbage whenever the placement has changed and this node's transfers are done.
-    async fn run_gc_loop(self: Arc<Self>, gc_progress: ReplicaGcProgress) {
-        let mut states = self.cluster.states();
-        let mut last_gc = Instant::now();
-        loop {
-            // Check again after the interval even if the state has not changed. Once Raft has stopped, it never changes
-            // again.
-            if let Ok(Err(_)) = timeout(POLL_INTERVAL, states.changed()).await {
-                return;
-            }
-            let Some(state) = states.borrow_and_update().clone() else {
-                continue;
-            };
-            // Each collection rewrites all affected blocks, so one after all transfers costs less than one after each.
-            let should_wait = has_pending_transfers(&state, self.cluster.id()) && last_gc.elapsed() < MAX_GC_DELAY;
-            if gc_progress.is_up_to_date(&state) || should_wait {
-                continue;
-            }
-            match self.collect_garbage().await {
-                Ok(()) => {
-                    gc_progress.record(&state);
-                    last_gc = Instant::now();
-                }
-                Err(error) => {
-                    tracing::debug!(why = %error, "postponed dropping the spans that have moved to other nodes");
-                    sleep(POLL_INTERVAL).await;
-                }
-            }
+/// Collects garbage whenever the placement has changed and this node's transfers are done.
+struct ReplicaGcJob {
+    context: Arc<TransferContext>,
+    progress: ReplicaGcProgress,
+    last_gc: Instant,
+}
+
+#[async_trait]
+impl BackgroundJob for ReplicaGcJob {
+    const NAME: &'static str = "replica_gc";
+    const INTERVAL: Duration = POLL_INTERVAL;
+    const BACKOFF: Backoff = Backoff::new(POLL_INTERVAL, POLL_INTERVAL);
+    type Error = String;
+
+    async fn step(&mut self) -> Result<(), String> {
+        let cluster = &self.context.cluster;
+        // Once Raft has stopped, the state never changes again, and nothing may be dropped because of it.
+        let is_raft_running = cluster.states().has_changed().is_ok();
+        let Some(state) = cluster.state().filter(|_| is_raft_running) else {
+            return Ok(());
+        };
+        // Each collection rewrites all affected blocks, so one after all transfers costs less than one after each.
+        let should_wait = has_pending_transfers(&state, cluster.id()) && self.last_gc.elapsed() < MAX_GC_DELAY;
+        if self.progress.is_up_to_date(&state) || should_wait {
+            return Ok(());
         }
+        self.context.collect_garbage().await?;
+        self.progress.record(&state);
+        self.last_gc = Instant::now();
+        Ok(())
+    }
+
+    /// Failures are expected while the cluster has no leader.
+    fn log_failure(&self, error: &String) {
+        tracing::debug!(why = %error, "postponed dropping the spans that have moved to other nodes");
     }
 }

@@ -13,6 +13,7 @@ use super::closing_gate::ClosingGate;
 use super::epochs::EpochTracker;
 use crate::cluster::ClusterNode;
 use crate::engine::store::Engine;
+use crate::job::JobRunner;
 use crate::transfer::AntiEntropySync;
 use async_trait::async_trait;
 use common::cluster::{DownsamplingAdmin, DownsamplingChange, DownsamplingReport, DownsamplingRequest, SlotSet};
@@ -37,8 +38,7 @@ pub struct DownsamplingService {
     anti_entropy: Option<AntiEntropySync>,
     worker: Mutex<worker::DownsamplingWorkerState>,
     closing_gate: Mutex<ClosingGate>,
-    /// The error of the worker's last step, if it failed.
-    worker_error: Mutex<Option<String>>,
+    runner: JobRunner,
 }
 
 impl DownsamplingService {
@@ -61,13 +61,14 @@ impl DownsamplingService {
         cluster: Option<(Arc<ClusterNode>, EpochTracker)>,
         anti_entropy: Option<AntiEntropySync>,
     ) -> Arc<Self> {
+        let states = cluster.as_ref().map(|(node, _)| node.states());
         Arc::new(Self {
+            runner: states.map(JobRunner::watching).unwrap_or_default(),
             metadata: DownsamplingMetadataStore::new(engine.clone(), cluster),
             engine,
             anti_entropy,
             worker: Mutex::default(),
             closing_gate: Mutex::default(),
-            worker_error: Mutex::default(),
         })
     }
 
@@ -138,7 +139,7 @@ impl DownsamplingService {
                 Date(attempt.day)
             ))
         });
-        mismatch.or_else(|| self.worker_error.lock().clone())
+        mismatch.or_else(|| self.runner.last_error())
     }
 
     fn error_or_blocking_reason(&self, snapshot: &DownsamplingSnapshot) -> Option<String> {

@@ -5,18 +5,19 @@
 use super::metadata_store::DownsamplingSnapshot;
 use super::{DownsamplingService, POLL_INTERVAL};
 use crate::engine::store::Failpoint;
+use crate::job::BackgroundJob;
 use crate::leaf::{DownsampleRequest, Leaf};
+use async_trait::async_trait;
+use common::backoff::Backoff;
 use common::cluster::{
     AttemptReport, CountdownTick, DownsamplingAttempt, DownsamplingChange, DownsamplingState, RetentionRules,
 };
 use common::contract::WriteError;
 use common::date::Date;
 use common::time::UnixNanos;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-
-/// Initial and maximum backoff after a failure. It doubles each time.
-const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(600));
 
 /// Number of spans that are evaluated together. See [`DownsampleRequest::spans_per_pass`].
 const SPANS_PER_PASS: u64 = 4 << 20;
@@ -32,27 +33,40 @@ pub(super) struct DownsamplingWorkerState {
     is_sole_reporter: bool,
 }
 
+struct DownsamplingJob<'s> {
+    service: &'s DownsamplingService,
+    state_before_step: Arc<DownsamplingState>,
+}
+
+#[async_trait]
+impl BackgroundJob for DownsamplingJob<'_> {
+    const NAME: &'static str = "downsampling";
+    const INTERVAL: Duration = POLL_INTERVAL;
+    const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(600));
+    type Error = WriteError;
+
+    async fn step(&mut self) -> Result<(), WriteError> {
+        self.state_before_step = self.service.metadata.downsampling_state();
+        self.service.run_worker_step().await
+    }
+
+    /// New rules are tried immediately, and a request that frees space is applied. This polls, because a standalone
+    /// store does not announce changes.
+    async fn woken(&mut self) {
+        sleep(POLL_INTERVAL).await;
+        while self.service.metadata.downsampling_state() == self.state_before_step {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
 impl DownsamplingService {
     pub(super) async fn run_worker(&self) {
-        let mut backoff = BACKOFF_RANGE.0;
-        loop {
-            sleep(POLL_INTERVAL).await;
-            let before = self.metadata.downsampling_state();
-            let outcome = self.run_worker_step().await;
-            *self.worker_error.lock() = outcome.as_ref().err().map(ToString::to_string);
-            let Err(error) = outcome else {
-                backoff = BACKOFF_RANGE.0;
-                continue;
-            };
-            tracing::warn!(why = %error, "cannot create or delete a full or downsampled copy of a partition; retrying");
-            // A state change ends the backoff: new rules are tried immediately, and a request that frees space is
-            // applied.
-            let started_at = Instant::now();
-            while started_at.elapsed() < backoff && self.metadata.downsampling_state() == before {
-                sleep(POLL_INTERVAL).await;
-            }
-            backoff = (backoff * 2).min(BACKOFF_RANGE.1);
-        }
+        let job = DownsamplingJob {
+            service: self,
+            state_before_step: Arc::default(),
+        };
+        self.runner.run(job).await;
     }
 
     pub(super) async fn run_worker_step(&self) -> Result<(), WriteError> {

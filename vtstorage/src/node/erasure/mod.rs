@@ -8,6 +8,7 @@ use super::snapshots::SnapshotManager;
 use crate::cluster::ClusterNode;
 use crate::engine::error::StorageError;
 use crate::engine::store::Engine;
+use crate::job::JobRunner;
 use crate::transfer::PeerLookup;
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -18,7 +19,6 @@ use common::cluster::{
 use common::contract::{QueryError, WriteError};
 use common::erasure::{ErasureList, sha256};
 use metadata_store::{ErasureMetadataStore, RaftErasureStore, StandaloneErasureStore};
-use parking_lot::Mutex;
 use std::sync::Arc;
 
 /// Maximum number of stored erasure lists that no request references. Their sender has either failed or is about to
@@ -30,8 +30,7 @@ pub struct ErasureService {
     engine: Arc<Engine>,
     snapshots: Arc<SnapshotManager>,
     metadata: Box<dyn ErasureMetadataStore>,
-    /// The error of the last erasure pass, if it failed.
-    last_error: Mutex<Option<String>>,
+    runner: JobRunner,
 }
 
 impl ErasureService {
@@ -41,7 +40,7 @@ impl ErasureService {
     /// Fails if the stored erasure requests cannot be read.
     pub async fn standalone(engine: Arc<Engine>, snapshots: Arc<SnapshotManager>) -> Result<Arc<Self>, StorageError> {
         let metadata = StandaloneErasureStore::open(engine.clone()).await?;
-        Ok(Self::new(engine, snapshots, Box::new(metadata)))
+        Ok(Self::new(engine, snapshots, Box::new(metadata), JobRunner::default()))
     }
 
     pub(super) fn in_cluster(
@@ -50,15 +49,21 @@ impl ErasureService {
         cluster: Arc<ClusterNode>,
         route: PeerLookup,
     ) -> Arc<Self> {
-        Self::new(engine, snapshots, Box::new(RaftErasureStore { cluster, route }))
+        let runner = JobRunner::watching(cluster.states());
+        Self::new(engine, snapshots, Box::new(RaftErasureStore { cluster, route }), runner)
     }
 
-    fn new(engine: Arc<Engine>, snapshots: Arc<SnapshotManager>, metadata: Box<dyn ErasureMetadataStore>) -> Arc<Self> {
+    fn new(
+        engine: Arc<Engine>,
+        snapshots: Arc<SnapshotManager>,
+        metadata: Box<dyn ErasureMetadataStore>,
+        runner: JobRunner,
+    ) -> Arc<Self> {
         Arc::new(Self {
             engine,
             snapshots,
             metadata,
-            last_error: Mutex::default(),
+            runner,
         })
     }
 
@@ -127,7 +132,8 @@ impl ErasureAdmin for ErasureService {
             current.ok_or_else(|| WriteError::Unavailable("this node has not joined a cluster yet".into()))?;
         let snapshots = self.snapshots.list().await;
         let snapshots = snapshots.map_err(|error| WriteError::Storage(format!("cannot list snapshots: {error}")))?;
-        let (mut progress, last_error) = (self.engine.erasure_progress(), self.last_error.lock().clone());
+        let mut progress = self.engine.erasure_progress();
+        let last_error = self.runner.last_error();
         for erasure in current.erasures.active() {
             let progress = progress.entry(erasure.request.id).or_default();
             if progress.step < ErasureStep::Clean {

@@ -4,6 +4,9 @@
 
 use super::ErasureService;
 use super::metadata_store::ErasureSnapshot;
+use crate::job::BackgroundJob;
+use async_trait::async_trait;
+use common::backoff::Backoff;
 use common::cluster::{
     ErasureChange, ErasureId, ErasureRecord, ErasureRegistry, ErasureRequest, ErasureStage, ErasureStep,
 };
@@ -17,12 +20,47 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// Interval between two checks of the erasure requests.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// Initial and maximum backoff after a failed pass. It doubles each time.
-const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(60));
+/// Pause after obsolete lists could not be deleted.
+const LIST_DELETION_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// Timeout for fetching an erasure list from another node.
 const LIST_FETCH_TIMEOUT: Duration = Duration::from_secs(60);
 /// A list that no request references for this long is deleted.
 const UNREFERENCED_LIST_TTL: Duration = Duration::from_secs(3_600);
+
+/// Applies the erasure requests that the local store has not finished.
+struct ErasureJob<'s> {
+    service: &'s ErasureService,
+    /// The numbers of the requests in the last pass.
+    numbers: Vec<u64>,
+}
+
+#[async_trait]
+impl BackgroundJob for ErasureJob<'_> {
+    const NAME: &'static str = "erasure";
+    const INTERVAL: Duration = POLL_INTERVAL;
+    const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(60));
+    type Error = WriteError;
+
+    async fn step(&mut self) -> Result<(), WriteError> {
+        let Some(snapshot) = self.service.metadata.try_snapshot() else {
+            return Ok(());
+        };
+        let mut pending: Vec<&ErasureRecord> = snapshot.erasures.active().collect();
+        pending.retain(|erasure| self.service.is_pending_on_disk(erasure));
+        if pending.is_empty() {
+            return Ok(());
+        }
+        self.numbers = pending.iter().map(|erasure| erasure.number).collect();
+        let requests = pending.iter().map(|erasure| erasure.request.clone()).collect();
+        self.service.run_pass(requests).await?;
+        tracing::info!(orders = ?self.numbers, "finished erasure requests");
+        Ok(())
+    }
+
+    fn log_failure(&self, error: &WriteError) {
+        tracing::warn!(orders = ?self.numbers, why = %error, "cannot finish erasure requests; retrying");
+    }
+}
 
 impl ErasureService {
     /// Runs all erasure tasks until the future is dropped.
@@ -35,44 +73,17 @@ impl ErasureService {
             "vt_erasures_in_force",
             "Erasure requests whose spans are dropped if they arrive again"
         );
+        let job = ErasureJob {
+            service: &self,
+            numbers: Vec::new(),
+        };
         // Separate tasks: tombstones are removed and progress is reported even during a long pass.
-        tokio::join!(self.run_passes(), self.run_bookkeeping());
+        tokio::join!(self.runner.run(job), self.run_bookkeeping());
     }
 
     /// True if the local store has not finished the erasure.
     fn is_pending_on_disk(&self, erasure: &ErasureRecord) -> bool {
         self.engine.erasure_step(erasure.request.id) != Some(ErasureStep::Clean)
-    }
-
-    async fn run_passes(&self) {
-        let mut backoff = BACKOFF_RANGE.0;
-        loop {
-            sleep(POLL_INTERVAL).await;
-            let Some(snapshot) = self.metadata.try_snapshot() else {
-                continue;
-            };
-            let pending = snapshot
-                .erasures
-                .active()
-                .filter(|erasure| self.is_pending_on_disk(erasure));
-            let pending: Vec<ErasureRecord> = pending.cloned().collect();
-            if pending.is_empty() {
-                continue;
-            }
-            let numbers: Vec<u64> = pending.iter().map(|erasure| erasure.number).collect();
-            let outcome = self
-                .run_pass(pending.into_iter().map(|erasure| erasure.request).collect())
-                .await;
-            *self.last_error.lock() = outcome.as_ref().err().map(ToString::to_string);
-            if let Err(error) = outcome {
-                tracing::warn!(orders = ?numbers, why = %error, "cannot finish erasure requests; retrying");
-                sleep(backoff).await;
-                backoff = (backoff * 2).min(BACKOFF_RANGE.1);
-            } else {
-                tracing::info!(orders = ?numbers, "finished erasure requests");
-                backoff = BACKOFF_RANGE.0;
-            }
-        }
     }
 
     /// Runs one erasure pass. A request whose list is unavailable does not block the others.
@@ -117,7 +128,7 @@ impl ErasureService {
                     && let Err(error) = self.engine.forget_erasures(obsolete).await
                 {
                     tracing::warn!(why = %error, "cannot delete the lists of ended erasures yet");
-                    sleep(BACKOFF_RANGE.1).await;
+                    sleep(LIST_DELETION_RETRY_DELAY).await;
                 }
                 if let Some(change) = self.next_change(&snapshot) {
                     match self.metadata.commit(change).await {

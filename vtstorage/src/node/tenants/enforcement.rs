@@ -2,6 +2,9 @@
 //! cluster the leader does this, and all nodes follow the verdict that it commits to the cluster state.
 
 use super::service::{TenantPolicyError, TenantPolicyService};
+use crate::job::{BackgroundJob, JobRunner};
+use async_trait::async_trait;
+use common::backoff::Backoff;
 use common::cluster::{FeatureLevel, QuotaVerdict, TenantChange, TenantRetention};
 use common::config::ByteSize;
 use common::date::Date;
@@ -9,10 +12,32 @@ use common::ids::TenantId;
 use metrics::{describe_gauge, gauge};
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tokio::time::sleep;
 
-/// Interval between two usage measurements.
-const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+struct QuotaJob {
+    service: TenantPolicyService,
+    /// The tenants that currently have metrics.
+    exported: BTreeSet<TenantId>,
+}
+
+#[async_trait]
+impl BackgroundJob for QuotaJob {
+    const NAME: &'static str = "tenant_quotas";
+    const INTERVAL: Duration = Duration::from_secs(5);
+    /// No backoff, because tenants can exceed their quotas until the next successful step.
+    const BACKOFF: Backoff = Backoff::new(Duration::ZERO, Duration::ZERO);
+    const STARTS_IMMEDIATELY: bool = true;
+    type Error = TenantPolicyError;
+
+    async fn step(&mut self) -> Result<(), TenantPolicyError> {
+        if let Err(error) = self.service.import_standalone_state().await {
+            tracing::warn!(why = %error, "the cluster has not yet imported this node's per-tenant retentions and quotas");
+        }
+        match self.service.check_quotas(&mut self.exported).await {
+            Err(TenantPolicyError::NoCluster) => Ok(()),
+            result => result,
+        }
+    }
+}
 
 impl TenantPolicyService {
     /// Enforces quotas until the future is dropped.
@@ -30,17 +55,14 @@ impl TenantPolicyService {
             "1 while a tenant keeps fewer days than its retention because of its storage quota"
         );
         // The series exist before the first quota does, for dashboards and alerts.
-        let mut exported = BTreeSet::from([TenantId::default()]);
-        loop {
-            if let Err(error) = self.import_standalone_state().await {
-                tracing::warn!(why = %error, "the cluster has not yet imported this node's per-tenant retentions and quotas");
-            }
-            match self.check_quotas(&mut exported).await {
-                Ok(()) | Err(TenantPolicyError::NoCluster) => {}
-                Err(error) => tracing::warn!(why = %error, "cannot enforce tenant quotas at the moment"),
-            }
-            sleep(CHECK_INTERVAL).await;
-        }
+        let exported = BTreeSet::from([TenantId::default()]);
+        // State changes do not wake this job: usage grows with time, and each step sends a request to every node.
+        JobRunner::default()
+            .run(QuotaJob {
+                service: self,
+                exported,
+            })
+            .await;
     }
 
     /// Imports the tenant policies of a formerly standalone store into its cluster. Until then, data older than the

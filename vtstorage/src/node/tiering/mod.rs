@@ -48,8 +48,11 @@ use super::epochs::EpochTracker;
 use crate::cluster::ClusterNode;
 use crate::engine::error::StorageError;
 use crate::engine::store::Engine;
+use crate::job::{BackgroundJob, JobRunner};
 use crate::object_storage::{BucketError, BucketStore, RunDescriptor};
+use async_trait::async_trait;
 use axum::extract::rejection::JsonRejection;
+use common::backoff::Backoff;
 use common::cluster::{
     ColdRun, DownsamplingState, PredecessorFolder, SlotSet, TieringChange, TieringFolder, TieringState,
 };
@@ -64,12 +67,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
-use tokio::time::timeout;
 
 /// Interval between two checks for pending work.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// Maximum backoff after a failed round. The backoff doubles with each failure.
-const MAX_ROUND_BACKOFF: Duration = Duration::from_secs(30);
 /// Subdirectory of the data directory that caches the indexes of cold partitions. It is not part of snapshots.
 const INDEX_DIR: &str = "bucket-index";
 
@@ -171,8 +171,7 @@ pub struct TieringService {
     wake: Notify,
     /// The error of the last health check of the bucket, if it failed.
     health_error: Mutex<Option<String>>,
-    /// The error of the last round, if it failed.
-    round_error: Mutex<Option<String>>,
+    runner: JobRunner,
     /// On the leader, the reason why a partition that is due cannot be downsampled.
     downsampling_error: Mutex<Option<String>>,
 }
@@ -184,6 +183,28 @@ struct TieringLoopState {
     leader: leader::TieringLeaderState,
     inventory: inventory::ColdInventory,
     gc: gc::ObjectGcState,
+}
+
+struct TieringJob<'s> {
+    service: &'s TieringService,
+    loop_state: TieringLoopState,
+}
+
+#[async_trait]
+impl BackgroundJob for TieringJob<'_> {
+    const NAME: &'static str = "tiering";
+    const INTERVAL: Duration = POLL_INTERVAL;
+    const BACKOFF: Backoff = Backoff::new(Duration::from_millis(400), Duration::from_secs(30));
+    const STARTS_IMMEDIATELY: bool = true;
+    type Error = TieringError;
+
+    async fn step(&mut self) -> Result<(), TieringError> {
+        self.service.run_round(&mut self.loop_state).await
+    }
+
+    async fn woken(&mut self) {
+        self.service.wake.notified().await;
+    }
 }
 
 impl TieringService {
@@ -198,7 +219,7 @@ impl TieringService {
     ) -> io::Result<Arc<Self>> {
         let store_name = folder::load_store_name(&configured.directory, configured.bucket.is_some())?;
         let metadata = TieringMetadataStore::standalone(engine.clone(), downsampling, store_name);
-        Ok(Self::new(configured, engine, metadata))
+        Ok(Self::new(configured, engine, metadata, JobRunner::default()))
     }
 
     /// Creates the service for a cluster node. Must be called before the engine receives the cluster's tiering state.
@@ -209,11 +230,17 @@ impl TieringService {
         cluster: (Arc<ClusterNode>, EpochTracker),
     ) -> io::Result<Arc<Self>> {
         let store_name = folder::load_store_name(&configured.directory, false)?;
+        let runner = JobRunner::watching(cluster.0.states());
         let metadata = TieringMetadataStore::standalone(engine.clone(), downsampling, store_name).with_cluster(cluster);
-        Ok(Self::new(configured, engine, metadata))
+        Ok(Self::new(configured, engine, metadata, runner))
     }
 
-    fn new(configured: ConfiguredBucket, engine: Arc<Engine>, metadata: TieringMetadataStore) -> Arc<Self> {
+    fn new(
+        configured: ConfiguredBucket,
+        engine: Arc<Engine>,
+        metadata: TieringMetadataStore,
+        runner: JobRunner,
+    ) -> Arc<Self> {
         engine.with_tiering_status(|findings| findings.is_unconfigured = configured.bucket.is_none());
         Arc::new(Self {
             engine,
@@ -224,42 +251,25 @@ impl TieringService {
             policy: configured.policy,
             metadata,
             health_error: Mutex::default(),
-            round_error: Mutex::default(),
+            runner,
             downsampling_error: Mutex::default(),
         })
     }
 
     /// Runs all tiering tasks until the future is dropped.
     pub async fn run(self: Arc<Self>) {
+        let job = TieringJob {
+            service: &self,
+            loop_state: TieringLoopState::default(),
+        };
         // Separate tasks: uploading a partition can be slow, and requests to a failing bucket can take long to time
         // out.
         tokio::join!(
-            self.run_rounds(),
+            self.runner.run(job),
             self.run_health_checks(),
             self.publish_status(),
             self.recheck_failed_reads()
         );
-    }
-
-    async fn run_rounds(&self) {
-        let mut loop_state = TieringLoopState::default();
-        let mut backoff = POLL_INTERVAL;
-        loop {
-            let failure = self
-                .run_round(&mut loop_state)
-                .await
-                .err()
-                .map(|error| error.to_string());
-            backoff = match &failure {
-                None => POLL_INTERVAL,
-                Some(error) => {
-                    tracing::warn!(why = %error, "a tiered storage operation failed; retrying");
-                    (backoff * 2).min(MAX_ROUND_BACKOFF)
-                }
-            };
-            *self.round_error.lock() = failure;
-            let _is_woken = timeout(backoff, self.wake.notified()).await;
-        }
     }
 
     /// Runs each step once. A failed step does not block the others.

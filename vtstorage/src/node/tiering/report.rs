@@ -126,7 +126,7 @@ impl TieringService {
         let move_failures = tiering.failures.as_ref().filter(|_| self.bucket.is_some());
         without_flag
             .or_else(|| self.health_error.lock().clone())
-            .or_else(|| self.round_error.lock().clone())
+            .or_else(|| self.runner.last_error())
             .or_else(|| self.bucket.as_ref()?.failure())
             .or_else(|| self.downsampling_error.lock().clone())
             .or_else(|| {
