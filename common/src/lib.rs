@@ -3,6 +3,7 @@
 //! telemetry. It does not depend on any role, storage engine, Raft library or query language.
 
 pub mod access;
+pub mod api;
 pub mod audit;
 pub mod backoff;
 pub mod calendar;

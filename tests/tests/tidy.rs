@@ -64,7 +64,7 @@ const LAYERS: &[(&str, &str)] = &[
     // Code that the query APIs share is in the layers below them.
     (
         "vtselect/src",
-        "genai go http < query < findings < jaeger|logsql|prometheus|tempo|ui|usage|zipkin < erase|export|mcp|retention < router < node",
+        "genai go http < query < findings < jaeger|logsql|prometheus|tempo|ui|usage|zipkin < erase|export|mcp|retention < openapi|router < node",
     ),
     (
         "vtselect/src/logsql",

@@ -3,6 +3,7 @@
 use super::connection::NodeHttpClient;
 use super::requests::{self, NodeRequestError};
 use clap::Subcommand;
+use common::api::tiering::BucketActionRequest;
 use serde_json::json;
 use std::io::{self, Write as _};
 use std::time::Duration;
@@ -50,16 +51,16 @@ pub(crate) async fn send(
     action: &BucketAction,
     is_confirmed: bool,
 ) -> Result<String, NodeRequestError> {
-    let (path, mut body) = match action {
-        BucketAction::TakeOver => ("/cluster/bucket/take-over", json!({})),
-        BucketAction::Repair => ("/cluster/bucket/repair", json!({})),
+    let dry_run = !is_confirmed;
+    let (path, body) = match action {
+        BucketAction::TakeOver => ("/cluster/bucket/take-over", json!(BucketActionRequest { dry_run })),
+        BucketAction::Repair => ("/cluster/bucket/repair", json!(BucketActionRequest { dry_run })),
         // Nodes of earlier releases know the field by this name only.
-        BucketAction::Discard { day } => ("/cluster/bucket", json!({ "repair": day })),
+        BucketAction::Discard { day } => ("/cluster/bucket", json!({ "repair": day, "dry_run": dry_run })),
     };
-    body["dry_run"] = json!(!is_confirmed);
     if is_confirmed && *action == BucketAction::TakeOver {
         // A failed write to stderr must not stop the takeover.
         let _ = writeln!(io::stderr(), "Waiting until the other store's lease has expired.");
     }
-    requests::post_with_timeout(client, addrs, (path, &body.to_string()), !is_confirmed, REQUEST_TIMEOUT).await
+    requests::post_with_timeout(client, addrs, (path, &body.to_string()), dry_run, REQUEST_TIMEOUT).await
 }

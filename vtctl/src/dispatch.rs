@@ -10,7 +10,12 @@ use super::routing::NodeApi;
 use super::snapshots::SnapshotOperation;
 use super::usage::UsageArguments;
 use clap_complete::Shell;
+use common::api::membership::{ClusterRepairRequest, NodeAdminRequest, NodeSelector};
+use common::api::queries::CancelQueryRequest;
+use common::api::settings::{ClusterSettingsRequest, TrashAction};
+use common::api::tiering::ReopenRequest;
 use common::ids::TenantId;
+use serde::Serialize;
 use serde_json::{Value, json};
 
 /// The work that a command has to do.
@@ -109,11 +114,8 @@ pub(crate) fn to_request(command: &CliCommand, tenant: Option<TenantId>, default
             None => CliRequest::GetJson("/cluster/tenants"),
             Some(id) => {
                 let tenant = ("tenant".to_owned(), id.to_string());
-                needing_confirmation(
-                    "/cluster/tenants",
-                    &changes.iter().cloned().chain([tenant]).collect(),
-                    None,
-                )
+                let body: Value = changes.iter().cloned().chain([tenant]).collect();
+                needing_confirmation("/cluster/tenants", &body, None)
             }
         },
         CliCommand::Transfers { action } => match action {
@@ -121,25 +123,44 @@ pub(crate) fn to_request(command: &CliCommand, tenant: Option<TenantId>, default
             Some(TransferAction::Pause) => immediate("/cluster/transfers/pause", String::new()),
             Some(TransferAction::Resume) => immediate("/cluster/transfers/resume", String::new()),
         },
-        CliCommand::CancelDrain { node } => immediate("/cluster/join", json!({ "node": node }).to_string()),
+        CliCommand::CancelDrain { node } => {
+            let body = NodeSelector { node: node.clone() };
+            immediate("/cluster/join", json!(body).to_string())
+        }
         CliCommand::Drain { node } => drain(node),
         CliCommand::Remove { node } => remove(node),
         CliCommand::Repair { node } => repair(node),
         CliCommand::Bucket { action: None } => CliRequest::GetJson("/cluster/bucket"),
         CliCommand::Bucket { action: Some(action) } => CliRequest::Bucket(action.clone()),
-        CliCommand::UnsafeForceRecovery => needing_confirmation("/cluster/repair", &json!({ "majority": true }), None),
+        CliCommand::UnsafeForceRecovery => {
+            let body = ClusterRepairRequest {
+                majority: true,
+                ..Default::default()
+            };
+            needing_confirmation("/cluster/repair", &body, None)
+        }
         CliCommand::DiscardLostSpans => discard_lost_spans(),
-        CliCommand::DiscardTrash => needing_confirmation("/cluster/settings", &json!({ "bin": "empty" }), None),
+        CliCommand::DiscardTrash => {
+            let body = ClusterSettingsRequest {
+                bin: Some(TrashAction::Empty),
+                ..Default::default()
+            };
+            needing_confirmation("/cluster/settings", &body, None)
+        }
         CliCommand::Reopen { day, until } => {
-            let body = json!({
-                "from": day.map(|day| day.to_string()),
-                "until": until.map(|day| day.to_string()),
-            });
+            let body = ReopenRequest {
+                from: day.map(|day| day.to_string()),
+                until: until.map(|day| day.to_string()),
+                dry_run: false,
+            };
             needing_confirmation("/cluster/reopen", &body, None)
         }
         CliCommand::Queries { action } => match action {
             None => CliRequest::GetJson("/internal/queries"),
-            Some(QueryAction::End { id }) => immediate("/internal/queries/end", json!({ "id": id }).to_string()),
+            Some(QueryAction::End { id }) => {
+                let body = CancelQueryRequest { id: *id };
+                immediate("/internal/queries/end", json!(body).to_string())
+            }
         },
         CliCommand::Snapshot { action } => snapshot(action, default_name),
         CliCommand::Erase(arguments) => CliRequest::Erase(arguments.clone()),
@@ -162,12 +183,20 @@ fn immediate(path: &'static str, body: String) -> CliRequest {
     })
 }
 
-fn needing_confirmation(path: &'static str, body: &Value, fallback_text: Option<String>) -> CliRequest {
+fn needing_confirmation(path: &'static str, body: &impl Serialize, fallback_text: Option<String>) -> CliRequest {
+    let body = json!(body);
     CliRequest::Admin(AdminPost {
         path,
         body: body.to_string(),
-        confirmation: Some(ConfirmationPrompt::for_body(body, fallback_text)),
+        confirmation: Some(ConfirmationPrompt::for_body(&body, fallback_text)),
     })
+}
+
+fn node_request(node: &str) -> NodeAdminRequest {
+    NodeAdminRequest {
+        node: node.to_owned(),
+        dry_run: false,
+    }
 }
 
 fn drain(node: &str) -> CliRequest {
@@ -175,7 +204,7 @@ fn drain(node: &str) -> CliRequest {
         "Node {node} will receive no new spans. All its spans will move to the other nodes, which need enough disk \
          space for them. Then the node leaves the cluster. `vtctl cancel-drain {node}` stops this."
     );
-    needing_confirmation("/cluster/drain", &json!({ "node": node }), Some(fallback_text))
+    needing_confirmation("/cluster/drain", &node_request(node), Some(fallback_text))
 }
 
 fn remove(node: &str) -> CliRequest {
@@ -183,17 +212,17 @@ fn remove(node: &str) -> CliRequest {
         "Node {node} will be removed from the cluster permanently. If it still holds spans, it is drained first. Writes that \
          it stores for other nodes are lost."
     );
-    needing_confirmation("/cluster/remove", &json!({ "node": node }), Some(fallback_text))
+    needing_confirmation("/cluster/remove", &node_request(node), Some(fallback_text))
 }
 
 fn discard_lost_spans() -> CliRequest {
     let fallback_text =
         "Spans of which all replicas are lost will be discarded. Results without them will count as complete.";
-    needing_confirmation(
-        "/cluster/repair",
-        &json!({ "accept_loss": true }),
-        Some(fallback_text.to_owned()),
-    )
+    let body = ClusterRepairRequest {
+        accept_loss: true,
+        ..Default::default()
+    };
+    needing_confirmation("/cluster/repair", &body, Some(fallback_text.to_owned()))
 }
 
 fn repair(node: &str) -> CliRequest {
@@ -201,7 +230,11 @@ fn repair(node: &str) -> CliRequest {
         "The cluster will no longer wait for node {node}: the other nodes will create new replicas of its spans now, \
          without waiting for --cluster.repairAfter."
     );
-    needing_confirmation("/cluster/repair", &json!({ "node": node }), Some(fallback_text))
+    let body = ClusterRepairRequest {
+        node: Some(node.to_owned()),
+        ..Default::default()
+    };
+    needing_confirmation("/cluster/repair", &body, Some(fallback_text))
 }
 
 fn snapshot(action: &SnapshotAction, default_name: &str) -> CliRequest {

@@ -22,6 +22,7 @@ mod tenant;
 mod usage;
 
 use commands::CliArguments;
+use common::api::admin::AdminEffectResponse;
 use common::ids::TenantId;
 use connection::{ConnectionError, NodeHttpClient};
 use dispatch::{AdminPost, CliRequest, ConfirmationPrompt};
@@ -61,7 +62,7 @@ enum CliError {
     #[error(transparent)]
     Usage(#[from] usage::UsageCommandError),
     #[error(transparent)]
-    Retention(#[from] downsampling::DownsamplingCommandError),
+    Downsampling(#[from] downsampling::DownsamplingCommandError),
     #[error("{0}\nNothing was changed. Run again with --yes to apply it.")]
     NotConfirmed(String),
     /// The command failed on some nodes. Reported after the results have been printed.
@@ -167,7 +168,7 @@ async fn run_command(client: &NodeHttpClient, arguments: &CliArguments, out: &mu
         }
         CliRequest::Bucket(action) => {
             let body = bucket::send(client, addrs, &action, arguments.yes).await?;
-            let effect = serde_json::from_str::<EffectResponse>(&body)?.effect;
+            let effect = serde_json::from_str::<AdminEffectResponse>(&body)?.effect;
             if !arguments.yes {
                 return Err(CliError::NotConfirmed(effect));
             }
@@ -182,8 +183,8 @@ async fn run_command(client: &NodeHttpClient, arguments: &CliArguments, out: &mu
         CliRequest::Usage(command_args) => {
             let body = usage::fetch(client, addrs, &command_args).await?;
             if !arguments.json {
-                let report: usage::UsageReply = serde_json::from_str(&body)?;
-                return Ok(write!(out, "{}", report.render())?);
+                let report = serde_json::from_str(&body)?;
+                return Ok(write!(out, "{}", usage::render(&report))?);
             }
             body
         }
@@ -205,28 +206,22 @@ async fn run_command(client: &NodeHttpClient, arguments: &CliArguments, out: &mu
         }
         CliRequest::Admin(AdminPost {
             path,
-            confirmation: Some(warning),
+            confirmation: Some(prompt),
             ..
         }) if !arguments.yes => {
             return Err(CliError::NotConfirmed(
-                preview_effect(client, addrs, path, warning).await?,
+                preview_effect(client, addrs, path, prompt).await?,
             ));
         }
         CliRequest::Snapshots {
             warning: Some(warning), ..
         } if !arguments.yes => return Err(CliError::NotConfirmed(warning)),
         CliRequest::Admin(AdminPost { path, body, .. }) => requests::post(client, addrs, path, &body).await?,
-        CliRequest::Snapshots { action: order, .. } => {
-            return show_snapshots(client, addrs, &order, arguments.json, out).await;
+        CliRequest::Snapshots { action, .. } => {
+            return show_snapshots(client, addrs, &action, arguments.json, out).await;
         }
     };
     print(&body, arguments.json, out)
-}
-
-/// A node's response to an admin request.
-#[derive(serde::Deserialize)]
-struct EffectResponse {
-    effect: String,
 }
 
 /// Returns a description of what an admin request would do, from a dry run.
@@ -247,7 +242,7 @@ async fn preview_effect(
             }),
             Some(fallback_text),
         ) if text.contains("dry_run") => Ok(fallback_text),
-        (response, _) => Ok(serde_json::from_str::<EffectResponse>(&response?)?.effect),
+        (response, _) => Ok(serde_json::from_str::<AdminEffectResponse>(&response?)?.effect),
     }
 }
 

@@ -86,8 +86,8 @@ pub(crate) async fn post_dry_run(
     .await
 }
 
-/// Returns the body of the first successful response to `POST path`. If a node may have applied the request, no further
-/// node is tried: the request may mean something else to another node, and must not be applied twice.
+/// Returns the body of the first successful response to `POST path`. If a node receives the request but does not
+/// respond, no further node is tried: the first may have applied it, and it must not be applied twice.
 pub(crate) async fn post(
     client: &NodeHttpClient,
     addrs: &[String],
@@ -122,7 +122,7 @@ pub(crate) async fn post_with_timeout(
     send_with_failover(client, addrs, Method::POST, path, body, effect, timeout).await
 }
 
-/// Tries the nodes in order. A rejection (4xx) by one node is final.
+/// Tries the nodes in order, until one succeeds or rejects the request with a 4xx status.
 async fn send_with_failover(
     client: &NodeHttpClient,
     addrs: &[String],

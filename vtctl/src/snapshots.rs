@@ -2,6 +2,7 @@
 
 use super::connection::NodeHttpClient;
 use super::requests::{self, NodeRequestError};
+use common::api::snapshots::{SnapshotCreatedResponse, SnapshotInfo, SnapshotListResponse};
 use futures::future::join_all;
 use hyper::Method;
 use serde::{Deserialize, Serialize};
@@ -119,6 +120,7 @@ struct UnlistedMember {
     error: String,
 }
 
+/// The part of `/cluster/members` that is needed here. Nodes of other releases may lack other fields.
 #[derive(Deserialize)]
 struct MemberListReply {
     members: Vec<MemberAddress>,
@@ -128,24 +130,6 @@ struct MemberListReply {
 struct MemberAddress {
     id: String,
     addr: String,
-}
-
-#[derive(Deserialize)]
-struct SnapshotCreatedReply {
-    snapshot: MemberSnapshotInfo,
-}
-
-#[derive(Deserialize)]
-struct SnapshotListReply {
-    snapshots: Vec<MemberSnapshotInfo>,
-}
-
-#[derive(Deserialize, Clone)]
-struct MemberSnapshotInfo {
-    name: String,
-    made_unix_ms: u64,
-    version: Option<u64>,
-    backup_id: Option<String>,
 }
 
 /// Error that prevents a snapshot operation from starting.
@@ -289,7 +273,7 @@ fn build_report(name: &str, responses: MemberResponses) -> SnapshotReport {
             Ok(body) => (
                 serde_json::from_str(&body)
                     .ok()
-                    .and_then(|reply: SnapshotCreatedReply| reply.snapshot.version),
+                    .and_then(|reply: SnapshotCreatedResponse| reply.snapshot.version),
                 None,
             ),
             Err(error) => (None, Some(error.to_string())),
@@ -313,13 +297,13 @@ fn build_report(name: &str, responses: MemberResponses) -> SnapshotReport {
 fn build_list(responses: MemberResponses) -> ClusterSnapshotList {
     let mut unknown = Vec::new();
     let mut responding: Vec<String> = Vec::new();
-    let mut by_name: BTreeMap<String, Vec<(String, MemberSnapshotInfo)>> = BTreeMap::new();
+    let mut by_name: BTreeMap<String, Vec<(String, SnapshotInfo)>> = BTreeMap::new();
     for (member, response) in responses {
         let records = response
             .map_err(|error| error.to_string())
-            .and_then(|body| serde_json::from_str::<SnapshotListReply>(&body).map_err(|error| error.to_string()));
+            .and_then(|body| serde_json::from_str::<SnapshotListResponse>(&body).map_err(|error| error.to_string()));
         match records {
-            Ok(SnapshotListReply { snapshots }) => {
+            Ok(SnapshotListResponse { snapshots }) => {
                 responding.push(member.addr.clone());
                 for record in snapshots {
                     let holders = by_name.entry(record.name.clone()).or_default();
@@ -334,7 +318,7 @@ fn build_list(responses: MemberResponses) -> ClusterSnapshotList {
         }
     }
     let all_responded = unknown.is_empty();
-    let to_entry = |(name, holders): (String, Vec<(String, MemberSnapshotInfo)>)| {
+    let to_entry = |(name, holders): (String, Vec<(String, SnapshotInfo)>)| {
         build_entry(name, &holders, &responding, all_responded)
     };
     ClusterSnapshotList {
@@ -345,7 +329,7 @@ fn build_list(responses: MemberResponses) -> ClusterSnapshotList {
 
 fn build_entry(
     name: String,
-    holders: &[(String, MemberSnapshotInfo)],
+    holders: &[(String, SnapshotInfo)],
     responding: &[String],
     all_responded: bool,
 ) -> ClusterSnapshotEntry {

@@ -5,9 +5,9 @@ use super::requests::{self, NodeRequestError, percent_encode};
 use super::table::render_rows;
 use super::tenant::TenantRef;
 use clap::Args;
+use common::api::usage::{DiskUsageSummary, UsageFigures, UsageResponse, UsageRowKey};
 use common::date::Date;
 use hyper::Method;
-use serde::Deserialize;
 use std::time::Duration;
 
 /// The first query that groups by a span attribute has to read blocks.
@@ -85,122 +85,95 @@ impl UsageArguments {
     }
 }
 
-#[derive(Deserialize)]
-pub(crate) struct UsageReply {
-    by: String,
-    times: Vec<u64>,
-    price: Option<PriceCurrency>,
-    total: UsageTableRow,
-    rows: Vec<UsageTableRow>,
-    others: Option<UsageTableRow>,
-    disk: Option<DiskBreakdown>,
-    partial: bool,
-}
+/// A table row with its label.
+type LabeledFigures<'a> = (String, &'a UsageFigures);
 
-#[derive(Deserialize)]
-struct PriceCurrency {
-    currency: String,
-}
-
-#[derive(Deserialize)]
-struct DiskBreakdown {
-    #[serde(flatten)]
-    total: UsageTableRow,
-    parts: Vec<UsageTableRow>,
-}
-
-/// A row of any table.
-#[derive(Deserialize)]
-struct UsageTableRow {
-    #[serde(alias = "part")]
-    value: Option<String>,
-    level: Option<String>,
-    name: Option<String>,
-    /// Number of rows that this row sums up.
-    rows: Option<u64>,
-    bytes: u64,
-    monthly_cost: Option<f64>,
-    spans: Option<u64>,
-    spans_in_log: Option<u64>,
-    query_cpu_seconds: Option<f64>,
-    steps: Option<StepBytes>,
-}
-
-#[derive(Deserialize)]
-struct StepBytes {
-    bytes: Vec<u64>,
-}
-
-impl UsageTableRow {
-    fn label(&self) -> String {
-        let label = match (self.value.as_deref(), self.rows) {
-            (None, None) => "total".to_owned(),
-            (None, Some(rows)) => format!("({rows} more)"),
-            (Some(""), _) => "(none)".to_owned(),
-            (Some(value), _) => match (self.level.as_deref(), &self.name) {
-                (Some(level @ ("event" | "link")), _) => format!("{value} (of {level}s)"),
-                (_, Some(name)) => format!("{value} {name}"),
-                _ => value.to_owned(),
-            },
-        };
-        // These strings come from span senders. Replace control characters, which a terminal would interpret.
-        label.chars().map(|c| if c.is_control() { '�' } else { c }).collect()
+pub(crate) fn render(report: &UsageResponse) -> String {
+    let mut rows: Vec<LabeledFigures<'_>> = report
+        .rows
+        .iter()
+        .map(|row| (row_label(&row.key), &row.figures))
+        .collect();
+    if let Some(others) = &report.others {
+        rows.push((format!("({} more)", others.rows), &others.figures));
     }
+    let currency = report.price.as_ref().map(|price| price.currency.as_str());
+    let mut tables = vec![figures_table(&report.by, &rows, &report.total, currency)];
+    if !report.times.is_empty() {
+        tables.push(time_series_table(report, &rows));
+    }
+    if let Some(disk) = &report.disk {
+        tables.push(disk_table(disk, currency));
+    }
+    if let Some(spans @ 1..) = report.total.spans_in_log {
+        tables.push(format!(
+            "Spans that are only in the WAL and not yet included in the bytes: {spans}\n"
+        ));
+    }
+    if report.partial {
+        tables.push("A storage node did not respond, so its data is not included.\n".to_owned());
+    }
+    tables.join("\n")
+}
 
-    fn cells(&self, total: &Self) -> Vec<String> {
-        let share = format!("{:.1}%", 100.0 * self.bytes as f64 / total.bytes.max(1) as f64);
-        let mut cells = vec![self.label(), format_size(self.bytes), share];
-        cells.extend(self.spans.map(|spans| spans.to_string()));
-        cells.extend(self.query_cpu_seconds.map(|seconds| format!("{seconds:.3}s")));
-        cells.extend(self.monthly_cost.map(format_money));
+fn row_label(key: &UsageRowKey) -> String {
+    let label = match (key.value.as_str(), key.level.as_deref(), &key.name) {
+        ("", ..) => "(none)".to_owned(),
+        (value, Some(level @ ("event" | "link")), _) => format!("{value} (of {level}s)"),
+        (value, _, Some(name)) => format!("{value} {name}"),
+        (value, ..) => value.to_owned(),
+    };
+    // These strings come from span senders. Replace control characters, which a terminal would interpret.
+    label.chars().map(|c| if c.is_control() { '�' } else { c }).collect()
+}
+
+fn figures_table(name: &str, rows: &[LabeledFigures<'_>], total: &UsageFigures, currency: Option<&str>) -> String {
+    let cells = |label: &str, figures: &UsageFigures| {
+        let share = format!("{:.1}%", 100.0 * figures.bytes as f64 / total.bytes.max(1) as f64);
+        let mut cells = vec![label.to_owned(), format_size(figures.bytes), share];
+        cells.extend(figures.spans.map(|spans| spans.to_string()));
+        cells.extend(figures.query_cpu_seconds.map(|seconds| format!("{seconds:.3}s")));
+        cells.extend(figures.monthly_cost.map(format_money));
         cells
-    }
+    };
+    let mut header = vec![name.to_owned(), "bytes".to_owned(), "share".to_owned()];
+    header.extend(total.spans.map(|_| "spans".to_owned()));
+    header.extend(total.query_cpu_seconds.map(|_| "query_cpu".to_owned()));
+    header.extend(currency.map(|currency| format!("{currency}/month")));
+    let mut lines = vec![header];
+    lines.extend(rows.iter().map(|(label, figures)| cells(label, figures)));
+    lines.push(cells("total", total));
+    format_table(&lines)
 }
 
-impl UsageReply {
-    pub(crate) fn render(&self) -> String {
-        let rows: Vec<&UsageTableRow> = self.rows.iter().chain(&self.others).collect();
-        let mut tables = vec![self.table(&self.by, &rows, &self.total)];
-        if !self.times.is_empty() {
-            tables.push(self.over_time(&rows));
-        }
-        if let Some(disk) = &self.disk {
-            tables.push(self.table("disk", &disk.parts.iter().collect::<Vec<_>>(), &disk.total));
-        }
-        if let Some(spans @ 1..) = self.total.spans_in_log {
-            tables.push(format!(
-                "Spans that are only in the WAL and not yet included in the bytes: {spans}\n"
-            ));
-        }
-        if self.partial {
-            tables.push("A storage node did not respond, so its data is not included.\n".to_owned());
-        }
-        tables.join("\n")
-    }
+fn disk_table(disk: &DiskUsageSummary, currency: Option<&str>) -> String {
+    let figures = |bytes, monthly_cost| UsageFigures {
+        bytes,
+        monthly_cost,
+        ..UsageFigures::default()
+    };
+    let categories: Vec<UsageFigures> = disk
+        .parts
+        .iter()
+        .map(|row| figures(row.bytes, row.monthly_cost))
+        .collect();
+    let rows: Vec<LabeledFigures<'_>> = disk.parts.iter().map(|row| row.part.clone()).zip(&categories).collect();
+    figures_table("disk", &rows, &figures(disk.bytes, disk.monthly_cost), currency)
+}
 
-    fn table(&self, name: &str, rows: &[&UsageTableRow], total: &UsageTableRow) -> String {
-        let mut header = vec![name.to_owned(), "bytes".to_owned(), "share".to_owned()];
-        header.extend(total.spans.map(|_| "spans".to_owned()));
-        header.extend(total.query_cpu_seconds.map(|_| "query_cpu".to_owned()));
-        header.extend(self.price.as_ref().map(|price| format!("{}/month", price.currency)));
-        let rows = rows.iter().copied().chain([total]).map(|row| row.cells(total));
-        format_table(&std::iter::once(header).chain(rows).collect::<Vec<_>>())
-    }
-
-    /// Renders one line for each time step and row that has bytes.
-    fn over_time(&self, rows: &[&UsageTableRow]) -> String {
-        let mut lines = vec![vec!["from".to_owned(), self.by.clone(), "bytes".to_owned()]];
-        for (step, seconds) in self.times.iter().enumerate() {
-            let day = Date(u32::try_from(seconds / 86_400).unwrap_or(u32::MAX));
-            let time = format!("{day}T{:02}:00Z", seconds % 86_400 / 3_600);
-            for row in rows {
-                if let Some(bytes @ 1..) = row.steps.as_ref().and_then(|steps| steps.bytes.get(step).copied()) {
-                    lines.push(vec![time.clone(), row.label(), format_size(bytes)]);
-                }
+/// Formats one line for each time step and row that has bytes.
+fn time_series_table(report: &UsageResponse, rows: &[LabeledFigures<'_>]) -> String {
+    let mut lines = vec![vec!["from".to_owned(), report.by.clone(), "bytes".to_owned()]];
+    for (step, seconds) in report.times.iter().enumerate() {
+        let day = Date(u32::try_from(seconds / 86_400).unwrap_or(u32::MAX));
+        let time = format!("{day}T{:02}:00Z", seconds % 86_400 / 3_600);
+        for (label, figures) in rows {
+            if let Some(bytes @ 1..) = figures.steps.as_ref().and_then(|steps| steps.bytes.get(step).copied()) {
+                lines.push(vec![time.clone(), label.clone(), format_size(bytes)]);
             }
         }
-        format_table(&lines)
     }
+    format_table(&lines)
 }
 
 pub(crate) fn format_table(rows: &[Vec<String>]) -> String {
@@ -232,7 +205,8 @@ mod tests {
 
     #[test]
     fn table_has_rows_remainder_and_total() {
-        let response = r#"{"by":"key","times":[86400],"price":{"currency":"EUR"},"disk":null,"partial":false,
+        let response = r#"{"by":"key","times":[86400],"disk":null,"partial":false,
+            "price":{"gigabyte_month":0.1,"currency":"EUR"},
             "total":{"bytes":4000000000,"monthly_cost":0.4},
             "rows":[{"value":"a\u001b[2J","level":"event","bytes":3000000000,"monthly_cost":0.3,"steps":{"bytes":[1500]}}],
             "others":{"rows":2,"bytes":1000000000,"monthly_cost":0.001}}"#;
@@ -245,6 +219,6 @@ total              4.0GB  100.0%  0.40
 from               key                bytes
 1970-01-02T00:00Z  a�[2J (of events)  1.5kB
 ";
-        assert_eq!(serde_json::from_str::<UsageReply>(response).unwrap().render(), expected);
+        assert_eq!(render(&serde_json::from_str(response).unwrap()), expected);
     }
 }

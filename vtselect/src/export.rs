@@ -4,6 +4,7 @@
 //! time ranges, as `vtctl export` does.
 
 use crate::http::UrlParams;
+use crate::http::openapi::{PlainTextErrors, TenantHeaders};
 use crate::query::{PlainTextFormat, QueryApiError, QueryRequest, QueryRunner, QuerySession, ResultKind};
 use crate::tempo;
 use axum::Router;
@@ -24,13 +25,45 @@ use common::tenancy::tenant_from_headers;
 use common::time::{TimeRange, UnixNanos};
 use futures::TryStreamExt as _;
 use std::sync::Arc;
+use utoipa::OpenApi;
 
 type ExportApiError = QueryApiError<PlainTextFormat>;
+
+#[derive(OpenApi)]
+#[openapi(
+    paths(export),
+    tags((
+        name = "export",
+        description = "Bulk export of stored spans. Requires the `select` permission."
+    ))
+)]
+pub(crate) struct ExportOpenApi;
 
 pub(crate) fn router(runner: Arc<QueryRunner>) -> Router {
     Router::new().route("/select/export", get(export)).with_state(runner)
 }
 
+/// Exports the spans of a time range as one OTLP message.
+///
+/// The response is never partial, and must fit in memory. Export longer time ranges in several requests.
+#[utoipa::path(
+    get,
+    path = "/select/export",
+    operation_id = "export_spans",
+    tag = "export",
+    params(
+        TenantHeaders,
+        ("start" = String, Query, format = DateTime, description = "Only spans that start at or after this time."),
+        ("end" = String, Query, format = DateTime, description = "Only spans that start before this time."),
+        ("q" = Option<String>, Query, description = "A TraceQL filter on single spans."),
+        ("max_bytes" = Option<u64>, Query, description = "Maximum size of the response."),
+    ),
+    responses(
+        (status = 200, description = "An OTLP `ExportTraceServiceRequest`.", content_type = "application/x-protobuf"),
+        PlainTextErrors,
+        (status = 422, description = "The result exceeds `max_bytes` or the query's memory limit.", body = String),
+    )
+)]
 async fn export(State(runner): State<Arc<QueryRunner>>, request: Request) -> Result<impl IntoResponse, ExportApiError> {
     let (head, _) = request.into_parts();
     let params = UrlParams::parse(head.uri.query());

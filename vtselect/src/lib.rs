@@ -13,6 +13,7 @@ pub mod jaeger;
 pub mod logsql;
 mod mcp;
 pub mod node;
+mod openapi;
 mod prometheus;
 pub mod query;
 mod retention;
@@ -24,6 +25,7 @@ mod zipkin;
 
 pub use config::SelectConfig;
 pub use erase::ErasureClient;
+pub use openapi::openapi;
 pub use query::DownsamplingClient;
 pub use router::{QueryApis, REQUIRED_PERMISSIONS, http_router, query_apis};
 pub use ui::{UI_HOME_PATH, UiConfig, UiProcessInfo, UiStorageBackend};

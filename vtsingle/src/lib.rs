@@ -25,7 +25,7 @@ use vtstorage::engine::error::StorageError;
 use vtstorage::node::snapshots::{RestoreMode, SnapshotManager, restore, snapshot_router};
 use vtstorage::node::{
     ConfiguredBucket, DownsamplingService, ErasureService, INTERNAL_REQUIRED_PERMISSIONS, StandaloneSettingsApi,
-    TieringService, internal_router, track_disk_readiness,
+    TieringService, internal_router, standalone_openapi, track_disk_readiness,
 };
 use vtstorage::{Engine, StorageConfig};
 
@@ -209,6 +209,8 @@ impl SingleNodeFrontend {
             .and(vtselect::REQUIRED_PERMISSIONS)
             .and(INTERNAL_REQUIRED_PERMISSIONS);
         let combined_routes = receiver.routes_with(queries.grpc, service.lifecycle()).await;
+        service.add_openapi(standalone_openapi());
+        service.add_openapi(vtselect::openapi());
         service.serve(
             self.http.take(),
             admin_routes.merge(queries.http).merge(combined_routes),

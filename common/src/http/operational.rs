@@ -11,6 +11,7 @@ use axum::middleware::from_fn;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use std::sync::Arc;
+use utoipa::OpenApi;
 
 /// The state that the operational endpoints report.
 #[derive(Clone)]
@@ -32,15 +33,20 @@ pub const OPERATIONAL_REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[
     ("/AWS.ALB", AccessRequirement::Health),
     ("/metrics", AccessRequirement::Permission(Permission::Metrics)),
     ("/flags", AccessRequirement::Permission(Permission::Admin)),
+    ("/openapi.json", AccessRequirement::Permission(Permission::Admin)),
     ("/robots.txt", AccessRequirement::Public),
 ];
+
+#[derive(OpenApi)]
+#[openapi(paths(health, healthy, ready, ping, metrics, flags))]
+pub(super) struct OperationalApiDoc;
 
 /// Routes for `/health`, `/-/healthy`, `/-/ready` and `/ping`. Every listener serves them, because probes may be
 /// pointed at any port.
 pub fn health_router(operational: OperationalState) -> Router {
     Router::new()
         .route("/health", get(health))
-        .route("/-/healthy", get("OK"))
+        .route("/-/healthy", get(healthy))
         .route("/-/ready", get(ready))
         .route("/ping", get(ping).head(ping))
         .layer(from_fn(super::count_requests))
@@ -58,8 +64,19 @@ pub fn operational_router(operational: OperationalState) -> Router {
         .merge(health_router(operational))
 }
 
-/// Returns 200 while serving. Returns 503 during startup and as soon as shutdown begins, although requests are still
-/// served.
+/// Health check.
+///
+/// Returns 503 during startup and as soon as shutdown begins, although requests are still served.
+#[utoipa::path(
+    get,
+    path = "/health",
+    operation_id = "get_health",
+    tag = "process",
+    responses(
+        (status = 200, description = "The process is serving", body = String),
+        (status = 503, description = "The process is starting or shutting down", body = String),
+    )
+)]
 async fn health(State(operational): State<OperationalState>) -> Response {
     match operational.lifecycle.phase() {
         ServerPhase::Starting => (StatusCode::SERVICE_UNAVAILABLE, "starting\n").into_response(),
@@ -70,7 +87,34 @@ async fn health(State(operational): State<OperationalState>) -> Response {
     }
 }
 
-/// Like [`health`], but also returns 503 while a serving process is marked as not ready.
+/// Liveness check.
+#[utoipa::path(
+    get,
+    path = "/-/healthy",
+    operation_id = "get_liveness",
+    tag = "process",
+    responses(
+        (status = 200, description = "The process is running", body = String),
+    )
+)]
+async fn healthy() -> &'static str {
+    "OK"
+}
+
+/// Readiness check.
+///
+/// Like `/health`, but also returns 503 while a serving process is not ready, such as a storage node that is catching
+/// up on missed spans.
+#[utoipa::path(
+    get,
+    path = "/-/ready",
+    operation_id = "get_readiness",
+    tag = "process",
+    responses(
+        (status = 200, description = "The process is ready", body = String),
+        (status = 503, description = "The reason why the process is not ready", body = String),
+    )
+)]
 async fn ready(operational: State<OperationalState>) -> Response {
     match operational.lifecycle.not_ready_reason() {
         Some(reason) if operational.lifecycle.phase() == ServerPhase::Serving => {
@@ -80,7 +124,20 @@ async fn ready(operational: State<OperationalState>) -> Response {
     }
 }
 
-/// 204, or 200 with `?verbose=true`, as clients of InfluxDB's `/ping` expect.
+/// Liveness check for clients of InfluxDB's `/ping`.
+#[utoipa::path(
+    get,
+    path = "/ping",
+    operation_id = "ping",
+    tag = "process",
+    params(
+        ("verbose" = Option<bool>, Query, description = "Respond with 200 instead of 204"),
+    ),
+    responses(
+        (status = 200, description = "The process is running, and `verbose` is set"),
+        (status = 204, description = "The process is running"),
+    )
+)]
 async fn ping(RawQuery(query): RawQuery) -> StatusCode {
     match query.as_deref() {
         Some(query) if query.split('&').any(|pair| pair == "verbose=true") => StatusCode::OK,
@@ -88,6 +145,16 @@ async fn ping(RawQuery(query): RawQuery) -> StatusCode {
     }
 }
 
+/// Returns the metrics of the process.
+#[utoipa::path(
+    get,
+    path = "/metrics",
+    operation_id = "get_metrics",
+    tag = "process",
+    responses(
+        (status = 200, description = "Metrics in the Prometheus text format", body = String),
+    )
+)]
 async fn metrics(State(operational): State<OperationalState>) -> impl IntoResponse {
     (
         [(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")],
@@ -95,6 +162,16 @@ async fn metrics(State(operational): State<OperationalState>) -> impl IntoRespon
     )
 }
 
+/// Lists all flag values and their sources.
+#[utoipa::path(
+    get,
+    path = "/flags",
+    operation_id = "get_flags",
+    tag = "process",
+    responses(
+        (status = 200, description = "One flag per line, with secrets redacted", body = String),
+    )
+)]
 async fn flags(State(operational): State<OperationalState>) -> String {
     operational.flags.render()
 }

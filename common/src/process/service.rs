@@ -7,7 +7,7 @@ use crate::config::EffectiveFlags;
 use crate::http::{
     ConnectionLimits, CorsPolicy, HttpApp, HttpConfig, OPERATIONAL_REQUIRED_PERMISSIONS, OperationalState, PathPrefix,
     ServerGroup, ServerLifecycle, ServerPhase, audit_admin_requests, guard_admin_requests, health_router,
-    operational_router,
+    openapi_router, operational_router,
 };
 use crate::reload::HotReloaded;
 use crate::telemetry::MetricsRegistry;
@@ -19,6 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
+use utoipa::openapi::OpenApi;
 
 /// A process that serves requests until it receives a shutdown signal.
 pub struct ServerProcess {
@@ -35,6 +36,8 @@ pub struct ServerProcess {
     tenants: Option<HotReloaded<TenantRegistry>>,
     cors: CorsPolicy,
     home: Option<&'static str>,
+    /// Describes the routes of the main listener, except the operational endpoints.
+    openapi: OpenApi,
     servers: ServerGroup,
     metrics_task: JoinHandle<()>,
 }
@@ -66,6 +69,7 @@ impl ServerProcess {
             tenants: None,
             cors: CorsPolicy::default(),
             home: None,
+            openapi: OpenApi::default(),
             servers: ServerGroup::new(lifecycle.clone(), config.connection_limits()),
             metrics_task: tokio::spawn(metrics.clone().run_maintenance()),
             operational: OperationalState {
@@ -95,6 +99,11 @@ impl ServerProcess {
     /// Redirects browsers from the root path of the main listener to `path`.
     pub fn set_home(&mut self, path: &'static str) {
         self.home = Some(path);
+    }
+
+    /// Adds `description` to `/openapi.json`. Must be called before [`Self::serve`].
+    pub fn add_openapi(&mut self, description: OpenApi) {
+        self.openapi.merge(description);
     }
 
     /// Applies `change` to the limits set by the common flags, for the servers that are started after this call.
@@ -133,7 +142,9 @@ impl ServerProcess {
         routes: Router,
         permissions: RoutePermissions,
     ) -> io::Result<()> {
-        let routes = operational_router(self.operational.clone()).merge(routes);
+        let routes = operational_router(self.operational.clone())
+            .merge(openapi_router(self.metrics().app(), std::mem::take(&mut self.openapi)))
+            .merge(routes);
         tracing::trace!(socket = "http", ?routes);
         let app = self.build_app(routes, self.prefix.clone(), permissions, self.tls.is_some());
         self.servers

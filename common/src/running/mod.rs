@@ -5,13 +5,13 @@ mod caller;
 mod routes;
 
 pub use caller::QueryCaller;
-pub use routes::queries_router;
+pub use routes::{queries_openapi, queries_router};
 
+use crate::api::queries::RunningQueryInfo;
 use crate::contract::{QueryContext, QueryError, QueryWaitReason};
 use crate::ids::TenantId;
 use metrics::{describe_histogram, histogram};
 use parking_lot::Mutex;
-use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,26 +37,6 @@ struct RunningQuery {
     caller: QueryCaller,
     text: LazyQueryText,
     context: QueryContext,
-}
-
-/// A snapshot of a running query, as reported to operators.
-#[derive(Clone, PartialEq, Debug, Serialize)]
-pub struct RunningQueryInfo {
-    pub id: u64,
-    /// The tenant as `account:project`.
-    pub tenant: String,
-    pub user: Option<Arc<str>>,
-    pub client: Option<String>,
-    /// Time since the query arrived.
-    pub seconds: f64,
-    pub cpu_seconds: f64,
-    pub memory_bytes: usize,
-    /// Time spent waiting for a concurrency slot.
-    pub waited_for_place_seconds: f64,
-    pub waited_for_thread_seconds: f64,
-    pub waited_for_client_seconds: f64,
-    pub waited_for_memory_seconds: f64,
-    pub query: String,
 }
 
 impl RunningQueries {

@@ -1,6 +1,7 @@
 //! The endpoints with which operators list and cancel running queries.
 
-use super::{RunningQueries, RunningQueryInfo};
+use super::RunningQueries;
+use crate::api::queries::{CancelQueryRequest, CancelQueryResponse, RunningQueriesResponse};
 use crate::audit::AuditContext;
 use crate::http::count_requests;
 use axum::extract::State;
@@ -9,8 +10,12 @@ use axum::middleware::from_fn;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use utoipa::OpenApi;
+
+#[derive(OpenApi)]
+#[openapi(paths(list, cancel))]
+struct QueriesApiDoc;
 
 /// `GET /internal/queries` lists the running queries. `POST /internal/queries/end` with `{"id": 7}` cancels one.
 pub fn queries_router(queries: Arc<RunningQueries>) -> Router {
@@ -21,27 +26,40 @@ pub fn queries_router(queries: Arc<RunningQueries>) -> Router {
         .with_state(queries)
 }
 
-#[derive(Serialize)]
-struct ListQueriesResponse {
-    queries: Vec<RunningQueryInfo>,
+/// Describes the routes of [`queries_router`].
+pub fn queries_openapi() -> utoipa::openapi::OpenApi {
+    QueriesApiDoc::openapi()
 }
 
-async fn list(State(queries): State<Arc<RunningQueries>>) -> Json<ListQueriesResponse> {
-    Json(ListQueriesResponse {
+/// Lists the running queries of this process.
+#[utoipa::path(
+    get,
+    path = "/internal/queries",
+    operation_id = "list_running_queries",
+    tag = "queries",
+    responses(
+        (status = 200, description = "The running queries", body = RunningQueriesResponse),
+    )
+)]
+async fn list(State(queries): State<Arc<RunningQueries>>) -> Json<RunningQueriesResponse> {
+    Json(RunningQueriesResponse {
         queries: queries.list(),
     })
 }
 
-#[derive(Deserialize)]
-struct CancelQueryRequest {
-    id: u64,
-}
-
-#[derive(Serialize)]
-struct CancelQueryResponse {
-    ended: u64,
-}
-
+/// Cancels a running query.
+#[utoipa::path(
+    post,
+    path = "/internal/queries/end",
+    operation_id = "cancel_query",
+    tag = "queries",
+    request_body = CancelQueryRequest,
+    responses(
+        (status = 200, description = "The query was canceled", body = CancelQueryResponse),
+        (status = 400, description = "The request is invalid", body = String),
+        (status = 404, description = "The query is not running on this process", body = String),
+    )
+)]
 async fn cancel(State(queries): State<Arc<RunningQueries>>, audit: AuditContext, body: String) -> Response {
     let id = match serde_json::from_str::<CancelQueryRequest>(&body) {
         Ok(request) => request.id,

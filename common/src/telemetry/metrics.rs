@@ -73,6 +73,11 @@ impl MetricsRegistry {
         })
     }
 
+    /// Returns the name of the binary.
+    pub fn app(&self) -> &'static str {
+        self.app
+    }
+
     /// Renders all metrics in the Prometheus text format.
     pub fn render(&self) -> String {
         let mut text = self.handle.render();

@@ -7,13 +7,16 @@ use super::connection::NodeHttpClient;
 use super::output_help;
 use super::requests::{self, NodeRequestError};
 use clap::{Args, Subcommand};
+use common::api::retention_rules::{
+    ALL_DAYS, DisableDownsamplingBody, DownsamplingResponse, PartitionActionBody, RetentionOverviewResponse,
+    RulesTrialBody, SetRulesBody,
+};
 use common::date::Date;
 use hyper::Method;
-use responses::{DownsamplingOverviewReply, RulesTrialReply};
-use serde::Deserialize;
+use responses::{write_overview, write_trial};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
-use std::fmt::Display;
+use serde_json::json;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -85,15 +88,16 @@ impl FromStr for DayOrAll {
 
     fn from_str(text: &str) -> Result<Self, String> {
         match text {
-            "all" => Ok(Self(None)),
+            ALL_DAYS => Ok(Self(None)),
             day => (day.parse().map(|day| Self(Some(day)))).map_err(|error| format!("{error}, or all")),
         }
     }
 }
 
 impl DayOrAll {
-    fn body(self) -> Value {
-        json!({ "day": self.0.map_or_else(|| "all".to_owned(), |day| day.to_string()) })
+    fn body(self, dry_run: bool) -> PartitionActionBody {
+        let day = self.0.map_or_else(|| ALL_DAYS.to_owned(), |day| day.to_string());
+        PartitionActionBody { day, dry_run }
     }
 }
 
@@ -116,11 +120,6 @@ pub(crate) enum DownsamplingCommandError {
     Io(#[from] io::Error),
 }
 
-#[derive(Deserialize)]
-struct DownsamplingEffectReply {
-    effect: String,
-}
-
 /// Runs one `vtctl downsampling` command.
 pub(crate) struct DownsamplingCommand<'a, W> {
     pub(crate) client: &'a NodeHttpClient,
@@ -135,10 +134,10 @@ impl<W: Write> DownsamplingCommand<'_, W> {
         match arguments.action.as_ref().unwrap_or(&DownsamplingSubcommand::Show) {
             DownsamplingSubcommand::Show => {
                 let response = self.call(Method::GET, "", "").await?;
-                self.print::<DownsamplingOverviewReply>(&response).map(drop)
+                self.print(&response, write_overview).map(drop)
             }
             DownsamplingSubcommand::Rules => {
-                let overview: DownsamplingOverviewReply = serde_json::from_str(&self.call(Method::GET, "", "").await?)?;
+                let overview: RetentionOverviewResponse = serde_json::from_str(&self.call(Method::GET, "", "").await?)?;
                 let text = overview.rules.ok_or(DownsamplingCommandError::NoRules)?.text;
                 if self.json {
                     Ok(writeln!(self.out, "{}", json!({ "rules": text }))?)
@@ -148,15 +147,24 @@ impl<W: Write> DownsamplingCommand<'_, W> {
             }
             DownsamplingSubcommand::Try { file, day } => {
                 let response = self.run_trial(file, &read_rules_file(file)?, *day).await?;
-                self.print::<RulesTrialReply>(&response).map(drop)
+                self.print(&response, write_trial).map(drop)
             }
             DownsamplingSubcommand::Set { file, day, force } => self.set(file, *day, *force).await,
-            DownsamplingSubcommand::Off => self.send_admin_request("/off", json!({}), self.yes).await,
+            DownsamplingSubcommand::Off => {
+                self.send_admin_request("/off", |dry_run| DisableDownsamplingBody { dry_run }, self.yes)
+                    .await
+            }
             // Needs no confirmation: it deletes nothing, and the undo period may be about to end.
-            DownsamplingSubcommand::Undo { day } => self.send_admin_request("/undo", day.body(), true).await,
-            DownsamplingSubcommand::Redo { day } => self.send_admin_request("/redo", day.body(), self.yes).await,
+            DownsamplingSubcommand::Undo { day } => {
+                self.send_admin_request("/undo", |dry_run| day.body(dry_run), true)
+                    .await
+            }
+            DownsamplingSubcommand::Redo { day } => {
+                self.send_admin_request("/redo", |dry_run| day.body(dry_run), self.yes)
+                    .await
+            }
             DownsamplingSubcommand::Confirm { day } => {
-                self.send_admin_request("/confirm", DayOrAll(Some(*day)).body(), self.yes)
+                self.send_admin_request("/confirm", |dry_run| DayOrAll(Some(*day)).body(dry_run), self.yes)
                     .await
             }
         }
@@ -190,19 +198,26 @@ impl<W: Write> DownsamplingCommand<'_, W> {
         Err(DownsamplingCommandError::WrongNode(last_error))
     }
 
-    fn print<T: DeserializeOwned + Display>(&mut self, response: &str) -> Result<T, DownsamplingCommandError> {
+    fn print<T: DeserializeOwned>(
+        &mut self,
+        response: &str,
+        write: fn(&mut W, &T) -> io::Result<()>,
+    ) -> Result<T, DownsamplingCommandError> {
         let parsed: T = serde_json::from_str(response)?;
         if self.json {
             writeln!(self.out, "{response}")?
         } else {
-            write!(self.out, "{parsed}")?
+            write(self.out, &parsed)?
         }
         Ok(parsed)
     }
 
     async fn run_trial(&self, file: &Path, rules: &str, day: Option<Date>) -> Result<String, DownsamplingCommandError> {
-        let body = json!({ "rules": rules, "day": day.map(|day| day.to_string()) });
-        let response = self.call(Method::POST, "/try", &body.to_string()).await;
+        let body = RulesTrialBody {
+            rules: rules.to_owned(),
+            day: day.map(|day| day.to_string()),
+        };
+        let response = self.call(Method::POST, "/try", &serde_json::to_string(&body)?).await;
         response.map_err(|error| error.in_file(file))
     }
 
@@ -211,10 +226,14 @@ impl<W: Write> DownsamplingCommand<'_, W> {
         let mut has_warnings = false;
         if !(force && self.yes) {
             let response = self.run_trial(file, &rules, day).await?;
-            has_warnings = !self.print::<RulesTrialReply>(&response)?.warnings.is_empty();
+            has_warnings = !self.print(&response, write_trial)?.warnings.is_empty();
         }
         // `force` keeps the node from trying the rules a second time.
-        let body = json!({ "rules": rules, "force": true });
+        let body = |dry_run| SetRulesBody {
+            rules,
+            force: true,
+            dry_run,
+        };
         let result = self.send_admin_request("/set", body, self.yes && !has_warnings).await;
         result.map_err(|error| match error {
             DownsamplingCommandError::NotConfirmed(effect, _) if has_warnings => {
@@ -227,16 +246,17 @@ impl<W: Write> DownsamplingCommand<'_, W> {
         })
     }
 
-    /// Sends an admin request. It is a dry run unless `is_confirmed` is true.
-    async fn send_admin_request(
+    /// Sends an admin request. It is a dry run unless `is_confirmed` is true. `make_body` receives the value of
+    /// `dry_run`.
+    async fn send_admin_request<B: Serialize>(
         &mut self,
         path: &str,
-        mut body: Value,
+        make_body: impl FnOnce(bool) -> B,
         is_confirmed: bool,
     ) -> Result<(), DownsamplingCommandError> {
-        body["dry_run"] = json!(!is_confirmed);
-        let response = self.call(Method::POST, path, &body.to_string()).await?;
-        let DownsamplingEffectReply { effect } = serde_json::from_str(&response)?;
+        let body = serde_json::to_string(&make_body(!is_confirmed))?;
+        let response = self.call(Method::POST, path, &body).await?;
+        let DownsamplingResponse { effect, .. } = serde_json::from_str(&response)?;
         match (is_confirmed, self.json) {
             (false, _) => Err(DownsamplingCommandError::NotConfirmed(effect, "--yes")),
             (true, true) => Ok(writeln!(self.out, "{response}")?),

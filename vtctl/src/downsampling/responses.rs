@@ -1,140 +1,115 @@
-//! Responses about retention rules and partitions, and their human-readable form.
+//! The human-readable form of retention rules, partitions and trial results.
 
 use crate::usage::{format_money, format_size, format_table};
+use common::api::retention_rules::{
+    ActiveRetentionRules, ActiveTieringSettings, PartitionOverviewRow, PartitionStorageClass,
+    RetentionOverviewResponse, RetentionWarning, RulesTrialResponse, StorageFootprint, TrialFigures, TrialOutcome,
+};
 use common::date::Date;
-use serde::Deserialize;
-use std::fmt::{self, Display, Formatter};
+use std::io::{self, Write};
 
-#[derive(Deserialize)]
-pub(super) struct DownsamplingOverviewReply {
-    pub(super) rules: Option<ActiveRulesInfo>,
-    closed_before: Option<String>,
-    bucket: Option<ActiveBucketInfo>,
-    currency: String,
-    kinds: Vec<PartitionTableRow>,
-    total: PartitionTableRow,
-    days: Vec<PartitionTableRow>,
-    warnings: Vec<RunbookWarning>,
-    silent: Vec<String>,
-}
-
-#[derive(Deserialize)]
-pub(super) struct ActiveRulesInfo {
-    names: Vec<String>,
-    full_days: u32,
-    one_in: u32,
-    pub(super) text: String,
-}
-
-#[derive(Deserialize)]
-struct ActiveBucketInfo {
-    url: String,
-    after_days: u32,
-}
-
-/// A table row for one partition, or a subtotal or total of several.
-#[derive(Deserialize)]
-struct PartitionTableRow {
-    day: Option<String>,
-    days: Option<usize>,
-    kept: Option<String>,
-    spans: u64,
-    disk_bytes: u64,
-    bucket_bytes: u64,
-    monthly_cost: Option<f64>,
-    spans_before: Option<u64>,
-    undo_until: Option<u64>,
-    note: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct RunbookWarning {
-    text: String,
-    runbook: String,
-}
-
-impl Display for DownsamplingOverviewReply {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match &self.rules {
-            Some(rules) => writeln!(f, "{rules}")?,
-            None => writeln!(f, "No retention rules are set, so no partition is downsampled.")?,
-        }
-        if let Some(ActiveBucketInfo { url, after_days }) = &self.bucket {
-            writeln!(
-                f,
-                "Partitions move to object storage {after_days} days after their end ({url})."
-            )?;
-        }
-        if let Some(day) = &self.closed_before {
-            writeln!(f, "Partitions before {day} are read-only.")?;
-        }
-        let all = || self.days.iter().chain(&self.kinds).chain([&self.total]);
-        let has_costs = all().any(|row| row.monthly_cost.is_some());
-        let mut header: Vec<String> = ["day", "kept", "spans", "on_disks", "in_bucket"]
-            .map(String::from)
-            .into();
-        header.extend(has_costs.then(|| format!("{}/month", self.currency)));
-        header.push("note".to_owned());
-        let rows = std::iter::once(header).chain(all().map(|row| row.cells(has_costs)));
-        write!(f, "\n{}", format_table(&rows.collect::<Vec<_>>()))?;
-        for node in &self.silent {
-            writeln!(f, "warning: {node} did not respond, so its data is not included")?;
-        }
-        let mut warnings = self.warnings.iter();
-        warnings.try_for_each(|RunbookWarning { text, runbook }| {
-            writeln!(f, "warning: {text} (see {runbook} in docs/runbooks.md)")
-        })
+pub(super) fn write_overview(out: &mut impl Write, overview: &RetentionOverviewResponse) -> io::Result<()> {
+    match &overview.rules {
+        Some(rules) => write_rules(out, rules)?,
+        None => writeln!(out, "No retention rules are set, so no partition is downsampled.")?,
     }
-}
-
-impl Display for ActiveRulesInfo {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let names = if self.names.is_empty() {
-            "none".to_owned()
-        } else {
-            self.names.join(", ")
-        };
-        write!(
-            f,
-            "Partitions are downsampled {} days after their end. Rules: {names}. ",
-            self.full_days
+    if let Some(ActiveTieringSettings { url, after_days }) = &overview.bucket {
+        writeln!(
+            out,
+            "Partitions move to object storage {after_days} days after their end ({url})."
         )?;
-        match self.one_in {
-            0 => write!(f, "All other traces are deleted."),
-            one_in => write!(f, "Of the other traces, one in {one_in} is kept."),
-        }
+    }
+    if let Some(day) = &overview.closed_before {
+        writeln!(out, "Partitions before {day} are read-only.")?;
+    }
+    write!(out, "\n{}", partition_table(overview))?;
+    for node in &overview.silent {
+        writeln!(out, "warning: {node} did not respond, so its data is not included")?;
+    }
+    for RetentionWarning { text, runbook } in &overview.warnings {
+        writeln!(out, "warning: {text} (see {runbook} in docs/runbooks.md)")?;
+    }
+    Ok(())
+}
+
+fn write_rules(out: &mut impl Write, rules: &ActiveRetentionRules) -> io::Result<()> {
+    let names = if rules.names.is_empty() {
+        "none".to_owned()
+    } else {
+        rules.names.join(", ")
+    };
+    write!(
+        out,
+        "Partitions are downsampled {} days after their end. Rules: {names}. ",
+        rules.full_days
+    )?;
+    match rules.one_in {
+        0 => writeln!(out, "All other traces are deleted."),
+        one_in => writeln!(out, "Of the other traces, one in {one_in} is kept."),
     }
 }
 
-impl PartitionTableRow {
-    fn cells(&self, has_costs: bool) -> Vec<String> {
-        let label = match (&self.day, self.days) {
-            (Some(day), _) => day.clone(),
-            (None, Some(1)) => "1 day".to_owned(),
-            (None, Some(days)) => format!("{days} days"),
-            (None, None) => "total".to_owned(),
-        };
-        let kept = match self.kept.as_deref().unwrap_or_default() {
-            "bucket" => "whole in bucket".to_owned(),
-            other => other.replace('_', " "),
-        };
-        let spans = self.spans.to_string();
+/// Formats one row per partition, one subtotal per storage class, and the total.
+fn partition_table(overview: &RetentionOverviewResponse) -> String {
+    // A subtotal has a cost only if its partitions have one.
+    let has_costs =
+        overview.total.monthly_cost.is_some() || overview.days.iter().any(|day| day.size.monthly_cost.is_some());
+    let row = |label: String, class: String, size: &StorageFootprint, note: String| {
         let mut cells = vec![
             label,
-            kept,
-            spans,
-            format_size(self.disk_bytes),
-            format_size(self.bucket_bytes),
+            class,
+            size.spans.to_string(),
+            format_size(size.disk_bytes),
+            format_size(size.bucket_bytes),
         ];
-        cells.extend(has_costs.then(|| self.monthly_cost.map_or_else(|| "?".to_owned(), format_money)));
-        let before = self.spans_before.map(|spans| format!("downsampled from {spans} spans"));
-        let undo = self
-            .undo_until
-            .map(|until| format!("can be undone until {}", format_minute(until)));
-        let notes: Vec<String> = before.into_iter().chain(undo).chain(self.note.clone()).collect();
-        cells.push(notes.join(", "));
+        cells.extend(has_costs.then(|| size.monthly_cost.map_or_else(|| "?".to_owned(), format_money)));
+        cells.push(note);
         cells
+    };
+    let mut header: Vec<String> = ["day", "kept", "spans", "on_disks", "in_bucket"]
+        .map(String::from)
+        .into();
+    header.extend(has_costs.then(|| format!("{}/month", overview.currency)));
+    header.push("note".to_owned());
+    let mut rows = vec![header];
+    for partition in &overview.days {
+        rows.push(row(
+            partition.day.clone(),
+            format_class(&partition.kept),
+            &partition.size,
+            format_notes(partition),
+        ));
     }
+    for subtotal in &overview.kinds {
+        let label = match subtotal.days {
+            1 => "1 day".to_owned(),
+            days => format!("{days} days"),
+        };
+        rows.push(row(label, format_class(&subtotal.kept), &subtotal.size, String::new()));
+    }
+    rows.push(row("total".to_owned(), String::new(), &overview.total, String::new()));
+    format_table(&rows)
+}
+
+fn format_class(class: &PartitionStorageClass) -> String {
+    match class {
+        PartitionStorageClass::Full => "whole".to_owned(),
+        PartitionStorageClass::Downsampled => "thinned".to_owned(),
+        PartitionStorageClass::FullInBucket => "whole in bucket".to_owned(),
+        PartitionStorageClass::DownsampledInBucket => "thinned in bucket".to_owned(),
+        PartitionStorageClass::Unknown(name) => name.replace('_', " "),
+    }
+}
+
+fn format_notes(partition: &PartitionOverviewRow) -> String {
+    let before = partition
+        .spans_before
+        .map(|spans| format!("downsampled from {spans} spans"));
+    let undo = partition
+        .undo_until
+        .map(|until| format!("can be undone until {}", format_minute(until)));
+    let notes: Vec<String> = before.into_iter().chain(undo).chain(partition.note.clone()).collect();
+    notes.join(", ")
 }
 
 fn format_minute(seconds: u64) -> String {
@@ -142,87 +117,64 @@ fn format_minute(seconds: u64) -> String {
     format!("{day}T{:02}:{:02}Z", seconds % 86_400 / 3_600, seconds % 3_600 / 60)
 }
 
-#[derive(Deserialize)]
-pub(super) struct RulesTrialReply {
-    outcome: Option<PartitionTrialResult>,
-    pub(super) warnings: Vec<String>,
-    notes: Vec<String>,
-}
-
-#[derive(Deserialize)]
-struct PartitionTrialResult {
-    day: String,
-    spans_read: u64,
-    currency: String,
-    stored: TrialTableRow,
-    rules: Vec<TrialTableRow>,
-    by_rules: TrialTableRow,
-    over_midnight: TrialTableRow,
-    sample: TrialTableRow,
-    kept: TrialTableRow,
-    saved: TrialTableRow,
-}
-
-#[derive(Deserialize)]
-struct TrialTableRow {
-    name: Option<String>,
-    traces: u64,
-    spans: u64,
-    bytes: u64,
-    monthly_cost: Option<f64>,
-}
-
-impl Display for RulesTrialReply {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        if let Some(outcome) = &self.outcome {
-            write!(f, "{outcome}")?;
-        }
-        self.notes.iter().try_for_each(|note| writeln!(f, "note: {note}"))?;
-        self.warnings
-            .iter()
-            .try_for_each(|warning| writeln!(f, "warning: {warning}"))
+pub(super) fn write_trial(out: &mut impl Write, trial: &RulesTrialResponse) -> io::Result<()> {
+    if let Some(outcome) = &trial.outcome {
+        write_trial_outcome(out, outcome)?;
     }
+    trial.notes.iter().try_for_each(|note| writeln!(out, "note: {note}"))?;
+    trial
+        .warnings
+        .iter()
+        .try_for_each(|warning| writeln!(out, "warning: {warning}"))
 }
 
-impl Display for PartitionTrialResult {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let row = |label: String, figures: &TrialTableRow| {
-            let share = format!("{:.1}%", 100.0 * figures.bytes as f64 / self.stored.bytes.max(1) as f64);
-            let mut cells = vec![
-                label,
-                figures.traces.to_string(),
-                figures.spans.to_string(),
-                format_size(figures.bytes),
-                share,
-            ];
-            cells.extend(figures.monthly_cost.map(format_money));
-            cells
-        };
-        let mut header: Vec<String> = [self.day.as_str(), "traces", "spans", "bytes", "share"]
-            .map(String::from)
-            .into();
-        header.extend(self.stored.monthly_cost.map(|_| format!("{}/month", self.currency)));
-        let mut rows = vec![header, row("stored".to_owned(), &self.stored)];
-        rows.extend(
-            (self.rules.iter())
-                .map(|figures| row(format!("rule {}", figures.name.as_deref().unwrap_or_default()), figures)),
+fn write_trial_outcome(out: &mut impl Write, outcome: &TrialOutcome) -> io::Result<()> {
+    let row = |label: String, figures: &TrialFigures| {
+        let share = format!(
+            "{:.1}%",
+            100.0 * figures.bytes as f64 / outcome.stored.bytes.max(1) as f64
         );
-        let sums = [
-            ("any rule", &self.by_rules),
-            ("over midnight", &self.over_midnight),
-            ("sample of the rest", &self.sample),
-            ("kept", &self.kept),
-            ("saved", &self.saved),
+        let mut cells = vec![
+            label,
+            figures.traces.to_string(),
+            figures.spans.to_string(),
+            format_size(figures.bytes),
+            share,
         ];
-        rows.extend(sums.map(|(label, figures)| row(label.to_owned(), figures)));
-        write!(f, "{}", format_table(&rows))?;
-        if self.spans_read < self.stored.spans {
-            writeln!(
-                f,
-                "note: estimated from {} spans (--retention.trialSpans)",
-                self.spans_read
-            )?;
-        }
-        Ok(())
+        cells.extend(figures.monthly_cost.map(format_money));
+        cells
+    };
+    let mut header: Vec<String> = [outcome.day.as_str(), "traces", "spans", "bytes", "share"]
+        .map(String::from)
+        .into();
+    header.extend(
+        outcome
+            .stored
+            .monthly_cost
+            .map(|_| format!("{}/month", outcome.currency)),
+    );
+    let mut rows = vec![header, row("stored".to_owned(), &outcome.stored)];
+    rows.extend(
+        outcome
+            .rules
+            .iter()
+            .map(|rule| row(format!("rule {}", rule.name), &rule.figures)),
+    );
+    let sums = [
+        ("any rule", &outcome.by_rules),
+        ("over midnight", &outcome.over_midnight),
+        ("sample of the rest", &outcome.sample),
+        ("kept", &outcome.kept),
+        ("saved", &outcome.saved),
+    ];
+    rows.extend(sums.map(|(label, figures)| row(label.to_owned(), figures)));
+    write!(out, "{}", format_table(&rows))?;
+    if outcome.spans_read < outcome.stored.spans {
+        writeln!(
+            out,
+            "note: estimated from {} spans (--retention.trialSpans)",
+            outcome.spans_read
+        )?;
     }
+    Ok(())
 }

@@ -10,11 +10,11 @@ use super::connection::NodeHttpClient;
 use super::requests::{self, NodeRequestError, percent_encode};
 use super::tenant::TenantRef;
 use arguments::{EraseAction, EraseSelection};
+use common::api::erasure::{ErasureEstimate, ErasureProgressState, ErasureRequestsResponse, ErasureStatusResponse};
 use common::erasure::{ErasureList, InvalidErasureList};
 use hyper::Method;
-use responses::{ErasureCountReply, ErasureRequestStatus, ErasureRequestsReply};
+use responses::{format_node, format_summary, needs_takeover, write_estimate, write_status};
 use serde::de::DeserializeOwned;
-use std::fmt::Display;
 use std::fs::OpenOptions;
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -130,30 +130,36 @@ impl<W: Write> EraseCommand<'_, W> {
         }
     }
 
-    fn print<T: DeserializeOwned + Display>(&mut self, response: &str) -> Result<T, EraseCommandError> {
+    fn print<T: DeserializeOwned>(
+        &mut self,
+        response: &str,
+        write: fn(&mut W, &T) -> io::Result<()>,
+    ) -> Result<T, EraseCommandError> {
         let parsed: T = serde_json::from_str(response)?;
         if self.json {
             writeln!(self.out, "{response}")?
         } else {
-            write!(self.out, "{parsed}")?
+            write(self.out, &parsed)?
         }
         Ok(parsed)
     }
 
     async fn show(&mut self, number: u64) -> Result<(), EraseCommandError> {
         let response = self.get(&format!("/{number}")).await?;
-        self.print::<ErasureRequestStatus>(&response).map(drop)
+        self.print(&response, write_status).map(drop)
     }
 
     async fn list(&mut self) -> Result<(), EraseCommandError> {
         let response = self.fetch_requests().await?;
-        let ErasureRequestsReply { orders } = serde_json::from_str(&response)?;
-        match self.json {
-            true => writeln!(self.out, "{response}")?,
-            false if orders.is_empty() => writeln!(self.out, "This tenant has no erasure requests.")?,
-            false => orders
-                .iter()
-                .try_for_each(|record| writeln!(self.out, "{}", record.summary()))?,
+        let ErasureRequestsResponse { orders, .. } = serde_json::from_str(&response)?;
+        if self.json {
+            writeln!(self.out, "{response}")?;
+        } else if orders.is_empty() {
+            writeln!(self.out, "This tenant has no erasure requests.")?;
+        } else {
+            for record in &orders {
+                writeln!(self.out, "{}", format_summary(record))?;
+            }
         }
         Ok(())
     }
@@ -161,10 +167,10 @@ impl<W: Write> EraseCommand<'_, W> {
     async fn erase(&mut self, form: String, selection: &EraseSelection) -> Result<(), EraseCommandError> {
         self.fetch_requests().await?;
         let response = self.post("/count", &form).await?;
-        let ErasureCountReply { numbers, list, .. } = serde_json::from_str(&response)?;
-        let count = numbers.count;
+        let ErasureEstimate { counts, list, .. } = serde_json::from_str(&response)?;
+        let count = counts.count;
         if !self.yes || selection.count != Some(count) || count == 0 {
-            self.print::<ErasureCountReply>(&response)?;
+            self.print(&response, write_estimate)?;
             return match selection.count {
                 None | Some(0) if count == 0 => Ok(()),
                 Some(given) if given != count => Err(EraseCommandError::Other(format!(
@@ -186,15 +192,19 @@ impl<W: Write> EraseCommand<'_, W> {
 
     /// Prints the progress of each node until the erasure request is done.
     async fn wait_for_completion(&mut self, mut response: String) -> Result<(), EraseCommandError> {
-        let mut record: ErasureRequestStatus = serde_json::from_str(&response)?;
+        let mut record: ErasureStatusResponse = serde_json::from_str(&response)?;
         let number = record.number;
         print_status(&format!(
             "Erasure request {number} was accepted. It continues if you stop vtctl: check it with `vtctl erase show {number}`."
         ));
         let mut printed = Vec::new();
         let mut last_response_at = Instant::now();
-        while !record.is_done() && !record.needs_takeover() {
-            let lines: Vec<String> = record.nodes.iter().map(|node| format!("  {node}")).collect();
+        while record.state != ErasureProgressState::Done && !needs_takeover(&record) {
+            let lines: Vec<String> = record
+                .nodes
+                .iter()
+                .map(|node| format!("  {}", format_node(node)))
+                .collect();
             lines
                 .iter()
                 .filter(|line| !printed.contains(*line))
@@ -207,10 +217,11 @@ impl<W: Write> EraseCommand<'_, W> {
                 Err(_) => {}
             }
         }
-        self.print::<ErasureRequestStatus>(&response)?;
+        self.print(&response, write_status)?;
         match record.nodes.iter().find(|node| node.error.is_some()) {
             Some(node) => Err(EraseCommandError::Other(format!(
-                "queries no longer return the data, but a node reported an error: {node}"
+                "queries no longer return the data, but a node reported an error: {}",
+                format_node(node)
             ))),
             None => Ok(()),
         }
@@ -223,8 +234,8 @@ impl<W: Write> EraseCommand<'_, W> {
                 "These spans will be stored again if they are sent again. The request's list of ids will be deleted.";
             return Err(EraseCommandError::NotConfirmed(effect, "--yes".to_owned()));
         }
-        self.print::<ErasureRequestStatus>(&self.post(&format!("/{number}/withdraw"), "").await?)
-            .map(drop)
+        let response = self.post(&format!("/{number}/withdraw"), "").await?;
+        self.print(&response, write_status).map(drop)
     }
 
     async fn reapply(&mut self, list: &ErasureList) -> Result<(), EraseCommandError> {

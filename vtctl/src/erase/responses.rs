@@ -1,180 +1,150 @@
-//! Responses about erasure counts and erasure requests, and their human-readable form.
+//! The human-readable form of erasure counts and erasure requests.
 
-use serde::Deserialize;
-use std::fmt::{self, Display};
-
-/// Kind and amount of the data to erase.
-#[derive(Deserialize)]
-pub(super) struct ErasureTotals {
-    what: String,
-    key: Option<String>,
-    level: Option<String>,
-    pub(super) count: u64,
-    traces: u64,
-    spans: u64,
-    first_day: Option<String>,
-    last_day: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct AffectedSnapshot {
-    node: String,
-    name: String,
-}
-
-#[derive(Deserialize)]
-pub(super) struct ErasureCountReply {
-    #[serde(flatten)]
-    pub(super) numbers: ErasureTotals,
-    pub(super) list: String,
-    examples: Vec<String>,
-    away: Vec<String>,
-    snapshots: Vec<AffectedSnapshot>,
-    bucket: Option<String>,
-}
-
-#[derive(Deserialize)]
-pub(super) struct ErasureRequestStatus {
-    pub(super) number: u64,
-    state: String,
-    doors: String,
-    user: Option<String>,
-    ordered_at: String,
-    reason: String,
-    #[serde(flatten)]
-    pub(super) numbers: ErasureTotals,
-    pub(super) nodes: Vec<NodeErasureProgress>,
-    snapshots: Vec<AffectedSnapshot>,
-}
-
-#[derive(Deserialize)]
-pub(super) struct NodeErasureProgress {
-    node: String,
-    state: String,
-    blocks_done: u64,
-    blocks: u64,
-    pub(super) error: Option<String>,
-    #[serde(default)]
-    needs_takeover: bool,
-}
-
-#[derive(Deserialize)]
-pub(super) struct ErasureRequestsReply {
-    pub(super) orders: Vec<ErasureRequestStatus>,
-}
+use common::api::erasure::{
+    AffectedSnapshot, ErasureCounts, ErasureEstimate, ErasureProgressState, ErasureStatusResponse, NodeErasureStatus,
+};
+use std::io::{self, Write};
 
 fn pluralize(number: u64, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
-impl Display for ErasureTotals {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let traces = pluralize(self.traces, "trace");
-        let spans = pluralize(self.spans, "span");
-        match (&self.key, &self.level) {
-            (Some(key), Some(level)) => write!(f, "the {level} attribute {key:?} of {spans} in {traces}")?,
-            _ if self.what == "traces" => write!(f, "{traces} with {spans}")?,
-            _ => write!(f, "{spans} of {traces}")?,
-        }
-        match (&self.first_day, &self.last_day) {
-            (Some(first), Some(last)) if first != last => write!(f, ", from {first} to {last}"),
-            (Some(day), _) => write!(f, ", on {day}"),
-            _ => Ok(()),
-        }
+fn format_counts(counts: &ErasureCounts) -> String {
+    let traces = pluralize(counts.traces, "trace");
+    let spans = pluralize(counts.spans, "span");
+    let data = match (&counts.key, &counts.level) {
+        (Some(key), Some(level)) => format!("the {level} attribute {key:?} of {spans} in {traces}"),
+        _ if counts.what == "traces" => format!("{traces} with {spans}"),
+        _ => format!("{spans} of {traces}"),
+    };
+    match (&counts.first_day, &counts.last_day) {
+        (Some(first), Some(last)) if first != last => format!("{data}, from {first} to {last}"),
+        (Some(day), _) => format!("{data}, on {day}"),
+        _ => data,
     }
 }
 
-fn write_snapshots(f: &mut fmt::Formatter<'_>, snapshots: &[AffectedSnapshot]) -> fmt::Result {
+fn write_snapshots(out: &mut impl Write, snapshots: &[AffectedSnapshot]) -> io::Result<()> {
     if !snapshots.is_empty() {
         writeln!(
-            f,
+            out,
             "These snapshots may contain the data. Neither they nor their copies are changed:"
         )?;
     }
     snapshots
         .iter()
-        .try_for_each(|snapshot| writeln!(f, "  {} on {}", snapshot.name, snapshot.node))
+        .try_for_each(|snapshot| writeln!(out, "  {} on {}", snapshot.name, snapshot.node))
 }
 
-impl Display for ErasureCountReply {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.numbers.count == 0 {
-            return writeln!(f, "No stored data matches.");
-        }
-        writeln!(f, "Found {}. Example traces:", self.numbers)?;
-        self.examples.iter().try_for_each(|id| writeln!(f, "  {id}"))?;
-        for node in &self.away {
-            writeln!(
-                f,
-                "{node} is down. It will erase the data when it returns, before it serves queries."
-            )?;
-        }
-        if let Some(bucket) = &self.bucket {
-            writeln!(
-                f,
-                "Some of the data is in the bucket {bucket}. The affected objects are rewritten, and the old ones are deleted. If the \
-                 bucket has versioning, soft delete, object lock or replication, it keeps the old objects, and vt cannot detect \
-                 that. After a restore, they remain until you run `vtctl bucket take-over`."
-            )?;
-        }
-        write_snapshots(f, &self.snapshots)
+pub(super) fn write_estimate(out: &mut impl Write, estimate: &ErasureEstimate) -> io::Result<()> {
+    if estimate.counts.count == 0 {
+        return writeln!(out, "No stored data matches.");
     }
+    writeln!(out, "Found {}. Example traces:", format_counts(&estimate.counts))?;
+    estimate.examples.iter().try_for_each(|id| writeln!(out, "  {id}"))?;
+    for node in &estimate.away {
+        writeln!(
+            out,
+            "{node} is down. It will erase the data when it returns, before it serves queries."
+        )?;
+    }
+    if let Some(bucket) = &estimate.bucket {
+        writeln!(
+            out,
+            "Some of the data is in the bucket {bucket}. The affected objects are rewritten, and the old ones are deleted. If the \
+             bucket has versioning, soft delete, object lock or replication, it keeps the old objects, and vt cannot detect \
+             that. After a restore, they remain until you run `vtctl bucket take-over`."
+        )?;
+    }
+    write_snapshots(out, &estimate.snapshots)
 }
 
-impl ErasureRequestStatus {
-    pub(super) fn is_done(&self) -> bool {
-        self.state == "done"
-    }
-
-    /// True if all responding nodes have erased what they can, and the rest requires `vtctl bucket take-over`.
-    pub(super) fn needs_takeover(&self) -> bool {
-        let mut erasing = self.nodes.iter().filter(|node| node.state == "erasing").peekable();
-        erasing.peek().is_some() && erasing.all(|node| node.needs_takeover)
-    }
-
-    /// Returns a one-line summary.
-    pub(super) fn summary(&self) -> String {
-        let by = self
-            .user
-            .as_ref()
-            .map(|user| format!(" by {user:?}"))
-            .unwrap_or_default();
-        let reason = if self.reason.is_empty() {
-            String::new()
-        } else {
-            format!(" ({:?})", self.reason)
-        };
-        let down = self.nodes.iter().filter(|node| node.state == "away");
-        let down: Vec<&str> = down.map(|node| node.node.as_str()).collect();
-        let state = match self.doors.as_str() {
-            "closed" if self.is_done() && !down.is_empty() => format!("done, except on {}", down.join(", ")),
-            "closed" if self.needs_takeover() => "incomplete until `vtctl bucket take-over`".to_owned(),
-            "closed" => self.state.clone(),
-            ended => format!("done, {ended}"),
-        };
-        let number = self.number;
-        let requested_at = &self.ordered_at;
-        let numbers = &self.numbers;
-        format!("Request {number}, {requested_at}{by}{reason}: {numbers}: {state}")
-    }
+/// True if all responding nodes have erased what they can, and the rest requires `vtctl bucket take-over`.
+pub(super) fn needs_takeover(record: &ErasureStatusResponse) -> bool {
+    let mut erasing = record
+        .nodes
+        .iter()
+        .filter(|node| node.state == ErasureProgressState::Erasing)
+        .peekable();
+    erasing.peek().is_some() && erasing.all(|node| node.needs_takeover)
 }
 
-impl Display for ErasureRequestStatus {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{}", self.summary())?;
-        self.nodes.iter().try_for_each(|node| writeln!(f, "  {node}"))?;
-        write_snapshots(f, &self.snapshots)
-    }
+/// Returns a one-line summary of an erasure request.
+pub(super) fn format_summary(record: &ErasureStatusResponse) -> String {
+    let by = record
+        .user
+        .as_ref()
+        .map(|user| format!(" by {user:?}"))
+        .unwrap_or_default();
+    let reason = if record.reason.is_empty() {
+        String::new()
+    } else {
+        format!(" ({:?})", record.reason)
+    };
+    let down = record
+        .nodes
+        .iter()
+        .filter(|node| node.state == ErasureProgressState::NodeDown);
+    let down: Vec<&str> = down.map(|node| node.node.as_str()).collect();
+    let is_done = record.state == ErasureProgressState::Done;
+    let state = match record.doors.as_str() {
+        "closed" if is_done && !down.is_empty() => format!("done, except on {}", down.join(", ")),
+        "closed" if needs_takeover(record) => "incomplete until `vtctl bucket take-over`".to_owned(),
+        "closed" => record.state.to_string(),
+        ended => format!("done, {ended}"),
+    };
+    let number = record.number;
+    let requested_at = &record.ordered_at;
+    let counts = format_counts(&record.counts);
+    format!("Request {number}, {requested_at}{by}{reason}: {counts}: {state}")
 }
 
-impl Display for NodeErasureProgress {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.node, self.state)?;
-        match self.state.as_str() {
-            "erasing" if self.blocks > 0 => write!(f, ", {} of {}", self.blocks_done, pluralize(self.blocks, "block"))?,
-            "away" => write!(f, "; it will erase the data when it returns, before it serves queries")?,
-            _ => {}
+pub(super) fn write_status(out: &mut impl Write, record: &ErasureStatusResponse) -> io::Result<()> {
+    writeln!(out, "{}", format_summary(record))?;
+    for node in &record.nodes {
+        writeln!(out, "  {}", format_node(node))?;
+    }
+    write_snapshots(out, &record.snapshots)
+}
+
+pub(super) fn format_node(node: &NodeErasureStatus) -> String {
+    let detail = match node.state {
+        ErasureProgressState::Erasing if node.blocks > 0 => {
+            format!(", {} of {}", node.blocks_done, pluralize(node.blocks, "block"))
         }
-        self.error.iter().try_for_each(|error| write!(f, " ({error})"))
+        ErasureProgressState::NodeDown => {
+            "; it will erase the data when it returns, before it serves queries".to_owned()
+        }
+        _ => String::new(),
+    };
+    let error = node
+        .error
+        .as_ref()
+        .map(|error| format!(" ({error})"))
+        .unwrap_or_default();
+    format!("{}: {}{detail}{error}", node.node, node.state)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn responses_of_other_releases_are_printed() {
+        // An older release omits `needs_takeover`. A newer one may add fields and values.
+        let response = r#"{"number":7,"state":"paused","doors":"closed","tenant":"0:0","user":null,"priority":1,
+            "ordered_at":"2026-12-20T08:00:00Z","reason":"","what":"attribute","key":"k","level":"entity","count":2,
+            "traces":1,"spans":2,"first_day":null,"last_day":null,"filter_sha256":"","snapshots":[],"nodes":[
+            {"node":"a","state":"queued","blocks_done":0,"blocks":3,"error":null},
+            {"node":"b","state":"erasing","blocks_done":1,"blocks":3,"error":"disk full"},
+            {"node":"c","state":"away","blocks_done":0,"blocks":0,"error":null}]}"#;
+        let expected = r#"Request 7, 2026-12-20T08:00:00Z: the entity attribute "k" of 2 spans in 1 trace: paused
+  a: queued
+  b: erasing, 1 of 3 blocks (disk full)
+  c: away; it will erase the data when it returns, before it serves queries
+"#;
+        let mut out = Vec::new();
+        write_status(&mut out, &serde_json::from_str(response).unwrap()).unwrap();
+        assert_eq!(String::from_utf8(out).unwrap(), expected);
     }
 }

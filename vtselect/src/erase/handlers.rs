@@ -1,10 +1,11 @@
 //! Handlers for the endpoints under `/select/erase`.
 
-use super::request::{self, CONFIRMATION_PARAMS, ErasureCaller, ErasureParams};
-use super::response::{ErasureEstimate, ErasureStatusResponse};
+use super::request::{self, CONFIRMATION_PARAMS, ConfirmedErasureForm, ErasureCaller, ErasureForm, ErasureParams};
+use super::response::{estimate, request_status};
 use super::selection::{ErasureSelection, SelectionMode, SerializedErasureList};
 use super::stores::{StoreErasureView, unavailable};
 use super::{EraseApi, ErasureApiError};
+use crate::http::openapi::{PlainTextErrors, TenantHeaders};
 use crate::http::read_body;
 use axum::Json;
 use axum::extract::{Path, Request, State};
@@ -13,11 +14,11 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
 use axum::response::IntoResponse;
 use common::access::{Permission, Principal};
+use common::api::erasure::{ErasureEstimate, ErasureRequestsResponse, ErasureStatusResponse};
 use common::audit::AuditContext;
 use common::cluster::{ErasureId, ErasureRecord, ErasureRequest};
 use common::erasure::ErasureList;
 use common::time::UnixNanos;
-use serde::Serialize;
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +32,21 @@ const MAX_LIST_HEADER_BYTES: usize = 4 << 10;
 /// How long to wait for all nodes to remove the tombstones of a withdrawn request.
 const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// `POST /count`: reports what an erasure request would erase.
+/// Reports what an erasure request would erase.
+///
+/// This dry run changes nothing. It is never partial: it fails with 502 if any spans are unreadable.
+#[utoipa::path(
+    post,
+    path = "/select/erase/count",
+    operation_id = "estimate_erasure",
+    tag = "erasure",
+    params(TenantHeaders),
+    request_body(content = ErasureForm, content_type = "application/x-www-form-urlencoded"),
+    responses(
+        (status = 200, description = "The affected data.", body = ErasureEstimate),
+        PlainTextErrors,
+    )
+)]
 pub(super) async fn count(
     State(api): ErasureApiState,
     request: Request,
@@ -40,10 +55,24 @@ pub(super) async fn count(
     let (caller, params, _) = request::read_form(request, &[]).await?;
     let stores = api.client.fetch_reports().await?;
     let (selection, list) = api.build_list(&caller, &params).await?;
-    Ok(Json(ErasureEstimate::new(&selection, list, &stores)))
+    Ok(Json(estimate(&selection, list, &stores)))
 }
 
-/// `POST /spans`: returns the current contents of the spans that an erasure request would delete or modify.
+/// Returns the spans that an erasure request would delete or modify.
+///
+/// Also requires the `select` permission.
+#[utoipa::path(
+    post,
+    path = "/select/erase/spans",
+    operation_id = "get_spans_to_erase",
+    tag = "erasure",
+    params(TenantHeaders),
+    request_body(content = ErasureForm, content_type = "application/x-www-form-urlencoded"),
+    responses(
+        (status = 200, description = "The spans in OTLP/JSON: an object with `resourceSpans`.", body = Object),
+        PlainTextErrors,
+    )
+)]
 pub(super) async fn spans(State(api): ErasureApiState, request: Request) -> Result<impl IntoResponse, ErasureApiError> {
     AuditContext::from_extensions(request.extensions()).mark_read_only();
     let principal = request.extensions().get::<Principal>();
@@ -66,7 +95,22 @@ pub(super) async fn spans(State(api): ErasureApiState, request: Request) -> Resu
     Ok(([(CONTENT_TYPE, "application/json")], json))
 }
 
-/// `POST /`: submits an erasure request, provided that the filter still matches what was counted.
+/// Submits an erasure request.
+///
+/// The filter must still match what the dry run counted. Responds as soon as the request is stored.
+#[utoipa::path(
+    post,
+    path = "/select/erase",
+    operation_id = "submit_erasure",
+    tag = "erasure",
+    params(TenantHeaders),
+    request_body(content = ConfirmedErasureForm, content_type = "application/x-www-form-urlencoded"),
+    responses(
+        (status = 200, description = "The record of the erasure request.", body = ErasureStatusResponse),
+        PlainTextErrors,
+        (status = 409, description = "`count` or `list` is outdated, or the request is rejected.", body = String),
+    )
+)]
 pub(super) async fn submit(
     State(api): ErasureApiState,
     request: Request,
@@ -108,8 +152,23 @@ pub(super) async fn submit(
     .await
 }
 
-/// `POST /again`: resubmits an exported erasure list. The whole list applies, including entries that match nothing
-/// currently stored.
+/// Resubmits an exported erasure list.
+///
+/// The whole list applies, including entries that match nothing currently stored. A body that is signed with the admin
+/// token is limited to 1 MiB.
+#[utoipa::path(
+    post,
+    path = "/select/erase/again",
+    operation_id = "resubmit_erasure_list",
+    tag = "erasure",
+    params(TenantHeaders),
+    request_body(content = String, content_type = "text/plain", description = "An exported erasure list."),
+    responses(
+        (status = 200, description = "The record of the erasure request.", body = ErasureStatusResponse),
+        PlainTextErrors,
+        (status = 409, description = "Storage rejected the request.", body = String),
+    )
+)]
 pub(super) async fn resubmit(
     State(api): ErasureApiState,
     request: Request,
@@ -202,7 +261,7 @@ impl EraseApi {
             unavailable("the erasure request was submitted, but no storage node has reported its id yet")
         })?;
         log_erasure(submitted, caller, "erasure request submitted");
-        Ok(Json(ErasureStatusResponse::new(submitted, &stores)))
+        Ok(Json(request_status(submitted, &stores)))
     }
 }
 
@@ -239,15 +298,18 @@ fn log_erasure(
     );
 }
 
-/// Response to `GET /`.
-#[derive(Serialize)]
-pub(super) struct ErasureRequestsResponse {
-    /// True if no users are configured, so that erasure requests require the admin token.
-    needs_token: bool,
-    orders: Vec<ErasureStatusResponse>,
-}
-
-/// `GET /`: lists the tenant's erasure requests, newest first.
+/// Lists the tenant's erasure requests, newest first.
+#[utoipa::path(
+    get,
+    path = "/select/erase",
+    operation_id = "list_erasures",
+    tag = "erasure",
+    params(TenantHeaders),
+    responses(
+        (status = 200, description = "The erasure requests.", body = ErasureRequestsResponse),
+        PlainTextErrors,
+    )
+)]
 pub(super) async fn list_requests(
     State(api): ErasureApiState,
     parts: Parts,
@@ -262,12 +324,24 @@ pub(super) async fn list_requests(
     Ok(Json(ErasureRequestsResponse {
         needs_token: caller.identity.user.is_none(),
         orders: tenant_erasures
-            .map(|erasure| ErasureStatusResponse::new(erasure, &stores))
+            .map(|erasure| request_status(erasure, &stores))
             .collect(),
     }))
 }
 
-/// `GET /N`: returns the status of one erasure request.
+/// Returns the status of one erasure request.
+#[utoipa::path(
+    get,
+    path = "/select/erase/{number}",
+    operation_id = "get_erasure",
+    tag = "erasure",
+    params(TenantHeaders, ("number" = u64, Path, description = "The number of the erasure request.")),
+    responses(
+        (status = 200, description = "The record of the erasure request.", body = ErasureStatusResponse),
+        PlainTextErrors,
+        (status = 404, description = "The tenant has no such erasure request.", body = String),
+    )
+)]
 pub(super) async fn get_request(
     State(api): ErasureApiState,
     Path(number): Path<String>,
@@ -275,13 +349,25 @@ pub(super) async fn get_request(
 ) -> Result<Json<ErasureStatusResponse>, ErasureApiError> {
     let caller = ErasureCaller::from_parts(&parts)?;
     let stores = api.client.fetch_reports().await?;
-    Ok(Json(ErasureStatusResponse::new(
+    Ok(Json(request_status(
         stores.find_by_number(caller.tenant, &number)?,
         &stores,
     )))
 }
 
-/// `GET /N/list`: exports the erasure list of an active request.
+/// Exports the erasure list of an active request.
+#[utoipa::path(
+    get,
+    path = "/select/erase/{number}/list",
+    operation_id = "export_erasure_list",
+    tag = "erasure",
+    params(TenantHeaders, ("number" = u64, Path, description = "The number of the erasure request.")),
+    responses(
+        (status = 200, description = "The ids of the erased traces or spans.", body = String),
+        PlainTextErrors,
+        (status = 404, description = "The erasure request does not exist or is no longer active.", body = String),
+    )
+)]
 pub(super) async fn export_list(
     State(api): ErasureApiState,
     Path(number): Path<String>,
@@ -299,8 +385,23 @@ pub(super) async fn export_list(
     Ok(([(CONTENT_TYPE, "text/plain; charset=utf-8")], text))
 }
 
-/// `POST /N/withdraw`: withdraws an erasure request. Responds only after all nodes have removed its tombstones, because
-/// until then one replica could accept a span that another drops.
+/// Withdraws an erasure request, so that its spans are accepted again.
+///
+/// Responds only after all nodes have removed its tombstones, because until then one replica could accept a span that
+/// another drops.
+#[utoipa::path(
+    post,
+    path = "/select/erase/{number}/withdraw",
+    operation_id = "withdraw_erasure",
+    tag = "erasure",
+    params(TenantHeaders, ("number" = u64, Path, description = "The number of the erasure request.")),
+    responses(
+        (status = 200, description = "The record of the erasure request.", body = ErasureStatusResponse),
+        PlainTextErrors,
+        (status = 404, description = "The tenant has no such erasure request.", body = String),
+        (status = 409, description = "A storage node is down or has not completed the erasure.", body = String),
+    )
+)]
 pub(super) async fn withdraw(
     State(api): ErasureApiState,
     Path(number): Path<String>,
@@ -327,7 +428,7 @@ pub(super) async fn withdraw(
             |node: &&StoreErasureView| node.report().is_none_or(|report| report.progress.contains_key(&id));
         match stores.0.iter().find(may_have_tombstones) {
             None => {
-                return Ok(Json(ErasureStatusResponse::new(
+                return Ok(Json(request_status(
                     stores.find_by_number(caller.tenant, &number)?,
                     &stores,
                 )));

@@ -19,11 +19,32 @@ use crate::query::{PlainTextFormat, QueryApiError, QueryRunner};
 use axum::Router;
 use axum::routing::{get, post};
 use std::sync::Arc;
+use utoipa::OpenApi;
 
 /// Base path of the erasure API.
 pub(crate) const BASE: &str = "/select/erase";
 
 type ErasureApiError = QueryApiError<PlainTextFormat>;
+
+#[derive(OpenApi)]
+#[openapi(
+    paths(
+        handlers::list_requests,
+        handlers::submit,
+        handlers::count,
+        handlers::spans,
+        handlers::resubmit,
+        handlers::get_request,
+        handlers::export_list,
+        handlers::withdraw,
+    ),
+    tags((
+        name = "erasure",
+        description = "Erases data of one tenant, for example under the GDPR. Requires the `erase` permission. If no \
+                       users are configured, `POST` requires the admin token."
+    ))
+)]
+pub(crate) struct ErasureOpenApi;
 
 /// State shared by all erasure handlers.
 pub(crate) struct EraseApi {

@@ -14,6 +14,7 @@ use common::span::SERVICE_NAME;
 use common::span::weight::WEIGHT_KEY;
 use common::tenancy::tenant_from_headers;
 use common::time::{TimeRange, UnixNanos};
+use utoipa::ToSchema;
 
 const MAX_FORM_BYTES: usize = 1 << 20;
 /// Maximum length of a reason or an attribute key. Every node stores both in its state.
@@ -25,6 +26,45 @@ const FILTER_PARAMS: [&str; 9] = [
 ];
 /// Parameters with which an erasure request confirms an earlier count.
 pub(super) const CONFIRMATION_PARAMS: [&str; 2] = ["count", "list"];
+
+/// Describes what to erase. Exactly one of `q`, `query` and `trace_id` is required. Unknown or repeated parameters, and
+/// parameters in the URL, are rejected.
+#[derive(ToSchema)]
+#[expect(dead_code, reason = "only describes the form")]
+pub(super) struct ErasureForm {
+    /// A TraceQL search.
+    q: Option<String>,
+    /// A LogsQL filter without pipes.
+    query: Option<String>,
+    /// Comma-separated trace ids. Only valid with `what=traces`, and without `start` and `end`.
+    trace_id: Option<String>,
+    /// The earliest start time of matching spans, in Unix seconds or RFC 3339. Default: all data, including the trash.
+    start: Option<String>,
+    /// The latest start time of matching spans. Whole traces include their spans outside the range.
+    end: Option<String>,
+    /// The erasure target: `traces` (whole traces with a match), `spans` (the matching spans) or `attribute` (one
+    /// attribute of the matching spans).
+    what: String,
+    /// The attribute key. Required for `what=attribute`.
+    key: Option<String>,
+    /// The attribute level: `span` (default), `resource`, `scope`, `event` or `link`.
+    level: Option<String>,
+    /// Stored in the record. At most 200 bytes.
+    reason: Option<String>,
+}
+
+/// The parameters of a dry run, together with its result.
+#[derive(ToSchema)]
+#[expect(dead_code, reason = "only describes the form")]
+pub(super) struct ConfirmedErasureForm {
+    #[serde(flatten)]
+    form: ErasureForm,
+    /// The `count` that the dry run returned.
+    #[schema(minimum = 1)]
+    count: u64,
+    /// The `list` that the dry run returned. If given, the filter must still match exactly the same traces or spans.
+    list: Option<String>,
+}
 
 /// The tenant, identity and audit context of the client.
 #[derive(Clone, Debug)]
@@ -200,6 +240,15 @@ fn parse_level(level: Option<&str>) -> Result<AttributeOwner, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::collections::BTreeSet;
+    use utoipa::PartialSchema as _;
+
+    #[test]
+    fn the_openapi_description_has_all_filter_parameters() {
+        let schema = serde_json::json!(ErasureForm::schema());
+        let described = schema["properties"].as_object().unwrap().keys().map(String::as_str);
+        assert_eq!(described.collect::<BTreeSet<_>>(), FILTER_PARAMS.into());
+    }
 
     #[test]
     fn parameters_that_could_erase_too_much_are_rejected() {

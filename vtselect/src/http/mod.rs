@@ -5,6 +5,7 @@ mod body;
 mod cost;
 mod estimated;
 pub mod json;
+pub(crate) mod openapi;
 mod params;
 mod partial;
 

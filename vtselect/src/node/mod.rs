@@ -14,6 +14,7 @@ use common::access::RoutePermissions;
 use common::config::EffectiveFlags;
 use common::http::bind;
 use common::process::{FrontendNode, SetupError};
+use common::running::queries_openapi;
 use common::schedule::QueryThreadPool;
 use common::telemetry::MetricsRegistry;
 use common::tenancy::TenantLimiter;
@@ -51,6 +52,8 @@ pub async fn run(config: SelectNodeConfig, flags: EffectiveFlags, metrics: Metri
     apis.serve_jaeger(&mut node.service, config.http.tls.server(None)?)
         .await?;
     let grpc_routes = apis.grpc.into_router(node.service.lifecycle()).await;
+    node.service.add_openapi(crate::openapi());
+    node.service.add_openapi(queries_openapi());
     node.service.serve(
         http,
         apis.http.merge(grpc_routes),

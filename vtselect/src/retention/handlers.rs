@@ -1,8 +1,8 @@
 //! Handlers for the endpoints under `/select/retention`. Request bodies are JSON, and unknown fields are rejected.
 
-use super::overview::{ClusterDownsamplingView, PartitionInventory, RetentionOverviewResponse};
-use super::trial::RulesTrialResponse;
+use super::overview::{ClusterDownsamplingView, PartitionInventory, overview_response};
 use super::{RetentionApi, RetentionApiError, effect, rules_file};
+use crate::http::openapi::PlainTextErrors;
 use crate::http::read_body;
 use crate::query::{QueryRequest, ResultKind};
 use axum::Json;
@@ -10,6 +10,10 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use common::access::{Permission, Principal};
+use common::api::retention_rules::{
+    ALL_DAYS, DisableDownsamplingBody, DownsamplingResponse, PartitionActionBody, RetentionOverviewResponse,
+    RulesTrialBody, RulesTrialResponse, SetRulesBody,
+};
 use common::audit::AuditContext;
 use common::cluster::{DownsamplingRequest, RetentionRules};
 use common::contract::WriteError;
@@ -22,13 +26,9 @@ use common::running::QueryCaller;
 use common::tenancy::tenant_from_headers;
 use common::time::TimeRange;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 type RetentionApiState = State<Arc<RetentionApi>>;
-
-/// Value of `day` that selects all applicable partitions.
-const ALL_DAYS: &str = "all";
 
 /// The identity, permissions and audit context of the client.
 pub(super) struct RetentionCaller {
@@ -59,47 +59,6 @@ impl RetentionCaller {
     }
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct RulesTrialBody {
-    rules: String,
-    day: Option<String>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct SetRulesBody {
-    rules: String,
-    /// Applies the rules even if a trial would produce warnings.
-    #[serde(default)]
-    force: bool,
-    #[serde(default)]
-    dry_run: bool,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct DisableDownsamplingBody {
-    #[serde(default)]
-    dry_run: bool,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct PartitionActionBody {
-    day: String,
-    #[serde(default)]
-    dry_run: bool,
-}
-
-/// Response to a downsampling request.
-#[derive(Serialize)]
-pub(super) struct DownsamplingResponse {
-    effect: String,
-    /// `false` for a dry run.
-    done: bool,
-}
-
 async fn read_json<T: DeserializeOwned>(request: Request) -> Result<(RetentionCaller, T), RetentionApiError> {
     let (parts, body) = request.into_parts();
     let caller = RetentionCaller::from_parts(&parts)?;
@@ -120,17 +79,41 @@ fn parse_day(text: &str) -> Result<Date, RetentionApiError> {
         .map_err(|error| RetentionApiError::bad_request(format!("day: {error}")))
 }
 
-/// `GET /`: returns the rules and the state of each partition.
+/// Returns the retention rules and the state of each partition.
+#[utoipa::path(
+    get,
+    path = "/select/retention",
+    operation_id = "get_retention_overview",
+    tag = "retention rules",
+    responses(
+        (status = 200, description = "The rules and partitions.", body = RetentionOverviewResponse),
+        PlainTextErrors,
+    )
+)]
 pub(super) async fn get_overview(
     State(api): RetentionApiState,
     parts: Parts,
 ) -> Result<Json<RetentionOverviewResponse>, RetentionApiError> {
     let caller = RetentionCaller::from_parts(&parts)?;
     let (stores, inventory) = tokio::try_join!(api.fetch_reports(), api.fetch_inventory(&caller, true))?;
-    Ok(Json(RetentionOverviewResponse::new(&stores, &inventory, &api.prices)))
+    Ok(Json(overview_response(&stores, &inventory, &api.prices)))
 }
 
-/// `POST /try`: tests rules on a stored partition.
+/// Tests retention rules on a stored partition.
+///
+/// This changes nothing. Tenants for which the user lacks the `select` permission are skipped.
+#[utoipa::path(
+    post,
+    path = "/select/retention/try",
+    operation_id = "try_retention_rules",
+    tag = "retention rules",
+    request_body = RulesTrialBody,
+    responses(
+        (status = 200, description = "The estimated effect of the rules.", body = RulesTrialResponse),
+        PlainTextErrors,
+        (status = 409, description = "The partition is empty, downsampled or only in object storage.", body = String),
+    )
+)]
 pub(super) async fn try_rules(
     State(api): RetentionApiState,
     request: Request,
@@ -142,7 +125,19 @@ pub(super) async fn try_rules(
     Ok(Json(api.run_trial(&caller, &rules, day).await?))
 }
 
-/// `POST /set`: replaces the rules.
+/// Replaces the retention rules.
+#[utoipa::path(
+    post,
+    path = "/select/retention/set",
+    operation_id = "set_retention_rules",
+    tag = "retention rules",
+    request_body = SetRulesBody,
+    responses(
+        (status = 200, description = "The effect of the request.", body = DownsamplingResponse),
+        PlainTextErrors,
+        (status = 409, description = "A trial produced warnings, or storage rejected the rules.", body = String),
+    )
+)]
 pub(super) async fn set_rules(
     State(api): RetentionApiState,
     request: Request,
@@ -163,7 +158,21 @@ pub(super) async fn set_rules(
         .await
 }
 
-/// `POST /off`: disables downsampling.
+/// Disables downsampling.
+///
+/// Downsampled partitions stay downsampled.
+#[utoipa::path(
+    post,
+    path = "/select/retention/off",
+    operation_id = "disable_downsampling",
+    tag = "retention rules",
+    request_body = DisableDownsamplingBody,
+    responses(
+        (status = 200, description = "The effect of the request.", body = DownsamplingResponse),
+        PlainTextErrors,
+        (status = 409, description = "Storage rejected the request.", body = String),
+    )
+)]
 pub(super) async fn disable(
     State(api): RetentionApiState,
     request: Request,
@@ -173,7 +182,19 @@ pub(super) async fn disable(
     api.submit(&caller, DownsamplingRequest::SetRules(None), dry_run).await
 }
 
-/// `POST /undo`: restores the full variant of a partition.
+/// Restores the full copy of a downsampled partition.
+#[utoipa::path(
+    post,
+    path = "/select/retention/undo",
+    operation_id = "undo_downsampling",
+    tag = "retention rules",
+    request_body = PartitionActionBody,
+    responses(
+        (status = 200, description = "The effect of the request.", body = DownsamplingResponse),
+        PlainTextErrors,
+        (status = 409, description = "The partition's state does not allow this.", body = String),
+    )
+)]
 pub(super) async fn undo(
     State(api): RetentionApiState,
     request: Request,
@@ -182,7 +203,19 @@ pub(super) async fn undo(
         .await
 }
 
-/// `POST /redo`: downsamples a restored partition again.
+/// Downsamples a restored partition again, with the current rules.
+#[utoipa::path(
+    post,
+    path = "/select/retention/redo",
+    operation_id = "redo_downsampling",
+    tag = "retention rules",
+    request_body = PartitionActionBody,
+    responses(
+        (status = 200, description = "The effect of the request.", body = DownsamplingResponse),
+        PlainTextErrors,
+        (status = 409, description = "The partition's state does not allow this.", body = String),
+    )
+)]
 pub(super) async fn redo(
     State(api): RetentionApiState,
     request: Request,
@@ -191,7 +224,19 @@ pub(super) async fn redo(
         .await
 }
 
-/// `POST /confirm`: permanently deletes the full variant of a downsampled partition.
+/// Permanently deletes the full copy of a downsampled partition.
+#[utoipa::path(
+    post,
+    path = "/select/retention/confirm",
+    operation_id = "confirm_downsampling",
+    tag = "retention rules",
+    request_body = PartitionActionBody,
+    responses(
+        (status = 200, description = "The effect of the request.", body = DownsamplingResponse),
+        PlainTextErrors,
+        (status = 409, description = "The partition's state does not allow this.", body = String),
+    )
+)]
 pub(super) async fn confirm(
     State(api): RetentionApiState,
     request: Request,

@@ -23,11 +23,31 @@ use axum::Router;
 use axum::routing::{get, post};
 use overview::StoragePrices;
 use std::sync::Arc;
+use utoipa::OpenApi;
 
 /// Base path of the retention API.
 pub(crate) const BASE: &str = "/select/retention";
 
 type RetentionApiError = QueryApiError<PlainTextFormat>;
+
+#[derive(OpenApi)]
+#[openapi(
+    paths(
+        handlers::get_overview,
+        handlers::try_rules,
+        handlers::set_rules,
+        handlers::disable,
+        handlers::undo,
+        handlers::redo,
+        handlers::confirm,
+    ),
+    tags((
+        name = "retention rules",
+        description = "Downsampling of older partitions, for all tenants. Requires the `admin` permission. If no users \
+                       are configured, `POST` requires the admin token."
+    ))
+)]
+pub(crate) struct RetentionOpenApi;
 
 /// State shared by all retention handlers.
 pub(crate) struct RetentionApi {

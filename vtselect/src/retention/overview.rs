@@ -3,13 +3,16 @@
 
 use crate::SelectConfig;
 use crate::query::{GigabytePrice, StoreDownsamplingReport};
+use common::api::retention_rules::{
+    ActiveRetentionRules, ActiveTieringSettings, PartitionOverviewRow, PartitionStorageClass,
+    RetentionOverviewResponse, RetentionWarning, StorageClassRow, StorageFootprint,
+};
 use common::cluster::{ColdPartitionSize, DownsamplingReport, DownsamplingStage, DownsamplingState, TieringReport};
 use common::date::Date;
 use common::ids::TenantId;
 use common::query::AggregateGroups;
 use common::query::usage::{DiskUsageKey, UsageTotals};
 use common::time::UnixNanos;
-use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Monthly prices per gigabyte of disk and of object storage.
@@ -155,10 +158,10 @@ impl ClusterDownsamplingView {
 
     fn storage_class(&self, day: u32) -> PartitionStorageClass {
         match (self.is_downsampled(day), self.cold_size(day).is_some()) {
-            (false, false) => PartitionStorageClass::Whole,
-            (true, false) => PartitionStorageClass::Thinned,
-            (false, true) => PartitionStorageClass::Bucket,
-            (true, true) => PartitionStorageClass::ThinnedInBucket,
+            (false, false) => PartitionStorageClass::Full,
+            (true, false) => PartitionStorageClass::Downsampled,
+            (false, true) => PartitionStorageClass::FullInBucket,
+            (true, true) => PartitionStorageClass::DownsampledInBucket,
         }
     }
 
@@ -171,16 +174,20 @@ impl ClusterDownsamplingView {
     }
 
     /// Returns each distinct problem once, with the first node that reports it.
-    fn warnings(&self) -> Vec<OverviewWarning> {
+    fn warnings(&self) -> Vec<RetentionWarning> {
         let mut warnings = Vec::new();
         let mut seen = BTreeSet::new();
-        let mut warn = |runbook, summary: &str, node: Option<&StoreDownsamplingReport>, reason: Option<&String>| {
-            if let Some(reason) = reason.filter(|reason| seen.insert((runbook, (*reason).clone()))) {
-                let reason = node.map_or_else(|| reason.clone(), |node| with_node_name(node, reason));
-                let text = format!("{summary}: {reason}");
-                warnings.push(OverviewWarning { text, runbook });
-            }
-        };
+        let mut warn =
+            |runbook: &'static str, summary: &str, node: Option<&StoreDownsamplingReport>, reason: Option<&String>| {
+                if let Some(reason) = reason.filter(|reason| seen.insert((runbook, (*reason).clone()))) {
+                    let reason = node.map_or_else(|| reason.clone(), |node| with_node_name(node, reason));
+                    let text = format!("{summary}: {reason}");
+                    warnings.push(RetentionWarning {
+                        text,
+                        runbook: runbook.to_owned(),
+                    });
+                }
+            };
         let mismatch = self
             .downsampling()
             .current_attempt
@@ -209,194 +216,112 @@ fn with_node_name(node: &StoreDownsamplingReport, message: &impl std::fmt::Displ
     }
 }
 
-/// Whether a partition is full (`Whole`) or downsampled (`Thinned`), and where it is stored.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
-#[serde(rename_all = "snake_case")]
-enum PartitionStorageClass {
-    Whole,
-    Thinned,
-    /// Full and in object storage.
-    Bucket,
-    ThinnedInBucket,
-}
-
-/// Response to `GET /select/retention`.
-#[derive(Serialize)]
-pub(super) struct RetentionOverviewResponse {
-    rules: Option<ActiveRulesJson>,
-    /// Partitions before this date are read-only.
-    closed_before: Option<String>,
-    bucket: Option<TieringSettingsJson>,
-    currency: String,
-    /// Totals for each storage class that has any partitions.
-    kinds: Vec<StorageClassRow>,
-    total: StorageFootprint,
-    /// One row per partition, newest first.
-    days: Vec<PartitionOverviewRow>,
-    warnings: Vec<OverviewWarning>,
-    /// Storage nodes that did not respond. Their data is missing from the figures.
-    silent: Vec<String>,
-}
-
-#[derive(Serialize)]
-struct ActiveRulesJson {
-    names: Vec<String>,
-    full_days: u32,
-    one_in: u32,
-    text: String,
-}
-
-#[derive(Serialize)]
-struct TieringSettingsJson {
-    url: String,
-    after_days: u32,
-}
-
-#[derive(Serialize)]
-struct StorageFootprint {
-    /// Number of stored spans, each counted once.
-    spans: u64,
-    /// Bytes on the disks of all replicas, including the variant that is retained for an undo.
-    disk_bytes: u64,
-    /// Bytes in object storage, also including that variant.
-    bucket_bytes: u64,
-    monthly_cost: Option<f64>,
-}
-
-#[derive(Serialize)]
-struct StorageClassRow {
-    kept: PartitionStorageClass,
-    days: usize,
-    #[serde(flatten)]
-    size: StorageFootprint,
-}
-
-#[derive(Serialize)]
-struct PartitionOverviewRow {
-    day: String,
-    kept: PartitionStorageClass,
-    #[serde(flatten)]
-    size: StorageFootprint,
-    /// The sampling ratio, if the partition was downsampled, wherever it is stored now.
-    one_in: Option<u32>,
-    spans_before: Option<u64>,
-    /// End of the undo period, in Unix seconds.
-    undo_until: Option<u64>,
-    /// The next thing that will happen to the partition.
-    note: Option<String>,
-}
-
-/// A problem that needs attention, with the heading in `docs/runbooks.md` that explains how to resolve it.
-#[derive(Serialize)]
-struct OverviewWarning {
-    text: String,
-    runbook: &'static str,
-}
-
-impl RetentionOverviewResponse {
-    pub(super) fn new(
-        stores: &ClusterDownsamplingView,
-        inventory: &PartitionInventory,
-        prices: &StoragePrices,
-    ) -> Self {
-        let state = stores.downsampling();
-        let tiering = stores.tiering();
-        let cold_days = tiering.iter().flat_map(|tiering| tiering.days.keys());
-        // Downsampling may have left a partition empty, and can still be undone for it.
-        let undoable = state
-            .days
-            .iter()
-            .filter(|(_, partition)| undo_until(partition.stage).is_some());
-        let all: BTreeSet<&u32> = inventory
-            .0
-            .keys()
-            .chain(cold_days)
-            .chain(undoable.map(|(day, _)| day))
-            .collect();
-        let days = all
-            .into_iter()
-            .rev()
-            .map(|day| PartitionOverviewRow::new(*day, stores, inventory, prices));
-        let days: Vec<PartitionOverviewRow> = days.collect();
-        let class_row = |kept| {
-            let days_in_class = || days.iter().filter(move |day| day.kept == kept);
-            let days = days_in_class().count();
-            let size = StorageFootprint::sum(days_in_class(), prices);
-            (days > 0).then_some(StorageClassRow { kept, days, size })
-        };
-        let unresponsive = stores.nodes.iter().filter(|node| node.report.is_err());
-        Self {
-            rules: state.rules.as_ref().map(|rules| ActiveRulesJson {
-                names: rules.keep.iter().map(|rule| rule.name.clone()).collect(),
-                full_days: rules.full_days,
-                one_in: rules.one_in,
-                text: rules.text.clone(),
-            }),
-            closed_before: (state.closed_before() > 0).then(|| Date(state.closed_before()).to_string()),
-            bucket: tiering.map(|tiering| TieringSettingsJson {
-                url: tiering.url.clone(),
-                after_days: tiering.after_days,
-            }),
-            currency: prices.currency.clone(),
-            kinds: [
-                PartitionStorageClass::Whole,
-                PartitionStorageClass::Thinned,
-                PartitionStorageClass::Bucket,
-                PartitionStorageClass::ThinnedInBucket,
-            ]
-            .into_iter()
-            .filter_map(class_row)
-            .collect(),
-            total: StorageFootprint::sum(days.iter(), prices),
-            days,
-            warnings: stores.warnings(),
-            silent: unresponsive.map(|node| node.name.clone()).collect(),
-        }
+pub(super) fn overview_response(
+    stores: &ClusterDownsamplingView,
+    inventory: &PartitionInventory,
+    prices: &StoragePrices,
+) -> RetentionOverviewResponse {
+    let state = stores.downsampling();
+    let tiering = stores.tiering();
+    let cold_days = tiering.iter().flat_map(|tiering| tiering.days.keys());
+    // Downsampling may have left a partition empty, and can still be undone for it.
+    let undoable = state
+        .days
+        .iter()
+        .filter(|(_, partition)| undo_until(partition.stage).is_some());
+    let all: BTreeSet<&u32> = inventory
+        .0
+        .keys()
+        .chain(cold_days)
+        .chain(undoable.map(|(day, _)| day))
+        .collect();
+    let days = all
+        .into_iter()
+        .rev()
+        .map(|day| partition_row(*day, stores, inventory, prices));
+    let days: Vec<PartitionOverviewRow> = days.collect();
+    let class_row = |kept: PartitionStorageClass| {
+        let days_in_class = || days.iter().filter(|day| day.kept == kept);
+        let days = days_in_class().count();
+        let size = total_footprint(days_in_class(), prices);
+        (days > 0).then_some(StorageClassRow { kept, days, size })
+    };
+    let unresponsive = stores.nodes.iter().filter(|node| node.report.is_err());
+    RetentionOverviewResponse {
+        rules: state.rules.as_ref().map(|rules| ActiveRetentionRules {
+            names: rules.keep.iter().map(|rule| rule.name.clone()).collect(),
+            full_days: rules.full_days,
+            one_in: rules.one_in,
+            text: rules.text.clone(),
+        }),
+        closed_before: (state.closed_before() > 0).then(|| Date(state.closed_before()).to_string()),
+        bucket: tiering.map(|tiering| ActiveTieringSettings {
+            url: tiering.url.clone(),
+            after_days: tiering.after_days,
+        }),
+        currency: prices.currency.clone(),
+        kinds: [
+            PartitionStorageClass::Full,
+            PartitionStorageClass::Downsampled,
+            PartitionStorageClass::FullInBucket,
+            PartitionStorageClass::DownsampledInBucket,
+        ]
+        .into_iter()
+        .filter_map(class_row)
+        .collect(),
+        total: total_footprint(days.iter(), prices),
+        days,
+        warnings: stores.warnings(),
+        silent: unresponsive.map(|node| node.name.clone()).collect(),
     }
 }
 
-impl StorageFootprint {
-    fn new(spans: u64, disk_bytes: u64, bucket_bytes: u64, prices: &StoragePrices) -> Self {
-        Self {
-            spans,
-            disk_bytes,
-            bucket_bytes,
-            monthly_cost: prices.total_cost(disk_bytes, bucket_bytes),
-        }
-    }
-
-    fn sum<'d>(days: impl Iterator<Item = &'d PartitionOverviewRow>, prices: &StoragePrices) -> Self {
-        let (spans, disk, bucket) = days.fold((0, 0, 0), |(spans, disk, bucket), PartitionOverviewRow { size, .. }| {
-            (spans + size.spans, disk + size.disk_bytes, bucket + size.bucket_bytes)
-        });
-        Self::new(spans, disk, bucket, prices)
+fn footprint(spans: u64, disk_bytes: u64, bucket_bytes: u64, prices: &StoragePrices) -> StorageFootprint {
+    StorageFootprint {
+        spans,
+        disk_bytes,
+        bucket_bytes,
+        monthly_cost: prices.total_cost(disk_bytes, bucket_bytes),
     }
 }
 
-impl PartitionOverviewRow {
-    fn new(day: u32, stores: &ClusterDownsamplingView, inventory: &PartitionInventory, prices: &StoragePrices) -> Self {
-        let downsampled = stores
-            .downsampling()
-            .days
-            .get(&day)
-            .filter(|partition| partition.is_downsampled());
-        let cold = stores.cold_size(day);
-        let usage = inventory.day_total(day);
-        let size = StorageFootprint::new(
-            cold.map_or(usage.spans, |cold| cold.spans),
-            usage.bytes + stores.hidden_bytes(day, downsampled.is_some()),
-            cold.map_or(0, |cold| cold.bytes + cold.hidden_bytes),
-            prices,
-        );
-        Self {
-            day: Date(day).to_string(),
-            kept: stores.storage_class(day),
-            size,
-            one_in: downsampled.map(|partition| partition.one_in),
-            spans_before: downsampled.map(|partition| partition.spans_before),
-            undo_until: downsampled.and_then(|partition| undo_until(partition.stage)),
-            note: status_note(day, stores),
-        }
+fn total_footprint<'d>(
+    days: impl Iterator<Item = &'d PartitionOverviewRow>,
+    prices: &StoragePrices,
+) -> StorageFootprint {
+    let (spans, disk, bucket) = days.fold((0, 0, 0), |(spans, disk, bucket), PartitionOverviewRow { size, .. }| {
+        (spans + size.spans, disk + size.disk_bytes, bucket + size.bucket_bytes)
+    });
+    footprint(spans, disk, bucket, prices)
+}
+
+fn partition_row(
+    day: u32,
+    stores: &ClusterDownsamplingView,
+    inventory: &PartitionInventory,
+    prices: &StoragePrices,
+) -> PartitionOverviewRow {
+    let downsampled = stores
+        .downsampling()
+        .days
+        .get(&day)
+        .filter(|partition| partition.is_downsampled());
+    let cold = stores.cold_size(day);
+    let usage = inventory.day_total(day);
+    let size = footprint(
+        cold.map_or(usage.spans, |cold| cold.spans),
+        usage.bytes + stores.hidden_bytes(day, downsampled.is_some()),
+        cold.map_or(0, |cold| cold.bytes + cold.hidden_bytes),
+        prices,
+    );
+    PartitionOverviewRow {
+        day: Date(day).to_string(),
+        kept: stores.storage_class(day),
+        size,
+        one_in: downsampled.map(|partition| partition.one_in),
+        spans_before: downsampled.map(|partition| partition.spans_before),
+        undo_until: downsampled.and_then(|partition| undo_until(partition.stage)),
+        note: status_note(day, stores),
     }
 }
 

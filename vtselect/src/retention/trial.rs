@@ -10,62 +10,17 @@ use super::sample::{
 };
 use super::size_estimate::RetainedTraceSample;
 use super::{RetentionApi, RetentionApiError};
+use common::api::retention_rules::{RuleTrialFigures, RulesTrialResponse, TrialFigures, TrialOutcome};
 use common::cluster::RetentionRules;
 use common::date::Date;
 use common::ids::TenantId;
 use common::query::usage::UsageTotals;
 use common::query::{CatalogQuery, QueryResult, QueryShape, SpanFilter};
 use common::time::TimeRange;
-use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Even a small tenant gets at least one in this many of the spans that a trial reads.
 const MIN_TENANT_SHARE_DIVISOR: u64 = 100;
-
-/// Response to `POST /select/retention/try`.
-#[derive(Serialize)]
-pub(super) struct RulesTrialResponse {
-    /// `null` if there is no partition to test the rules on.
-    outcome: Option<TrialOutcome>,
-    /// Possible mistakes in the rules.
-    pub(super) warnings: Vec<String>,
-    /// Caveats about the figures.
-    notes: Vec<String>,
-}
-
-#[derive(Serialize)]
-struct TrialOutcome {
-    day: String,
-    /// Number of spans that the figures are based on. If it is less than the stored number, they are estimates.
-    spans_read: u64,
-    currency: String,
-    stored: TrialFigures,
-    /// Figures per rule. A trace counts for every rule that matches it.
-    rules: Vec<RuleTrialFigures>,
-    /// Traces that match any rule, each counted once.
-    by_rules: TrialFigures,
-    over_midnight: TrialFigures,
-    sample: TrialFigures,
-    kept: TrialFigures,
-    saved: TrialFigures,
-}
-
-#[derive(Serialize)]
-struct RuleTrialFigures {
-    name: String,
-    #[serde(flatten)]
-    figures: TrialFigures,
-}
-
-#[derive(Serialize)]
-struct TrialFigures {
-    traces: u64,
-    spans: u64,
-    /// Size of all replicas, including the index. For retained traces, this is the size after downsampling.
-    bytes: u64,
-    /// Monthly cost of storing these bytes of this one day.
-    monthly_cost: Option<f64>,
-}
 
 /// The observations about one rule, accumulated over the tenants.
 #[derive(Clone, Default)]
@@ -159,7 +114,7 @@ impl RetentionApi {
                 .await?;
             breakdown.scale_kept_bytes(growth);
         }
-        trial.add_rule_remarks(rules, Date(day), &observations, &breakdown);
+        add_rule_remarks(trial, rules, Date(day), &observations, &breakdown);
         trial.outcome = Some(self.outcome(rules, Date(day), &breakdown, spans_read.round() as u64));
         Ok(())
     }
@@ -207,36 +162,38 @@ impl RetentionApi {
     }
 }
 
-impl RulesTrialResponse {
-    fn add_rule_remarks(
-        &mut self,
-        rules: &RetentionRules,
-        day: Date,
-        observations: &[RuleObservations],
-        breakdown: &RetentionBreakdown,
-    ) {
-        for ((rule, observed), volume) in rules.keep.iter().zip(observations).zip(&breakdown.by_rule) {
-            let name = &rule.name;
-            let Some(unmatched) = &observed.unmatched else {
-                self.warnings
-                    .push(format!("rule {name:?} applies to none of the tenants tested on {day}"));
-                continue;
-            };
-            if !observed.has_matches {
-                self.warnings.push(format!("rule {name:?} matches no trace on {day}"));
-            } else if volume.spans <= 0.0 {
-                self.notes.push(format!(
-                    "rule {name:?} matches traces, but too few to appear in the sample that was read"
-                ));
-            } else if volume.spans >= breakdown.all.spans {
-                self.notes
-                    .push(format!("rule {name:?} matches every trace, so no space is saved"));
-            }
-            self.warnings
-                .extend(lints::check_unknown_attributes(rule, &observed.keys));
-            self.warnings
-                .extend(lints::check_unmatched_literals(rule, unmatched, day));
+fn add_rule_remarks(
+    trial: &mut RulesTrialResponse,
+    rules: &RetentionRules,
+    day: Date,
+    observations: &[RuleObservations],
+    breakdown: &RetentionBreakdown,
+) {
+    for ((rule, observed), volume) in rules.keep.iter().zip(observations).zip(&breakdown.by_rule) {
+        let name = &rule.name;
+        let Some(unmatched) = &observed.unmatched else {
+            trial
+                .warnings
+                .push(format!("rule {name:?} applies to none of the tenants tested on {day}"));
+            continue;
+        };
+        if !observed.has_matches {
+            trial.warnings.push(format!("rule {name:?} matches no trace on {day}"));
+        } else if volume.spans <= 0.0 {
+            trial.notes.push(format!(
+                "rule {name:?} matches traces, but too few to appear in the sample that was read"
+            ));
+        } else if volume.spans >= breakdown.all.spans {
+            trial
+                .notes
+                .push(format!("rule {name:?} matches every trace, so no space is saved"));
         }
+        trial
+            .warnings
+            .extend(lints::check_unknown_attributes(rule, &observed.keys));
+        trial
+            .warnings
+            .extend(lints::check_unmatched_literals(rule, unmatched, day));
     }
 }
 

@@ -8,6 +8,7 @@ mod request;
 mod tests;
 
 use crate::SelectConfig;
+use crate::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
 use crate::http::{UrlParams, mark_partial};
 use crate::query::{PlainTextFormat, QueryApiError, QueryRequest, QueryRunner, ResultKind};
 use axum::extract::{Request, State};
@@ -15,18 +16,29 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Json, Router};
 use common::access::{Permission, Principal};
+use common::api::usage::{UsagePrice, UsageResponse};
 use common::ids::TenantId;
 use common::query::QueryResult;
 use common::running::QueryCaller;
 use common::tenancy::{TenantLimiter, tenant_from_headers};
 use common::time::UnixNanos;
-use report::{UsagePrice, UsageResponse};
-use request::{UsageDimension, UsageRequest};
+use request::{UsageDimension, UsageParams, UsageRequest};
 use std::sync::Arc;
+use utoipa::OpenApi;
 
 const PATH: &str = "/select/usage";
 
 type UsageApiError = QueryApiError<PlainTextFormat>;
+
+#[derive(OpenApi)]
+#[openapi(
+    paths(usage),
+    tags((
+        name = "usage",
+        description = "Storage usage and cost attribution. Requires the `select` permission."
+    ))
+)]
+pub(crate) struct UsageOpenApi;
 
 /// State of the usage handler.
 pub(crate) struct UsageApi {
@@ -50,7 +62,10 @@ impl UsageApi {
     }
 
     fn price(&self) -> Option<UsagePrice> {
-        Some(UsagePrice::new(self.runner.gigabyte_price()?, &self.currency))
+        Some(UsagePrice {
+            gigabyte_month: self.runner.gigabyte_price()?.monthly_cost(1e9),
+            currency: self.currency.clone(),
+        })
     }
 
     /// Returns the name of a tenant. If it has several, returns the first in alphabetical order.
@@ -86,7 +101,20 @@ impl UsageViewer {
     }
 }
 
-/// `GET /select/usage`.
+/// Reports storage usage by tenant, service, operation, attribute value or attribute key.
+///
+/// Times are rounded to whole hours, or to whole days for `by=tenant`. Unknown parameters are rejected.
+#[utoipa::path(
+    get,
+    path = "/select/usage",
+    operation_id = "get_storage_usage",
+    tag = "usage",
+    params(TenantHeaders, UsageParams, PartialResponseParam),
+    responses(
+        (status = 200, description = "The usage report.", body = UsageResponse),
+        PlainTextErrors,
+    )
+)]
 async fn usage(State(api): State<Arc<UsageApi>>, request: Request) -> Result<Response, UsageApiError> {
     let (parts, _) = request.into_parts();
     let params = UrlParams::parse(parts.uri.query());
@@ -105,7 +133,7 @@ async fn usage(State(api): State<Arc<UsageApi>>, request: Request) -> Result<Res
         let report = match usage_request.by {
             UsageDimension::Tenant => {
                 let tenant_name = |tenant| api.tenant_name(tenant);
-                UsageResponse::from_disk_groups(
+                report::from_disk_groups(
                     &usage_request,
                     &groups,
                     &UsageViewer { principal, tenant },
@@ -113,7 +141,7 @@ async fn usage(State(api): State<Arc<UsageApi>>, request: Request) -> Result<Res
                     api.price(),
                 )?
             }
-            _ => UsageResponse::from_span_groups(&usage_request, &groups, tenant, api.price())?,
+            _ => report::from_span_groups(&usage_request, &groups, tenant, api.price())?,
         };
         Ok::<_, UsageApiError>(Json(UsageResponse { partial, ..report }).into_response())
     });

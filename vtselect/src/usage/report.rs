@@ -2,127 +2,24 @@
 
 use super::UsageViewer;
 use super::request::{UsageDimension, UsageRequest};
-use crate::query::GigabytePrice;
+use common::api::usage::{
+    DiskCategoryRow, DiskUsageSummary, RemainingUsageRows, UsageFigures, UsagePrice, UsageResponse, UsageRow,
+    UsageRowKey, UsageTimeSeries,
+};
 use common::contract::QueryError;
 use common::ids::TenantId;
 use common::query::usage::{DiskCategory, DiskUsageKey, UsageTotals};
 use common::query::{AggregateGroups, GroupKeyValue};
 use common::schedule::{maybe_yield, reserve_memory};
 use common::time::{NANOS_PER_DAY, UnixNanos};
-use serde::Serialize;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 
 /// Approximate memory of a row, excluding its strings and steps.
 const ROW_OVERHEAD_BYTES: usize = 200;
 
-/// Response to `GET /select/usage`.
-#[derive(Serialize)]
-pub(super) struct UsageResponse {
-    pub(super) by: String,
-    /// The tenant that owns the spans, or `null` if the rows are tenants.
-    pub(super) tenant: Option<String>,
-    /// Unix seconds, or `null` if the range is unbounded.
-    pub(super) start: Option<u64>,
-    pub(super) end: Option<u64>,
-    /// The start time of each step.
-    pub(super) times: Vec<u64>,
-    pub(super) price: Option<UsagePrice>,
-    pub(super) total: UsageFigures,
-    /// Sorted by size, largest first.
-    pub(super) rows: Vec<UsageRow>,
-    /// The sum of the rows beyond the limit.
-    pub(super) others: Option<RemainingRows>,
-    /// Usage of the entire data directories, regardless of the time range. Present only for `by=tenant`, and only if
-    /// the caller may see it.
-    pub(super) disk: Option<DiskUsageSummary>,
-    /// True if a storage node is missing from the result.
-    pub(super) partial: bool,
-}
-
-#[derive(Serialize)]
-pub(super) struct UsagePrice {
-    gigabyte_month: f64,
-    currency: String,
-    #[serde(skip)]
-    price: GigabytePrice,
-}
-
-impl UsagePrice {
-    pub(super) fn new(price: GigabytePrice, currency: &str) -> Self {
-        Self {
-            gigabyte_month: price.monthly_cost(1e9),
-            currency: currency.to_owned(),
-            price,
-        }
-    }
-}
-
 fn monthly_cost(price: Option<&UsagePrice>, bytes: u64) -> Option<f64> {
-    price.map(|price| price.price.monthly_cost(bytes as f64))
-}
-
-#[derive(Serialize)]
-pub(super) struct UsageFigures {
-    bytes: u64,
-    monthly_cost: Option<f64>,
-    /// `null` if usage is broken down or filtered by key, as are the next two fields.
-    spans: Option<u64>,
-    /// Spans that are only in the WAL, so their bytes are not counted yet.
-    spans_in_log: Option<u64>,
-    query_cpu_seconds: Option<f64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    steps: Option<StepFigures>,
-}
-
-/// One value per step.
-#[derive(Serialize)]
-struct StepFigures {
-    bytes: Vec<u64>,
-    spans: Option<Vec<u64>>,
-    query_cpu_seconds: Option<Vec<f64>>,
-}
-
-/// Identifies a row.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
-struct UsageRowKey {
-    /// Empty for spans that have no value.
-    value: String,
-    /// The attribute level, if the row is an attribute key.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    level: Option<String>,
-    /// The tenant's name, if the row is a tenant.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    name: Option<String>,
-}
-
-#[derive(Serialize)]
-pub(super) struct UsageRow {
-    #[serde(flatten)]
-    name: UsageRowKey,
-    #[serde(flatten)]
-    figures: UsageFigures,
-}
-
-#[derive(Serialize)]
-pub(super) struct RemainingRows {
-    rows: usize,
-    #[serde(flatten)]
-    figures: UsageFigures,
-}
-
-#[derive(Serialize)]
-pub(super) struct DiskUsageSummary {
-    bytes: u64,
-    monthly_cost: Option<f64>,
-    parts: Vec<DiskCategoryRow>,
-}
-
-#[derive(Serialize)]
-struct DiskCategoryRow {
-    part: &'static str,
-    bytes: u64,
-    monthly_cost: Option<f64>,
+    price.map(|price| bytes as f64 / 1e9 * price.gigabyte_month)
 }
 
 /// The usage of one row, in total and by step index.
@@ -189,7 +86,7 @@ impl<'r> UsageResponseBuilder<'r> {
             spans: has_span_figures.then_some(total.spans),
             spans_in_log: has_span_figures.then_some(total.spans_in_wal),
             query_cpu_seconds: has_span_figures.then(|| seconds(&total)),
-            steps: (!steps.is_empty()).then(|| StepFigures {
+            steps: (!steps.is_empty()).then(|| UsageTimeSeries {
                 bytes: steps.iter().map(|usage| usage.bytes).collect(),
                 spans: has_span_figures.then(|| steps.iter().map(|usage| usage.spans).collect()),
                 query_cpu_seconds: has_span_figures.then(|| steps.iter().map(seconds).collect()),
@@ -204,12 +101,12 @@ impl<'r> UsageResponseBuilder<'r> {
         rows.sort_unstable_by(|(a, a_sums), (b, b_sums)| (rank(a_sums), a).cmp(&(rank(b_sums), b)));
         let total = self.figures(&RowUsageSums::from_rows(rows.iter()));
         let rest = rows.split_off(request.limit.min(rows.len()));
-        let others = (!rest.is_empty()).then(|| RemainingRows {
+        let others = (!rest.is_empty()).then(|| RemainingUsageRows {
             rows: rest.len(),
             figures: self.figures(&RowUsageSums::from_rows(rest.iter())),
         });
-        let row = |(name, sums): (UsageRowKey, RowUsageSums)| UsageRow {
-            name,
+        let row = |(key, sums): (UsageRowKey, RowUsageSums)| UsageRow {
+            key,
             figures: self.figures(&sums),
         };
         let rows = rows.into_iter().map(row).collect();
@@ -238,84 +135,80 @@ fn non_empty_string(value: GroupKeyValue<'_>) -> Option<String> {
     }
 }
 
-impl UsageResponse {
-    /// Builds the response from the groups of one tenant's spans.
-    pub(super) fn from_span_groups(
-        request: &UsageRequest,
-        groups: &AggregateGroups,
-        tenant: TenantId,
-        price: Option<UsagePrice>,
-    ) -> Result<Self, QueryError> {
-        let mut builder = UsageResponseBuilder::new(request, price);
-        for group in 0..groups.len() {
-            let mut values: Vec<GroupKeyValue<'_>> = groups.key(group).collect();
-            let Some(GroupKeyValue::Int(time)) = values.pop() else {
-                continue;
-            };
-            let mut values = values.into_iter();
-            let mut next_part_key = || request.is_by_part().then(|| non_empty_string(values.next()?)).flatten();
-            let level = next_part_key();
-            let key = next_part_key().unwrap_or_default();
-            if request.key.as_ref().is_some_and(|requested_key| *requested_key != key) {
-                continue;
-            }
-            let (value, level, name) = match request.by {
-                UsageDimension::Key => (key, level, None),
-                _ => (values.find_map(non_empty_string).unwrap_or_default(), None, None),
-            };
-            let time = UnixNanos(time.cast_unsigned());
-            builder.add(
-                UsageRowKey { value, level, name },
-                time,
-                UsageTotals::from_group(groups, group),
-            )?;
+/// Builds the response from the groups of one tenant's spans.
+pub(super) fn from_span_groups(
+    request: &UsageRequest,
+    groups: &AggregateGroups,
+    tenant: TenantId,
+    price: Option<UsagePrice>,
+) -> Result<UsageResponse, QueryError> {
+    let mut builder = UsageResponseBuilder::new(request, price);
+    for group in 0..groups.len() {
+        let mut values: Vec<GroupKeyValue<'_>> = groups.key(group).collect();
+        let Some(GroupKeyValue::Int(time)) = values.pop() else {
+            continue;
+        };
+        let mut values = values.into_iter();
+        let mut next_part_key = || request.is_by_part().then(|| non_empty_string(values.next()?)).flatten();
+        let level = next_part_key();
+        let key = next_part_key().unwrap_or_default();
+        if request.key.as_ref().is_some_and(|requested_key| *requested_key != key) {
+            continue;
         }
-        Ok(builder.finish(Some(tenant), None))
+        let (value, level, name) = match request.by {
+            UsageDimension::Key => (key, level, None),
+            _ => (values.find_map(non_empty_string).unwrap_or_default(), None, None),
+        };
+        let time = UnixNanos(time.cast_unsigned());
+        builder.add(
+            UsageRowKey { value, level, name },
+            time,
+            UsageTotals::from_group(groups, group),
+        )?;
     }
-
-    /// Builds the response from the disk usage groups, with one row per tenant that `viewer` may see.
-    pub(super) fn from_disk_groups(
-        request: &UsageRequest,
-        groups: &AggregateGroups,
-        viewer: &UsageViewer,
-        tenant_name: impl Fn(TenantId) -> Option<String>,
-        price: Option<UsagePrice>,
-    ) -> Result<Self, QueryError> {
-        let mut builder = UsageResponseBuilder::new(request, price);
-        let mut parts = BTreeMap::<DiskCategory, u64>::new();
-        let mut names: HashMap<TenantId, Option<String>> = HashMap::new();
-        for group in 0..groups.len() {
-            let key = DiskUsageKey::from_group(groups, group);
-            let usage = UsageTotals::from_group(groups, group);
-            *parts.entry(key.part).or_default() += usage.bytes;
-            let Some((tenant, day)) = key.owner else { continue };
-            let time = UnixNanos(u64::from(day).saturating_mul(NANOS_PER_DAY));
-            if viewer.can_see_tenant(tenant) && request.range().contains(time) {
-                let name = names.entry(tenant).or_insert_with(|| tenant_name(tenant)).clone();
-                let value = tenant.to_string();
-                let level = None;
-                builder.add(UsageRowKey { value, level, name }, time, usage)?;
-            }
-        }
-        let disk = viewer
-            .can_see_disk()
-            .then(|| DiskUsageSummary::from_categories(&parts, builder.price.as_ref()));
-        Ok(builder.finish(None, disk))
-    }
+    Ok(builder.finish(Some(tenant), None))
 }
 
-impl DiskUsageSummary {
-    fn from_categories(parts: &BTreeMap<DiskCategory, u64>, price: Option<&UsagePrice>) -> Self {
-        let row = |(part, bytes): (&DiskCategory, &u64)| DiskCategoryRow {
-            part: part.name(),
-            bytes: *bytes,
-            monthly_cost: monthly_cost(price, *bytes),
-        };
-        let bytes = parts.values().sum();
-        Self {
-            bytes,
-            monthly_cost: monthly_cost(price, bytes),
-            parts: parts.iter().filter(|(_, bytes)| **bytes > 0).map(row).collect(),
+/// Builds the response from the disk usage groups, with one row per tenant that `viewer` may see.
+pub(super) fn from_disk_groups(
+    request: &UsageRequest,
+    groups: &AggregateGroups,
+    viewer: &UsageViewer,
+    tenant_name: impl Fn(TenantId) -> Option<String>,
+    price: Option<UsagePrice>,
+) -> Result<UsageResponse, QueryError> {
+    let mut builder = UsageResponseBuilder::new(request, price);
+    let mut parts = BTreeMap::<DiskCategory, u64>::new();
+    let mut names: HashMap<TenantId, Option<String>> = HashMap::new();
+    for group in 0..groups.len() {
+        let key = DiskUsageKey::from_group(groups, group);
+        let usage = UsageTotals::from_group(groups, group);
+        *parts.entry(key.part).or_default() += usage.bytes;
+        let Some((tenant, day)) = key.owner else { continue };
+        let time = UnixNanos(u64::from(day).saturating_mul(NANOS_PER_DAY));
+        if viewer.can_see_tenant(tenant) && request.range().contains(time) {
+            let name = names.entry(tenant).or_insert_with(|| tenant_name(tenant)).clone();
+            let value = tenant.to_string();
+            let level = None;
+            builder.add(UsageRowKey { value, level, name }, time, usage)?;
         }
+    }
+    let disk = viewer
+        .can_see_disk()
+        .then(|| disk_summary(&parts, builder.price.as_ref()));
+    Ok(builder.finish(None, disk))
+}
+
+fn disk_summary(parts: &BTreeMap<DiskCategory, u64>, price: Option<&UsagePrice>) -> DiskUsageSummary {
+    let row = |(part, bytes): (&DiskCategory, &u64)| DiskCategoryRow {
+        part: part.name().to_owned(),
+        bytes: *bytes,
+        monthly_cost: monthly_cost(price, *bytes),
+    };
+    let bytes = parts.values().sum();
+    DiskUsageSummary {
+        bytes,
+        monthly_cost: monthly_cost(price, bytes),
+        parts: parts.iter().filter(|(_, bytes)| **bytes > 0).map(row).collect(),
     }
 }

@@ -10,6 +10,7 @@ use common::query::usage::{SpanUsageQuery, UsageQuery};
 use common::query::{Column, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter};
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 use std::time::Duration;
+use utoipa::IntoParams;
 
 const KNOWN_PARAMS: [&str; 7] = ["by", "where", "start", "end", "step", "limit", "allow_partial_response"];
 
@@ -26,6 +27,27 @@ const DEFAULT_STEPS: u64 = 30;
 const MAX_STEPS: u64 = 1_000;
 /// Maximum number of rows times steps.
 const MAX_POINTS: usize = 200_000;
+
+#[derive(IntoParams)]
+#[into_params(parameter_in = Query)]
+#[expect(dead_code, reason = "only describes the parameters")]
+pub(super) struct UsageParams {
+    /// The dimension: `tenant` (default), `service`, `operation`, `key` (the size of each attribute), or an attribute
+    /// name such as `team`, `resource.team` or `span.team`.
+    by: Option<String>,
+    /// Conditions of the form `NAME=VALUE`, such as `service=shop`. `NAME` is a dimension. Not valid with `by=tenant`.
+    #[param(rename = "where")]
+    conditions: Option<Vec<String>>,
+    /// Only spans that start at or after this time: a date, RFC 3339 or Unix seconds.
+    start: Option<String>,
+    /// Only spans that start before this time.
+    end: Option<String>,
+    /// Adds a time series with this step, such as `1h` or `1d`. Without `start`, it has 30 steps.
+    step: Option<String>,
+    /// Maximum number of rows. The rest are summed in `others`.
+    #[param(default = 100, minimum = 1, maximum = 10000)]
+    limit: Option<usize>,
+}
 
 /// The dimension by which usage is broken down.
 #[derive(Clone, PartialEq, Debug)]

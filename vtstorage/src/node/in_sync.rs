@@ -2,22 +2,25 @@
 //! serving; this endpoint says that every span has all its replicas, which is what a rolling upgrade waits for before
 //! it continues.
 
-use super::replication_report::{node_id_strings, replication_json};
+use super::admin_api::{error_response, json_response};
+use super::replication_report::{node_id_strings, replication_summary};
 use crate::cluster::{ClusterNode, ConsensusView};
+use axum::Router;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::middleware::from_fn;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use axum::routing::get;
-use axum::{Json, Router};
+use common::api::admin::AdminErrorResponse;
+use common::api::cluster_status::InSyncResponse;
 use common::cluster::{NodeId, ReplicationStatus};
 use common::config::Period;
 use common::http::count_requests;
 use serde::Deserialize;
-use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
+use utoipa::OpenApi;
 
 /// Interval between two checks while a client waits.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -39,8 +42,11 @@ struct InSyncParams {
     wait: Option<String>,
 }
 
-/// Responds with 200 if every span has all its replicas on the right nodes and the cluster can tolerate the loss of one
-/// node. Otherwise responds with 503 and the reasons. `?wait=30s` waits for that state.
+#[derive(OpenApi)]
+#[openapi(paths(handle_in_sync))]
+pub(super) struct InSyncApiDoc;
+
+/// Returns the route for `/cluster/in_sync`.
 pub(super) fn in_sync_router(cluster: Arc<ClusterNode>) -> Router {
     Router::new()
         .route("/cluster/in_sync", get(handle_in_sync))
@@ -48,10 +54,29 @@ pub(super) fn in_sync_router(cluster: Arc<ClusterNode>) -> Router {
         .with_state(cluster)
 }
 
+/// Checks whether it is safe to take a storage node down.
+#[utoipa::path(
+    get,
+    path = "/cluster/in_sync",
+    operation_id = "get_in_sync",
+    tag = "cluster",
+    params(
+        ("wait" = Option<String>, Query, description = "How long to wait for success, such as `30s`. At most an hour"),
+    ),
+    responses(
+        (
+            status = 200,
+            description = "Every span has all its replicas, and the cluster tolerates the loss of one node",
+            body = InSyncResponse
+        ),
+        (status = 400, description = "`wait` is not a duration", body = AdminErrorResponse),
+        (status = 503, description = "The cluster is not in sync. `reasons` says why", body = InSyncResponse),
+    )
+)]
 async fn handle_in_sync(State(cluster): State<Arc<ClusterNode>>, Query(params): Query<InSyncParams>) -> Response {
     let wait = match params.wait.map(|text| text.parse::<Period>()).transpose() {
         Ok(wait) => wait.map_or(Duration::ZERO, Duration::from).min(MAX_WAIT),
-        Err(error) => return (StatusCode::BAD_REQUEST, Json(json!({ "error": error.to_string() }))).into_response(),
+        Err(error) => return error_response(StatusCode::BAD_REQUEST, error),
     };
     let deadline = Instant::now() + wait;
     let stable_period = STABLE_PERIOD.min(wait / 2);
@@ -64,14 +89,14 @@ async fn handle_in_sync(State(cluster): State<Arc<ClusterNode>>, Query(params): 
             let replication = timeout(CONFIRMATION_TIMEOUT, cluster.verified_replication_status()).await;
             status = InSyncStatus::new(&cluster, replication.ok().flatten());
             if status.is_in_sync() {
-                return Json(status.to_json(&cluster)).into_response();
+                return json_response(StatusCode::OK, status.to_response(&cluster));
             }
         }
         if !status.is_in_sync() {
             in_sync_since = None;
         }
         if Instant::now() >= deadline {
-            return (StatusCode::SERVICE_UNAVAILABLE, Json(status.to_json(&cluster))).into_response();
+            return json_response(StatusCode::SERVICE_UNAVAILABLE, status.to_response(&cluster));
         }
         sleep(POLL_INTERVAL).await;
     }
@@ -105,24 +130,24 @@ impl InSyncStatus {
                 .is_some_and(ReplicationStatus::is_fully_replicated)
     }
 
-    fn to_json(&self, cluster: &ClusterNode) -> Value {
+    fn to_response(&self, cluster: &ClusterNode) -> InSyncResponse {
         let replication = self.replication.as_ref();
-        let state = cluster.state();
-        let mut fields = state
-            .map(|state| replication_json(&state, replication))
-            .unwrap_or_default();
-        // Always a boolean: the client should keep waiting while the status is unknown.
-        fields.insert("in_sync".to_owned(), json!(self.is_in_sync()));
-        fields.insert(
-            "missing".to_owned(),
-            json!(replication.map(|replication| node_id_strings(&replication.missing))),
-        );
-        fields.insert("has_voters".to_owned(), json!(self.has_enough_voters));
-        if let Some(Value::Array(reasons)) = fields.get_mut("reasons").filter(|_| !self.has_enough_voters) {
-            reasons.push(json!(TOO_FEW_VOTERS));
+        let mut backlog = cluster
+            .state()
+            .map(|state| replication_summary(&state, replication).backlog);
+        if let Some(backlog) = &mut backlog
+            && !self.has_enough_voters
+        {
+            backlog.reasons.push(TOO_FEW_VOTERS.to_owned());
         }
-        fields.insert("has_majority".to_owned(), json!(cluster.has_quorum()));
-        Value::Object(fields)
+        InSyncResponse {
+            // Always a boolean: the client should keep waiting while the status is unknown.
+            in_sync: self.is_in_sync(),
+            missing: replication.map(|replication| node_id_strings(&replication.missing)),
+            has_voters: self.has_enough_voters,
+            has_majority: cluster.has_quorum(),
+            backlog,
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! Endpoints that act directly on the engine, for operators, tests and benchmarks.
 
-use crate::engine::store::Engine;
+use crate::engine::store::{CorruptPart, Engine};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::middleware::from_fn;
@@ -12,6 +12,7 @@ use common::audit::AuditContext;
 use common::http::count_requests;
 use std::fmt::Display;
 use std::sync::Arc;
+use utoipa::OpenApi;
 
 /// Paths that are harmless regardless of the caller. All other paths require the admin permission.
 pub const INTERNAL_REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[
@@ -20,9 +21,11 @@ pub const INTERNAL_REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[
     ("/internal/snapshot/list", AccessRequirement::Maintenance),
 ];
 
-/// Returns the internal routes. `POST /internal/force_flush` and `POST /internal/force_merge` respond with 200 once the
-/// work is done. `GET /internal/damage` lists corrupt data that is not served. `POST /internal/damage/accept` discards
-/// that data, so that it no longer counts as missing.
+#[derive(OpenApi)]
+#[openapi(paths(force_flush, force_merge, list_corruption, discard_corrupt_data))]
+pub(super) struct InternalApiDoc;
+
+/// Returns the internal routes.
 pub fn internal_router(engine: Arc<Engine>) -> Router {
     Router::new()
         .route("/internal/force_flush", post(force_flush))
@@ -33,11 +36,33 @@ pub fn internal_router(engine: Arc<Engine>) -> Router {
         .with_state(engine)
 }
 
+/// Lists corrupt data that is excluded from queries.
+#[utoipa::path(
+    get,
+    path = "/internal/damage",
+    operation_id = "list_corrupt_parts",
+    tag = "storage",
+    responses(
+        (status = 200, description = "The corrupt parts", body = Vec<CorruptPart>),
+    )
+)]
 async fn list_corruption(State(engine): State<Arc<Engine>>) -> Response {
     Json(engine.corrupt_parts()).into_response()
 }
 
-/// Responds once the corrupt data is deleted.
+/// Discards the corrupt data, so that it no longer counts as missing.
+///
+/// Responds once it is deleted.
+#[utoipa::path(
+    post,
+    path = "/internal/damage/accept",
+    operation_id = "discard_corrupt_parts",
+    tag = "storage",
+    responses(
+        (status = 200, description = "The work is done", body = String),
+        (status = 500, description = "The storage engine failed", body = String),
+    )
+)]
 async fn discard_corrupt_data(State(engine): State<Arc<Engine>>, audit: AuditContext) -> Response {
     let corrupt = engine.corrupt_parts();
     audit.add_detail("damaged_parts", corrupt.len());
@@ -50,12 +75,36 @@ async fn discard_corrupt_data(State(engine): State<Arc<Engine>>, audit: AuditCon
     operation_response("accept_damage", engine.mark_repaired(corrupt).await)
 }
 
+/// Flushes all spans to blocks.
+///
 /// Responds once all acknowledged spans are in blocks and none is only in the storage engine's memory.
+#[utoipa::path(
+    post,
+    path = "/internal/force_flush",
+    operation_id = "force_flush",
+    tag = "storage",
+    responses(
+        (status = 200, description = "The work is done", body = String),
+        (status = 500, description = "The storage engine failed", body = String),
+    )
+)]
 async fn force_flush(State(engine): State<Arc<Engine>>) -> Response {
     operation_response("force_flush", engine.force_flush().await)
 }
 
+/// Compacts blocks.
+///
 /// Responds once no mergeable blocks remain.
+#[utoipa::path(
+    post,
+    path = "/internal/force_merge",
+    operation_id = "force_merge",
+    tag = "storage",
+    responses(
+        (status = 200, description = "The work is done", body = String),
+        (status = 500, description = "The storage engine failed", body = String),
+    )
+)]
 async fn force_merge(State(engine): State<Arc<Engine>>) -> Response {
     operation_response("force_merge", engine.force_merge().await)
 }

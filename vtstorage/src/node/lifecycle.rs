@@ -2,10 +2,10 @@
 //! `/cluster/status`.
 
 use crate::engine::store::Engine;
+use common::api::settings::{EffectiveLifecycleInfo, ReadOnlyPartitionsInfo};
 use common::cluster::{ClusterState, DownsamplingState, EffectiveSetting, LifecycleBlocker, TieringSchedule};
 use common::config::Period;
 use common::date::Date;
-use serde_json::{Value, json};
 use std::time::Duration;
 
 /// Returns the trash period in effect. `state` is `None` on a standalone node.
@@ -25,9 +25,8 @@ fn whole_seconds(duration: Duration) -> Period {
     Period::from_secs(duration.as_secs())
 }
 
-/// Adds the effective values to a cluster's settings. A value is `null` while it is not in effect; `lifecycle_blocked`
-/// gives the reason.
-pub(super) fn add_effective_values(settings: &mut Value, state: &ClusterState) {
+/// Returns the trash period and the tiering schedule that are in effect in a cluster.
+pub(super) fn effective_values(state: &ClusterState) -> EffectiveLifecycleInfo {
     let trash = state.trash_period(Duration::ZERO);
     let tiering = state.tiering_schedule(TieringSchedule::default());
     let uses_tiering = state
@@ -44,18 +43,22 @@ pub(super) fn add_effective_values(settings: &mut Value, state: &ClusterState) {
         _ => None,
     };
     let tiering = tiering.confirmed();
-    settings["trash_period_seconds"] = json!(trash.confirmed().map(|period| period.as_secs()));
-    settings["bucket_after_days"] = json!(tiering.map(|schedule| schedule.after_days));
-    settings["bucket_local_copy_seconds"] = json!(tiering.map(|schedule| schedule.local_copy_period.as_secs()));
-    settings["lifecycle_blocked"] = json!(blocked);
+    EffectiveLifecycleInfo {
+        trash_period_seconds: trash.confirmed().map(|period| period.as_secs()),
+        bucket_after_days: tiering.map(|schedule| schedule.after_days),
+        bucket_local_copy_seconds: tiering.map(|schedule| schedule.local_copy_period.as_secs()),
+        lifecycle_blocked: blocked,
+    }
 }
 
-/// Adds which partitions are read-only to the settings of a cluster or a standalone node.
-pub(super) fn add_read_only_status(settings: &mut Value, downsampling: &DownsamplingState, today: Option<u32>) {
+/// Returns which partitions of a cluster or a standalone node are read-only.
+pub(super) fn read_only_status(downsampling: &DownsamplingState, today: Option<u32>) -> ReadOnlyPartitionsInfo {
     let date = |day: u32| Date(day).to_string();
     let read_only_before = Some(downsampling.closed_before()).filter(|day| *day > 0);
-    settings["read_only_before"] = json!(read_only_before.map(date));
-    settings["closing_paused_until"] = json!(today.and_then(|today| downsampling.closing_pause(today)).map(date));
+    ReadOnlyPartitionsInfo {
+        read_only_before: read_only_before.map(date),
+        closing_paused_until: today.and_then(|today| downsampling.closing_pause(today)).map(date),
+    }
 }
 
 /// Lists the flags of all members that are shorter than the value in effect.
@@ -95,6 +98,7 @@ mod tests {
     use super::*;
     use crate::cluster::testing::state_with_members;
     use common::cluster::{LifecycleFlags, NodeId};
+    use serde_json::{Value, json};
 
     fn report(state: &mut ClusterState, node: u64, trash_seconds: u64, after_days: Option<u32>) {
         let schedule = |after_days| TieringSchedule {
@@ -108,9 +112,7 @@ mod tests {
     }
 
     fn effective_settings(state: &ClusterState) -> Value {
-        let mut settings = json!({});
-        add_effective_values(&mut settings, state);
-        settings
+        json!(effective_values(state))
     }
 
     #[test]

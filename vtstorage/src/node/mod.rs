@@ -20,6 +20,7 @@ mod local;
 mod loss_estimate;
 mod membership_effects;
 mod notices;
+mod openapi;
 mod pending_changes;
 mod ready;
 mod rebalancing;
@@ -39,6 +40,7 @@ pub use erasure::ErasureService;
 pub use hint_recipients::hint_recipient_lookup;
 pub use internal::{INTERNAL_REQUIRED_PERMISSIONS, internal_router};
 pub use local::LocalNode;
+pub use openapi::standalone_openapi;
 pub use ready::track_disk_readiness;
 pub use standalone_settings::StandaloneSettingsApi;
 pub use tenants::TenantPolicyService;
@@ -176,6 +178,7 @@ pub async fn run(
         .merge(queries)
         .merge(grpc);
     let permissions = RoutePermissions::new(REQUIRED_PERMISSIONS).and(INTERNAL_REQUIRED_PERMISSIONS);
+    server.add_openapi(openapi::cluster_openapi());
     server.serve(Some(listener), routes, permissions)?;
     let ready = tokio::spawn(node.readiness().run(lifecycle));
 

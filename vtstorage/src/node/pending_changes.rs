@@ -3,56 +3,41 @@
 
 use super::effect::{self, RetentionOverview};
 use crate::engine::store::UNLIMITED_RETENTION;
+use common::api::settings::PendingChangeInfo;
 use common::cluster::{ClusterCommand, ClusterSettings, ClusterState, DiskLimit, PendingChange, apply};
 use common::config::{ByteSize, Period};
 use metrics::{describe_gauge, gauge};
-use serde::Serialize;
 
-/// A flag change that needs confirmation.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub(super) struct PendingChangeInfo {
-    /// The flag with its value.
-    pub(super) flag: String,
-    /// The nodes that were started with this flag.
-    pub(super) addrs: Vec<String>,
-    /// A description of the effect.
-    pub(super) effect: String,
-    /// The command with which an operator confirms the change.
-    pub(super) accept: String,
-}
-
-impl PendingChangeInfo {
-    /// Describes `change`, leaving its effect and the requesting nodes empty.
-    pub(super) fn from_change(change: PendingChange) -> Self {
-        let (flag, setting) = match change {
-            PendingChange::ReplicationFactor(copies) => (
-                format!("--replicationFactor={copies}"),
-                format!("replication_factor={copies}"),
-            ),
-            PendingChange::Retention { seconds } => {
-                let period = Period::from_secs(seconds);
-                (format!("--retentionPeriod={period}"), format!("retention={period}"))
-            }
-            PendingChange::DiskLimit { limit, .. } => match limit {
-                DiskLimit::Percent(percent) => (
-                    format!("--retention.maxDiskUsagePercent={percent}"),
-                    format!("max_disk_usage_percent={percent}"),
-                ),
-                DiskLimit::Bytes(bytes) => {
-                    let bytes = ByteSize::new(bytes);
-                    (
-                        format!("--retention.maxDiskSpaceUsageBytes={bytes}"),
-                        format!("max_disk_space_usage_bytes={bytes}"),
-                    )
-                }
-            },
-        };
-        Self {
-            flag,
-            addrs: Vec::new(),
-            effect: String::new(),
-            accept: format!("vtctl settings {setting} --yes"),
+/// Describes `change`, leaving its effect and the requesting nodes empty.
+pub(super) fn describe_change(change: PendingChange) -> PendingChangeInfo {
+    let (flag, setting) = match change {
+        PendingChange::ReplicationFactor(copies) => (
+            format!("--replicationFactor={copies}"),
+            format!("replication_factor={copies}"),
+        ),
+        PendingChange::Retention { seconds } => {
+            let period = Period::from_secs(seconds);
+            (format!("--retentionPeriod={period}"), format!("retention={period}"))
         }
+        PendingChange::DiskLimit { limit, .. } => match limit {
+            DiskLimit::Percent(percent) => (
+                format!("--retention.maxDiskUsagePercent={percent}"),
+                format!("max_disk_usage_percent={percent}"),
+            ),
+            DiskLimit::Bytes(bytes) => {
+                let bytes = ByteSize::new(bytes);
+                (
+                    format!("--retention.maxDiskSpaceUsageBytes={bytes}"),
+                    format!("max_disk_space_usage_bytes={bytes}"),
+                )
+            }
+        },
+    };
+    PendingChangeInfo {
+        flag,
+        addrs: Vec::new(),
+        effect: String::new(),
+        accept: format!("vtctl settings {setting} --yes"),
     }
 }
 
@@ -63,7 +48,7 @@ pub(super) fn list_for_cluster(state: &ClusterState, overview: &RetentionOvervie
         PendingChangeInfo {
             addrs: members.map(|member| member.addr.clone()).collect(),
             effect: describe_effect(change, state, overview),
-            ..PendingChangeInfo::from_change(change)
+            ..describe_change(change)
         }
     };
     let unset_retention = (state.settings.retention_seconds == UNLIMITED_RETENTION).then(unset_retention_entry);

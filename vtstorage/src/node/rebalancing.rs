@@ -1,31 +1,41 @@
 //! `/cluster/transfers`, and the admin requests that add, drain, remove or replace a node. Any storage node accepts
 //! these requests; the leader executes them.
 
-use super::admin_api::{AdminApiState, error_response, not_applied_response, respond_with_state};
+use super::admin_api::{
+    AdminApiState, effect_response, error_response, json_response, not_applied_response, respond_with_state,
+};
 use super::membership_effects::{
     describe_accepted_loss, describe_discarded_hints, describe_drain, describe_forced_recovery, describe_removal,
     describe_replacement,
 };
-use super::replication_report::{node_addr, replication_json};
+use super::replication_report::{node_addr, replication_summary};
 use crate::cluster::ProposeError;
 use axum::Json;
 use axum::Router;
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use axum::routing::{get, post};
+use common::api::admin::{AdminEffectResponse, AdminErrorResponse};
+use common::api::membership::{
+    ClusterRepairOutcome, ClusterRepairRequest, CommittedCommandResponse, ForcedRecoveryResponse, NodeAdminOutcome,
+    NodeAdminRequest, NodeSelector, SlotTransferInfo, TransfersResponse,
+};
 use common::audit::AuditContext;
 use common::cluster::{
     ClusterCommand, ClusterState, CommandRejection, HeartbeatReports, MemberState, NodeId, SlotTransfer, check_drain,
-    plan_rebalancing,
+    plan_rebalancing, replication_status,
 };
-use serde::Deserialize;
-use serde_json::{Value, json};
 use std::time::Duration;
+use utoipa::OpenApi;
 
 /// Maximum time that this node waits to apply the state that results from an admin request.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(OpenApi)]
+#[openapi(paths(transfers, pause, resume, join, drain, remove, repair))]
+pub(super) struct RebalancingApiDoc;
 
 /// Returns the routes for transfers and membership changes.
 pub(super) fn rebalancing_router() -> Router<AdminApiState> {
@@ -39,70 +49,95 @@ pub(super) fn rebalancing_router() -> Router<AdminApiState> {
         .route("/cluster/repair", post(repair))
 }
 
+/// Returns the progress of rebalancing.
+#[utoipa::path(
+    get,
+    path = "/cluster/transfers",
+    operation_id = "list_transfers",
+    tag = "membership",
+    responses(
+        (status = 200, description = "The running and outstanding transfers", body = TransfersResponse),
+        (status = 503, description = "This node has not joined a cluster yet", body = AdminErrorResponse),
+    )
+)]
 async fn transfers(State(api): State<AdminApiState>) -> Response {
     let live = api.cluster.live_nodes();
     let replication = api.cluster.replication_status();
     respond_with_state(&api, |state| {
         let plan = plan_rebalancing(state, api.rebalance_config.limits, |node| live.contains(&node));
         let running = state.transfers.running.values();
-        let mut body = replication_json(state, replication.as_ref());
-        let extra_fields = json!({
-            "version": state.version,
-            "epoch": state.epoch.0,
-            "sealed": state.sealed.0,
-            "paused": state.transfers.paused,
-            // Available even without a quorum: it follows from the last committed placement.
-            "slots_left": replication.unwrap_or_else(|| common::cluster::replication_status(state, &HeartbeatReports::new())).misplaced_count(),
-            "slots_waiting": plan.waiting,
-            "transfers": running.map(|transfer| transfer_json(state, transfer)).collect::<Vec<_>>(),
-        });
-        body.extend(extra_fields.as_object().cloned().unwrap_or_default());
-        Value::Object(body)
+        let summary = replication_summary(state, replication.as_ref());
+        // The number of misplaced slots is known even without a quorum: it follows from the last committed placement.
+        let replication = replication.unwrap_or_else(|| replication_status(state, &HeartbeatReports::new()));
+        TransfersResponse {
+            version: state.version,
+            epoch: state.epoch.0,
+            sealed: state.sealed.0,
+            paused: state.transfers.paused,
+            slots_left: replication.misplaced_count(),
+            slots_waiting: plan.waiting,
+            transfers: running.map(|transfer| transfer_info(state, transfer)).collect(),
+            replication: summary,
+        }
     })
 }
 
-fn transfer_json(state: &ClusterState, transfer: &SlotTransfer) -> Value {
+fn transfer_info(state: &ClusterState, transfer: &SlotTransfer) -> SlotTransferInfo {
     let spec = &transfer.spec;
-    json!({
-        "id": transfer.id,
-        "from": spec.from.to_string(),
-        "from_addr": node_addr(state, spec.from),
-        "to": spec.to.to_string(),
-        "to_addr": node_addr(state, spec.to),
-        "leaves": spec.replaces.map(|node| node.to_string()),
-        "leaves_addr": spec.replaces.map(|node| node_addr(state, node)),
-        "slots": spec.slots.len(),
-        "first_epoch": spec.epochs.0.0,
-        "last_epoch": spec.epochs.1.0,
-        "attempt": transfer.attempt,
-    })
+    SlotTransferInfo {
+        id: transfer.id,
+        from: spec.from.to_string(),
+        from_addr: node_addr(state, spec.from),
+        to: spec.to.to_string(),
+        to_addr: node_addr(state, spec.to),
+        leaves: spec.replaces.map(|node| node.to_string()),
+        leaves_addr: spec.replaces.map(|node| node_addr(state, node)),
+        slots: spec.slots.len(),
+        first_epoch: spec.epochs.0.0,
+        last_epoch: spec.epochs.1.0,
+        attempt: transfer.attempt,
+    }
 }
 
+/// Pauses rebalancing.
+#[utoipa::path(
+    post,
+    path = "/cluster/transfers/pause",
+    operation_id = "pause_transfers",
+    tag = "membership",
+    responses(
+        (status = 200, description = "The change was committed", body = CommittedCommandResponse),
+        (status = 409, description = "The cluster rejected the change", body = AdminErrorResponse),
+        (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
+    )
+)]
 async fn pause(State(api): State<AdminApiState>) -> Response {
     execute(&api, ClusterCommand::PauseTransfers { paused: true }).await
 }
 
+/// Resumes rebalancing.
+#[utoipa::path(
+    post,
+    path = "/cluster/transfers/resume",
+    operation_id = "resume_transfers",
+    tag = "membership",
+    responses(
+        (status = 200, description = "The change was committed", body = CommittedCommandResponse),
+        (status = 409, description = "The cluster rejected the change", body = AdminErrorResponse),
+        (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
+    )
+)]
 async fn resume(State(api): State<AdminApiState>) -> Response {
     execute(&api, ClusterCommand::PauseTransfers { paused: false }).await
 }
 
-/// Identifies the node that a request is about.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct NodeSelector {
-    /// The node's id or address.
-    node: String,
-}
-
 type JsonRequest<T> = Result<Json<T>, JsonRejection>;
 
-impl NodeSelector {
-    fn find(&self, state: &ClusterState) -> Option<NodeId> {
-        let mut members = state.members.values();
-        let is_match = |id: NodeId, addr: &str| id.to_string() == self.node || addr == self.node;
-        let found = members.find(|member| is_match(member.id, &member.addr));
-        found.map(|member| member.id)
-    }
+fn find_member(selector: &NodeSelector, state: &ClusterState) -> Option<NodeId> {
+    let mut members = state.members.values();
+    let is_match = |id: NodeId, addr: &str| id.to_string() == selector.node || addr == selector.node;
+    let found = members.find(|member| is_match(member.id, &member.addr));
+    found.map(|member| member.id)
 }
 
 /// Resolves the selected member, and returns it with the state in which it was found.
@@ -124,11 +159,26 @@ fn resolve_member(
         let message = format!("{} is neither the id nor the address of a member", selector.node);
         Box::new(error_response(StatusCode::NOT_FOUND, message))
     };
-    let node = selector.find(&state).ok_or_else(unknown)?;
+    let node = find_member(&selector, &state).ok_or_else(unknown)?;
     audit.add_detail("node", node_addr(&state, node));
     Ok((node, state))
 }
 
+/// Makes a node that is draining or was declared down active again.
+#[utoipa::path(
+    post,
+    path = "/cluster/join",
+    operation_id = "cancel_drain",
+    tag = "membership",
+    request_body = NodeSelector,
+    responses(
+        (status = 200, description = "The change was committed", body = CommittedCommandResponse),
+        (status = 400, description = "The request is invalid", body = AdminErrorResponse),
+        (status = 404, description = "No member has this id or address", body = AdminErrorResponse),
+        (status = 409, description = "The cluster rejected the change", body = AdminErrorResponse),
+        (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
+    )
+)]
 async fn join(State(api): State<AdminApiState>, audit: AuditContext, selector: JsonRequest<NodeSelector>) -> Response {
     match resolve_member(&api, &audit, selector) {
         Ok((node, _)) => execute(&api, ClusterCommand::Rejoin { node }).await,
@@ -136,71 +186,86 @@ async fn join(State(api): State<AdminApiState>, audit: AuditContext, selector: J
     }
 }
 
+/// Drains a node.
+///
+/// Its spans move to the other nodes, and then it leaves the cluster.
+#[utoipa::path(
+    post,
+    path = "/cluster/drain",
+    operation_id = "drain_node",
+    tag = "membership",
+    request_body = NodeAdminRequest,
+    responses(
+        (status = 200, description = "The change was committed, or the dry run succeeded", body = NodeAdminOutcome),
+        (status = 400, description = "The request is invalid", body = AdminErrorResponse),
+        (status = 404, description = "No member has this id or address", body = AdminErrorResponse),
+        (status = 409, description = "The cluster rejected the change", body = AdminErrorResponse),
+        (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
+    )
+)]
 async fn drain(
     State(api): State<AdminApiState>,
     audit: AuditContext,
     request: JsonRequest<NodeAdminRequest>,
 ) -> Response {
-    let (selector, dry_run) = NodeAdminRequest::split(request, &audit);
+    let (selector, dry_run) = split_request(request, &audit);
     match resolve_member(&api, &audit, selector) {
         Ok((node, state)) if dry_run => {
-            checked_dry_run_response(&api, check_drain(&state, node), &describe_drain(&state, node)).await
+            checked_dry_run_response(&api, check_drain(&state, node), describe_drain(&state, node)).await
         }
         Ok((node, _)) => execute(&api, ClusterCommand::Drain { node }).await,
         Err(response) => *response,
     }
 }
 
-/// An admin request about one node, optionally as a dry run.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct NodeAdminRequest {
-    /// The node's id or address.
-    node: String,
-    /// Only describe the effect.
-    #[serde(default)]
-    dry_run: bool,
-}
-
-impl NodeAdminRequest {
-    /// Splits the request into the selected node and the dry-run flag.
-    fn split(request: JsonRequest<Self>, audit: &AuditContext) -> (JsonRequest<NodeSelector>, bool) {
-        if request.as_ref().is_ok_and(|request| request.dry_run) {
-            audit.mark_read_only();
-        }
-        match request {
-            Ok(Json(Self { node, dry_run })) => (Ok(Json(NodeSelector { node })), dry_run),
-            Err(error) => (Err(error), false),
-        }
+/// Splits the request into the selected node and the dry-run flag.
+fn split_request(request: JsonRequest<NodeAdminRequest>, audit: &AuditContext) -> (JsonRequest<NodeSelector>, bool) {
+    if request.as_ref().is_ok_and(|request| request.dry_run) {
+        audit.mark_read_only();
+    }
+    match request {
+        Ok(Json(NodeAdminRequest { node, dry_run })) => (Ok(Json(NodeSelector { node })), dry_run),
+        Err(error) => (Err(error), false),
     }
 }
 
-/// Builds the response to a dry run.
-fn dry_run_response(effect: &str) -> Response {
-    Json(json!({ "effect": effect })).into_response()
-}
-
-/// Like [`dry_run_response`], but responds with an error if the request would be rejected.
+/// Responds to a dry run with its effect, or with an error if the request would be rejected.
 async fn checked_dry_run_response(
     api: &AdminApiState,
     precondition: Result<(), CommandRejection>,
-    effect: &str,
+    effect: String,
 ) -> Response {
     // Without a leader, the request cannot be executed.
     match (precondition, api.cluster.newest_state().await) {
-        (Ok(()), Ok(_)) => dry_run_response(effect),
+        (Ok(()), Ok(_)) => effect_response(effect),
         (Err(error), _) => error_response(StatusCode::CONFLICT, error),
         (Ok(()), Err(error)) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
     }
 }
 
-/// Removes a node. A node that still holds data is drained first, and leaves when that is done.
+/// Removes a node.
+///
+/// A node that still holds data is drained first, and leaves when that is done.
+#[utoipa::path(
+    post,
+    path = "/cluster/remove",
+    operation_id = "remove_node",
+    tag = "membership",
+    request_body = NodeAdminRequest,
+    responses(
+        (status = 200, description = "The change was committed, or the dry run succeeded", body = NodeAdminOutcome),
+        (status = 400, description = "The request is invalid", body = AdminErrorResponse),
+        (status = 404, description = "No member has this id or address", body = AdminErrorResponse),
+        (status = 409, description = "The cluster rejected the change", body = AdminErrorResponse),
+        (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
+    )
+)]
 async fn remove(
     State(api): State<AdminApiState>,
     audit: AuditContext,
     request: JsonRequest<NodeAdminRequest>,
 ) -> Response {
-    let (selector, dry_run) = NodeAdminRequest::split(request, &audit);
+    let (selector, dry_run) = split_request(request, &audit);
     let (node, state) = match resolve_member(&api, &audit, selector) {
         Ok(found) => found,
         Err(response) => return *response,
@@ -219,7 +284,7 @@ async fn remove(
         if leaves_immediately || !api.cluster.live_nodes().contains(&node) {
             effect.extend(describe_discarded_hints(&state, node));
         }
-        return checked_dry_run_response(&api, precondition, &effect).await;
+        return checked_dry_run_response(&api, precondition, effect).await;
     }
     if let Err(error) = api.cluster.abandon_hints(node, leaves_immediately).await {
         return propose_error_response(error, "`vtctl members` shows whether the node is still a member");
@@ -235,24 +300,22 @@ async fn remove(
     }
 }
 
-/// The body of `POST /cluster/repair`.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ClusterRepairRequest {
-    /// The id or address of a node that is down and should no longer be waited for.
-    #[serde(default)]
-    node: Option<String>,
-    /// Accept the permanent loss of data that has no replica left.
-    #[serde(default)]
-    accept_loss: bool,
-    /// A majority of the voters have lost their disks: recover the cluster from this node.
-    #[serde(default)]
-    majority: bool,
-    /// Only describe the effect.
-    #[serde(default)]
-    dry_run: bool,
-}
-
+/// Replaces a node that is down, accepts the loss of spans, or starts a forced recovery.
+#[utoipa::path(
+    post,
+    path = "/cluster/repair",
+    operation_id = "repair_cluster",
+    tag = "membership",
+    request_body = ClusterRepairRequest,
+    responses(
+        (status = 200, description = "The request was accepted, or the dry run succeeded", body = ClusterRepairOutcome),
+        (status = 400, description = "The request is invalid", body = AdminErrorResponse),
+        (status = 404, description = "No member has this id or address", body = AdminErrorResponse),
+        (status = 409, description = "The cluster rejected the change", body = AdminErrorResponse),
+        (status = 500, description = "The forced recovery could not be started", body = AdminErrorResponse),
+        (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
+    )
+)]
 async fn repair(
     State(api): State<AdminApiState>,
     audit: AuditContext,
@@ -277,9 +340,9 @@ async fn repair(
             }
             Err(response) => *response,
         },
-        (None, true, false) if repair.dry_run => {
-            respond_with_state(&api, |state| json!({ "effect": describe_accepted_loss(state) }))
-        }
+        (None, true, false) if repair.dry_run => respond_with_state(&api, |state| AdminEffectResponse {
+            effect: describe_accepted_loss(state),
+        }),
         (None, true, false) => execute(&api, ClusterCommand::AcceptLoss).await,
         _ => error_response(
             StatusCode::BAD_REQUEST,
@@ -302,7 +365,7 @@ async fn replace_node(api: &AdminApiState, node: NodeId, effect: Option<String>)
         return error_response(StatusCode::CONFLICT, message);
     }
     if let Some(effect) = effect {
-        return dry_run_response(&effect);
+        return effect_response(effect);
     }
     match api.cluster.abandon_hints(node, false).await {
         Ok(()) => execute(api, ClusterCommand::SetDown { node }).await,
@@ -317,14 +380,15 @@ async fn force_recovery(api: &AdminApiState, dry_run: bool) -> Response {
     };
     if dry_run {
         let was_left_behind = api.cluster.may_have_missed_writes();
-        return respond_with_state(
-            api,
-            |state| json!({ "effect": describe_forced_recovery(state, &lost_voters, was_left_behind) }),
-        );
+        return respond_with_state(api, |state| AdminEffectResponse {
+            effect: describe_forced_recovery(state, &lost_voters, was_left_behind),
+        });
     }
     match api.cluster.request_forced_recovery().await {
-        Ok(()) => Json(json!({ "note": "this node is exiting, and will become the leader when it is restarted" }))
-            .into_response(),
+        Ok(()) => {
+            let note = "this node is exiting, and will become the leader when it is restarted".to_owned();
+            json_response(StatusCode::OK, ForcedRecoveryResponse { note })
+        }
         Err(error) => error_response(StatusCode::INTERNAL_SERVER_ERROR, error),
     }
 }
@@ -343,14 +407,12 @@ async fn execute_with_note(api: &AdminApiState, command: ClusterCommand, note: O
             api.cluster
                 .wait_for_version(committed.applied.version, CATCH_UP_TIMEOUT)
                 .await;
-            let mut body = json!({
-                "version": committed.applied.version,
-                "changed": !committed.applied.events.is_empty(),
-            });
-            if let Some(note) = note {
-                body["note"] = json!(note);
-            }
-            Json(body).into_response()
+            let body = CommittedCommandResponse {
+                version: committed.applied.version,
+                changed: !committed.applied.events.is_empty(),
+                note,
+            };
+            json_response(StatusCode::OK, body)
         }
         Err(error) => propose_error_response(error, check_hint),
     }

@@ -1,34 +1,25 @@
 //! Reports the replication status with the same fields and messages in `/cluster/in_sync`, `/cluster/status` and
 //! `/cluster/transfers`.
 
+use common::api::cluster_status::{ReplicationBacklog, ReplicationSummary};
 use common::cluster::{ClusterMember, ClusterState, MemberState, NodeId, ReplicationStatus, TieringReport};
-use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
 /// Describes the outstanding replication work, as counts and messages. All counts are `null` while the status is
 /// unknown, that is, `replication` is `None`.
-pub(super) fn replication_json(state: &ClusterState, replication: Option<&ReplicationStatus>) -> Map<String, Value> {
-    let number = |count: fn(&ReplicationStatus) -> usize| json!(replication.map(count));
-    let fields = [
-        (
-            "in_sync",
-            json!(replication.map(ReplicationStatus::is_fully_replicated)),
-        ),
-        (
-            "under_replicated_slots",
-            number(|replication| replication.under_replicated_slots().len()),
-        ),
-        ("unreadable_slots", number(|replication| replication.unreadable.len())),
-        ("lost_slots", number(|replication| replication.lost.len())),
-        ("slots_to_copy", number(|replication| replication.to_copy)),
-        ("slots_to_move", number(|replication| replication.to_move)),
-        ("parts_to_repair", number(ReplicationStatus::items_to_repair)),
-        ("reasons", json!(out_of_sync_reasons(state, replication))),
-    ];
-    fields
-        .into_iter()
-        .map(|(name, value)| (name.to_owned(), value))
-        .collect()
+pub(super) fn replication_summary(state: &ClusterState, replication: Option<&ReplicationStatus>) -> ReplicationSummary {
+    ReplicationSummary {
+        in_sync: replication.map(ReplicationStatus::is_fully_replicated),
+        backlog: ReplicationBacklog {
+            under_replicated_slots: replication.map(|replication| replication.under_replicated_slots().len()),
+            unreadable_slots: replication.map(|replication| replication.unreadable.len()),
+            lost_slots: replication.map(|replication| replication.lost.len()),
+            slots_to_copy: replication.map(|replication| replication.to_copy),
+            slots_to_move: replication.map(|replication| replication.to_move),
+            parts_to_repair: replication.map(ReplicationStatus::items_to_repair),
+            reasons: out_of_sync_reasons(state, replication),
+        },
+    }
 }
 
 /// Formats node ids for a response.
@@ -231,6 +222,11 @@ mod tests {
     use super::*;
     use crate::cluster::testing::state_with_members;
     use common::cluster::StaleMarker;
+    use serde_json::{Value, json};
+
+    fn replication_json(state: &ClusterState, replication: Option<&ReplicationStatus>) -> Value {
+        json!(replication_summary(state, replication))
+    }
 
     #[test]
     fn unknown_status_is_null_and_has_a_reason() {

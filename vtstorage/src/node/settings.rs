@@ -1,52 +1,59 @@
 //! `/cluster/settings`: reads and changes the cluster-wide settings.
 
-use super::admin_api::{AdminApiState, error_response, not_applied_response, respond_with_state};
+use super::admin_api::{AdminApiState, error_response, json_response, not_applied_response, respond_with_state};
 use super::effect::{self, RetentionOverview};
 use super::lifecycle;
-use super::pending_changes::{self, PendingChangeInfo, PendingChangeReporter};
-use super::trash::{self, TrashAction};
+use super::pending_changes::{self, PendingChangeReporter};
+use super::trash;
 use crate::cluster::{ClusterNode, MAX_REPLICATION_FACTOR, ProposeError};
 use crate::engine::store::Engine;
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use axum::routing::get;
 use axum::{Json, Router};
+use common::api::admin::AdminErrorResponse;
+use common::api::settings::{
+    ClusterSettingsDryRun, ClusterSettingsInfo, ClusterSettingsOutcome, ClusterSettingsRequest,
+    ClusterSettingsResponse, PendingChangeInfo, TrashAction,
+};
 use common::audit::AuditContext;
 use common::cluster::{
     ClusterCommand, ClusterSettings, ClusterState, CommandRejection, DiskLimit, ExplicitFlags, NodeId, PendingChange,
     apply,
 };
-use common::config::{ByteSize, Period};
+use common::config::Period;
 use common::date::Date;
 use common::time::UnixNanos;
-use serde::Deserialize;
-use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use utoipa::OpenApi;
 
 /// Maximum time for a new or just upgraded cluster to find out that all its nodes support a command.
 const FEATURE_LEVEL_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+#[derive(OpenApi)]
+#[openapi(paths(get_settings, change_settings))]
+pub(super) struct SettingsApiDoc;
 
 /// Returns the route for `/cluster/settings`.
 pub(super) fn settings_router() -> Router<AdminApiState> {
     Router::new().route("/cluster/settings", get(get_settings).post(change_settings))
 }
 
-pub(super) fn settings_json(state: &ClusterState) -> Value {
+pub(super) fn settings_info(state: &ClusterState) -> ClusterSettingsInfo {
     let settings = &state.settings;
-    let mut body = json!({
-        "replication_factor": settings.replication_factor,
-        "slots": settings.slots,
-        "retention_seconds": settings.retention_seconds,
-        "today": state.today.map(|day| Date(day).to_string()),
-        "kept_from": Date(state.oldest_day).to_string(),
-    });
-    lifecycle::add_effective_values(&mut body, state);
-    lifecycle::add_read_only_status(&mut body, &state.downsampling, state.today);
-    body
+    ClusterSettingsInfo {
+        replication_factor: settings.replication_factor,
+        slots: settings.slots,
+        retention_seconds: settings.retention_seconds,
+        today: state.today.map(|day| Date(day).to_string()),
+        kept_from: Date(state.oldest_day).to_string(),
+        lifecycle: lifecycle::effective_values(state),
+        read_only: lifecycle::read_only_status(&state.downsampling, state.today),
+    }
 }
 
 /// Lists the flags that have no effect: the retention and replication flags of this node, and the lifecycle flags of
@@ -126,70 +133,70 @@ impl SettingsLogger {
     }
 }
 
+/// Returns the settings of the cluster.
+#[utoipa::path(
+    get,
+    path = "/cluster/settings",
+    operation_id = "get_settings",
+    tag = "settings",
+    responses(
+        (status = 200, description = "The settings", body = ClusterSettingsResponse),
+        (status = 503, description = "This node has not joined a cluster yet", body = AdminErrorResponse),
+    )
+)]
 async fn get_settings(State(api): State<AdminApiState>) -> Response {
-    respond_with_state(&api, |state| full_settings_json(&api, state))
+    respond_with_state(&api, |state| settings_response(&api, state))
 }
 
 /// Returns the settings together with the pending flag changes and the contents of the trash.
-fn full_settings_json(api: &AdminApiState, state: &ClusterState) -> Value {
-    let mut body = settings_json(state);
-    body["waiting"] = json!(pending_changes(api, state));
-    body["bin"] = json!(trash::describe_cluster_trash(state, &api.engine));
-    body
+fn settings_response(api: &AdminApiState, state: &ClusterState) -> ClusterSettingsResponse {
+    ClusterSettingsResponse {
+        settings: settings_info(state),
+        waiting: pending_changes(api, state),
+        bin: trash::describe_cluster_trash(state, &api.engine),
+    }
 }
 
-/// The body of `POST /cluster/settings`. It changes one setting at a time.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-struct ClusterSettingsRequest {
-    replication_factor: Option<u8>,
-    /// In the format of `--retentionPeriod`.
-    retention: Option<String>,
-    /// The reference day for retention. It is needed if the clocks have jumped and nothing else confirms the new date.
-    today: Option<String>,
-    /// The first day to retain, if it was dropped for lack of disk space.
-    kept_from: Option<String>,
-    /// Deletes the partitions in the trash before the trash period ends.
-    bin: Option<TrashAction>,
-    /// Confirms a disk limit set by a flag: partitions are deleted until this percentage of the disk is in use.
-    max_disk_usage_percent: Option<u8>,
-    /// Confirms a limit on the disk space that spans use, in the same way.
-    max_disk_space_usage_bytes: Option<ByteSize>,
-    /// Only describe the effect.
-    dry_run: bool,
-}
-
-impl ClusterSettingsRequest {
-    /// Converts the request to a command. `clock_day` is the current day by this node's clock.
-    fn to_command(&self, current: &ClusterState, clock_day: u32) -> Result<ClusterCommand, String> {
-        let mut commands = [
-            self.replication_factor
-                .map(|copies| replication_factor_command(copies, current)),
-            self.retention.as_deref().map(retention_command),
-            self.today
-                .as_deref()
-                .map(|today| reference_day_command(today, current, clock_day)),
-            self.kept_from.as_deref().map(|from| kept_from_command(from, current)),
-            self.bin.map(|TrashAction::Empty| {
-                Ok(ClusterCommand::EmptyTrash {
-                    before: current.first_day_visible_to_all(),
-                })
-            }),
-            self.max_disk_usage_percent
-                .map(|percent| confirm_limit_command(DiskLimit::Percent(percent), current)),
-            self.max_disk_space_usage_bytes
-                .map(|bytes| confirm_limit_command(DiskLimit::Bytes(bytes.bytes()), current)),
-        ]
-        .into_iter()
-        .flatten();
-        match (commands.next(), commands.next()) {
-            (Some(command), None) => command,
-            _ => Err(
-                "specify one of replication_factor, retention, today, kept_from, bin, max_disk_usage_percent and \
-                 max_disk_space_usage_bytes"
-                    .into(),
-            ),
-        }
+/// Converts a request to a command. `clock_day` is the current day by this node's clock.
+fn to_command(
+    request: &ClusterSettingsRequest,
+    current: &ClusterState,
+    clock_day: u32,
+) -> Result<ClusterCommand, String> {
+    let mut commands = [
+        request
+            .replication_factor
+            .map(|copies| replication_factor_command(copies, current)),
+        request.retention.as_deref().map(retention_command),
+        request
+            .today
+            .as_deref()
+            .map(|today| reference_day_command(today, current, clock_day)),
+        request
+            .kept_from
+            .as_deref()
+            .map(|from| kept_from_command(from, current)),
+        request.bin.map(|TrashAction::Empty| {
+            Ok(ClusterCommand::EmptyTrash {
+                before: current.first_day_visible_to_all(),
+            })
+        }),
+        request
+            .max_disk_usage_percent
+            .map(|percent| confirm_limit_command(DiskLimit::Percent(percent), current)),
+        request
+            .max_disk_space_usage_bytes
+            .map(|bytes| confirm_limit_command(DiskLimit::Bytes(bytes.bytes()), current)),
+    ]
+    .into_iter()
+    .flatten();
+    match (commands.next(), commands.next()) {
+        (Some(command), None) => command,
+        _ => Err(
+            "specify one of replication_factor, retention, today, kept_from, bin, max_disk_usage_percent and \
+             max_disk_space_usage_bytes"
+                .into(),
+        ),
     }
 }
 
@@ -277,6 +284,19 @@ pub(super) fn invalid_kept_from_message(day: u32, oldest: u32) -> String {
     )
 }
 
+/// Changes one setting of the cluster, or confirms a pending change.
+#[utoipa::path(
+    post,
+    path = "/cluster/settings",
+    operation_id = "change_settings",
+    tag = "settings",
+    request_body = ClusterSettingsRequest,
+    responses(
+        (status = 200, description = "The change was applied, or the dry run succeeded", body = ClusterSettingsOutcome),
+        (status = 400, description = "The request is invalid", body = AdminErrorResponse),
+        (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
+    )
+)]
 async fn change_settings(
     State(api): State<AdminApiState>,
     audit: AuditContext,
@@ -297,7 +317,7 @@ async fn change_settings(
         Ok(state) => state,
         Err(error) => return error_response(StatusCode::SERVICE_UNAVAILABLE, error),
     };
-    let command = match request.to_command(&state, UnixNanos::now().day()) {
+    let command = match to_command(&request, &state, UnixNanos::now().day()) {
         Ok(command) => command,
         Err(error) => return error_response(StatusCode::BAD_REQUEST, error),
     };
@@ -315,10 +335,11 @@ async fn change_settings(
     audit.add_detail("effect", &effect);
     if request.dry_run {
         audit.mark_read_only();
-        return Json(json!({ "settings": settings_json(&next), "effect": effect })).into_response();
+        let settings = settings_info(&next);
+        return json_response(StatusCode::OK, ClusterSettingsDryRun { settings, effect });
     }
     match propose_when_supported(&api.cluster, command).await {
-        Ok(_) => Json(full_settings_json(&api, &next)).into_response(),
+        Ok(_) => json_response(StatusCode::OK, settings_response(&api, &next)),
         Err(ProposeError::Rejected(error)) => error_response(StatusCode::BAD_REQUEST, error),
         Err(error) => not_applied_response(error, "`vtctl settings` shows the current settings"),
     }
@@ -401,7 +422,7 @@ mod tests {
             tenants: before.tenants.clone(),
             count_spans: Box::new(|days| 17 * days.len() as u64),
         };
-        let command = change.to_command(&before, CLOCK_DAY)?;
+        let command = to_command(&change, &before, CLOCK_DAY)?;
         let mut after = Some(before.clone());
         apply(&mut after, &command).map_err(|rejection| rejection.to_string())?;
         Ok(describe_command(&command, &before, &after.unwrap(), &overview))

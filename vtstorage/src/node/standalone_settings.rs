@@ -1,36 +1,43 @@
 //! `/cluster/settings` for a standalone store, in the same format as in a cluster: the retention, flag changes that
 //! would delete data and need confirmation, and the contents of the trash.
 
-use super::admin_api::error_response;
+use super::admin_api::{error_response, json_response};
 use super::effect::{RetentionOverview, describe_retention_change, join_sentences};
 use super::lifecycle;
-use super::pending_changes::{PendingChangeInfo, PendingChangeReporter, unset_retention_entry};
+use super::pending_changes::{PendingChangeReporter, describe_change, unset_retention_entry};
 use super::settings::{LIMIT_NOT_PENDING, invalid_kept_from_message, parse_day, parse_retention_seconds};
 use super::tenants::TenantPolicyService;
-use super::trash::{self, TrashAction};
+use super::trash;
 use crate::engine::error::StorageError;
 use crate::engine::store::{Engine, UNLIMITED_RETENTION};
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
 use axum::http::StatusCode;
 use axum::middleware::from_fn;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use axum::routing::get;
 use axum::{Json, Router};
+use common::api::admin::AdminErrorResponse;
+use common::api::settings::{
+    PendingChangeInfo, StandaloneSettingsDryRun, StandaloneSettingsOutcome, StandaloneSettingsRequest,
+    StandaloneSettingsResponse, TrashAction,
+};
 use common::audit::AuditContext;
 use common::cluster::{DiskLimit, PendingChange};
-use common::config::ByteSize;
 use common::date::Date;
 use common::http::count_requests;
-use serde::Deserialize;
-use serde_json::{Value, json};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
+use utoipa::OpenApi;
 
 /// Interval between two checks for changes that need confirmation.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
+
+#[derive(OpenApi)]
+#[openapi(paths(get_settings, change_settings))]
+pub(super) struct StandaloneSettingsApiDoc;
 
 /// The settings API of a standalone store.
 #[derive(Clone)]
@@ -79,20 +86,19 @@ impl StandaloneSettingsApi {
     }
 }
 
-fn settings_json(api: &StandaloneSettingsApi) -> Value {
+fn settings_response(api: &StandaloneSettingsApi) -> StandaloneSettingsResponse {
     let engine = &api.engine;
     let mut trash = trash::describe_standalone_trash(engine);
     trash.iter_mut().for_each(|batch| batch.undo.push_str(&api.addr_flag));
-    let mut body = json!({
-        "retention_seconds": engine.retention().current,
-        "trash_period_seconds": engine.trash_period().as_duration().as_secs(),
-        "today": engine.today().map(|day| Date(day).to_string()),
-        "kept_from": Date(engine.first_day_kept()).to_string(),
-        "waiting": pending_changes(api),
-        "bin": trash,
-    });
-    lifecycle::add_read_only_status(&mut body, &engine.downsampling(), engine.today());
-    body
+    StandaloneSettingsResponse {
+        retention_seconds: engine.retention().current,
+        trash_period_seconds: engine.trash_period().as_duration().as_secs(),
+        today: engine.today().map(|day| Date(day).to_string()),
+        kept_from: Date(engine.first_day_kept()).to_string(),
+        read_only: lifecycle::read_only_status(&engine.downsampling(), engine.today()),
+        waiting: pending_changes(api),
+        bin: trash,
+    }
 }
 
 fn pending_changes(api: &StandaloneSettingsApi) -> Vec<PendingChangeInfo> {
@@ -100,7 +106,7 @@ fn pending_changes(api: &StandaloneSettingsApi) -> Vec<PendingChangeInfo> {
     let retention = engine.retention();
     let shorter = retention.pending.map(|seconds| PendingChangeInfo {
         effect: describe_retention(engine, seconds),
-        ..PendingChangeInfo::from_change(PendingChange::Retention { seconds })
+        ..describe_change(PendingChange::Retention { seconds })
     });
     let limit = engine
         .pending_limit_report()
@@ -110,7 +116,7 @@ fn pending_changes(api: &StandaloneSettingsApi) -> Vec<PendingChangeInfo> {
             let first_day_kept = pending.first_day_kept;
             PendingChangeInfo {
                 effect: RetentionOverview::for_standalone(engine).describe_disk_limit(first_day_kept),
-                ..PendingChangeInfo::from_change(PendingChange::DiskLimit { limit, first_day_kept })
+                ..describe_change(PendingChange::DiskLimit { limit, first_day_kept })
             }
         });
     let unset_retention = (retention.current == UNLIMITED_RETENTION).then(unset_retention_entry);
@@ -132,21 +138,18 @@ fn describe_retention(engine: &Engine, seconds: u64) -> String {
     join_sentences([Some(period), days, overview.describe_exempt_tenants()])
 }
 
+/// Returns the settings of this standalone node.
+#[utoipa::path(
+    get,
+    path = "/cluster/settings",
+    operation_id = "get_settings",
+    tag = "settings",
+    responses(
+        (status = 200, description = "The settings", body = StandaloneSettingsResponse),
+    )
+)]
 async fn get_settings(State(api): State<StandaloneSettingsApi>) -> Response {
-    Json(settings_json(&api)).into_response()
-}
-
-/// The body of `POST /cluster/settings`. As in a cluster, it changes one setting at a time.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-struct StandaloneSettingsRequest {
-    retention: Option<String>,
-    kept_from: Option<String>,
-    bin: Option<TrashAction>,
-    max_disk_usage_percent: Option<u8>,
-    max_disk_space_usage_bytes: Option<ByteSize>,
-    /// Only describe the effect.
-    dry_run: bool,
+    json_response(StatusCode::OK, settings_response(&api))
 }
 
 /// A validated settings request.
@@ -158,25 +161,26 @@ enum SettingsAction {
     ConfirmDiskLimit(DiskLimit),
 }
 
-impl StandaloneSettingsRequest {
-    fn to_action(&self, engine: &Engine) -> Result<SettingsAction, String> {
+impl SettingsAction {
+    fn from_request(request: &StandaloneSettingsRequest, engine: &Engine) -> Result<Self, String> {
         let first_day = engine.first_day_kept();
         let before = engine.first_day_visible_to_all();
         let set_retention =
-            |retention| parse_retention_seconds(retention).map(|seconds| SettingsAction::SetRetention { seconds });
+            |retention| parse_retention_seconds(retention).map(|seconds| Self::SetRetention { seconds });
         let restore_from = |from| match parse_day(from)? {
             day if day > first_day => Err(invalid_kept_from_message(day, first_day)),
-            day => Ok(SettingsAction::RestoreFrom(day)),
+            day => Ok(Self::RestoreFrom(day)),
         };
         let mut actions = [
-            self.retention.as_deref().map(set_retention),
-            self.kept_from.as_deref().map(restore_from),
-            self.bin
-                .map(|TrashAction::Empty| Ok(SettingsAction::EmptyTrash { before })),
-            self.max_disk_usage_percent
-                .map(|percent| Ok(SettingsAction::ConfirmDiskLimit(DiskLimit::Percent(percent)))),
-            self.max_disk_space_usage_bytes
-                .map(|bytes| Ok(SettingsAction::ConfirmDiskLimit(DiskLimit::Bytes(bytes.bytes())))),
+            request.retention.as_deref().map(set_retention),
+            request.kept_from.as_deref().map(restore_from),
+            request.bin.map(|TrashAction::Empty| Ok(Self::EmptyTrash { before })),
+            request
+                .max_disk_usage_percent
+                .map(|percent| Ok(Self::ConfirmDiskLimit(DiskLimit::Percent(percent)))),
+            request
+                .max_disk_space_usage_bytes
+                .map(|bytes| Ok(Self::ConfirmDiskLimit(DiskLimit::Bytes(bytes.bytes())))),
         ]
         .into_iter()
         .flatten();
@@ -188,9 +192,7 @@ impl StandaloneSettingsRequest {
             ),
         }
     }
-}
 
-impl SettingsAction {
     /// Describes the effect of the action, or returns why it is invalid.
     fn describe(self, engine: &Engine) -> Result<String, &'static str> {
         let overview = RetentionOverview::for_standalone(engine);
@@ -225,6 +227,23 @@ impl SettingsAction {
     }
 }
 
+/// Changes one setting of this standalone node, or confirms a pending change.
+#[utoipa::path(
+    post,
+    path = "/cluster/settings",
+    operation_id = "change_settings",
+    tag = "settings",
+    request_body = StandaloneSettingsRequest,
+    responses(
+        (
+            status = 200,
+            description = "The change was applied, or the dry run succeeded",
+            body = StandaloneSettingsOutcome
+        ),
+        (status = 400, description = "The request is invalid", body = AdminErrorResponse),
+        (status = 503, description = "The storage engine could not apply the change", body = AdminErrorResponse),
+    )
+)]
 async fn change_settings(
     State(api): State<StandaloneSettingsApi>,
     audit: AuditContext,
@@ -232,7 +251,7 @@ async fn change_settings(
 ) -> Response {
     let engine = &*api.engine;
     let (request, action) = match request {
-        Ok(Json(request)) => match request.to_action(engine) {
+        Ok(Json(request)) => match SettingsAction::from_request(&request, engine) {
             Ok(action) => (request, action),
             Err(error) => return error_response(StatusCode::BAD_REQUEST, error),
         },
@@ -250,12 +269,13 @@ async fn change_settings(
     };
     if request.dry_run {
         audit.mark_read_only();
-        return Json(json!({ "settings": settings_json(&api), "effect": effect })).into_response();
+        let settings = settings_response(&api);
+        return json_response(StatusCode::OK, StandaloneSettingsDryRun { settings, effect });
     }
     audit.add_detail("effect", &effect);
     tracing::warn!("an operator is changing the settings. {effect}");
     match action.execute(engine).await {
-        Ok(()) => Json(settings_json(&api)).into_response(),
+        Ok(()) => json_response(StatusCode::OK, settings_response(&api)),
         Err(error) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
     }
 }
@@ -265,6 +285,7 @@ mod tests {
     use super::*;
     use crate::engine::store::testing::{TODAY, config, environment, message, spans, write};
     use common::time::{NANOS_PER_DAY, UnixNanos};
+    use serde_json::{Value, json};
 
     const DAY: u64 = 86_400;
 

@@ -1,36 +1,46 @@
 //! The `/cluster/*` status endpoints for operators. Any storage node serves them from its own copy of the cluster
 //! state. Also `/internal/digest`, which returns a digest of each slot on this node.
 
-use super::admin_api::{AdminApiState, error_response, respond_with_state};
+use super::admin_api::{AdminApiState, error_response, json_response, respond_with_state};
 use super::fault::NodeFault;
 use super::in_sync::voter_shortage;
 use super::rebalancing::rebalancing_router;
 use super::replication_report::{
-    bucket_warnings, cluster_warnings, lifecycle_summary, node_addr, node_id_strings, replication_json,
+    bucket_warnings, cluster_warnings, lifecycle_summary, node_addr, node_id_strings, replication_summary,
 };
-use super::settings::{ineffective_flags, pending_changes, settings_json, settings_router};
+use super::settings::{ineffective_flags, pending_changes, settings_info, settings_router};
 use super::trash;
 use crate::cluster::ClusterNode;
 use crate::leaf::Leaf;
+use axum::Router;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::middleware::from_fn;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use axum::routing::get;
-use axum::{Json, Router};
+use common::api::admin::AdminErrorResponse;
+use common::api::cluster_status::{
+    ClusterMemberInfo, ClusterMemberState, ClusterMembersResponse, ClusterSlotsResponse, ClusterStatusResponse,
+    NodeDigestResponse, RaftStatusResponse, RespondingNodeInfo, SlotDigestInfo, SlotHistoryEntry, SlotPlacementInfo,
+    StaleMarkerInfo,
+};
 use common::cluster::{
     ClusterMember, ClusterState, Extent, MemberState, NodeId, PlacementEntry, ReplicationStatus, Slot, TieringReport,
 };
 use common::http::count_requests;
 use common::time::UnixNanos;
 use futures::future::join_all;
-use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 use tokio::time::timeout;
+use utoipa::OpenApi;
 
 /// Maximum time that the status waits for another node's tiering report.
 const REPORT_TIMEOUT: Duration = Duration::from_millis(500);
+
+#[derive(OpenApi)]
+#[openapi(paths(overview, members, slots, raft, digest))]
+pub(super) struct StatusApiDoc;
 
 /// Returns the routes below `/cluster`, and `/internal/digest`.
 pub(super) fn status_router(api: AdminApiState) -> Router {
@@ -131,6 +141,17 @@ async fn collect_tiering_reports(api: &AdminApiState, live: &BTreeSet<NodeId>) -
     local.into_iter().chain(others.into_iter().flatten()).collect()
 }
 
+/// Returns an overview of the cluster.
+#[utoipa::path(
+    get,
+    path = "/cluster/status",
+    operation_id = "get_cluster_status",
+    tag = "cluster",
+    responses(
+        (status = 200, description = "The overview", body = ClusterStatusResponse),
+        (status = 503, description = "This node has not joined a cluster yet", body = AdminErrorResponse),
+    )
+)]
 async fn overview(State(api): State<AdminApiState>) -> Response {
     let node = &api.cluster;
     let consensus = api.cluster.consensus();
@@ -139,51 +160,67 @@ async fn overview(State(api): State<AdminApiState>) -> Response {
     let replication = node.replication_status();
     let leader = consensus.leader.filter(|_| has_quorum);
     respond_with_state(&api, |state| {
-        let mut body = replication_json(state, replication.as_ref());
+        let mut summary = replication_summary(state, replication.as_ref());
         // An operator who waits for `/cluster/in_sync` without success looks here for the reason.
         let shortage = voter_shortage(node).filter(|_| replication.is_some());
-        if let (Some(reason), Some(Value::Array(reasons))) = (shortage, body.get_mut("reasons")) {
-            reasons.push(json!(reason));
-        }
+        summary.backlog.reasons.extend(shortage.map(str::to_owned));
         let mut warnings = cluster_warnings(state);
         warnings.extend(bucket_warnings(state, &tiering_reports));
-        let extra_fields = json!({
-            "cluster": state.cluster.to_string(),
-            "version": state.version,
-            "epoch": state.epoch.0,
-            "has_majority": has_quorum,
-            "as_of": as_of(node),
-            "leader": leader.map(|id| id.to_string()),
-            "leader_addr": leader.map(|id| node_addr(state, id)),
-            "term": consensus.term,
-            "members": state.members.len(),
-            "live": live.len(),
-            "out_of_sync": replication.as_ref().map(|replication| node_id_strings(&replication.missing)),
-            "out_of_sync_addrs": replication.as_ref().map(|replication| node_addrs(state, &replication.missing)),
-            "settings": settings_json(state),
-            "flags_that_differ": ineffective_flags(api.flags, state),
-            "waiting": pending_changes(&api, state),
-            "oldest_day": state.oldest_day,
-            "bin": trash::describe_cluster_trash(state, &api.engine),
-            "old_days": lifecycle_summary(state),
-            "left": node.departed_addrs(),
-            "note": operator_note(&api),
-            "warnings": warnings,
-            "node": {
-                "id": node.id().to_string(),
-                "addr": node.introduction().member.addr,
-                "in_sync": node.in_sync(),
-                "damaged_blocks": api.engine.corrupt_parts().len(),
-                "lease_ms": node.lease_remaining().map_or(0, |lease| lease.as_millis()),
-                "is_leader": consensus.is_leader && has_quorum,
-                "clock_days_ahead": state.today.map(|today| i64::from(UnixNanos::now().day()) - i64::from(today)),
+        ClusterStatusResponse {
+            cluster: state.cluster.to_string(),
+            version: state.version,
+            epoch: state.epoch.0,
+            has_majority: has_quorum,
+            as_of: as_of(node),
+            leader: leader.map(|id| id.to_string()),
+            leader_addr: leader.map(|id| node_addr(state, id)),
+            term: consensus.term,
+            members: state.members.len(),
+            live: live.len(),
+            out_of_sync: replication
+                .as_ref()
+                .map(|replication| node_id_strings(&replication.missing)),
+            out_of_sync_addrs: replication
+                .as_ref()
+                .map(|replication| node_addrs(state, &replication.missing)),
+            replication: summary,
+            settings: settings_info(state),
+            flags_that_differ: ineffective_flags(api.flags, state),
+            waiting: pending_changes(&api, state),
+            oldest_day: state.oldest_day,
+            bin: trash::describe_cluster_trash(state, &api.engine),
+            old_days: lifecycle_summary(state),
+            left: node.departed_addrs(),
+            note: operator_note(&api),
+            warnings,
+            node: RespondingNodeInfo {
+                id: node.id().to_string(),
+                addr: node.introduction().member.addr,
+                in_sync: node.in_sync(),
+                damaged_blocks: api.engine.corrupt_parts().len(),
+                lease_ms: node
+                    .lease_remaining()
+                    .map_or(0, |lease| u64::try_from(lease.as_millis()).unwrap_or(u64::MAX)),
+                is_leader: consensus.is_leader && has_quorum,
+                clock_days_ahead: state
+                    .today
+                    .map(|today| i64::from(UnixNanos::now().day()) - i64::from(today)),
             },
-        });
-        body.extend(extra_fields.as_object().cloned().unwrap_or_default());
-        Value::Object(body)
+        }
     })
 }
 
+/// Lists the storage nodes.
+#[utoipa::path(
+    get,
+    path = "/cluster/members",
+    operation_id = "list_members",
+    tag = "cluster",
+    responses(
+        (status = 200, description = "The storage nodes", body = ClusterMembersResponse),
+        (status = 503, description = "This node has not joined a cluster yet", body = AdminErrorResponse),
+    )
+)]
 async fn members(State(api): State<AdminApiState>) -> Response {
     let node = &api.cluster;
     let consensus = api.cluster.consensus();
@@ -200,81 +237,128 @@ async fn members(State(api): State<AdminApiState>) -> Response {
         let member = |member: &ClusterMember| {
             let id = member.id;
             let is_live = live.contains(&member.id);
-            json!({
-                "id": id.to_string(),
-                "addr": member.addr,
-                "zone": member.zone,
-                "incarnation": member.incarnation.to_string(),
-                "state": match member.state {
-                    MemberState::Active => "active",
-                    MemberState::Draining => "draining",
-                    MemberState::Down => "away",
+            ClusterMemberInfo {
+                id: id.to_string(),
+                addr: member.addr.clone(),
+                zone: member.zone.clone(),
+                incarnation: member.incarnation.to_string(),
+                state: match member.state {
+                    MemberState::Active => ClusterMemberState::Active,
+                    MemberState::Draining => ClusterMemberState::Draining,
+                    MemberState::Down => ClusterMemberState::Down,
                 },
-                "live": is_live,
-                "in_sync": has_quorum.then_some(is_live && member.in_sync() && !member.stopped && !is_hung(id)),
-                "mark": member.stale_marker.map(|marker| json!({ "generation": marker.generation, "closing": marker.closing })),
-                "full": member.full,
-                "crowded": member.disk_pressure,
-                "stopped": member.stopped,
-                "slots": owners.iter().filter(|replicas| replicas.contains(&id)).count(),
-                "leader": has_quorum && consensus.leader == Some(id),
-                "voter": consensus.voters.contains(&id),
-            })
+                live: is_live,
+                in_sync: has_quorum.then_some(is_live && member.in_sync() && !member.stopped && !is_hung(id)),
+                mark: member.stale_marker.map(|marker| StaleMarkerInfo {
+                    generation: marker.generation,
+                    closing: marker.closing,
+                }),
+                full: member.full,
+                crowded: member.disk_pressure,
+                stopped: member.stopped,
+                slots: owners.iter().filter(|replicas| replicas.contains(&id)).count(),
+                leader: has_quorum && consensus.leader == Some(id),
+                voter: consensus.voters.contains(&id),
+            }
         };
         let members = state.members.values().filter(|member| !has_left(member));
-        json!({
-            "version": state.version,
-            "has_majority": has_quorum,
-            "as_of": as_of(node),
-            "note": operator_note(&api),
-            "members": members.map(member).collect::<Vec<_>>(),
-        })
+        ClusterMembersResponse {
+            version: state.version,
+            has_majority: has_quorum,
+            as_of: as_of(node),
+            note: operator_note(&api),
+            members: members.map(member).collect(),
+        }
     })
 }
 
+/// Lists the replicas of each slot.
+#[utoipa::path(
+    get,
+    path = "/cluster/slots",
+    operation_id = "list_slots",
+    tag = "cluster",
+    responses(
+        (status = 200, description = "The placement", body = ClusterSlotsResponse),
+        (status = 503, description = "This node has not joined a cluster yet", body = AdminErrorResponse),
+    )
+)]
 async fn slots(State(api): State<AdminApiState>) -> Response {
     let replication = api.cluster.replication_status();
     respond_with_state(&api, |state| {
         let under_replicated = replication.as_ref().map(ReplicationStatus::under_replicated_slots);
         let slot = |(slot, history): (Slot, &Vec<PlacementEntry>)| {
-            let entry = |entry: &PlacementEntry| json!({ "from": entry.from.0, "replicas": node_id_strings(&entry.replicas), "addrs": node_addrs(state, &entry.replicas) });
+            let entry = |entry: &PlacementEntry| SlotHistoryEntry {
+                from: entry.from.0,
+                replicas: node_id_strings(&entry.replicas),
+                addrs: node_addrs(state, &entry.replicas),
+            };
             let owners = state.placement.owners(slot);
-            json!({
-                "slot": slot.0,
-                "replicas": node_id_strings(owners),
-                "addrs": node_addrs(state, owners),
-                "under_replicated": under_replicated.as_ref().map(|under_replicated| under_replicated.contains(slot)),
-                "history": history.iter().map(entry).collect::<Vec<_>>(),
-            })
+            SlotPlacementInfo {
+                slot: slot.0,
+                replicas: node_id_strings(owners),
+                addrs: node_addrs(state, owners),
+                under_replicated: under_replicated
+                    .as_ref()
+                    .map(|under_replicated| under_replicated.contains(slot)),
+                history: history.iter().map(entry).collect(),
+            }
         };
-        let slots: Vec<Value> = (0..).map(Slot).zip(&state.placement.slots).map(slot).collect();
-        json!({ "version": state.version, "epoch": state.epoch.0, "slots": slots })
+        let slots = (0..).map(Slot).zip(&state.placement.slots).map(slot).collect();
+        ClusterSlotsResponse {
+            version: state.version,
+            epoch: state.epoch.0,
+            slots,
+        }
     })
 }
 
+/// Returns this node's view of the Raft group.
+#[utoipa::path(
+    get,
+    path = "/cluster/raft",
+    operation_id = "get_raft_status",
+    tag = "cluster",
+    responses(
+        (status = 200, description = "The Raft status", body = RaftStatusResponse),
+    )
+)]
 async fn raft(State(api): State<AdminApiState>) -> Response {
     let view = api.cluster.consensus();
-    let matched = view.matched.iter().map(|(id, last)| (id.to_string(), json!(last)));
-    Json(json!({
-        "node": api.cluster.id().to_string(),
-        "term": view.term,
-        "leader": view.leader.map(|id| id.to_string()),
-        "is_leader": view.is_leader,
-        "has_majority": api.cluster.has_quorum(),
-        "voters": node_id_strings(&view.voters),
-        "learners": node_id_strings(&view.learners),
-        "changing": view.changing,
-        "last_log": view.last_log,
-        "applied": view.applied,
-        "snapshot": view.snapshot,
-        "purged": view.purged,
-        "matched": matched.collect::<serde_json::Map<_, _>>(),
-        "ended": view.ended,
-    }))
-    .into_response()
+    let matched = view.matched.iter().map(|(id, last)| (id.to_string(), *last));
+    let status = RaftStatusResponse {
+        node: api.cluster.id().to_string(),
+        term: view.term,
+        leader: view.leader.map(|id| id.to_string()),
+        is_leader: view.is_leader,
+        has_majority: api.cluster.has_quorum(),
+        voters: node_id_strings(&view.voters),
+        learners: node_id_strings(&view.learners),
+        changing: view.changing,
+        last_log: view.last_log,
+        applied: view.applied,
+        snapshot: view.snapshot,
+        purged: view.purged,
+        matched: matched.collect(),
+        ended: view.ended,
+    };
+    json_response(StatusCode::OK, status)
 }
 
-/// Returns the digest of each slot. This reads all data on the node.
+/// Returns the digest of each slot on this node.
+///
+/// This reads all data on the node.
+#[utoipa::path(
+    get,
+    path = "/internal/digest",
+    operation_id = "get_digest",
+    tag = "storage",
+    responses(
+        (status = 200, description = "The digests", body = NodeDigestResponse),
+        (status = 500, description = "The data cannot be read", body = AdminErrorResponse),
+        (status = 503, description = "This node has not joined a cluster yet", body = AdminErrorResponse),
+    )
+)]
 async fn digest(State(api): State<AdminApiState>) -> Response {
     let Some(state) = api.cluster.state() else {
         return error_response(
@@ -288,8 +372,17 @@ async fn digest(State(api): State<AdminApiState>) -> Response {
     };
     let slots = digests.into_iter().map(|(slot, digest)| {
         let sum = format!("{:016x}", digest.sum);
-        (slot.0.to_string(), json!({ "spans": digest.spans, "sum": sum }))
+        (
+            slot.0.to_string(),
+            SlotDigestInfo {
+                spans: digest.spans,
+                sum,
+            },
+        )
     });
-    let slots: serde_json::Map<_, _> = slots.collect();
-    Json(json!({ "node": api.cluster.id().to_string(), "slots": slots })).into_response()
+    let digest = NodeDigestResponse {
+        node: api.cluster.id().to_string(),
+        slots: slots.collect(),
+    };
+    json_response(StatusCode::OK, digest)
 }

@@ -3,31 +3,11 @@
 
 use super::lifecycle::trash_period;
 use crate::engine::store::Engine;
+use common::api::settings::TrashBatchInfo;
 use common::cluster::{ClusterState, CountdownTick, TrashBatch, TrashState, TrashStats};
 use common::date::Date;
 use common::query::scalar::format_rfc3339;
 use common::time::UnixNanos;
-use serde::{Deserialize, Serialize};
-
-/// An action on the trash that an operator can request.
-#[derive(Clone, Copy, Debug, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(super) enum TrashAction {
-    Empty,
-}
-
-/// Partitions that were moved to the trash together, as the admin API shows them.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub(super) struct TrashBatchInfo {
-    first_day: String,
-    last_day: String,
-    /// Number of spans on this node.
-    spans: u64,
-    bytes: u64,
-    until: String,
-    /// The command that restores these partitions.
-    pub(super) undo: String,
-}
 
 /// Describes the trash of a cluster, with the span and byte counts of this node.
 pub(super) fn describe_cluster_trash(state: &ClusterState, engine: &Engine) -> Vec<TrashBatchInfo> {

@@ -9,12 +9,13 @@ use super::trash::TrashState;
 use crate::ids::TenantId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use utoipa::ToSchema;
 
 /// Maximum number of tenants with overrides. Every state update sends the whole list to all nodes.
 const MAX_TENANT_POLICIES: usize = 1_000;
 
 /// The action taken when a tenant exceeds its storage quota.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum QuotaAction {
     /// New spans are rejected.

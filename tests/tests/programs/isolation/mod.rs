@@ -214,7 +214,9 @@ impl SocketCheck<'_> {
     /// Checks that a route without a probe rejects all readers, and lets no sender write to another tenant.
     async fn check_route_rejects(&mut self, route: &str, parameter: &Regex) {
         let path = parameter.replace_all(route, "x");
-        let is_grpc = path.split('/').nth(1).is_some_and(|service| service.contains('.'));
+        let is_grpc = path[1..]
+            .split_once('/')
+            .is_some_and(|(service, _)| service.contains('.'));
         let methods: &[&str] = if is_grpc { &["GRPC"] } else { &["GET", "POST"] };
         for method in methods {
             let probe = Probe::parse(&format!("{method} {path} -> nothing"));

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 use url::form_urlencoded;
+use utoipa::IntoParams;
 
 use super::super::ast::{LogsqlFilter, LogsqlQuery};
 use super::super::fields::suggest_field;
@@ -28,6 +29,33 @@ use crate::query::{QueryLanguage, QueryRequest, ResultKind};
 
 /// Maximum size of a form body.
 const MAX_FORM_BYTES: usize = 4 << 20;
+
+/// The arguments of all endpoints that take only a filter.
+#[derive(IntoParams)]
+#[into_params(parameter_in = Query)]
+#[expect(dead_code, reason = "only describes the parameters")]
+pub(super) struct LogsqlFilterParams {
+    /// A LogsQL filter without pipes. `*` matches all spans.
+    query: String,
+    /// Start of the time range: RFC 3339, a date, a Unix timestamp, or a duration before now such as `5m`.
+    start: Option<String>,
+    /// Exclusive end of the time range, in the same formats.
+    end: Option<String>,
+    /// The time that relative time filters in the query refer to. Default: `end`, or now.
+    time: Option<String>,
+    /// Further filters, each in LogsQL or as a JSON object that maps fields to their allowed values.
+    extra_filters: Option<Vec<String>>,
+    /// Further filters on stream fields, in the same formats.
+    extra_stream_filters: Option<Vec<String>>,
+    /// Drops the pipes of the query instead of rejecting it.
+    ignore_pipes: Option<bool>,
+    /// A time limit for the query, such as `10s`.
+    timeout: Option<String>,
+    /// Keeps the query out of the log and the list of running queries.
+    redact_query: Option<bool>,
+    /// Responds with a report on the query's execution instead of the described result.
+    explain: Option<bool>,
+}
 
 /// The raw arguments of a request, with its tenant and caller.
 #[derive(Debug)]

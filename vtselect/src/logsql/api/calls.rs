@@ -8,54 +8,83 @@ use common::query::graph::{ConnectionType, ServiceEdge, ServiceGraphQuery};
 use common::query::{QueryResult, QueryShape};
 use serde::Serialize;
 use std::sync::Arc;
+use utoipa::ToSchema;
 
 use super::super::ast::LogsqlQuery;
 use super::super::exec::ExecError;
 use super::super::run::LogsqlEngine;
 use super::LogsqlApi;
-use super::arguments::LogsqlArgs;
+use super::arguments::{LogsqlArgs, LogsqlFilterParams};
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
 use crate::findings::calls_near;
+use crate::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
 
 /// Default and maximum number of hops that are followed from a service.
 const DEFAULT_DEPTH: u64 = 1;
 const MAX_DEPTH: u64 = 10;
 
-#[derive(Serialize)]
+/// The service graph.
+#[derive(Serialize, ToSchema)]
 struct ServiceCallsResponse<'e> {
     calls: Vec<ServiceEdgeJson<'e>>,
 }
 
-#[derive(Serialize)]
+/// The calls from one service to another.
+#[derive(Serialize, ToSchema)]
 struct ServiceEdgeJson<'e> {
     client: &'e str,
+    /// The called service or address. `*` represents further addresses.
     server: &'e str,
     /// `direct`, `messaging`, `database`, `from_outside` or `to_outside`
     connection: &'static str,
     calls: u64,
     failed: u64,
-    /// Latency in nanoseconds, as measured by the called service.
+    /// Median latency in nanoseconds, as measured by the called service.
     p50: f64,
+    /// 95th percentile of the latency.
     p95: f64,
-    /// Time that messages waited, in nanoseconds.
+    /// Median time that messages waited, in nanoseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     wait_p50: Option<f64>,
+    /// 95th percentile of the time that messages waited.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     wait_p95: Option<f64>,
     /// Calls for which the called service recorded no span.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     unanswered: Option<UnansweredCallsJson<'e>>,
 }
 
-#[derive(Serialize)]
+/// Calls that only the caller recorded.
+#[derive(Serialize, ToSchema)]
 struct UnansweredCallsJson<'e> {
     calls: u64,
     /// The address that received most of these calls.
     address: &'e str,
 }
 
-/// `GET /select/logsql/calls?query=…&service=…&depth=…`, with the usual `start` and `end`. Returns all calls or, with
-/// `service`, those within `depth` hops upstream or downstream of it.
+/// Returns the service graph.
+///
+/// The filter applies to the span of the called service, or to the caller's span if there is no other.
+#[utoipa::path(
+    method(get, post),
+    path = "/select/logsql/calls",
+    operation_id = "get_service_graph",
+    tag = "findings",
+    params(
+        TenantHeaders,
+        LogsqlFilterParams,
+        PartialResponseParam,
+        ("service" = Option<String>, Query, description = "Only calls upstream or downstream of this service."),
+        ("depth" = Option<u64>, Query, maximum = 10, description = "Number of hops from `service`. Default: 1."),
+    ),
+    responses(
+        (status = 200, description = "The edges of the graph.", body = ServiceCallsResponse),
+        PlainTextErrors,
+    )
+)]
 pub(super) async fn calls(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     respond(&api, request)
         .await

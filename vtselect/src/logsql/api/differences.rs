@@ -8,6 +8,7 @@ use common::query::{Column, Predicate, QueryPlan, QueryResult, QueryShape, SpanF
 use common::time::TimeRange;
 use serde::Serialize;
 use std::sync::Arc;
+use utoipa::{IntoParams, ToSchema};
 
 use super::super::ast::LogsqlQuery;
 use super::super::exec::ExecError;
@@ -15,10 +16,11 @@ use super::super::fields::column_name;
 use super::super::run::LogsqlEngine;
 use super::super::{ParseContext, parse_user_query};
 use super::LogsqlApi;
-use super::arguments::LogsqlArgs;
+use super::arguments::{LogsqlArgs, LogsqlFilterParams};
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
 use super::findings::with_reader;
 use super::slow;
+use crate::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
 use crate::query::differences::{FieldDifferences, SpanSetComparison, SpanSetCounts, ValueDifference};
 
 /// Default number of values per field.
@@ -32,17 +34,24 @@ const SMALL_SELECTION_DIVISOR: u64 = 8;
 /// does not point to a cause.
 const MIN_SELECTION_SHARE: f64 = 0.02;
 
-#[derive(Serialize)]
+/// How the selected spans differ from the other spans that match the query.
+#[derive(Serialize, ToSchema)]
 struct DifferencesResponse {
+    /// Number of selected spans.
     selected: u64,
+    /// Number of other spans.
     rest: u64,
+    /// The fields with the largest differences come first.
     fields: Vec<FieldDifferencesJson>,
 }
 
-#[derive(Serialize)]
+/// The values of one field that are frequent in the selection.
+#[derive(Serialize, ToSchema)]
 struct FieldDifferencesJson {
+    /// The LogsQL field name.
     name: String,
     /// Number of distinct values, or `null` if there are too many to count.
+    #[schema(required)]
     values: Option<usize>,
     /// True if no value is frequent. Such fields are listed last.
     spread: bool,
@@ -50,13 +59,26 @@ struct FieldDifferencesJson {
     top: Vec<ValueDifferenceJson>,
 }
 
-#[derive(Serialize)]
+/// The number of selected and other spans that have one value.
+#[derive(Serialize, ToSchema)]
 struct ValueDifferenceJson {
     value: String,
     selected: u64,
     rest: u64,
     /// The value's share of the selection minus its share of the rest.
     difference: f64,
+}
+
+#[derive(IntoParams)]
+#[into_params(parameter_in = Query)]
+#[expect(dead_code, reason = "only describes the parameters")]
+pub(super) struct SpanSelectionParams {
+    /// A LogsQL filter that selects a subset of the query's spans, such as `status_code:=error`. Required unless `per`
+    /// is given.
+    selection: Option<String>,
+    /// Field names. Restricts the selection to spans that took longer than 95% of the query's spans with the same
+    /// values of these fields.
+    per: Option<Vec<String>>,
 }
 
 /// The spans selected by the `selection` and `per` arguments.
@@ -66,9 +88,25 @@ pub(super) struct SpanSelection {
     per: Vec<String>,
 }
 
-/// `GET /select/logsql/differences?query=…&selection=…&per=…&limit=…`, with the usual `start` and `end`. `selection` is
-/// a filter. `per` names a field and may be repeated. It restricts the selection to spans that took longer than 95% of
-/// the query's spans with the same values of those fields.
+/// Finds the field values that are overrepresented in a selection of spans.
+#[utoipa::path(
+    method(get, post),
+    path = "/select/logsql/differences",
+    operation_id = "compare_span_sets",
+    tag = "findings",
+    params(
+        TenantHeaders,
+        LogsqlFilterParams,
+        PartialResponseParam,
+        SpanSelectionParams,
+        ("limit" = Option<u64>, Query, description = "Maximum number of values per field. Default: 10."),
+        ("few" = Option<bool>, Query, description = "In a small selection, includes values of fewer than five spans."),
+    ),
+    responses(
+        (status = 200, description = "The overrepresented values.", body = DifferencesResponse),
+        PlainTextErrors,
+    )
+)]
 pub(super) async fn differences(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     respond(&api, request)
         .await

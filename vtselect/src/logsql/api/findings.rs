@@ -1,33 +1,33 @@
 //! The `findings`, `marks`, `errors`, `trace_differences` and `time_goes` endpoints, which run the analyses of
-//! [`crate::findings`] on the spans that match a filter. Timestamps are Unix nanoseconds encoded as strings, because
-//! they exceed the precision of JavaScript numbers.
+//! [`crate::findings`] on the spans that match a filter.
 
 use axum::extract::{Request, State};
 use axum::response::Response;
 use common::contract::QueryError;
 use common::ids::TraceId;
-use common::query::{Column, QueryPlan, QueryShape, SpanFilter, TraceOrder, field_text};
+use common::query::{QueryPlan, QueryShape, SpanFilter, TraceOrder};
 use common::time::{TimeRange, UnixNanos};
-use common::value::AttrValue;
-use serde_json::{Value as Json, json};
+use serde::Serialize;
+use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::super::ast::LogsqlQuery;
 use super::super::exec::ExecError;
 use super::super::exec::pipes::collapse_numbers;
-use super::super::fields::column_name;
 use super::super::run::LogsqlEngine;
 use super::LogsqlApi;
-use super::arguments::LogsqlArgs;
-use super::differences::{filter_with_range, parse_selection};
+use super::arguments::{LogsqlArgs, LogsqlFilterParams};
+use super::differences::{SpanSelectionParams, filter_with_range, parse_selection};
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
+use super::findings_json::{
+    AnomaliesResponse, ChartAnnotationJson, ChartAnnotationsResponse, ErrorGroupsResponse, TimeBreakdownResponse,
+    TraceDifferencesResponse, symptom_name, timestamp_string,
+};
 use super::traces::parse_order;
 use crate::findings::trace::TraceReader;
-use crate::findings::{
-    self, AnalysisReader, AnomalyFinding, AnomalySymptom, DetectionDepth, ErrorGroup, ErrorSummaryQuery, ExampleSpan,
-    PerTraceAverages, Proportion, SpanOperation, TimeBreakdownQuery,
-};
+use crate::findings::{self, AnalysisReader, DetectionDepth, ErrorSummaryQuery, TimeBreakdownQuery};
+use crate::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
 
 /// Length of the time range if the request has no `start`.
 const DEFAULT_RANGE: Duration = Duration::from_secs(3600);
@@ -43,11 +43,11 @@ struct AnalysisScope<'a> {
 }
 
 /// Parses the endpoint's own arguments with `parse_args`, passes them to `analyze`, and responds with its result.
-async fn respond<A: Send + 'static>(
+async fn respond<A: Send + 'static, R: Serialize + 'static>(
     api: &LogsqlApi,
     request: Request,
     parse_args: fn(&LogsqlArgs) -> Result<A, LogsqlApiError>,
-    analyze: fn(&AnalysisScope<'_>, A) -> Result<Json, ExecError>,
+    analyze: fn(&AnalysisScope<'_>, A) -> Result<R, ExecError>,
 ) -> Response {
     let response = async {
         let request = LogsqlArgs::from_request(request).await?.into_filter()?;
@@ -63,7 +63,8 @@ async fn respond<A: Send + 'static>(
                     engine,
                     query,
                 };
-                Ok(analyze(&scope, endpoint_args)?.to_string())
+                let response = analyze(&scope, endpoint_args)?;
+                Ok(json!(response).to_string())
             })
         };
         api.execute_json(&request, None, work).await
@@ -131,7 +132,26 @@ fn parse_choice<T: Copy>(args: &LogsqlArgs, name: &str, choices: &[(&str, T)]) -
     })
 }
 
-/// `GET /select/logsql/findings?query=…&depth=full|first`
+/// Detects anomalies in durations, error rates, call counts and queue waits.
+///
+/// Without `start`, the time range is one hour. `depth=first` checks only the durations and errors of whole operations
+/// in the last three hours.
+#[utoipa::path(
+    method(get, post),
+    path = "/select/logsql/findings",
+    operation_id = "list_anomalies",
+    tag = "findings",
+    params(
+        TenantHeaders,
+        LogsqlFilterParams,
+        PartialResponseParam,
+        ("depth" = Option<String>, Query, description = "`full` (default), or `first` for a quick check."),
+    ),
+    responses(
+        (status = 200, description = "The anomalies.", body = AnomaliesResponse),
+        PlainTextErrors,
+    )
+)]
 pub(super) async fn anomalies(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     let parse_args = |args: &LogsqlArgs| {
         parse_choice(
@@ -142,49 +162,30 @@ pub(super) async fn anomalies(State(api): State<Arc<LogsqlApi>>, request: Reques
     };
     respond(&api, request, parse_args, |scope, depth| {
         let found = findings::detect_anomalies(scope.reader, scope.range, depth)?;
-        Ok(json!({
-            "findings": Vec::from_iter(found.findings.iter().map(finding_json)),
-            "more": found.omitted,
-            "from": timestamp_string(found.baseline_start),
-            "judged": found.evaluated_operations,
-            "unknown": found.skipped_operations,
-            "lacks_waits": found.waits_unavailable,
-        }))
+        Ok(AnomaliesResponse::from(&found))
     })
     .await
 }
 
-fn finding_json(found: &AnomalyFinding) -> Json {
-    let values = found.correlations.iter().map(|distinguishing| {
-        json!({
-            "field": column_name(&distinguishing.column),
-            "values": Vec::from_iter(distinguishing.values.iter().map(|value| field_text(&distinguishing.column, value))),
-            "affected": share_json(distinguishing.affected),
-            "others": share_json(distinguishing.others),
-        })
-    });
-    let repeats = found.repeated_calls.as_ref();
-    json!({
-        "operation": operation_json(&found.operation),
-        "symptom": symptom_name(found.symptom),
-        "within": found.subgroup.as_ref().map(|within| field_value_json(&within.column, &within.value)),
-        "since": timestamp_string(found.since),
-        "until": found.until.map(timestamp_string),
-        "now": found.current,
-        "usual": found.baseline,
-        "border": found.threshold,
-        "affected": share_json(found.affected),
-        "sure": found.is_confirmed,
-        "peer": found.peer,
-        "message": found.message,
-        "repeats": repeats.map(|repeats| json!({"operation": operation_json(&repeats.operation), "now": repeats.current, "usual": repeats.baseline})),
-        "values": Vec::from_iter(values),
-        "victims": Vec::from_iter(found.impacted_callers.iter().map(operation_json)),
-        "example": found.example.map(example_json),
-    })
-}
-
-/// `GET /select/logsql/marks?query=…&of=all|jumps|versions`
+/// Lists chart annotations: the starts and ends of anomalies, and new service versions.
+///
+/// Without `start`, the time range is one hour.
+#[utoipa::path(
+    method(get, post),
+    path = "/select/logsql/marks",
+    operation_id = "list_chart_annotations",
+    tag = "findings",
+    params(
+        TenantHeaders,
+        LogsqlFilterParams,
+        PartialResponseParam,
+        ("of" = Option<String>, Query, description = "`all` (default), `jumps` (anomalies) or `versions`."),
+    ),
+    responses(
+        (status = 200, description = "The annotations.", body = ChartAnnotationsResponse),
+        PlainTextErrors,
+    )
+)]
 pub(super) async fn marks(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     const MARK_KINDS: [(&str, (bool, bool)); 3] = [
         ("all", (true, true)),
@@ -193,7 +194,7 @@ pub(super) async fn marks(State(api): State<Arc<LogsqlApi>>, request: Request) -
     ];
     let parse_args = |args: &LogsqlArgs| parse_choice(args, "of", &MARK_KINDS);
     respond(&api, request, parse_args, |scope, (jumps, versions)| {
-        let mut marks: Vec<(UnixNanos, &str, String, String, String)> = Vec::new();
+        let mut marks: Vec<(UnixNanos, &'static str, String, String, String)> = Vec::new();
         if jumps {
             let found = findings::detect_anomalies(scope.reader, scope.range, DetectionDepth::Operations)?.findings;
             for found in found.iter().filter(|found| found.is_confirmed) {
@@ -218,15 +219,34 @@ pub(super) async fn marks(State(api): State<Arc<LogsqlApi>>, request: Request) -
         }
         marks.retain(|(time, ..)| scope.range.contains(*time));
         marks.sort();
-        let marks = marks.into_iter().map(|(time, kind, service, name, version)| {
-            json!({"at": timestamp_string(time), "kind": kind, "service": service, "name": name, "version": version})
-        });
-        Ok(json!({"marks": Vec::from_iter(marks)}))
+        let marks = marks
+            .into_iter()
+            .map(|(time, kind, service, name, version)| ChartAnnotationJson {
+                at: timestamp_string(time),
+                kind,
+                service,
+                name,
+                version,
+            });
+        Ok(ChartAnnotationsResponse { marks: marks.collect() })
     })
     .await
 }
 
-/// `GET /select/logsql/errors?query=…`
+/// Groups the failed spans by operation, exception type and message.
+///
+/// Without `start`, the time range is one hour.
+#[utoipa::path(
+    method(get, post),
+    path = "/select/logsql/errors",
+    operation_id = "list_error_groups",
+    tag = "findings",
+    params(TenantHeaders, LogsqlFilterParams, PartialResponseParam),
+    responses(
+        (status = 200, description = "The error groups.", body = ErrorGroupsResponse),
+        PlainTextErrors,
+    )
+)]
 pub(super) async fn errors(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     let parse_args = |_: &LogsqlArgs| Ok(());
     respond(&api, request, parse_args, |&AnalysisScope { reader, range, .. }, ()| {
@@ -236,32 +256,25 @@ pub(super) async fn errors(State(api): State<Arc<LogsqlApi>>, request: Request) 
             pattern: |message| collapse_numbers(message).into_owned(),
         };
         let found = findings::summarize_errors(reader, &query)?;
-        Ok(json!({
-            "kinds": Vec::from_iter(found.groups.iter().map(error_kind_json)),
-            "all_kinds": found.total_groups,
-            "spans": found.spans,
-            "succeeded": share_json(found.succeeded),
-        }))
+        Ok(ErrorGroupsResponse::from(&found))
     })
     .await
 }
 
-fn error_kind_json(kind: &ErrorGroup) -> Json {
-    json!({
-        "operation": operation_json(&kind.operation),
-        "exception": kind.exception,
-        "message": kind.message,
-        "varies": kind.message_varies,
-        "spans": kind.spans,
-        "first": timestamp_string(kind.first),
-        "last": timestamp_string(kind.last),
-        "new": kind.is_new,
-        "steps": kind.steps,
-        "example": kind.example.map(example_json),
-    })
-}
-
-/// `GET /select/logsql/trace_differences?query=…&selection=…&per=…`, with the same arguments as `differences`.
+/// Finds the values that distinguish the traces of the selected spans from other traces.
+///
+/// The result is based on a sample. Without `start`, the time range is one hour.
+#[utoipa::path(
+    method(get, post),
+    path = "/select/logsql/trace_differences",
+    operation_id = "compare_trace_sets",
+    tag = "findings",
+    params(TenantHeaders, LogsqlFilterParams, PartialResponseParam, SpanSelectionParams),
+    responses(
+        (status = 200, description = "The overrepresented values.", body = TraceDifferencesResponse),
+        PlainTextErrors,
+    )
+)]
 pub(super) async fn trace_differences(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     respond(
         &api,
@@ -270,81 +283,60 @@ pub(super) async fn trace_differences(State(api): State<Arc<LogsqlApi>>, request
         |scope, selection| {
             let selection = selection.filter(scope.engine, scope.query)?;
             let found = findings::trace_differences(scope.reader, scope.range, &selection)?;
-            let values = found.values.iter().map(|found| {
-                json!({
-                    "service": found.service,
-                    "also": found.more_services,
-                    "of": field_value_json(&found.value.column, &found.value.value),
-                    "selected": share_json(found.selected),
-                    "rest": share_json(found.rest),
-                })
-            });
-            Ok(json!({"selected": found.selected, "rest": found.rest, "values": Vec::from_iter(values)}))
+            Ok(TraceDifferencesResponse::from(&found))
         },
     )
     .await
 }
 
-/// `GET /select/logsql/time_goes?query=…&selection=…&order=newest|slowest`
+/// Breaks down the critical path time of traces by operation, and compares it with a baseline.
+///
+/// Without `start`, the time range is one hour.
+#[utoipa::path(
+    method(get, post),
+    path = "/select/logsql/time_goes",
+    operation_id = "get_time_breakdown",
+    tag = "findings",
+    params(
+        TenantHeaders,
+        LogsqlFilterParams,
+        PartialResponseParam,
+        ("selection" = Option<String>, Query, description = "A LogsQL filter that selects the traces to analyze."),
+        ("order" = Option<String>, Query, description = "The sort order of traces: `newest` (default) or `slowest`."),
+    ),
+    responses(
+        (status = 200, description = "The time per operation.", body = TimeBreakdownResponse),
+        PlainTextErrors,
+    )
+)]
 pub(super) async fn time_breakdown(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     let parse_args = |args: &LogsqlArgs| {
         let selection = args.get("selection").map(|text| parse_selection(args, text));
         Ok((selection.transpose()?, parse_order(args)?))
     };
-    respond(&api, request, parse_args, |scope, (selection, order): (Option<LogsqlQuery>, TraceOrder)| {
-        let selection = selection.map(|query| scope.engine.plan_for_shape(&query, QueryShape::Columns));
-        let traces = TraceReader {
-            session: scope.engine.session(),
-            tenant: scope.reader.tenant,
-        };
-        let query = TimeBreakdownQuery {
-            range: scope.range,
-            selection: selection.transpose()?.map_or(SpanFilter::All, filter_with_range),
-            order,
-            analyze: &|ids: &[TraceId]| scope.engine.wait(traces.analyzed_traces(ids, Vec::new())).map_err(to_query_error)?,
-        };
-        let found = findings::break_down_time(scope.reader, &query)?;
-        let per_trace_json = |per_trace: PerTraceAverages| json!({"time": per_trace.time, "calls": per_trace.calls, "traces": per_trace.traces});
-        let operations = found.operations.iter().map(|spent| {
-            json!({"service": &*spent.service, "name": &*spent.name, "now": per_trace_json(spent.current), "usual": per_trace_json(spent.baseline)})
-        });
-        Ok(json!({
-            "traces": found.traces,
-            "too_large": found.too_large,
-            "usual_traces": found.baseline_traces,
-            "usual_before": found.is_baseline_earlier,
-            "time": found.time,
-            "operations": Vec::from_iter(operations),
-        }))
-    })
+    respond(
+        &api,
+        request,
+        parse_args,
+        |scope, (selection, order): (Option<LogsqlQuery>, TraceOrder)| {
+            let selection = selection.map(|query| scope.engine.plan_for_shape(&query, QueryShape::Columns));
+            let traces = TraceReader {
+                session: scope.engine.session(),
+                tenant: scope.reader.tenant,
+            };
+            let analyze = |ids: &[TraceId]| {
+                let analyzed = traces.analyzed_traces(ids, Vec::new());
+                scope.engine.wait(analyzed).map_err(to_query_error)?
+            };
+            let query = TimeBreakdownQuery {
+                range: scope.range,
+                selection: selection.transpose()?.map_or(SpanFilter::All, filter_with_range),
+                order,
+                analyze: &analyze,
+            };
+            let found = findings::break_down_time(scope.reader, &query)?;
+            Ok(TimeBreakdownResponse::from(&found))
+        },
+    )
     .await
-}
-
-fn symptom_name(symptom: AnomalySymptom) -> &'static str {
-    match symptom {
-        AnomalySymptom::Failing => "failing",
-        AnomalySymptom::Slower => "slower",
-        AnomalySymptom::Repeated => "repeated",
-        AnomalySymptom::Waiting => "waiting",
-    }
-}
-
-fn operation_json(operation: &SpanOperation) -> Json {
-    json!({"service": &*operation.service, "name": operation.name.as_deref(), "request": operation.is_request()})
-}
-
-fn field_value_json(column: &Column, value: &AttrValue) -> Json {
-    json!({"field": column_name(column), "value": field_text(column, value)})
-}
-
-fn share_json(share: Proportion) -> Json {
-    json!({"hits": share.hits as u64, "all": share.total as u64})
-}
-
-fn example_json(example: ExampleSpan) -> Json {
-    json!({"trace_id": example.trace.to_string(), "span_id": example.span.to_string()})
-}
-
-fn timestamp_string(time: UnixNanos) -> String {
-    time.0.to_string()
 }

@@ -12,9 +12,11 @@ mod error;
 mod execute;
 mod facets;
 mod findings;
+mod findings_json;
 mod hits;
 mod multipart;
 mod ndjson;
+mod openapi;
 mod pagination;
 mod query;
 mod slow;
@@ -24,6 +26,8 @@ mod time_range;
 mod traces;
 mod values;
 mod window;
+
+pub(crate) use openapi::analysis_openapi;
 
 use crate::query::QueryRunner;
 use axum::Router;

@@ -10,22 +10,41 @@ use common::query::{
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use utoipa::ToSchema;
 
 use super::super::ast::LogsqlQuery;
 use super::super::exec::{ExecError, RowBlock};
 use super::super::plan::{NeededFields, RowLayout};
 use super::super::run::LogsqlEngine;
 use super::LogsqlApi;
-use super::arguments::LogsqlArgs;
+use super::arguments::{LogsqlArgs, LogsqlFilterParams};
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
 use super::pagination::{MAX_LISTED_TRACES, TraceListCursor};
+use crate::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
 
 /// Default number of traces per page.
 const DEFAULT_LIMIT: usize = 50;
 
-/// `GET /select/logsql/traces?query=…&order=newest|slowest&limit=…&before=…&column=…`, with the usual `start` and
-/// `end`. `column` names a field of the matching span to return, and may be repeated. `before` is the `next` value of
-/// the previous page.
+/// Lists the traces that have a matching span, page by page.
+#[utoipa::path(
+    method(get, post),
+    path = "/select/logsql/traces",
+    operation_id = "list_traces",
+    tag = "findings",
+    params(
+        TenantHeaders,
+        LogsqlFilterParams,
+        PartialResponseParam,
+        ("order" = Option<String>, Query, description = "The sort order of traces: `newest` (default) or `slowest`."),
+        ("limit" = Option<u64>, Query, maximum = 10000, description = "Traces per page. Default: 50."),
+        ("before" = Option<String>, Query, description = "The `next` value of the previous page."),
+        ("column" = Option<Vec<String>>, Query, description = "Fields of the matching span to return."),
+    ),
+    responses(
+        (status = 200, description = "One page of traces.", body = TraceListPage),
+        PlainTextErrors,
+    )
+)]
 pub(super) async fn traces(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     respond(&api, request)
         .await
@@ -48,21 +67,26 @@ struct TraceListParams {
     layout: RowLayout,
 }
 
-#[derive(Serialize)]
+/// One page of matching traces.
+#[derive(Serialize, ToSchema)]
 struct TraceListPage<'s> {
     traces: Vec<TraceListEntry<'s>>,
+    /// True if there is another page.
     more: bool,
     /// The `before` value for the next page, if there is one.
+    #[schema(required)]
     next: Option<String>,
 }
 
-#[derive(Serialize)]
+/// A summary of one trace.
+#[derive(Serialize, ToSchema)]
 struct TraceListEntry<'s> {
     trace_id: String,
     /// Unix nanoseconds, as a string because they exceed the precision of JavaScript numbers.
     start: String,
     end: String,
     /// `null` if no root span is stored.
+    #[schema(required)]
     root: Option<RootSpanJson<'s>>,
     spans: u64,
     failed: u64,
@@ -70,16 +94,19 @@ struct TraceListEntry<'s> {
     orphans: u64,
     services: Vec<ServiceCountsJson<'s>>,
     #[serde(rename = "match")]
+    #[schema(required)]
     matched: Option<MatchedSpanJson<'s>>,
 }
 
-#[derive(Serialize)]
+/// The root span of a trace.
+#[derive(Serialize, ToSchema)]
 struct RootSpanJson<'s> {
     service: &'s str,
     name: &'s str,
 }
 
-#[derive(Serialize)]
+/// The span counts of one service in a trace.
+#[derive(Serialize, ToSchema)]
 struct ServiceCountsJson<'s> {
     name: &'s str,
     spans: u64,
@@ -87,15 +114,17 @@ struct ServiceCountsJson<'s> {
 }
 
 /// The span that determines the trace's position in the list.
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 struct MatchedSpanJson<'s> {
     span_id: String,
     service: String,
     name: &'s str,
     start: String,
+    /// Nanoseconds.
     duration: u64,
     /// Number of matching spans.
     spans: u64,
+    /// The requested fields that the span has.
     columns: BTreeMap<String, String>,
 }
 

@@ -1,6 +1,7 @@
 //! The manifest that describes a snapshot.
 
 use super::{MANIFEST_FILE, SnapshotName};
+use common::api::snapshots::SnapshotInfo;
 use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::io::{self, Write};
@@ -56,6 +57,20 @@ impl SnapshotManifest {
         file.write_all(&serde_json::to_vec(self)?)?;
         file.sync_all()?;
         File::open(directory)?.sync_all()
+    }
+}
+
+impl From<SnapshotManifest> for SnapshotInfo {
+    fn from(manifest: SnapshotManifest) -> Self {
+        Self {
+            format: manifest.format,
+            name: manifest.name,
+            made_unix_ms: manifest.made_unix_ms,
+            cluster: manifest.cluster,
+            node: manifest.node,
+            version: manifest.version,
+            backup_id: manifest.backup_id,
+        }
     }
 }
 

@@ -23,6 +23,7 @@ pub use manager::{ClusterSnapshotSource, SnapshotError, SnapshotManager};
 pub use manifest::SnapshotManifest;
 pub use name::{BackupId, SnapshotName};
 pub use restore::{RestoreMode, restore};
+pub(super) use router::SnapshotApiDoc;
 pub use router::snapshot_router;
 
 const MANIFEST_FILE: &str = "snapshot.json";

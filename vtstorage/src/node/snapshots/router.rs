@@ -1,17 +1,22 @@
 //! `POST /internal/snapshot/prepare`, `create`, `list` and `delete`: the JSON API for a node's snapshots.
 
 use super::{BackupId, SnapshotError, SnapshotManager, SnapshotManifest, SnapshotName};
+use crate::node::admin_api::{error_response, json_response};
+use axum::Router;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::middleware::from_fn;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use axum::routing::post;
-use axum::{Json, Router};
+use common::api::admin::AdminErrorResponse;
+use common::api::snapshots::{
+    SnapshotCreatedResponse, SnapshotDeletedResponse, SnapshotInfo, SnapshotListResponse, SnapshotPreparedResponse,
+};
 use common::audit::AuditContext;
 use common::http::count_requests;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use utoipa::OpenApi;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -35,10 +40,11 @@ impl BackupParams {
     }
 }
 
-/// Returns the snapshot routes. `prepare?name=N&backup_id=I` prepares a snapshot. `create?name=N`, with the `backup_id`
-/// if it was prepared, returns the snapshot's manifest. `list` returns the manifests of all snapshots, and
-/// `delete?name=N` returns the name. The status is 400 for an invalid name or id, 404 for an unknown snapshot, 409 for
-/// one that exists or was not prepared, and 503 if a retry may help.
+#[derive(OpenApi)]
+#[openapi(paths(prepare, create, list, delete))]
+pub(in crate::node) struct SnapshotApiDoc;
+
+/// Returns the snapshot routes.
 pub fn snapshot_router(snapshots: Arc<SnapshotManager>) -> Router {
     Router::new()
         .route("/internal/snapshot/prepare", post(prepare))
@@ -49,18 +55,55 @@ pub fn snapshot_router(snapshots: Arc<SnapshotManager>) -> Router {
         .with_state(snapshots)
 }
 
+/// Prepares a snapshot as part of a cluster backup.
+///
+/// Prepare the snapshot on all storage nodes before creating it on any.
+#[utoipa::path(
+    post,
+    path = "/internal/snapshot/prepare",
+    operation_id = "prepare_snapshot",
+    tag = "snapshots",
+    params(
+        ("name" = String, Query, description = "The snapshot's name"),
+        ("backup_id" = String, Query, description = "Shared by all snapshots of one backup"),
+    ),
+    responses(
+        (status = 200, description = "The snapshot is prepared", body = SnapshotPreparedResponse),
+        (status = 400, description = "The name or the backup id is invalid", body = AdminErrorResponse),
+    )
+)]
 async fn prepare(
     State(snapshots): State<Arc<SnapshotManager>>,
     audit: AuditContext,
     Query(params): Query<BackupParams>,
 ) -> Response {
-    json_response(params.parse().map(|(name, id)| {
+    snapshot_response(params.parse().map(|(name, id)| {
         audit.add_detail("snapshot", name.as_str());
         snapshots.prepare(name.clone(), id);
-        json!({ "prepared": name.as_str() })
+        SnapshotPreparedResponse {
+            prepared: name.to_string(),
+        }
     }))
 }
 
+/// Creates a snapshot of this node's data.
+#[utoipa::path(
+    post,
+    path = "/internal/snapshot/create",
+    operation_id = "create_snapshot",
+    tag = "snapshots",
+    params(
+        ("name" = Option<String>, Query, description = "The snapshot's name. Required with `backup_id`"),
+        ("backup_id" = Option<String>, Query, description = "The id with which the snapshot was prepared"),
+    ),
+    responses(
+        (status = 200, description = "The snapshot was created", body = SnapshotCreatedResponse),
+        (status = 400, description = "The name or the backup id is invalid", body = AdminErrorResponse),
+        (status = 409, description = "The snapshot exists, or was not prepared", body = AdminErrorResponse),
+        (status = 500, description = "The disk or the storage engine failed", body = AdminErrorResponse),
+        (status = 503, description = "The cluster state keeps changing: retry", body = AdminErrorResponse),
+    )
+)]
 async fn create(
     State(snapshots): State<Arc<SnapshotManager>>,
     audit: AuditContext,
@@ -68,7 +111,9 @@ async fn create(
 ) -> Response {
     let created = create_snapshot(&snapshots, params).await;
     audit.add_detail("snapshot", created.as_ref().ok().map(|manifest| &manifest.name));
-    json_response(created.map(|manifest| json!({ "snapshot": manifest })))
+    snapshot_response(created.map(|manifest| SnapshotCreatedResponse {
+        snapshot: manifest.into(),
+    }))
 }
 
 async fn create_snapshot(snapshots: &SnapshotManager, params: BackupParams) -> Result<SnapshotManifest, SnapshotError> {
@@ -80,12 +125,41 @@ async fn create_snapshot(snapshots: &SnapshotManager, params: BackupParams) -> R
     snapshots.create(name).await
 }
 
+/// Lists the snapshots of this node.
+#[utoipa::path(
+    post,
+    path = "/internal/snapshot/list",
+    operation_id = "list_snapshots",
+    tag = "snapshots",
+    responses(
+        (status = 200, description = "The snapshots", body = SnapshotListResponse),
+        (status = 500, description = "The disk or the storage engine failed", body = AdminErrorResponse),
+    )
+)]
 async fn list(State(snapshots): State<Arc<SnapshotManager>>, audit: AuditContext) -> Response {
     audit.mark_read_only();
     let manifests = snapshots.list().await;
-    json_response(manifests.map(|manifests| json!({ "snapshots": manifests })))
+    snapshot_response(manifests.map(|manifests| SnapshotListResponse {
+        snapshots: manifests.into_iter().map(SnapshotInfo::from).collect(),
+    }))
 }
 
+/// Deletes a snapshot on this node.
+#[utoipa::path(
+    post,
+    path = "/internal/snapshot/delete",
+    operation_id = "delete_snapshot",
+    tag = "snapshots",
+    params(
+        ("name" = String, Query, description = "The snapshot's name"),
+    ),
+    responses(
+        (status = 200, description = "The snapshot was deleted", body = SnapshotDeletedResponse),
+        (status = 400, description = "The name is invalid", body = AdminErrorResponse),
+        (status = 404, description = "The snapshot does not exist", body = AdminErrorResponse),
+        (status = 500, description = "The disk or the storage engine failed", body = AdminErrorResponse),
+    )
+)]
 async fn delete(
     State(snapshots): State<Arc<SnapshotManager>>,
     audit: AuditContext,
@@ -97,12 +171,14 @@ async fn delete(
         Ok(name) => snapshots.delete(name.clone()).await.map(|()| name),
         Err(error) => Err(error.into()),
     };
-    json_response(deleted.map(|name| json!({ "deleted": name.as_str() })))
+    snapshot_response(deleted.map(|name| SnapshotDeletedResponse {
+        deleted: name.to_string(),
+    }))
 }
 
-fn json_response(result: Result<Value, SnapshotError>) -> Response {
+fn snapshot_response(result: Result<impl Serialize, SnapshotError>) -> Response {
     let error = match result {
-        Ok(value) => return Json(value).into_response(),
+        Ok(body) => return json_response(StatusCode::OK, body),
         Err(error) => error,
     };
     let status = match &error {
@@ -115,5 +191,5 @@ fn json_response(result: Result<Value, SnapshotError>) -> Response {
             StatusCode::INTERNAL_SERVER_ERROR
         }
     };
-    (status, Json(json!({ "error": error.to_string() }))).into_response()
+    error_response(status, error)
 }

@@ -1,32 +1,37 @@
 //! `/cluster/tenants`: lists and changes the retentions and quotas of individual tenants.
 
 use super::effect::TenantPolicyEffect;
-use super::listing::tenants_json;
+use super::listing::tenants_response;
 use super::service::{TenantPolicyError, TenantPolicyService, TenantRetentionSnapshot};
 use super::usage::TenantUsageEstimate;
 use crate::cluster::ProposeError;
-use crate::node::admin_api::{error_response, not_applied_response};
+use crate::node::admin_api::{error_response, json_response, not_applied_response};
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
 use axum::http::StatusCode;
 use axum::middleware::from_fn;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use axum::routing::get;
 use axum::{Json, Router};
+use common::api::admin::{AdminEffectResponse, AdminErrorResponse};
+use common::api::tenants::{TenantPoliciesResponse, TenantPolicyOutcome, TenantPolicyRequest};
 use common::audit::AuditContext;
 use common::cluster::{QuotaAction, TenantChange, TenantPolicy};
 use common::config::{ByteSize, Period};
 use common::http::count_requests;
 use common::ids::TenantId;
-use serde::Deserialize;
-use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use utoipa::OpenApi;
 
 const SECONDS_PER_DAY: u64 = 86_400;
 /// Maximum time that a request waits for nodes to finish deleting partitions that it would make visible again.
 const DELETION_WAIT_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+
+#[derive(OpenApi)]
+#[openapi(paths(handle_list, handle_change))]
+pub(in crate::node) struct TenantsApiDoc;
 
 impl TenantPolicyService {
     /// Returns the route for `/cluster/tenants`.
@@ -37,59 +42,42 @@ impl TenantPolicyService {
             .with_state(self.clone())
     }
 
-    async fn list_tenants(&self) -> Result<Value, TenantPolicyError> {
+    async fn list_tenants(&self) -> Result<TenantPoliciesResponse, TenantPolicyError> {
         let snapshot = self.snapshot()?;
         let tenants = snapshot.overrides.iter().map(|(tenant, _)| tenant).collect();
-        Ok(tenants_json(self, &snapshot, &self.collect_usage(tenants).await?))
+        Ok(tenants_response(self, &snapshot, &self.collect_usage(tenants).await?))
     }
 }
 
-/// The body of `POST /cluster/tenants`. Omitted settings stay unchanged.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct TenantPolicyRequest {
-    tenant: String,
-    /// Whole days, or `default`.
-    retention: Option<String>,
-    /// A size, or `none`.
-    max_bytes: Option<String>,
-    at_limit: Option<QuotaAction>,
-    /// Only describe the effect.
-    #[serde(default)]
-    dry_run: bool,
+fn parse_tenant(request: &TenantPolicyRequest) -> Result<TenantId, String> {
+    let tenant = request.tenant.parse::<TenantId>();
+    tenant.map_err(|error| format!("tenant: {error}. Tenant names from --tenant.config are not supported here"))
 }
 
-impl TenantPolicyRequest {
-    fn tenant(&self) -> Result<TenantId, String> {
-        let tenant = self.tenant.parse::<TenantId>();
-        tenant.map_err(|error| format!("tenant: {error}. Tenant names from --tenant.config are not supported here"))
+/// Applies the request to the current policy and returns the result.
+fn apply_request(request: &TenantPolicyRequest, current: TenantPolicy) -> Result<TenantPolicy, String> {
+    if request.retention.is_none() && request.max_bytes.is_none() && request.at_limit.is_none() {
+        return Err("specify at least one of retention, max_bytes and at_limit".to_owned());
     }
-
-    /// Applies the request to the current policy and returns the result.
-    fn apply_to(&self, current: TenantPolicy) -> Result<TenantPolicy, String> {
-        if self.retention.is_none() && self.max_bytes.is_none() && self.at_limit.is_none() {
-            return Err("specify at least one of retention, max_bytes and at_limit".to_owned());
-        }
-        let retention_days = self
-            .retention
-            .as_deref()
-            .map_or(Ok(current.retention_days), parse_retention_days)?;
-        let max_bytes = self
-            .max_bytes
-            .as_deref()
-            .map_or(Ok(current.max_bytes), parse_max_bytes)?;
-        let at_limit = match (max_bytes, self.at_limit) {
-            (None, Some(_)) => return Err("at_limit applies only to a quota: specify max_bytes too".to_owned()),
-            // A later quota deletes nothing unless that is requested explicitly.
-            (None, None) => QuotaAction::default(),
-            (Some(_), at_limit) => at_limit.unwrap_or(current.at_limit),
-        };
-        Ok(TenantPolicy {
-            retention_days,
-            max_bytes,
-            at_limit,
-        })
-    }
+    let retention_days = request
+        .retention
+        .as_deref()
+        .map_or(Ok(current.retention_days), parse_retention_days)?;
+    let max_bytes = request
+        .max_bytes
+        .as_deref()
+        .map_or(Ok(current.max_bytes), parse_max_bytes)?;
+    let at_limit = match (max_bytes, request.at_limit) {
+        (None, Some(_)) => return Err("at_limit applies only to a quota: specify max_bytes too".to_owned()),
+        // A later quota deletes nothing unless that is requested explicitly.
+        (None, None) => QuotaAction::default(),
+        (Some(_), at_limit) => at_limit.unwrap_or(current.at_limit),
+    };
+    Ok(TenantPolicy {
+        retention_days,
+        max_bytes,
+        at_limit,
+    })
 }
 
 fn parse_retention_days(text: &str) -> Result<Option<u32>, String> {
@@ -136,11 +124,11 @@ fn plan_changes(
     usage: &TenantUsageEstimate,
     request: &TenantPolicyRequest,
 ) -> Result<TenantChangePlan, String> {
-    let tenant = request.tenant()?;
+    let tenant = parse_tenant(request)?;
     let defaults = &snapshot.defaults;
     let before = snapshot.overrides.get_or_default(tenant, defaults);
     let usage_by_day = usage.for_tenant(tenant);
-    let policy = request.apply_to(before.policy)?;
+    let policy = apply_request(request, before.policy)?;
     let today = defaults.today.unwrap_or_default();
     let mut overrides = snapshot.overrides.clone();
     let set_policy = TenantChange::Set { tenant, policy };
@@ -196,8 +184,8 @@ async fn execute(
     service: &TenantPolicyService,
     request: &TenantPolicyRequest,
     audit: &AuditContext,
-) -> Result<Value, TenantRequestError> {
-    let tenant = request.tenant().map_err(TenantRequestError::Invalid)?;
+) -> Result<TenantPolicyOutcome, TenantRequestError> {
+    let tenant = parse_tenant(request).map_err(TenantRequestError::Invalid)?;
     let deadline = Instant::now() + DELETION_WAIT_TIMEOUT;
     // Wait for running deletions. Otherwise some nodes would keep spans that others have deleted, and results would
     // depend on which node is queried.
@@ -213,7 +201,7 @@ async fn execute(
     };
     if request.dry_run {
         audit.mark_read_only();
-        return Ok(json!({ "effect": effect }));
+        return Ok(TenantPolicyOutcome::DryRun(AdminEffectResponse { effect }));
     }
     audit.add_detail("tenant", tenant.to_string());
     audit.add_detail("effect", &effect);
@@ -221,16 +209,49 @@ async fn execute(
         service.commit(change).await?;
     }
     tracing::warn!("an operator changed a tenant's retention or quota. {effect}");
-    Ok(service.list_tenants().await?)
+    Ok(TenantPolicyOutcome::Applied(service.list_tenants().await?))
 }
 
+/// Lists the tenants that have their own retention or quota.
+#[utoipa::path(
+    get,
+    path = "/cluster/tenants",
+    operation_id = "list_tenant_policies",
+    tag = "settings",
+    responses(
+        (status = 200, description = "The tenants", body = TenantPoliciesResponse),
+        (status = 503, description = "The settings or the usage are unavailable", body = AdminErrorResponse),
+    )
+)]
 async fn handle_list(State(service): State<TenantPolicyService>) -> Response {
     match service.list_tenants().await {
-        Ok(listing) => Json(listing).into_response(),
+        Ok(listing) => json_response(StatusCode::OK, listing),
         Err(error) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
     }
 }
 
+/// Changes a tenant's retention or quota.
+#[utoipa::path(
+    post,
+    path = "/cluster/tenants",
+    operation_id = "change_tenant_policy",
+    tag = "settings",
+    request_body = TenantPolicyRequest,
+    responses(
+        (status = 200, description = "The change was applied, or the dry run succeeded", body = TenantPolicyOutcome),
+        (status = 400, description = "The request is invalid", body = AdminErrorResponse),
+        (
+            status = 409,
+            description = "The affected partitions are being deleted: retry later",
+            body = AdminErrorResponse
+        ),
+        (
+            status = 503,
+            description = "The change could not be committed, or the outcome is unknown",
+            body = AdminErrorResponse
+        ),
+    )
+)]
 async fn handle_change(
     State(service): State<TenantPolicyService>,
     audit: AuditContext,
@@ -241,7 +262,7 @@ async fn handle_change(
         Err(error) => return error_response(StatusCode::BAD_REQUEST, error.body_text()),
     };
     match execute(&service, &request, &audit).await {
-        Ok(body) => Json(body).into_response(),
+        Ok(body) => json_response(StatusCode::OK, body),
         Err(TenantRequestError::DeletionInProgress) => error_response(
             StatusCode::CONFLICT,
             "partitions of this tenant have left the trash and are being deleted, and this request would make part of \
@@ -271,7 +292,7 @@ mod tests {
 
     fn policy(fields: &str) -> Result<TenantPolicy, String> {
         let request = serde_json::from_str::<TenantPolicyRequest>(&format!(r#"{{"tenant":"5"{fields}}}"#));
-        request.map_err(|error| error.to_string())?.apply_to(CURRENT)
+        apply_request(&request.map_err(|error| error.to_string())?, CURRENT)
     }
 
     #[test]

@@ -3,64 +3,64 @@
 use super::effect::tenants_command;
 use super::service::{TenantPolicyService, TenantRetentionSnapshot};
 use super::usage::TenantUsageEstimate;
+use common::api::tenants::{TenantPoliciesResponse, TenantPolicyInfo, TenantQuotaStatus, TenantTrashBatchInfo};
 use common::cluster::{DailyUsage, QuotaAction, TenantOverrides, TenantRetention, TrashBatch};
 use common::config::ByteSize;
 use common::date::Date;
 use common::ids::TenantId;
 use common::query::scalar::format_rfc3339;
 use common::time::UnixNanos;
-use serde_json::{Value, json};
 
 /// Builds the response of `/cluster/tenants`.
-pub(super) fn tenants_json(
+pub(super) fn tenants_response(
     service: &TenantPolicyService,
     snapshot: &TenantRetentionSnapshot,
     usage: &TenantUsageEstimate,
-) -> Value {
+) -> TenantPoliciesResponse {
     let tenant = |(tenant, retention): (TenantId, &TenantRetention)| {
         let DailyUsage { spans, bytes } = retention.visible_usage(usage.for_tenant(tenant));
         let policy = retention.policy;
-        json!({
-            "tenant_id": tenant.to_string(),
-            "retention_days": policy.retention_days,
-            "kept_from": Date(retention.first_day).to_string(),
-            "spans": spans,
-            "bytes": bytes,
-            "max_bytes": policy.max_bytes,
-            "at_limit": policy.max_bytes.map(|_| policy.at_limit),
-            "quota": policy.max_bytes.map(|_| quota_status(retention)),
-        })
+        TenantPolicyInfo {
+            tenant_id: tenant.to_string(),
+            retention_days: policy.retention_days,
+            kept_from: Date(retention.first_day).to_string(),
+            spans,
+            bytes,
+            max_bytes: policy.max_bytes,
+            at_limit: policy.max_bytes.map(|_| policy.at_limit),
+            quota: policy.max_bytes.map(|_| quota_status(retention)),
+        }
     };
     let today = snapshot.defaults.today.unwrap_or_default();
     let mut trash = Vec::new();
     for (tenant, retention) in snapshot.overrides.iter() {
         let batches = retention.trash.batches().iter();
-        trash.extend(batches.filter_map(|batch| trash_batch_json(service, (tenant, retention), batch, usage, today)));
+        trash.extend(batches.filter_map(|batch| trash_batch_info(service, (tenant, retention), batch, usage, today)));
     }
-    json!({
-        "retention_seconds": snapshot.retention_seconds,
-        "note": usage.caveat,
-        "tenants": snapshot.overrides.iter().map(tenant).collect::<Vec<_>>(),
-        "bin": trash,
-    })
+    TenantPoliciesResponse {
+        retention_seconds: snapshot.retention_seconds,
+        note: usage.caveat.clone(),
+        tenants: snapshot.overrides.iter().map(tenant).collect(),
+        bin: trash,
+    }
 }
 
-fn quota_status(retention: &TenantRetention) -> &'static str {
+fn quota_status(retention: &TenantRetention) -> TenantQuotaStatus {
     match (retention.verdict.is_full, retention.is_limited_by_quota()) {
-        (true, _) => "refusing",
-        (false, true) => "dropping",
-        (false, false) => "within",
+        (true, _) => TenantQuotaStatus::Rejecting,
+        (false, true) => TenantQuotaStatus::Dropping,
+        (false, false) => TenantQuotaStatus::Within,
     }
 }
 
 /// Describes a trash batch of a tenant. Returns `None` if the tenant has no spans in it.
-fn trash_batch_json(
+fn trash_batch_info(
     service: &TenantPolicyService,
     entry: (TenantId, &TenantRetention),
     batch: &TrashBatch,
     usage: &TenantUsageEstimate,
     today: u32,
-) -> Option<Value> {
+) -> Option<TenantTrashBatchInfo> {
     let (tenant, retention) = entry;
     let batch_usage = usage
         .for_tenant(tenant)
@@ -79,15 +79,15 @@ fn trash_batch_json(
         )
     };
     let until = UnixNanos::from_secs(service.engine.trash_deadline(batch));
-    Some(json!({
-        "tenant_id": tenant.to_string(),
-        "first_day": Date(first).to_string(),
-        "last_day": Date(last).to_string(),
-        "spans": spans,
-        "bytes": bytes,
-        "until": format_rfc3339(i64::try_from(until.0).unwrap_or(i64::MAX)),
-        "undo": undo,
-    }))
+    Some(TenantTrashBatchInfo {
+        tenant_id: tenant.to_string(),
+        first_day: Date(first).to_string(),
+        last_day: Date(last).to_string(),
+        spans,
+        bytes,
+        until: format_rfc3339(i64::try_from(until.0).unwrap_or(i64::MAX)),
+        undo,
+    })
 }
 
 /// Returns the settings that make a day visible to a tenant again. Both its age and the quota may hide it.

@@ -16,5 +16,6 @@ mod listing;
 mod service;
 mod usage;
 
+pub(super) use handlers::TenantsApiDoc;
 pub(super) use listing::quota_warnings;
 pub use service::TenantPolicyService;

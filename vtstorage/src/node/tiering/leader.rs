@@ -10,15 +10,14 @@ use super::metadata_store::TieringSnapshot;
 use super::{TieringError, TieringLoopState, TieringService};
 use crate::engine::store::Failpoint;
 use crate::object_storage::BucketStore;
-use common::backoff::Backoff;
 use common::cluster::{FeatureLevel, TieringChange, TieringFolder, TieringState};
 use common::date::Date;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Backoff after a failed move. Each attempt uploads the whole partition again.
-const MOVE_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(3_600));
+/// Maximum backoff after a failed move. Each attempt uploads the whole partition again.
+const MAX_MOVE_BACKOFF: Duration = Duration::from_secs(3_600);
 /// Maximum time until a marker that is ahead of the state is detected.
 const FOLDER_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -209,6 +208,6 @@ impl TieringLeaderState {
         let (_, since) = *self
             .last_failed_move
             .insert(known.unwrap_or((generation, Instant::now())));
-        since.elapsed() < MOVE_BACKOFF.delay_after(*count)
+        since.elapsed() < Duration::from_secs(1 << (*count).min(12)).min(MAX_MOVE_BACKOFF)
     }
 }

@@ -1,5 +1,5 @@
 //! Tiered storage on a node: moves old partitions to object storage and manages them there. The list of cold partitions
-//! is replicated metadata ([`common::cluster::TieringState`]); [`crate::bucket`] writes and reads the objects. A
+//! is replicated metadata ([`common::cluster::TieringState`]); [`crate::object_storage`] writes and reads the objects. A
 //! standalone store plays all roles itself and keeps the metadata locally.
 //!
 //! | Module | Purpose |
@@ -41,6 +41,7 @@ mod tests;
 mod upload;
 
 pub use config::TieringConfig;
+pub(super) use report::TieringApiDoc;
 
 use super::DownsamplingService;
 use super::closing_gate::ClosingGate;

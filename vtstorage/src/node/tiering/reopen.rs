@@ -2,48 +2,48 @@
 
 use super::TieringService;
 use super::metadata_store::TieringSnapshot;
-use crate::node::admin_api::error_response;
+use crate::node::admin_api::{effect_response, error_response};
 use crate::node::settings::parse_day;
 use axum::Json;
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::Response;
+use common::api::admin::{AdminEffectResponse, AdminErrorResponse};
+use common::api::tiering::ReopenRequest;
 use common::audit::AuditContext;
 use common::cluster::{PartitionReopening, ReopenError};
 use common::date::Date;
-use serde::Deserialize;
-use serde_json::json;
 use std::sync::Arc;
 
 /// Closing resumes when tomorrow ends, which leaves at least 24 hours.
 const DEFAULT_PAUSE_DAYS: u32 = 2;
 
-/// The body of `POST /cluster/reopen`.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct ReopenRequest {
-    /// The first partition to make writable. Defaults to the earliest possible one.
-    from: Option<String>,
-    /// The day on which closing resumes.
-    until: Option<String>,
-    #[serde(default)]
-    dry_run: bool,
+fn to_reopening(request: &ReopenRequest, snapshot: &TieringSnapshot) -> Result<PartitionReopening, String> {
+    let from = request.from.as_deref().map(parse_day).transpose()?;
+    let until = request.until.as_deref().map(parse_day).transpose()?;
+    let earliest =
+        ReopenError::find(&snapshot.context.downsampling, &snapshot.tiering).map_or(0, ReopenError::first_reopenable);
+    Ok(PartitionReopening {
+        from: from.unwrap_or(earliest),
+        pause_until: until.unwrap_or(snapshot.context.today.saturating_add(DEFAULT_PAUSE_DAYS)),
+    })
 }
 
-impl ReopenRequest {
-    fn to_reopening(&self, snapshot: &TieringSnapshot) -> Result<PartitionReopening, String> {
-        let from = self.from.as_deref().map(parse_day).transpose()?;
-        let until = self.until.as_deref().map(parse_day).transpose()?;
-        let earliest = ReopenError::find(&snapshot.context.downsampling, &snapshot.tiering)
-            .map_or(0, ReopenError::first_reopenable);
-        Ok(PartitionReopening {
-            from: from.unwrap_or(earliest),
-            pause_until: until.unwrap_or(snapshot.context.today.saturating_add(DEFAULT_PAUSE_DAYS)),
-        })
-    }
-}
-
+/// Makes read-only partitions writable again.
+#[utoipa::path(
+    post,
+    path = "/cluster/reopen",
+    operation_id = "reopen_partitions",
+    tag = "tiering",
+    request_body = ReopenRequest,
+    responses(
+        (status = 200, description = "The effect", body = AdminEffectResponse),
+        (status = 400, description = "The request is invalid", body = AdminErrorResponse),
+        (status = 409, description = "A partition from this date on cannot be reopened", body = AdminErrorResponse),
+        (status = 503, description = "The change could not be committed", body = AdminErrorResponse),
+    )
+)]
 pub(super) async fn handle_reopen(
     State(service): State<Arc<TieringService>>,
     audit: AuditContext,
@@ -60,7 +60,7 @@ pub(super) async fn handle_reopen(
         Ok(snapshot) => snapshot,
         Err(error) => return error_response(StatusCode::SERVICE_UNAVAILABLE, error),
     };
-    let reopening = match request.to_reopening(&snapshot) {
+    let reopening = match to_reopening(&request, &snapshot) {
         Ok(reopening) => reopening,
         Err(error) => return error_response(StatusCode::BAD_REQUEST, error),
     };
@@ -75,7 +75,7 @@ pub(super) async fn handle_reopen(
     {
         return error_response(StatusCode::SERVICE_UNAVAILABLE, error);
     }
-    Json(json!({ "effect": effect })).into_response()
+    effect_response(effect)
 }
 
 fn describe(reopening: PartitionReopening, snapshot: &TieringSnapshot) -> String {

@@ -8,39 +8,21 @@ use super::adopt::{PARTITION_CONCURRENCY, partition_version};
 use super::marker::{FolderMarker, JobId};
 use super::metadata_store::TieringSnapshot;
 use super::{TieringError, TieringService, visible_runs};
-use crate::node::admin_api::error_response;
+use crate::node::admin_api::{effect_response, error_response};
 use crate::object_storage::{BucketStore, RunDescriptor};
 use axum::Json;
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::Response;
+use common::api::admin::{AdminEffectResponse, AdminErrorResponse};
+use common::api::tiering::{BucketActionRequest, BucketDiscardRequest};
 use common::audit::AuditContext;
 use common::cluster::{RecoveryChange, TieringChange};
 use common::date::Date;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
-use serde::Deserialize;
-use serde_json::json;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct RepairRequest {
-    /// Only describe the effect.
-    #[serde(default)]
-    dry_run: bool,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct DiscardRequest {
-    /// A date, or `all`.
-    #[serde(alias = "repair")]
-    discard: String,
-    #[serde(default)]
-    dry_run: bool,
-}
 
 /// The partitions whose lost data a request may discard.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -59,10 +41,26 @@ struct PartitionLoss {
     restorable: Vec<RunDescriptor>,
 }
 
+/// Restores lost objects in the bucket where possible.
+///
+/// This discards nothing.
+#[utoipa::path(
+    post,
+    path = "/cluster/bucket/repair",
+    operation_id = "repair_bucket",
+    tag = "tiering",
+    request_body = BucketActionRequest,
+    responses(
+        (status = 200, description = "The effect", body = AdminEffectResponse),
+        (status = 400, description = "The request is invalid", body = AdminErrorResponse),
+        (status = 409, description = "The request is not safe in the current state", body = AdminErrorResponse),
+        (status = 503, description = "The bucket or the cluster is unavailable", body = AdminErrorResponse),
+    )
+)]
 pub(super) async fn handle_repair(
     State(service): State<Arc<TieringService>>,
     audit: AuditContext,
-    request: Result<Json<RepairRequest>, JsonRejection>,
+    request: Result<Json<BucketActionRequest>, JsonRejection>,
 ) -> Response {
     let repair = async {
         let Json(request) = request?;
@@ -71,13 +69,28 @@ pub(super) async fn handle_repair(
         }
         service.repair(DiscardScope::Nothing, request.dry_run).await
     };
-    effect_response(repair.await)
+    outcome_response(repair.await)
 }
 
+/// Restores lost objects where possible, and discards the spans in the others.
+#[utoipa::path(
+    post,
+    path = "/cluster/bucket",
+    operation_id = "discard_lost_objects",
+    tag = "tiering",
+    request_body = BucketDiscardRequest,
+    responses(
+        (status = 200, description = "The effect", body = AdminEffectResponse),
+        (status = 400, description = "The request is invalid", body = AdminErrorResponse),
+        (status = 404, description = "The partition is not in the bucket", body = AdminErrorResponse),
+        (status = 409, description = "The request is not safe in the current state", body = AdminErrorResponse),
+        (status = 503, description = "The bucket or the cluster is unavailable", body = AdminErrorResponse),
+    )
+)]
 pub(super) async fn handle_discard(
     State(service): State<Arc<TieringService>>,
     audit: AuditContext,
-    request: Result<Json<DiscardRequest>, JsonRejection>,
+    request: Result<Json<BucketDiscardRequest>, JsonRejection>,
 ) -> Response {
     let discard = async {
         let Json(request) = request?;
@@ -92,13 +105,13 @@ pub(super) async fn handle_discard(
         }
         service.repair(discard, request.dry_run).await
     };
-    effect_response(discard.await)
+    outcome_response(discard.await)
 }
 
 /// Builds the response to an admin request from its effect or its error.
-pub(super) fn effect_response(effect: Result<String, TieringError>) -> Response {
+pub(super) fn outcome_response(effect: Result<String, TieringError>) -> Response {
     match effect {
-        Ok(effect) => Json(json!({ "effect": effect })).into_response(),
+        Ok(effect) => effect_response(effect),
         Err(TieringError::BadRequest(error)) => error_response(StatusCode::BAD_REQUEST, error.body_text()),
         Err(error @ TieringError::InvalidDate(_)) => error_response(StatusCode::BAD_REQUEST, error),
         Err(error @ TieringError::NotInBucket(_)) => error_response(StatusCode::NOT_FOUND, error),

@@ -3,25 +3,39 @@
 use super::lease::LeaseStatus;
 use super::metadata_store::TieringSnapshot;
 use super::{POLL_INTERVAL, TieringError, TieringService, reopen, repair, take_over};
+use crate::node::admin_api::json_response;
 use crate::object_storage::BucketStore;
+use axum::Router;
 use axum::extract::State;
+use axum::http::StatusCode;
 use axum::middleware::from_fn;
+use axum::response::Response;
 use axum::routing::{get, post};
-use axum::{Json, Router};
+use common::api::tiering::{BucketStatusResponse, ColdPartitionInfo, PredecessorFolderInfo, PredecessorFolderState};
 use common::cluster::{
     ColdPartition, ColdPartitionSize, FeatureLevel, FolderOwnership, PredecessorFolder, TieringReport,
 };
 use common::date::Date;
 use common::http::count_requests;
 use metrics::{describe_gauge, gauge};
-use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::time::sleep;
+use utoipa::OpenApi;
 
 /// The retention must exceed `--bucket.after` by more than this many days for tiering to be useful. A partition moves
 /// on the day after `--bucket.after` has passed, and is kept one day longer than the retention.
 const MIN_USEFUL_COLD_DAYS: u32 = 2;
+
+#[derive(OpenApi)]
+#[openapi(paths(
+    handle_status,
+    repair::handle_discard,
+    repair::handle_repair,
+    take_over::handle_takeover,
+    reopen::handle_reopen
+))]
+pub(in crate::node) struct TieringApiDoc;
 
 impl TieringService {
     /// Returns the routes for `/cluster/bucket`, the paths below it, and `/cluster/reopen`.
@@ -227,20 +241,31 @@ impl TieringService {
     }
 }
 
-/// Handles `GET /cluster/bucket`. Responds with `null` if there is no bucket.
-async fn handle_status(State(service): State<Arc<TieringService>>) -> Json<Value> {
+/// Returns the status of tiered storage.
+#[utoipa::path(
+    get,
+    path = "/cluster/bucket",
+    operation_id = "get_bucket_status",
+    tag = "tiering",
+    responses(
+        (
+            status = 200,
+            description = "The status, or `null` if there is no bucket",
+            body = Option<BucketStatusResponse>
+        ),
+    )
+)]
+async fn handle_status(State(service): State<Arc<TieringService>>) -> Response {
     let Some(report) = service.report().await else {
-        return Json(Value::Null);
+        return json_response(StatusCode::OK, None::<BucketStatusResponse>);
     };
-    let day = |(day, size): (&u32, &ColdPartitionSize)| {
-        json!({
-            "day": Date(*day).to_string(),
-            "spans": size.spans,
-            "bytes": size.bytes,
-            "hidden_bytes": size.hidden_bytes,
-            "foreign": size.is_foreign,
-            "on_disks": *day >= report.on_disks_from,
-        })
+    let day = |(day, size): (&u32, &ColdPartitionSize)| ColdPartitionInfo {
+        day: Date(*day).to_string(),
+        spans: size.spans,
+        bytes: size.bytes,
+        hidden_bytes: size.hidden_bytes,
+        foreign: size.is_foreign,
+        on_disks: *day >= report.on_disks_from,
     };
     let tiering = service.engine.cold_partitions();
     let awaited = tiering
@@ -250,28 +275,28 @@ async fn handle_status(State(service): State<Arc<TieringService>>) -> Json<Value
     let first_day = service.engine.first_day_stored();
     let predecessor = |(folder, predecessor): (&String, &PredecessorFolder)| {
         let pending = tiering.to_adopt(first_day).filter(|(other, _)| other == folder).count();
-        json!({
-            "folder": folder,
-            "state": match predecessor.ownership {
-                FolderOwnership::Foreign => "foreign",
-                FolderOwnership::Claimed | FolderOwnership::Sweeping => "taking_over",
-                FolderOwnership::Owned => "owned",
+        PredecessorFolderInfo {
+            folder: folder.clone(),
+            state: match predecessor.ownership {
+                FolderOwnership::Foreign => PredecessorFolderState::Foreign,
+                FolderOwnership::Claimed | FolderOwnership::Sweeping => PredecessorFolderState::TakingOver,
+                FolderOwnership::Owned => PredecessorFolderState::Owned,
             },
-            // `null` until the folder has been listed.
-            "days_to_adopt": (predecessor.is_writable() || predecessor.listed.is_some()).then_some(pending),
-        })
+            days_to_adopt: (predecessor.is_writable() || predecessor.listed.is_some()).then_some(pending),
+        }
     };
-    Json(json!({
-        "url": report.url,
-        "folder": report.folder,
-        "after_days": report.after_days,
-        "days": report.days.iter().map(day).collect::<Vec<_>>(),
-        "moving": report.moving.map(|day| Date(day).to_string()),
-        "awaited": awaited.map(ToString::to_string).collect::<Vec<_>>(),
-        "thinning": report.downsampling.map(|day| Date(day).to_string()),
-        "days_waiting": report.waiting,
-        "predecessors": tiering.predecessors.iter().map(predecessor).collect::<Vec<_>>(),
-        "trouble": report.last_error,
-        "warnings": report.warnings,
-    }))
+    let status = BucketStatusResponse {
+        url: report.url,
+        folder: report.folder,
+        after_days: report.after_days,
+        days: report.days.iter().map(day).collect(),
+        moving: report.moving.map(|day| Date(day).to_string()),
+        awaited: awaited.map(ToString::to_string).collect(),
+        thinning: report.downsampling.map(|day| Date(day).to_string()),
+        days_waiting: report.waiting,
+        predecessors: tiering.predecessors.iter().map(predecessor).collect(),
+        trouble: report.last_error,
+        warnings: report.warnings,
+    };
+    json_response(StatusCode::OK, status)
 }

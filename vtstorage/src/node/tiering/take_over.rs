@@ -10,11 +10,12 @@ use axum::Json;
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
 use axum::response::Response;
+use common::api::admin::{AdminEffectResponse, AdminErrorResponse};
+use common::api::tiering::BucketActionRequest;
 use common::audit::AuditContext;
 use common::cluster::{FolderOwnership, RecoveryChange};
 use common::date::Date;
 use futures::future::try_join_all;
-use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,18 +25,26 @@ use tokio::time::{Instant, sleep};
 /// lease is renewed.
 const MARKER_READS_PER_PERIOD: u32 = 10;
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct TakeoverRequest {
-    /// Only describe the effect.
-    #[serde(default)]
-    dry_run: bool,
-}
-
+/// Takes over the folders of predecessors that are permanently gone.
+///
+/// Waits until their leases have expired, which may take minutes.
+#[utoipa::path(
+    post,
+    path = "/cluster/bucket/take-over",
+    operation_id = "take_over_bucket_folders",
+    tag = "tiering",
+    request_body = BucketActionRequest,
+    responses(
+        (status = 200, description = "The effect", body = AdminEffectResponse),
+        (status = 400, description = "The request is invalid", body = AdminErrorResponse),
+        (status = 409, description = "The request is not safe in the current state", body = AdminErrorResponse),
+        (status = 503, description = "The bucket or the cluster is unavailable", body = AdminErrorResponse),
+    )
+)]
 pub(super) async fn handle_takeover(
     State(service): State<Arc<TieringService>>,
     audit: AuditContext,
-    request: Result<Json<TakeoverRequest>, JsonRejection>,
+    request: Result<Json<BucketActionRequest>, JsonRejection>,
 ) -> Response {
     let take_over = async {
         let Json(request) = request?;
@@ -44,7 +53,7 @@ pub(super) async fn handle_takeover(
         }
         service.take_over(request.dry_run).await
     };
-    super::repair::effect_response(take_over.await)
+    super::repair::outcome_response(take_over.await)
 }
 
 impl TieringService {

@@ -9,10 +9,11 @@ use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::path::Path;
+use utoipa::ToSchema;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// A part of a partition that is unreadable and excluded from queries.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize, ToSchema)]
 pub struct CorruptPart {
     /// Days since 1970-01-01, UTC
     pub day: u32,
@@ -22,6 +23,7 @@ pub struct CorruptPart {
     pub epoch: Option<u32>,
     /// Earliest and latest start of its spans in nanoseconds, or `None` if unreadable.
     pub starts: Option<(u64, u64)>,
+    /// The reason why the part is unreadable.
     #[serde(rename = "why")]
     pub reason: String,
     /// Set if this entry describes a WAL loss instead of a part of a partition: spans of any day that were received

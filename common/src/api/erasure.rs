@@ -1,0 +1,139 @@
+//! Responses of the erasure API under `/select/erase`.
+
+use serde::{Deserialize, Serialize};
+use std::fmt::{self, Display};
+use utoipa::ToSchema;
+
+/// The target of an erasure and the amount of data that it affects.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct ErasureCounts {
+    /// The erasure target: `traces`, `spans` or `attribute`.
+    pub what: String,
+    /// The attribute key, if the target is an attribute.
+    #[schema(required)]
+    pub key: Option<String>,
+    /// The attribute level, if the target is an attribute: `span`, `resource`, `scope`, `event` or `link`.
+    #[schema(required)]
+    pub level: Option<String>,
+    /// Number of entries in the erasure list: traces for the target `traces`, otherwise spans. The erasure request must
+    /// repeat this value.
+    pub count: u64,
+    /// Number of affected traces.
+    pub traces: u64,
+    /// Number of affected spans.
+    pub spans: u64,
+    /// Date of the oldest affected partition, such as `2026-12-20`.
+    #[schema(required)]
+    pub first_day: Option<String>,
+    /// Date of the newest affected partition.
+    #[schema(required)]
+    pub last_day: Option<String>,
+}
+
+/// A snapshot that may still contain the data. An erasure does not modify snapshots.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct AffectedSnapshot {
+    /// The storage node that has the snapshot.
+    pub node: String,
+    pub name: String,
+}
+
+/// The result of a dry run: the effect that an erasure request would have.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct ErasureEstimate {
+    #[serde(flatten)]
+    pub counts: ErasureCounts,
+    /// Up to ten ids of affected traces.
+    pub examples: Vec<String>,
+    /// SHA-256 of the erasure list, which holds the ids of all affected traces or spans.
+    pub list: String,
+    /// Names of the storage nodes that are down. They erase the data when they return.
+    pub away: Vec<String>,
+    /// Snapshots on reachable nodes.
+    pub snapshots: Vec<AffectedSnapshot>,
+    /// URL of the bucket, if some of the affected partitions are in object storage. The bucket may retain deleted
+    /// objects.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub bucket: Option<String>,
+}
+
+/// The audit record of an erasure request, with the progress of each node.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct ErasureStatusResponse {
+    /// Identifies the erasure request in URLs.
+    pub number: u64,
+    /// `erasing`, or `done` once no query finds the data and no reachable node has it in a file.
+    #[schema(value_type = String)]
+    pub state: ErasureProgressState,
+    /// State of the tombstones, which drop erased spans that are sent again: `closed` (active), `withdrawn` or
+    /// `expired`.
+    pub doors: String,
+    /// The tenant as `AccountID:ProjectID`.
+    pub tenant: String,
+    /// The user who submitted the request, or `null` if no users are configured.
+    #[schema(required)]
+    pub user: Option<String>,
+    /// Time of submission, in RFC 3339.
+    pub ordered_at: String,
+    /// The reason that the user gave. May be empty.
+    pub reason: String,
+    #[serde(flatten)]
+    pub counts: ErasureCounts,
+    /// SHA-256 of the filter. The filter itself is never stored.
+    pub filter_sha256: String,
+    pub nodes: Vec<NodeErasureStatus>,
+    /// Snapshots that reachable nodes created before they had erased the data.
+    pub snapshots: Vec<AffectedSnapshot>,
+}
+
+/// The progress of an erasure request, overall or on one node.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ErasureProgressState {
+    Erasing,
+    Done,
+    #[serde(rename = "away")]
+    NodeDown,
+    /// A state that a newer release reports.
+    #[serde(untagged)]
+    Unknown(String),
+}
+
+impl Display for ErasureProgressState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Erasing => "erasing",
+            Self::Done => "done",
+            Self::NodeDown => "away",
+            Self::Unknown(state) => state,
+        })
+    }
+}
+
+/// The progress of an erasure request on one storage node.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct NodeErasureStatus {
+    pub node: String,
+    /// `erasing`, `done`, or `away` if the node is down.
+    #[schema(value_type = String)]
+    pub state: ErasureProgressState,
+    /// Number of blocks processed so far, out of `blocks`.
+    pub blocks_done: u64,
+    pub blocks: u64,
+    /// The last failure, or the corrupt files that were skipped.
+    #[schema(required)]
+    pub error: Option<String>,
+    /// True if the erasure cannot finish until `vtctl bucket take-over` is run. Older releases omit it.
+    #[serde(default)]
+    pub needs_takeover: bool,
+}
+
+/// The erasure requests of one tenant.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct ErasureRequestsResponse {
+    /// True if no users are configured, so that erasure requests require the admin token.
+    pub needs_token: bool,
+    /// The erasure requests, newest first.
+    pub orders: Vec<ErasureStatusResponse>,
+}

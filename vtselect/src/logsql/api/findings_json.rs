@@ -1,0 +1,415 @@
+//! The JSON responses of the endpoints in [`super::findings`]. Timestamps are Unix nanoseconds encoded as strings,
+//! because they exceed the precision of JavaScript numbers.
+
+use common::query::field_text;
+use common::time::UnixNanos;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::super::fields::column_name;
+use crate::findings::{
+    AnomalyFinding, AnomalyReport, AnomalySymptom, ErrorGroup, ErrorSummary, ExampleSpan, FieldValuePair,
+    PerTraceAverages, Proportion, SpanOperation, TimeBreakdown, TraceDifferences,
+};
+
+/// The detected anomalies, and the coverage of the search.
+#[derive(Serialize, ToSchema)]
+pub(super) struct AnomaliesResponse {
+    /// Root causes, highest impact first.
+    findings: Vec<AnomalyJson>,
+    /// Number of further root causes that are not listed.
+    more: usize,
+    /// Start of the baseline, in Unix nanoseconds.
+    from: String,
+    /// Number of operations that were evaluated.
+    judged: usize,
+    /// Number of operations with too little data for a baseline.
+    unknown: usize,
+    /// True if there are consumers, but storage could not report their queue waits.
+    lacks_waits: bool,
+}
+
+/// An operation that is worse than its baseline, and not merely because of another operation.
+#[derive(Serialize, ToSchema)]
+struct AnomalyJson {
+    operation: SpanOperationJson,
+    /// The way in which the operation got worse. It determines the unit of `now` and `usual`: `failing` (an error rate
+    /// from 0 to 1), `slower` (nanoseconds), `repeated` (calls under one parent span) or `waiting` (nanoseconds in a
+    /// queue).
+    symptom: &'static str,
+    /// If set, the anomaly only shows in spans with this field value, and all numbers refer to those spans.
+    #[schema(required)]
+    within: Option<FieldValueJson>,
+    /// Start of the anomaly, in Unix nanoseconds.
+    since: String,
+    /// End of the anomaly in Unix nanoseconds, or `null` while it is ongoing.
+    #[schema(required)]
+    until: Option<String>,
+    /// The value of the median affected span.
+    now: f64,
+    /// The baseline value at the same percentile.
+    usual: f64,
+    /// The threshold: spans with a higher value are affected.
+    border: u64,
+    /// The proportion of affected spans since the start.
+    affected: ProportionJson,
+    /// If false, the anomaly could be due to chance, and is only reported because it began together with a confirmed
+    /// one.
+    sure: bool,
+    /// The database, queue or address that most affected spans refer to.
+    #[schema(required)]
+    peer: Option<String>,
+    /// An error message from the affected spans.
+    #[schema(required)]
+    message: Option<String>,
+    /// Repeated calls that accompany the anomaly.
+    #[schema(required)]
+    repeats: Option<RepeatedCallsJson>,
+    /// Field values that distinguish the affected spans, most significant first.
+    values: Vec<CorrelatedValuesJson>,
+    /// Impacted callers, which are slow or fail because of this anomaly.
+    victims: Vec<SpanOperationJson>,
+    #[schema(required)]
+    example: Option<ExampleSpanJson>,
+}
+
+/// An increase in the number of calls of an operation under one parent span.
+#[derive(Serialize, ToSchema)]
+struct RepeatedCallsJson {
+    operation: SpanOperationJson,
+    /// The current number of calls.
+    now: f64,
+    /// The baseline.
+    usual: f64,
+}
+
+/// A few values of one field that nearly all affected spans have.
+#[derive(Serialize, ToSchema)]
+struct CorrelatedValuesJson {
+    /// The LogsQL field name.
+    field: String,
+    values: Vec<String>,
+    /// Their proportion among the affected spans.
+    affected: ProportionJson,
+    /// Their proportion among the unaffected spans in the same period or, if the values are new, just before it.
+    others: ProportionJson,
+}
+
+impl From<&AnomalyReport> for AnomaliesResponse {
+    fn from(report: &AnomalyReport) -> Self {
+        Self {
+            findings: report.findings.iter().map(Into::into).collect(),
+            more: report.omitted,
+            from: timestamp_string(report.baseline_start),
+            judged: report.evaluated_operations,
+            unknown: report.skipped_operations,
+            lacks_waits: report.waits_unavailable,
+        }
+    }
+}
+
+impl From<&AnomalyFinding> for AnomalyJson {
+    fn from(found: &AnomalyFinding) -> Self {
+        let values = found.correlations.iter().map(|correlated| CorrelatedValuesJson {
+            field: column_name(&correlated.column),
+            values: correlated
+                .values
+                .iter()
+                .map(|value| field_text(&correlated.column, value).into_owned())
+                .collect(),
+            affected: correlated.affected.into(),
+            others: correlated.others.into(),
+        });
+        Self {
+            operation: (&found.operation).into(),
+            symptom: symptom_name(found.symptom),
+            within: found.subgroup.as_ref().map(Into::into),
+            since: timestamp_string(found.since),
+            until: found.until.map(timestamp_string),
+            now: found.current,
+            usual: found.baseline,
+            border: found.threshold,
+            affected: found.affected.into(),
+            sure: found.is_confirmed,
+            peer: found.peer.clone(),
+            message: found.message.clone(),
+            repeats: found.repeated_calls.as_ref().map(|repeats| RepeatedCallsJson {
+                operation: (&repeats.operation).into(),
+                now: repeats.current,
+                usual: repeats.baseline,
+            }),
+            values: values.collect(),
+            victims: found.impacted_callers.iter().map(Into::into).collect(),
+            example: found.example.map(Into::into),
+        }
+    }
+}
+
+/// Events with which to annotate a chart.
+#[derive(Serialize, ToSchema)]
+pub(super) struct ChartAnnotationsResponse {
+    /// The annotations, oldest first.
+    pub(super) marks: Vec<ChartAnnotationJson>,
+}
+
+/// The start or end of an anomaly, or the first appearance of a service version.
+#[derive(Serialize, ToSchema)]
+pub(super) struct ChartAnnotationJson {
+    /// Unix nanoseconds.
+    pub(super) at: String,
+    /// The symptom of an anomaly that starts, such as `failing` or `slower`, `recovered` for its end, or `version`.
+    pub(super) kind: &'static str,
+    pub(super) service: String,
+    /// The span name. Empty for a version, or for all operations of the service together.
+    pub(super) name: String,
+    /// The new version. Empty for other kinds.
+    pub(super) version: String,
+}
+
+/// A summary of the failed spans in a time range.
+#[derive(Serialize, ToSchema)]
+pub(super) struct ErrorGroupsResponse {
+    /// The error groups: new ones first, then the most frequent.
+    kinds: Vec<ErrorGroupJson>,
+    /// Total number of error groups, including those not listed.
+    all_kinds: usize,
+    /// Total number of failed spans.
+    spans: u64,
+    /// Among recent traces with a failure and a root span, the proportion whose root span did not fail.
+    succeeded: ProportionJson,
+}
+
+/// Failures that are identical except for numbers in the message.
+#[derive(Serialize, ToSchema)]
+struct ErrorGroupJson {
+    operation: SpanOperationJson,
+    /// The exception type in the span's first event. May be empty.
+    exception: String,
+    /// The message of the latest failure.
+    message: String,
+    /// True if other failures in the group have different numbers in the message.
+    varies: bool,
+    spans: u64,
+    /// Time of the first failure, in Unix nanoseconds.
+    first: String,
+    /// Time of the latest failure, in Unix nanoseconds.
+    last: String,
+    /// True if the error first occurred at `first`, although the operation had spans before.
+    new: bool,
+    /// Number of spans per time step. A step is a thirtieth of the time range, and starts at a multiple of its length.
+    steps: Vec<u64>,
+    /// The latest failure.
+    #[schema(required)]
+    example: Option<ExampleSpanJson>,
+}
+
+impl From<&ErrorSummary> for ErrorGroupsResponse {
+    fn from(summary: &ErrorSummary) -> Self {
+        Self {
+            kinds: summary.groups.iter().map(Into::into).collect(),
+            all_kinds: summary.total_groups,
+            spans: summary.spans,
+            succeeded: summary.succeeded.into(),
+        }
+    }
+}
+
+impl From<&ErrorGroup> for ErrorGroupJson {
+    fn from(group: &ErrorGroup) -> Self {
+        Self {
+            operation: (&group.operation).into(),
+            exception: group.exception.clone(),
+            message: group.message.clone(),
+            varies: group.message_varies,
+            spans: group.spans,
+            first: timestamp_string(group.first),
+            last: timestamp_string(group.last),
+            new: group.is_new,
+            steps: group.steps.clone(),
+            example: group.example.map(Into::into),
+        }
+    }
+}
+
+/// How the traces of the selected spans differ from other traces.
+#[derive(Serialize, ToSchema)]
+pub(super) struct TraceDifferencesResponse {
+    /// Number of selected traces that were read.
+    selected: usize,
+    /// Number of other traces that were read.
+    rest: usize,
+    /// Largest difference first.
+    values: Vec<TraceValueDifferenceJson>,
+}
+
+/// A field value in one service that is more frequent in the selected traces.
+#[derive(Serialize, ToSchema)]
+struct TraceValueDifferenceJson {
+    service: String,
+    /// Number of further services with the same difference.
+    also: usize,
+    /// The field and its value.
+    of: FieldValueJson,
+    /// Its proportion among the selected traces.
+    selected: ProportionJson,
+    /// Its proportion among the other traces.
+    rest: ProportionJson,
+}
+
+impl From<&TraceDifferences> for TraceDifferencesResponse {
+    fn from(differences: &TraceDifferences) -> Self {
+        let values = differences.values.iter().map(|found| TraceValueDifferenceJson {
+            service: found.service.clone(),
+            also: found.more_services,
+            of: (&found.value).into(),
+            selected: found.selected.into(),
+            rest: found.rest.into(),
+        });
+        Self {
+            selected: differences.selected,
+            rest: differences.rest,
+            values: values.collect(),
+        }
+    }
+}
+
+/// Critical path time by operation, for the selected traces and for their baseline.
+#[derive(Serialize, ToSchema)]
+pub(super) struct TimeBreakdownResponse {
+    /// Number of traces that were read.
+    traces: usize,
+    /// Number of traces that were skipped as too large.
+    too_large: usize,
+    /// Number of baseline traces.
+    usual_traces: usize,
+    /// True if the baseline is from before the time range. Otherwise it consists of the unselected traces in the range.
+    usual_before: bool,
+    /// Mean duration of a trace, in nanoseconds.
+    time: f64,
+    /// Largest increase over the baseline first.
+    operations: Vec<OperationTimeJson>,
+}
+
+/// One operation's contribution to the critical path.
+#[derive(Serialize, ToSchema)]
+struct OperationTimeJson {
+    service: String,
+    name: String,
+    /// In the selected traces.
+    now: PerTraceAveragesJson,
+    /// In the baseline traces.
+    usual: PerTraceAveragesJson,
+}
+
+/// Averages over all traces, including those without the operation.
+#[derive(Serialize, ToSchema)]
+struct PerTraceAveragesJson {
+    /// Nanoseconds on the critical path, excluding the time of children.
+    time: f64,
+    calls: f64,
+    /// Fraction of the traces that contain the operation.
+    traces: f64,
+}
+
+impl From<&TimeBreakdown> for TimeBreakdownResponse {
+    fn from(breakdown: &TimeBreakdown) -> Self {
+        let averages = |PerTraceAverages { time, calls, traces }| PerTraceAveragesJson { time, calls, traces };
+        let operations = breakdown.operations.iter().map(|operation| OperationTimeJson {
+            service: operation.service.to_string(),
+            name: operation.name.to_string(),
+            now: averages(operation.current),
+            usual: averages(operation.baseline),
+        });
+        Self {
+            traces: breakdown.traces,
+            too_large: breakdown.too_large,
+            usual_traces: breakdown.baseline_traces,
+            usual_before: breakdown.is_baseline_earlier,
+            time: breakdown.time,
+            operations: operations.collect(),
+        }
+    }
+}
+
+/// Identifies the spans of one service that have the same name and kind.
+#[derive(Serialize, ToSchema)]
+struct SpanOperationJson {
+    service: String,
+    /// The span name. `null` stands for all names together, if there are too many to group by name.
+    #[schema(required)]
+    name: Option<String>,
+    /// True for server and consumer spans.
+    request: bool,
+}
+
+impl From<&SpanOperation> for SpanOperationJson {
+    fn from(operation: &SpanOperation) -> Self {
+        Self {
+            service: operation.service.to_string(),
+            name: operation.name.as_deref().map(str::to_owned),
+            request: operation.is_request(),
+        }
+    }
+}
+
+/// A field together with one of its values.
+#[derive(Serialize, ToSchema)]
+struct FieldValueJson {
+    /// The LogsQL field name.
+    field: String,
+    value: String,
+}
+
+impl From<&FieldValuePair> for FieldValueJson {
+    fn from(pair: &FieldValuePair) -> Self {
+        Self {
+            field: column_name(&pair.column),
+            value: field_text(&pair.column, &pair.value).into_owned(),
+        }
+    }
+}
+
+/// A proportion: `hits` out of `all`.
+#[derive(Serialize, ToSchema)]
+struct ProportionJson {
+    hits: u64,
+    all: u64,
+}
+
+impl From<Proportion> for ProportionJson {
+    fn from(proportion: Proportion) -> Self {
+        Self {
+            hits: proportion.hits as u64,
+            all: proportion.total as u64,
+        }
+    }
+}
+
+/// The ids of a span that serves as an example, in hexadecimal.
+#[derive(Serialize, ToSchema)]
+struct ExampleSpanJson {
+    trace_id: String,
+    span_id: String,
+}
+
+impl From<ExampleSpan> for ExampleSpanJson {
+    fn from(example: ExampleSpan) -> Self {
+        Self {
+            trace_id: example.trace.to_string(),
+            span_id: example.span.to_string(),
+        }
+    }
+}
+
+pub(super) fn symptom_name(symptom: AnomalySymptom) -> &'static str {
+    match symptom {
+        AnomalySymptom::Failing => "failing",
+        AnomalySymptom::Slower => "slower",
+        AnomalySymptom::Repeated => "repeated",
+        AnomalySymptom::Waiting => "waiting",
+    }
+}
+
+pub(super) fn timestamp_string(time: UnixNanos) -> String {
+    time.0.to_string()
+}
