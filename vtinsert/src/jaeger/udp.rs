@@ -19,7 +19,7 @@ use tokio::net::UdpSocket;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-/// Maximum packet size that clients send and UDP allows.
+/// Upper bound on the size of a UDP packet.
 const MAX_PACKET_BYTES: usize = 65_535;
 
 /// Maximum number of packets held in memory. Clients send in bursts, and the socket buffer holds only a few.

@@ -10,15 +10,17 @@ use super::metadata_store::TieringSnapshot;
 use super::{TieringError, TieringLoopState, TieringService};
 use crate::engine::store::Failpoint;
 use crate::object_storage::BucketStore;
+use common::backoff::Backoff;
 use common::cluster::{FeatureLevel, TieringChange, TieringFolder, TieringState};
 use common::date::Date;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Maximum backoff after a failed move. Each attempt uploads the whole partition again.
-const MAX_MOVE_BACKOFF: Duration = Duration::from_secs(3_600);
-/// Maximum time until a marker that is ahead of the state is detected.
+/// Backoff after a failed move. Each attempt uploads the whole partition again.
+const MOVE_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(3_600));
+/// Interval between two checks of the marker object in the bucket folder. It bounds the time to detect a marker that is
+/// newer than the tiering metadata.
 const FOLDER_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// State that a node keeps for as long as it is the leader.
@@ -208,6 +210,6 @@ impl TieringLeaderState {
         let (_, since) = *self
             .last_failed_move
             .insert(known.unwrap_or((generation, Instant::now())));
-        since.elapsed() < Duration::from_secs(1 << (*count).min(12)).min(MAX_MOVE_BACKOFF)
+        since.elapsed() < MOVE_BACKOFF.delay_after(*count)
     }
 }

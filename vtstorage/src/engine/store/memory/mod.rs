@@ -2,10 +2,10 @@
 //! disk.
 //!
 //! # Locks
-//! An append holds the seal lock of [`HeadManager`](heads::HeadManager) shared from taking a WAL sequence number until
-//! its spans are in the open head, and writes the WAL in between. Sealing a head holds that lock exclusively, so it
-//! waits for such writes. Batches are inserted into the head one at a time, because each is compared with earlier ones
-//! (`recent`). The state lock is held only briefly: queries acquire it to get their view.
+//! [`HeadManager`](heads::HeadManager) has a seal lock. An append holds it in shared mode while it takes a WAL sequence
+//! number, writes the WAL and adds its spans to the open head. Sealing a head holds it exclusively, and so waits for
+//! running appends. Batches are inserted into the head one at a time, because each is checked for duplicates of earlier
+//! spans (`recent`). A second lock guards the state that queries take their view from, and is held only briefly.
 
 pub(super) mod heads;
 pub(super) mod recent;
