@@ -136,7 +136,7 @@ async function openMenu(page) {
     await page.getByRole('button', { name: 'Menu' }).click();
     await page.getByText('Keyboard shortcuts').waitFor();
     if (await page.getByText('Sign out').count()) return;
-    assert.ok(Date.now() < deadline, 'the page does not know its user');
+    assert.ok(Date.now() < deadline, 'the web UI shows no user');
   }
 }
 

@@ -40,7 +40,7 @@ before(async () => {
   await post('/select/retention/set', JSON.stringify({ rules: RULES, force: true }), { Authorization: `Bearer ${token}` });
   const deadline = Date.now() + 60_000;
   while (!(await (await fetch(`${server.url}/select/retention`)).text()).includes('"thinned"')) {
-    assert.ok(Date.now() < deadline, 'the day is not thinned');
+    assert.ok(Date.now() < deadline, 'the partition is not downsampled');
     await new Promise((resolve) => setTimeout(resolve, 100));
   }
 });

@@ -106,7 +106,7 @@ fn run_until_abort(server: &mut Server, load: &Workload, label: &str) {
     load.expect_exit();
     let url = server.url("");
     let url = url.as_str();
-    let authorization = server.admin_authorization().expect("the operator's token");
+    let authorization = server.admin_authorization().expect("the admin token");
     let client = server.with_headers(&[("Authorization", &authorization)]);
     let status = std::thread::scope(|scope| {
         for lane in 0..2 {

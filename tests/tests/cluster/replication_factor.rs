@@ -58,7 +58,7 @@ fn a_lagging_node_does_not_revert_other_settings() {
         body.len(),
         lagging.admin_authorization().expect("a token")
     );
-    stream.write_all((head + &body).as_bytes()).expect("an order");
+    stream.write_all((head + &body).as_bytes()).expect("a sent request");
     signal("-CONT");
     let mut response = String::new();
     stream.read_to_string(&mut response).expect("an answer");

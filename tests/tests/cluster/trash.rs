@@ -144,7 +144,7 @@ fn trash_is_restored_after_a_leader_change_a_join_a_drain_and_restarts() {
             .filter_map(|node| node.metric("vt_bin_spans"))
             .sum::<f64>()
     };
-    cluster.wait("the bin has two copies of each span", || {
+    cluster.wait("the trash has two replicas of each span", || {
         spans_in_trash() as usize == 2 * loads.old.stored_spans()
     });
 

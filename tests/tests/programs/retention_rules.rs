@@ -235,7 +235,7 @@ fn set_and_undo(cli: &DownsamplingCli<'_>) {
     let dropped_trace = trace_id((0..TRACES).find(|trace| !is_kept(*trace)).unwrap());
     for path in ["jaeger/api/traces/", "tempo/api/traces/", "ui/missing?trace_id="] {
         let response_body = || cli.select.get(&format!("/select/{path}{dropped_trace}")).1;
-        wait_for("thinning is named", || {
+        wait_for("downsampling is reported", || {
             response_body()
                 .contains(&format!("from {day} or earlier, downsampling"))
                 .then_some(())

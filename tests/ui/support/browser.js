@@ -165,7 +165,7 @@ export async function dropFile(page, name, text) {
     }
     return false;
   }, /** @type {const} */ ([name, text]));
-  assert.ok(isHandled, 'the page takes no files');
+  assert.ok(isHandled, 'the web UI ignored the dropped files');
 }
 
 /**

@@ -415,7 +415,7 @@ async fn finalized_partition_survives_metadata_that_has_forgotten_it() {
         run_leader_round(&service).await;
         failures += usize::from(service.run_worker_step().await.is_err());
     }
-    assert_eq!(failures, 2, "the first day is thinned again, and the second cannot be");
+    assert_eq!(failures, 2, "only the first partition can be downsampled again");
     assert!(visible_spans(&service.engine) == expected(&[DAY - 1, DAY]));
 }
 

@@ -158,7 +158,7 @@ async fn trash_is_emptied_before_the_disk_is_full() {
     engine.set_retention(SECONDS_PER_DAY).await.unwrap();
     assert!(
         engine.disk_capacity(0).data_bytes < initial_capacity.data_bytes / 2,
-        "no slot is moved for the bin"
+        "no slot is moved for the trash"
     );
     let snapshot = dir.path().join("snapshot");
     engine.checkpoint(snapshot.clone()).await.unwrap();

@@ -385,7 +385,7 @@ impl TieringFixture {
         expected.retain(|span| !is_removed(span));
         assert!(
             visible == expected || downsampled != self.downsampled_days(),
-            "with {downsampled:?} thinned"
+            "with {downsampled:?} downsampled"
         );
     }
 
