@@ -1,9 +1,8 @@
 #!/usr/bin/env python3
-"""Generates files from each chart's values.yaml, and copies the shared templates. With --check, verifies that they are up to date.
+"""Generates files from each chart's values.yaml. With --check, verifies that they are up to date.
 
 - README.md and values.schema.json. A comment `# -- text` above a key documents it. Types come from the defaults or the tables below.
 - files/values.json: all known values, including those of VictoriaTraces (brought.yaml), to detect misspelled and missing ones.
-- templates/_shared_*: copies of shared/, because a chart must contain all its files and Helm warns about symlinks.
 """
 
 import json
@@ -289,13 +288,6 @@ def lookup(chart: str, values: Json) -> Json:
     return {"known": tree, "places": places, "groups": groups_at, "defaults": values, "needed": needed(values)}
 
 
-def shared(chart: pathlib.Path) -> Iterator[tuple[pathlib.Path, str]]:
-    """The copies of shared templates."""
-    for source in sorted((HERE / "shared").iterdir()):
-        head = f"{{{{- /* Copied by document.py. Edit deploy/helm/shared/{source.name} instead. */}}}}\n"
-        yield chart / "templates" / f"_shared{source.name}", head + source.read_text()
-
-
 def main() -> None:
     files: dict[pathlib.Path, str] = {}
     for chart in sorted(path.parent for path in HERE.glob("*/Chart.yaml")):
@@ -305,7 +297,6 @@ def main() -> None:
         files[chart / "README.md"] = readme(chart, text, values)
         files[chart / "values.schema.json"] = json.dumps(root, indent=1) + "\n"
         files[chart / "files" / "values.json"] = json.dumps(lookup(chart.name, values), separators=(",", ":")) + "\n"
-        files.update(shared(chart))
     write_or_check(__file__, files)
 
 

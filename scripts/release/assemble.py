@@ -103,7 +103,9 @@ def stripped(program: pathlib.Path) -> bytes:
 
 def chart_archive(chart: pathlib.Path, registry: str, packer: Packer) -> bytes:
     """Like `helm package`, but without the current time in the archive."""
-    files = {path.relative_to(chart).as_posix(): path.read_bytes() for path in chart.rglob("*") if path.is_file()}
+    # vt-single links to the library chart.
+    paths = [pathlib.Path(folder, name) for folder, _, names in os.walk(chart, followlinks=True) for name in names]
+    files = {path.relative_to(chart).as_posix(): path.read_bytes() for path in paths}
     # The first match is the one under `global`.
     files["values.yaml"] = files["values.yaml"].replace(b'registry: ""', f'registry: "{registry}"'.encode(), 1)
     entries = {f"{chart.name}/{path}": Entry(content) for path, content in files.items()}

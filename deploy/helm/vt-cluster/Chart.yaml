@@ -6,3 +6,6 @@ version: 0.3.0
 appVersion: 0.3.0
 kubeVersion: ">=1.25.0-0"
 keywords: [tracing, opentelemetry, otlp, jaeger]
+dependencies:
+  - name: vt-common
+    version: 1.0.0

@@ -34,9 +34,10 @@ CUSTOM_RESOURCES = {"VMServiceScrape", "ServiceMonitor", "HTTPRoute"}
 
 @pytest.mark.parametrize("chart", ["vt-cluster", "vt-single"])
 def test_charts_pass_helm_lint(chart):
-    """Warnings fail the test too."""
+    """Warnings fail the test too, except Helm's notice about the link from vt-single to the library chart."""
     done = subprocess.run(["helm", "lint", "--strict", HELM / chart], capture_output=True, text=True)
-    assert done.returncode == 0 and not done.stderr, done.stdout + done.stderr
+    warnings = re.sub(r".*found symbolic link .*/vt-single/charts/vt-common .*\n", "", done.stderr)
+    assert done.returncode == 0 and not warnings, done.stdout + done.stderr
 
 
 @pytest.mark.parametrize("chart, values", CASES)

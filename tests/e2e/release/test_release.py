@@ -172,8 +172,10 @@ def test_checksums_and_sbom_match_the_files(release):
 def test_the_release_is_reproducible(release, programs, tmp_path):
     checkout, out = tmp_path / "another place", tmp_path / "out"
     for name in subprocess.check_output(["git", "ls-files"], cwd=ROOT, text=True).splitlines():
-        if (ROOT / name).is_file():
-            (checkout / name).parent.mkdir(parents=True, exist_ok=True)
+        (checkout / name).parent.mkdir(parents=True, exist_ok=True)
+        if (ROOT / name).is_symlink():
+            (checkout / name).symlink_to((ROOT / name).readlink())
+        elif (ROOT / name).is_file():
             shutil.copy(ROOT / name, checkout / name)
             (checkout / name).chmod((ROOT / name).stat().st_mode & 0o700)
     done = assemble(checkout, out, f"--registry={REGISTRY}", programs, umask=0o077, TZ="Asia/Tokyo", LC_ALL="C", TMPDIR="/tmp")

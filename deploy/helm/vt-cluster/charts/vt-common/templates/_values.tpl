@@ -96,7 +96,9 @@ share the values and Helm chooses their order, so each template calls this first
 {{- define "vt.findings" -}}
 {{- $about := .Files.Get "files/values.json" | fromJson -}}
 {{- $found := dict "errors" list "idle" list -}}
-{{- include "vt.checkKeys" (dict "given" .Values "known" $about.known "places" $about.places "groups" $about.groups "path" "" "found" $found) -}}
+{{- /* Helm adds a key for each dependency. */ -}}
+{{- $given := omit .Values "vt-common" -}}
+{{- include "vt.checkKeys" (dict "given" $given "known" $about.known "places" $about.places "groups" $about.groups "path" "" "found" $found) -}}
 {{- range $name := list "server" "vtinsert" "vtselect" "vtstorage" -}}
 {{- with get $.Values $name -}}
 {{- $own := include "vt.listener" (dict "root" $ "name" $name) -}}
