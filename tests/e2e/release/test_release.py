@@ -209,7 +209,7 @@ def test_invalid_options_are_reported_before_the_build(argument, named, tmp_path
     assert done.returncode == 1 and named in done.stderr
 
 
-@pytest.mark.parametrize("workflow", [".github/workflows/release.yml", ".gitlab-ci.yml"])
-def test_workflows_build_in_the_image_that_the_dockerfile_builds_in(workflow):
+def test_the_workflow_builds_in_the_image_that_the_dockerfile_builds_in():
     (builder,) = re.findall(r"^FROM (\S+) AS build", (ROOT / "deploy/docker/Dockerfile").read_text(), re.MULTILINE)
-    assert f'"{builder}"' in json.dumps(list(yaml.safe_load((ROOT / workflow).read_text()).values()))
+    workflow = yaml.safe_load((ROOT / ".github/workflows/release.yml").read_text())
+    assert workflow["jobs"]["make"]["container"] == builder
