@@ -13,7 +13,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 . scripts/nodes.sh
-. scripts/figures.sh
+. scripts/bench-common.sh
 rate=${RATE:-40000} before=${BEFORE:-2000000} steady=${STEADY:-30}
 parts=${PARTS:-join drain refill}
 for part in $parts; do

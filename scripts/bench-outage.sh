@@ -15,7 +15,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 . scripts/nodes.sh
-. scripts/figures.sh
+. scripts/bench-common.sh
 rate=${RATE:-40000} outage=${OUTAGE:-60} warmup=${WARMUP:-10} after=${AFTER:-60}
 need_binaries vtstorage vtinsert vtselect vtgen
 need_curl

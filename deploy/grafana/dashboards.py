@@ -7,7 +7,7 @@ import sys
 from typing import Any
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
-from generated import write_or_check
+from generated_files import write_or_check
 
 HERE = pathlib.Path(__file__).parent / "dashboards"
 Json = dict[str, Any]

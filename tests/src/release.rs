@@ -9,13 +9,13 @@ use std::process::{Command, Stdio};
 /// # Panics
 /// If the build script cannot be run.
 pub fn binary_dir(commit: &str) -> Option<PathBuf> {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/earlier-programs.sh");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/build-old-binaries.sh");
     let output = Command::new(script)
         .arg(commit)
         .stdin(Stdio::null())
         .stderr(Stdio::inherit())
         .output()
-        .expect("run scripts/earlier-programs.sh");
+        .expect("run scripts/build-old-binaries.sh");
     if !output.status.success() {
         common::skip::skip_test(&format!("needs the programs of commit {commit}, which cannot be built"));
         return None;

@@ -15,14 +15,14 @@ CASES = [
     ("vt-cluster", None),
     ("vt-cluster", "cluster-minimal.yaml"),
     ("vt-cluster", "cluster-everything.yaml"),
-    ("vt-cluster", "cluster-brought.yaml"),
+    ("vt-cluster", "cluster-victoriatraces.yaml"),
     ("vt-cluster", "cluster-tls.yaml"),
     ("vt-cluster", "../released/0.1.0/vt-cluster-values.yaml"),
     ("vt-cluster", "../released/0.2.0/vt-cluster-values.yaml"),
     ("vt-cluster", "../released/0.3.0/vt-cluster-values.yaml"),
     ("vt-single", None),
     ("vt-single", "single-everything.yaml"),
-    ("vt-single", "single-brought.yaml"),
+    ("vt-single", "single-victoriatraces.yaml"),
     ("vt-single", "single-tls.yaml"),
     ("vt-single", "../released/0.1.0/vt-single-values.yaml"),
     ("vt-single", "../released/0.2.0/vt-single-values.yaml"),
@@ -77,7 +77,7 @@ def test_pods_run_with_least_privilege(chart, values):
         pod = o["spec"]["template"]["spec"]
         assert pod["securityContext"]["runAsNonRoot"] is True
         # The default values of the VictoriaTraces charts enable it.
-        assert pod["automountServiceAccountToken"] is (values or "").endswith("brought.yaml")
+        assert pod["automountServiceAccountToken"] is (values or "").endswith("victoriatraces.yaml")
         # Service variables would be parsed as flags.
         assert pod["enableServiceLinks"] is False
         for container in pod["containers"]:
@@ -236,7 +236,7 @@ def test_values_of_the_wrong_type_are_rejected():
 
 
 def test_generated_chart_files_are_up_to_date():
-    subprocess.run([sys.executable, HELM / "document.py", "--check"], check=True)
+    subprocess.run([sys.executable, HELM / "generate.py", "--check"], check=True)
 
 
 @pytest.mark.parametrize("more", [[], ["--set", "vtstorage.terminationGracePeriodSeconds=5"], ["--set", "rbac.create=false"]])

@@ -416,7 +416,7 @@ def test_recreating_the_statefulset_keeps_the_pod_settings(release, tmp_path):
 )
 def test_the_notes_list_values_without_effect(release, chart, idle):
     """VictoriaTraces values that keep their defaults are not listed."""
-    upstream = HERE / "values" / f"{chart.removeprefix('vt-')}-brought.yaml"
+    upstream = HERE / "values" / f"{chart.removeprefix('vt-')}-victoriatraces.yaml"
     given = [part for pair in idle.items() for part in ("--set", "=".join(pair))]
     notes = release.helm("install", "--values", upstream, *given, chart=chart)
     *named, image = notes.partition("These values have no effect here:\n")[2].split("\n  ")

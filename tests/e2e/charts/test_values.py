@@ -14,7 +14,7 @@ def render_object(scratch, chart, values, kind, component):
     """Renders an object with the complete VictoriaTraces values, overridden by `values`."""
     changed = scratch / "values.yaml"
     changed.write_text(yaml.safe_dump(values))
-    found = find(template(chart, f"{chart.removeprefix('vt-')}-brought.yaml", "--values", changed), kind, component)
+    found = find(template(chart, f"{chart.removeprefix('vt-')}-victoriatraces.yaml", "--values", changed), kind, component)
     if kind not in CUSTOM_RESOURCES:
         kubernetes_validate.validate(found, "1.31", strict=True)
     return found

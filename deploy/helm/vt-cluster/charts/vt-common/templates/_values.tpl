@@ -1,5 +1,5 @@
 {{/* Validation of values. A misspelled value fails the installation, and an "idle" one, which has no effect, is listed in the notes.
-document.py generates files/values.json, which has the known values and their defaults. */}}
+generate.py generates files/values.json, which has the known values and their defaults. */}}
 
 {{/* Restores defaults that were removed by `null`, which is the value of a YAML key whose children are all commented out. Templates
 share the values and Helm chooses their order, so each template calls this first. */}}

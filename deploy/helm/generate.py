@@ -2,7 +2,7 @@
 """Generates files from each chart's values.yaml. With --check, verifies that they are up to date.
 
 - README.md and values.schema.json. A comment `# -- text` above a key documents it. Types come from the defaults or the tables below.
-- files/values.json: all known values, including those of VictoriaTraces (brought.yaml), to detect misspelled and missing ones.
+- files/values.json: all known values, including those of VictoriaTraces, to detect misspelled and missing ones.
 """
 
 import json
@@ -16,7 +16,7 @@ from typing import Any
 import yaml
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
-from generated import write_or_check
+from generated_files import write_or_check
 
 HERE = pathlib.Path(__file__).parent
 Json = dict[str, Any]
@@ -178,7 +178,7 @@ See [Kubernetes and Helm](../../../docs/operate/kubernetes.md) for installation 
 
 {upstream(chart.name)}
 
-`deploy/helm/document.py` generates this page from `values.yaml`.
+`deploy/helm/generate.py` generates this page from `values.yaml`.
 """
 
 
@@ -239,8 +239,8 @@ def needed(value: Json) -> Json:
 
 
 def groups(chart: str) -> Iterator[tuple[str, Json]]:
-    """Yields each component with its groups of VictoriaTraces values from brought.yaml."""
-    upstream = yaml.safe_load((HERE / "brought.yaml").read_text())
+    """Yields each component with its groups of VictoriaTraces values from victoriatraces-values.yaml."""
+    upstream = yaml.safe_load((HERE / "victoriatraces-values.yaml").read_text())
     for component, names in upstream["charts"][chart].items():
         for name in names:
             yield component, upstream["groups"][name]

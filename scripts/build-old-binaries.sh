@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
-# earlier-programs.sh COMMIT: builds and caches the binaries of an earlier commit, and prints their directory. Compatibility tests run them
+# build-old-binaries.sh COMMIT: builds and caches the binaries of an earlier commit, and prints their directory. Compatibility tests run them
 # next to the current ones. Dependencies are reused from the current build, so this takes a minute or two.
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 cache=${VT_CACHE_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/vt}
 
-die() { printf 'earlier-programs.sh: %s\n' "$*" >&2; exit 1; }
+die() { printf 'build-old-binaries.sh: %s\n' "$*" >&2; exit 1; }
 
-[ $# = 1 ] || die 'usage: earlier-programs.sh COMMIT'
+[ $# = 1 ] || die 'usage: build-old-binaries.sh COMMIT'
 commit=$(git -C "$root" rev-parse --verify --quiet "$1^{commit}") ||
   die "commit $1 is not in this clone. If the clone is shallow, run: git fetch --unshallow"
 binaries=$cache/releases/$commit
@@ -33,7 +33,7 @@ if [ ! -d "$binaries" ]; then
       crate=$(basename "$(dirname "$crate")")
       rm -rf build/"$crate"-* .fingerprint/"$crate"-* deps/{,lib}"$crate"-*
     done
-  ) || printf 'earlier-programs.sh: there is no build to reuse, so this will take a while\n' >&2
+  ) || printf 'build-old-binaries.sh: there is no build to reuse, so this will take a while\n' >&2
   cd "$scratch/source"
   names=(vtsingle vtstorage vtinsert vtselect)
   # Build with the workspace's unified features, as the current build does.
