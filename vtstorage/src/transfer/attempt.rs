@@ -3,47 +3,21 @@
 //! not a replica yet.
 
 use super::context::TransferContext;
-use crate::cluster::ProposeError;
-use crate::engine::error::StorageError;
+use super::error::TransferError;
+use super::pull::ReplicaPull;
 use common::cluster::{
-    ClusterCommand, ClusterEvent, Extent, ExtentRange, PullItem, PullScope, ReplicaWrite, Slot, SlotDigest, SlotSet,
+    ClusterCommand, ClusterEvent, Extent, ExtentRange, PullItem, PullScope, ReplicaWrite, Slot, SlotDigest,
     SlotTransfer, SpanPullRequest, TransferSpec,
 };
 use common::contract::WriteError;
 use common::ids::RequestId;
-use futures::StreamExt as _;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use xxhash_rust::xxh3::xxh3_128;
 
 /// How long this node may take to apply a command that it has proposed.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// A source node that sends nothing for this long has failed.
-pub(super) const SOURCE_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Error of a transfer or repair attempt.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum TransferError {
-    #[error(transparent)]
-    Propose(#[from] ProposeError),
-    #[error("source node: {0}")]
-    Source(WriteError),
-    #[error("cannot store the spans: {0}")]
-    Store(WriteError),
-    #[error(transparent)]
-    Storage(#[from] StorageError),
-    #[error("the attempt was aborted")]
-    Aborted,
-    #[error("{0}")]
-    Other(&'static str),
-}
-
-/// The source node's digests of the spans that were fetched and stored.
-struct FetchedDigests {
-    digests: BTreeMap<Slot, SlotDigest>,
-}
 
 impl TransferContext {
     /// Makes this node a replica of the transfer's extent, or fails. No other task drops spans on this node while it
@@ -56,20 +30,17 @@ impl TransferContext {
             ClusterEvent::TransferBegun { id: begun_id, attempt } if *begun_id == id => Some(*attempt),
             _ => None,
         });
-        let attempt = attempt.ok_or(TransferError::Other("the attempt was not started"))?;
+        let attempt = attempt.ok_or(TransferError::NotStarted)?;
         let version = committed.applied.version;
         // The leader has applied the command, but this node may not have. The spans to drop below must be determined
         // from a state that includes this attempt.
         if !self.cluster.wait_for_version(version, CATCH_UP_TIMEOUT).await {
-            return Err(TransferError::Other(
-                "this node has not caught up with the cluster state",
-            ));
+            return Err(TransferError::StateBehind);
         }
-        let state = self.cluster.state();
+        let state = self.cluster.state().ok_or(TransferError::Aborted)?;
         // Use the current definition of the transfer, because slots may have been removed from it.
-        let running = state.as_ref().and_then(|state| state.transfers.running.get(&id));
-        let transfer = running.ok_or(TransferError::Aborted)?.clone();
-        let extent = transfer_extent(&transfer, self.slot_count()?);
+        let transfer = state.transfers.running.get(&id).ok_or(TransferError::Aborted)?;
+        let extent = transfer_extent(transfer, state.settings.slots);
         // As of the version above, this node is not a replica, and only an attempt that begins later can make it one.
         let leftover = self.replicas.discard(extent.clone()).await?;
         if leftover > 0 {
@@ -80,71 +51,59 @@ impl TransferContext {
                 "dropped the spans left by an earlier transfer attempt"
             );
         }
-        let pull = SpanPullRequest {
-            extent,
+        let request = SpanPullRequest {
+            extent: extent.clone(),
             scope: PullScope::All,
             version,
         };
-        let fetched = self.fetch(&transfer, attempt, pull).await?;
+        let mut expected = self.fetch(transfer, attempt, request).await?;
+        expected.retain(|slot, _| transfer.spec.slots.contains(*slot));
         // Sync and verify before the command: after it, this node serves reads, and the source may drop its replica.
         self.replicas.sync().await?;
-        self.verify(&transfer, &fetched).await?;
+        if self.replicas.digest(extent).await? != expected {
+            return Err(TransferError::DigestMismatch);
+        }
         self.cluster
             .propose(ClusterCommand::CompleteTransfer { id, attempt })
             .await?;
-        let spans = fetched.digests.values().map(|digest| digest.spans).sum();
+        let spans = expected.values().map(|digest| digest.spans).sum();
         self.metrics.spans.increment(spans);
         self.metrics.completed.increment(1);
         tracing::info!(id, attempt, from = %transfer.spec.from, slots = transfer.spec.slots.len(), spans, "fetched all spans of a transfer: this node is a replica of them now");
         Ok(())
     }
 
-    fn slot_count(&self) -> Result<u16, TransferError> {
-        let state = self.cluster.state();
-        state
-            .map(|state| state.settings.slots)
-            .ok_or(TransferError::Other("this node has not joined a cluster"))
-    }
-
+    /// Stores all spans that the source sends, and returns its digests of them.
     async fn fetch(
         &self,
         transfer: &SlotTransfer,
         attempt: u64,
-        pull: SpanPullRequest,
-    ) -> Result<FetchedDigests, TransferError> {
-        let source = (self.find_peer)(transfer.spec.from).ok_or(TransferError::Other("the source node is unknown"))?;
-        let extent = pull.extent.clone();
-        let slots = pull.extent.slots;
-        let mut pulls = source.pull(pull).await.map_err(TransferError::Source)?;
-        let mut number = 0;
-        let timed_out = |_| TransferError::Other("the source node is not responding");
-        while let Some(pulled) = timeout(SOURCE_IDLE_TIMEOUT, pulls.next()).await.map_err(timed_out)? {
-            self.wait_while_paused().await;
-            // Checked after the pause, during which the transfer may have been aborted.
+        request: SpanPullRequest,
+    ) -> Result<BTreeMap<Slot, SlotDigest>, TransferError> {
+        let slot_count = request.extent.slots;
+        let mut pull = ReplicaPull::open(self, transfer.spec.from, request).await?;
+        let mut write_number = 0;
+        loop {
+            let item = pull.next().await?;
+            // The pull waits while transfers are paused, and the transfer may have been aborted meanwhile.
             if !self.is_running(transfer.id) {
                 return Err(TransferError::Aborted);
             }
-            match pulled.map_err(TransferError::Source)? {
-                PullItem::End(digests) => return Ok(FetchedDigests { digests }),
-                PullItem::Write(mut write) => {
-                    number += 1;
-                    // Spans of other slots would neither be dropped by the next attempt nor be covered by the
-                    // comparison of digests.
-                    check_within_extent(&write, &extent)?;
-                    // Each attempt needs its own request ids. With the ids of an earlier attempt, whose spans were
-                    // dropped, the writes would be discarded as duplicates.
-                    for part in &mut write.parts {
-                        part.id = request_id(transfer.id, attempt, number);
-                    }
-                    let bytes = write.payload.len();
-                    self.rate_limiter.wait(bytes).await;
-                    self.throttle(&transfer.spec, write.length as usize).await;
-                    self.store(write, slots).await?;
-                    self.metrics.bytes.increment(bytes as u64);
-                }
+            let mut write = match item {
+                PullItem::Write(write) => write,
+                PullItem::End(digests) => return Ok(digests),
+            };
+            write_number += 1;
+            // Each attempt needs its own request ids. With the ids of an earlier attempt, whose spans were dropped, the
+            // writes would be discarded as duplicates.
+            for part in &mut write.parts {
+                part.id = request_id(transfer.id, attempt, write_number);
             }
+            let compressed_bytes = write.payload.len() as u64;
+            self.throttle(&transfer.spec, write.length as usize).await;
+            self.store(write, slot_count).await?;
+            self.metrics.bytes.increment(compressed_bytes);
         }
-        Err(TransferError::Other("the source node ended the stream early"))
     }
 
     /// Throttles a transfer, so that it takes few resources away from clients.
@@ -162,10 +121,10 @@ impl TransferContext {
         throttle.wait(bytes, nodes, transfers).await;
     }
 
-    /// Stores a message. Waits and retries while the node is overloaded, so that clients take precedence.
-    async fn store(&self, write: ReplicaWrite, slots: u16) -> Result<(), TransferError> {
+    /// Stores a write. Waits and retries while the node is overloaded, so that clients take precedence.
+    async fn store(&self, write: ReplicaWrite, slot_count: u16) -> Result<(), TransferError> {
         loop {
-            match self.replicas.write_copy(write.clone(), slots).await {
+            match self.replicas.write_copy(write.clone(), slot_count).await {
                 Err(WriteError::Overloaded { retry_after, .. }) => sleep(retry_after).await,
                 outcome => return outcome.map_err(TransferError::Store),
             }
@@ -176,31 +135,6 @@ impl TransferContext {
     pub(super) fn is_running(&self, id: u64) -> bool {
         let state = self.cluster.state();
         state.is_some_and(|state| state.transfers.running.contains_key(&id))
-    }
-
-    pub(super) async fn wait_while_paused(&self) {
-        let mut states = self.cluster.states();
-        // Fails only when the node shuts down.
-        let _ = states
-            .wait_for(|state| state.as_ref().is_none_or(|state| !state.transfers.paused))
-            .await;
-    }
-
-    async fn verify(&self, transfer: &SlotTransfer, fetched: &FetchedDigests) -> Result<(), TransferError> {
-        let extent = transfer_extent(transfer, self.slot_count()?);
-        let stored = self.replicas.digest(extent).await?;
-        let expected = fetched
-            .digests
-            .iter()
-            .filter(|(slot, _)| transfer.spec.slots.contains(**slot));
-        let expected: BTreeMap<Slot, SlotDigest> = expected.map(|(slot, digest)| (*slot, *digest)).collect();
-        if stored == expected {
-            Ok(())
-        } else {
-            Err(TransferError::Other(
-                "the stored spans differ from those on the source node",
-            ))
-        }
     }
 }
 
@@ -215,25 +149,8 @@ fn transfer_extent(transfer: &SlotTransfer, slots: u16) -> Extent {
     }
 }
 
-/// Fails unless a write contains only slots of the requested extent.
-pub(super) fn check_within_extent(write: &ReplicaWrite, extent: &Extent) -> Result<(), TransferError> {
-    let requested = extent.slots_at(write.epoch);
-    let received = write.parts.iter().fold(SlotSet::new(), |mut all, part| {
-        all.extend(&part.slots);
-        all
-    });
-    if received.without(&requested).is_empty() {
-        Ok(())
-    } else {
-        Err(TransferError::Other("the source node sent data that was not requested"))
-    }
-}
-
-/// Returns the request id of one message of an attempt, so that a message that is stored twice is deduplicated.
-fn request_id(transfer: u64, attempt: u64, number: u64) -> RequestId {
-    let bytes: Vec<u8> = [transfer, attempt, number]
-        .iter()
-        .flat_map(|n| n.to_be_bytes())
-        .collect();
+/// Returns the request id of one write of an attempt, so that a write that is stored twice is deduplicated.
+fn request_id(transfer: u64, attempt: u64, write_number: u64) -> RequestId {
+    let bytes = [transfer, attempt, write_number].map(u64::to_be_bytes).concat();
     RequestId(xxh3_128(&bytes))
 }

@@ -7,28 +7,23 @@
 //! read other replicas.
 
 use super::anti_entropy::AntiEntropySync;
-use super::attempt::{SOURCE_IDLE_TIMEOUT, TransferError};
-use super::context::{POLL_INTERVAL, TransferContext};
+use super::context::{POLL_INTERVAL, REPAIR_BACKOFF, TransferContext};
+use super::error::TransferError;
+use super::pull::ReplicaPull;
 use crate::engine::store::{CorruptPart, Engine};
 use crate::job::BackgroundJob;
 use async_trait::async_trait;
 use common::backoff::Backoff;
-use common::cluster::{
-    ClusterCommand, ClusterState, Extent, ExtentRange, MemberState, NodeId, PullScope, ReadPlan, Slot, SlotSet,
-    SpanPullRequest, plan_repair,
-};
+use common::cluster::{ClusterState, MemberState, NodeId, PullScope, ReadPlan, SpanPullRequest, plan_repair};
 use common::contract::WriteError;
 use common::date::Date;
 use common::ids::Epoch;
-use futures::StreamExt as _;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
-/// Backoff after a failed attempt.
-pub(super) const REPAIR_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 /// Interval between log messages about corruption that cannot be repaired.
 const UNREPAIRABLE_LOG_INTERVAL: Duration = Duration::from_secs(3_600);
 
@@ -149,8 +144,7 @@ impl BlockRepair {
         parts: Vec<CorruptPart>,
     ) -> Result<BlockRepairOutcome, TransferError> {
         let state = self.context.cluster.newest_state().await?;
-        let id = self.context.cluster.id();
-        if state.member(id).is_none() || !self.context.cluster.is_up_to_date_member() {
+        if !self.context.may_repair(&state) {
             return Ok(BlockRepairOutcome::Waiting);
         }
         if let Some(downsampling) = state
@@ -190,14 +184,7 @@ impl BlockRepair {
             }
         }
         let last = epochs.iter().map(|epochs| epochs.1).max().unwrap_or_default();
-        if last > state.sealed {
-            if last >= state.epoch {
-                let epoch = state.epoch;
-                self.context
-                    .cluster
-                    .propose(ClusterCommand::NextEpoch { epoch })
-                    .await?;
-            }
+        if !self.context.request_seal(&state, last).await? {
             return Ok(BlockRepairOutcome::Waiting);
         }
         if parts.iter().any(|part| part.block.is_none()) && !self.emptied.contains(&day) {
@@ -248,28 +235,16 @@ impl BlockRepair {
 
     /// Fails unless each source replica can read all the data of the partition that it is to supply.
     async fn check_sources(&mut self, day: u32, plans: &[ReadPlan], version: u64) -> Result<(), TransferError> {
-        let sources: Vec<(NodeId, Extent)> = plans.iter().flat_map(|plan| plan.nodes.clone()).collect();
-        for (from, extent) in sources {
-            let result = self.check_source(from, day, extent, version).await;
-            result.inspect_err(|error| self.record_source_failure(from, error))?;
+        for (from, extent) in plans.iter().flat_map(|plan| &plan.nodes) {
+            let request = SpanPullRequest {
+                extent: extent.clone(),
+                scope: PullScope::Day(day),
+                version,
+            };
+            let probed = ReplicaPull::probe(&self.context, *from, request).await;
+            probed.inspect_err(|error| self.record_source_failure(*from, error))?;
         }
         Ok(())
-    }
-
-    async fn check_source(&self, from: NodeId, day: u32, extent: Extent, version: u64) -> Result<(), TransferError> {
-        let source = (self.context.find_peer)(from).ok_or(TransferError::Other("the source node is unknown"))?;
-        let part = PullScope::Day(day);
-        let pull = SpanPullRequest {
-            extent,
-            scope: part,
-            version,
-        };
-        let mut pulls = source.pull(pull).await.map_err(TransferError::Source)?;
-        // A replica that cannot read some of the data reports that in its first message.
-        let first = timeout(SOURCE_IDLE_TIMEOUT, pulls.next()).await;
-        let first = first.map_err(|_| TransferError::Other("the source node is not responding"))?;
-        let item = first.ok_or(TransferError::Other("the source node ended the stream early"))?;
-        item.map(drop).map_err(TransferError::Source)
     }
 
     /// Records a failed source, so that another replica is tried next if there is one.
@@ -334,21 +309,6 @@ fn is_fully_repairable(part: &CorruptPart, epochs: &[(Epoch, Epoch)], plans: &[R
         |(first, last): (Epoch, Epoch)| part.epoch.is_none_or(|epoch| (first.0..=last.0).contains(&epoch));
     let mut planned = epochs.iter().zip(plans);
     planned.all(|(epochs, plan)| plan.missing.is_empty() || !may_belong_to(*epochs))
-}
-
-pub(super) fn extent_portion(extent: &Extent, portion: u16, portions: u16) -> Extent {
-    let part = (0..extent.slots)
-        .map(Slot)
-        .filter(|slot| slot.0 % portions.max(1) == portion);
-    let part: SlotSet = part.collect();
-    let range = |range: &ExtentRange| ExtentRange {
-        epochs: range.epochs,
-        slots: range.slots.intersection(&part),
-    };
-    Extent {
-        slots: extent.slots,
-        ranges: extent.ranges.iter().map(range).collect(),
-    }
 }
 
 #[cfg(test)]

@@ -5,13 +5,18 @@ use super::throttle::TransferThrottle;
 use crate::cluster::{ClusterNode, ProposeError};
 use crate::hints::ByteRateLimiter;
 use crate::replicas::ReplicaStore;
-use common::cluster::{ClusterCommand, DownsamplingAttempt, DownsamplingChange, NodeId, PeerNode};
+use common::backoff::Backoff;
+use common::cluster::{ClusterCommand, ClusterState, DownsamplingAttempt, DownsamplingChange, NodeId, PeerNode};
+use common::ids::Epoch;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::RwLock;
 
 /// Interval at which the tasks check for work.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Backoff after a failed repair.
+pub(super) const REPAIR_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 
 /// Returns the client for another node, or `None` while its address is unknown.
 pub type PeerLookup = Arc<dyn Fn(NodeId) -> Option<Arc<dyn PeerNode>> + Send + Sync>;
@@ -32,6 +37,30 @@ pub(super) struct TransferContext {
 }
 
 impl TransferContext {
+    pub(super) async fn wait_while_paused(&self) {
+        let mut states = self.cluster.states();
+        // Fails only when the node shuts down.
+        let _ = states
+            .wait_for(|state| state.as_ref().is_none_or(|state| !state.transfers.paused))
+            .await;
+    }
+
+    /// True if this node is a member and not stale. Otherwise hints may still deliver spans that a repair would fetch.
+    pub(super) fn may_repair(&self, state: &ClusterState) -> bool {
+        state.member(self.cluster.id()).is_some() && self.cluster.is_up_to_date_member()
+    }
+
+    /// Returns true if `epoch` is sealed. Until then it accepts writes, so its replicas cannot be compared. The leader
+    /// seals an epoch only once a later one exists, so this starts a new epoch if necessary.
+    pub(super) async fn request_seal(&self, state: &ClusterState, epoch: Epoch) -> Result<bool, ProposeError> {
+        let is_sealed = epoch <= state.sealed;
+        if !is_sealed && epoch >= state.epoch {
+            let command = ClusterCommand::NextEpoch { epoch: state.epoch };
+            self.cluster.propose(command).await?;
+        }
+        Ok(is_sealed)
+    }
+
     /// Aborts a downsampling attempt before a repair. The corrupt data may belong to the downsampled variant that this
     /// node has built, which no other node exports until it is visible. It would then become visible with a gap that
     /// counts as repaired.

@@ -1,23 +1,32 @@
 //! Garbage collection of the spans of which a node is no longer a replica: everything in sealed epochs that the
 //! placement assigns to other nodes.
 
-use super::context::TransferContext;
+use super::context::{POLL_INTERVAL, TransferContext};
+use super::error::TransferError;
+use crate::job::BackgroundJob;
+use async_trait::async_trait;
+use common::backoff::Backoff;
 use common::cluster::{ClusterState, Extent, ExtentRange, NodeId, Placement, Slot, SlotSet};
 use common::ids::Epoch;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Garbage collection waits at most this long for the transfers that involve this node.
+const MAX_GC_DELAY: Duration = Duration::from_secs(300);
 
 /// The placement and the last sealed epoch for which the node has completed garbage collection.
 #[derive(Clone, Debug, Default)]
 pub struct ReplicaGcProgress(Arc<Mutex<Option<(Placement, Epoch)>>>);
 
 impl ReplicaGcProgress {
-    pub(super) fn record(&self, state: &ClusterState) {
+    fn record(&self, state: &ClusterState) {
         *self.0.lock() = Some((state.placement.clone(), state.sealed));
     }
 
-    pub(super) fn is_up_to_date(&self, state: &ClusterState) -> bool {
+    fn is_up_to_date(&self, state: &ClusterState) -> bool {
         let collected = self.0.lock();
         (collected.as_ref()).is_some_and(|(placement, sealed)| *placement == state.placement && *sealed == state.sealed)
     }
@@ -30,7 +39,7 @@ impl ReplicaGcProgress {
 
 /// Returns the extent of the `stored` epochs that a node can drop according to `state`. It excludes everything that a
 /// transfer to this node covers, because that may complete at any moment.
-pub(super) fn garbage_extent(state: &ClusterState, node: NodeId, stored: &BTreeSet<Epoch>) -> Extent {
+fn garbage_extent(state: &ClusterState, node: NodeId, stored: &BTreeSet<Epoch>) -> Extent {
     let slots = state.settings.slots;
     let sealed = stored.iter().copied().filter(|epoch| *epoch <= state.sealed);
     let ranges = sealed.map(|epoch| ExtentRange {
@@ -60,7 +69,7 @@ fn foreign_slots(state: &ClusterState, node: NodeId, epoch: Epoch) -> SlotSet {
 }
 
 /// True if any spans that the node holds, or is to hold, still have to be transferred.
-pub(super) fn has_pending_transfers(state: &ClusterState, node: NodeId) -> bool {
+fn has_pending_transfers(state: &ClusterState, node: NodeId) -> bool {
     (0..state.settings.slots).map(Slot).any(|slot| {
         let owners = state.placement.owners(slot);
         state.placement.epoch_ranges(slot).any(|(_, entry)| {
@@ -69,16 +78,61 @@ pub(super) fn has_pending_transfers(state: &ClusterState, node: NodeId) -> bool 
     })
 }
 
+/// Collects garbage whenever the placement has changed and this node's transfers are done.
+pub(super) struct ReplicaGcJob {
+    context: Arc<TransferContext>,
+    progress: ReplicaGcProgress,
+    last_gc: Instant,
+}
+
+#[async_trait]
+impl BackgroundJob for ReplicaGcJob {
+    const NAME: &'static str = "replica_gc";
+    const INTERVAL: Duration = POLL_INTERVAL;
+    const BACKOFF: Backoff = Backoff::new(POLL_INTERVAL, POLL_INTERVAL);
+    type Error = TransferError;
+
+    async fn step(&mut self) -> Result<(), TransferError> {
+        let cluster = &self.context.cluster;
+        // Once Raft has stopped, the state never changes again, and nothing may be dropped because of it.
+        let is_raft_running = cluster.states().has_changed().is_ok();
+        let Some(state) = cluster.state().filter(|_| is_raft_running) else {
+            return Ok(());
+        };
+        // Each collection rewrites all affected blocks, so one after all transfers costs less than one after each.
+        let should_wait = has_pending_transfers(&state, cluster.id()) && self.last_gc.elapsed() < MAX_GC_DELAY;
+        if self.progress.is_up_to_date(&state) || should_wait {
+            return Ok(());
+        }
+        self.context.collect_garbage().await?;
+        self.progress.record(&state);
+        self.last_gc = Instant::now();
+        Ok(())
+    }
+
+    /// Failures are expected while the cluster has no leader.
+    fn log_failure(&self, error: &TransferError) {
+        tracing::debug!(why = %error, "postponed dropping the spans that have moved to other nodes");
+    }
+}
+
+impl ReplicaGcJob {
+    pub(super) fn new(context: Arc<TransferContext>, progress: ReplicaGcProgress) -> Self {
+        Self {
+            context,
+            progress,
+            last_gc: Instant::now(),
+        }
+    }
+}
+
 impl TransferContext {
     /// Drops the spans of which only other nodes are replicas, according to the latest cluster state.
-    ///
-    /// # Errors
-    /// Returns the reason if nothing, or not everything, was dropped.
-    pub(super) async fn collect_garbage(&self) -> Result<(), String> {
+    async fn collect_garbage(&self) -> Result<(), TransferError> {
         // Take the lock before reading the state. An attempt that completed in between would have made this node a
         // replica of spans that the older state considers garbage.
         let _guard = self.extents_lock.write().await;
-        let state = self.cluster.newest_state().await.map_err(|error| error.to_string())?;
+        let state = self.cluster.newest_state().await?;
         let id = self.cluster.id();
         // According to the placement, a removed node is a replica of nothing, so it would drop all its spans.
         if state.member(id).is_none() {
@@ -88,7 +142,7 @@ impl TransferContext {
         if extent.is_empty() {
             return Ok(());
         }
-        let dropped = self.replicas.discard(extent).await.map_err(|error| error.to_string())?;
+        let dropped = self.replicas.discard(extent).await?;
         self.metrics.dropped.increment(dropped);
         if dropped > 0 {
             tracing::info!(spans = dropped, "dropped spans that have moved to other nodes");

@@ -1,14 +1,26 @@
 //! A node's part in rebalancing: it fetches the spans of which it is to become a replica, and drops those of which it
 //! no longer is one. Both depend only on the cluster state, so they resume after any crash. The leader decides on the
-//! transfers (see [`crate::cluster`]).
+//! transfers (see [`crate::cluster`]). Repairs fetch spans in the same way. `docs/internals/replication.md` defines the
+//! terms.
+//!
+//! | Module | Purpose |
+//! |---|---|
+//! | `worker`, `context` | The background tasks, and the state that they share |
+//! | `pull` | The stream of writes from another replica |
+//! | `attempt`, `throttle` | One attempt at a transfer, and its adaptive rate limit |
+//! | `garbage` | Drops the spans that have moved to other nodes |
+//! | `anti_entropy` | Fetches the spans of a partition that this node lacks |
+//! | `block_repair`, `wal_repair` | Replace spans that were lost from corrupt blocks, or from the WAL |
 
 mod anti_entropy;
 mod attempt;
 mod block_repair;
 mod config;
 mod context;
+mod error;
 mod garbage;
 mod metrics;
+mod pull;
 mod throttle;
 mod wal_repair;
 mod worker;

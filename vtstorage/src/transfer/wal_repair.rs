@@ -5,24 +5,22 @@
 //! As in [`block_repair`](super::block_repair), the repair starts once the epochs are sealed and no node has hints for
 //! this node. Until it is done, this node reports that it lacks spans, and queries read other replicas.
 
-use super::attempt::{SOURCE_IDLE_TIMEOUT, TransferError, check_within_extent};
-use super::block_repair::{REPAIR_BACKOFF, extent_portion};
-use super::context::{POLL_INTERVAL, TransferContext};
+use super::context::{POLL_INTERVAL, REPAIR_BACKOFF, TransferContext};
+use super::error::TransferError;
+use super::pull::{ReplicaPull, extent_for_pass};
 use crate::engine::store::{CorruptPart, Engine};
 use crate::job::BackgroundJob;
-use crate::leaf::{Leaf, WalRepairState};
+use crate::leaf::Leaf;
 use async_trait::async_trait;
 use common::backoff::Backoff;
 use common::cluster::{
-    ClusterCommand, ClusterState, Extent, FeatureLevel, MemberState, NodeId, PullItem, PullScope, SpanPullRequest,
-    plan_peer_sync,
+    ClusterState, Extent, FeatureLevel, MemberState, NodeId, PullItem, PullScope, SpanPullRequest, plan_peer_sync,
 };
 use common::ids::Epoch;
 use common::time::UnixNanos;
-use futures::StreamExt as _;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::timeout;
 
 /// A replica may have received spans this much earlier than this node, because clients retry a request for several
 /// minutes. Clocks may also have been adjusted in between.
@@ -51,26 +49,24 @@ impl BackgroundJob for LostWalRepair {
         let Some((arrival_times, part)) = parts.find_map(|part| Some((part.received_between?, part))) else {
             return Ok(());
         };
-        let fetched = self.fetch(part, UnixNanos(arrival_times.0)).await;
-        fetched.inspect_err(|_| self.context.metrics.repair_failures.increment(1))
+        let repaired = self.repair(part, UnixNanos(arrival_times.0)).await;
+        repaired.inspect_err(|_| self.context.metrics.repair_failures.increment(1))
     }
 }
 
 impl LostWalRepair {
     pub(super) fn new(context: Arc<TransferContext>, engine: Arc<Engine>) -> Self {
-        let current_loss = None;
         Self {
             context,
             engine,
-            current_loss,
+            current_loss: None,
         }
     }
 
-    /// Fetches the lost spans. Returns without doing so if the preconditions are not met yet.
-    async fn fetch(&mut self, part: CorruptPart, since: UnixNanos) -> Result<(), TransferError> {
+    /// Repairs the loss of spans that arrived after `since`, unless the preconditions are not met yet.
+    async fn repair(&mut self, part: CorruptPart, since: UnixNanos) -> Result<(), TransferError> {
         let state = self.context.cluster.newest_state().await?;
-        let id = self.context.cluster.id();
-        if state.member(id).is_none() || !self.context.cluster.is_up_to_date_member() {
+        if !self.context.may_repair(&state) {
             return Ok(());
         }
         if let Some(downsampling) = &state.downsampling.current_attempt {
@@ -83,7 +79,7 @@ impl LostWalRepair {
             _ => state.epoch,
         };
         self.current_loss = Some((part.clone(), last_epoch));
-        let mut others = plan_peer_sync(&state, id, last_epoch);
+        let mut others = plan_peer_sync(&state, self.context.cluster.id(), last_epoch);
         // Do not wait for nodes that the cluster has declared lost.
         others.retain(|other, _| {
             state
@@ -94,45 +90,14 @@ impl LostWalRepair {
             self.engine.accept_wal_loss();
             return Ok(());
         }
-        // An epoch that still accepts writes cannot be compared with other replicas. It is sealed only once a later one
-        // exists.
-        if last_epoch > state.sealed {
-            if last_epoch >= state.epoch {
-                let epoch = state.epoch;
-                self.context
-                    .cluster
-                    .propose(ClusterCommand::NextEpoch { epoch })
-                    .await?;
-            }
+        if !self.context.request_seal(&state, last_epoch).await? {
             return Ok(());
         }
         // A stale replica may lack exactly the spans that were lost here.
         if others.keys().any(|other| !state.in_sync(*other)) {
             return Ok(());
         }
-        let age = Duration::from_nanos(UnixNanos::now().0.saturating_sub(since.0)) + ARRIVAL_TIME_MARGIN;
-        let slots = state.settings.slots;
-        let repair_id = UnixNanos::now().0;
-        let mut spans = 0;
-        let portions = Leaf(&self.engine).wal_repair_pass_count(since.saturating_sub(ARRIVAL_TIME_MARGIN), slots);
-        for portion in 0..portions {
-            let _guard = self.context.extents_lock.read().await;
-            // Include later epochs, because a client may have resent the lost spans.
-            let mut stored =
-                Leaf(&self.engine).begin_wal_repair(extent_portion(&Extent::all(slots), portion, portions));
-            for (other, extent) in &others {
-                let extent = extent_portion(extent, portion, portions);
-                for part in pull_scopes(&state, since, age) {
-                    let pull = SpanPullRequest {
-                        extent: extent.clone(),
-                        scope: part,
-                        version: state.version,
-                    };
-                    let (after, fetched) = self.fetch_from(*other, pull, repair_id, stored).await?;
-                    (stored, spans) = (after, spans + fetched);
-                }
-            }
-        }
+        let spans = self.fetch(&state, &others, since).await?;
         // Sync before the record of the loss is deleted. Otherwise a crash in between would lose the spans again,
         // unnoticed.
         self.context.replicas.sync().await?;
@@ -143,37 +108,45 @@ impl LostWalRepair {
         Ok(())
     }
 
-    /// Stores the spans from one replica that this node lacks, and returns their number.
-    async fn fetch_from(
+    /// Stores the spans that arrived at `sources` after `since` and that this node lacks. Returns their number.
+    async fn fetch(
         &self,
-        from: NodeId,
-        pull: SpanPullRequest,
-        repair_id: u64,
-        mut stored: WalRepairState,
-    ) -> Result<(WalRepairState, u64), TransferError> {
-        let extent = pull.extent.clone();
-        if extent.is_empty() {
-            return Ok((stored, 0));
-        }
-        let source = (self.context.find_peer)(from).ok_or(TransferError::Other("the source node is unknown"))?;
-        let mut pulls = source.pull(pull).await.map_err(TransferError::Source)?;
+        state: &ClusterState,
+        sources: &BTreeMap<NodeId, Extent>,
+        since: UnixNanos,
+    ) -> Result<u64, TransferError> {
+        let age = Duration::from_nanos(UnixNanos::now().0.saturating_sub(since.0)) + ARRIVAL_TIME_MARGIN;
+        let slot_count = state.settings.slots;
+        let repair_id = UnixNanos::now().0;
         let mut spans = 0;
-        loop {
-            let timed_out = |_| TransferError::Other("the source node is not responding");
-            let pulled = timeout(SOURCE_IDLE_TIMEOUT, pulls.next()).await.map_err(timed_out)?;
-            self.context.wait_while_paused().await;
-            let pulled = pulled.ok_or(TransferError::Other("the source node ended the stream early"))?;
-            let PullItem::Write(write) = pulled.map_err(TransferError::Source)? else {
-                return Ok((stored, spans));
-            };
-            check_within_extent(&write, &extent)?;
-            self.context.rate_limiter.wait(write.payload.len()).await;
-            let result = Leaf(&self.engine)
-                .store_lost_wal_spans(write, extent.slots, repair_id, stored)
-                .await;
-            let (after, fetched) = result.map_err(TransferError::Store)?;
-            (stored, spans) = (after, spans + fetched);
+        let passes = Leaf(&self.engine).wal_repair_pass_count(since.saturating_sub(ARRIVAL_TIME_MARGIN), slot_count);
+        for pass in 0..passes {
+            let _guard = self.context.extents_lock.read().await;
+            // Include later epochs, because a client may have resent the lost spans.
+            let all_epochs = extent_for_pass(&Extent::all(slot_count), pass, passes);
+            let mut known = Leaf(&self.engine).begin_wal_repair(all_epochs);
+            for (from, extent) in sources {
+                let extent = extent_for_pass(extent, pass, passes);
+                if extent.is_empty() {
+                    continue;
+                }
+                for scope in pull_scopes(state, since, age) {
+                    let request = SpanPullRequest {
+                        extent: extent.clone(),
+                        scope,
+                        version: state.version,
+                    };
+                    let mut pull = ReplicaPull::open(&self.context, *from, request).await?;
+                    while let PullItem::Write(write) = pull.next().await? {
+                        let stored = Leaf(&self.engine).store_lost_wal_spans(write, extent.slots, repair_id, known);
+                        let (updated, added) = stored.await.map_err(TransferError::Store)?;
+                        known = updated;
+                        spans += added;
+                    }
+                }
+            }
         }
+        Ok(spans)
     }
 }
 

@@ -1,12 +1,12 @@
-//! The background tasks: one for each transfer to this node, for as long as it is in the cluster state, and one for
-//! garbage collection.
+//! Starts the background tasks: one for each transfer to this node, for as long as it is in the cluster state, and the
+//! jobs for garbage collection and repair.
 
 use super::anti_entropy::AntiEntropySync;
-use super::attempt::TransferError;
 use super::block_repair::{BlockRepair, UnrepairablePartitions};
 use super::config::TransferConfig;
-use super::context::{POLL_INTERVAL, PeerLookup, TransferContext};
-use super::garbage::{ReplicaGcProgress, has_pending_transfers};
+use super::context::{PeerLookup, TransferContext};
+use super::error::TransferError;
+use super::garbage::{ReplicaGcJob, ReplicaGcProgress};
 use super::metrics::TransferMetrics;
 use super::throttle::{ClientWriteCounter, TransferThrottle};
 use super::wal_repair::LostWalRepair;
@@ -15,7 +15,6 @@ use crate::engine::store::Engine;
 use crate::hints::ByteRateLimiter;
 use crate::job::{BackgroundJob, JobRunner};
 use crate::replicas::ReplicaStore;
-use async_trait::async_trait;
 use common::backoff::Backoff;
 use common::cluster::{ClusterState, CommandRejection, SlotTransfer};
 use std::collections::BTreeMap;
@@ -23,13 +22,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::RwLock;
 use tokio::task::{AbortHandle, JoinHandle, JoinSet};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 /// Backoff between the attempts of a transfer.
 const TRANSFER_BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
-/// Garbage collection rewrites blocks once, after all transfers that involve this node are done, or after this long at
-/// the latest.
-const MAX_GC_DELAY: Duration = Duration::from_secs(300);
 
 /// Runs the transfers that the cluster state assigns to this node. Dropping it stops the tasks.
 pub struct TransferWorker {
@@ -59,11 +55,7 @@ impl TransferWorker {
             extents_lock: RwLock::default(),
         });
         let gc_progress = ReplicaGcProgress::default();
-        let gc = ReplicaGcJob {
-            context: context.clone(),
-            progress: gc_progress.clone(),
-            last_gc: Instant::now(),
-        };
+        let gc = ReplicaGcJob::new(context.clone(), gc_progress.clone());
         let tasks = vec![tokio::spawn(context.clone().run_transfer_loop()), context.spawn_job(gc)];
         Self {
             context,
@@ -165,43 +157,5 @@ impl TransferContext {
             }
             sleep(backoff.next_delay()).await;
         }
-    }
-}
-
-/// Collects garbage whenever the placement has changed and this node's transfers are done.
-struct ReplicaGcJob {
-    context: Arc<TransferContext>,
-    progress: ReplicaGcProgress,
-    last_gc: Instant,
-}
-
-#[async_trait]
-impl BackgroundJob for ReplicaGcJob {
-    const NAME: &'static str = "replica_gc";
-    const INTERVAL: Duration = POLL_INTERVAL;
-    const BACKOFF: Backoff = Backoff::new(POLL_INTERVAL, POLL_INTERVAL);
-    type Error = String;
-
-    async fn step(&mut self) -> Result<(), String> {
-        let cluster = &self.context.cluster;
-        // Once Raft has stopped, the state never changes again, and nothing may be dropped because of it.
-        let is_raft_running = cluster.states().has_changed().is_ok();
-        let Some(state) = cluster.state().filter(|_| is_raft_running) else {
-            return Ok(());
-        };
-        // Each collection rewrites all affected blocks, so one after all transfers costs less than one after each.
-        let should_wait = has_pending_transfers(&state, cluster.id()) && self.last_gc.elapsed() < MAX_GC_DELAY;
-        if self.progress.is_up_to_date(&state) || should_wait {
-            return Ok(());
-        }
-        self.context.collect_garbage().await?;
-        self.progress.record(&state);
-        self.last_gc = Instant::now();
-        Ok(())
-    }
-
-    /// Failures are expected while the cluster has no leader.
-    fn log_failure(&self, error: &String) {
-        tracing::debug!(why = %error, "postponed dropping the spans that have moved to other nodes");
     }
 }

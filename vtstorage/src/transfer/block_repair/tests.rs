@@ -9,11 +9,12 @@ use crate::transfer::metrics::TransferMetrics;
 use crate::transfer::throttle::TransferThrottle;
 use async_trait::async_trait;
 use common::cluster::{
-    HintCount, NodeQuery, NodeResponseStream, PeerNode, PullItem, PullItemStream, ReplicaWrite, RequestPart,
-    StorageNode,
+    ClusterCommand, HintCount, NodeQuery, NodeResponseStream, PeerNode, PullItem, PullItemStream, ReplicaWrite,
+    RequestPart, Slot, StorageNode,
 };
 use common::contract::{QueryContext, QueryError};
 use common::ids::{RequestId, TenantId};
+use futures::StreamExt as _;
 
 const OTHER: NodeId = NodeId(2);
 
@@ -133,10 +134,8 @@ async fn partition_is_emptied_only_if_replicas_can_supply_all_of_it() {
     assert!(matches!(emptied, Ok(BlockRepairOutcome::Waiting)) && !has_blocks());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn available_spans_are_fetched_even_if_others_are_lost() {
-    let dir = tempfile::tempdir().unwrap();
-    let engine = open(dir.path(), &[]);
+/// Returns a replica that responds to each pull with one write of ten spans under `epoch`.
+fn replica_with_spans(epoch: Epoch) -> MockSourceReplica {
     let payload = message("shop", spans(0, 10, 1));
     let length = payload.len() as u32;
     let part = RequestPart {
@@ -144,26 +143,47 @@ async fn available_spans_are_fetched_even_if_others_are_lost() {
         slots: (0..10).map(|trace| Slot::for_trace(trace_id(trace), 16)).collect(),
         bytes: length,
     };
-    let other = MockSourceReplica {
+    MockSourceReplica {
         writes: vec![ReplicaWrite {
             tenant: TenantId(0),
-            epoch: Epoch(2),
+            epoch,
             parts: vec![part],
             length,
             payload,
             compressed: false,
         }],
         ..MockSourceReplica::default()
-    };
+    }
+}
+
+fn corrupt_block(epoch: u32) -> CorruptPart {
+    CorruptPart {
+        block: Some(u64::from(epoch)),
+        epoch: Some(epoch),
+        ..CorruptPart::index(TODAY, &StorageError::Closed)
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn spans_outside_the_requested_extent_are_not_stored() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = open(dir.path(), &[]);
+    let context = transfer_context(Arc::new(replica_with_spans(Epoch(1))), engine.clone()).await;
+    let mut repair = BlockRepair::new(context, engine.clone(), UnrepairablePartitions::default());
+    let outcome = repair.repair_partition(TODAY, vec![corrupt_block(2)]).await;
+    assert!(matches!(outcome, Err(TransferError::OutsideExtent)));
+    assert_eq!(engine.stats().head_rows, 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn available_spans_are_fetched_even_if_others_are_lost() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = open(dir.path(), &[]);
+    let other = replica_with_spans(Epoch(2));
     let context = transfer_context(Arc::new(other), engine.clone()).await;
     assert_eq!(context.cluster.state().unwrap().settings.slots, 16);
     let mut repair = BlockRepair::new(context, engine.clone(), UnrepairablePartitions::default());
     // Under the first epoch, this node was the only replica.
-    let corrupt_block = |epoch: u32| CorruptPart {
-        block: Some(u64::from(epoch)),
-        epoch: Some(epoch),
-        ..CorruptPart::index(TODAY, &StorageError::Closed)
-    };
     let outcome = repair
         .repair_partition(TODAY, vec![corrupt_block(1), corrupt_block(2)])
         .await;

@@ -1,0 +1,36 @@
+//! Errors of transfers, repairs and garbage collection.
+
+use crate::cluster::ProposeError;
+use crate::engine::error::StorageError;
+use common::contract::WriteError;
+
+/// Why an attempt failed. The *source* is the replica from which spans are pulled.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum TransferError {
+    #[error(transparent)]
+    Propose(#[from] ProposeError),
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    #[error("cannot store the spans: {0}")]
+    Store(WriteError),
+    #[error("source node: {0}")]
+    Source(WriteError),
+    #[error("the source node is unknown")]
+    UnknownSource,
+    #[error("the source node is not responding")]
+    SourceTimeout,
+    #[error("the source node ended the stream early")]
+    TruncatedStream,
+    #[error("the source node sent data that was not requested")]
+    OutsideExtent,
+    #[error("the stored spans differ from those on the source node")]
+    DigestMismatch,
+    #[error("the attempt was not started")]
+    NotStarted,
+    #[error("the attempt was aborted")]
+    Aborted,
+    #[error("this node has not caught up with the cluster state")]
+    StateBehind,
+    #[error("transfers are paused")]
+    Paused,
+}

@@ -1,0 +1,93 @@
+//! Pulls spans from another replica, for transfers and all kinds of repair. The caller decides which spans to store.
+
+use super::context::TransferContext;
+use super::error::TransferError;
+use common::cluster::{Extent, ExtentRange, NodeId, PullItem, PullItemStream, Slot, SlotSet, SpanPullRequest};
+use common::contract::WriteError;
+use futures::StreamExt as _;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// A source node that sends nothing for this long has failed.
+const SOURCE_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A stream of checked, rate-limited writes from another replica.
+pub(super) struct ReplicaPull<'c> {
+    context: &'c TransferContext,
+    extent: Extent,
+    items: PullItemStream,
+}
+
+impl<'c> ReplicaPull<'c> {
+    pub(super) async fn open(
+        context: &'c TransferContext,
+        from: NodeId,
+        request: SpanPullRequest,
+    ) -> Result<Self, TransferError> {
+        let source = (context.find_peer)(from).ok_or(TransferError::UnknownSource)?;
+        let extent = request.extent.clone();
+        let items = source.pull(request).await.map_err(TransferError::Source)?;
+        Ok(Self { context, extent, items })
+    }
+
+    /// Returns the next write, or [`PullItem::End`] once all have arrived. Waits while an operator has paused
+    /// transfers, and for `--cluster.transferBytesPerSecond`.
+    pub(super) async fn next(&mut self) -> Result<PullItem, TransferError> {
+        let item = self.receive().await?;
+        self.context.wait_while_paused().await;
+        let item = item.map_err(TransferError::Source)?;
+        if let PullItem::Write(write) = &item {
+            // Spans of other slots would escape the caller's checks for duplicates and completeness, and the next
+            // attempt at a transfer would not drop them.
+            let requested = self.extent.slots_at(write.epoch);
+            if write
+                .parts
+                .iter()
+                .any(|part| !part.slots.without(&requested).is_empty())
+            {
+                return Err(TransferError::OutsideExtent);
+            }
+            self.context.rate_limiter.wait(write.payload.len()).await;
+        }
+        Ok(item)
+    }
+
+    /// Fails unless the source can read all requested data. One that cannot reports that in its first message, so the
+    /// rest is not fetched.
+    pub(super) async fn probe(
+        context: &'c TransferContext,
+        from: NodeId,
+        request: SpanPullRequest,
+    ) -> Result<(), TransferError> {
+        let mut pull = Self::open(context, from, request).await?;
+        pull.receive().await?.map(drop).map_err(TransferError::Source)
+    }
+
+    /// Waits for the source's next message, which may be an error that it reports.
+    async fn receive(&mut self) -> Result<Result<PullItem, WriteError>, TransferError> {
+        let received = timeout(SOURCE_IDLE_TIMEOUT, self.items.next()).await;
+        let item = received.map_err(|_| TransferError::SourceTimeout)?;
+        item.ok_or(TransferError::TruncatedStream)
+    }
+}
+
+/// Returns the part of an extent that one of `passes` pulls covers. A repair keeps the identities of the local spans in
+/// memory, so it handles a large extent a few slots at a time.
+pub(super) fn extent_for_pass(extent: &Extent, pass: u16, passes: u16) -> Extent {
+    let slots: SlotSet = (0..extent.slots)
+        .filter(|slot| slot % passes.max(1) == pass)
+        .map(Slot)
+        .collect();
+    restrict_to_slots(extent, &slots)
+}
+
+pub(super) fn restrict_to_slots(extent: &Extent, slots: &SlotSet) -> Extent {
+    let restrict = |range: &ExtentRange| ExtentRange {
+        epochs: range.epochs,
+        slots: range.slots.intersection(slots),
+    };
+    Extent {
+        slots: extent.slots,
+        ranges: extent.ranges.iter().map(restrict).collect(),
+    }
+}
