@@ -17,8 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Stores this node's replicas of spans. [`Engine`] stores them on disk, and simulations in memory.
 #[async_trait]
 pub trait ReplicaStore: Send + Sync + 'static {
-    /// Stores spans durably. Each slot of a request is stored once for the same set of owners. `slots` is the cluster's
-    /// number of slots.
+    /// Stores spans durably. A retried request is deduplicated per slot, as long as the slot's owners have not changed.
+    /// `slots` is the cluster's number of slots.
     ///
     /// # Errors
     /// The same as [`common::cluster::StorageNode::write`], except that the epoch is never rejected.
@@ -40,9 +40,9 @@ pub trait ReplicaStore: Send + Sync + 'static {
     /// Fails on errors of the plan or of the disk.
     fn query(&self, plan: QueryPlan, extent: Extent, context: QueryContext) -> Result<NodeResponseStream, QueryError>;
 
-    /// Exports some of the spans in an extent, as writes that each have a single part without a request id. Yields an
-    /// error if some of them cannot be read.
-    fn export(&self, extent: Extent, part: PullScope) -> ExportStream;
+    /// Exports the spans of an extent within `scope`, as writes that each have a single part without a request id.
+    /// Yields an error if some of them cannot be read.
+    fn export(&self, extent: Extent, scope: PullScope) -> ExportStream;
 
     /// Returns the digest of each non-empty slot in the extent.
     ///
@@ -110,11 +110,11 @@ impl ReplicaStore for Engine {
         Leaf(self).query_within(plan, extent, context)
     }
 
-    fn export(&self, extent: Extent, part: PullScope) -> ExportStream {
-        match part {
+    fn export(&self, extent: Extent, scope: PullScope) -> ExportStream {
+        match scope {
             PullScope::All => Leaf(self).export_day(extent, None),
             PullScope::Day(day) => Leaf(self).export_day(extent, Some(day)),
-            PullScope::ReceivedWithin(time) => Leaf(self).export_since(extent, UnixNanos::now().saturating_sub(time)),
+            PullScope::ReceivedWithin(age) => Leaf(self).export_since(extent, UnixNanos::now().saturating_sub(age)),
         }
     }
 

@@ -82,25 +82,24 @@ impl CombinedHintsBuilder {
 /// their own message.
 pub(super) fn combine(hints: Vec<Hint>, send_separately: &BTreeSet<u64>) -> Vec<CombinedHints> {
     let mut builders: BTreeMap<(TenantId, Epoch), CombinedHintsBuilder> = BTreeMap::new();
-    let mut done = Vec::new();
+    let mut messages = Vec::new();
     for hint in hints {
         let key = (hint.write.tenant, hint.write.epoch);
         if send_separately.contains(&hint.number) || !hint.write.compressed {
-            done.push(CombinedHintsBuilder::new(hint).finish());
+            messages.push(CombinedHintsBuilder::new(hint).finish());
             continue;
         }
         match builders.get_mut(&key) {
-            Some(message) if message.fits(&hint.write) => message.add(hint),
-            _ => done.extend(
-                builders
-                    .insert(key, CombinedHintsBuilder::new(hint))
-                    .map(CombinedHintsBuilder::finish),
-            ),
+            Some(builder) if builder.fits(&hint.write) => builder.add(hint),
+            _ => {
+                let full = builders.insert(key, CombinedHintsBuilder::new(hint));
+                messages.extend(full.map(CombinedHintsBuilder::finish));
+            }
         }
     }
-    done.extend(builders.into_values().map(CombinedHintsBuilder::finish));
-    done.sort_by_key(|message| message.numbers.first().copied());
-    done
+    messages.extend(builders.into_values().map(CombinedHintsBuilder::finish));
+    messages.sort_by_key(|message| message.numbers.first().copied());
+    messages
 }
 
 #[cfg(test)]
@@ -131,20 +130,20 @@ mod tests {
 
     #[test]
     fn writes_of_an_epoch_are_combined_in_order() {
-        let mut raw = hint(6, 1, 5);
-        raw.write.compressed = false;
+        let mut uncompressed = hint(6, 1, 5);
+        uncompressed.write.compressed = false;
         let hints = vec![
             hint(1, 1, 10),
             hint(2, 2, 10),
             hint(3, 1, 20),
             hint(4, 1, 30),
             hint(5, 2, 1),
-            raw,
+            uncompressed,
         ];
-        let joined = combine(hints, &[3].into());
-        let numbers: Vec<_> = joined.iter().map(|message| message.numbers.clone()).collect();
+        let combined = combine(hints, &[3].into());
+        let numbers: Vec<_> = combined.iter().map(|message| message.numbers.clone()).collect();
         assert_eq!(numbers, [vec![1, 4], vec![2, 5], vec![3], vec![6]]);
-        let first = &joined[0].write;
+        let first = &combined[0].write;
         assert_eq!((first.length, first.parts.len()), (40, 2));
         let payload = zstd::bulk::decompress(&first.payload, 100).unwrap();
         assert_eq!(payload, [vec![1; 10], vec![4; 30]].concat());
@@ -157,7 +156,7 @@ mod tests {
             .collect();
         let numbers: Vec<_> = combine(hints, &BTreeSet::new())
             .into_iter()
-            .map(|m| m.numbers)
+            .map(|message| message.numbers)
             .collect();
         assert_eq!(numbers, [vec![0, 1], vec![2, 3], vec![4]]);
         let large = vec![hint(0, 1, 3 * MAX_UNCOMPRESSED_BYTES), hint(1, 1, 5)];
@@ -172,14 +171,14 @@ mod tests {
             hint.write.parts[0].slots = slots.clone();
             hint
         });
-        let joined = combine(hints.collect(), &BTreeSet::new());
+        let combined = combine(hints.collect(), &BTreeSet::new());
         assert!(
-            joined
+            combined
                 .iter()
                 .all(|message| estimate_header_bytes(&message.write) <= MAX_HEADER_BYTES)
         );
         assert_eq!(
-            joined.iter().map(|message| message.numbers.len()).sum::<usize>(),
+            combined.iter().map(|message| message.numbers.len()).sum::<usize>(),
             10_000
         );
     }

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use common::backoff::Backoff;
 use common::cluster::{HintAction, HintActionFn, NodeId, ReplicaWrite};
 use common::contract::WriteError;
-use futures::stream::{self, StreamExt};
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -33,7 +33,7 @@ const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Receives the hints that were stored for a node.
 #[async_trait]
 pub trait HintRecipient: Send + Sync {
-    /// See [`common::cluster::PeerNode::deliver`].
+    /// See [`common::cluster::PeerNode::deliver_hint`].
     async fn deliver(&self, write: ReplicaWrite) -> Result<(), WriteError>;
 }
 
@@ -45,18 +45,18 @@ pub type HintRecipientLookup = Arc<dyn Fn(NodeId) -> Option<Arc<dyn HintRecipien
 pub struct HintDelivery(JoinHandle<()>);
 
 impl HintDelivery {
-    /// Starts delivery, limited to a total of `bytes_per_second` of payload; 0 means unlimited. Must be called within
-    /// the async runtime.
+    /// Starts delivery, limited to a total of `bytes_per_second` of payload; 0 means unlimited. `action_for` decides
+    /// whether a hint is still needed. Must be called within a Tokio runtime.
     pub fn start(
         store: impl HintQueue,
         recipients: HintRecipientLookup,
-        fates: HintActionFn,
+        action_for: HintActionFn,
         bytes_per_second: u64,
     ) -> Self {
         let worker = Arc::new(HintDeliveryWorker {
             store: Box::new(store),
             recipients,
-            fates,
+            action_for,
             rate_limiter: ByteRateLimiter::new(bytes_per_second),
         });
         Self(tokio::spawn(worker.run()))
@@ -73,7 +73,7 @@ impl Drop for HintDelivery {
 struct HintDeliveryWorker {
     store: Box<dyn HintQueue>,
     recipients: HintRecipientLookup,
-    fates: HintActionFn,
+    action_for: HintActionFn,
     rate_limiter: ByteRateLimiter,
 }
 
@@ -81,7 +81,7 @@ struct HintDeliveryWorker {
 #[derive(Default)]
 struct RejectedHints {
     /// Hints from a combined message that was rejected for its content. Each is retried separately.
-    suspects: BTreeSet<u64>,
+    send_separately: BTreeSet<u64>,
     /// Hints that were rejected individually. They are kept, so that the target is not considered in sync.
     rejected: BTreeSet<u64>,
 }
@@ -97,12 +97,12 @@ enum DeliveryRoundOutcome {
 impl HintDeliveryWorker {
     async fn run(self: Arc<Self>) {
         let mut tasks = JoinSet::new();
-        let mut busy = BTreeSet::new();
+        let mut active_targets = BTreeSet::new();
         let mut stored = self.store.stored();
         loop {
             stored.borrow_and_update();
             for target in self.store.targets() {
-                if busy.insert(target) {
+                if active_targets.insert(target) {
                     let worker = self.clone();
                     tasks.spawn(async move {
                         worker.deliver_all(target).await;
@@ -111,13 +111,13 @@ impl HintDeliveryWorker {
                 }
             }
             tokio::select! {
-                Some(served) = tasks.join_next(), if !tasks.is_empty() => match served {
-                    Ok(target) => drop(busy.remove(&target)),
-                    Err(e) => {
+                Some(finished) = tasks.join_next(), if !tasks.is_empty() => match finished {
+                    Ok(target) => drop(active_targets.remove(&target)),
+                    Err(error) => {
                         // The error does not say which target's task failed, so restart all of them.
-                        tracing::error!(error = %e, "hint delivery failed; restarting it");
+                        tracing::error!(%error, "hint delivery failed; restarting it");
                         tasks.shutdown().await;
-                        busy.clear();
+                        active_targets.clear();
                     }
                 },
                 changed = stored.changed() => if changed.is_err() {
@@ -127,7 +127,8 @@ impl HintDeliveryWorker {
         }
     }
 
-    /// Delivers hints to `target` until none are left.
+    /// Delivers hints to `target` until none are left. This is not a background job, because it ends, and several run
+    /// at once.
     async fn deliver_all(&self, target: NodeId) {
         let mut backoff = RETRY_BACKOFF;
         let mut rejections = RejectedHints::default();
@@ -135,12 +136,12 @@ impl HintDeliveryWorker {
             match self.deliver_round(target, &mut rejections).await {
                 Ok(DeliveryRoundOutcome::Sent) => backoff.reset(),
                 Ok(DeliveryRoundOutcome::Idle) => self.wait_for_hints().await,
-                Ok(DeliveryRoundOutcome::Failed(e)) => {
-                    tracing::debug!(error = %e, %target, "the target node does not accept its hints yet; retrying");
+                Ok(DeliveryRoundOutcome::Failed(error)) => {
+                    tracing::debug!(%error, %target, "the target node does not accept its hints yet; retrying");
                     sleep(backoff.next_delay()).await;
                 }
-                Err(e) => {
-                    tracing::error!(error = %e, %target, "cannot read or delete hints; trying again");
+                Err(error) => {
+                    tracing::error!(%error, %target, "cannot read or delete hints; trying again");
                     sleep(MAX_RETRY_DELAY).await;
                 }
             }
@@ -161,7 +162,7 @@ impl HintDeliveryWorker {
         target: NodeId,
         rejections: &mut RejectedHints,
     ) -> Result<DeliveryRoundOutcome, StorageError> {
-        let Some(node) = (self.recipients)(target) else {
+        let Some(recipient) = (self.recipients)(target) else {
             self.delete_obsolete(target).await?;
             return Ok(DeliveryRoundOutcome::Failed(WriteError::Unavailable(
                 "no such member".into(),
@@ -174,23 +175,23 @@ impl HintDeliveryWorker {
         let hints = self.filter_needed(target, hints).await?;
         if hints
             .iter()
-            .any(|hint| (self.fates)(target, &hint.write) == HintAction::Wait)
+            .any(|hint| (self.action_for)(target, &hint.write) == HintAction::Wait)
         {
             let reason = "cannot determine yet whether the hints are still needed";
             return Ok(DeliveryRoundOutcome::Failed(WriteError::Unavailable(reason.into())));
         }
-        let messages = combine(hints, &rejections.suspects);
+        let messages = combine(hints, &rejections.send_separately);
         let failed = AtomicBool::new(false);
         let sending = messages
             .into_iter()
-            .map(|message| self.send(target, &*node, message, &failed));
+            .map(|message| self.send(target, &*recipient, message, &failed));
         let mut outcomes = stream::iter(sending).buffer_unordered(MAX_MESSAGES_IN_FLIGHT);
         let mut round = DeliveryRoundOutcome::Sent;
-        while let Some((numbers, outcome)) = outcomes.next().await {
-            match outcome? {
+        while let Some((numbers, response)) = outcomes.try_next().await? {
+            match response {
                 Ok(()) => {}
                 Err(WriteError::Invalid(reason)) => rejections.record_rejection(target, numbers, &reason),
-                Err(e) => round = DeliveryRoundOutcome::Failed(e),
+                Err(error) => round = DeliveryRoundOutcome::Failed(error),
             }
         }
         Ok(round)
@@ -198,7 +199,7 @@ impl HintDeliveryWorker {
 
     /// Deletes those of `hints` that are no longer needed, and returns the rest.
     async fn filter_needed(&self, target: NodeId, hints: Vec<Hint>) -> Result<Vec<Hint>, StorageError> {
-        let is_obsolete = |hint: &Hint| (self.fates)(target, &hint.write) == HintAction::Drop;
+        let is_obsolete = |hint: &Hint| (self.action_for)(target, &hint.write) == HintAction::Drop;
         let (obsolete, needed): (Vec<Hint>, Vec<Hint>) = hints.into_iter().partition(is_obsolete);
         if !obsolete.is_empty() {
             tracing::info!(%target, hints = obsolete.len(), "the hints for the node are no longer needed");
@@ -235,32 +236,30 @@ impl HintDeliveryWorker {
         }
     }
 
-    /// Sends one message, unless an earlier one of this round has failed.
+    /// Sends one message, unless an earlier one of this round has failed, and deletes its hints if the target accepts
+    /// it. Returns the numbers of the hints and the target's response.
     async fn send(
         &self,
         target: NodeId,
-        node: &dyn HintRecipient,
+        recipient: &dyn HintRecipient,
         message: CombinedHints,
         failed: &AtomicBool,
-    ) -> (Vec<u64>, Result<Result<(), WriteError>, StorageError>) {
+    ) -> Result<(Vec<u64>, Result<(), WriteError>), StorageError> {
         let CombinedHints { numbers, write } = message;
         self.rate_limiter.wait(write.payload.len()).await;
         if failed.load(Ordering::Relaxed) {
             let not_tried = WriteError::Unavailable("an earlier message failed".into());
-            return (numbers, Ok(Err(not_tried)));
+            return Ok((numbers, Err(not_tried)));
         }
-        let response = timeout(DELIVERY_TIMEOUT, node.deliver(write)).await;
+        let response = timeout(DELIVERY_TIMEOUT, recipient.deliver(write)).await;
         let response = response.unwrap_or_else(|_| Err(WriteError::Unavailable("no response".into())));
-        match response {
-            Ok(()) => {
-                let removed = self.store.remove(target, numbers.clone()).await;
-                (numbers, removed.map(Ok))
-            }
-            Err(e) => {
-                failed.fetch_or(!matches!(e, WriteError::Invalid(_)), Ordering::Relaxed);
-                (numbers, Ok(Err(e)))
-            }
+        match &response {
+            Ok(()) => self.store.remove(target, numbers.clone()).await?,
+            // Only this message is at fault, so the others are still sent.
+            Err(WriteError::Invalid(_)) => {}
+            Err(_) => failed.store(true, Ordering::Relaxed),
         }
+        Ok((numbers, response))
     }
 }
 
@@ -270,7 +269,7 @@ impl RejectedHints {
             tracing::error!(%target, number, why = reason, "a hint was rejected; its target node stays out of sync");
             self.rejected.insert(*number);
         } else {
-            self.suspects.extend(numbers);
+            self.send_separately.extend(numbers);
         }
     }
 }

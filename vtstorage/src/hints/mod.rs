@@ -1,6 +1,6 @@
-//! Hinted handoff: delivers hints to the nodes that missed the writes. As soon as a node is back, its hints are sent to
-//! it, oldest first and several at a time, and are deleted once it has accepted them. A hint that is delivered twice is
-//! stored once.
+//! Hinted handoff. A *hint* is a write that this node stores for another node, its *target*, which missed it. As soon
+//! as the target is reachable again, its hints are sent to it, oldest first and several at a time, and are deleted once
+//! it has accepted them. A hint that is delivered twice is stored once.
 
 mod combine;
 mod config;

@@ -26,8 +26,8 @@ pub trait HintQueue: Send + Sync + 'static {
     /// Returns a channel that changes whenever a hint is stored.
     fn stored(&self) -> watch::Receiver<u64>;
 
-    /// Returns the oldest hints for `target` with a number above `after` (0 for all). Their payloads total at most
-    /// `max_bytes`, but at least one hint is returned.
+    /// Returns the oldest hints for `target` with a sequence number above `after` (0 for all). Their payloads total at
+    /// most `max_bytes`, but at least one hint is returned.
     ///
     /// # Errors
     /// Fails if the hints cannot be read.

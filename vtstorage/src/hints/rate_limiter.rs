@@ -59,7 +59,7 @@ mod tests {
         assert_eq!(
             seconds(limiter.reserve(later, 1_000, 1e3)),
             60,
-            "a pause is not made up for"
+            "idle time does not allow a burst"
         );
         assert_eq!(seconds(limiter.reserve(later, 1, 1e3)), 61);
     }

@@ -42,7 +42,7 @@ impl HintRecipient for FakeHintTarget {
         let ids = write.parts.iter().map(|part| part.id.0).collect::<Vec<_>>();
         let behavior = self.behaviors.lock().pop().unwrap_or(TargetBehavior::Healthy);
         match behavior {
-            TargetBehavior::Down => return Err(WriteError::Unavailable("away".into())),
+            TargetBehavior::Down => return Err(WriteError::Unavailable("down".into())),
             TargetBehavior::Overloaded => {
                 return Err(WriteError::Overloaded {
                     reason: "busy".into(),
@@ -52,12 +52,12 @@ impl HintRecipient for FakeHintTarget {
             TargetBehavior::Healthy | TargetBehavior::LosesResponse => {}
         }
         if self.rejected_request.is_some_and(|id| ids.contains(&id)) {
-            return Err(WriteError::Invalid("no".into()));
+            return Err(WriteError::Invalid("invalid request".into()));
         }
         self.received.lock().push((write.epoch.0, ids));
         self.engine.write_replica(write, SLOTS, &Placement::default()).await?;
         if behavior == TargetBehavior::LosesResponse {
-            return Err(WriteError::Unavailable("no answer".into()));
+            return Err(WriteError::Unavailable("no response".into()));
         }
         Ok(())
     }
@@ -111,11 +111,11 @@ impl DeliveryFixture {
         let node = self.node.clone();
         let recipients: HintRecipientLookup =
             Arc::new(move |target| (target == TARGET).then(|| node.clone() as Arc<dyn HintRecipient>));
-        let fates = Arc::new(|target, write: &ReplicaWrite| match target {
+        let action_for = Arc::new(|target, write: &ReplicaWrite| match target {
             REMOVED_NODE if write.epoch == Epoch(1) => HintAction::Drop,
             _ => HintAction::Deliver,
         });
-        HintDelivery::start(self.hints.clone(), recipients, fates, 0)
+        HintDelivery::start(self.hints.clone(), recipients, action_for, 0)
     }
 
     async fn wait_until_at_most(&self, hints: u64) {
@@ -161,7 +161,7 @@ async fn missed_writes_are_delivered_once_and_in_few_messages() {
     assert_eq!(
         fixture.holder.stats().head_rows,
         0,
-        "hints are no spans of the node that keeps them"
+        "hints must not be visible as spans on the node that stores them"
     );
 }
 

@@ -27,7 +27,7 @@ pub struct ServerConfig {
     #[arg(long = "storage.maxWriteBytesInFlight", default_value = "256MiB")]
     pub storage_max_write_bytes_in_flight: ByteSize,
 
-    /// No flag: bytes that the store may take for spans that are in no block yet
+    /// Not a flag: the value of `--storage.maxHeadBytes`. That memory is not available to queries.
     #[arg(skip)]
     pub head_bytes: u64,
 }

@@ -1,7 +1,7 @@
 //! Encodes query results as a stream of response frames.
 
 use common::cluster::{NodeResponsePart, NodeResponseStream};
-use common::contract::{CostMeter, DownsampledFlag, PartialResultFlag, QueryError};
+use common::contract::{CostMeter, DownsampledFlag, PartialResultFlag, QueryContext, QueryError};
 use common::query::{QueryResult, ResultRowBatch};
 use common::rpc::proto::AnswerFrame;
 use common::rpc::{result_frames, status};
@@ -20,13 +20,29 @@ const BLOCKING_ENCODE_THRESHOLD: usize = 512;
 
 pub(super) type QueryFrameStream = BoxStream<'static, Result<AnswerFrame, Status>>;
 
-/// Encodes a query result in the wire schema of the request, up to its end or its first error. The end frame reports
-/// whether `downsampled` is set, the `cost`, and why the result is `partial`. `guards` is dropped together with the
-/// stream.
+/// Shared handles that a query updates while it runs. The end frame reports their final values.
+pub(super) struct ResultMetadata {
+    downsampled: DownsampledFlag,
+    cost: CostMeter,
+    partial: PartialResultFlag,
+}
+
+impl ResultMetadata {
+    pub(super) fn from_context(context: &QueryContext) -> Self {
+        Self {
+            downsampled: context.downsampled().clone(),
+            cost: context.cost().clone(),
+            partial: context.partial().clone(),
+        }
+    }
+}
+
+/// Encodes a query result in the wire schema of the request, up to its end or its first error. `guards` is dropped
+/// together with the stream.
 pub(super) fn frames(
     parts: NodeResponseStream,
     schema: WireSchema,
-    (downsampled, cost, partial): (DownsampledFlag, CostMeter, PartialResultFlag),
+    metadata: ResultMetadata,
     guards: impl Send + 'static,
 ) -> QueryFrameStream {
     let encoded = parts.map(move |part| encode(part, schema)).buffered(ENCODE_AHEAD_PARTS);
@@ -35,12 +51,14 @@ pub(super) fn frames(
         Err(error) => stream::iter([Err(status::from_query_error(&error))]).right_stream(),
     });
     let frames = frames.map(move |mut frame| {
+        // Moves the guards into the closure.
         let _ = &guards;
         if let Ok(AnswerFrame { end: Some(end), .. }) = &mut frame {
-            let cost = cost.read();
-            end.thinned = downsampled.is_set();
-            end.partial_cause = partial.recorded_causes();
-            (end.bucket_requests, end.bucket_price) = (cost.requests, cost.price);
+            let cost = metadata.cost.read();
+            end.thinned = metadata.downsampled.is_set();
+            end.partial_cause = metadata.partial.recorded_causes();
+            end.bucket_requests = cost.requests;
+            end.bucket_price = cost.price;
         }
         frame
     });

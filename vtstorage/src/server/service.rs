@@ -1,10 +1,11 @@
-//! The gRPC service `vt.v1.Storage`.
+//! The gRPC service `vt.v1.Storage`. The names of its calls and messages are part of the wire format, so some differ
+//! from the terms used elsewhere.
 
 use super::config::ServerConfig;
 use super::pull_stream::{self, PullStream};
-use super::result_stream::{self, QueryFrameStream};
+use super::result_stream::{self, QueryFrameStream, ResultMetadata};
 use super::state_stream::{self, StateStream};
-use super::writes;
+use super::writes::{self, ReceivedWrite, write_status};
 use axum::Router;
 use common::cluster::{ClusterState, InsertNodeNotice, NodeId, PeerNode, ReplicaWrite, StoreStats};
 use common::contract::{QueryError, QueryMemoryPool, WriteError};
@@ -32,7 +33,7 @@ use tonic_health::ServingStatus;
 
 /// Provides the service with information about this node and its cluster.
 pub trait StorageServiceHost: Send + Sync + 'static {
-    /// Returns the node's current identity.
+    /// Returns the node's current identity, which is its response to `Hello`.
     fn greeting(&self) -> NodeHandshake;
 
     /// Returns statistics of the node's store.
@@ -43,7 +44,7 @@ pub trait StorageServiceHost: Send + Sync + 'static {
     /// Subscribes to the applied cluster state.
     fn states(&self) -> watch::Receiver<Option<Arc<ClusterState>>>;
 
-    /// Records that a caller knows this version of the state. The caller may outlive all storage nodes that had it.
+    /// Records that a caller knows this version of the state. If no storage node has it, their disks were rolled back.
     fn record_client_version(&self, _version: u64) {}
 }
 
@@ -74,8 +75,11 @@ pub async fn routes(storage: StorageService, other_services: Routes, credentials
         reporter.set_not_serving::<StorageServer<StorageService>>().await;
         reporter.set_service_status("", ServingStatus::NotServing).await;
     });
-    let guarded = with_auth(other_services.add_service(storage).into_axum_router(), credentials);
-    Routes::new(health).into_axum_router().reset_fallback().merge(guarded)
+    let authenticated = with_auth(other_services.add_service(storage).into_axum_router(), credentials);
+    Routes::new(health)
+        .into_axum_router()
+        .reset_fallback()
+        .merge(authenticated)
 }
 
 fn store_stats_to_proto(store: StoreStats) -> proto::StoreFigures {
@@ -150,18 +154,16 @@ impl StorageService {
         F: FnOnce(Arc<dyn PeerNode>, ReplicaWrite, Option<(NodeId, u64)>) -> Fut + Send + 'static,
         Fut: Future<Output = Result<(), WriteError>> + Send + 'static,
     {
-        let received = writes::receive_write(frames.into_inner(), &self.write_budget).await?;
+        let ReceivedWrite { write, hint, permit } =
+            writes::receive_write(frames.into_inner(), &self.write_budget).await?;
         let node = self.node.clone();
         let task = tokio::spawn(async move {
-            let (write, hint, permit) = received;
             let outcome = work(node, write, hint).await;
             drop(permit);
             outcome
         });
         let outcome = task.await.map_err(|error| Status::internal(error.to_string()))?;
-        outcome
-            .map(|()| Response::new(Done {}))
-            .map_err(|error| status::from_write_error(&error))
+        outcome.map(|()| Response::new(Done {})).map_err(write_status)
     }
 }
 
@@ -204,6 +206,7 @@ impl Storage for StorageService {
         let store_hint = |node: Arc<dyn PeerNode>, write, hint: Option<(NodeId, u64)>| async move {
             let (target, generation) =
                 hint.ok_or_else(|| WriteError::Invalid("the hint has no target node".to_owned()))?;
+            // A relayed write has the frames of a hint, with a reserved generation.
             match generation {
                 RELAY_GENERATION => node.relay(target, write).await,
                 _ => node.hint(target, generation, write).await,
@@ -219,28 +222,30 @@ impl Storage for StorageService {
 
     async fn mark(&self, request: Request<MarkRequest>) -> Result<Response<MarkResponse>, Status> {
         let marked = self.node.mark_stale(NodeId(request.into_inner().node)).await;
-        let generation = marked.map_err(|error| status::from_write_error(&error))?;
+        let generation = marked.map_err(write_status)?;
         Ok(Response::new(MarkResponse { generation }))
     }
 
+    /// Acquires or renews the lease for Prometheus remote write.
     async fn take_duty(&self, request: Request<proto::Duty>) -> Result<Response<proto::Duty>, Status> {
         let result = self
             .node
             .acquire_remote_write_lease(lease_from_proto(request.into_inner()))
             .await;
-        let lease = result.map_err(|error| status::from_write_error(&error))?;
+        let lease = result.map_err(write_status)?;
         Ok(Response::new(lease_to_proto(lease)))
     }
 
     type ExchangeStream = BoxStream<'static, Result<proto::Notice, Status>>;
 
+    /// Stores an insert node's counts for adaptive sampling, and returns those of the others.
     async fn exchange(&self, request: Request<proto::Notice>) -> Result<Response<Self::ExchangeStream>, Status> {
         let proto::Notice { sender, text } = request.into_inner();
         let others = self
             .node
             .exchange_notices(InsertNodeNotice { sender, payload: text })
             .await;
-        let others = others.map_err(|error| status::from_write_error(&error))?.into_iter();
+        let others = others.map_err(write_status)?.into_iter();
         let messages = others.map(|InsertNodeNotice { sender, payload: text }| Ok(proto::Notice { sender, text }));
         Ok(Response::new(stream::iter(messages.collect::<Vec<_>>()).boxed()))
     }
@@ -258,10 +263,11 @@ impl Storage for StorageService {
         };
         let (query, schema, context) =
             messages::query_from_proto(request.get_ref(), &self.memory).map_err(to_status)?;
-        // The caller may disconnect before the stream exists.
+        // Created now, so that the query is also canceled if the caller disconnects before the stream exists.
         let guard = context.cancel_on_drop();
         let tenant = query.plan.tenant;
         let plan = query.plan.clone();
+        // The filter of an erasure contains the personal data that is being erased.
         let hide_filter = context.is_for_erasure();
         let describe = move || {
             if hide_filter {
@@ -274,31 +280,29 @@ impl Storage for StorageService {
         let registration = self
             .running_queries
             .register(tenant, caller, Box::new(describe), &context);
-        let result_metadata = (
-            context.downsampled().clone(),
-            context.cost().clone(),
-            context.partial().clone(),
-        );
+        let metadata = ResultMetadata::from_context(&context);
         let parts = self.node.query(query, context).await.map_err(to_status)?;
-        let frames = result_stream::frames(parts, schema, result_metadata, (guard, permit, registration));
+        let frames = result_stream::frames(parts, schema, metadata, (guard, permit, registration));
         Ok(Response::new(result_stream::wait_for_first_frame(frames).await))
     }
 
     type EraseStream = BoxStream<'static, Result<proto::EraseFrame, Status>>;
 
     async fn erase(&self, call: Request<Streaming<proto::EraseFrame>>) -> Result<Response<Self::EraseStream>, Status> {
-        let eraser = self.node.erasure_admin();
-        let eraser =
-            eraser.ok_or_else(|| Status::unimplemented("this node's storage backend does not support erasure"))?;
-        let frames = erase_frames::handle_request(&*eraser, call.into_inner()).await?;
+        let admin = self.node.erasure_admin();
+        let admin =
+            admin.ok_or_else(|| Status::unimplemented("this node's storage backend does not support erasure"))?;
+        let frames = erase_frames::handle_request(&*admin, call.into_inner()).await?;
         Ok(Response::new(stream::iter(frames).map(Ok).boxed()))
     }
 
+    /// Handles an admin request for downsampling.
     async fn keep(&self, call: Request<proto::KeepMessage>) -> Result<Response<proto::KeepMessage>, Status> {
         let response = downsampling_calls::handle_request(self.node.downsampling_admin(), call.into_inner());
         response.await.map(Response::new)
     }
 
+    /// Returns the status of downsampling.
     async fn kept(&self, _: Request<proto::KeepMessage>) -> Result<Response<proto::KeepMessage>, Status> {
         downsampling_calls::handle_report(self.node.downsampling_admin())
             .await
@@ -307,19 +311,18 @@ impl Storage for StorageService {
 
     async fn hints_for(&self, request: Request<HintsForRequest>) -> Result<Response<HintsForResponse>, Status> {
         let counted = self.node.hints_for(NodeId(request.into_inner().node)).await;
-        let count = counted.map_err(|error| status::from_write_error(&error))?;
+        let count = counted.map_err(write_status)?;
         Ok(Response::new(HintsForResponse {
             hints: count.hints,
             bytes: count.bytes,
         }))
     }
 
+    /// Returns the storage usage of some tenants.
     async fn stored(&self, request: Request<proto::StoredRequest>) -> Result<Response<proto::StoredResponse>, Status> {
         let tenants = request.into_inner().tenants.into_iter().map(TenantId).collect();
-        let inventory = self.node.tenant_usage(tenants).await;
-        Ok(Response::new(tenant_usage_to_proto(
-            &inventory.map_err(|error| status::from_write_error(&error))?,
-        )))
+        let usage = self.node.tenant_usage(tenants).await.map_err(write_status)?;
+        Ok(Response::new(tenant_usage_to_proto(&usage)))
     }
 
     async fn confirm_no_hints(
@@ -332,19 +335,19 @@ impl Storage for StorageService {
             version,
         } = request.into_inner();
         let confirmed = self.node.confirm_no_hints(NodeId(node), generation, version).await;
-        let none = confirmed.map_err(|error| status::from_write_error(&error))?;
+        let none = confirmed.map_err(write_status)?;
         Ok(Response::new(ConfirmNoHintsResponse { none }))
     }
 
     type PullStream = PullStream;
 
     async fn pull(&self, request: Request<PullRequest>) -> Result<Response<PullStream>, Status> {
-        let to_status = |error: WriteError| status::from_write_error(&error);
-        let pull = pull_frames::request_from_proto(request.get_ref()).map_err(to_status)?;
-        let pulls = self.node.pull(pull).await.map_err(to_status)?;
-        Ok(Response::new(pull_stream::frames(pulls)))
+        let pull = pull_frames::request_from_proto(request.get_ref()).map_err(write_status)?;
+        let items = self.node.pull(pull).await.map_err(write_status)?;
+        Ok(Response::new(pull_stream::frames(items)))
     }
 
+    /// Returns the cluster state, if it is newer than the caller's.
     async fn snapshot(&self, request: Request<SnapshotRequest>) -> Result<Response<StateFrame>, Status> {
         let known_version = request.into_inner().version;
         self.host.record_client_version(known_version);

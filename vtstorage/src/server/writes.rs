@@ -12,29 +12,33 @@ use tonic::{Status, Streaming};
 /// The delay after which a rejected sender should retry.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// A received write; for a hint, its target and the generation of that node's stale marker; and the memory permit,
-/// which is held until the write is done.
-pub(super) type ReceivedWrite = (ReplicaWrite, Option<(NodeId, u64)>, OwnedSemaphorePermit);
+pub(super) struct ReceivedWrite {
+    pub(super) write: ReplicaWrite,
+    /// For a hint: its target, and the generation of that node's stale marker.
+    pub(super) hint: Option<(NodeId, u64)>,
+    /// The payload's share of the memory budget. It must be held until the write is done.
+    pub(super) permit: OwnedSemaphorePermit,
+}
 
-/// The memory budget for write payloads, in units of 1 KiB.
+/// The memory budget for write payloads, with one permit per KiB.
 pub(super) struct WriteMemoryBudget {
     free: Arc<Semaphore>,
-    total_units: u32,
+    total_kib: u32,
 }
 
 impl WriteMemoryBudget {
     pub(super) fn new(bytes: usize) -> Self {
-        let total_units = u32::try_from(bytes >> 10).unwrap_or(u32::MAX).max(1);
+        let total_kib = u32::try_from(bytes >> 10).unwrap_or(u32::MAX).max(1);
         Self {
-            free: Arc::new(Semaphore::new(total_units as usize)),
-            total_units,
+            free: Arc::new(Semaphore::new(total_kib as usize)),
+            total_kib,
         }
     }
 
     /// Reserves memory for a payload. A payload larger than the whole budget reserves all of it.
     pub(super) fn reserve(&self, bytes: u32) -> Result<OwnedSemaphorePermit, WriteError> {
-        let units = (bytes >> 10).saturating_add(1).min(self.total_units);
-        let reserved = self.free.clone().try_acquire_many_owned(units);
+        let kib = (bytes >> 10).saturating_add(1).min(self.total_kib);
+        let reserved = self.free.clone().try_acquire_many_owned(kib);
         reserved.map_err(|_| WriteError::Overloaded {
             reason: "too many bytes are being written".to_owned(),
             retry_after: RETRY_AFTER,
@@ -47,16 +51,19 @@ pub(super) async fn receive_write(
     mut frames: Streaming<WriteFrame>,
     budget: &WriteMemoryBudget,
 ) -> Result<ReceivedWrite, Status> {
-    let to_status = |error: WriteError| status::from_write_error(&error);
     let first = frames.message().await?;
     let first =
-        first.ok_or_else(|| to_status(WriteError::Invalid("a write between nodes has no frames".to_owned())))?;
+        first.ok_or_else(|| write_status(WriteError::Invalid("a write between nodes has no frames".to_owned())))?;
     let bytes = first.head.as_ref().map_or(0, |head| head.payload_length);
-    let reserved = budget.reserve(bytes).map_err(to_status)?;
-    let mut assembly = write_frames::WriteAssembler::begin(first).map_err(to_status)?;
+    let permit = budget.reserve(bytes).map_err(write_status)?;
+    let mut assembler = write_frames::WriteAssembler::begin(first).map_err(write_status)?;
     while let Some(frame) = frames.message().await? {
-        assembly.add(&frame).map_err(to_status)?;
+        assembler.add(&frame).map_err(write_status)?;
     }
-    let (write, hint) = assembly.finish().map_err(to_status)?;
-    Ok((write, hint, reserved))
+    let (write, hint) = assembler.finish().map_err(write_status)?;
+    Ok(ReceivedWrite { write, hint, permit })
+}
+
+pub(super) fn write_status(error: WriteError) -> Status {
+    status::from_write_error(&error)
 }

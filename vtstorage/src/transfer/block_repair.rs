@@ -59,9 +59,17 @@ pub(super) struct BlockRepair {
     /// By day: the parts that remain corrupt after everything that other replicas have was fetched.
     partly_repaired: BTreeMap<u32, Vec<CorruptPart>>,
     unrepairable: UnrepairablePartitions,
-    /// Replicas that could not supply the requested data, and whether their own data is corrupt.
-    failed_sources: BTreeMap<NodeId, bool>,
+    /// Replicas that could not supply the requested data.
+    failed_sources: BTreeMap<NodeId, SourceFailure>,
     last_warned_at: Option<Instant>,
+}
+
+#[derive(PartialEq, Eq)]
+enum SourceFailure {
+    /// The replica's own data is corrupt.
+    Corrupt,
+    /// The replica is down or rejected the pull for now.
+    Unavailable,
 }
 
 /// Result of one repair step for a partition.
@@ -157,36 +165,29 @@ impl BlockRepair {
             return Ok(BlockRepairOutcome::Waiting);
         }
         let unknown: BTreeSet<CorruptPart> = parts.iter().filter(|part| part.epoch.is_none()).cloned().collect();
-        let found = self
-            .unknown_epochs
-            .entry(day)
-            .or_insert_with(|| (unknown.clone(), state.epoch));
-        if found.0 != unknown {
-            *found = (unknown.clone(), state.epoch);
-        }
-        let epochs = affected_epochs(&parts, found.1);
-        let plans = epochs.iter().map(|epochs| self.plan(&state, *epochs));
-        let plans: Vec<ReadPlan> = plans.collect();
+        let epochs = affected_epochs(&parts, self.last_possible_epoch(day, &unknown, state.epoch));
+        let plans: Vec<ReadPlan> = epochs.iter().map(|range| self.plan(&state, *range)).collect();
         let is_fully_available = plans.iter().all(|plan| plan.missing.is_empty());
         if !is_fully_available {
             // Unreachable replicas are tried again. Meanwhile, this node must not count as finished with the repair.
-            self.failed_sources.retain(|_, is_corrupt| *is_corrupt);
+            self.failed_sources
+                .retain(|_, failure| *failure == SourceFailure::Corrupt);
             let recovered_state = without_stale_markers(&state);
             let will_be_available = epochs
                 .iter()
-                .all(|epochs| self.plan(&recovered_state, *epochs).missing.is_empty());
-            if will_be_available || !self.can_repair_partly(day, &parts, &plans) {
-                return Ok(if will_be_available {
-                    BlockRepairOutcome::Waiting
-                } else {
-                    BlockRepairOutcome::NoReplica
-                });
+                .all(|range| self.plan(&recovered_state, *range).missing.is_empty());
+            if will_be_available {
+                return Ok(BlockRepairOutcome::Waiting);
+            }
+            if !self.can_repair_partly(day, &parts, &plans) {
+                return Ok(BlockRepairOutcome::NoReplica);
             }
         }
-        let last = epochs.iter().map(|epochs| epochs.1).max().unwrap_or_default();
-        if !self.context.request_seal(&state, last).await? {
+        let last_epoch = epochs.iter().map(|(_, last)| *last).max().unwrap_or_default();
+        if !self.context.request_seal(&state, last_epoch).await? {
             return Ok(BlockRepairOutcome::Waiting);
         }
+        // A corrupt part without a block is the partition's index.
         if parts.iter().any(|part| part.block.is_none()) && !self.emptied.contains(&day) {
             // Check the sources first: most of the partition is still readable, and may be the only remaining replica.
             self.check_sources(day, &plans, state.version).await?;
@@ -209,6 +210,18 @@ impl BlockRepair {
         Ok(BlockRepairOutcome::Repaired { spans })
     }
 
+    /// Returns the last epoch that the `unknown` parts can belong to: the current one when they were first seen. The
+    /// current epoch is never sealed, so using it at each step would start a new epoch each time and fetch nothing.
+    fn last_possible_epoch(&mut self, day: u32, unknown: &BTreeSet<CorruptPart>, current: Epoch) -> Epoch {
+        match self.unknown_epochs.get(&day) {
+            Some((seen, epoch)) if seen == unknown => *epoch,
+            _ => {
+                self.unknown_epochs.insert(day, (unknown.clone(), current));
+                current
+            }
+        }
+    }
+
     /// Empties a partition whose index is corrupt, including its readable data. `unknown` are the corrupt parts whose
     /// epoch is unknown.
     async fn empty_partition(&mut self, day: u32, unknown: BTreeSet<CorruptPart>) -> Result<(), TransferError> {
@@ -229,8 +242,8 @@ impl BlockRepair {
             .get(&day)
             .is_some_and(|remaining| remaining == parts);
         // The readable data of a partition with a corrupt index may be the only replica, so it is not discarded.
-        let are_blocks = parts.iter().all(|part| part.block.is_some());
-        !is_fetched && are_blocks && plans.iter().any(|plan| !plan.nodes.is_empty())
+        let is_index_intact = parts.iter().all(|part| part.block.is_some());
+        !is_fetched && is_index_intact && plans.iter().any(|plan| !plan.nodes.is_empty())
     }
 
     /// Fails unless each source replica can read all the data of the partition that it is to supply.
@@ -250,11 +263,15 @@ impl BlockRepair {
     /// Records a failed source, so that another replica is tried next if there is one.
     fn record_source_failure(&mut self, from: NodeId, error: &TransferError) {
         if let TransferError::Source(error) = error {
-            let is_corrupt = matches!(error, WriteError::Storage(_));
-            self.failed_sources.insert(from, is_corrupt);
+            let failure = match error {
+                WriteError::Storage(_) => SourceFailure::Corrupt,
+                _ => SourceFailure::Unavailable,
+            };
+            self.failed_sources.insert(from, failure);
         }
     }
 
+    /// Chooses the replicas from which to fetch an inclusive range of epochs.
     fn plan(&self, state: &ClusterState, epochs: (Epoch, Epoch)) -> ReadPlan {
         let is_declared_lost = |node| {
             state

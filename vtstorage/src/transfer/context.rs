@@ -26,9 +26,11 @@ pub(super) struct TransferContext {
     pub(super) cluster: Arc<ClusterNode>,
     pub(super) replicas: Arc<dyn ReplicaStore>,
     pub(super) find_peer: PeerLookup,
+    /// Limits all pulls together, including those of repairs.
     pub(super) rate_limiter: ByteRateLimiter,
-    /// Separate throttles for rebalancing and for restoring lost replicas.
+    /// Limits transfers that only move a replica.
     pub(super) rebalance_throttle: TransferThrottle,
+    /// Limits transfers that replace a lost replica.
     pub(super) restore_throttle: TransferThrottle,
     pub(super) metrics: TransferMetrics,
     /// Held for reading while fetching spans, and for writing while dropping spans. The spans to drop are determined

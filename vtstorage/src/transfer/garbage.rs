@@ -28,7 +28,9 @@ impl ReplicaGcProgress {
 
     fn is_up_to_date(&self, state: &ClusterState) -> bool {
         let collected = self.0.lock();
-        (collected.as_ref()).is_some_and(|(placement, sealed)| *placement == state.placement && *sealed == state.sealed)
+        collected
+            .as_ref()
+            .is_some_and(|(placement, sealed)| *placement == state.placement && *sealed == state.sealed)
     }
 
     /// True if the node holds only spans of which it is a replica, and no transfers to or from it are pending.
@@ -52,6 +54,7 @@ fn garbage_extent(state: &ClusterState, node: NodeId, stored: &BTreeSet<Epoch>) 
     }
 }
 
+/// Returns the slots of an epoch for which this node neither is a replica nor is about to become one.
 fn foreign_slots(state: &ClusterState, node: NodeId, epoch: Epoch) -> SlotSet {
     let is_foreign = |slot: &Slot| {
         let replicas = state.placement.replicas(*slot, epoch);
@@ -143,7 +146,7 @@ impl TransferContext {
             return Ok(());
         }
         let dropped = self.replicas.discard(extent).await?;
-        self.metrics.dropped.increment(dropped);
+        self.metrics.dropped_spans.increment(dropped);
         if dropped > 0 {
             tracing::info!(spans = dropped, "dropped spans that have moved to other nodes");
         }
@@ -174,7 +177,8 @@ mod tests {
         let mut state = state_with_members(1..=2);
         state.placement.slots = vec![vec![entry(0, &[X])]; 16];
         state.placement.slots[0] = vec![entry(0, &[Y]), entry(3, &[Y])];
-        (state.epoch, state.sealed) = (Epoch(3), Epoch(2));
+        state.epoch = Epoch(3);
+        state.sealed = Epoch(2);
         state
     }
 

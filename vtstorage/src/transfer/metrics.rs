@@ -9,7 +9,7 @@ pub(super) struct TransferMetrics {
     pub(super) spans: Counter,
     pub(super) completed: Counter,
     pub(super) failures: Counter,
-    pub(super) dropped: Counter,
+    pub(super) dropped_spans: Counter,
     pub(super) repaired_spans: Counter,
     pub(super) repair_failures: Counter,
 }
@@ -41,7 +41,7 @@ impl TransferMetrics {
             spans: counter!("vt_transfer_spans_total"),
             completed: counter!("vt_transfers_completed_total"),
             failures: counter!("vt_transfer_failures_total"),
-            dropped: counter!("vt_transfer_dropped_spans_total"),
+            dropped_spans: counter!("vt_transfer_dropped_spans_total"),
         }
     }
 }

@@ -41,13 +41,15 @@ pub(super) struct TransferThrottle {
 
 #[derive(Clone, Copy, Debug)]
 struct TransferThrottleState {
-    /// When the transfers started, and when the last message arrived.
+    /// When the current series of transfers started.
     started_at: Instant,
     last_message_at: Instant,
-    /// When the client write counter was last sampled, its value then, and the resulting write rate once it is known.
+    /// When the client write counter was last sampled.
     sampled_at: Instant,
+    /// The counter's value at that time.
     written: u64,
-    per_second: Option<f64>,
+    /// Bytes per second that clients write to this node. `None` until one window has passed.
+    write_rate: Option<f64>,
 }
 
 impl TransferThrottle {
@@ -73,26 +75,27 @@ impl TransferThrottle {
     /// Returns the rate limit in bytes per second. Assumes that all nodes receive the same write load.
     fn rate(&self, now: Instant, written: u64, nodes: usize, transfers: usize) -> f64 {
         let mut state = self.state.lock();
-        let before = state.filter(|state| now - state.last_message_at < RESET_AFTER);
-        let mut next = before.unwrap_or(TransferThrottleState {
+        let previous = state.filter(|state| now - state.last_message_at < RESET_AFTER);
+        let mut next = previous.unwrap_or(TransferThrottleState {
             started_at: now,
             last_message_at: now,
             sampled_at: now,
             written,
-            per_second: None,
+            write_rate: None,
         });
         let elapsed = now - next.sampled_at;
         if elapsed >= WRITE_RATE_WINDOW {
-            next.per_second = Some(written.saturating_sub(next.written) as f64 / elapsed.as_secs_f64());
-            (next.sampled_at, next.written) = (now, written);
+            next.write_rate = Some(written.saturating_sub(next.written) as f64 / elapsed.as_secs_f64());
+            next.sampled_at = now;
+            next.written = written;
         }
         next.last_message_at = now;
         *state = Some(next);
-        let per_second = next.per_second.unwrap_or(IDLE_WRITE_RATE);
-        if per_second < IDLE_WRITE_RATE {
+        let write_rate = next.write_rate.unwrap_or(IDLE_WRITE_RATE);
+        if write_rate < IDLE_WRITE_RATE {
             return f64::INFINITY;
         }
-        let cluster_rate = (per_second * nodes as f64 * self.share).max(MIN_CLUSTER_RATE);
+        let cluster_rate = (write_rate * nodes as f64 * self.share).max(MIN_CLUSTER_RATE);
         let doublings = (now - next.started_at).as_secs_f64() / DOUBLING_PERIOD.as_secs_f64();
         cluster_rate / transfers.max(1) as f64 * doublings.exp2()
     }
@@ -110,8 +113,8 @@ mod tests {
             let now = start + Duration::from_secs(seconds);
             throttle.rate(now, written << 20, 4, transfers) / (1 << 20) as f64
         };
-        assert_eq!(mib(0, 1_000, 1), 0.25, "nothing is known yet");
-        assert_eq!(mib(10, 1_200, 1).round(), 8.0, "a tenth of what four nodes get");
+        assert_eq!(mib(0, 1_000, 1), 0.25, "the write rate is not known yet");
+        assert_eq!(mib(10, 1_200, 1).round(), 8.0, "a tenth of the writes to four nodes");
         assert_eq!(mib(10, 1_200, 2).round(), 4.0);
         let mut written = 1_200;
         for second in (20..=1_800).step_by(10) {
@@ -119,12 +122,12 @@ mod tests {
             mib(second, written, 1);
         }
         assert_eq!(mib(1_800, written, 1).round(), 64.0, "after half an hour");
-        assert_eq!(mib(1_900, written, 1), 0.25, "after a rest");
-        assert_eq!(mib(1_910, written, 1), f64::INFINITY, "nobody writes");
+        assert_eq!(mib(1_900, written, 1), 0.25, "reset after a period without transfers");
+        assert_eq!(mib(1_910, written, 1), f64::INFINITY, "no client writes");
         assert_eq!(
             mib(1_920, 0, 1),
             f64::INFINITY,
-            "another move looked later and asks first"
+            "a concurrent transfer has already sampled a higher counter value"
         );
     }
 }

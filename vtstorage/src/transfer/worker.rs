@@ -16,7 +16,7 @@ use crate::hints::ByteRateLimiter;
 use crate::job::{BackgroundJob, JobRunner};
 use crate::replicas::ReplicaStore;
 use common::backoff::Backoff;
-use common::cluster::{ClusterState, CommandRejection, SlotTransfer};
+use common::cluster::{CommandRejection, SlotTransfer};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -56,7 +56,7 @@ impl TransferWorker {
         });
         let gc_progress = ReplicaGcProgress::default();
         let gc = ReplicaGcJob::new(context.clone(), gc_progress.clone());
-        let tasks = vec![tokio::spawn(context.clone().run_transfer_loop()), context.spawn_job(gc)];
+        let tasks = vec![tokio::spawn(context.clone().spawn_transfers()), context.spawn_job(gc)];
         Self {
             context,
             unrepairable: UnrepairablePartitions::default(),
@@ -104,24 +104,22 @@ impl TransferContext {
     }
 
     /// Spawns a task for each transfer to this node.
-    async fn run_transfer_loop(self: Arc<Self>) {
+    async fn spawn_transfers(self: Arc<Self>) {
         let mut states = self.cluster.states();
         let mut tasks = JoinSet::new();
         let mut running: BTreeMap<u64, AbortHandle> = BTreeMap::new();
         loop {
             let state = states.borrow_and_update().clone();
-            let incoming: BTreeMap<u64, SlotTransfer> = state
-                .as_deref()
-                .map(|state| self.incoming_transfers(state))
-                .unwrap_or_default();
             // Tasks are never aborted and end by themselves: a write that is in flight when its transfer is canceled
             // must not be stored later.
             running.retain(|_, task| !task.is_finished());
-            for (id, transfer) in incoming {
-                let context = self.clone();
+            let incoming = state
+                .iter()
+                .flat_map(|state| state.transfers.targeting(self.cluster.id()));
+            for transfer in incoming {
                 running
-                    .entry(id)
-                    .or_insert_with(|| tasks.spawn(context.run_transfer(transfer)));
+                    .entry(transfer.id)
+                    .or_insert_with(|| tasks.spawn(self.clone().run_transfer(transfer.clone())));
             }
             self.metrics.running.set(running.len() as f64);
             tokio::select! {
@@ -129,11 +127,6 @@ impl TransferContext {
                 Some(_) = tasks.join_next(), if !tasks.is_empty() => {}
             }
         }
-    }
-
-    fn incoming_transfers(&self, state: &ClusterState) -> BTreeMap<u64, SlotTransfer> {
-        let incoming = state.transfers.targeting(self.cluster.id());
-        incoming.map(|transfer| (transfer.id, transfer.clone())).collect()
     }
 
     /// Retries until the transfer is completed or aborted. This is not a [`BackgroundJob`], because it ends, and

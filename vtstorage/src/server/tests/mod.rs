@@ -126,7 +126,7 @@ impl PeerNode for FakeStorageNode {
             return Err(WriteError::Unavailable("not known yet".into()));
         }
         let writes = self.writes.lock().clone().into_iter();
-        let mut pulls: Vec<_> = writes.map(|(write, _)| Ok(PullItem::Write(write))).collect();
+        let mut items: Vec<_> = writes.map(|(write, _)| Ok(PullItem::Write(write))).collect();
         let slots = pull.extent.slot_set();
         let digest = |slot: Slot| {
             (
@@ -138,10 +138,10 @@ impl PeerNode for FakeStorageNode {
             )
         };
         match pull.version {
-            1 => pulls.push(Ok(PullItem::End(slots.iter().map(digest).collect()))),
-            _ => pulls.push(Err(WriteError::Storage("unreadable".into()))),
+            1 => items.push(Ok(PullItem::End(slots.iter().map(digest).collect()))),
+            _ => items.push(Err(WriteError::Storage("unreadable".into()))),
         }
-        Ok(stream::iter(pulls).boxed())
+        Ok(stream::iter(items).boxed())
     }
 
     async fn deliver_hint(&self, write: ReplicaWrite) -> Result<(), WriteError> {

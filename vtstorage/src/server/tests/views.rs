@@ -30,7 +30,7 @@ async fn wait_for_version(view: &RemoteClusterView, version: u64) -> Arc<Cluster
 }
 
 #[tokio::test]
-async fn a_view_follows_the_state_and_survives_the_nodes() {
+async fn view_follows_the_state_and_keeps_it_when_all_nodes_stop() {
     let one = FakeStorageNode::new();
     let two = FakeStorageNode::new();
     let first = TestStorageServer::start(&one, secret("s")).await;

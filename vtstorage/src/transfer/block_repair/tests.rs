@@ -26,33 +26,33 @@ struct MockSourceReplica {
     writes: Vec<ReplicaWrite>,
 }
 
-fn unused() -> WriteError {
-    WriteError::Unavailable("not asked in this test".into())
+fn unexpected_call() -> WriteError {
+    WriteError::Unavailable("not called in this test".into())
 }
 
 #[async_trait]
 impl StorageNode for MockSourceReplica {
     async fn write(&self, _: ReplicaWrite) -> Result<(), WriteError> {
-        Err(unused())
+        Err(unexpected_call())
     }
 
     async fn hint(&self, _: NodeId, _: u64, _: ReplicaWrite) -> Result<(), WriteError> {
-        Err(unused())
+        Err(unexpected_call())
     }
 
     async fn mark_stale(&self, _: NodeId) -> Result<u64, WriteError> {
-        Err(unused())
+        Err(unexpected_call())
     }
 
     async fn query(&self, _: NodeQuery, _: QueryContext) -> Result<NodeResponseStream, QueryError> {
-        Err(QueryError::Unavailable("not asked in this test".into()))
+        Err(QueryError::Unavailable("not called in this test".into()))
     }
 }
 
 #[async_trait]
 impl PeerNode for MockSourceReplica {
     async fn deliver_hint(&self, _: ReplicaWrite) -> Result<(), WriteError> {
-        Err(unused())
+        Err(unexpected_call())
     }
 
     async fn hints_for(&self, _: NodeId) -> Result<HintCount, WriteError> {
@@ -60,7 +60,7 @@ impl PeerNode for MockSourceReplica {
     }
 
     async fn confirm_no_hints(&self, _: NodeId, _: u64, _: u64) -> Result<bool, WriteError> {
-        Err(unused())
+        Err(unexpected_call())
     }
 
     async fn pull(&self, _: SpanPullRequest) -> Result<PullItemStream, WriteError> {
@@ -118,8 +118,8 @@ async fn partition_is_emptied_only_if_replicas_can_supply_all_of_it() {
 
     // The repair waits for a replica that is down, but not for one that is corrupt itself.
     for (error, waits) in [
-        (WriteError::Unavailable("away".into()), true),
-        (WriteError::Storage("damaged".into()), false),
+        (WriteError::Unavailable("down".into()), true),
+        (WriteError::Storage("corrupt".into()), false),
     ] {
         *other.pull_error.lock() = Some(error);
         let failed = repair.repair_partition(TODAY, vec![index.clone()]).await;
