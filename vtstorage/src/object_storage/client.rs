@@ -33,6 +33,7 @@ const BYTES_PER_TIMEOUT: u64 = 8 << 20;
 /// Number of concurrent requests where many small ones are needed.
 pub(super) const MAX_CONCURRENT_REQUESTS: usize = 32;
 
+// The kinds of request, as they appear in metrics and error messages.
 const READ: &str = "read";
 const WRITE: &str = "write";
 const LIST: &str = "list";
@@ -51,6 +52,7 @@ pub(super) struct BucketClient {
     retry_period: Duration,
     health: Arc<BucketHealth>,
     reads: Arc<PricedRequestCounter>,
+    /// Also counts listings, which have the same price. Deletions are free.
     writes: Arc<PricedRequestCounter>,
 }
 
@@ -62,10 +64,9 @@ struct PricedRequestCounter {
 
 impl PricedRequestCounter {
     fn new(price_per_million: f64) -> Self {
-        let count = AtomicU64::new(0);
         Self {
             price_per_million,
-            count,
+            count: AtomicU64::new(0),
         }
     }
 
@@ -115,7 +116,7 @@ impl BucketClient {
             address,
             runtime: BucketIoRuntime::start().map_err(background::thread_spawn_error)?.into(),
             timeout: config.bucket_timeout.as_duration(),
-            retries: BucketRetryPolicy::Transfer,
+            retries: BucketRetryPolicy::Job,
             retry_period: config.bucket_retry_period.as_duration(),
             health: Arc::default(),
             reads: PricedRequestCounter::new(config.bucket_price_per_million_reads).into(),

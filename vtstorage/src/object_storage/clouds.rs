@@ -47,12 +47,13 @@ fn checked_settings(
     };
     // A value that a flag overrides is never used, so it need not be valid.
     for flag in settings_from_flags(cloud, config)? {
-        let replaced = match flag.key.as_str() {
+        // S3 has a second key for these two settings.
+        let alias = match flag.key.as_str() {
             "aws_endpoint_url_s3" => "aws_endpoint",
             "aws_region" => "aws_default_region",
             key => key,
         };
-        settings.retain(|setting| setting.key != flag.key && setting.key != replaced);
+        settings.retain(|setting| setting.key != flag.key && setting.key != alias);
         settings.push(flag);
     }
     let is_region_in_host = s3_endpoint(&settings).is_none()

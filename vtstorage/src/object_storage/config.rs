@@ -80,7 +80,7 @@ impl Default for BucketConfig {
     }
 }
 
-/// Size limits that have no flag. All but the first are in bytes. Tests use smaller values.
+/// Size limits that have no flag. Tests use smaller values.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BucketSizeLimits {
     /// Maximum number of rows that are collected for one block.
@@ -89,7 +89,7 @@ pub(super) struct BucketSizeLimits {
     pub(super) object_bytes: usize,
     /// Reading this many unneeded bytes is cheaper than making another request.
     pub(super) max_gap: u64,
-    /// Whole blocks are prefetched if all blocks that a query is expected to need total at most this size.
+    /// Whole blocks are prefetched if all blocks that a query is expected to need total at most this many bytes.
     pub(super) max_whole_block_prefetch: u64,
 }
 

@@ -44,7 +44,7 @@ impl BucketStore {
             let mut upload = RunUploader::new(worker, writer, manifest.day);
             let mut selected = DigestBuilder::new(manifest.slot_count);
             for entry in &manifest.objects {
-                for block in worker.read_object(entry)?.blocks {
+                for block in worker.read_object(entry)? {
                     worker.checkpoint()?;
                     for batch in downsample_block(&block.open(manifest.day)?, &kept_traces, one_in, COLD_EPOCH)? {
                         selected.add(&batch, &tombstones);
@@ -73,7 +73,7 @@ impl BucketStore {
     ) -> Result<TenantTraceSet, BucketError> {
         let job_store = self.for_background_job();
         let tenants = job_store.tenant_usage(run).await?;
-        let blocks = |plan, context| {
+        let open_blocks = |plan, context| {
             let query = BucketQuery {
                 runs: vec![run.clone()],
                 first_local_day: u32::MAX,
@@ -84,13 +84,13 @@ impl BucketStore {
             async move { Ok(bucket.prepare_cold_partitions(query, None).await?.0) }.boxed()
         };
         Ok(Leaf(engine)
-            .match_rules_in_cold_partition(rules, run.day, &tenants, &blocks)
+            .match_rules_in_cold_partition(rules, run.day, &tenants, &open_blocks)
             .await?)
     }
 }
 
-/// Returns the traces of a run that also have a span in a neighboring day's run, plus a few false positives. The trace
-/// indexes keep the number of objects read small.
+/// Returns the traces of a run that also have a span in a neighboring day's run, plus a few false positives. Only
+/// objects whose trace index lists one of these traces are read.
 fn traces_crossing_midnight(
     worker: &BucketWorker,
     run: &RunManifest,
@@ -108,7 +108,7 @@ fn traces_crossing_midnight(
             if candidates.is_empty() {
                 continue;
             }
-            let blocks = worker.read_object(entry)?.blocks.into_iter().enumerate();
+            let blocks = worker.read_object(entry)?.into_iter().enumerate();
             for (_, block) in blocks.filter(|(number, _)| candidates.contains(number)) {
                 worker.checkpoint()?;
                 let traces = traces_in_block(&block.open(neighbor.day)?)?.into_iter();

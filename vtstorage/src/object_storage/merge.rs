@@ -1,5 +1,5 @@
-//! Helpers for merging two versions of a partition: their folders, their sampling, and the spans that only one of them
-//! has.
+//! Compares two versions of a partition that must be merged, as after a restore from a backup: their folders, their
+//! sampling, and the spans that only one of them has.
 
 use super::BucketStore;
 use super::error::BucketError;
@@ -23,7 +23,7 @@ impl BucketStore {
         Ok(self.client.get_manifest(run).await?.slots)
     }
 
-    /// Returns the store folders that contain the manifest and the objects of a run.
+    /// Returns the owners' folders that contain the manifest and the objects of a run.
     ///
     /// # Errors
     /// Fails if the run's manifest cannot be read.

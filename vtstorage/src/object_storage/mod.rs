@@ -6,6 +6,10 @@
 //! lists *objects* with a checksum for each *piece* (byte range) of them. An object contains blocks in the on-disk
 //! format, column by column, followed by their *index*, which nodes copy to their local disks.
 //!
+//! Each cluster or standalone store writes to its own top-level folder, and is the *owner* of the objects there. A
+//! *job* is an upload, rewrite or deletion, as opposed to a query. Object names contain the *generation* of the job
+//! that wrote them, so that garbage collection can spare those of later jobs.
+//!
 //! | Module | Purpose |
 //! |---|---|
 //! | `config`, `error` | Flags and error types |
@@ -61,7 +65,7 @@ use std::sync::Arc;
 /// Approximate maximum number of spans in a run. Verifying a run takes 8 bytes of memory per span.
 pub const MAX_RUN_SPANS: u64 = 16 << 20;
 
-/// The epoch of all blocks in object storage.
+/// The epoch of all blocks in object storage. They belong to no placement, so it is a value that no cluster reaches.
 pub const COLD_EPOCH: Epoch = Epoch(u32::MAX);
 
 /// Handle to a bucket, with this node's caches and local indexes for it. Clones share all state.

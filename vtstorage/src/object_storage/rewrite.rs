@@ -2,7 +2,7 @@
 //! refers to them. In the other objects, only the affected blocks are re-encoded.
 
 use super::error::BucketError;
-use super::format::{DecodedObject, ObjectEntry, RunDescriptor, page_entries, trace_key};
+use super::format::{ObjectEntry, RunDescriptor, page_entries, trace_key};
 use super::paths::WriterIdentity;
 use super::write::{BucketWorker, RunUploader};
 use super::{BucketStore, COLD_EPOCH};
@@ -58,6 +58,7 @@ impl BucketStore {
         };
         let new: Option<RunDescriptor> = self.run_job(job).await?;
         if let Some(new) = &new {
+            // Read the manifest back. The new objects were verified as they were written.
             self.client.get_manifest(new).await?;
         }
         Ok(new)
@@ -115,8 +116,8 @@ impl RemovalFilter {
         upload: &mut RunUploader<'_>,
     ) -> Result<(), BucketError> {
         let candidates = self.candidates(worker, entry)?;
-        let DecodedObject { blocks } = if candidates.is_empty() {
-            DecodedObject { blocks: Vec::new() }
+        let blocks = if candidates.is_empty() {
+            Vec::new()
         } else {
             worker.read_object(entry)?
         };
@@ -127,7 +128,10 @@ impl RemovalFilter {
             .filter(|(index, _)| candidates.contains(index))
         {
             worker.checkpoint()?;
-            changed.extend(self.filter_block(&block.open(self.day)?)?.map(|rest| (number, rest)));
+            changed.extend(
+                self.filter_block(&block.open(self.day)?)?
+                    .map(|replacements| (number, replacements)),
+            );
         }
         if changed.is_empty() {
             upload.objects.push(entry.clone());
@@ -135,14 +139,16 @@ impl RemovalFilter {
         }
         for (number, block) in blocks.into_iter().enumerate() {
             match changed.remove(&number) {
-                Some(rest) => rest.into_iter().try_for_each(|block| upload.object.add(block))?,
-                None => upload.object.add_packed(block)?,
+                Some(replacements) => replacements
+                    .into_iter()
+                    .try_for_each(|block| upload.current_object.add(block))?,
+                None => upload.current_object.add_packed(block)?,
             }
         }
-        let before = upload.objects.len();
+        let first_new = upload.objects.len();
         upload.flush_object()?;
         // Verify the new object, because the old one is about to be deleted and no disk has these spans any more.
-        let mut written = upload.objects.iter().skip(before);
+        let mut written = upload.objects.iter().skip(first_new);
         written.try_for_each(|entry| worker.read_object(entry).map(drop))
     }
 
@@ -181,6 +187,7 @@ impl RemovalFilter {
                     is_changed = true;
                 }
             }
+            // A span that only loses an attribute is removed above, and added again here without it.
             let changed: Vec<_> = affected.iter().filter_map(|(_, span)| span.as_ref()).collect();
             for spans in changed.chunks(SPANS_PER_BATCH) {
                 let otlp = protobuf(spans.iter().copied());

@@ -31,7 +31,7 @@ impl BucketStore {
     /// # Errors
     /// Fails if a request fails.
     pub async fn assess_loss(&self, run: &RunDescriptor) -> Result<RunLoss, BucketError> {
-        let Some((manifest, is_copy)) = self.manifest_or_copy(run).await? else {
+        let Some((manifest, is_local_only)) = self.manifest_or_copy(run).await? else {
             return Ok(RunLoss {
                 can_restore_manifest: false,
                 missing_spans: run.spans,
@@ -49,7 +49,7 @@ impl BucketStore {
         let missing = manifest.objects.iter().filter(|object| !listed.contains(&object.name));
         let blocks = missing.flat_map(|object| &object.blocks);
         Ok(RunLoss {
-            can_restore_manifest: is_copy,
+            can_restore_manifest: is_local_only,
             missing_spans: blocks.map(|block| u64::from(block.rows())).sum(),
         })
     }
@@ -95,7 +95,7 @@ impl BucketStore {
         run: &RunDescriptor,
         writer: &WriterIdentity,
     ) -> Result<Option<RunDescriptor>, BucketError> {
-        let Some((manifest, is_copy)) = self.manifest_or_copy(run).await? else {
+        let Some((manifest, is_local_only)) = self.manifest_or_copy(run).await? else {
             return Ok(None);
         };
         let local_index = self.local_indexes.for_run(run);
@@ -107,10 +107,10 @@ impl BucketStore {
                 if is_object_intact(worker, entry)? {
                     upload.objects.push(entry.clone());
                 } else {
-                    add_intact_blocks(worker, &mut upload, &local_index, manifest.day, (number, entry))?;
+                    add_intact_blocks(worker, &mut upload, &local_index, manifest.day, number, entry)?;
                 }
             }
-            if upload.objects == manifest.objects && !is_copy {
+            if upload.objects == manifest.objects && !is_local_only {
                 return Ok(run);
             }
             upload.finish(manifest.slot_count, manifest.slots)
@@ -135,13 +135,15 @@ fn is_object_intact(worker: &BucketWorker, entry: &ObjectEntry) -> Result<bool, 
     Ok(none_if_lost(worker.read_object(entry).or_else(|_| worker.read_object(entry)))?.is_some())
 }
 
-/// Adds the intact blocks of a corrupt object. Queries can still read them, so they are kept.
+/// Adds the intact blocks of the corrupt object at position `number` in its run. Queries can still read them, so they
+/// are kept.
 fn add_intact_blocks(
     worker: &BucketWorker,
     upload: &mut RunUploader<'_>,
     local_index: &LocalRunIndex,
     day: u32,
-    (number, entry): (usize, &ObjectEntry),
+    number: usize,
+    entry: &ObjectEntry,
 ) -> Result<(), BucketError> {
     let Some(bytes) = none_if_lost(worker.wait(worker.client.get(&entry.name, entry.bytes())))? else {
         return Ok(());

@@ -8,12 +8,12 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Under pressure, a thread sleeps this many times as long as it has worked, the same as an erasure pass.
+/// While throttled, a thread sleeps this many times as long as it has worked, the same as an erasure pass.
 const SLEEP_FACTOR: u32 = 6;
 const MAX_SLEEP: Duration = Duration::from_millis(1_500);
 
 /// How long throttling lasts after a query of recent data, in expectation of another one.
-const PRESSURE_PERIOD: Duration = Duration::from_millis(250);
+const THROTTLE_PERIOD: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Default)]
 pub(super) struct ColdWorkThrottle(Mutex<ColdThrottleState>);
@@ -40,7 +40,7 @@ impl ColdWorkThrottle {
     pub(super) fn record_recent_query(&self, now: Instant) {
         let mut state = self.0.lock();
         if state.active > 0 {
-            state.throttled_until = Some(now + PRESSURE_PERIOD);
+            state.throttled_until = Some(now + THROTTLE_PERIOD);
         }
     }
 
@@ -82,9 +82,9 @@ mod tests {
         throttle.record_recent_query(now);
         drop(work);
         assert!(
-            throttle.is_throttled(now + PRESSURE_PERIOD / 2),
-            "the next work rests, too"
+            throttle.is_throttled(now + THROTTLE_PERIOD / 2),
+            "cold work that starts next is also throttled"
         );
-        assert!(!throttle.is_throttled(now + PRESSURE_PERIOD));
+        assert!(!throttle.is_throttled(now + THROTTLE_PERIOD));
     }
 }

@@ -4,7 +4,7 @@
 use super::BucketStore;
 use super::client::BucketClient;
 use super::error::BucketError;
-use super::format::{DecodedObject, ObjectEntry, RunDescriptor, RunManifest, trace_key};
+use super::format::{ObjectEntry, PackedBlock, RunDescriptor, RunManifest, decode_object, trace_key};
 use super::write::BucketWorker;
 use crate::engine::batch::SpanBatch;
 use crate::leaf::DigestBuilder;
@@ -50,8 +50,9 @@ impl BucketClient {
 }
 
 impl BucketWorker {
-    pub(super) fn read_object(&self, entry: &ObjectEntry) -> Result<DecodedObject, BucketError> {
-        DecodedObject::read(entry, &self.wait(self.client.get(&entry.name, entry.bytes()))?)
+    /// Downloads an object, verifies its checksums and returns its blocks.
+    pub(super) fn read_object(&self, entry: &ObjectEntry) -> Result<Vec<PackedBlock>, BucketError> {
+        decode_object(entry, &self.wait(self.client.get(&entry.name, entry.bytes()))?)
     }
 
     /// Downloads an object and calls `visit` with each batch of its rows.
@@ -61,7 +62,7 @@ impl BucketWorker {
         entry: &ObjectEntry,
         mut visit: impl FnMut(&SpanBatch),
     ) -> Result<(), BucketError> {
-        for block in self.read_object(entry)?.blocks {
+        for block in self.read_object(entry)? {
             self.checkpoint()?;
             let is_indexed = |hash: u64| block.trace_keys().binary_search(&trace_key(hash)).is_ok();
             for batch in block.open(day)?.to_batches()? {

@@ -18,11 +18,13 @@ use common::schedule::PoolThrottle as _;
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 use std::cell::Cell;
 use std::sync::{Arc, Weak};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Rows that take this much memory form a block regardless of their number, because a block is read whole even for a
 /// single trace.
 const MAX_BLOCK_MEMORY: usize = 64 << 20;
+/// Interval at which a job that waits for a request checks whether it was canceled.
+const CANCEL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 impl BucketStore {
     /// Uploads the part of a local partition that lies in `extent`: the visible variant, for all tenants that still
@@ -71,7 +73,7 @@ impl BucketStore {
             working_since: Cell::new(Instant::now()),
             sizes: self.sizes,
         };
-        let _cold = self.reader.throttle.begin();
+        let _cold_work = self.reader.throttle.begin();
         background::run(move || Ok(job(&worker))).await?
     }
 }
@@ -89,11 +91,14 @@ async fn flushed_view(engine: &Engine, day: u32, extent: &Extent) -> Result<Stor
     if has_heads(&engine.stored_view()) {
         engine.force_flush().await?;
     }
-    match engine.view_for(VariantSelector::Visible, range, Some(extent)) {
-        (_, true) => Err(StorageError::corrupt("store", "part of the partition cannot be read")),
-        (view, _) if has_heads(&view) => Err(StorageError::Directory("the partition is still receiving spans".into())),
-        (view, _) => Ok(view.blocks_in_range(range)),
+    let (view, is_incomplete) = engine.view_for(VariantSelector::Visible, range, Some(extent));
+    if is_incomplete {
+        return Err(StorageError::corrupt("store", "part of the partition cannot be read"));
     }
+    if has_heads(&view) {
+        return Err(StorageError::Directory("the partition is still receiving spans".into()));
+    }
+    Ok(view.blocks_in_range(range))
 }
 
 /// Returns the rows of a block to upload, in one batch per tenant.
@@ -126,6 +131,7 @@ fn rows_to_upload(view: &StoreView, block: &StoredBlock, extent: &Extent) -> Res
 /// Blocking access to the bucket, for a job on a background thread.
 pub(super) struct BucketWorker {
     pub(super) client: Arc<BucketClient>,
+    /// The future that waits for the job holds the only strong reference, so dropping it cancels the job.
     caller: Weak<()>,
     throttle: Arc<ColdWorkThrottle>,
     /// The last time the thread slept or waited for a request.
@@ -139,24 +145,29 @@ impl BucketWorker {
     pub(super) fn checkpoint(&self) -> Result<(), BucketError> {
         self.throttle.after_time_slice(self.working_since.get().elapsed());
         self.working_since.set(Instant::now());
-        match self.caller.strong_count() {
-            0 => Err(StorageError::Closed.into()),
-            _ => Ok(()),
+        if self.is_canceled() {
+            return Err(StorageError::Closed.into());
         }
+        Ok(())
     }
 
+    fn is_canceled(&self) -> bool {
+        self.caller.strong_count() == 0
+    }
+
+    /// Blocks until a request completes or the job is canceled.
     pub(super) fn wait<T>(&self, request: impl Future<Output = Result<T, BucketError>>) -> Result<T, BucketError> {
         self.checkpoint()?;
         // A request may be retried for minutes, which must not delay a shutdown.
-        let abandoned = async {
-            while self.caller.strong_count() > 0 {
-                tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+        let canceled = async {
+            while !self.is_canceled() {
+                tokio::time::sleep(CANCEL_CHECK_INTERVAL).await;
             }
         };
         let outcome = self.client.runtime().block_on(async {
             tokio::select! {
                 outcome = request => outcome,
-                () = abandoned => Err(StorageError::Closed.into()),
+                () = canceled => Err(StorageError::Closed.into()),
             }
         });
         self.working_since.set(Instant::now());
@@ -173,7 +184,7 @@ pub(super) struct RunUploader<'w> {
     batches: Vec<Arc<SpanBatch>>,
     rows: usize,
     memory: usize,
-    pub(super) object: ObjectWriter,
+    pub(super) current_object: ObjectWriter,
     /// The objects that are already in the bucket.
     pub(super) objects: Vec<ObjectEntry>,
 }
@@ -187,7 +198,7 @@ impl<'w> RunUploader<'w> {
             batches: Vec::new(),
             rows: 0,
             memory: 0,
-            object: ObjectWriter::default(),
+            current_object: ObjectWriter::default(),
             objects: Vec::new(),
         }
     }
@@ -198,7 +209,7 @@ impl<'w> RunUploader<'w> {
         if self.rows + rows > self.worker.sizes.block_rows || self.memory + memory > MAX_BLOCK_MEMORY {
             self.flush_block()?;
         }
-        if self.object.is_full(self.worker.sizes.object_bytes) {
+        if self.current_object.is_full(self.worker.sizes.object_bytes) {
             self.flush_object()?;
         }
         batch.epoch = COLD_EPOCH;
@@ -209,17 +220,18 @@ impl<'w> RunUploader<'w> {
     }
 
     fn flush_block(&mut self) -> Result<(), StorageError> {
-        (self.rows, self.memory) = (0, 0);
+        self.rows = 0;
+        self.memory = 0;
         let blocks = encode(&std::mem::take(&mut self.batches), &BlockOptions::default())?;
-        blocks.into_iter().try_for_each(|block| self.object.add(block))
+        blocks.into_iter().try_for_each(|block| self.current_object.add(block))
     }
 
     /// Uploads all buffered rows and blocks as an object.
     pub(super) fn flush_object(&mut self) -> Result<(), BucketError> {
         self.flush_block()?;
-        if !self.object.is_empty() {
+        if !self.current_object.is_empty() {
             let name = self.writer.new_name(self.day, paths::SPANS_KIND)?;
-            let (entry, bytes) = std::mem::take(&mut self.object).finish(name)?;
+            let (entry, bytes) = std::mem::take(&mut self.current_object).finish(name)?;
             self.worker.wait(self.worker.client.put(&entry.name, bytes))?;
             self.objects.push(entry);
         }

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(4));
 
-/// A transfer is reported as failing once one of its requests has been retried for this long.
+/// A job is reported as failing once one of its requests has been retried for this long.
 const REPORT_AFTER: Duration = Duration::from_secs(3);
 
 /// How long a client retries a request.
@@ -19,9 +19,8 @@ pub(in crate::object_storage) enum BucketRetryPolicy {
     None,
     /// Retries for `--bucket.timeout`, or for the given duration if that is shorter.
     Query(Duration),
-    /// Retries for `--bucket.retryPeriod`, because a failed request restarts the whole transfer (an upload, rewrite or
-    /// deletion).
-    Transfer,
+    /// Retries for `--bucket.retryPeriod`, because a failed request restarts the whole upload, rewrite or deletion.
+    Job,
 }
 
 /// Recent request failures, shared by all clones of a client.
@@ -30,7 +29,7 @@ pub(super) struct BucketHealth {
     /// Start time and latest error of the current series of failures. Any successful request or "not found" response
     /// ends the series.
     failing: Mutex<Option<(Instant, BucketError)>>,
-    /// The latest error of a transfer that is still retrying. Other requests may succeed in the meantime.
+    /// The latest error of a job that is still retrying. Other requests may succeed in the meantime.
     retrying: Mutex<Option<BucketError>>,
 }
 
@@ -52,7 +51,7 @@ impl BucketHealth {
     }
 }
 
-/// Guard that clears the reported error of a retrying transfer when it is dropped.
+/// Guard that clears the reported error of a retrying job when it is dropped.
 struct RetryReportGuard<'h>(&'h BucketHealth);
 
 impl Drop for RetryReportGuard<'_> {
@@ -75,7 +74,7 @@ impl BucketClient {
         self.health.failing.lock().as_ref().map(|(_, error)| error.clone())
     }
 
-    /// Returns the error of a transfer that has been retrying for several seconds.
+    /// Returns the error of a job that has been retrying for several seconds.
     pub(in crate::object_storage) fn retrying_error(&self) -> Option<BucketError> {
         self.health.retrying.lock().clone()
     }
@@ -87,7 +86,7 @@ impl BucketClient {
     {
         let started = Instant::now();
         let mut backoff = BACKOFF;
-        let mut report = None;
+        let mut report_guard = None;
         let mut outcome = attempt().await;
         loop {
             let error = match outcome {
@@ -99,16 +98,16 @@ impl BucketClient {
             if time_left <= delay {
                 return Err(error);
             }
-            let is_transfer = matches!(self.retries, BucketRetryPolicy::Transfer);
-            if is_transfer && started.elapsed() >= REPORT_AFTER {
+            let is_job = matches!(self.retries, BucketRetryPolicy::Job);
+            if is_job && started.elapsed() >= REPORT_AFTER {
                 *self.health.retrying.lock() = Some(error.clone());
-                report.get_or_insert_with(|| {
+                report_guard.get_or_insert_with(|| {
                     tracing::warn!(%error, "a request to the bucket keeps failing; retrying for --bucket.retryPeriod");
                     RetryReportGuard(&self.health)
                 });
             }
             sleep(delay).await;
-            outcome = if is_transfer {
+            outcome = if is_job {
                 // Never canceled: a write must not reach the bucket after its caller has cleaned up.
                 attempt().await
             } else {
@@ -120,7 +119,7 @@ impl BucketClient {
     fn time_left(&self, elapsed: Duration) -> Duration {
         match self.retries {
             BucketRetryPolicy::None => Duration::ZERO,
-            BucketRetryPolicy::Transfer => self.retry_period.saturating_sub(elapsed),
+            BucketRetryPolicy::Job => self.retry_period.saturating_sub(elapsed),
             // During an outage, only the first queries wait. Later ones would only hold concurrency slots that other
             // queries could use.
             BucketRetryPolicy::Query(limit) => {

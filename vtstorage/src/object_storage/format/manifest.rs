@@ -30,7 +30,7 @@ pub struct RunDescriptor {
 }
 
 impl RunDescriptor {
-    /// Returns the store folder that contains the run's manifest.
+    /// Returns the owner's folder that contains the run's manifest.
     pub fn folder(&self) -> &str {
         paths::parse_owner(&self.manifest)
     }
@@ -180,7 +180,7 @@ pub(in crate::object_storage) fn decode_partition_record(
 }
 
 fn encode_with_checksum(magic: [u8; 4], fields: &impl Serialize) -> Result<Vec<u8>, BucketError> {
-    let fields = postcard::to_stdvec(fields).map_err(|e| StorageError::corrupt("manifest", e.to_string()))?;
+    let fields = postcard::to_stdvec(fields).map_err(|error| StorageError::corrupt("manifest", error.to_string()))?;
     let mut bytes = [&magic[..], &FORMAT.to_le_bytes()[..], &fields[..]].concat();
     bytes.extend(xxh3_64(&bytes).to_le_bytes());
     Ok(bytes)
@@ -195,7 +195,7 @@ fn decode_with_checksum<T: DeserializeOwned>(magic: [u8; 4], name: &str, bytes: 
         .and_then(<[u8]>::split_first_chunk::<4>);
     let (version, fields) = rest.ok_or_else(|| BucketError::corrupt(name, "unexpected object type"))?;
     match u32::from_le_bytes(*version) {
-        FORMAT => postcard::from_bytes(fields).map_err(|e| BucketError::corrupt(name, e.to_string())),
+        FORMAT => postcard::from_bytes(fields).map_err(|error| BucketError::corrupt(name, error.to_string())),
         found => Err(StorageError::newer_format("a partition in the bucket", found, FORMAT).into()),
     }
 }

@@ -6,6 +6,9 @@
 //! | Manifest, partition record | Magic (4 letters), version (4 bytes), the fields in `postcard`, XXH3 of all preceding bytes (8 bytes) |
 //! | Object | Magic (4 letters), version; the streams and the names of each block; the index: block headers and stream lists, trace index pages, the names of all blocks |
 //!
+//! A *stream* is a sequence of chunks. A column of a block has one or more, and small columns share some. The *names*
+//! are the services, operations and attribute keys.
+//!
 //! Numbers are little-endian. An object does not record the offsets of its pieces. Its manifest does, along with their
 //! checksums.
 
@@ -23,7 +26,7 @@ pub(super) use manifest::{
     ManifestBlockEntry, ObjectEntry, RunManifest, decode_partition_record, encode_partition_record,
 };
 pub(super) use names::NameCatalog;
-pub(super) use object::{DecodedObject, ObjectWriter, open_block};
+pub(super) use object::{ObjectWriter, PackedBlock, decode_object, open_block};
 pub(super) use streams::StreamList;
 pub(super) use traces::{candidate_blocks, page_entries, trace_key};
 

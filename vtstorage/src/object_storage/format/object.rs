@@ -146,7 +146,7 @@ impl ObjectWriter {
         let mut bytes = self.bytes;
         let mut blocks = Vec::new();
         let mut pages = Vec::new();
-        let index = bytes.len();
+        let index_offset = bytes.len();
         for (mut entry, header, streams) in self.blocks {
             entry.header = ObjectPiece::append(&mut bytes, &header);
             entry.streams = ObjectPiece::append(&mut bytes, &streams);
@@ -162,7 +162,7 @@ impl ObjectWriter {
         let entry = ObjectEntry {
             name,
             blocks,
-            index: ObjectPiece::new(index, &bytes[index..]),
+            index: ObjectPiece::new(index_offset, &bytes[index_offset..]),
             traces: pages,
             names,
         };
@@ -181,36 +181,32 @@ impl PackedBlock {
     }
 }
 
-/// An object that was downloaded and verified.
-pub(in crate::object_storage) struct DecodedObject {
-    pub(in crate::object_storage) blocks: Vec<PackedBlock>,
-}
-
-impl DecodedObject {
-    /// Decodes an object. Fails unless every byte matches what was written.
-    pub(in crate::object_storage) fn read(entry: &ObjectEntry, bytes: &Bytes) -> Result<Self, BucketError> {
-        let extract = |piece: ObjectPiece| piece.extract(&entry.name, bytes, 0);
-        if !bytes.starts_with(&object_header()) || bytes.len() as u64 != entry.bytes() {
-            return Err(BucketError::corrupt(&entry.name, "unexpected header or length"));
-        }
-        extract(entry.index)?;
-        let mut blocks = Vec::new();
-        for block in &entry.blocks {
-            blocks.push(PackedBlock {
-                entry: block.clone(),
-                chunks: extract(block.chunks)?,
-                names: extract(block.names)?,
-                header: extract(block.header)?,
-                streams: extract(block.streams)?,
-                traces: Vec::new(),
-            });
-        }
-        let missing_block = || BucketError::corrupt(&entry.name, "its index refers to a missing block");
-        for (_, page) in &entry.traces {
-            for (key, block) in page_entries(&extract(*page)?) {
-                blocks.get_mut(block).ok_or_else(missing_block)?.traces.push(key);
-            }
-        }
-        Ok(Self { blocks })
+/// Splits a downloaded object into its blocks. Fails unless every byte matches what was written.
+pub(in crate::object_storage) fn decode_object(
+    entry: &ObjectEntry,
+    bytes: &Bytes,
+) -> Result<Vec<PackedBlock>, BucketError> {
+    let extract = |piece: ObjectPiece| piece.extract(&entry.name, bytes, 0);
+    if !bytes.starts_with(&object_header()) || bytes.len() as u64 != entry.bytes() {
+        return Err(BucketError::corrupt(&entry.name, "unexpected header or length"));
     }
+    extract(entry.index)?;
+    let mut blocks = Vec::new();
+    for block in &entry.blocks {
+        blocks.push(PackedBlock {
+            entry: block.clone(),
+            chunks: extract(block.chunks)?,
+            names: extract(block.names)?,
+            header: extract(block.header)?,
+            streams: extract(block.streams)?,
+            traces: Vec::new(),
+        });
+    }
+    let missing_block = || BucketError::corrupt(&entry.name, "its index refers to a missing block");
+    for (_, page) in &entry.traces {
+        for (key, block) in page_entries(&extract(*page)?) {
+            blocks.get_mut(block).ok_or_else(missing_block)?.traces.push(key);
+        }
+    }
+    Ok(blocks)
 }

@@ -2,8 +2,7 @@
 //! bits of the trace's hash, then the block number. Entries are sorted and split into pages, so that a lookup needs one
 //! small read.
 
-use super::ObjectEntry;
-use super::ObjectPiece;
+use super::{ObjectEntry, ObjectPiece};
 
 /// Number of entries per page.
 pub(super) const ENTRIES_PER_PAGE: usize = 1_024;

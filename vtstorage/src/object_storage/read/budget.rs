@@ -33,8 +33,10 @@ impl RequestPricing {
     }
 
     pub(super) fn without_limit(self) -> Self {
-        let max_requests = u64::MAX;
-        Self { max_requests, ..self }
+        Self {
+            max_requests: u64::MAX,
+            ..self
+        }
     }
 
     fn price(self, requests: u64) -> f64 {
@@ -93,9 +95,8 @@ impl BucketRequestBudget {
             .try_update(Ordering::Relaxed, Ordering::Relaxed, increment);
         if counted.is_ok() {
             self.bytes.fetch_add(bytes, Ordering::Relaxed);
-            let requests = 1;
             let price = self.pricing.price(1);
-            self.meter.add(ObjectStorageCost { requests, price });
+            self.meter.add(ObjectStorageCost { requests: 1, price });
         }
         counted.is_ok()
     }

@@ -57,8 +57,8 @@ struct RunSlots {
 }
 
 impl OpenObject {
-    /// Returns those of `traces` that are in the object's slots. `traces` must be sorted by hash, which is also slot
-    /// order.
+    /// Returns those of `traces` that are in the object's slots. Each is a trace hash and its position in the caller's
+    /// list. They must be sorted by hash, which is also slot order.
     pub(super) fn traces_in_slots<'a>(&'a self, traces: &'a [(u64, usize)]) -> impl Iterator<Item = (u64, usize)> + 'a {
         let slots = &*self.slots;
         let slot = move |hash: u64| Slot::for_hash(hash, self.slots.count);
@@ -99,10 +99,12 @@ impl<K, V> Weighter<K, (V, u64)> for StoredSizeWeighter {
 pub(super) struct SizeLimitedCache<K, V>(Cache<K, (V, u64), StoredSizeWeighter>);
 
 impl<K: Eq + Hash, V: Clone> SizeLimitedCache<K, V> {
-    /// The fewer values of the `typical` size fit, the fewer shards the cache has, because a value that is larger than
-    /// a shard is not kept.
-    fn new(bytes: u64, typical: u64) -> Self {
-        let values = usize::try_from(bytes / typical).unwrap_or(usize::MAX).max(16);
+    /// `typical_value_bytes` determines the number of shards. A cache for large values needs few, because a value that
+    /// is larger than a shard is not kept.
+    fn new(bytes: u64, typical_value_bytes: u64) -> Self {
+        let values = usize::try_from(bytes / typical_value_bytes)
+            .unwrap_or(usize::MAX)
+            .max(16);
         Self(Cache::with_weighter(values, bytes, StoredSizeWeighter))
     }
 

@@ -1,6 +1,8 @@
 //! Fetches the columns of blocks for one query. `leaf` reads one chunk at a time, and the latency of a request equals
 //! the transfer time of about a megabyte. So a block that misses the cache is read whole, which reveals the columns
 //! that the query uses. For the blocks expected after it, only these columns are prefetched, many blocks at a time.
+//!
+//! A *stream* is the unit of download: a column of a block has one or more, and small columns share some.
 
 use super::caches::BucketCacheKey;
 use super::objects::{BlockInObject, QueryObjects};
@@ -32,7 +34,7 @@ const MIN_PREFETCH_KIB: u32 = 256;
 const BLOCKS_PER_THREAD: usize = 2;
 
 pub(super) struct ColumnFetcher {
-    requests: Arc<QueryDownloader>,
+    downloader: Arc<QueryDownloader>,
     objects: Arc<QueryObjects>,
     throttle: Arc<ColdWorkThrottle>,
     /// Prefetch budget of all queries, one permit per KiB.
@@ -49,7 +51,8 @@ struct ColumnFetchState {
     threads: usize,
     /// All columns that the query has used.
     columns: HashSet<u32>,
-    /// True if the query has finished a block since it last missed a column that it was not known to use.
+    /// True if `columns` is assumed to be complete, so that only they are requested. Set when a probe block is
+    /// finished, and cleared when the next probe starts.
     knows_columns: bool,
 }
 
@@ -133,12 +136,12 @@ impl ColumnFetchState {
 impl ColumnFetcher {
     pub(super) fn new(
         reader: &super::BucketReader,
-        requests: Arc<QueryDownloader>,
+        downloader: Arc<QueryDownloader>,
         objects: Arc<QueryObjects>,
     ) -> Self {
         let threads = reader.pool.threads();
         Self {
-            requests,
+            downloader,
             objects,
             throttle: reader.throttle.clone(),
             prefetch_permits: reader.prefetch_permits.clone(),
@@ -152,8 +155,9 @@ impl ColumnFetcher {
         }
     }
 
-    pub(super) fn expect(&self, set: CandidateSet, blocks: Vec<BlockRank>) {
-        self.state.lock().planner.expect(set, blocks);
+    /// Announces blocks that the query may read.
+    pub(super) fn add_candidates(&self, set: CandidateSet, blocks: Vec<BlockRank>) {
+        self.state.lock().planner.add_candidates(set, blocks);
     }
 
     /// Returns the chunks of a block's stream, or `None` if the block has no such stream.
@@ -166,7 +170,7 @@ impl ColumnFetcher {
         reserve_memory(newly_held as usize, "reading the bucket")?;
         Ok(match source {
             Some(StreamSource::Requested(download, position)) => {
-                self.requests.wait(download)?.streams.get(position).cloned()
+                self.downloader.wait(download)?.streams.get(position).cloned()
             }
             Some(StreamSource::Cached(bytes)) => Some(bytes),
             None => None,
@@ -179,7 +183,7 @@ impl ColumnFetcher {
         match used {
             Some(streams) => Ok(streams),
             None => {
-                StreamList::from_bytes(&self.requests.index_piece(block.object, block.entry.streams)?).map(Arc::new)
+                StreamList::from_bytes(&self.downloader.index_piece(block.object, block.entry.streams)?).map(Arc::new)
             }
         }
     }
@@ -203,7 +207,7 @@ impl ColumnFetcher {
             guess.unwrap_or_else(|| HeldBlock::new(block.id, streams))
         });
         let cached = || {
-            self.requests
+            self.downloader
                 .caches
                 .downloads
                 .get(&BucketCacheKey::Stream(block.id, index))
@@ -211,24 +215,28 @@ impl ColumnFetcher {
         let source = held.find_download(index).or_else(|| cached().map(StreamSource::Cached));
         let is_missed = source.is_none();
         if is_missed && (is_new_column || !is_new_block || !state.knows_columns) {
-            (held.is_probe, state.knows_columns) = (true, false);
+            // The known columns are incomplete. Read this block whole, to learn which ones the query uses.
+            held.is_probe = true;
+            state.knows_columns = false;
         }
         // A query that finds everything in the cache makes no request.
         if is_missed || (is_new_block && state.knows_columns) {
             let columns = state.knows_columns.then_some(&state.columns);
             for indexes in self.missing_ranges(block, &held, columns, is_missed.then_some(index)) {
-                self.requests.budget.charge(held.streams.bytes(&indexes))?;
+                self.downloader.budget.charge(held.streams.bytes(&indexes))?;
                 self.start_download(block, &mut held, indexes, None);
             }
             if is_new_block {
                 self.prefetch(state, block.rank, is_missed)?;
             }
         }
-        let found = (source.or_else(|| held.find_download(index)), held.bytes() - held_before);
+        let source = source.or_else(|| held.find_download(index));
+        let newly_held = held.bytes() - held_before;
         state.put_used(held);
-        Ok(found)
+        Ok((source, newly_held))
     }
 
+    /// Requests the blocks that are expected after `needed`. `is_missed` is true if that block had to be requested.
     fn prefetch(&self, state: &mut ColumnFetchState, needed: BlockRank, is_missed: bool) -> Result<(), StorageError> {
         let is_throttled = self.throttle.is_throttled(Instant::now());
         let window = if is_throttled {
@@ -242,7 +250,8 @@ impl ColumnFetcher {
             let blocks = guessed.chain(next.iter().map(|(_, id)| *id));
             let bytes = blocks.map(|id| Ok(self.objects.find(id)?.entry.chunks.bytes));
             // For a small amount of data, reading whole blocks is faster than waiting until the columns are known.
-            if is_throttled || bytes.sum::<Result<u64, StorageError>>()? > self.requests.sizes.max_whole_block_prefetch
+            if is_throttled
+                || bytes.sum::<Result<u64, StorageError>>()? > self.downloader.sizes.max_whole_block_prefetch
             {
                 return Ok(());
             }
@@ -250,7 +259,7 @@ impl ColumnFetcher {
         for rank in next {
             let block = self.objects.find(rank.1)?;
             let new = || {
-                let streams = self.requests.cached_piece(block.object, block.entry.streams)?;
+                let streams = self.downloader.cached_piece(block.object, block.entry.streams)?;
                 Some(HeldBlock::new(block.id, StreamList::from_bytes(&streams).ok()?.into()))
             };
             if state.planner.guess(rank, new).is_none() {
@@ -277,7 +286,12 @@ impl ColumnFetcher {
             let bytes = held.streams.bytes(&indexes);
             let kib = u32::try_from(bytes >> 10).unwrap_or(u32::MAX).max(MIN_PREFETCH_KIB);
             let permit = self.prefetch_permits.clone().try_acquire_many_owned(kib).ok();
-            if permit.is_none() || !self.requests.budget.try_charge_prefetch(bytes, PREFETCH_BLOCKS as u64) {
+            if permit.is_none()
+                || !self
+                    .downloader
+                    .budget
+                    .try_charge_prefetch(bytes, PREFETCH_BLOCKS as u64)
+            {
                 return false;
             }
             self.start_download(block, held, indexes, permit);
@@ -295,8 +309,8 @@ impl ColumnFetcher {
         columns: Option<&HashSet<u32>>,
         missed: Option<usize>,
     ) -> Vec<Range<usize>> {
-        let gap = self.requests.sizes.max_gap;
-        let cache = &self.requests.caches.downloads;
+        let gap = self.downloader.sizes.max_gap;
+        let cache = &self.downloader.caches.downloads;
         let columns = columns.filter(|_| block.entry.chunks.bytes > gap);
         let is_missing = |index: usize| {
             let is_wanted = columns.is_none_or(|columns| columns.contains(&held.streams.column(index)));
@@ -318,14 +332,14 @@ impl ColumnFetcher {
         indexes: Range<usize>,
         permit: Option<OwnedSemaphorePermit>,
     ) {
-        let client = self.requests.client.clone();
-        let caches = self.requests.caches.clone();
+        let client = self.downloader.client.clone();
+        let caches = self.downloader.caches.clone();
         let name = block.object.entry.name.clone();
         let id = block.id;
         let list = held.streams.clone();
         let range = block.entry.chunks.subrange(&list.range(&indexes));
         let requested = indexes.clone();
-        let download = self.requests.spawn(async move {
+        let download = self.downloader.spawn(async move {
             let read = client
                 .read(&name, range, |read| list.split(&name, &requested, &read))
                 .await?;

@@ -1,13 +1,10 @@
 //! Tracks the runs that queries could not read. They are reported to operators until they are readable again or
 //! deleted, even if no further query needs them.
 
-use super::budget::BucketRequestBudget;
 use crate::object_storage::BucketStore;
 use crate::object_storage::client::BucketRetryPolicy;
 use crate::object_storage::error::BucketError;
-use crate::object_storage::format::{DecodedObject, RunDescriptor};
-use common::contract::CostMeter;
-use common::ids::TenantId;
+use crate::object_storage::format::{RunDescriptor, decode_object};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -56,7 +53,7 @@ impl FailedRead {
 }
 
 impl BucketStore {
-    /// Describes a current problem for operators: a failing read that queries need, or a transfer that keeps retrying.
+    /// Describes a current problem for operators: a failing read that queries need, or a job that keeps retrying.
     pub fn failure(&self) -> Option<String> {
         let reads = self.reader.failed_reads.0.lock();
         let Some(first) = reads.values().next() else {
@@ -115,19 +112,16 @@ impl BucketStore {
     }
 
     async fn read_again(&self, run: &RunDescriptor, error: &BucketError) -> Result<(), BucketError> {
-        let budget = BucketRequestBudget::new(self.reader.pricing, TenantId::default(), CostMeter::default());
-        let open = self
-            .open_runs(std::slice::from_ref(run), &self.reader.caches(), &budget.into())
-            .await?;
+        let open = self.open_run_without_query(run).await?;
         // If no object has this name, the error concerned the manifest, which has just been read successfully.
-        let Some(entry) = open.iter().find_map(|run| run.entry(error.object()?).cloned()) else {
+        let Some(entry) = error.object().and_then(|name| open.entry(name)).cloned() else {
             return Ok(());
         };
         if matches!(error, BucketError::Corrupt { .. }) {
             let bytes = self.client.get(&entry.name, entry.bytes()).await?;
             return self
                 .client
-                .run_blocking(move || DecodedObject::read(&entry, &bytes).map(drop))
+                .run_blocking(move || decode_object(&entry, &bytes).map(drop))
                 .await?;
         }
         // Read the last byte, so that a truncated object also fails.

@@ -1,6 +1,5 @@
 //! Keeps a node's caches and local indexes in sync with the current set of runs.
 
-use super::budget::BucketRequestBudget;
 use super::caches::BucketCaches;
 use crate::engine::error::StorageError;
 use crate::object_storage::BucketStore;
@@ -8,7 +7,6 @@ use crate::object_storage::client::MAX_CONCURRENT_REQUESTS;
 use crate::object_storage::error::BucketError;
 use crate::object_storage::format::RunDescriptor;
 use common::cluster::DailyUsage;
-use common::contract::CostMeter;
 use common::ids::TenantId;
 use futures::stream::{self, StreamExt as _};
 use metrics::{describe_gauge, gauge};
@@ -89,17 +87,13 @@ impl BucketStore {
     /// # Errors
     /// Fails if the run's manifest cannot be read.
     pub async fn tenant_usage(&self, run: &RunDescriptor) -> Result<BTreeMap<TenantId, DailyUsage>, BucketError> {
-        let budget = BucketRequestBudget::new(self.reader.pricing, TenantId::default(), CostMeter::default());
-        let open = self
-            .retrying_for(Duration::MAX)
-            .open_runs(std::slice::from_ref(run), &self.reader.caches(), &budget.into())
-            .await?;
+        let open = self.retrying_for(Duration::MAX).open_run_without_query(run).await?;
         let mut by_tenant = BTreeMap::<TenantId, DailyUsage>::new();
-        let objects = open.iter().flat_map(|run| &run.objects);
-        for block in objects.flat_map(|object| &object.entry.blocks) {
+        for block in open.objects.iter().flat_map(|object| &object.entry.blocks) {
             for ((tenant, rows), bytes) in block.tenants.iter().zip(&block.tenant_bytes) {
                 let usage = by_tenant.entry(*tenant).or_default();
-                (usage.spans, usage.bytes) = (usage.spans + u64::from(*rows), usage.bytes.saturating_add(*bytes));
+                usage.spans += u64::from(*rows);
+                usage.bytes = usage.bytes.saturating_add(*bytes);
             }
         }
         Ok(by_tenant)

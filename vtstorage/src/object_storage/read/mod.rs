@@ -32,7 +32,8 @@ use crate::leaf::{ColdPartitions, Leaf};
 use budget::{BucketRequestBudget, RequestPricing};
 use caches::{BucketCaches, OpenRun};
 use common::cluster::{Extent, NodeResponsePart, NodeResponseStream, SlotSet};
-use common::contract::{QueryContext, QueryError, QueryResultStream};
+use common::contract::{CostMeter, QueryContext, QueryError, QueryResultStream};
+use common::ids::TenantId;
 use common::query::{QueryPlan, QueryResult, QueryShape};
 use common::schedule::QueryThreadPool;
 use failures::FailedReads;
@@ -85,8 +86,8 @@ pub(super) struct BucketReader {
     pool: Arc<QueryThreadPool>,
     pricing: RequestPricing,
     failed_reads: Arc<FailedReads>,
-    /// True if the queries are part of a transfer, and use its retry policy.
-    is_for_transfer: bool,
+    /// True if the queries are part of a job, and use its retry policy.
+    is_for_job: bool,
 }
 
 impl BucketReader {
@@ -105,7 +106,7 @@ impl BucketReader {
             throttle,
             pricing: RequestPricing::new(config),
             failed_reads: Arc::default(),
-            is_for_transfer: false,
+            is_for_job: false,
         })
     }
 
@@ -172,7 +173,7 @@ impl BucketStore {
             pool: self.reader.pool.clone(),
             pricing: self.reader.pricing.without_limit(),
             failed_reads: Arc::default(),
-            is_for_transfer: true,
+            is_for_job: true,
         };
         Self {
             reader: reader.into(),
@@ -180,9 +181,10 @@ impl BucketStore {
         }
     }
 
-    /// Returns a handle whose reads retry for at most `limit`, unless they are part of a transfer.
+    /// Returns a handle whose reads retry for `limit` or `--bucket.timeout`, whichever is shorter, unless they are part
+    /// of a job.
     fn retrying_for(&self, limit: Duration) -> Self {
-        if self.reader.is_for_transfer {
+        if self.reader.is_for_job {
             return self.clone();
         }
         Self {
@@ -222,11 +224,11 @@ impl BucketStore {
                 let names = match source.cached_names() {
                     Some(names) => names,
                     None => {
-                        (self
-                            .reader
+                        let read_names = move || source.names();
+                        self.reader
                             .pool
-                            .execute(plan.tenant, &query.context, move || source.names()))
-                        .await??
+                            .execute(plan.tenant, &query.context, read_names)
+                            .await??
                     }
                 };
                 return Ok((cold_partitions, Some(names.query(plan.tenant, catalog_query))));
@@ -251,8 +253,8 @@ impl BucketStore {
         let plan = &query.plan;
         let context = &query.context;
         let caches = self.reader.caches();
-        let cold = query.is_cold().then(|| self.reader.throttle.begin());
-        if cold.is_none() {
+        let cold_work = query.is_cold().then(|| self.reader.throttle.begin());
+        if cold_work.is_none() {
             self.record_recent_query();
         }
         let budget = Arc::new(BucketRequestBudget::new(
@@ -273,7 +275,7 @@ impl BucketStore {
             runs.retain(|run| !run.slots.intersection(&slots).is_empty());
         }
         let objects = QueryObjects::new(&runs, plan);
-        let requests = QueryDownloader {
+        let downloader = QueryDownloader {
             runs,
             failed_reads: self.reader.failed_reads.clone(),
             client: self.client.clone(),
@@ -282,7 +284,17 @@ impl BucketStore {
             context: context.clone(),
             sizes: self.sizes,
         };
-        Ok(ColdBlockSource::new(&self.reader, requests, objects, cold))
+        Ok(ColdBlockSource::new(&self.reader, downloader, objects, cold_work))
+    }
+
+    /// Opens a run outside of a query, so its request is charged to no tenant.
+    async fn open_run_without_query(&self, run: &RunDescriptor) -> Result<Arc<OpenRun>, BucketError> {
+        let caches = self.reader.caches();
+        if let Some(cached) = caches.runs.get(&run.manifest) {
+            return Ok(cached);
+        }
+        let budget = BucketRequestBudget::new(self.reader.pricing, TenantId::default(), CostMeter::default());
+        self.clone().open_run(run.clone(), caches, Arc::new(budget)).await
     }
 
     async fn open_runs(
@@ -326,12 +338,12 @@ impl BucketStore {
 
 /// Removes the runs that the query must not see. A query that selects data for an erasure also sees the trash.
 fn retain_visible_runs(engine: &Engine, mut query: BucketQuery) -> BucketQuery {
-    let first = match (&query.plan.shape, query.context.is_for_erasure()) {
+    let first_day = match (&query.plan.shape, query.context.is_for_erasure()) {
         (QueryShape::Usage(_), _) => u32::MAX,
         (_, true) => 0,
         (_, false) => engine.tenant_first_day(query.plan.tenant),
     };
-    let days = first..query.first_local_day;
+    let days = first_day..query.first_local_day;
     query.runs.retain(|run| run.spans > 0 && days.contains(&run.day));
     query
 }

@@ -1,5 +1,7 @@
 //! Predicts which blocks a query will need next. Does no I/O. `leaf` scans a set of blocks in order, once or several
-//! times, and each such scan is a *pass*. So the neighbors of a needed block are a good guess.
+//! times, and each such scan is a *pass*. So the neighbors of a needed block are likely to be needed next. A
+//! *guess* is a block that is prefetched for that reason, and a *miss* is a needed block that was neither guessed nor
+//! cached.
 
 use crate::engine::block::BlockId;
 use std::collections::{BTreeSet, VecDeque};
@@ -22,6 +24,7 @@ pub(super) enum CandidateSet {
 /// The guesses of one query, each with a value of type `T`.
 #[derive(Debug)]
 pub(super) struct PrefetchPlanner<T> {
+    /// Indexed by [`CandidateSet`].
     passes: [PrefetchPass<T>; 3],
     /// Index of the pass that contains the last needed block, if that block was expected.
     current: Option<usize>,
@@ -58,7 +61,7 @@ impl<T> PrefetchPlanner<T> {
         }
     }
 
-    pub(super) fn expect(&mut self, set: CandidateSet, blocks: Vec<BlockRank>) {
+    pub(super) fn add_candidates(&mut self, set: CandidateSet, blocks: Vec<BlockRank>) {
         let pass = &mut self.passes[set as usize];
         // These blocks are certain to be needed. The other passes begin when one of their blocks is missed.
         if matches!(set, CandidateSet::FromIndex) {
@@ -151,7 +154,7 @@ mod tests {
     /// Plans a query over 1,000 uncached blocks. The value of a guess is the round of requests in which it arrives.
     fn scan() -> PrefetchPlanner<usize> {
         let mut planner = PrefetchPlanner::new(1);
-        planner.expect(CandidateSet::InRange, (0..1_000).map(rank).collect());
+        planner.add_candidates(CandidateSet::InRange, (0..1_000).map(rank).collect());
         planner
     }
 
@@ -197,7 +200,7 @@ mod tests {
         let mut planner = scan();
         read(&mut planner, [999]);
         let from_index = [3, 200, 400, 600];
-        planner.expect(CandidateSet::FromIndex, from_index.map(rank).into());
+        planner.add_candidates(CandidateSet::FromIndex, from_index.map(rank).into());
         assert_eq!(read(&mut planner, from_index), (1, 4));
     }
 }

@@ -19,46 +19,46 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use xxhash_rust::xxh3::Xxh3;
 
-/// Reading a block costs a request, so the trace index is used unless there are very many traces.
-const TRACES_PER_BLOCK: usize = 4_096;
+/// Number of index lookups that cost as much as scanning one block. It is high, because a scan needs a request.
+const LOOKUPS_PER_BLOCK_SCAN: usize = 4_096;
 
 pub(super) struct ColdBlockSource {
-    requests: Arc<QueryDownloader>,
+    downloader: Arc<QueryDownloader>,
     objects: Arc<QueryObjects>,
     columns: ColumnFetcher,
-    _cold: Option<ColdWorkGuard>,
+    _cold_work: Option<ColdWorkGuard>,
 }
 
 impl ColdBlockSource {
     pub(super) fn new(
         reader: &BucketReader,
-        requests: QueryDownloader,
+        downloader: QueryDownloader,
         objects: QueryObjects,
-        cold: Option<ColdWorkGuard>,
+        cold_work: Option<ColdWorkGuard>,
     ) -> Arc<Self> {
-        let requests = Arc::new(requests);
+        let downloader = Arc::new(downloader);
         let objects = Arc::new(objects);
         Arc::new(Self {
-            columns: ColumnFetcher::new(reader, requests.clone(), objects.clone()),
-            requests,
+            columns: ColumnFetcher::new(reader, downloader.clone(), objects.clone()),
+            downloader,
             objects,
-            _cold: cold,
+            _cold_work: cold_work,
         })
     }
 
-    /// Returns the tenant's blocks that overlap `range`, or all of its blocks if `with_others` is true.
-    pub(super) fn blocks(self: &Arc<Self>, range: TimeRange, with_others: bool) -> Vec<Arc<StoredBlock>> {
+    /// Returns the tenant's blocks that overlap `range`, or all of its blocks if `include_all` is true.
+    pub(super) fn blocks(self: &Arc<Self>, range: TimeRange, include_all: bool) -> Vec<Arc<StoredBlock>> {
         let mut blocks = Vec::new();
         let mut in_range = Vec::new();
         let mut all = Vec::new();
         for block in self.objects.blocks() {
             let is_in_range = block.entry.overlaps(range);
             in_range.extend(is_in_range.then_some(block.rank));
-            all.extend(with_others.then_some(block.rank));
-            blocks.extend((is_in_range || with_others).then(|| self.stored_block(block)));
+            all.extend(include_all.then_some(block.rank));
+            blocks.extend((is_in_range || include_all).then(|| self.stored_block(block)));
         }
-        self.columns.expect(CandidateSet::InRange, in_range);
-        self.columns.expect(CandidateSet::All, all);
+        self.columns.add_candidates(CandidateSet::InRange, in_range);
+        self.columns.add_candidates(CandidateSet::All, all);
         blocks
     }
 
@@ -70,21 +70,21 @@ impl ColdBlockSource {
 
     /// Returns the result of [`Self::names`] if it is cached.
     pub(super) fn cached_names(&self) -> Option<Arc<NameCatalog>> {
-        self.requests.caches.names.get(&self.names_cache_key())
+        self.downloader.caches.names.get(&self.names_cache_key())
     }
 
     /// Returns the tenant's services, operations and attribute keys in all objects.
     pub(super) fn names(&self) -> Result<Arc<NameCatalog>, StorageError> {
         let mut names = NameCatalog::default();
         let pieces_by_object = self.objects.iter().map(|object| (object, vec![object.entry.names]));
-        self.requests.for_each_index(pieces_by_object, |_, pieces| {
+        self.downloader.for_each_index(pieces_by_object, |_, pieces| {
             for (_, bytes) in pieces {
                 names.merge(NameCatalog::from_bytes(bytes)?, |tenant| tenant == self.objects.tenant);
             }
             Ok(())
         })?;
         let names = Arc::new(names);
-        let cache = &self.requests.caches.names;
+        let cache = &self.downloader.caches.names;
         cache.insert(self.names_cache_key(), names.clone(), names.size());
         Ok(names)
     }
@@ -105,19 +105,19 @@ impl ChunkSource for ColdBlockSource {
     }
 
     fn header(&self, _day: u32, id: BlockId) -> Result<Arc<BlockHeader>, StorageError> {
-        let cache = &self.requests.caches.headers;
+        let cache = &self.downloader.caches.headers;
         if let Some(header) = cache.get(&id) {
             return Ok(header);
         }
         let block = self.objects.find(id)?;
-        let bytes = self.requests.index_piece(block.object, block.entry.header)?;
+        let bytes = self.downloader.index_piece(block.object, block.entry.header)?;
         let header = Arc::new(BlockHeader::from_bytes(&bytes)?);
         cache.insert(id, header.clone(), header.memory_bytes());
         Ok(header)
     }
 
     fn page_cache(&self) -> Option<&PageCache> {
-        Some(&self.requests.caches.pages)
+        Some(&self.downloader.caches.pages)
     }
 }
 
@@ -161,7 +161,7 @@ impl TraceIndex for Arc<ColdBlockSource> {
         let mut found = vec![Vec::new(); hashes.len()];
         let mut blocks_by_rank = HashMap::new();
         let pieces_by_object = self.objects.iter().map(|object| (object, pages_for(object, &traces)));
-        self.requests.for_each_index(pieces_by_object, |object, pages| {
+        self.downloader.for_each_index(pieces_by_object, |object, pages| {
             for (hash, index) in object.traces_in_slots(&traces) {
                 for block in look_up(object, pages, hash).filter_map(|number| self.objects.block(object, number)) {
                     let stored = blocks_by_rank
@@ -173,11 +173,11 @@ impl TraceIndex for Arc<ColdBlockSource> {
             Ok(())
         })?;
         self.columns
-            .expect(CandidateSet::FromIndex, blocks_by_rank.into_keys().collect());
+            .add_candidates(CandidateSet::FromIndex, blocks_by_rank.into_keys().collect());
         Ok(found)
     }
 
     fn lookups_per_block_scan(&self) -> usize {
-        TRACES_PER_BLOCK
+        LOOKUPS_PER_BLOCK_SCAN
     }
 }

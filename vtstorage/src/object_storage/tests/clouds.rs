@@ -202,7 +202,7 @@ async fn queries_fail_during_a_bucket_outage_and_succeed_afterwards() {
         assert_eq!(
             fixture.count(bucket, &runs, by_id(999)).await.unwrap(),
             0,
-            "it needs no request"
+            "a lookup of an unknown trace needs no request"
         );
     }
     let unwritten = short_timeouts
@@ -233,7 +233,7 @@ async fn queries_fail_during_a_bucket_outage_and_succeed_afterwards() {
 const QUICK_ATTEMPTS: usize = 4;
 
 #[tokio::test]
-async fn transfers_and_queries_outlast_a_busy_bucket_and_health_checks_do_not() {
+async fn uploads_and_queries_retry_on_a_busy_bucket_and_health_checks_do_not() {
     let cloud = CloudFixture::s3().await;
     let runs = cloud.upload_days(1).await;
     let bucket = cloud.open(&[]);
@@ -248,7 +248,7 @@ async fn transfers_and_queries_outlast_a_busy_bucket_and_health_checks_do_not() 
 }
 
 #[tokio::test]
-async fn retrying_transfer_is_reported_and_stops_when_canceled() {
+async fn retrying_upload_is_reported_and_stops_when_canceled() {
     let cloud = CloudFixture::s3().await;
     cloud.upload_days(1).await;
     let bucket = cloud.open(&["--bucket.retryPeriod=1h"]);

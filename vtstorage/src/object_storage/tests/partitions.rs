@@ -16,7 +16,7 @@ async fn commit_deletes_earlier_attempts_and_nothing_else() {
         std::fs::write(file, "text").unwrap();
     }
     let recorded = async || bucket.recorded_runs(OWNER, TODAY).await.unwrap();
-    assert_eq!(recorded().await, None, "attempts are no day");
+    assert_eq!(recorded().await, None, "uncommitted uploads are not recorded");
 
     assert_eq!(
         bucket

@@ -196,7 +196,7 @@ pub(super) async fn upload_test_run(bucket: &BucketStore, objects: u64, blocks: 
                 let otlp = message("shop", spans(block * rows, rows, 1));
                 let batch = SpanBatch::decode(TenantId(0), COLD_EPOCH, otlp, DecodeLimits::default())?;
                 let mut encoded = encode(&[batch.into()], &BlockOptions::default())?.into_iter();
-                encoded.try_for_each(|block| upload.object.add(block))?;
+                encoded.try_for_each(|block| upload.current_object.add(block))?;
             }
             upload.flush_object()?;
         }
