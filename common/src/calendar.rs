@@ -1,4 +1,7 @@
 //! Conversion between dates of the proleptic Gregorian calendar and days since 1970-01-01.
+//!
+//! `jiff` does not replace this module, because its years end at 9999. Day numbers, and the arguments of PromQL's date
+//! functions, can be far beyond that.
 
 /// A calendar date: year, month and day.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,13 +3,15 @@
 use super::connection::NodeHttpClient;
 use super::requests::{self, NodeRequestError};
 use common::api::snapshots::{SnapshotCreatedResponse, SnapshotInfo, SnapshotListResponse};
+use common::query::scalar::format_rfc3339_seconds;
+use common::time::UnixNanos;
 use futures::future::join_all;
 use hyper::Method;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, Read as _};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 /// Timeout of a request to one member, which has to sync its disk.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
@@ -340,7 +342,7 @@ fn build_entry(
     let first = holders.iter().map(|(_, record)| record.made_unix_ms).min().unwrap_or(0);
     ClusterSnapshotEntry {
         name,
-        made: humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(first)).to_string(),
+        made: format_rfc3339_seconds(UnixNanos::from_millis(first).0.cast_signed()),
         members: holders.len(),
         complete: all_responded && missing.is_empty() && versions.len() <= 1 && backup_ids.len() <= 1,
         backup_ids: backup_ids.into_iter().flatten().cloned().collect(),

@@ -28,10 +28,11 @@ use common::cluster::{
     ClusterMember, ClusterState, Extent, MemberState, NodeId, PlacementEntry, ReplicationStatus, Slot, TieringReport,
 };
 use common::http::count_requests;
+use common::query::scalar::format_rfc3339_seconds;
 use common::time::UnixNanos;
 use futures::future::join_all;
 use std::collections::BTreeSet;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 use tokio::time::timeout;
 use utoipa::OpenApi;
 
@@ -84,8 +85,9 @@ impl ClusterLiveness {
 /// happened since startup.
 fn as_of(cluster: &ClusterNode) -> Option<String> {
     let since = cluster.time_since_quorum()?;
-    let time = SystemTime::now().checked_sub(since)?;
-    Some(humantime::format_rfc3339_seconds(time).to_string())
+    Some(format_rfc3339_seconds(
+        UnixNanos::now().saturating_sub(since).0.cast_signed(),
+    ))
 }
 
 /// The note shown by a node that was drained and has left.

@@ -21,7 +21,7 @@ pub use number::{
 pub use sampling::{adjusted_count, sampling_threshold};
 pub use size::parse_size;
 pub use timestamp::{
-    format_iso8601, format_rfc3339, parse_digits, parse_fraction, parse_iso8601, parse_rfc3339,
+    format_iso8601, format_rfc3339, format_rfc3339_seconds, parse_digits, parse_fraction, parse_iso8601, parse_rfc3339,
     parse_rfc3339_url_param, parse_zone, write_rfc3339,
 };
 

@@ -49,6 +49,11 @@ pub fn format_rfc3339(ns: i64) -> String {
     out
 }
 
+/// Like [`format_rfc3339`], but truncates to whole seconds.
+pub fn format_rfc3339_seconds(ns: i64) -> String {
+    format_rfc3339(ns.saturating_sub(ns.rem_euclid(SECOND)))
+}
+
 /// Appends the output of [`format_rfc3339`].
 pub fn write_rfc3339(ns: i64, out: &mut String) {
     let seconds = ns.div_euclid(SECOND);

@@ -243,6 +243,7 @@ impl CloudSetting {
                 require(is_valid, InvalidCloudSetting::NotFrameSize)
             }
             _ if key.ends_with("timeout") || key.ends_with("interval") => {
+                // `object_store` parses these values with `humantime`, so no other parser would accept the same ones.
                 let is_valid = humantime::parse_duration(value).is_ok_and(|duration| duration <= MAX_DURATION);
                 require(is_valid, InvalidCloudSetting::NotDuration)
             }
