@@ -42,7 +42,7 @@ impl<T: Send + Sync + 'static> HotReloaded<T> {
     ///
     /// # Errors
     /// Returns the error of the first call to `load`.
-    pub fn watch<E: Display>(
+    pub fn watch<E: Display + 'static>(
         name: &'static str,
         files: Vec<PathBuf>,
         load: impl Fn() -> Result<T, E> + Send + Sync + 'static,
@@ -52,7 +52,7 @@ impl<T: Send + Sync + 'static> HotReloaded<T> {
         let watcher = FileReloadTask {
             name,
             files,
-            load: Box::new(move || load().map_err(|error| error.to_string())),
+            load: Box::new(load),
             value: Arc::downgrade(&value),
         };
         tokio::spawn(watcher.run(last_fingerprint));
@@ -70,14 +70,14 @@ impl<T: Send + Sync + 'static> HotReloaded<T> {
     }
 }
 
-struct FileReloadTask<T> {
+struct FileReloadTask<T, E> {
     name: &'static str,
     files: Vec<PathBuf>,
-    load: Box<dyn Fn() -> Result<T, String> + Send + Sync>,
+    load: Box<dyn Fn() -> Result<T, E> + Send + Sync>,
     value: Weak<ArcSwap<T>>,
 }
 
-impl<T: Send + Sync + 'static> FileReloadTask<T> {
+impl<T: Send + Sync + 'static, E: Display + 'static> FileReloadTask<T, E> {
     async fn run(self, mut last_fingerprint: FileFingerprints) {
         let watcher = Arc::new(self);
         loop {

@@ -1,6 +1,7 @@
 //! Command-line definitions, with the `--help` text of each command. The `dispatch` module translates commands to
 //! requests.
 
+use super::argument_error::ArgumentError;
 use super::bucket::BucketAction;
 use super::connection::ConnectionConfig;
 use super::downsampling::DownsamplingArguments;
@@ -386,48 +387,52 @@ pub(crate) fn completions(shell: Shell) -> Vec<u8> {
 }
 
 /// Parses `NAME=VALUE` into the body of an admin request. Periods, days and sizes are parsed by the node.
-fn parse_setting(text: &str) -> Result<Value, String> {
+fn parse_setting(text: &str) -> Result<Value, ArgumentError> {
     match text.split_once('=') {
         Some((name @ ("replication_factor" | "max_disk_usage_percent"), number)) => match number.parse::<u8>() {
             Ok(number) => Ok(json!({ name: number })),
-            Err(_) => Err(format!("{name} must be a small whole number")),
+            Err(_) => Err(ArgumentError::invalid(name, "must be a small whole number")),
         },
         Some((name @ ("retention" | "today" | "kept_from" | "bin" | "max_disk_space_usage_bytes"), value)) => {
             Ok(json!({ name: value }))
         }
-        _ => Err(
-            "expected replication_factor=N, retention=PERIOD (such as 30d), today=DAY or kept_from=DAY (such as \
-             2026-12-20); or, to confirm a pending change, max_disk_usage_percent=PERCENT or max_disk_space_usage_bytes=SIZE"
-                .to_owned(),
-        ),
+        _ => Err(ArgumentError::UnknownForm(
+            "replication_factor=N, retention=PERIOD (such as 30d), today=DAY or kept_from=DAY (such as \
+             2026-12-20); or, to confirm a pending change, max_disk_usage_percent=PERCENT or max_disk_space_usage_bytes=SIZE",
+        )),
     }
 }
 
 /// Parses a tenant's `NAME=VALUE`. The value is parsed by the node.
-fn parse_tenant_setting(text: &str) -> Result<(String, String), &'static str> {
+fn parse_tenant_setting(text: &str) -> Result<(String, String), ArgumentError> {
     match text.split_once('=') {
         Some((name @ ("retention" | "max_bytes" | "at_limit"), value)) => Ok((name.to_owned(), value.to_owned())),
-        _ => Err(
-            "expected retention=PERIOD (such as 90d), max_bytes=SIZE (such as 50GiB), or at_limit=refuse or drop_oldest_day",
-        ),
+        _ => Err(ArgumentError::UnknownForm(
+            "retention=PERIOD (such as 90d), max_bytes=SIZE (such as 50GiB), or at_limit=refuse or drop_oldest_day",
+        )),
     }
 }
 
-fn parse_url_path(text: &str) -> Result<String, &'static str> {
+fn parse_url_path(text: &str) -> Result<String, ArgumentError> {
     if text.starts_with('/') {
         Ok(text.to_owned())
     } else {
-        Err("expected a path that begins with '/', such as /metrics")
+        Err(ArgumentError::UnknownForm(
+            "a path that begins with '/', such as /metrics",
+        ))
     }
 }
 
 /// Accepts the snapshot names that nodes accept. They need no escaping in a URL.
-fn parse_snapshot_name(text: &str) -> Result<String, &'static str> {
+fn parse_snapshot_name(text: &str) -> Result<String, ArgumentError> {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
     if !text.is_empty() && text.bytes().all(is_allowed) {
         Ok(text.to_owned())
     } else {
-        Err("a snapshot name must consist of letters, digits, '-' and '_'")
+        Err(ArgumentError::invalid(
+            "a snapshot name",
+            "must consist of letters, digits, '-' and '_'",
+        ))
     }
 }
 

@@ -2,6 +2,7 @@
 //! without their own response types print whatever JSON the node returns as tables.
 
 mod aliases;
+mod argument_error;
 mod bucket;
 mod commands;
 mod connection;

@@ -1,6 +1,7 @@
 //! `vtctl mask`: shows what a rules file would do to stored spans or to a string. The rules run locally and are never
 //! sent to a node.
 
+use super::argument_error::ArgumentError;
 use super::connection::NodeHttpClient;
 use super::output_help;
 use super::requests::{self, NodeRequestError, percent_encode};
@@ -15,6 +16,7 @@ use common::time::UnixNanos;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -87,24 +89,26 @@ pub(crate) enum MaskTrialOption {
     Key(PathBuf),
 }
 
-fn parse_option(text: &str) -> Result<MaskTrialOption, String> {
+fn parse_option(text: &str) -> Result<MaskTrialOption, ArgumentError> {
     match text.split_once('=') {
-        Some(("last", period)) => match period.parse::<Period>().map(Duration::from) {
-            Ok(Duration::ZERO) => Err("last must be a period greater than 0, such as 7d".to_owned()),
-            parsed => parsed.map(MaskTrialOption::Last).map_err(|error| error.to_string()),
+        Some(("last", period)) => match Duration::from(period.parse::<Period>()?) {
+            Duration::ZERO => Err(ArgumentError::invalid(
+                "last",
+                "must be a period greater than 0, such as 7d",
+            )),
+            period => Ok(MaskTrialOption::Last(period)),
         },
         Some(("spans", number)) => match number.parse::<usize>() {
             Ok(number @ 1..) => Ok(MaskTrialOption::Spans(number)),
-            _ => Err("spans must be a whole number greater than 0".to_owned()),
+            _ => Err(ArgumentError::invalid("spans", "must be a whole number greater than 0")),
         },
         Some(("service", name)) if !name.is_empty() => Ok(MaskTrialOption::Service(name.to_owned())),
-        Some(("tenant", id)) => id
-            .parse::<TenantRef>()
-            .map(MaskTrialOption::Tenant)
-            .map_err(|error| error.to_string()),
+        Some(("tenant", id)) => Ok(MaskTrialOption::Tenant(id.parse()?)),
         Some(("show", "found")) => Ok(MaskTrialOption::ShowFound),
         Some(("key", file)) => Ok(MaskTrialOption::Key(file.into())),
-        _ => Err("expected last=PERIOD, spans=N, service=NAME, tenant=TENANT, show=found or key=FILE".to_owned()),
+        _ => Err(ArgumentError::UnknownForm(
+            "last=PERIOD, spans=N, service=NAME, tenant=TENANT, show=found or key=FILE",
+        )),
     }
 }
 
@@ -116,11 +120,17 @@ pub(crate) enum MaskTrialError {
     #[error("{0}. This command reads spans from a vtselect or vtsingle, and needs the \"select\" permission")]
     Request(#[from] NodeRequestError),
     #[error("cannot read the spans in the response: {0}")]
-    InvalidResponse(String),
+    InvalidResponse(Box<dyn Error + Send + Sync>),
     #[error("no span was found in the last {0}, so nothing was tried. Check last=, service= and tenant=")]
     NoSpans(humantime::FormattedDuration),
     #[error("the rules drop this attribute")]
     Dropped,
+}
+
+impl MaskTrialError {
+    fn invalid_response(error: impl Error + Send + Sync + 'static) -> Self {
+        Self::InvalidResponse(Box::new(error))
+    }
 }
 
 /// Applies the rules to `input`, a line or a whole file, as the value of `attribute`.
@@ -193,8 +203,7 @@ pub(crate) async fn try_on_spans(
         while remaining > 0 {
             let size = remaining.min(PAGE_SIZE);
             let path = format!("{search}&query.pagination.pageSize={size}&query.pagination.pageToken={token}");
-            let (spans, next) =
-                parse_page(&requests::get(client, addrs, &path).await?).map_err(MaskTrialError::InvalidResponse)?;
+            let (spans, next) = parse_page(&requests::get(client, addrs, &path).await?)?;
             outcome.services_read += usize::from(token.is_empty() && !spans.is_empty());
             for span in &spans {
                 let changes = rules.changes(&encode::protobuf([span]));
@@ -297,13 +306,12 @@ async fn fetch_services(client: &NodeHttpClient, addrs: &[String]) -> Result<Vec
         services: Vec<String>,
     }
     let response = requests::get(client, addrs, &format!("{API_PATH}/services")).await?;
-    let listed: ServiceNamesReply =
-        serde_json::from_str(&response).map_err(|error| MaskTrialError::InvalidResponse(error.to_string()))?;
+    let listed: ServiceNamesReply = serde_json::from_str(&response).map_err(MaskTrialError::invalid_response)?;
     Ok(listed.services)
 }
 
 /// Parses a response into its spans and the token of the next page.
-fn parse_page(response: &str) -> Result<(Vec<Span>, Option<String>), String> {
+fn parse_page(response: &str) -> Result<(Vec<Span>, Option<String>), MaskTrialError> {
     #[derive(Deserialize)]
     struct SpanPageEnvelope {
         result: SpanPage,
@@ -314,9 +322,9 @@ fn parse_page(response: &str) -> Result<(Vec<Span>, Option<String>), String> {
         #[serde(rename = "nextPageToken")]
         next: Option<String>,
     }
-    let SpanPageEnvelope { result } = serde_json::from_str(response).map_err(|error| error.to_string())?;
-    let converted = json::to_protobuf(result.spans.get().as_bytes()).map_err(|error| error.to_string())?;
-    let spans = decode::spans(&converted.otlp).map_err(|error| error.to_string())?;
+    let SpanPageEnvelope { result } = serde_json::from_str(response).map_err(MaskTrialError::invalid_response)?;
+    let converted = json::to_protobuf(result.spans.get().as_bytes()).map_err(MaskTrialError::invalid_response)?;
+    let spans = decode::spans(&converted.otlp).map_err(MaskTrialError::invalid_response)?;
     Ok((spans, result.next))
 }
 

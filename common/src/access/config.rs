@@ -2,6 +2,7 @@
 
 use super::cluster_secrets::ClusterSecrets;
 use super::file;
+use super::file_error::UsersFileError;
 use super::gate::AuthGate;
 use super::hosts::HostName;
 use super::permissions::RoutePermissions;
@@ -39,7 +40,7 @@ pub enum AccessError {
     #[error("cannot read the users file {path:?}: {error}")]
     Unreadable { path: PathBuf, error: io::Error },
     #[error("invalid users file {path:?}: {reason}")]
-    Invalid { path: PathBuf, reason: String },
+    Invalid { path: PathBuf, reason: UsersFileError },
     #[error("cannot generate the session signing key: the system's random number generator failed")]
     NoRandomness,
 }

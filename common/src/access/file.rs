@@ -1,6 +1,7 @@
 //! The users file: its TOML schema, and its validation and conversion into [`UserRegistry`].
 
 use super::cluster_secrets::ClusterSecrets;
+use super::file_error::UsersFileError;
 use super::permissions::Permission;
 use super::providers::{self, GrantEntry, ProviderEntry, RemoteProviderRegistry};
 use super::sessions::{SessionKeys, SessionSigner};
@@ -59,33 +60,35 @@ pub(super) fn parse(
     secrets: &ClusterSecrets,
     process_key: &[u8],
     remotes: &RemoteProviderRegistry,
-) -> Result<UserRegistry, String> {
-    let file: UsersFile = toml::from_str(text).map_err(|error| describe_error(text, &error))?;
+) -> Result<UserRegistry, UsersFileError> {
+    let file: UsersFile = toml::from_str(text).map_err(|error| UsersFileError::Syntax(describe_error(text, &error)))?;
     let mut names = HashSet::new();
     for user in &file.users {
         if !names.insert(&user.name) {
-            return Err(format!("user {:?} is defined twice", user.name));
+            return Err(UsersFileError::DuplicateUser(user.name.clone()));
         }
     }
     let keys = match &file.session_key {
         None => SessionKeys::from_cluster(secrets.clone(), process_key),
         Some(key) if key.len() >= MIN_SESSION_KEY_LEN => SessionKeys::fixed(key.as_bytes()),
         Some(_) => {
-            return Err(format!(
-                "session_key must have at least {MIN_SESSION_KEY_LEN} characters; generate one with `openssl rand -hex 32`"
-            ));
+            return Err(UsersFileError::ShortSessionKey {
+                min: MIN_SESSION_KEY_LEN,
+            });
         }
     };
     let sessions = SessionSigner::new(keys);
     let is_public = |endpoint| file.open.contains(&endpoint);
     let health = is_public(PublicEndpoint::Health);
     let metrics = is_public(PublicEndpoint::Metrics);
-    let users: Result<Vec<AuthUser>, String> = file.users.into_iter().map(parse_user).collect();
+    let users: Result<Vec<AuthUser>, UsersFileError> = file.users.into_iter().map(parse_user).collect();
     let users = users?;
     let providers = providers::build_providers(file.public_url.as_deref(), file.providers, file.grants, remotes)?;
     // A full disk and some editors can leave an empty file, which would lock everyone out.
     if users.is_empty() && providers.is_empty() {
-        return Err("the file has no [[user]] and no [[provider]], so nobody would have access".to_owned());
+        return Err(UsersFileError::MissingSetting(
+            "the file has no [[user]] and no [[provider]], so nobody would have access",
+        ));
     }
     Ok(UserRegistry::new(users, providers, sessions, health, metrics))
 }
@@ -97,44 +100,50 @@ fn describe_error(text: &str, error: &toml::de::Error) -> String {
     format!("line {line}: {}{}", error.message(), parse_error_hint(text, offset))
 }
 
-fn parse_user(entry: UserEntry) -> Result<AuthUser, String> {
+fn parse_user(entry: UserEntry) -> Result<AuthUser, UsersFileError> {
     let name = entry.name;
-    let with_context = |message: &str| format!("user {name:?}: {message}");
+    let with_context = |error| UsersFileError::InUser {
+        name: name.clone(),
+        error: Box::new(error),
+    };
     if name.is_empty() || name.contains(':') {
-        return Err(with_context("the name must not be empty or contain a colon"));
+        return Err(with_context(UsersFileError::InvalidSetting(
+            "the name must not be empty or contain a colon",
+        )));
     }
     if entry.password_hash.is_none() && entry.token_sha256.is_none() {
-        return Err(with_context("password_hash or token_sha256 is required"));
+        return Err(with_context(UsersFileError::MissingSetting(
+            "password_hash or token_sha256 is required",
+        )));
     }
-    let grant = PermissionGrant::new(&entry.rights, &entry.tenants).map_err(|error| with_context(&error))?;
+    let grant = PermissionGrant::new(&entry.rights, &entry.tenants).map_err(with_context)?;
     let password = entry.password_hash.as_deref().map(parse_password_hash).transpose();
     let token = entry.token_sha256.as_deref().map(parse_token_digest).transpose();
     let auth_source = AuthSource::File {
-        password: password.map_err(|error| with_context(&error))?,
-        token: token.map_err(|error| with_context(&error))?,
+        password: password.map_err(with_context)?,
+        token: token.map_err(with_context)?,
     };
     Ok(AuthUser::new(name.into(), vec![grant], auth_source))
 }
 
 /// `hash` may be the whole line printed by `htpasswd`, including the username and the colon.
-fn parse_password_hash(hash: &str) -> Result<String, String> {
+fn parse_password_hash(hash: &str) -> Result<String, UsersFileError> {
     let hash = hash.rsplit(':').next().unwrap_or_default().trim();
-    let parts: HashParts = hash
-        .parse()
-        .map_err(|_| "password_hash is not a bcrypt hash; generate one with `htpasswd -nB`".to_owned())?;
+    let parts: HashParts = hash.parse().map_err(|_| {
+        UsersFileError::InvalidSetting("password_hash is not a bcrypt hash; generate one with `htpasswd -nB`")
+    })?;
     if parts.get_cost() > MAX_BCRYPT_COST {
-        return Err(format!(
-            "the cost of password_hash is above {MAX_BCRYPT_COST}: each check would take seconds"
-        ));
+        return Err(UsersFileError::ExpensiveHash { max: MAX_BCRYPT_COST });
     }
     Ok(hash.to_owned())
 }
 
 /// `line` may be the whole line printed by `sha256sum`, with the file name or `-` after the digits.
-fn parse_token_digest(line: &str) -> Result<TokenDigest, String> {
+fn parse_token_digest(line: &str) -> Result<TokenDigest, UsersFileError> {
     let mut digest = TokenDigest::default();
-    hex::decode_to_slice(line.split_whitespace().next().unwrap_or_default(), &mut digest)
-        .map_err(|_| "token_sha256 must have 64 hexadecimal digits, as printed by `sha256sum`".to_owned())?;
+    hex::decode_to_slice(line.split_whitespace().next().unwrap_or_default(), &mut digest).map_err(|_| {
+        UsersFileError::InvalidSetting("token_sha256 must have 64 hexadecimal digits, as printed by `sha256sum`")
+    })?;
     Ok(digest)
 }
 
@@ -151,7 +160,7 @@ mod tests {
             &[0; 32],
             &RemoteProviderRegistry::default(),
         );
-        result.err().unwrap_or_else(|| panic!("taken: {text}"))
+        result.err().unwrap_or_else(|| panic!("taken: {text}")).to_string()
     }
 
     #[test]
@@ -165,8 +174,8 @@ mod tests {
     fn hashes_may_be_whole_lines_of_tool_output() {
         let digits = "0f".repeat(32);
         let hash = format!("ann:{HASH}");
-        assert_eq!(parse_token_digest(&format!("{digits}  -")), parse_token_digest(&digits));
-        assert_eq!(parse_token_digest(&digits), Ok([0x0f; 32]));
+        assert_eq!(parse_token_digest(&format!("{digits}  -")).unwrap(), [0x0f; 32]);
+        assert_eq!(parse_token_digest(&digits).unwrap(), [0x0f; 32]);
         assert_eq!(parse_password_hash(&hash).unwrap(), HASH);
         assert!(parse_token_digest("").is_err() && parse_token_digest("-").is_err());
     }

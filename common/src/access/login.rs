@@ -2,6 +2,7 @@
 
 use super::config::AccessControl;
 use super::credentials::ClientCredentials;
+use super::file_error::UsersFileError;
 use super::providers::{LoginRedirect, ProviderError, SsoLoginOutcome};
 use super::sessions;
 use super::users::{AuthFailure, UserRegistry};
@@ -69,7 +70,7 @@ impl AccessControl {
     ///
     /// # Errors
     /// Fails if a client secret cannot be read.
-    pub fn check_sso_config(&self, has_peers: bool) -> Result<(), String> {
+    pub fn check_sso_config(&self, has_peers: bool) -> Result<(), UsersFileError> {
         let Some(users) = self.users() else { return Ok(()) };
         if has_peers && users.providers.sso_logins().next().is_some() && !users.sessions.has_shared_key() {
             tracing::warn!(

@@ -1,5 +1,6 @@
 //! A user: permissions per tenant, and the means of authentication.
 
+use super::file_error::UsersFileError;
 use super::permissions::Permission;
 use crate::ids::TenantId;
 use crate::tenancy::TenantPattern;
@@ -48,17 +49,21 @@ pub(super) struct PermissionGrant {
 
 impl PermissionGrant {
     /// Validates the values from the users file.
-    pub(super) fn new(permissions: &[Permission], tenants: &[String]) -> Result<Self, String> {
+    pub(super) fn new(permissions: &[Permission], tenants: &[String]) -> Result<Self, UsersFileError> {
         if permissions.is_empty() {
-            return Err("rights must list at least one of insert, select, metrics, admin, erase".to_owned());
+            return Err(UsersFileError::MissingSetting(
+                "rights must list at least one of insert, select, metrics, admin, erase",
+            ));
         }
         if tenants.is_empty() && permissions.iter().any(|permission| permission.is_tenant_scoped()) {
-            return Err("tenants is required, such as [\"0:0\"], or [\"*\"] for all".to_owned());
+            return Err(UsersFileError::MissingSetting(
+                "tenants is required, such as [\"0:0\"], or [\"*\"] for all",
+            ));
         }
         let tenants: Result<Vec<TenantPattern>, _> = tenants.iter().map(|text| text.parse()).collect();
         Ok(Self {
             permissions: permissions.to_vec(),
-            tenants: tenants.map_err(|error| error.to_string())?,
+            tenants: tenants?,
         })
     }
 }

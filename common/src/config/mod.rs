@@ -50,12 +50,12 @@ mod redact;
 mod tests;
 mod unsupported_flags;
 
-pub use byte_size::ByteSize;
+pub use byte_size::{ByteSize, ByteSizeError};
 pub use effective::{EffectiveFlag, EffectiveFlags, FlagSource};
 pub use error::ConfigError;
 pub use listen_addr::ListenAddr;
 pub use loader::{LoadOutcome, load, load_or_exit};
 pub use markdown::{FlagTable, flag_names};
 pub use other_binaries::{SERVER_FLAGS, VTCTL_FLAGS};
-pub use period::Period;
+pub use period::{Period, PeriodError};
 pub use redact::redact_secrets;

@@ -21,4 +21,4 @@ mod text;
 pub use outcome::MaskMatchCounts;
 pub use request::{MaskChange, MaskedRequest};
 pub use rules::{MaskRule, MaskRuleAction, MaskRules};
-pub use rules_file::{MaskError, MaskHashKey};
+pub use rules_file::{MaskError, MaskHashKey, MaskRulesError};

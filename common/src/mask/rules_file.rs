@@ -20,11 +20,41 @@ pub enum MaskError {
     #[error("cannot read the masking file {path:?}: {error}")]
     Unreadable { path: PathBuf, error: io::Error },
     #[error("invalid masking rules in {path:?}: {reason}")]
-    Invalid { path: PathBuf, reason: String },
+    Invalid { path: PathBuf, reason: MaskRulesError },
     #[error(
         "the hash key in {0:?} has fewer than {MIN_HASH_KEY_LEN} characters: generate one with `openssl rand -hex 32`"
     )]
     ShortKey(PathBuf),
+}
+
+/// The reason why the contents of a rules file are invalid.
+#[derive(Debug, thiserror::Error)]
+pub enum MaskRulesError {
+    #[error("{0}")]
+    Syntax(String),
+    /// A rule lacks a field, or has fields that cannot be used.
+    #[error("{0}")]
+    InvalidRule(&'static str),
+    #[error("unknown built-in rule {name:?}: the built-in rules are {known}")]
+    UnknownBuiltin { name: String, known: String },
+    #[error(transparent)]
+    Regex(#[from] regex::Error),
+    #[error("`{field}` is empty, or contains an empty name")]
+    EmptyName { field: &'static str },
+    #[error("`{field}` contains {text:?}: write several names as [\"a\", \"b\"], and use * as a wildcard in a name")]
+    SeparatorInName { field: &'static str, text: String },
+    #[error("the name must have 1 to {MAX_RULE_NAME_LEN} Latin letters, digits, '_', '-' and '.'")]
+    InvalidRuleName,
+    #[error("the file has no rules. Start with the line: builtin = \"all\"")]
+    NoRules,
+    #[error("there are more than {MAX_MASK_RULES} rules: combine some, as one rule can list many attributes")]
+    TooManyRules,
+    #[error("two rules are named {name:?}: give one a different `name`")]
+    DuplicateRule { name: String },
+    #[error("the rule {name:?} hashes values, which requires a key (--mask.hashKeyFile)")]
+    NoHashKey { name: String },
+    #[error("{label}: {error}")]
+    InRule { label: String, error: Box<Self> },
 }
 
 /// The HMAC key for hashed values. Without it, nobody can verify a guess of the original value.
@@ -100,13 +130,17 @@ impl MaskRules {
         })
     }
 
-    pub(super) fn parse(text: &str, key: Option<MaskHashKey>) -> Result<Self, String> {
-        let raw: MaskFileToml = toml::from_str(text).map_err(|error| crate::text::toml_error(text, &error))?;
+    pub(super) fn parse(text: &str, key: Option<MaskHashKey>) -> Result<Self, MaskRulesError> {
+        let raw: MaskFileToml =
+            toml::from_str(text).map_err(|error| MaskRulesError::Syntax(crate::text::toml_error(text, &error)))?;
         let mut list = Vec::new();
         for (number, raw) in (1..).zip(raw.rules) {
             let name = raw.name.as_ref().or(raw.builtin.as_ref());
             let label = name.map_or_else(|| format!("rule {number}"), |name| format!("rule {number} ({name})"));
-            list.push(parse_rule(raw).map_err(|reason| format!("{label}: {reason}"))?);
+            list.push(parse_rule(raw).map_err(|error| MaskRulesError::InRule {
+                label,
+                error: Box::new(error),
+            })?);
         }
         for name in parse_names("builtin", raw.builtin)? {
             let builtins = match name.as_str() {
@@ -118,7 +152,7 @@ impl MaskRules {
                 .for_each(|builtin| add_default_builtin(builtin, &mut list));
         }
         validate_rules(&list, key.is_some())?;
-        Self::new(list, key).map_err(|error| error.to_string())
+        Ok(Self::new(list, key)?)
     }
 }
 
@@ -130,7 +164,7 @@ fn read_file(path: &Path) -> Result<String, MaskError> {
 }
 
 /// Validates a list of names. An empty list is rejected, because it could mean either everything or nothing.
-fn parse_names(field: &str, value: Option<StringOrList>) -> Result<Vec<String>, String> {
+fn parse_names(field: &'static str, value: Option<StringOrList>) -> Result<Vec<String>, MaskRulesError> {
     let names = match value {
         None => return Ok(Vec::new()),
         Some(StringOrList::One(text)) => vec![text],
@@ -138,31 +172,41 @@ fn parse_names(field: &str, value: Option<StringOrList>) -> Result<Vec<String>, 
     };
     let names: Vec<String> = names.iter().map(|text| text.trim().to_owned()).collect();
     if names.is_empty() || names.iter().any(String::is_empty) {
-        return Err(format!("`{field}` is empty, or contains an empty name"));
+        return Err(MaskRulesError::EmptyName { field });
     }
     match names.iter().find(|text| text.contains([',', '\\', '|', '^'])) {
-        Some(text) => Err(format!(
-            "`{field}` contains {text:?}: write several names as [\"a\", \"b\"], and use * as a wildcard in a name"
-        )),
+        Some(text) => Err(MaskRulesError::SeparatorInName {
+            field,
+            text: text.clone(),
+        }),
         None => Ok(names),
     }
 }
 
-fn parse_rule(raw: MaskRuleToml) -> Result<MaskRule, String> {
+fn parse_rule(raw: MaskRuleToml) -> Result<MaskRule, MaskRulesError> {
     let attributes = parse_names("attributes", raw.attributes)?;
     let target = match (&raw.builtin, &raw.pattern) {
-        (Some(_), Some(_)) => return Err("it has both `builtin` and `pattern`: split it into two rules".to_owned()),
+        (Some(_), Some(_)) => {
+            return Err(MaskRulesError::InvalidRule(
+                "it has both `builtin` and `pattern`: split it into two rules",
+            ));
+        }
         (Some(name), None) => MaskTarget::Builtin(BuiltinRule::from_name(name)?),
         (None, Some(text)) => MaskTarget::Pattern(parse_pattern(text)?),
-        (None, None) if attributes.is_empty() => return Err("it needs `attributes`, `pattern` or `builtin`".to_owned()),
+        (None, None) if attributes.is_empty() => {
+            return Err(MaskRulesError::InvalidRule(
+                "it needs `attributes`, `pattern` or `builtin`",
+            ));
+        }
         (None, None) => MaskTarget::WholeValue,
     };
-    let name = raw.name.or(raw.builtin).ok_or("it needs a `name`")?;
+    let name = raw
+        .name
+        .or(raw.builtin)
+        .ok_or(MaskRulesError::InvalidRule("it needs a `name`"))?;
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.".contains(&byte);
     if !(1..=MAX_RULE_NAME_LEN).contains(&name.len()) || !name.bytes().all(is_plain) {
-        return Err(format!(
-            "the name must have 1 to {MAX_RULE_NAME_LEN} Latin letters, digits, '_', '-' and '.'"
-        ));
+        return Err(MaskRulesError::InvalidRuleName);
     }
     Ok(MaskRule {
         name,
@@ -173,14 +217,16 @@ fn parse_rule(raw: MaskRuleToml) -> Result<MaskRule, String> {
     })
 }
 
-fn parse_pattern(text: &str) -> Result<Regex, String> {
+fn parse_pattern(text: &str) -> Result<Regex, MaskRulesError> {
     if text.contains('\u{8}') {
-        return Err("in double quotes, \\b is a backspace: put the pattern in single quotes".to_owned());
+        return Err(MaskRulesError::InvalidRule(
+            "in double quotes, \\b is a backspace: put the pattern in single quotes",
+        ));
     }
     if text.is_empty() {
-        return Err("the pattern is empty".to_owned());
+        return Err(MaskRulesError::InvalidRule("the pattern is empty"));
     }
-    Regex::new(text).map_err(|error| error.to_string())
+    Ok(Regex::new(text)?)
 }
 
 /// Adds a built-in rule with its default settings, unless the file defines its own version of it.
@@ -198,24 +244,20 @@ fn add_default_builtin(builtin: BuiltinRule, list: &mut Vec<MaskRule>) {
     }
 }
 
-fn validate_rules(list: &[MaskRule], has_key: bool) -> Result<(), String> {
+fn validate_rules(list: &[MaskRule], has_key: bool) -> Result<(), MaskRulesError> {
     if list.is_empty() {
-        return Err("the file has no rules. Start with the line: builtin = \"all\"".to_owned());
+        return Err(MaskRulesError::NoRules);
     }
     if list.len() > MAX_MASK_RULES {
-        return Err(format!(
-            "there are more than {MAX_MASK_RULES} rules: combine some, as one rule can list many attributes"
-        ));
+        return Err(MaskRulesError::TooManyRules);
     }
     for (index, rule) in list.iter().enumerate() {
         let name = &rule.name;
         if list.iter().take(index).any(|other| other.name == *name) {
-            return Err(format!("two rules are named {name:?}: give one a different `name`"));
+            return Err(MaskRulesError::DuplicateRule { name: name.to_string() });
         }
         if rule.action == MaskRuleAction::Hash && !has_key {
-            return Err(format!(
-                "the rule {name:?} hashes values, which requires a key (--mask.hashKeyFile)"
-            ));
+            return Err(MaskRulesError::NoHashKey { name: name.to_string() });
         }
     }
     Ok(())

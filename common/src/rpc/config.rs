@@ -60,22 +60,32 @@ fn read_secrets(path: &Path) -> Result<SharedSecretSet, SecretError> {
     SharedSecretSet::parse(&bytes).ok_or_else(|| SecretError::Empty(path.to_owned()))
 }
 
+/// The reason why a string is not a node address.
+#[derive(Debug, PartialEq, thiserror::Error)]
+pub enum NodeAddressError {
+    #[error(
+        "expected an address such as host:10491; enable TLS with --storageNode.tls, or with --internal.tls \
+         between storage nodes"
+    )]
+    Https,
+    #[error("expected an address such as host:10491 or [::1]:10491")]
+    Malformed,
+}
+
 /// Parses a node address: `host:port` with a numeric port. An `http://` URL copied from a browser is accepted too.
 ///
 /// # Errors
 /// Fails for any other input.
-pub fn node_address(text: &str) -> Result<String, String> {
+pub fn node_address(text: &str) -> Result<String, NodeAddressError> {
     let text = text.trim();
     if text.starts_with("https://") {
-        let message = "expected an address such as host:10491; enable TLS with --storageNode.tls, or with --internal.tls \
-             between storage nodes";
-        return Err(message.to_owned());
+        return Err(NodeAddressError::Https);
     }
     let text = text.strip_prefix("http://").unwrap_or(text).trim_end_matches('/');
     let port = text.rsplit_once(':').filter(|(host, _)| !host.is_empty());
     match port.map(|(_, port)| port.parse::<u16>()) {
         Some(Ok(_)) => Ok(text.to_owned()),
-        _ => Err("expected an address such as host:10491 or [::1]:10491".to_owned()),
+        _ => Err(NodeAddressError::Malformed),
     }
 }
 
@@ -88,7 +98,7 @@ mod tests {
         for text in ["s1:10491", " s1:10491", "http://s1:10491", "http://s1:10491/"] {
             assert_eq!(node_address(text).as_deref(), Ok("s1:10491"), "{text}");
         }
-        assert!(node_address("https://s1:10491").is_err_and(|error| error.contains("--storageNode.tls")));
+        assert!(node_address("https://s1:10491").is_err_and(|error| error.to_string().contains("--storageNode.tls")));
         for text in ["s1", "s1:x", ":10491", "http://s1", "http://s1:10491/x"] {
             assert!(node_address(text).is_err(), "{text}");
         }

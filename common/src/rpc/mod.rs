@@ -31,13 +31,13 @@ pub mod write_frames;
 
 pub use channel::{IdleKeepalive, connect_lazily};
 pub use cluster_check::group_by_cluster;
-pub use config::{SecretConfig, SecretError, StorageNodesConfig, node_address};
+pub use config::{NodeAddressError, SecretConfig, SecretError, StorageNodesConfig, node_address};
 pub use credentials::{CredentialsInterceptor, NodeCredentials, PROTOCOL_VERSION};
 pub use guard::with_auth;
 pub use node::{NodeHandshake, RELAY_GENERATION, StorageNodeClient};
 pub use nodes::NodeClientPool;
 pub use secrets::SharedSecret;
-pub use state::{lease_from_proto, lease_to_proto, state_frame, state_from_frame};
+pub use state::{StateFrameError, lease_from_proto, lease_to_proto, state_frame, state_from_frame};
 pub use tenant_messages::tenant_usage_to_proto;
 pub use view::RemoteClusterView;
 

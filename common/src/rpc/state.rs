@@ -8,6 +8,7 @@ use crate::cluster::{
     NodeId, Placement, PlacementEntry, RemoteWriteLease, StaleMarker, TieringState,
 };
 use crate::ids::Epoch;
+use tonic::Status;
 
 /// Encodes the state for a receiver that already has `known_version` (0 for none). The state is omitted unless it is
 /// newer.
@@ -18,11 +19,34 @@ pub fn state_frame(state: Option<&ClusterState>, known_version: u64) -> StateFra
     }
 }
 
+/// The reason why a received cluster state is invalid.
+#[derive(Debug, thiserror::Error)]
+pub enum StateFrameError {
+    #[error("the cluster state has no settings")]
+    NoSettings,
+    #[error("a cluster id must have 16 bytes")]
+    InvalidClusterId,
+    #[error("an incarnation must have 16 bytes")]
+    InvalidIncarnation,
+    #[error("too many slots")]
+    TooManySlots,
+    #[error("too many replicas")]
+    TooManyReplicas,
+    #[error("the number of slots is not a power of two")]
+    SlotsNotPowerOfTwo,
+}
+
+impl From<StateFrameError> for Status {
+    fn from(error: StateFrameError) -> Self {
+        Self::data_loss(error.to_string())
+    }
+}
+
 /// The inverse of [`state_frame`]. Returns `None` if the frame has no state.
 ///
 /// # Errors
-/// Returns a description of the problem if the state is invalid.
-pub fn state_from_frame(frame: StateFrame) -> Result<Option<ClusterState>, &'static str> {
+/// Fails if the state is invalid.
+pub fn state_from_frame(frame: StateFrame) -> Result<Option<ClusterState>, StateFrameError> {
     frame.state.map(state_from_proto).transpose()
 }
 
@@ -130,15 +154,15 @@ fn history_to_proto(history: &[PlacementEntry]) -> proto::SlotHistory {
     }
 }
 
-fn state_from_proto(state: proto::ClusterState) -> Result<ClusterState, &'static str> {
-    let settings = state.settings.ok_or("the cluster state has no settings")?;
+fn state_from_proto(state: proto::ClusterState) -> Result<ClusterState, StateFrameError> {
+    let settings = state.settings.ok_or(StateFrameError::NoSettings)?;
     let members = state
         .members
         .into_iter()
         .map(member_from_proto)
         .collect::<Result<Vec<_>, _>>()?;
     Ok(ClusterState {
-        cluster: ClusterId(id_from_bytes(&state.cluster).ok_or("a cluster id must have 16 bytes")?),
+        cluster: ClusterId(id_from_bytes(&state.cluster).ok_or(StateFrameError::InvalidClusterId)?),
         version: state.version,
         epoch: Epoch(state.epoch),
         settings: settings_from_proto(&settings)?,
@@ -180,24 +204,24 @@ pub fn lease_from_proto(proto::Duty { holder, beat, until }: proto::Duty) -> Rem
     RemoteWriteLease { holder, beat, until }
 }
 
-fn settings_from_proto(settings: &proto::Settings) -> Result<ClusterSettings, &'static str> {
-    let slots = u16::try_from(settings.slots).map_err(|_| "too many slots")?;
+fn settings_from_proto(settings: &proto::Settings) -> Result<ClusterSettings, StateFrameError> {
+    let slots = u16::try_from(settings.slots).map_err(|_| StateFrameError::TooManySlots)?;
     if !slots.is_power_of_two() {
-        return Err("the number of slots is not a power of two");
+        return Err(StateFrameError::SlotsNotPowerOfTwo);
     }
     Ok(ClusterSettings {
-        replication_factor: u8::try_from(settings.replication_factor).map_err(|_| "too many replicas")?,
+        replication_factor: u8::try_from(settings.replication_factor).map_err(|_| StateFrameError::TooManyReplicas)?,
         slots,
         retention_seconds: settings.retention_seconds,
     })
 }
 
-fn member_from_proto(member: proto::Member) -> Result<ClusterMember, &'static str> {
+fn member_from_proto(member: proto::Member) -> Result<ClusterMember, StateFrameError> {
     Ok(ClusterMember {
         id: NodeId(member.id),
         addr: member.addr,
         zone: member.zone,
-        incarnation: Incarnation(id_from_bytes(&member.incarnation).ok_or("an incarnation must have 16 bytes")?),
+        incarnation: Incarnation(id_from_bytes(&member.incarnation).ok_or(StateFrameError::InvalidIncarnation)?),
         state: match (member.draining, member.away) {
             (true, _) => MemberState::Draining,
             (false, true) => MemberState::Down,

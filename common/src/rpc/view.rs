@@ -275,7 +275,7 @@ impl RemoteClusterViewInner {
     }
 
     fn adopt_frame(&self, frame: StateFrame) -> Result<(), Status> {
-        if let Some(state) = state_from_frame(frame).map_err(Status::data_loss)? {
+        if let Some(state) = state_from_frame(frame)? {
             self.adopt(state)?;
         }
         Ok(())

@@ -1,6 +1,6 @@
 //! The `--tenant.config` flag, and loading of the file that it points to.
 
-use super::TenantRegistry;
+use super::{TenantRegistry, TenantsFileError};
 use crate::reload::HotReloaded;
 use clap::Args;
 use std::io;
@@ -23,7 +23,7 @@ pub enum TenancyError {
     #[error("cannot read the tenants file {path:?}: {error}")]
     Unreadable { path: PathBuf, error: io::Error },
     #[error("invalid tenants file {path:?}: {reason}")]
-    Invalid { path: PathBuf, reason: String },
+    Invalid { path: PathBuf, reason: TenantsFileError },
 }
 
 impl TenantConfig {
@@ -48,7 +48,7 @@ fn reload(path: &Path, had_tenants: &AtomicBool) -> Result<TenantRegistry, Tenan
     if !has_tenants && had_tenants.load(Ordering::Relaxed) {
         return Err(TenancyError::Invalid {
             path: path.to_owned(),
-            reason: "the file no longer defines any tenant".to_owned(),
+            reason: TenantsFileError::Emptied,
         });
     }
     had_tenants.store(has_tenants, Ordering::Relaxed);

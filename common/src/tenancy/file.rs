@@ -1,7 +1,7 @@
 //! The tenants file: its TOML schema and its parsed form.
 
-use crate::config::ByteSize;
-use crate::ids::TenantId;
+use crate::config::{ByteSize, ByteSizeError};
+use crate::ids::{IdError, TenantId};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use std::collections::{HashMap, HashSet};
@@ -27,7 +27,7 @@ pub struct TenantRegistry {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct IntegerOrString {
+struct TenantsFile {
     #[serde(default)]
     limits: LimitsSection,
     #[serde(default, rename = "tenant")]
@@ -85,28 +85,50 @@ fn deserialize_integer<'de, D: Deserializer<'de>, T: TryFrom<u64>>(deserializer:
         .ok_or_else(|| D::Error::custom("expected a non-negative integer"))
 }
 
-impl FromStr for TenantRegistry {
-    type Err = String;
+/// The reason why the contents of a tenants file are invalid.
+#[derive(Debug, thiserror::Error)]
+pub enum TenantsFileError {
+    #[error("{0}")]
+    Syntax(String),
+    #[error("id: {0}")]
+    InvalidId(#[from] IdError),
+    #[error("tenant {0:?} is defined twice")]
+    DuplicateTenant(String),
+    #[error("tenant {0:?} has an empty name")]
+    EmptyName(String),
+    #[error("the name {0:?} is used by two tenants")]
+    DuplicateName(String),
+    #[error("bytes_per_second: {0}")]
+    InvalidDefaultByteRate(#[from] ByteSizeError),
+    #[error("tenant {id:?}: bytes_per_second: {error}")]
+    InvalidByteRate { id: String, error: ByteSizeError },
+    #[error("the file no longer defines any tenant")]
+    Emptied,
+}
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let file: IntegerOrString = toml::from_str(text).map_err(|error| crate::text::toml_error(text, &error))?;
+impl FromStr for TenantRegistry {
+    type Err = TenantsFileError;
+
+    fn from_str(text: &str) -> Result<Self, TenantsFileError> {
+        let file: TenantsFile =
+            toml::from_str(text).map_err(|error| TenantsFileError::Syntax(crate::text::toml_error(text, &error)))?;
         let mut tenants = Self {
             default_limits: resolve_limits(file.limits, TenantLimits::default())?,
             ..Self::default()
         };
         let mut ids = HashSet::new();
         for tenant in file.tenants {
-            let id: TenantId = tenant.id.parse().map_err(|error| format!("id: {error}"))?;
+            let id: TenantId = tenant.id.parse()?;
             if !ids.insert(id) {
-                return Err(format!("tenant {:?} is defined twice", tenant.id));
+                return Err(TenantsFileError::DuplicateTenant(tenant.id));
             }
             for name in tenant.names {
                 let name = name.trim().to_owned();
                 if name.is_empty() {
-                    return Err(format!("tenant {:?} has an empty name", tenant.id));
+                    return Err(TenantsFileError::EmptyName(tenant.id));
                 }
                 if tenants.names.insert(name.clone(), id).is_some() {
-                    return Err(format!("the name {name:?} is used by two tenants"));
+                    return Err(TenantsFileError::DuplicateName(name));
                 }
             }
             let tenant_limits = LimitsSection {
@@ -115,7 +137,7 @@ impl FromStr for TenantRegistry {
                 concurrent_queries: tenant.concurrent_queries,
             };
             let tenant_limits = resolve_limits(tenant_limits, tenants.default_limits)
-                .map_err(|error| format!("tenant {:?}: {error}", tenant.id))?;
+                .map_err(|error| TenantsFileError::InvalidByteRate { id: tenant.id, error })?;
             tenants.listed.insert(id, tenant_limits);
         }
         Ok(tenants)
@@ -123,14 +145,11 @@ impl FromStr for TenantRegistry {
 }
 
 /// Resolves the limits in `section`, taking missing values from `default`.
-fn resolve_limits(section: LimitsSection, default: TenantLimits) -> Result<TenantLimits, String> {
+fn resolve_limits(section: LimitsSection, default: TenantLimits) -> Result<TenantLimits, ByteSizeError> {
     let bytes = match section.bytes_per_second {
         None => default.bytes_per_second,
         Some(SizeValue::Bytes(bytes)) => bytes,
-        Some(SizeValue::Text(text)) => {
-            let size: ByteSize = text.parse().map_err(|error| format!("bytes_per_second: {error}"))?;
-            size.bytes()
-        }
+        Some(SizeValue::Text(text)) => text.parse::<ByteSize>()?.bytes(),
     };
     Ok(TenantLimits {
         spans_per_second: section.spans_per_second.unwrap_or(default.spans_per_second),
@@ -202,7 +221,7 @@ mod tests {
                 "expected a non-negative integer",
             ),
         ] {
-            let error = text.parse::<TenantRegistry>().unwrap_err();
+            let error = text.parse::<TenantRegistry>().unwrap_err().to_string();
             assert!(error.contains(expected), "{text}: {error}");
         }
     }

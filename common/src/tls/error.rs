@@ -25,6 +25,12 @@ pub enum TlsError {
     },
     #[error("the system has no readable CA certificates: provide a CA file with {0}")]
     NoSystemCas(&'static str),
+    #[error("TLS 1.0 and 1.1 are insecure and not supported: use TLS12 or TLS13")]
+    InsecureVersion,
+    #[error("expected TLS12 or TLS13")]
+    UnknownVersion,
+    #[error("expected one or more of {}", .known.join(", "))]
+    UnknownCipherSuite { known: Vec<String> },
     /// The flags are invalid or inconsistent.
     #[error("{0}")]
     Flags(String),

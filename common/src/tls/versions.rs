@@ -1,5 +1,6 @@
 //! The supported TLS versions and cipher suites, named as in VictoriaMetrics and the IANA registry.
 
+use super::TlsError;
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -16,14 +17,14 @@ pub enum MinTlsVersion {
 }
 
 impl FromStr for MinTlsVersion {
-    type Err = String;
+    type Err = TlsError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, TlsError> {
         match text.to_ascii_uppercase().as_str() {
             "TLS12" => Ok(Self::Tls12),
             "TLS13" => Ok(Self::Tls13),
-            "TLS10" | "TLS11" => Err("TLS 1.0 and 1.1 are insecure and not supported: use TLS12 or TLS13".to_owned()),
-            _ => Err("expected TLS12 or TLS13".to_owned()),
+            "TLS10" | "TLS11" => Err(TlsError::InsecureVersion),
+            _ => Err(TlsError::UnknownVersion),
         }
     }
 }
@@ -54,16 +55,17 @@ static TLS12_AND_TLS13: &[&SupportedProtocolVersion] = &[&TLS13, &TLS12];
 pub struct CipherSuite(SupportedCipherSuite);
 
 impl FromStr for CipherSuite {
-    type Err = String;
+    type Err = TlsError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, TlsError> {
         let is_tls12 = |suite: &&SupportedCipherSuite| suite.tls13().is_none();
         let known = || ring::ALL_CIPHER_SUITES.iter().filter(is_tls12);
         let found = known().find(|suite| name(suite).eq_ignore_ascii_case(text.trim()));
-        found.map(|suite| Self(*suite)).ok_or_else(|| {
-            let names: Vec<String> = known().map(name).collect();
-            format!("expected one or more of {}", names.join(", "))
-        })
+        found
+            .map(|suite| Self(*suite))
+            .ok_or_else(|| TlsError::UnknownCipherSuite {
+                known: known().map(name).collect(),
+            })
     }
 }
 
@@ -88,9 +90,15 @@ mod tests {
 
     #[test]
     fn versions_use_victoriametrics_names() {
-        assert_eq!("tls13".parse(), Ok(MinTlsVersion::Tls13));
-        assert_eq!("TLS12".parse(), Ok(MinTlsVersion::Tls12));
-        assert!("TLS10".parse::<MinTlsVersion>().unwrap_err().contains("insecure"));
+        assert_eq!("tls13".parse::<MinTlsVersion>().unwrap(), MinTlsVersion::Tls13);
+        assert_eq!("TLS12".parse::<MinTlsVersion>().unwrap(), MinTlsVersion::Tls12);
+        assert!(
+            "TLS10"
+                .parse::<MinTlsVersion>()
+                .unwrap_err()
+                .to_string()
+                .contains("insecure")
+        );
         assert!("1.3".parse::<MinTlsVersion>().is_err());
     }
 
@@ -100,7 +108,10 @@ mod tests {
         let suites = crypto_provider(&[suite]).cipher_suites.clone();
         assert_eq!(suites.iter().filter(|suite| suite.tls13().is_none()).count(), 1);
         assert!(suites.iter().any(|suite| suite.tls13().is_some()));
-        let error = "TLS_RSA_WITH_RC4_128_SHA".parse::<CipherSuite>().unwrap_err();
+        let error = "TLS_RSA_WITH_RC4_128_SHA"
+            .parse::<CipherSuite>()
+            .unwrap_err()
+            .to_string();
         assert!(error.contains("TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384"), "{error}");
     }
 }

@@ -3,6 +3,7 @@
 
 mod responses;
 
+use super::argument_error::ArgumentError;
 use super::connection::NodeHttpClient;
 use super::output_help;
 use super::requests::{self, NodeRequestError};
@@ -84,12 +85,12 @@ enum DownsamplingSubcommand {
 struct DayOrAll(Option<Date>);
 
 impl FromStr for DayOrAll {
-    type Err = String;
+    type Err = ArgumentError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, ArgumentError> {
         match text {
             ALL_DAYS => Ok(Self(None)),
-            day => (day.parse().map(|day| Self(Some(day)))).map_err(|error| format!("{error}, or all")),
+            day => (day.parse().map(|day| Self(Some(day)))).map_err(ArgumentError::NotDayOrAll),
         }
     }
 }

@@ -5,6 +5,7 @@ mod otlp_file;
 mod parquet_file;
 mod slices;
 
+use super::argument_error::ArgumentError;
 use super::connection::NodeHttpClient;
 use super::requests::NodeRequestError;
 use super::tenant::TenantRef;
@@ -90,12 +91,17 @@ trait SpanFileWriter {
     fn finish(self: Box<Self>) -> io::Result<File>;
 }
 
-fn parse_day_range(text: &str) -> Result<(Date, Date), String> {
+fn parse_day_range(text: &str) -> Result<(Date, Date), ArgumentError> {
     let (first, last) = text.split_once("..").unwrap_or((text, text));
-    let day = |text: &str| text.parse::<Date>().map_err(|error| error.to_string());
-    match (day(first)?, day(last)?) {
-        (first, last) if first > last => Err(format!("{first} is after {last}")),
-        (_, last) if last > slices::LAST_DAY => Err(format!("{last} is after {}", slices::LAST_DAY)),
+    match (first.parse::<Date>()?, last.parse::<Date>()?) {
+        (first, last) if first > last => Err(ArgumentError::DayTooLate {
+            day: first,
+            limit: last,
+        }),
+        (_, last) if last > slices::LAST_DAY => Err(ArgumentError::DayTooLate {
+            day: last,
+            limit: slices::LAST_DAY,
+        }),
         days => Ok(days),
     }
 }
@@ -207,8 +213,8 @@ mod tests {
 
     #[test]
     fn parses_a_single_day_or_a_range() {
-        assert_eq!(parse_day_range("1970-01-03"), Ok((Date(2), Date(2))));
-        assert_eq!(parse_day_range("1970-01-03..1970-01-05"), Ok((Date(2), Date(4))));
+        assert_eq!(parse_day_range("1970-01-03").unwrap(), (Date(2), Date(2)));
+        assert_eq!(parse_day_range("1970-01-03..1970-01-05").unwrap(), (Date(2), Date(4)));
         for wrong in ["1970-01-05..1970-01-03", "1970-01-03..", "yesterday", "9026-12-20"] {
             assert!(parse_day_range(wrong).is_err(), "{wrong}");
         }

@@ -11,7 +11,7 @@ use common::otlp::wire::ProtobufError;
 
 pub(super) const PROTOBUF: OtlpTranslator = OtlpTranslator {
     name: "a Jaeger protobuf request",
-    translate: |bytes, max_attributes| translate(bytes, max_attributes).map_err(|error| error.to_string()),
+    translate: |bytes, max_attributes| Ok(translate(bytes, max_attributes)?),
 };
 
 fn translate(bytes: &[u8], max_attributes: usize) -> Result<TranslatedRequest, ProtobufError> {

@@ -488,7 +488,7 @@ fn thrift_formats_are_translated_like_protobuf() {
         ThriftProtocol::Binary,
     );
     assert_eq!(
-        (BINARY_CALL.translate)(&zipkin, 100).unwrap_err(),
+        (BINARY_CALL.translate)(&zipkin, 100).unwrap_err().to_string(),
         "unknown call \"emitZipkinBatch\""
     );
 }

@@ -4,8 +4,8 @@ use super::span::{DecodedJaegerSpan, JaegerSpanRef, encode_resource};
 use crate::otlp::validate::SpanRejectReason;
 use crate::thrift::{ThriftError, ThriftList, ThriftProtocol, ThriftReader, ThriftValue};
 use crate::translate::{
-    BorrowedTag, BorrowedTagValue, OtlpRequestBuilder, OtlpTranslator, TranslatedRequest, span_id_from_i64,
-    trace_id_from_halves,
+    BorrowedTag, BorrowedTagValue, OtlpRequestBuilder, OtlpTranslator, TranslateError, TranslatedRequest,
+    span_id_from_i64, trace_id_from_halves,
 };
 
 /// Translator for a bare batch, as sent over HTTP.
@@ -17,8 +17,7 @@ pub(super) const THRIFT: OtlpTranslator = OtlpTranslator {
             ThriftReader::new(bytes, ThriftProtocol::Binary),
             max_attributes,
             &mut request,
-        )
-        .map_err(|error| error.to_string())?;
+        )?;
         Ok(request.finish())
     },
 };
@@ -39,19 +38,16 @@ fn decode_emit_batch(
     bytes: &[u8],
     protocol: ThriftProtocol,
     max_attributes: usize,
-) -> Result<TranslatedRequest, String> {
-    let (name, arguments) = ThriftReader::new(bytes, protocol)
-        .read_call()
-        .map_err(|error| error.to_string())?;
+) -> Result<TranslatedRequest, TranslateError> {
+    let (name, arguments) = ThriftReader::new(bytes, protocol).read_call()?;
     if name != b"emitBatch" {
-        return Err(format!("unknown call {:?}", String::from_utf8_lossy(name)));
+        return Err(TranslateError::UnknownCall(String::from_utf8_lossy(name).into_owned()));
     }
     let mut request = OtlpRequestBuilder::for_body_len(bytes.len());
-    let result = arguments.for_each_field(|number, value| match (number, value) {
+    arguments.for_each_field(|number, value| match (number, value) {
         (1, ThriftValue::Struct(reader)) => decode_batch(reader, max_attributes, &mut request),
         _ => Ok(()),
-    });
-    result.map_err(|error| error.to_string())?;
+    })?;
     Ok(request.finish())
 }
 

@@ -42,24 +42,34 @@ impl Default for AdaptiveSamplingOptions {
     }
 }
 
+/// An option of adaptive sampling is out of range.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum AdaptiveOptionError {
+    #[error("{name} must be above 0 and at most 1, got {probability}")]
+    Probability { name: &'static str, probability: f64 },
+    #[error("min_samples_per_second must not be negative, got {0}")]
+    MinRate(f64),
+    #[error("calculation_interval must be at least one second")]
+    ShortInterval,
+}
+
 impl AdaptiveSamplingOptions {
     /// # Errors
-    /// Returns a message that names the option that is out of range.
-    pub(super) fn validate(&self) -> Result<(), String> {
+    /// Fails if an option is out of range.
+    pub(super) fn validate(&self) -> Result<(), AdaptiveOptionError> {
         for (name, probability) in [
             ("initial_sampling_probability", self.initial_sampling_probability),
             ("min_sampling_probability", self.min_sampling_probability),
         ] {
             if !(probability > 0.0 && probability <= 1.0) {
-                return Err(format!("{name} must be above 0 and at most 1, got {probability}"));
+                return Err(AdaptiveOptionError::Probability { name, probability });
             }
         }
         if !(0.0..=1e9).contains(&self.min_samples_per_second) {
-            let found = self.min_samples_per_second;
-            return Err(format!("min_samples_per_second must not be negative, got {found}"));
+            return Err(AdaptiveOptionError::MinRate(self.min_samples_per_second));
         }
         if self.calculation_interval < Period::from_secs(1) {
-            return Err("calculation_interval must be at least one second".to_owned());
+            return Err(AdaptiveOptionError::ShortInterval);
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Parses the sampling strategies file (jaegertracing.io, "Sampling", "File-based sampling configuration").
 
-use super::adaptive::AdaptiveSamplingOptions;
+use super::adaptive::{AdaptiveOptionError, AdaptiveSamplingOptions};
 use super::response::{
     OperationSamplingStrategy, PerOperationSamplingStrategies, ProbabilisticSamplingStrategy,
     RateLimitingSamplingStrategy, SamplingStrategyResponse, SamplingStrategyType,
@@ -16,13 +16,30 @@ use std::path::{Path, PathBuf};
 #[error("--sampling.strategiesFile {}: {reason}", .path.display())]
 pub(crate) struct SamplingFileError {
     path: PathBuf,
-    reason: String,
+    reason: StrategiesError,
 }
 
 impl SamplingFileError {
     pub(crate) fn into_io(self) -> std::io::Error {
         std::io::Error::new(std::io::ErrorKind::InvalidData, self)
     }
+}
+
+/// The reason why the strategies cannot be loaded.
+#[derive(Debug, thiserror::Error)]
+enum StrategiesError {
+    #[error(transparent)]
+    Unreadable(#[from] std::io::Error),
+    #[error("{0}")]
+    Syntax(String),
+    #[error("{context}: {requirement}, got {value}")]
+    InvalidParam {
+        context: String,
+        requirement: &'static str,
+        value: f64,
+    },
+    #[error("adaptive: {0}")]
+    Adaptive(#[from] AdaptiveOptionError),
 }
 
 /// The sampling strategies of all services.
@@ -168,7 +185,7 @@ impl SamplingStrategies {
     /// # Errors
     /// The error contains the path and the reason.
     pub(crate) fn read(path: &Path) -> Result<Self, SamplingFileError> {
-        let text = common::text::read(path).map_err(|error| error.to_string());
+        let text = common::text::read(path).map_err(StrategiesError::from);
         let parsed = text.and_then(|text| Self::parse(&text));
         parsed.map_err(|reason| SamplingFileError {
             path: path.to_owned(),
@@ -176,8 +193,9 @@ impl SamplingStrategies {
         })
     }
 
-    fn parse(text: &str) -> Result<Self, String> {
-        let file: StrategiesFile = serde_json::from_str(text).map_err(|error| json_error(text, &error))?;
+    fn parse(text: &str) -> Result<Self, StrategiesError> {
+        let file: StrategiesFile =
+            serde_json::from_str(text).map_err(|error| StrategiesError::Syntax(json_error(text, &error)))?;
         for key in file.unknown_keys() {
             tracing::warn!("sampling: {key} is not supported and is ignored");
         }
@@ -185,7 +203,7 @@ impl SamplingStrategies {
             tracing::warn!("sampling: {context} has no param, which counts as 0: none of its traces are sampled");
         }
         let adaptive = file.adaptive.unwrap_or_default();
-        adaptive.validate().map_err(|reason| format!("adaptive: {reason}"))?;
+        adaptive.validate()?;
         let default_config = file.default_strategy.or_else(|| {
             file.adaptive.map(|_| StrategyConfig {
                 kind: StrategyKind::Adaptive,
@@ -300,7 +318,7 @@ impl StrategyConfig {
         context: &str,
         default: Option<&ResolvedStrategy>,
         adaptive: &AdaptiveSamplingOptions,
-    ) -> Result<ResolvedStrategy, String> {
+    ) -> Result<ResolvedStrategy, StrategiesError> {
         let param = self.param.unwrap_or_default();
         let mut resolved = ResolvedStrategy::default();
         let mut operations = PerOperationSamplingStrategies::default();
@@ -356,7 +374,7 @@ impl OperationStrategyConfig {
         resolved: &mut ResolvedStrategy,
         context: &str,
         adaptive: &AdaptiveSamplingOptions,
-    ) -> Result<(), String> {
+    ) -> Result<(), StrategiesError> {
         match self.kind {
             StrategyKind::Probabilistic => resolved.add_fixed_operation(
                 &self.operation,
@@ -377,33 +395,39 @@ impl OperationStrategyConfig {
 }
 
 /// Validates and returns a target in traces per second.
-fn parse_target(param: Option<f64>, context: &str, adaptive: &AdaptiveSamplingOptions) -> Result<f64, String> {
+fn parse_target(param: Option<f64>, context: &str, adaptive: &AdaptiveSamplingOptions) -> Result<f64, StrategiesError> {
     let target = param.unwrap_or(adaptive.target_samples_per_second);
     if target > 0.0 && target.is_finite() {
         Ok(target)
     } else {
-        Err(format!(
-            "{context}: the target must be above 0 traces per second, got {target}"
-        ))
+        Err(StrategiesError::InvalidParam {
+            context: context.to_owned(),
+            requirement: "the target must be above 0 traces per second",
+            value: target,
+        })
     }
 }
 
-fn parse_probability(param: f64, context: &str) -> Result<ProbabilisticSamplingStrategy, String> {
+fn parse_probability(param: f64, context: &str) -> Result<ProbabilisticSamplingStrategy, StrategiesError> {
     match param {
         0.0..=1.0 => Ok(ProbabilisticSamplingStrategy { sampling_rate: param }),
-        _ => Err(format!(
-            "{context}: the probability must be between 0 and 1, got {param}"
-        )),
+        _ => Err(StrategiesError::InvalidParam {
+            context: context.to_owned(),
+            requirement: "the probability must be between 0 and 1",
+            value: param,
+        }),
     }
 }
 
 #[allow(clippy::cast_possible_truncation, reason = "the bounds are checked")]
-fn parse_rate_limit(param: f64, context: &str) -> Result<i32, String> {
+fn parse_rate_limit(param: f64, context: &str) -> Result<i32, StrategiesError> {
     match param {
         0.0..=1e9 if param.fract() == 0.0 => Ok(param as i32),
-        _ => Err(format!(
-            "{context}: traces per second must be an integer from 0 to 1000000000, got {param}"
-        )),
+        _ => Err(StrategiesError::InvalidParam {
+            context: context.to_owned(),
+            requirement: "traces per second must be an integer from 0 to 1000000000",
+            value: param,
+        }),
     }
 }
 

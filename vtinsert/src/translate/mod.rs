@@ -8,6 +8,7 @@ pub(crate) use request_builder::OtlpRequestBuilder;
 pub(crate) use tag::{BorrowedTag, BorrowedTagValue, dedup_keep_last, write_attributes};
 
 use crate::otlp::validate::SpanRejections;
+use crate::thrift::ThriftError;
 use common::ids::{SpanId, TraceId};
 use common::otlp::json::SkippedFields;
 use common::otlp::wire::{ProtobufError, ProtobufField, ProtobufReader};
@@ -24,8 +25,23 @@ pub(crate) struct OtlpTranslator {
     /// need not be decoded.
     ///
     /// # Errors
-    /// Returns the reason if no span of the body can be decoded.
-    pub(crate) translate: fn(body: &[u8], max_attributes: usize) -> Result<TranslatedRequest, String>,
+    /// Fails if no span of the body can be decoded.
+    pub(crate) translate: fn(body: &[u8], max_attributes: usize) -> Result<TranslatedRequest, TranslateError>,
+}
+
+/// The reason why a request body cannot be decoded.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TranslateError {
+    #[error(transparent)]
+    Thrift(#[from] ThriftError),
+    #[error(transparent)]
+    Protobuf(#[from] ProtobufError),
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error(transparent)]
+    Utf8(#[from] std::str::Utf8Error),
+    #[error("unknown call {0:?}")]
+    UnknownCall(String),
 }
 
 /// The result of translating a request.

@@ -2,7 +2,7 @@
 //! unreadable span does not affect the others.
 
 use crate::otlp::validate::SpanRejectReason;
-use crate::translate::{OtlpRequestBuilder, TranslatedRequest};
+use crate::translate::{OtlpRequestBuilder, TranslateError, TranslatedRequest};
 use common::otlp::json::{BYTE_ORDER_MARK, invalid_utf8_warning, repair_json};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
@@ -27,12 +27,12 @@ pub(super) fn translate<T: DeserializeOwned, K>(
     bytes: &[u8],
     prescan: impl Fn(&[&RawValue]) -> K,
     add: impl Fn(&[T], &K, &mut OtlpRequestBuilder),
-) -> Result<TranslatedRequest, String> {
+) -> Result<TranslatedRequest, TranslateError> {
     let bytes = bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(bytes);
     let (text, replacement_note) = match std::str::from_utf8(bytes) {
         Ok(text) => (Cow::Borrowed(text), None),
         Err(error) => (
-            Cow::Owned(repair_json(bytes).ok_or_else(|| error.to_string())?),
+            Cow::Owned(repair_json(bytes).ok_or(error)?),
             invalid_utf8_warning(bytes),
         ),
     };
@@ -54,13 +54,13 @@ fn parse_spans<T: DeserializeOwned, K>(
     text: &str,
     prescan: impl Fn(&[&RawValue]) -> K,
     add: impl Fn(&[T], &K, &mut OtlpRequestBuilder),
-) -> Result<OtlpRequestBuilder, String> {
+) -> Result<OtlpRequestBuilder, TranslateError> {
     let mut request = OtlpRequestBuilder::for_body_len(text.len());
     if text.trim().is_empty() {
         // Accept an empty body, as Zipkin's own server does.
         return Ok(request);
     }
-    let items: Vec<&RawValue> = serde_json::from_str(text).map_err(|error| error.to_string())?;
+    let items: Vec<&RawValue> = serde_json::from_str(text)?;
     let prescanned = prescan(&items);
     let mut spans = Vec::<T>::new();
     let mut length = 0;

@@ -15,7 +15,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 pub(super) const THRIFT: OtlpTranslator = OtlpTranslator {
     name: "a list of Zipkin v1 spans in Thrift",
-    translate: |bytes, max_attributes| translate(bytes, max_attributes).map_err(|error| error.to_string()),
+    translate: |bytes, max_attributes| Ok(translate(bytes, max_attributes)?),
 };
 
 /// An annotation that owns the strings formatted during decoding. The span borrows from it.

@@ -14,7 +14,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 pub(super) const PROTOBUF: OtlpTranslator = OtlpTranslator {
     name: "a list of Zipkin spans in protobuf",
-    translate: |bytes, max_attributes| translate(bytes, max_attributes).map_err(|error| error.to_string()),
+    translate: |bytes, max_attributes| Ok(translate(bytes, max_attributes)?),
 };
 
 fn translate(bytes: &[u8], max_attributes: usize) -> Result<TranslatedRequest, ProtobufError> {

@@ -195,7 +195,7 @@ pub(super) async fn resubmit(
     if candidates.is_empty() {
         return Err(ErasureApiError::bad_request("the list is empty"));
     }
-    request::validate_target(candidates.target()).map_err(ErasureApiError::bad_request)?;
+    request::validate_target(candidates.target())?;
     let full_list = candidates.clone();
     let selected = api.select(&caller, candidates, SelectionMode::CountOnly, move |_| {
         Ok(SerializedErasureList::from_list(&full_list))

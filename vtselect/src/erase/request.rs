@@ -3,6 +3,7 @@
 
 use super::ErasureApiError;
 use crate::http::{UrlParams, read_body};
+use crate::query::ParamError;
 use axum::extract::Request;
 use axum::http::request::Parts;
 use common::audit::AuditContext;
@@ -110,51 +111,54 @@ impl ErasureCaller {
 /// Reads a request with a form body. `extra_params` are accepted in addition to the filter parameters.
 pub(super) async fn read_form(
     request: Request,
-    extra_params: &[&str],
+    extra_params: &[&'static str],
 ) -> Result<(ErasureCaller, ErasureParams, UrlParams), ErasureApiError> {
     let (parts, body) = request.into_parts();
     let caller = ErasureCaller::from_parts(&parts)?;
     let body = read_body(body, MAX_FORM_BYTES, "form").await?;
     let form = std::str::from_utf8(&body).map_err(|_| ErasureApiError::bad_request("the form is not valid UTF-8"))?;
-    let params = parse_strict(form, extra_params).map_err(ErasureApiError::bad_request)?;
-    let erase_params = ErasureParams::parse(&params).map_err(ErasureApiError::bad_request)?;
+    let params = parse_strict(form, extra_params)?;
+    let erase_params = ErasureParams::parse(&params)?;
     Ok((caller, erase_params, params))
 }
 
-fn parse_strict(form: &str, extra_params: &[&str]) -> Result<UrlParams, String> {
+fn parse_strict(form: &str, extra_params: &[&'static str]) -> Result<UrlParams, ParamError> {
     let params = UrlParams::parse(Some(form));
     let known = [&FILTER_PARAMS, extra_params].concat();
     let mut names = url::form_urlencoded::parse(form.as_bytes()).map(|(name, _)| name);
     if let Some(name) = names.find(|name| !known.contains(&name.as_ref())) {
-        let name: String = name.chars().take(40).collect();
-        return Err(format!(
-            "unknown parameter {name:?}; valid parameters: {}",
-            known.join(", ")
-        ));
+        let name = name.chars().take(40).collect();
+        return Err(ParamError::Unknown { name, known });
     }
     match known.iter().find(|name| params.all(name).count() > 1) {
-        Some(name) => Err(format!("{name} is given more than once")),
+        Some(name) => Err(ParamError::Repeated(name)),
         None => Ok(params),
     }
 }
 
 impl ErasureParams {
-    fn parse(params: &UrlParams) -> Result<Self, String> {
+    fn parse(params: &UrlParams) -> Result<Self, ParamError> {
         let (filter, text) = match (params.get("q"), params.get("query"), params.get("trace_id")) {
             (Some(text), None, None) => (ErasureFilter::TraceQl(text.to_owned()), text),
             (None, Some(text), None) => (ErasureFilter::LogsQl(text.to_owned()), text),
             (None, None, Some(text)) => (ErasureFilter::Ids(parse_trace_ids(text)?), text),
-            _ => return Err("specify exactly one of q (TraceQL), query (LogsQL) and trace_id".to_owned()),
+            _ => {
+                return Err(ParamError::InvalidCombination(
+                    "specify exactly one of q (TraceQL), query (LogsQL) and trace_id",
+                ));
+            }
         };
         let start = parse_time(params, "start")?.unwrap_or(TimeRange::ALL.start);
         let range = TimeRange::new(start, parse_time(params, "end")?.unwrap_or(TimeRange::ALL.end));
         if range.is_empty() {
-            return Err("end is before start".to_owned());
+            return Err(ParamError::InvalidCombination("end is before start"));
         }
         let target = parse_target(params)?;
         validate_target(&target)?;
         if matches!(filter, ErasureFilter::Ids(_)) && (target != ErasureTarget::Traces || range != TimeRange::ALL) {
-            return Err("trace_id selects whole traces: use it with what=traces, and without start and end".to_owned());
+            return Err(ParamError::InvalidCombination(
+                "trace_id selects whole traces: use it with what=traces, and without start and end",
+            ));
         }
         Ok(Self {
             filter,
@@ -166,13 +170,13 @@ impl ErasureParams {
     }
 }
 
-fn parse_trace_ids(text: &str) -> Result<Vec<TraceId>, String> {
+fn parse_trace_ids(text: &str) -> Result<Vec<TraceId>, ParamError> {
     let ids = text.split(',').map(|id| id.trim().parse());
     ids.collect::<Result<_, _>>()
-        .map_err(|error| format!("trace_id: {error}"))
+        .map_err(|error| ParamError::unparsable("trace_id", error))
 }
 
-fn parse_time(params: &UrlParams, name: &str) -> Result<Option<UnixNanos>, String> {
+fn parse_time(params: &UrlParams, name: &'static str) -> Result<Option<UnixNanos>, ParamError> {
     let Some(text) = params.get(name) else { return Ok(None) };
     // A timestamp in milliseconds overflows `u32`, so it is not mistaken for seconds.
     let seconds = text
@@ -184,56 +188,80 @@ fn parse_time(params: &UrlParams, name: &str) -> Result<Option<UnixNanos>, Strin
             .and_then(|nanos| u64::try_from(nanos).ok())
             .map(UnixNanos)
     };
-    let message = || format!("{name} must be a Unix timestamp in seconds, or a time such as 2026-12-20T08:00:00Z");
-    seconds.or_else(from_rfc3339).map(Some).ok_or_else(message)
+    let invalid = || {
+        ParamError::invalid(
+            name,
+            "must be a Unix timestamp in seconds, or a time such as 2026-12-20T08:00:00Z",
+        )
+    };
+    seconds.or_else(from_rfc3339).map(Some).ok_or_else(invalid)
 }
 
-fn parse_reason(params: &UrlParams) -> Result<String, String> {
+fn parse_reason(params: &UrlParams) -> Result<String, ParamError> {
     match params.get("reason").unwrap_or_default() {
-        text if text.len() > MAX_STRING_BYTES => Err(format!("reason must be at most {MAX_STRING_BYTES} bytes")),
+        text if text.len() > MAX_STRING_BYTES => Err(ParamError::invalid(
+            "reason",
+            format!("must be at most {MAX_STRING_BYTES} bytes"),
+        )),
         text => Ok(text.to_owned()),
     }
 }
 
-fn parse_target(params: &UrlParams) -> Result<ErasureTarget, String> {
+fn parse_target(params: &UrlParams) -> Result<ErasureTarget, ParamError> {
     match (params.get("what"), params.get("key"), params.get("level")) {
         (Some("traces"), None, None) => Ok(ErasureTarget::Traces),
         (Some("spans"), None, None) => Ok(ErasureTarget::Spans),
-        (Some("traces" | "spans"), ..) => Err("key and level are only valid with what=attribute".to_owned()),
-        (Some("attribute"), None, _) => Err("what=attribute requires the key parameter".to_owned()),
+        (Some("traces" | "spans"), ..) => Err(ParamError::InvalidCombination(
+            "key and level are only valid with what=attribute",
+        )),
+        (Some("attribute"), None, _) => Err(ParamError::InvalidCombination(
+            "what=attribute requires the key parameter",
+        )),
         (Some("attribute"), Some(key), level) => Ok(ErasureTarget::Attribute {
             level: parse_level(level)?,
             key: key.to_owned(),
         }),
-        _ => Err("what must be traces, spans or attribute".to_owned()),
+        _ => Err(ParamError::invalid("what", "must be traces, spans or attribute")),
     }
 }
 
 /// Checks that `target` may be erased.
-pub(super) fn validate_target(target: &ErasureTarget) -> Result<(), String> {
+pub(super) fn validate_target(target: &ErasureTarget) -> Result<(), ParamError> {
     match target {
-        ErasureTarget::Attribute { key, .. } if key.len() > MAX_STRING_BYTES => {
-            Err(format!("key must be at most {MAX_STRING_BYTES} bytes"))
-        }
-        ErasureTarget::Attribute { level, key } if *level == AttributeOwner::Resource && key == SERVICE_NAME => {
-            Err("service.name cannot be erased, because spans are looked up by it: erase the spans instead".to_owned())
-        }
-        ErasureTarget::Attribute { level, key } if *level == AttributeOwner::Span && key == WEIGHT_KEY => Err(format!(
-            "{WEIGHT_KEY} cannot be erased: it holds the sampling weight of a span, and counts for downsampled partitions would be \
-             wrong without it"
+        ErasureTarget::Attribute { key, .. } if key.len() > MAX_STRING_BYTES => Err(ParamError::invalid(
+            "key",
+            format!("must be at most {MAX_STRING_BYTES} bytes"),
         )),
+        ErasureTarget::Attribute { level, key } if *level == AttributeOwner::Resource && key == SERVICE_NAME => {
+            Err(ParamError::invalid(
+                SERVICE_NAME,
+                "cannot be erased, because spans are looked up by it: erase the spans instead",
+            ))
+        }
+        ErasureTarget::Attribute { level, key } if *level == AttributeOwner::Span && key == WEIGHT_KEY => {
+            Err(ParamError::invalid(
+                WEIGHT_KEY,
+                "cannot be erased: it holds the sampling weight of a span, and counts for downsampled partitions would be \
+             wrong without it",
+            ))
+        }
         _ => Ok(()),
     }
 }
 
-fn parse_level(level: Option<&str>) -> Result<AttributeOwner, String> {
+fn parse_level(level: Option<&str>) -> Result<AttributeOwner, ParamError> {
     Ok(match level {
         None | Some("span") => AttributeOwner::Span,
         Some("resource") => AttributeOwner::Resource,
         Some("scope") => AttributeOwner::Scope,
         Some("event") => AttributeOwner::Event,
         Some("link") => AttributeOwner::Link,
-        Some(_) => return Err("level must be span, resource, scope, event or link".to_owned()),
+        Some(_) => {
+            return Err(ParamError::invalid(
+                "level",
+                "must be span, resource, scope, event or link",
+            ));
+        }
     })
 }
 
@@ -274,7 +302,8 @@ mod tests {
         ] {
             let message = parse_strict(form, &[])
                 .and_then(|params| ErasureParams::parse(&params))
-                .unwrap_err();
+                .unwrap_err()
+                .to_string();
             assert!(message.contains(expected), "{form}: {message}");
         }
     }

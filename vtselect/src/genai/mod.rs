@@ -21,5 +21,5 @@ mod span_info;
 mod tests;
 
 pub use field::{GenAiField, PREFIX, conversation_filter, genai_span_filter};
-pub use prices::{ModelPrices, PricesConfig};
+pub use prices::{ModelPrices, PriceEntryError, PricesConfig, PricesError};
 pub use span_info::{GenAiRole, GenAiSpanInfo, GenAiUsage, TokenCounts};

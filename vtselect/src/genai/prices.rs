@@ -4,7 +4,7 @@
 use super::GenAiField;
 use super::formulas::{self, DEFAULT_CURRENCY, TokenRates};
 use clap::Args;
-use common::date::Date;
+use common::date::{Date, DateError};
 use common::query::{Column, ComputedColumn, Predicate, QueryPlan, SpanExpr, SpanField, SpanFilter};
 use common::reload::HotReloaded;
 use common::text;
@@ -93,18 +93,49 @@ impl Default for ModelPrices {
     }
 }
 
+/// The reason why the contents of a price file are invalid.
+#[derive(Debug, thiserror::Error)]
+pub enum PricesError {
+    #[error("{0}")]
+    Syntax(String),
+    #[error("currency: expected three capital letters, such as \"USD\" or \"EUR\", got {0:?}")]
+    InvalidCurrency(String),
+    #[error("{0} entries exceed the limit of {MAX_PRICE_ENTRIES}")]
+    TooManyEntries(usize),
+    #[error("[[model]] {number} (match = {pattern:?}): {reason}")]
+    InvalidEntry {
+        number: usize,
+        pattern: String,
+        reason: PriceEntryError,
+    },
+}
+
+/// The reason why a `[[model]]` entry is invalid.
+#[derive(Debug, thiserror::Error)]
+pub enum PriceEntryError {
+    #[error("an earlier entry has the same match and from")]
+    Duplicate,
+    #[error("match {0}")]
+    InvalidPattern(&'static str),
+    #[error("{key}: expected a price from 0 to {MAX_PRICE}, got {price}")]
+    InvalidPrice { key: &'static str, price: f64 },
+    #[error("from: expected a date, got {0}")]
+    NotADate(&'static str),
+    #[error("from: {0}")]
+    InvalidDate(DateError),
+}
+
 impl ModelPrices {
     /// Parses a price file.
     ///
     /// # Errors
-    /// Returns a message that says what is invalid and where.
-    pub fn parse(text: &str) -> Result<Self, String> {
-        let file: PriceFile = toml::from_str(text).map_err(|error| text::toml_error(text, &error))?;
+    /// Fails if the syntax, the currency or an entry is invalid.
+    pub fn parse(text: &str) -> Result<Self, PricesError> {
+        let file: PriceFile =
+            toml::from_str(text).map_err(|error| PricesError::Syntax(text::toml_error(text, &error)))?;
         let currency = file.currency.as_deref().unwrap_or(DEFAULT_CURRENCY);
         if currency.len() != 3 || !currency.bytes().all(|letter| letter.is_ascii_uppercase()) {
-            return Err(format!(
-                "currency: expected three capital letters, such as \"USD\" or \"EUR\", got {currency:?}"
-            ));
+            return Err(PricesError::InvalidCurrency(currency.to_owned()));
         }
         let models = sort_by_precedence(&file.models)?;
         let rates = TokenRates {
@@ -152,21 +183,22 @@ impl ModelPrices {
 /// Validates the entries and returns them with their start dates, in matching order: longest pattern first, and for the
 /// same pattern the latest date first. This way `big*` does not price `big-mini` just because it is listed above
 /// `big-mini*`.
-fn sort_by_precedence(models: &[ModelPrice]) -> Result<Vec<(&ModelPrice, Option<Date>)>, String> {
+fn sort_by_precedence(models: &[ModelPrice]) -> Result<Vec<(&ModelPrice, Option<Date>)>, PricesError> {
     if models.len() > MAX_PRICE_ENTRIES {
-        return Err(format!(
-            "{} entries exceed the limit of {MAX_PRICE_ENTRIES}",
-            models.len()
-        ));
+        return Err(PricesError::TooManyEntries(models.len()));
     }
     let mut ordered = Vec::with_capacity(models.len());
     let mut seen = BTreeSet::new();
     for (number, model) in (1..).zip(models) {
-        let entry_error = |reason: &str| format!("[[model]] {number} (match = {:?}): {reason}", model.pattern);
-        model.validate().map_err(|reason| entry_error(&reason))?;
-        let from = model.first_day().map_err(|reason| entry_error(&reason))?;
+        let entry_error = |reason| PricesError::InvalidEntry {
+            number,
+            pattern: model.pattern.clone(),
+            reason,
+        };
+        model.validate().map_err(entry_error)?;
+        let from = model.first_day().map_err(entry_error)?;
         if !seen.insert((&model.pattern, from)) {
-            return Err(entry_error("an earlier entry has the same match and from"));
+            return Err(entry_error(PriceEntryError::Duplicate));
         }
         ordered.push((model, from));
     }
@@ -178,13 +210,17 @@ fn sort_by_precedence(models: &[ModelPrice]) -> Result<Vec<(&ModelPrice, Option<
 }
 
 impl ModelPrice {
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), PriceEntryError> {
         let pattern = &self.pattern;
         if pattern.is_empty() || pattern.trim() != pattern {
-            return Err("match must not be empty, and must not begin or end with a space".to_owned());
+            return Err(PriceEntryError::InvalidPattern(
+                "must not be empty, and must not begin or end with a space",
+            ));
         }
         if pattern.contains(['^', '$', '|', '\\', '?']) || pattern.contains(".*") {
-            return Err("match is a name with * wildcards, not a regular expression".to_owned());
+            return Err(PriceEntryError::InvalidPattern(
+                "is a name with * wildcards, not a regular expression",
+            ));
         }
         let prices = [
             ("input", Some(self.input)),
@@ -194,20 +230,20 @@ impl ModelPrice {
         ];
         for (key, price) in prices {
             if let Some(price) = price.filter(|price| !(0.0..=MAX_PRICE).contains(price)) {
-                return Err(format!("{key}: expected a price from 0 to {MAX_PRICE}, got {price}"));
+                return Err(PriceEntryError::InvalidPrice { key, price });
             }
         }
         Ok(())
     }
 
-    fn first_day(&self) -> Result<Option<Date>, String> {
+    fn first_day(&self) -> Result<Option<Date>, PriceEntryError> {
         let day = match &self.from {
             None => return Ok(None),
             Some(toml::Value::String(day)) => day.clone(),
             Some(toml::Value::Datetime(day)) => day.to_string(),
-            Some(other) => return Err(format!("from: expected a date, got {}", other.type_str())),
+            Some(other) => return Err(PriceEntryError::NotADate(other.type_str())),
         };
-        day.parse().map(Some).map_err(|error| format!("from: {error}"))
+        day.parse().map(Some).map_err(PriceEntryError::InvalidDate)
     }
 }
 

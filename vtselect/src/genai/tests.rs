@@ -273,7 +273,7 @@ fn invalid_price_files_produce_specific_errors() {
             "2 (match = \"m\"): an earlier entry",
         ),
     ] {
-        let error = ModelPrices::parse(text).unwrap_err();
+        let error = ModelPrices::parse(text).unwrap_err().to_string();
         assert!(error.contains(expected), "{text}: {error}");
     }
 }

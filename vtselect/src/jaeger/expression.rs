@@ -10,8 +10,9 @@ use super::grpc::message::expression::{Call, Scalar};
 use super::params::go_bool;
 use super::service;
 use crate::go::duration;
+use common::contract::QueryError;
 use common::ids::{SpanId, TraceId};
-use common::query::regexp::to_regex;
+use common::query::regexp::{RegexpError, to_regex};
 use common::query::scalar::parse_rfc3339;
 use common::query::{Column, CompareOp, EventField, LinkField, Predicate, SpanExpr, SpanField, SpanFilter, TextMatch};
 use common::value::AttrValue;
@@ -26,19 +27,50 @@ pub(crate) const LEVELS: [&str; 5] = ["span", "resource", "scope", "event", "lin
 /// Maximum nesting depth, the same as in Jaeger.
 const MAX_DEPTH: usize = 20;
 
+/// The reason why an expression cannot be translated.
+#[derive(Debug, thiserror::Error)]
+enum ExpressionError {
+    #[error("an argument of {0} is empty")]
+    EmptyArgument(String),
+    #[error("conditions are nested more than {MAX_DEPTH} levels deep")]
+    TooDeep,
+    #[error("the arguments of {0} must be conditions")]
+    NotConditions(String),
+    #[error("invalid arguments for {0}")]
+    InvalidArguments(String),
+    #[error("operator {0:?} is not supported")]
+    UnknownOperator(String),
+    #[error("unknown level {0:?}")]
+    UnknownLevel(String),
+    #[error("field {name:?} of level {level:?} is not supported")]
+    UnknownField { name: String, level: String },
+    #[error("{0}")]
+    InvalidOperand(&'static str),
+    #[error("cannot compare {kind:?} with the {type_name} {excerpt:?}")]
+    InvalidConstant {
+        kind: JaegerOperandType,
+        type_name: String,
+        excerpt: String,
+    },
+    #[error(transparent)]
+    Regexp(#[from] RegexpError),
+    #[error(transparent)]
+    Query(#[from] QueryError),
+}
+
 /// Translates an expression to a filter. An invalid expression is a bad request.
 pub(crate) fn to_filter(call: &Call) -> Result<SpanFilter, JaegerApiError> {
     translate_call(call, 1).map_err(|reason| JaegerApiError::bad_request(format!("filter: {reason}")))
 }
 
-fn translate_call(call: &Call, depth: usize) -> Result<SpanFilter, String> {
+fn translate_call(call: &Call, depth: usize) -> Result<SpanFilter, ExpressionError> {
     let op = call.op.as_str();
     let terms: Option<Vec<&Term>> = call.args.iter().map(|arg| arg.term.as_ref()).collect();
-    let terms = terms.ok_or_else(|| format!("an argument of {op} is empty"))?;
+    let terms = terms.ok_or_else(|| ExpressionError::EmptyArgument(op.to_owned()))?;
     let inner = |term: &&Term| match term {
         Term::Call(call) if depth < MAX_DEPTH => translate_call(call, depth + 1),
-        Term::Call(_) => Err(format!("conditions are nested more than {MAX_DEPTH} levels deep")),
-        _ => Err(format!("the arguments of {op} must be conditions")),
+        Term::Call(_) => Err(ExpressionError::TooDeep),
+        _ => Err(ExpressionError::NotConditions(op.to_owned())),
     };
     match (op, terms.as_slice(), parse_comparison(op)) {
         ("and", [_, _, ..], _) => terms
@@ -62,8 +94,8 @@ fn translate_call(call: &Call, depth: usize) -> Result<SpanFilter, String> {
             operator,
             &JaegerOperand::from_term(right)?,
         ),
-        _ if OPERATORS.contains(&op) => Err(format!("invalid arguments for {op}")),
-        _ => Err(format!("operator {op:?} is not supported")),
+        _ if OPERATORS.contains(&op) => Err(ExpressionError::InvalidArguments(op.to_owned())),
+        _ => Err(ExpressionError::UnknownOperator(op.to_owned())),
     }
 }
 
@@ -79,7 +111,11 @@ fn parse_comparison(op: &str) -> Option<CompareOp> {
     })
 }
 
-fn compare_with_constant(operand: &Term, operator: CompareOp, constant: &Scalar) -> Result<SpanFilter, String> {
+fn compare_with_constant(
+    operand: &Term,
+    operator: CompareOp,
+    constant: &Scalar,
+) -> Result<SpanFilter, ExpressionError> {
     let operand = JaegerOperand::from_term(operand)?;
     let is_equal = || operand.is_in(std::slice::from_ref(&constant.value), &constant.r#type);
     match operator {
@@ -90,7 +126,11 @@ fn compare_with_constant(operand: &Term, operator: CompareOp, constant: &Scalar)
 }
 
 /// Compares two values of the same span.
-fn compare_operands(left: &JaegerOperand, operator: CompareOp, right: &JaegerOperand) -> Result<SpanFilter, String> {
+fn compare_operands(
+    left: &JaegerOperand,
+    operator: CompareOp,
+    right: &JaegerOperand,
+) -> Result<SpanFilter, ExpressionError> {
     let kinds = [left.kind, right.kind];
     let is_text = |kind: &JaegerOperandType| {
         matches!(
@@ -104,7 +144,9 @@ fn compare_operands(left: &JaegerOperand, operator: CompareOp, right: &JaegerOpe
     let is_enum = |kind: &JaegerOperandType| matches!(kind, JaegerOperandType::SpanKind | JaegerOperandType::Status);
     let with_attribute = kinds.contains(&JaegerOperandType::Attribute) && !kinds.iter().any(is_enum);
     if left.kind != right.kind && !with_attribute && !kinds.iter().all(is_text) {
-        return Err("cannot compare values of different types".to_owned());
+        return Err(ExpressionError::InvalidOperand(
+            "cannot compare values of different types",
+        ));
     }
     Ok(match operator {
         CompareOp::NotEqual => {
@@ -137,23 +179,24 @@ struct JaegerOperand {
 }
 
 impl JaegerOperand {
-    fn from_term(term: &Term) -> Result<Self, String> {
+    fn from_term(term: &Term) -> Result<Self, ExpressionError> {
         let (columns, kind) = match term {
-            Term::Attr(reference) if reference.key.is_empty() => return Err("an attribute has no key".to_owned()),
+            Term::Attr(reference) if reference.key.is_empty() => {
+                return Err(ExpressionError::InvalidOperand("an attribute has no key"));
+            }
             Term::Attr(reference) => (
                 attribute_columns(&reference.key, &reference.level)?,
                 JaegerOperandType::Attribute,
             ),
             Term::Field(reference) => {
-                let (column, kind) = field_column(&reference.level, &reference.name).ok_or_else(|| {
-                    format!(
-                        "field {:?} of level {:?} is not supported",
-                        reference.name, reference.level
-                    )
-                })?;
+                let (column, kind) =
+                    field_column(&reference.level, &reference.name).ok_or_else(|| ExpressionError::UnknownField {
+                        name: reference.name.clone(),
+                        level: reference.level.clone(),
+                    })?;
                 (vec![column], kind)
             }
-            _ => return Err("an attribute or a field is missing".to_owned()),
+            _ => return Err(ExpressionError::InvalidOperand("an attribute or a field is missing")),
         };
         Ok(Self { columns, kind })
     }
@@ -179,7 +222,7 @@ impl JaegerOperand {
         }
     }
 
-    fn is_in(&self, values: &[String], declared_type: &str) -> Result<SpanFilter, String> {
+    fn is_in(&self, values: &[String], declared_type: &str) -> Result<SpanFilter, ExpressionError> {
         if self.kind == JaegerOperandType::Attribute && declared_type.is_empty() {
             let strings = values.iter().map(|value| value.as_str().into()).collect();
             return Ok(self.any_column_matches(&Predicate::Text(TextMatch::In(strings))));
@@ -194,14 +237,16 @@ impl JaegerOperand {
             })
         };
         Ok(SpanFilter::any(
-            values.iter().map(equals).collect::<Result<_, String>>()?,
+            values.iter().map(equals).collect::<Result<_, ExpressionError>>()?,
         ))
     }
 
-    fn compare_ordered(&self, operator: CompareOp, constant: &Scalar) -> Result<SpanFilter, String> {
+    fn compare_ordered(&self, operator: CompareOp, constant: &Scalar) -> Result<SpanFilter, ExpressionError> {
         let value = match (self.kind, constant.r#type.as_str()) {
             (JaegerOperandType::SpanKind | JaegerOperandType::Status, _) | (_, "bool") => {
-                return Err("these values do not support ordering comparisons".to_owned());
+                return Err(ExpressionError::InvalidOperand(
+                    "these values do not support ordering comparisons",
+                ));
             }
             // An untyped constant that parses as a number is compared numerically.
             (JaegerOperandType::Attribute, "") => {
@@ -216,13 +261,15 @@ impl JaegerOperand {
         Ok(self.any_column_matches(&Predicate::Compare(operator, value)))
     }
 
-    fn matches(&self, pattern: &str) -> Result<SpanFilter, String> {
-        let pattern = to_regex(pattern).map_err(|error| error.to_string())?;
+    fn matches(&self, pattern: &str) -> Result<SpanFilter, ExpressionError> {
+        let pattern = to_regex(pattern)?;
         let pattern = TextMatch::Regex(pattern.into());
-        let compiled = pattern.compile().map_err(|error| error.to_string())?;
+        let compiled = pattern.compile()?;
         let names: &[&str] = match self.kind {
             JaegerOperandType::Duration | JaegerOperandType::Time => {
-                return Err("timestamps cannot be matched as strings".to_owned());
+                return Err(ExpressionError::InvalidOperand(
+                    "timestamps cannot be matched as strings",
+                ));
             }
             JaegerOperandType::SpanKind => &KINDS,
             JaegerOperandType::Status => &STATUSES,
@@ -233,7 +280,7 @@ impl JaegerOperand {
     }
 
     /// Parses a constant as the type of this operand. A declared type other than string is valid only for attributes.
-    fn parse_constant(&self, text: &str, declared_type: &str) -> Result<AttrValue, String> {
+    fn parse_constant(&self, text: &str, declared_type: &str) -> Result<AttrValue, ExpressionError> {
         let value = match (self.kind, declared_type) {
             (JaegerOperandType::Attribute, "int") => text.parse().ok().map(AttrValue::Int),
             (JaegerOperandType::Attribute, "double") => text.parse().ok().map(AttrValue::Double),
@@ -261,7 +308,11 @@ impl JaegerOperand {
             } else {
                 declared_type
             };
-            format!("cannot compare {:?} with the {type_name} {excerpt:?}", self.kind)
+            ExpressionError::InvalidConstant {
+                kind: self.kind,
+                type_name: type_name.to_owned(),
+                excerpt,
+            }
         })
     }
 }
@@ -275,7 +326,7 @@ fn enum_value(names: &[&str], name: &str) -> Option<AttrValue> {
     i64::try_from(index).ok().map(AttrValue::Int)
 }
 
-fn attribute_columns(key: &str, level: &str) -> Result<Vec<Column>, String> {
+fn attribute_columns(key: &str, level: &str) -> Result<Vec<Column>, ExpressionError> {
     Ok(match level {
         "" => vec![Column::span(key), Column::resource(key)],
         "span" => vec![Column::span(key)],
@@ -283,7 +334,7 @@ fn attribute_columns(key: &str, level: &str) -> Result<Vec<Column>, String> {
         "scope" => vec![Column::scope(key)],
         "event" => vec![Column::event(key)],
         "link" => vec![Column::link(key)],
-        _ => return Err(format!("unknown level {level:?}")),
+        _ => return Err(ExpressionError::UnknownLevel(level.to_owned())),
     })
 }
 

@@ -1,5 +1,6 @@
 //! Decides whether a partial result may be returned when some storage nodes or object storage cannot be read.
 
+use super::ParamError;
 use crate::http::UrlParams;
 use clap::ValueEnum;
 
@@ -40,13 +41,13 @@ impl AllowPartial {
 /// Parses `allow_partial_response=1|0`.
 ///
 /// # Errors
-/// Returns a message for the client if the value is invalid.
-pub(super) fn parse_allow_partial(params: &UrlParams) -> Result<Option<bool>, String> {
+/// Fails if the value is invalid.
+pub(super) fn parse_allow_partial(params: &UrlParams) -> Result<Option<bool>, ParamError> {
     match params.get(ALLOW_PARTIAL_PARAM) {
         None => Ok(None),
         Some("1" | "true") => Ok(Some(true)),
         Some("0" | "false") => Ok(Some(false)),
-        Some(other) => Err(format!("{ALLOW_PARTIAL_PARAM} must be 1 or 0; got {other:?}")),
+        Some(other) => Err(ParamError::unexpected(ALLOW_PARTIAL_PARAM, "1 or 0", other)),
     }
 }
 

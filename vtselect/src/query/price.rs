@@ -16,13 +16,16 @@ impl GigabytePrice {
     }
 }
 
+/// The string is not a price.
+#[derive(Debug, PartialEq, thiserror::Error)]
+#[error("expected a decimal number without a currency, such as 0.08")]
+pub struct InvalidPrice;
+
 impl FromStr for GigabytePrice {
-    type Err = &'static str;
+    type Err = InvalidPrice;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let price = text.parse().ok().filter(|price| (0.0..=1e12).contains(price));
-        price
-            .map(Self)
-            .ok_or("expected a decimal number without a currency, such as 0.08")
+        price.map(Self).ok_or(InvalidPrice)
     }
 }

@@ -4,7 +4,8 @@ use super::admission::{AdmissionPermit, QueryAdmission};
 use super::downsampling_client::DownsamplingClient;
 use super::messages::MessageLinkSource;
 use super::{
-    AllowPartial, ApiErrorFormat, GigabytePrice, QueryApiError, QuerySession, ResultKind, parse_allow_partial,
+    AllowPartial, ApiErrorFormat, GigabytePrice, ParamError, QueryApiError, QuerySession, ResultKind,
+    parse_allow_partial,
 };
 use crate::SelectConfig;
 use crate::genai::ModelPrices;
@@ -60,20 +61,20 @@ impl QueryRequest {
     ) -> Result<Self, QueryApiError<F>> {
         Ok(Self {
             caller: caller.clone(),
-            text: loggable_text(text, params).map_err(QueryApiError::bad_request)?,
+            text: loggable_text(text, params)?,
             kind,
-            allow_partial: parse_allow_partial(params).map_err(QueryApiError::bad_request)?,
+            allow_partial: parse_allow_partial(params)?,
         })
     }
 }
 
 /// Returns the query string for logs and the list of running queries. `redact_query=1` hides it, because a search for a
 /// person's data must not leave that data in a log.
-fn loggable_text(text: &str, params: &UrlParams) -> Result<String, String> {
+fn loggable_text(text: &str, params: &UrlParams) -> Result<String, ParamError> {
     match params.get("redact_query") {
         None | Some("0" | "false") => Ok(text.to_owned()),
         Some("1" | "true") => Ok("(redacted)".to_owned()),
-        Some(other) => Err(format!("redact_query must be 1 or 0; got {other:?}")),
+        Some(other) => Err(ParamError::unexpected("redact_query", "1 or 0", other)),
     }
 }
 

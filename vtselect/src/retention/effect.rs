@@ -9,6 +9,22 @@ use common::date::Date;
 use common::ids::Epoch;
 use std::collections::BTreeSet;
 
+/// The reason why a request cannot be applied in the current state.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum DownsamplingRequestError {
+    /// The stores would reject it.
+    #[error("{0}")]
+    Rejected(String),
+    #[error("nothing to undo: no partition is downsampled, or the undo period has expired")]
+    NothingToUndo,
+    #[error("nothing to redo: downsampling has not been undone for any partition")]
+    NothingToRedo,
+    #[error("this deletes data permanently: specify a single partition")]
+    NeedsSinglePartition,
+    #[error("there are no retention rules: set them first")]
+    NoRules,
+}
+
 /// Describes what `request` would do.
 ///
 /// # Errors
@@ -17,7 +33,7 @@ pub(super) fn describe(
     request: &DownsamplingRequest,
     stores: &ClusterDownsamplingView,
     inventory: &PartitionInventory,
-) -> Result<String, String> {
+) -> Result<String, DownsamplingRequestError> {
     let state = stores.downsampling();
     // The stores validate an admin request only against state that they have reported, so the other values are
     // placeholders.
@@ -32,7 +48,8 @@ pub(super) fn describe(
     };
     if !state
         .clone()
-        .apply(&DownsamplingChange::Request(request.clone()), &context)?
+        .apply(&DownsamplingChange::Request(request.clone()), &context)
+        .map_err(|error| DownsamplingRequestError::Rejected(error.to_string()))?
     {
         return Ok("Already in effect: nothing changes.".to_owned());
     }
@@ -62,23 +79,23 @@ pub(super) fn describe(
 pub(super) fn expand_to_all_days(
     make_request: fn(u32) -> DownsamplingRequest,
     state: &DownsamplingState,
-) -> Result<(Vec<DownsamplingRequest>, String), String> {
+) -> Result<(Vec<DownsamplingRequest>, String), DownsamplingRequestError> {
     let (days, effect) = match make_request(0) {
         DownsamplingRequest::Undo { .. } => {
             let days = Some(undoable_days(state)).filter(|days| !days.is_empty());
-            let days = days.ok_or("nothing to undo: no partition is downsampled, or the undo period has expired")?;
+            let days = days.ok_or(DownsamplingRequestError::NothingToUndo)?;
             let effect = describe_undo(&days, state);
             (days, effect)
         }
         DownsamplingRequest::Redo { .. } => {
             let days =
                 Some(days_in_stage(state, |stage| stage == DownsamplingStage::Undone)).filter(|days| !days.is_empty());
-            let days = days.ok_or("nothing to redo: downsampling has not been undone for any partition")?;
+            let days = days.ok_or(DownsamplingRequestError::NothingToRedo)?;
             let effect = describe_redo(&days, state)?;
             (days, effect)
         }
         DownsamplingRequest::Confirm { .. } | DownsamplingRequest::SetRules(_) => {
-            return Err("this deletes data permanently: specify a single partition".to_owned());
+            return Err(DownsamplingRequestError::NeedsSinglePartition);
         }
     };
     Ok((days.into_iter().map(make_request).collect(), effect))
@@ -113,13 +130,13 @@ fn describe_undo(days: &[u32], state: &DownsamplingState) -> String {
     )
 }
 
-fn describe_redo(days: &[u32], state: &DownsamplingState) -> Result<String, String> {
+fn describe_redo(days: &[u32], state: &DownsamplingState) -> Result<String, DownsamplingRequestError> {
     match state.rules {
         Some(_) => Ok(format!(
             "{} downsampled again, using the current rules.",
             subject_phrase(days)
         )),
-        None => Err("there are no retention rules: set them first".to_owned()),
+        None => Err(DownsamplingRequestError::NoRules),
     }
 }
 

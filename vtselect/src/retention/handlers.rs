@@ -260,8 +260,8 @@ impl RetentionCaller {
     }
 }
 
-pub(super) fn conflict(reason: String) -> RetentionApiError {
-    RetentionApiError::new(StatusCode::CONFLICT, reason)
+pub(super) fn conflict(reason: impl std::fmt::Display) -> RetentionApiError {
+    RetentionApiError::new(StatusCode::CONFLICT, reason.to_string())
 }
 
 fn submit_error(error: WriteError) -> RetentionApiError {
@@ -277,12 +277,11 @@ impl RetentionApi {
         let prices = self.runner.prices();
         let parsed = tokio::task::spawn_blocking(move || rules_file::parse(&text, &prices)).await;
         let parsed = parsed.map_err(|error| RetentionApiError::internal(error.to_string()))?;
-        parsed.map_err(RetentionApiError::bad_request)
+        parsed.map_err(|error| RetentionApiError::bad_request(error.to_string()))
     }
 
     pub(super) async fn fetch_reports(&self) -> Result<ClusterDownsamplingView, RetentionApiError> {
         ClusterDownsamplingView::from_reports(self.downsampling.reports().await)
-            .map_err(|reason| RetentionApiError::new(StatusCode::BAD_GATEWAY, reason))
     }
 
     pub(super) async fn fetch_inventory(

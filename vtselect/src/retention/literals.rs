@@ -132,7 +132,7 @@ mod tests {
     #[test]
     fn literals_are_collected_from_all_positive_conditions() {
         let literals =
-            |search: Result<RuleSearch, String>| collect_literals(&search.unwrap()).into_keys().collect::<Vec<_>>();
+            |search: Result<RuleSearch, _>| collect_literals(&search.unwrap()).into_keys().collect::<Vec<_>>();
         let structural =
             r#"{ .a = "b" || rootName =~ "c|d" } >> { name = "e" && name != "f" && !(.g = "h") && .i = 1 }"#;
         assert_eq!(literals(compile_traceql(structural)), ["b", "c", "d", "e"]);

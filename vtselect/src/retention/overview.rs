@@ -1,8 +1,10 @@
 //! Reports which partitions are full, downsampled or in object storage, and what they cost. It is based on the stores'
 //! reports and their disk usage.
 
+use super::RetentionApiError;
 use crate::SelectConfig;
 use crate::query::{GigabytePrice, StoreDownsamplingReport};
+use axum::http::StatusCode;
 use common::api::retention_rules::{
     ActiveRetentionRules, ActiveTieringSettings, PartitionOverviewRow, PartitionStorageClass,
     RetentionOverviewResponse, RetentionWarning, StorageClassRow, StorageFootprint,
@@ -93,14 +95,17 @@ pub(super) struct ClusterDownsamplingView {
 impl ClusterDownsamplingView {
     /// # Errors
     /// Fails if no store has responded.
-    pub(super) fn from_reports(nodes: Vec<StoreDownsamplingReport>) -> Result<Self, String> {
+    pub(super) fn from_reports(nodes: Vec<StoreDownsamplingReport>) -> Result<Self, RetentionApiError> {
         let reports = nodes.iter().filter_map(|node| node.report.as_ref().ok());
         match reports.max_by_key(|report| report.version).cloned() {
             Some(newest) => Ok(Self { nodes, newest }),
-            None => Err(nodes
-                .iter()
-                .find_map(|node| Some(with_node_name(node, node.report.as_ref().err()?)))
-                .unwrap_or_else(|| "no storage node has been discovered yet".to_owned())),
+            None => {
+                let failure = nodes
+                    .iter()
+                    .find_map(|node| Some(with_node_name(node, node.report.as_ref().err()?)));
+                let reason = failure.unwrap_or_else(|| "no storage node has been discovered yet".to_owned());
+                Err(RetentionApiError::new(StatusCode::BAD_GATEWAY, reason))
+            }
         }
     }
 

@@ -1,15 +1,16 @@
 //! Parses the TOML file of retention rules and compiles its searches to plans. Definite errors are rejected here.
 //! Possible mistakes are reported by `lints`.
 
-use super::search::{self, RuleSearch};
+use super::search::{self, RuleSearch, RuleSearchError};
 use crate::genai::ModelPrices;
 use common::cluster::{RetentionRule, RetentionRules, RuleTenants};
 use common::config::Period;
+use common::contract::QueryError;
 use common::ids::TenantId;
 use common::query::traces::SummariesQuery;
 use common::query::{QueryPlan, QueryShape, SpanFilter, TraceOrder};
 use common::span::weight::{self, MAX_WEIGHT, WEIGHT_KEY};
-use common::tenancy::TenantPattern;
+use common::tenancy::{TenantPattern, TenantPatternError};
 use common::text::toml_error;
 use common::time::TimeRange;
 use serde::Deserialize;
@@ -45,83 +46,131 @@ struct RestPolicyToml {
     one_in: Spanned<toml::Value>,
 }
 
+/// The reason why a rules file is invalid.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum RulesFileError {
+    #[error("{0}")]
+    Syntax(String),
+    #[error("the file is empty. To disable downsampling, run `vtctl downsampling off`. Example rules:\n{EXAMPLE}")]
+    Empty,
+    #[error("`rest` is missing; it defines what happens to traces that match no rule:\n{EXAMPLE}")]
+    NoRest,
+    #[error("there can be at most {} rules", RetentionRules::MAX_RULES)]
+    TooManyRules,
+    #[error(
+        "full is {full}, but must be a whole number of days and at least {min_days}d, so that late spans can arrive first"
+    )]
+    InvalidFullPeriod { full: Period, min_days: u32 },
+    #[error("{0}")]
+    InvalidOneIn(&'static str),
+    #[error("one_in is {number}, but must be from 2 to {MAX_WEIGHT}, or 0 to keep none")]
+    OneInOutOfRange { number: i64 },
+    #[error("{0}")]
+    InvalidRule(&'static str),
+    #[error("the name must be a single line of 1 to {MAX_NAME_BYTES} bytes")]
+    InvalidRuleName,
+    #[error("spans get {WEIGHT_KEY} only after the rules have been applied")]
+    ReadsWeight,
+    #[error(transparent)]
+    Search(#[from] RuleSearchError),
+    #[error(transparent)]
+    Plan(#[from] QueryError),
+    #[error(transparent)]
+    TenantPattern(#[from] TenantPatternError),
+    /// The stores would reject the rules.
+    #[error("{0}")]
+    Rejected(String),
+    #[error("line {line}: rule {name:?}: {error}")]
+    InRule {
+        line: usize,
+        name: String,
+        error: Box<Self>,
+    },
+    #[error("line {line}: {error}")]
+    InRest { line: usize, error: Box<Self> },
+}
+
 /// Parses a rules file. Conditions on costs use `prices` for as long as the rules are active.
 ///
 /// # Errors
-/// Returns a description of the problem with its line number.
-pub(super) fn parse(text: &str, prices: &ModelPrices) -> Result<RetentionRules, String> {
-    let file: RetentionRulesToml = toml::from_str(text).map_err(|error| toml_error(text, &error))?;
+/// Fails if the file is invalid. The error has a line number where possible.
+pub(super) fn parse(text: &str, prices: &ModelPrices) -> Result<RetentionRules, RulesFileError> {
+    let file: RetentionRulesToml =
+        toml::from_str(text).map_err(|error| RulesFileError::Syntax(toml_error(text, &error)))?;
     let line = |offset: usize| 1 + text.bytes().take(offset).filter(|byte| *byte == b'\n').count();
-    let rest = file.rest.ok_or_else(|| {
-        if file.keep.is_empty() {
-            format!(
-                "the file is empty. To disable downsampling, run `vtctl downsampling off`. Example rules:\n{EXAMPLE}"
-            )
-        } else {
-            format!("`rest` is missing; it defines what happens to traces that match no rule:\n{EXAMPLE}")
-        }
+    let rest = file.rest.ok_or(if file.keep.is_empty() {
+        RulesFileError::Empty
+    } else {
+        RulesFileError::NoRest
     })?;
     if file.keep.len() > RetentionRules::MAX_RULES {
-        return Err(format!("there can be at most {} rules", RetentionRules::MAX_RULES));
+        return Err(RulesFileError::TooManyRules);
     }
     let mut keep: Vec<RetentionRule> = Vec::new();
     for rule in &file.keep {
         let compiled = if keep.iter().any(|earlier| earlier.name == *rule.name.get_ref()) {
-            Err("an earlier rule has the same name".to_owned())
+            Err(RulesFileError::InvalidRule("an earlier rule has the same name"))
         } else {
             rule.compile(prices)
         };
         let name: String = rule.name.get_ref().chars().take(MAX_NAME_BYTES).collect();
-        keep.push(
-            compiled.map_err(|reason| format!("line {}: rule {name:?}: {reason}", line(rule.name.span().start)))?,
-        );
+        let line = line(rule.name.span().start);
+        keep.push(compiled.map_err(|error| RulesFileError::InRule {
+            line,
+            name,
+            error: Box::new(error),
+        })?);
     }
+    let in_rest = |offset, error| RulesFileError::InRest {
+        line: line(offset),
+        error: Box::new(error),
+    };
     let rules = RetentionRules {
-        full_days: parse_full_days(*rest.full.get_ref())
-            .map_err(|reason| format!("line {}: {reason}", line(rest.full.span().start)))?,
-        one_in: parse_one_in(rest.one_in.get_ref(), &keep)
-            .map_err(|reason| format!("line {}: {reason}", line(rest.one_in.span().start)))?,
+        full_days: parse_full_days(*rest.full.get_ref()).map_err(|error| in_rest(rest.full.span().start, error))?,
+        one_in: parse_one_in(rest.one_in.get_ref(), &keep).map_err(|error| in_rest(rest.one_in.span().start, error))?,
         keep,
         text: text.to_owned(),
     };
-    rules.check()?;
+    rules
+        .check()
+        .map_err(|error| RulesFileError::Rejected(error.to_string()))?;
     Ok(rules)
 }
 
-fn parse_full_days(full: Period) -> Result<u32, String> {
+fn parse_full_days(full: Period) -> Result<u32, RulesFileError> {
     let seconds = full.as_duration().as_secs();
     let min_days = RetentionRules::MIN_FULL_DAYS;
     let days = u32::try_from(seconds / SECONDS_PER_DAY).ok();
     let days = days.filter(|days| *days >= min_days && seconds.is_multiple_of(SECONDS_PER_DAY));
-    days.ok_or_else(|| {
-        format!("full is {full}, but must be a whole number of days and at least {min_days}d, so that late spans can arrive first")
-    })
+    days.ok_or(RulesFileError::InvalidFullPeriod { full, min_days })
 }
 
-fn parse_one_in(value: &toml::Value, keep: &[RetentionRule]) -> Result<u32, String> {
-    let number =
-        (value.as_integer()).ok_or("one_in must be an integer without quotes: 20 keeps 5% of the other traces")?;
+fn parse_one_in(value: &toml::Value, keep: &[RetentionRule]) -> Result<u32, RulesFileError> {
+    let number = (value.as_integer()).ok_or(RulesFileError::InvalidOneIn(
+        "one_in must be an integer without quotes: 20 keeps 5% of the other traces",
+    ))?;
     match u32::try_from(number) {
-        Ok(0) if keep.is_empty() => Err(
+        Ok(0) if keep.is_empty() => Err(RulesFileError::InvalidOneIn(
             "one_in = 0 without any rule would keep no traces. To delete whole partitions, set a retention period; to disable \
-             downsampling, run `vtctl downsampling off`"
-                .to_owned(),
-        ),
-        Ok(1) => Err("one_in = 1 keeps every trace. To disable downsampling, run `vtctl downsampling off`".to_owned()),
+             downsampling, run `vtctl downsampling off`",
+        )),
+        Ok(1) => Err(RulesFileError::InvalidOneIn(
+            "one_in = 1 keeps every trace. To disable downsampling, run `vtctl downsampling off`",
+        )),
         Ok(one_in) if one_in <= MAX_WEIGHT => Ok(one_in),
-        _ => Err(format!("one_in is {number}, but must be from 2 to {MAX_WEIGHT}, or 0 to keep none")),
+        _ => Err(RulesFileError::OneInOutOfRange { number }),
     }
 }
 
 impl RetentionRuleToml {
-    fn compile(&self, prices: &ModelPrices) -> Result<RetentionRule, String> {
+    fn compile(&self, prices: &ModelPrices) -> Result<RetentionRule, RulesFileError> {
         let name = self.name.get_ref();
         if name.trim().is_empty() || name.len() > MAX_NAME_BYTES || name.contains(char::is_control) {
-            return Err(format!("the name must be a single line of 1 to {MAX_NAME_BYTES} bytes"));
+            return Err(RulesFileError::InvalidRuleName);
         }
         let (filter, stages) = self.parse_search()?;
         if filter == SpanFilter::None {
-            return Err("this query can never match a span".to_owned());
+            return Err(RulesFileError::InvalidRule("this query can never match a span"));
         }
         let mut plan = QueryPlan {
             tenant: TenantId::default(),
@@ -135,39 +184,42 @@ impl RetentionRuleToml {
         let mut reads_weights = false;
         plan.for_each_column_mut(&mut |column| reads_weights |= *column == weight::column());
         if reads_weights {
-            return Err(format!("spans get {WEIGHT_KEY} only after the rules have been applied"));
+            return Err(RulesFileError::ReadsWeight);
         }
         prices.apply(&mut plan);
-        plan.check().map_err(|error| error.to_string())?;
+        plan.check()?;
         RetentionRule::new(name.clone(), self.parse_tenants()?, &plan)
+            .map_err(|error| RulesFileError::Rejected(error.to_string()))
     }
 
-    fn parse_search(&self) -> Result<RuleSearch, String> {
+    fn parse_search(&self) -> Result<RuleSearch, RulesFileError> {
         match (&self.traceql, &self.logsql) {
-            (Some(text), None) | (None, Some(text)) if text.trim().is_empty() => Err("the query is empty".to_owned()),
-            (Some(text), None) => search::compile_traceql(text),
-            (None, Some(text)) => search::compile_logsql(text),
-            _ => Err("specify exactly one of traceql and logsql".to_owned()),
+            (Some(text), None) | (None, Some(text)) if text.trim().is_empty() => {
+                Err(RulesFileError::InvalidRule("the query is empty"))
+            }
+            (Some(text), None) => Ok(search::compile_traceql(text)?),
+            (None, Some(text)) => Ok(search::compile_logsql(text)?),
+            _ => Err(RulesFileError::InvalidRule("specify exactly one of traceql and logsql")),
         }
     }
 
     /// Parses the tenants of the rule. An empty list means all tenants.
-    fn parse_tenants(&self) -> Result<Vec<RuleTenants>, String> {
+    fn parse_tenants(&self) -> Result<Vec<RuleTenants>, RulesFileError> {
         let Some(patterns) = &self.tenants else {
             return Ok(Vec::new());
         };
         if patterns.is_empty() {
-            return Err("tenants is empty: omit it to apply the rule to all tenants".to_owned());
+            return Err(RulesFileError::InvalidRule(
+                "tenants is empty: omit it to apply the rule to all tenants",
+            ));
         }
         let mut parsed = Vec::new();
         for text in patterns {
-            parsed.push(
-                match text.parse::<TenantPattern>().map_err(|error| error.to_string())? {
-                    TenantPattern::One(tenant) => Some((tenant.account(), Some(tenant.project()))),
-                    TenantPattern::Account(account) => Some((account, None)),
-                    TenantPattern::All => None,
-                },
-            );
+            parsed.push(match text.parse::<TenantPattern>()? {
+                TenantPattern::One(tenant) => Some((tenant.account(), Some(tenant.project()))),
+                TenantPattern::Account(account) => Some((account, None)),
+                TenantPattern::All => None,
+            });
         }
         let parsed = parsed
             .into_iter()
@@ -231,7 +283,7 @@ mod tests {
                 "line 4: rule \"a\": an earlier",
             ),
         ] {
-            let reason = parse(&text, &ModelPrices::default()).unwrap_err();
+            let reason = parse(&text, &ModelPrices::default()).unwrap_err().to_string();
             assert!(reason.contains(expected), "{text}: {reason}");
         }
     }

@@ -3,10 +3,12 @@
 //! This is stricter than for a query. A condition that can never match only costs a retry in a query, but loses traces
 //! in a rule.
 
+use super::RetentionApiError;
 use crate::logsql::ast::{LogsqlFilter, LogsqlQuery};
 use crate::logsql::fields::{LogsqlField, guess_attribute_field, suggest_field};
 use crate::logsql::plan::split_filter;
-use crate::logsql::{ParseContext, parse_user_query, quote_if_needed};
+use crate::logsql::rewrite::InvalidComparison;
+use crate::logsql::{LogsqlParseError, ParseContext, parse_user_query, quote_if_needed};
 use crate::tempo;
 use common::query::SpanFilter;
 use common::query::traces::SpanSetStage;
@@ -15,66 +17,88 @@ use common::time::UnixNanos;
 /// The filter that selects the initial spans of a trace, and the stages that they must pass as a set.
 pub(super) type RuleSearch = (SpanFilter, Vec<SpanSetStage>);
 
-pub(super) fn compile_traceql(text: &str) -> Result<RuleSearch, String> {
+/// The reason why a query cannot be the search of a rule.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum RuleSearchError {
+    #[error("this is LogsQL: use logsql instead of traceql")]
+    LogsqlAsTraceQl,
+    #[error("this is TraceQL: use traceql instead of logsql")]
+    TraceQlAsLogsql,
+    #[error("traceql: {0}")]
+    TraceQl(RetentionApiError),
+    #[error("logsql: {0}")]
+    Logsql(#[from] LogsqlParseError),
+    #[error("logsql: {0}")]
+    Comparison(#[from] InvalidComparison),
+    #[error("logsql: options are not supported in a rule: put all conditions in its filter")]
+    Options,
+    #[error(
+        "logsql: a rule selects the spans whose traces are kept, and supports only the filter pipe: remove `| {0}`. For conditions on whole \
+             traces, such as their span count, use traceql"
+    )]
+    Pipe(String),
+    #[error(
+        "logsql: `{0}` cannot be used in a rule: a rule must compare fields of one span with values, without subqueries. In traceql, {{ \
+             … }} && {{ … }} finds traces that have two kinds of spans"
+    )]
+    UnsupportedFilter(String),
+    #[error("logsql: a rule applies to the whole of every downsampled partition: remove _time")]
+    TimeFilter,
+    #[error("logsql: no span has a field {name:?}; did you mean {suggestion}")]
+    UnknownField { name: String, suggestion: String },
+}
+
+pub(super) fn compile_traceql(text: &str) -> Result<RuleSearch, RuleSearchError> {
     tempo::compile_search(text).map_err(|error| match parse_logsql(text) {
-        Ok(query) if to_span_filter(&query).is_ok() => "this is LogsQL: use logsql instead of traceql".to_owned(),
-        _ => format!("traceql: {error}"),
+        Ok(query) if to_span_filter(&query).is_ok() => RuleSearchError::LogsqlAsTraceQl,
+        _ => RuleSearchError::TraceQl(error),
     })
 }
 
-pub(super) fn compile_logsql(text: &str) -> Result<RuleSearch, String> {
+pub(super) fn compile_logsql(text: &str) -> Result<RuleSearch, RuleSearchError> {
     match parse_logsql(text).and_then(|query| to_span_filter(&query)) {
         Ok(filter) => Ok((filter, Vec::new())),
-        Err(_) if tempo::compile_search(text).is_ok() => {
-            Err("this is TraceQL: use traceql instead of logsql".to_owned())
-        }
-        Err(reason) => Err(format!("logsql: {reason}")),
+        Err(_) if tempo::compile_search(text).is_ok() => Err(RuleSearchError::TraceQlAsLogsql),
+        Err(error) => Err(error),
     }
 }
 
 /// Parses a LogsQL query. `filter` pipes that directly follow the filter are merged into it.
-fn parse_logsql(text: &str) -> Result<LogsqlQuery, String> {
+fn parse_logsql(text: &str) -> Result<LogsqlQuery, RuleSearchError> {
     let context = ParseContext::at(UnixNanos::now().0.cast_signed());
-    let mut query = parse_user_query(text, &context).map_err(|error| error.to_string())?;
-    query.adapt_to_spans().map_err(|error| error.to_string())?;
+    let mut query = parse_user_query(text, &context)?;
+    query.adapt_to_spans()?;
     Ok(query)
 }
 
-fn to_span_filter(query: &LogsqlQuery) -> Result<SpanFilter, String> {
+fn to_span_filter(query: &LogsqlQuery) -> Result<SpanFilter, RuleSearchError> {
     if !query.options.is_empty() {
-        return Err("options are not supported in a rule: put all conditions in its filter".to_owned());
+        return Err(RuleSearchError::Options);
     }
     if let Some(pipe) = query.pipes.first() {
-        return Err(format!(
-            "a rule selects the spans whose traces are kept, and supports only the filter pipe: remove `| {}`. For conditions on whole \
-             traces, such as their span count, use traceql",
-            pipe.name()
-        ));
+        return Err(RuleSearchError::Pipe(pipe.name().to_owned()));
     }
     validate_filter(&query.filter)?;
     let parts = split_filter(&query.filter);
     match parts.residual {
         None => Ok(parts.pushed),
-        Some(rest) => Err(format!(
-            "`{rest}` cannot be used in a rule: a rule must compare fields of one span with values, without subqueries. In traceql, {{ \
-             … }} && {{ … }} finds traces that have two kinds of spans"
-        )),
+        Some(rest) => Err(RuleSearchError::UnsupportedFilter(rest.to_string())),
     }
 }
 
-fn validate_filter(filter: &LogsqlFilter) -> Result<(), String> {
+fn validate_filter(filter: &LogsqlFilter) -> Result<(), RuleSearchError> {
     match filter {
         LogsqlFilter::And(all) | LogsqlFilter::Or(all) => all.iter().try_for_each(validate_filter),
         LogsqlFilter::Not(filter) => validate_filter(filter),
         LogsqlFilter::Time(_) | LogsqlFilter::DayRange(_) | LogsqlFilter::WeekRange(_) => {
-            Err("a rule applies to the whole of every downsampled partition: remove _time".to_owned())
+            Err(RuleSearchError::TimeFilter)
         }
         LogsqlFilter::Field(name, _) if LogsqlField::resolve(name) == LogsqlField::Absent => {
             let field = suggest_field(name).unwrap_or_else(|| guess_attribute_field(name));
-            Err(format!(
-                "no span has a field {name:?}; did you mean {}",
-                quote_if_needed(&field)
-            ))
+            Err(RuleSearchError::UnknownField {
+                name: name.to_string(),
+                suggestion: quote_if_needed(&field).to_string(),
+            })
         }
         LogsqlFilter::Any | LogsqlFilter::Stream(_) | LogsqlFilter::StreamId(_) | LogsqlFilter::Field(..) => Ok(()),
     }
@@ -105,12 +129,13 @@ mod tests {
             ("status_code:=2 OR tier:=gold", "span_attr:tier"),
             ("{ status = error }", "use traceql instead of logsql"),
         ] {
-            let reason = compile_logsql(text).unwrap_err();
+            let reason = compile_logsql(text).unwrap_err().to_string();
             assert!(reason.contains(expected), "{text}: {reason}");
         }
         assert!(
             compile_traceql("status_code:=2")
                 .unwrap_err()
+                .to_string()
                 .contains("use logsql instead of traceql")
         );
     }

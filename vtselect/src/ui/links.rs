@@ -54,10 +54,23 @@ fn read_links(path: &Path) -> io::Result<Vec<LinkTemplate>> {
     parse(&text).map_err(|reason| config_error(io::ErrorKind::InvalidData, &reason))
 }
 
-fn parse(text: &str) -> Result<Vec<LinkTemplate>, String> {
-    let file: UiConfigFile = toml::from_str(text).map_err(|error| text::toml_error(text, &error))?;
+/// The reason why the contents of the file are invalid.
+#[derive(Debug, PartialEq, thiserror::Error)]
+enum UiConfigError {
+    #[error("{0}")]
+    Syntax(String),
+    #[error("link {name:?}: {reason}")]
+    InvalidLink { name: String, reason: String },
+}
+
+fn parse(text: &str) -> Result<Vec<LinkTemplate>, UiConfigError> {
+    let file: UiConfigFile =
+        toml::from_str(text).map_err(|error| UiConfigError::Syntax(text::toml_error(text, &error)))?;
     for link in &file.links {
-        let link_error = |reason: &str| format!("link {:?}: {reason}", link.name);
+        let link_error = |reason: &str| UiConfigError::InvalidLink {
+            name: link.name.clone(),
+            reason: reason.to_owned(),
+        };
         if link.name.trim().is_empty() || link.on.trim().is_empty() {
             return Err(link_error("name and on must not be empty"));
         }
@@ -120,7 +133,7 @@ const TIME_LIKE_PLACEHOLDER: &str = r"(?i)^\s*(start|end)\s*(\.\s*ms)?\s*([+-]\s
 mod tests {
     use super::*;
 
-    fn link(url: &str) -> Result<Vec<LinkTemplate>, String> {
+    fn link(url: &str) -> Result<Vec<LinkTemplate>, UiConfigError> {
         parse(&format!("[[link]]\nname = \"Logs\"\non = \"span\"\nurl = \"{url}\""))
     }
 
@@ -136,7 +149,10 @@ mod tests {
             "https:///x",
             "https://a/{b",
         ] {
-            assert!(link(bad).unwrap_err().contains("link \"Logs\": url"), "{bad}");
+            assert!(
+                link(bad).unwrap_err().to_string().contains("link \"Logs\": url"),
+                "{bad}"
+            );
         }
         for (bad, suggestion) in [
             ("{traceId}", "write {trace_id}"),
@@ -146,7 +162,7 @@ mod tests {
             ("{End}", "{end+1m}"),
             ("{start.ms-5s}", "{start.ms}"),
         ] {
-            let error = link(&format!("https://a/?q={bad}")).unwrap_err();
+            let error = link(&format!("https://a/?q={bad}")).unwrap_err().to_string();
             assert!(error.contains(suggestion), "{bad}: {error}");
         }
         for good in [
@@ -161,9 +177,11 @@ mod tests {
         }
         for on in ["Span", "TRACE", " span"] {
             let text = format!("[[link]]\nname = \"a\"\non = \"{on}\"\nurl = \"https://a/\"");
-            assert!(parse(&text).unwrap_err().contains("; write"), "{on}");
+            assert!(parse(&text).unwrap_err().to_string().contains("; write"), "{on}");
         }
-        let unknown = parse("[[link]]\nname = \"a\"\non = \"span\"\nuri = \"b\"").unwrap_err();
+        let unknown = parse("[[link]]\nname = \"a\"\non = \"span\"\nuri = \"b\"")
+            .unwrap_err()
+            .to_string();
         assert!(unknown.contains("unknown field"), "{unknown}");
     }
 }

@@ -7,7 +7,7 @@ use super::baseline::{cause_json, wait_json};
 use super::error::UiApiError;
 use super::request::{UiRequest, json_response};
 use crate::findings::trace::{
-    AnalyzedTrace, OutlineParent, OutlineSpan, OutlineStrings, RepeatedCallGroup, TraceOutline,
+    AnalyzedTrace, OutlineError, OutlineParent, OutlineSpan, OutlineStrings, RepeatedCallGroup, TraceOutline,
 };
 use crate::http::{json, read_body};
 use axum::body::Body;
@@ -79,10 +79,27 @@ struct PostedOutline {
     services: Vec<Arc<str>>,
 }
 
+/// The reason why a posted outline is invalid.
+#[derive(Debug, thiserror::Error)]
+enum PostedOutlineError {
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error("origin: {0}")]
+    InvalidOrigin(std::num::ParseIntError),
+    #[error("{column} has {length} values, parent has {count}")]
+    ColumnLength {
+        column: &'static str,
+        length: usize,
+        count: usize,
+    },
+    #[error(transparent)]
+    Spans(#[from] OutlineError),
+}
+
 impl PostedOutline {
-    fn parse(body: &[u8]) -> Result<TraceOutline, String> {
-        let posted: Self = serde_json::from_slice(body).map_err(|error| error.to_string())?;
-        let origin = posted.origin.parse().map_err(|error| format!("origin: {error}"))?;
+    fn parse(body: &[u8]) -> Result<TraceOutline, PostedOutlineError> {
+        let posted: Self = serde_json::from_slice(body)?;
+        let origin = posted.origin.parse().map_err(PostedOutlineError::InvalidOrigin)?;
         let count = posted.parent.len();
         let lengths = [
             ("start", posted.start.len()),
@@ -93,7 +110,7 @@ impl PostedOutline {
             ("service", posted.service.len()),
         ];
         if let Some((column, length)) = lengths.into_iter().find(|(_, length)| *length != count) {
-            return Err(format!("{column} has {length} values, parent has {count}"));
+            return Err(PostedOutlineError::ColumnLength { column, length, count });
         }
         let span = |index: usize| OutlineSpan {
             id: SpanId((index as u64).to_be_bytes()),
@@ -112,7 +129,7 @@ impl PostedOutline {
             services: posted.services,
             attributes: Vec::new(),
         };
-        TraceOutline::from_spans(UnixNanos(origin), spans, strings)
+        Ok(TraceOutline::from_spans(UnixNanos(origin), spans, strings)?)
     }
 }
 

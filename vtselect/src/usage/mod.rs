@@ -120,7 +120,7 @@ async fn usage(State(api): State<Arc<UsageApi>>, request: Request) -> Result<Res
     let params = UrlParams::parse(parts.uri.query());
     let tenant = tenant_from_headers(&parts.headers).map_err(|error| UsageApiError::bad_request(error.to_string()))?;
     let principal = parts.extensions.get::<Principal>().cloned();
-    let usage_request = UsageRequest::parse(&params, UnixNanos::now()).map_err(UsageApiError::bad_request)?;
+    let usage_request = UsageRequest::parse(&params, UnixNanos::now())?;
     let caller = QueryCaller::from_extensions(&parts.extensions);
     let text = parts.uri.to_string();
     let query_request = QueryRequest::new::<PlainTextFormat>(&caller, &text, ResultKind::Numbers, &params)?;

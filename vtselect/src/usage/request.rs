@@ -2,6 +2,7 @@
 //! usage without reading spans, or to whole days for `by=tenant`.
 
 use crate::http::UrlParams;
+use crate::query::ParamError;
 use common::config::Period;
 use common::ids::TenantId;
 use common::query::scalar::parse_rfc3339;
@@ -80,19 +81,19 @@ impl UsageRequest {
     /// Parses and validates the parameters.
     ///
     /// # Errors
-    /// Returns a description of the invalid parameter.
-    pub(super) fn parse(params: &UrlParams, now: UnixNanos) -> Result<Self, String> {
+    /// Fails if a parameter is unknown, repeated or invalid.
+    pub(super) fn parse(params: &UrlParams, now: UnixNanos) -> Result<Self, ParamError> {
         if let Some(unknown) = params.names().find(|name| !KNOWN_PARAMS.contains(name)) {
-            return Err(format!(
-                "unknown parameter {unknown:?}; valid parameters: {}",
-                KNOWN_PARAMS.join(", ")
-            ));
+            return Err(ParamError::Unknown {
+                name: unknown.to_owned(),
+                known: KNOWN_PARAMS.to_vec(),
+            });
         }
         if let Some(repeated) = KNOWN_PARAMS
             .iter()
             .find(|name| **name != "where" && params.all(name).count() > 1)
         {
-            return Err(format!("{repeated} is given more than once"));
+            return Err(ParamError::Repeated(repeated));
         }
         let by_name = params.get("by").unwrap_or("tenant");
         let by = match by_name {
@@ -101,7 +102,9 @@ impl UsageRequest {
             name => UsageDimension::Value(resolve_columns(name)?),
         };
         if by == UsageDimension::Tenant && params.has("where") {
-            return Err("where filters the spans of one tenant: use a different by, such as service".to_owned());
+            return Err(ParamError::InvalidCombination(
+                "where filters the spans of one tenant: use a different by, such as service",
+            ));
         }
         let mut request = Self {
             by_name: by_name.to_owned(),
@@ -118,7 +121,7 @@ impl UsageRequest {
     }
 
     /// Widens the range to whole hours or days, and divides it into steps.
-    fn align_range(&mut self, step: Option<&str>, now: UnixNanos) -> Result<(), String> {
+    fn align_range(&mut self, step: Option<&str>, now: UnixNanos) -> Result<(), ParamError> {
         let granularity = if self.by == UsageDimension::Tenant {
             NANOS_PER_DAY
         } else {
@@ -130,7 +133,7 @@ impl UsageRequest {
             .map_or(granularity, |_| NANOS_PER_DAY);
         let end = self.end.or(step.map(|_| UnixNanos(now.0 + 1)));
         if self.start.zip(end).is_some_and(|(start, end)| start >= end) {
-            return Err("start must be before end".to_owned());
+            return Err(ParamError::InvalidCombination("start must be before end"));
         }
         self.start = self.start.map(|start| UnixNanos(start.0 - start.0 % unit));
         self.end = end.map(|end| UnixNanos(end.0.div_ceil(unit).saturating_mul(unit)));
@@ -141,10 +144,11 @@ impl UsageRequest {
         let start = *self.start.get_or_insert(default_start);
         let steps = (end.0 - start.0).div_ceil(step);
         if steps > MAX_STEPS || steps as usize * self.limit > MAX_POINTS {
-            return Err(format!(
-                "{steps} steps are too many: the limits are {MAX_STEPS} steps, and {MAX_POINTS} points across all rows. Use a larger \
-                 step"
-            ));
+            return Err(ParamError::TooManySteps {
+                steps,
+                max_steps: MAX_STEPS,
+                max_points: MAX_POINTS,
+            });
         }
         self.times = (0..steps).map(|number| UnixNanos(start.0 + number * step)).collect();
         Ok(())
@@ -184,15 +188,15 @@ impl UsageRequest {
 }
 
 /// Resolves a name to columns. An attribute without a level is looked up on the resource first, then on the span.
-fn resolve_columns(name: &str) -> Result<Vec<Column>, String> {
+fn resolve_columns(name: &str) -> Result<Vec<Column>, ParamError> {
     let either = |key: &str| vec![Column::resource(key), Column::span(key)];
     Ok(match (name, name.split_once('.')) {
         ("service" | "service.name", _) => vec![Column::service()],
         ("operation", _) => vec![Column::Field(SpanField::Name)],
         ("", _) | (_, Some(("" | "resource" | "span", ""))) => {
-            return Err(format!("{name:?} is not an attribute name"));
+            return Err(ParamError::InvalidAttributeName(name.to_owned()));
         }
-        ("tenant" | "key", _) => return Err(format!("write an attribute of this name as .{name}")),
+        ("tenant" | "key", _) => return Err(ParamError::ReservedAttributeName(name.to_owned())),
         (_, Some(("resource", key))) => vec![Column::resource(key)],
         (_, Some(("span", key))) => vec![Column::span(key)],
         (_, Some(("", key))) => either(key),
@@ -202,15 +206,23 @@ fn resolve_columns(name: &str) -> Result<Vec<Column>, String> {
 
 /// Combines all `where=NAME=VALUE` conditions. Each selects the spans that `by=NAME` would put in the row for that
 /// value.
-fn parse_filter(params: &UrlParams) -> Result<SpanFilter, String> {
+fn parse_filter(params: &UrlParams) -> Result<SpanFilter, ParamError> {
     if params.all("where").count() > MAX_CONDITIONS {
-        return Err(format!("where may be given at most {MAX_CONDITIONS} times"));
+        return Err(ParamError::invalid(
+            "where",
+            format!("may be given at most {MAX_CONDITIONS} times"),
+        ));
     }
     let mut span_conditions = params
         .all("where")
         .filter(|text| !text.starts_with(KEY_CONDITION_PREFIX));
     span_conditions.try_fold(SpanFilter::All, |all, text| {
-        let syntax_error = || format!("where: expected NAME=VALUE, such as service=shop; got {text:?}");
+        let syntax_error = || {
+            ParamError::unparsable(
+                "where",
+                format!("expected NAME=VALUE, such as service=shop; got {text:?}"),
+            )
+        };
         let (name, value) = text.split_once('=').ok_or_else(syntax_error)?;
         let mut alternatives = Vec::new();
         let mut all_missing = SpanFilter::All;
@@ -228,17 +240,17 @@ fn parse_filter(params: &UrlParams) -> Result<SpanFilter, String> {
     })
 }
 
-fn parse_key(params: &UrlParams) -> Result<Option<String>, String> {
+fn parse_key(params: &UrlParams) -> Result<Option<String>, ParamError> {
     let mut keys = params
         .all("where")
         .filter_map(|text| text.strip_prefix(KEY_CONDITION_PREFIX));
     match (keys.next(), keys.next()) {
         (key, None) => Ok(key.map(str::to_owned)),
-        _ => Err("where may specify at most one key".to_owned()),
+        _ => Err(ParamError::invalid("where", "may specify at most one key")),
     }
 }
 
-fn parse_time(params: &UrlParams, name: &str) -> Result<Option<UnixNanos>, String> {
+fn parse_time(params: &UrlParams, name: &'static str) -> Result<Option<UnixNanos>, ParamError> {
     let Some(text) = params.get(name) else { return Ok(None) };
     // A timestamp in milliseconds overflows `u32`, so it is not mistaken for seconds.
     let seconds = text
@@ -249,31 +261,32 @@ fn parse_time(params: &UrlParams, name: &str) -> Result<Option<UnixNanos>, Strin
     let found = seconds
         .or_else(|| from_rfc3339(text))
         .or_else(|| from_rfc3339(&format!("{text}T00:00:00Z")));
-    let message = || {
-        format!(
-            "{name} must be a date such as 2026-12-20, a time such as 2026-12-20T08:00:00Z, or a Unix timestamp in seconds"
+    let invalid = || {
+        ParamError::invalid(
+            name,
+            "must be a date such as 2026-12-20, a time such as 2026-12-20T08:00:00Z, or a Unix timestamp in seconds",
         )
     };
-    found.map(Some).ok_or_else(message)
+    found.map(Some).ok_or_else(invalid)
 }
 
-fn parse_step(text: &str, granularity: u64) -> Result<u64, String> {
+fn parse_step(text: &str, granularity: u64) -> Result<u64, ParamError> {
     let step: Duration = Period::parse_seconds(text)
-        .map_err(|error| format!("step: {error}"))?
+        .map_err(|error| ParamError::unparsable("step", error))?
         .into();
     let step = u64::try_from(step.as_nanos())
         .ok()
         .filter(|step| *step > 0 && step % granularity == 0);
     step.ok_or_else(|| match granularity {
-        NANOS_PER_HOUR => "step must be whole hours, such as 1h or 1d".to_owned(),
-        _ => "with by=tenant, step must be whole days, such as 1d".to_owned(),
+        NANOS_PER_HOUR => ParamError::invalid("step", "must be whole hours, such as 1h or 1d"),
+        _ => ParamError::InvalidCombination("with by=tenant, step must be whole days, such as 1d"),
     })
 }
 
-fn parse_limit(params: &UrlParams) -> Result<usize, String> {
+fn parse_limit(params: &UrlParams) -> Result<usize, ParamError> {
     let Some(text) = params.get("limit") else {
         return Ok(DEFAULT_LIMIT);
     };
     let limit = text.parse().ok().filter(|limit| (1..=MAX_ROWS).contains(limit));
-    limit.ok_or_else(|| format!("limit must be a number from 1 to {MAX_ROWS}; got {text:?}"))
+    limit.ok_or_else(|| ParamError::unexpected("limit", format!("a number from 1 to {MAX_ROWS}"), text))
 }

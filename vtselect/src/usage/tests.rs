@@ -2,6 +2,7 @@
 
 use super::request::{UsageDimension, UsageRequest};
 use crate::http::UrlParams;
+use crate::query::ParamError;
 use common::query::Column;
 use common::time::UnixNanos;
 
@@ -9,7 +10,7 @@ const DAY: u64 = 86_400;
 /// 02:30 UTC on an arbitrary day.
 const NOW: u64 = 20_000 * DAY + 9_000;
 
-fn parse(query: &str) -> Result<UsageRequest, String> {
+fn parse(query: &str) -> Result<UsageRequest, ParamError> {
     UsageRequest::parse(&UrlParams::parse(Some(query)), UnixNanos::from_secs(NOW))
 }
 
@@ -63,7 +64,7 @@ fn invalid_parameters_are_reported() {
         ("start=1700000000000", "Unix timestamp in seconds"),
         ("limit=0", "from 1 to"),
     ] {
-        let error = parse(query).unwrap_err();
+        let error = parse(query).unwrap_err().to_string();
         assert!(error.contains(expected), "{query}: {error}");
     }
 }

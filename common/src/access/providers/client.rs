@@ -1,7 +1,8 @@
 //! The HTTP client for requests to a provider. All requests block and are limited in time and size. Redirects are not
 //! followed.
 
-use super::error::ProviderError;
+use super::super::UsersFileError;
+use super::error::{ProviderDataError, ProviderError};
 use crate::config::redact_secrets;
 use crate::telemetry::LogThrottle;
 use std::fmt::Display;
@@ -38,15 +39,16 @@ pub(super) type ProviderResponse = (u16, String);
 
 impl TrustSettings {
     /// Parses a provider URL. Requires TLS by default, because an on-path attacker could otherwise inject keys.
-    pub(super) fn parse_url(&self, text: &str) -> Result<Url, String> {
+    pub(super) fn parse_url(&self, text: &str) -> Result<Url, ProviderDataError> {
         let redacted = redact_secrets(text);
-        let url = Url::parse(text).map_err(|error| format!("{redacted:?} is not a valid URL: {error}"))?;
+        let url = Url::parse(text).map_err(|error| ProviderDataError::InvalidUrl {
+            redacted: redacted.clone(),
+            error,
+        })?;
         match url.scheme() {
             "https" => Ok(url),
             "http" if self.allow_http || is_loopback(&url) => Ok(url),
-            _ => Err(format!(
-                "{redacted:?} must begin with https://, or with http:// if allow_http is set"
-            )),
+            _ => Err(ProviderDataError::InsecureUrl { redacted }),
         }
     }
 }
@@ -64,11 +66,11 @@ impl ProviderClient {
         &self,
         url: &Url,
         authorization: Option<&str>,
-        parse: impl FnOnce(&str) -> Result<T, String>,
+        parse: impl FnOnce(&str) -> Result<T, ProviderDataError>,
     ) -> Result<T, ProviderError> {
         match self.get(url, authorization)? {
             (200, body) => parse(&body).map_err(|error| self.record_failure(url, error)),
-            (status, _) => Err(self.record_failure(url, format_args!("status {status}"))),
+            (status, _) => Err(self.record_failure(url, ProviderDataError::Status(status))),
         }
     }
 
@@ -135,7 +137,7 @@ impl ProviderClient {
         Ok(config.build().into())
     }
 
-    fn tls(&self) -> Result<TlsConfig, String> {
+    fn tls(&self) -> Result<TlsConfig, UsersFileError> {
         let found = match &self.trust.ca_file {
             Some(path) => read_ca_certificates(path)?,
             None => rustls_native_certs::load_native_certs().certs,
@@ -149,19 +151,26 @@ impl ProviderClient {
 }
 
 /// Reads the certificates in a `ca_file`.
-pub(super) fn read_ca_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+pub(super) fn read_ca_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, UsersFileError> {
     let text = read_file("ca_file", path)?;
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
     let found = found.ok().filter(|found| !found.is_empty());
-    found.ok_or_else(|| format!("ca_file {path:?} contains no PEM certificates"))
+    found.ok_or_else(|| UsersFileError::NoCertificates(path.to_owned()))
 }
 
 /// Reads the file configured by the setting `name`, without surrounding whitespace.
-pub(super) fn read_file(name: &str, path: &Path) -> Result<String, String> {
+pub(super) fn read_file(name: &'static str, path: &Path) -> Result<String, UsersFileError> {
     match crate::text::read(path) {
-        Ok(text) if text.trim().is_empty() => Err(format!("{name} {path:?} is empty")),
+        Ok(text) if text.trim().is_empty() => Err(UsersFileError::EmptyFile {
+            name,
+            path: path.to_owned(),
+        }),
         Ok(text) => Ok(text.trim().to_owned()),
-        Err(error) => Err(format!("cannot read {name} {path:?}: {error}")),
+        Err(error) => Err(UsersFileError::UnreadableFile {
+            name,
+            path: path.to_owned(),
+            error,
+        }),
     }
 }
 

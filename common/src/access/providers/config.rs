@@ -1,8 +1,8 @@
 //! The `[[provider]]` and `[[grant]]` sections of the users file: their TOML schema, and their validation and
 //! conversion into [`IdentityProviders`].
 
-use super::super::Permission;
 use super::super::user::PermissionGrant;
+use super::super::{Permission, UsersFileError};
 use super::IdentityProviders;
 use super::client::{TrustSettings, read_ca_certificates};
 use super::login::{ClientRegistration, ClientSecret, CodeExchangeLimiter};
@@ -73,11 +73,11 @@ pub(in crate::access) fn build_providers(
     entries: Vec<ProviderEntry>,
     grants: Vec<GrantEntry>,
     remotes: &RemoteProviderRegistry,
-) -> Result<IdentityProviders, String> {
+) -> Result<IdentityProviders, UsersFileError> {
     let public_url = public_url.map(parse_public_url).transpose()?;
     let mut providers: Vec<IdentityProvider> = Vec::new();
     for entry in entries {
-        let with_context = |error: String| format!("provider {:?}: {error}", entry.name);
+        let with_context = |error: UsersFileError| error.in_provider(&entry.name);
         let provider = entry
             .to_provider(public_url.as_deref(), remotes)
             .map_err(with_context)?;
@@ -89,41 +89,38 @@ pub(in crate::access) fn build_providers(
     }
     for (number, entry) in (1..).zip(grants) {
         let added = entry.add_to(&mut providers);
-        added.map_err(|error| format!("grant {number}: {error}"))?;
+        added.map_err(|error| UsersFileError::InGrant {
+            number,
+            error: Box::new(error),
+        })?;
     }
     match providers.iter().find(|provider| provider.rules.is_empty()) {
-        Some(unused) => Err(format!(
-            "provider {:?}: no [[grant]] refers to it, so none of its users would have access",
-            unused.name
-        )),
+        Some(unused) => Err(UsersFileError::NoGrant.in_provider(&unused.name)),
         None => Ok(IdentityProviders::new(providers)),
     }
 }
 
-fn parse_public_url(text: &str) -> Result<String, String> {
+fn parse_public_url(text: &str) -> Result<String, UsersFileError> {
     let is_plain = |url: &Url| url.query().is_none() && url.fragment().is_none() && url.username().is_empty();
     match Url::parse(text) {
         Ok(url) if matches!(url.scheme(), "http" | "https") && is_plain(&url) => {
             Ok(url.as_str().trim_end_matches('/').to_owned())
         }
-        _ => Err(
-            "public_url must be the server's address as browsers see it, such as \"https://traces.example\"".to_owned(),
-        ),
+        _ => Err(UsersFileError::InvalidSetting(
+            "public_url must be the server's address as browsers see it, such as \"https://traces.example\"",
+        )),
     }
 }
 
 /// Checks that no token can match both providers, because the grants of the second would then never apply.
-fn check_distinct(one: &IdentityProvider, other: &IdentityProvider) -> Result<(), String> {
+fn check_distinct(one: &IdentityProvider, other: &IdentityProvider) -> Result<(), UsersFileError> {
     if one.name == other.name {
-        return Err("it is defined twice".to_owned());
+        return Err(UsersFileError::DuplicateProvider);
     }
     let accepts_any = one.audiences.is_empty() || other.audiences.is_empty();
     let audiences_overlap = accepts_any || one.audiences.iter().any(|audience| other.audiences.contains(audience));
     if audiences_overlap && one.issuer() == other.issuer() && one.load_balancer_arn == other.load_balancer_arn {
-        return Err(format!(
-            "it has the same issuer as {:?} and shares an audience with it: merge them into one provider",
-            other.name
-        ));
+        return Err(UsersFileError::OverlappingProvider(other.name.to_string()));
     }
     Ok(())
 }
@@ -133,23 +130,21 @@ impl ProviderEntry {
         &self,
         public_url: Option<&str>,
         remotes: &RemoteProviderRegistry,
-    ) -> Result<IdentityProvider, String> {
+    ) -> Result<IdentityProvider, UsersFileError> {
         let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
         if !(1..=40).contains(&self.name.len()) || !self.name.chars().all(is_plain) {
-            return Err(
-                "name must have 1 to 40 letters, digits, - and _; use label for the text on the sign-in button"
-                    .to_owned(),
-            );
+            return Err(UsersFileError::InvalidSetting(
+                "name must have 1 to 40 letters, digits, - and _; use label for the text on the sign-in button",
+            ));
         }
         let audiences = self
             .audiences
             .clone()
             .unwrap_or_else(|| self.client_id.iter().cloned().collect());
         if (audiences.is_empty() && self.alb_arn.is_none()) || audiences.iter().any(String::is_empty) {
-            return Err(
-                "client_id or audiences is required; otherwise tokens issued for any application would be accepted"
-                    .to_owned(),
-            );
+            return Err(UsersFileError::MissingSetting(
+                "client_id or audiences is required; otherwise tokens issued for any application would be accepted",
+            ));
         }
         Ok(IdentityProvider {
             name: self.name.as_str().into(),
@@ -164,17 +159,21 @@ impl ProviderEntry {
         })
     }
 
-    fn origin(&self) -> Result<ProviderOrigin, String> {
+    fn origin(&self) -> Result<ProviderOrigin, UsersFileError> {
         let trust = TrustSettings {
             ca_file: self.ca_file.clone(),
             allow_http: self.allow_http,
         };
         self.ca_file.as_deref().map(read_ca_certificates).transpose()?;
         if self.jwks_token_file.is_some() && self.jwks_url.is_none() {
-            return Err("jwks_token_file requires jwks_url, the only address that the token is sent to".to_owned());
+            return Err(UsersFileError::MissingSetting(
+                "jwks_token_file requires jwks_url, the only address that the token is sent to",
+            ));
         }
         if self.alb_keys_url.is_some() != self.alb_arn.is_some() {
-            return Err("alb_keys_url and alb_arn must be set together".to_owned());
+            return Err(UsersFileError::MissingSetting(
+                "alb_keys_url and alb_arn must be set together",
+            ));
         }
         let keys = match (&self.jwks_url, &self.jwks_file, &self.alb_keys_url) {
             (None, None, None) => KeySource::Discovery,
@@ -182,40 +181,49 @@ impl ProviderEntry {
             (None, Some(path), None) => KeySource::File(path.clone()),
             (None, None, Some(url)) if self.client_id.is_none() => KeySource::Balancer(trust.parse_url(url)?),
             (None, None, Some(_)) => {
-                return Err("the load balancer handles sign-in itself: remove client_id".to_owned());
+                return Err(UsersFileError::ConflictingSettings(
+                    "the load balancer handles sign-in itself: remove client_id",
+                ));
             }
-            _ => return Err("only one of jwks_url, jwks_file and alb_keys_url can be set".to_owned()),
+            _ => {
+                return Err(UsersFileError::ConflictingSettings(
+                    "only one of jwks_url, jwks_file and alb_keys_url can be set",
+                ));
+            }
         };
         if self.issuer.is_empty() || self.issuer.contains("/.well-known/") {
-            return Err(
-                "issuer must equal the iss claim of the tokens: not empty, and without /.well-known/…".to_owned(),
-            );
+            return Err(UsersFileError::InvalidSetting(
+                "issuer must equal the iss claim of the tokens: not empty, and without /.well-known/…",
+            ));
         }
         // Otherwise the issuer is only a name and need not be a URL, as with Pomerium.
         if keys == KeySource::Discovery || self.client_id.is_some() {
-            trust
-                .parse_url(&self.issuer)
-                .map_err(|error| format!("issuer {error}"))?;
+            trust.parse_url(&self.issuer).map_err(UsersFileError::InvalidIssuer)?;
         }
         let issuer = self.issuer.clone();
         Ok(ProviderOrigin { issuer, keys, trust })
     }
 
-    fn registration(&self, public_url: Option<&str>) -> Result<Option<ClientRegistration>, String> {
+    fn registration(&self, public_url: Option<&str>) -> Result<Option<ClientRegistration>, UsersFileError> {
         let Some(client_id) = self.client_id.clone() else {
             return self.check_no_client_settings().map(|()| None);
         };
-        let public_url = public_url
-            .ok_or("client_id requires public_url at the top of the file: the provider redirects users back to it")?;
+        let public_url = public_url.ok_or(UsersFileError::MissingSetting(
+            "client_id requires public_url at the top of the file: the provider redirects users back to it",
+        ))?;
         let session = self.session.map_or(DEFAULT_SESSION_TTL, Period::as_duration);
         if session.as_secs() == 0 || session > MAX_SESSION_TTL {
-            return Err("session must be between 1s and 31d".to_owned());
+            return Err(UsersFileError::InvalidSetting("session must be between 1s and 31d"));
         }
         let secret = match (&self.client_secret, &self.client_secret_file) {
             (Some(_), Some(_)) => {
-                return Err("only one of client_secret and client_secret_file can be set".to_owned());
+                return Err(UsersFileError::ConflictingSettings(
+                    "only one of client_secret and client_secret_file can be set",
+                ));
             }
-            (Some(text), None) if text.is_empty() => return Err("client_secret is empty".to_owned()),
+            (Some(text), None) if text.is_empty() => {
+                return Err(UsersFileError::InvalidSetting("client_secret is empty"));
+            }
             (Some(text), None) => Some(ClientSecret::Inline(text.clone())),
             (None, path) => path.clone().map(ClientSecret::File),
         };
@@ -239,7 +247,7 @@ impl ProviderEntry {
     }
 
     /// Rejects settings that have no effect without `client_id`.
-    fn check_no_client_settings(&self) -> Result<(), String> {
+    fn check_no_client_settings(&self) -> Result<(), UsersFileError> {
         let given = [
             ("client_secret", self.client_secret.is_some()),
             ("client_secret_file", self.client_secret_file.is_some()),
@@ -249,38 +257,37 @@ impl ProviderEntry {
             ("end_session", self.end_session.is_some()),
         ];
         match given.into_iter().find(|(_, is_given)| *is_given) {
-            Some((name, _)) => Err(format!("{name} applies to browser sign-in, which requires client_id")),
+            Some((name, _)) => Err(UsersFileError::RequiresClientId(name)),
             None => Ok(()),
         }
     }
 }
 
-fn parse_header_name(name: &str) -> Result<HeaderName, String> {
+fn parse_header_name(name: &str) -> Result<HeaderName, UsersFileError> {
     match name.parse() {
-        Ok(name) if name == AUTHORIZATION => {
-            Err("the authorization header is always read: remove the header setting".to_owned())
-        }
+        Ok(name) if name == AUTHORIZATION => Err(UsersFileError::InvalidSetting(
+            "the authorization header is always read: remove the header setting",
+        )),
         Ok(name) if name != COOKIE => Ok(name),
-        _ => Err(format!("{name:?} cannot be used as a token header")),
+        _ => Err(UsersFileError::InvalidHeader(name.to_owned())),
     }
 }
 
 impl GrantEntry {
-    fn add_to(self, providers: &mut [IdentityProvider]) -> Result<(), String> {
+    fn add_to(self, providers: &mut [IdentityProvider]) -> Result<(), UsersFileError> {
         let provider = providers.iter_mut().find(|provider| *provider.name == *self.provider);
-        let provider = provider.ok_or_else(|| format!("no [[provider]] has the name {:?}", self.provider))?;
+        let provider = provider.ok_or_else(|| UsersFileError::UnknownProvider(self.provider.clone()))?;
         let values = match self.value {
             ClaimValues::One(value) => vec![value],
             ClaimValues::Any(values) => values,
         };
         if self.claim.is_empty() || values.is_empty() || values.iter().any(String::is_empty) {
-            return Err("claim and value must not be empty".to_owned());
+            return Err(UsersFileError::InvalidSetting("claim and value must not be empty"));
         }
         if values.iter().any(|value| value == "*") {
-            return Err(
-                "value does not support wildcards; to match all users of a provider, use the claim iss with the provider's issuer"
-                    .to_owned(),
-            );
+            return Err(UsersFileError::InvalidSetting(
+                "value does not support wildcards; to match all users of a provider, use the claim iss with the provider's issuer",
+            ));
         }
         let grant = PermissionGrant::new(&self.rights, &self.tenants)?;
         if self.rights.contains(&Permission::Admin)

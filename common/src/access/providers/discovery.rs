@@ -1,7 +1,7 @@
 //! Fetches a provider's metadata (OpenID Connect Discovery).
 
 use super::client::ProviderClient;
-use super::error::{ProviderError, quoted};
+use super::error::{ProviderDataError, ProviderError, quoted};
 use serde::Deserialize;
 use url::Url;
 
@@ -49,25 +49,32 @@ pub(super) fn endpoints(client: &ProviderClient, issuer: &str) -> Result<OidcEnd
 fn discover<T>(
     client: &ProviderClient,
     issuer: &str,
-    extract: impl FnOnce(DiscoveryDocument) -> Result<T, String>,
+    extract: impl FnOnce(DiscoveryDocument) -> Result<T, ProviderDataError>,
 ) -> Result<T, ProviderError> {
     let url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
     // This cannot fail for an issuer that passed the validation of the users file.
     let url = client.trust.parse_url(&url).map_err(|_| ProviderError::Unavailable)?;
     client.fetch_document(&url, None, |json| {
         let document: DiscoveryDocument =
-            serde_json::from_str(json).map_err(|error| format!("invalid OIDC discovery document: {error}"))?;
+            serde_json::from_str(json).map_err(ProviderDataError::InvalidDiscoveryDocument)?;
         if document.issuer != issuer {
             let reported = quoted(&document.issuer);
-            return Err(format!(
-                "the provider reports its issuer as {reported}, but issuer is set to {issuer:?}: they must be the same"
-            ));
+            return Err(ProviderDataError::IssuerMismatch {
+                reported,
+                issuer: issuer.to_owned(),
+            });
         }
         extract(document)
     })
 }
 
-fn required(client: &ProviderClient, name: &str, url: Option<String>) -> Result<Url, String> {
-    let url = url.ok_or_else(|| format!("the provider's discovery document has no {name}"))?;
-    client.trust.parse_url(&url).map_err(|error| format!("{name} {error}"))
+fn required(client: &ProviderClient, name: &'static str, url: Option<String>) -> Result<Url, ProviderDataError> {
+    let url = url.ok_or(ProviderDataError::MissingEndpoint(name))?;
+    client
+        .trust
+        .parse_url(&url)
+        .map_err(|error| ProviderDataError::InvalidEndpoint {
+            name,
+            error: Box::new(error),
+        })
 }

@@ -49,3 +49,32 @@ impl ProviderError {
 pub(super) fn quoted(text: &str) -> String {
     format!("{:?}", text.chars().take(MAX_QUOTED_CHARS).collect::<String>())
 }
+
+/// A provider's URL, discovery document or key set cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum ProviderDataError {
+    #[error("{redacted:?} is not a valid URL: {error}")]
+    InvalidUrl { redacted: String, error: url::ParseError },
+    #[error("{redacted:?} must begin with https://, or with http:// if allow_http is set")]
+    InsecureUrl { redacted: String },
+    #[error("status {0}")]
+    Status(u16),
+    #[error("invalid OIDC discovery document: {0}")]
+    InvalidDiscoveryDocument(serde_json::Error),
+    #[error("the provider reports its issuer as {reported}, but issuer is set to {issuer:?}: they must be the same")]
+    IssuerMismatch { reported: String, issuer: String },
+    #[error("the provider's discovery document has no {0}")]
+    MissingEndpoint(&'static str),
+    #[error("{name} {error}")]
+    InvalidEndpoint { name: &'static str, error: Box<Self> },
+    #[error("invalid key set (JWKS): {0}")]
+    InvalidKeySet(serde_json::Error),
+    #[error("the key set has no public signing key")]
+    NoSigningKey,
+    #[error("the key set has more than {max} keys")]
+    TooManyKeys { max: usize },
+    #[error("not a PEM public key")]
+    NotPem,
+    #[error("not a P-256 key")]
+    NotP256,
+}

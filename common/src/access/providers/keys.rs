@@ -1,7 +1,7 @@
 //! Public keys of providers (RFC 7517) and signature verification. Symmetric keys are not supported: the algorithms
 //! `HS256` and `none` are rejected.
 
-use super::error::ProviderError;
+use super::error::{ProviderDataError, ProviderError};
 use super::jwt::{BASE64, ParsedJwt};
 use base64::Engine as _;
 use ring::signature::{self, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm};
@@ -71,25 +71,24 @@ enum KeyMaterial {
 
 impl JwkSet {
     /// Parses a JWK Set. Encryption keys and keys of unsupported types are skipped.
-    pub(super) fn parse(json: &str) -> Result<Self, String> {
+    pub(super) fn parse(json: &str) -> Result<Self, ProviderDataError> {
         #[derive(Deserialize)]
         struct JwksDocument {
             keys: Vec<Value>,
         }
-        let document: JwksDocument =
-            serde_json::from_str(json).map_err(|error| format!("invalid key set (JWKS): {error}"))?;
+        let document: JwksDocument = serde_json::from_str(json).map_err(ProviderDataError::InvalidKeySet)?;
         let keys: Vec<JsonWebKey> = document.keys.iter().filter_map(JsonWebKey::from_json).collect();
         match keys.len() {
-            0 => Err("the key set has no public signing key".to_owned()),
+            0 => Err(ProviderDataError::NoSigningKey),
             1..=MAX_KEYS => Ok(Self(keys)),
-            _ => Err(format!("the key set has more than {MAX_KEYS} keys")),
+            _ => Err(ProviderDataError::TooManyKeys { max: MAX_KEYS }),
         }
     }
 
     /// Parses a single P-256 key in PEM format, as AWS publishes them for its load balancers.
-    pub(super) fn from_pem(id: &str, pem: &str) -> Result<Self, String> {
-        let der = SubjectPublicKeyInfoDer::from_pem_slice(pem.as_bytes()).map_err(|_| "not a PEM public key")?;
-        let point = der.strip_prefix(P256_PREFIX).ok_or("not a P-256 key")?;
+    pub(super) fn from_pem(id: &str, pem: &str) -> Result<Self, ProviderDataError> {
+        let der = SubjectPublicKeyInfoDer::from_pem_slice(pem.as_bytes()).map_err(|_| ProviderDataError::NotPem)?;
+        let point = der.strip_prefix(P256_PREFIX).ok_or(ProviderDataError::NotP256)?;
         Ok(Self(vec![JsonWebKey {
             id: Some(id.to_owned()),
             algorithm: None,

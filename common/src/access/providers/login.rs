@@ -1,5 +1,6 @@
 //! Browser login through the OpenID Connect authorization code flow with PKCE (RFC 7636), and the resulting session.
 
+use super::super::UsersFileError;
 use super::super::sessions::{SessionCookie, SessionSigner, SessionTicket};
 use super::super::user::AuthUser;
 use super::attempt::LoginAttempt;
@@ -81,7 +82,7 @@ pub(in crate::access) struct SsoLogin<'p> {
 }
 
 impl ClientSecret {
-    pub(super) fn read(&self) -> Result<String, String> {
+    pub(super) fn read(&self) -> Result<String, UsersFileError> {
         match self {
             Self::Inline(text) => Ok(text.clone()),
             Self::File(path) => read_file("client_secret_file", path),

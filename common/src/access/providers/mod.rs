@@ -26,12 +26,13 @@ mod rules;
 mod tests;
 
 pub(super) use config::{GrantEntry, ProviderEntry, build_providers};
-pub use error::ProviderError;
+pub use error::{ProviderDataError, ProviderError};
 pub(super) use login::SsoLogin;
 pub use login::{LoginRedirect, SsoLoginOutcome};
 pub(super) use provider::GROUPS_TRUNCATED_MESSAGE;
 pub(super) use remote::RemoteProviderRegistry;
 
+use super::UsersFileError;
 use super::user::{AuthUser, TokenDigest, token_digest};
 use axum::http::{HeaderMap, HeaderName};
 use jwt::ParsedJwt;
@@ -82,12 +83,10 @@ impl IdentityProviders {
     }
 
     /// Fails if a client secret cannot be read. Does blocking I/O.
-    pub(super) fn check_secrets(&self) -> Result<(), String> {
+    pub(super) fn check_secrets(&self) -> Result<(), UsersFileError> {
         self.sso_logins().try_for_each(|SsoLogin { provider, registration }| {
             let secret = registration.secret.as_ref().map(ClientSecret::read).transpose();
-            secret
-                .map(drop)
-                .map_err(|error| format!("provider {:?}: {error}", provider.name))
+            secret.map(drop).map_err(|error| error.in_provider(&provider.name))
         })
     }
 

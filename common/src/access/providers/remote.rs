@@ -1,10 +1,11 @@
 //! The cached keys and endpoints of a provider, and their sources. The cache survives reloads of the users file, which
 //! may happen while the provider is unavailable.
 
+use super::super::UsersFileError;
 use super::cache::{FAILURE_BACKOFF, RefreshingCache};
 use super::client::{ProviderClient, TrustSettings, read_file};
 use super::discovery::{self, OidcEndpoints};
-use super::error::ProviderError;
+use super::error::{ProviderDataError, ProviderError};
 use super::jwt::ParsedJwt;
 use super::keys::{JwkSet, SignatureAlgorithm, SignatureCheck};
 use crate::reload::HotReloaded;
@@ -68,7 +69,7 @@ pub(in crate::access) struct RemoteProviderRegistry(Mutex<Vec<Weak<RemoteProvide
 impl RemoteProviderRegistry {
     /// Returns the instance in use for `origin`, or creates one. Fetches nothing. Must be called within a Tokio
     /// runtime.
-    pub(super) fn get_or_create(&self, origin: ProviderOrigin) -> Result<Arc<RemoteProvider>, String> {
+    pub(super) fn get_or_create(&self, origin: ProviderOrigin) -> Result<Arc<RemoteProvider>, UsersFileError> {
         let mut all = self.0.lock();
         all.retain(|remote| remote.strong_count() > 0);
         if let Some(existing) = all
@@ -85,7 +86,7 @@ impl RemoteProviderRegistry {
 }
 
 impl RemoteProvider {
-    fn new(origin: ProviderOrigin) -> Result<Self, String> {
+    fn new(origin: ProviderOrigin) -> Result<Self, UsersFileError> {
         let client = Arc::new(ProviderClient::new(origin.trust.clone()));
         let discovery_client = client.clone();
         let issuer = origin.issuer.clone();
@@ -134,7 +135,7 @@ impl RemoteProvider {
 }
 
 impl ProviderKeys {
-    fn new(origin: &ProviderOrigin, client: Arc<ProviderClient>) -> Result<Self, String> {
+    fn new(origin: &ProviderOrigin, client: Arc<ProviderClient>) -> Result<Self, UsersFileError> {
         let issuer = origin.issuer.clone();
         Ok(match origin.keys.clone() {
             KeySource::Discovery => Self::Fetched(RefreshingCache::new(move || {
@@ -151,8 +152,10 @@ impl ProviderKeys {
                 "keys of a provider",
                 vec![path.clone()],
                 move || {
-                    JwkSet::parse(&read_file("jwks_file", &path)?)
-                        .map_err(|error| format!("jwks_file {path:?}: {error}"))
+                    JwkSet::parse(&read_file("jwks_file", &path)?).map_err(|error| UsersFileError::InvalidKeyFile {
+                        path: path.clone(),
+                        error,
+                    })
                 },
             )?),
             KeySource::Balancer(url) => Self::Balancer(Arc::new(BalancerKeys {
@@ -209,7 +212,7 @@ impl BalancerKeys {
         let key = match self.client.get(&url, None)? {
             (200, pem) => JwkSet::from_pem(id, &pem),
             (403 | 404, _) => return Ok(None),
-            (status, _) => Err(format!("status {status}")),
+            (status, _) => Err(ProviderDataError::Status(status)),
         };
         let key = key.map_err(|error| self.client.record_failure(&url, error))?;
         Ok(Some(Arc::new(key)))

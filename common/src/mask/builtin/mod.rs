@@ -6,6 +6,7 @@ mod password;
 mod private_key;
 mod token;
 
+use super::MaskRulesError;
 use std::ops::Range;
 
 /// A built-in detector for one kind of secret or personal data.
@@ -57,10 +58,13 @@ impl BuiltinRule {
         }
     }
 
-    pub(super) fn from_name(name: &str) -> Result<Self, String> {
+    pub(super) fn from_name(name: &str) -> Result<Self, MaskRulesError> {
         Self::ALL.into_iter().find(|rule| rule.name() == name).ok_or_else(|| {
             let known = Self::ALL.map(Self::name).join(", ");
-            format!("unknown built-in rule {name:?}: the built-in rules are {known}")
+            MaskRulesError::UnknownBuiltin {
+                name: name.to_owned(),
+                known,
+            }
         })
     }
 

@@ -68,7 +68,7 @@ fn errors_describe_the_mistake() {
         ("[[rule]]\nbuiltin = 'email'\n[[rule]]\nbuiltin = 'email'", "two rules"),
         (many.as_str(), "more than 64"),
     ] {
-        let error = MaskRules::parse(file, None).err().unwrap_or_default();
+        let error = MaskRules::parse(file, None).err().expect(file).to_string();
         assert!(error.contains(expected), "{file}: {error}");
     }
 }

@@ -73,13 +73,22 @@ impl<'a> JsonScalar<'a> {
     }
 }
 
+/// A JSON scalar does not fit its field.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ScalarError {
+    #[error("number {0} is out of range")]
+    OutOfRange(String),
+    #[error("expected {}, got {got}", expected(*.kind))]
+    TypeMismatch { kind: OtlpFieldType, got: String },
+}
+
 /// Writes a field other than an attribute value. Empty strings, zero and false are omitted, as is usual in protobuf.
 ///
 /// # Errors
-/// Returns a message that describes the expected value.
-pub(super) fn write(out: &mut MessageWriter, field: &FieldSchema, scalar: JsonScalar<'_>) -> Result<(), String> {
+/// Fails if the field cannot hold the value.
+pub(super) fn write(out: &mut MessageWriter, field: &FieldSchema, scalar: JsonScalar<'_>) -> Result<(), ScalarError> {
     let integer = || scalar.integer_part().ok_or_else(|| type_mismatch(field.kind, scalar));
-    let out_of_range = |_| format!("number {scalar} is out of range");
+    let out_of_range = |_| ScalarError::OutOfRange(scalar.to_string());
     match (field.kind, scalar) {
         (OtlpFieldType::Text | OtlpFieldType::Texts, JsonScalar::Text(text)) => bytes(out, field, text.as_bytes()),
         (OtlpFieldType::Text | OtlpFieldType::Texts, other) => bytes(out, field, other.to_string().as_bytes()),
@@ -180,8 +189,11 @@ pub(super) fn expected(kind: OtlpFieldType) -> &'static str {
     }
 }
 
-fn type_mismatch(kind: OtlpFieldType, got: JsonScalar<'_>) -> String {
-    format!("expected {}, got {}", expected(kind), describe(got))
+fn type_mismatch(kind: OtlpFieldType, got: JsonScalar<'_>) -> ScalarError {
+    ScalarError::TypeMismatch {
+        kind,
+        got: describe(got),
+    }
 }
 
 /// Formats a value for a message, truncating long strings.

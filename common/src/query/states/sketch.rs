@@ -49,17 +49,26 @@ struct ReceivedBuckets {
     total: u64,
 }
 
+/// The reason why received buckets are rejected.
+#[derive(Debug, thiserror::Error)]
+enum InvalidBuckets {
+    #[error("invalid histogram bucket index")]
+    IndexOutOfRange,
+    #[error("histogram bucket counts do not match the total")]
+    WrongTotal,
+}
+
 impl TryFrom<ReceivedBuckets> for SketchBuckets {
-    type Error = &'static str;
+    type Error = InvalidBuckets;
 
     fn try_from(received: ReceivedBuckets) -> Result<Self, Self::Error> {
         let ReceivedBuckets { first, hits, total } = received;
         if first.saturating_add(hits.len()) > BUCKET_COUNT {
-            return Err("invalid histogram bucket index");
+            return Err(InvalidBuckets::IndexOutOfRange);
         }
         let counts = || hits.iter().map(|hits| hits.cast_unsigned());
         if counts().try_fold(0, u64::checked_add) != Some(total) {
-            return Err("histogram bucket counts do not match the total");
+            return Err(InvalidBuckets::WrongTotal);
         }
         let hits = BucketCounters::new(counts(), total);
         Ok(Self { first, hits, total })

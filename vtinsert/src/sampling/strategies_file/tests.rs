@@ -126,7 +126,7 @@ fn invalid_strategies_are_reported() {
             "unknown field `delta_tolerance`",
         ),
     ] {
-        let error = SamplingStrategies::parse(text).unwrap_err();
+        let error = SamplingStrategies::parse(text).unwrap_err().to_string();
         assert!(error.contains(expected_error), "{error}");
     }
 }

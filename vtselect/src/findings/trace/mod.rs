@@ -34,7 +34,7 @@ pub use conversation::{
     ConversationTranscript, ModelCall, ToolCall, TranscriptDetail, TranscriptEntry, TranscriptEvent, TranscriptTurn,
 };
 pub use critical_path::CriticalPath;
-pub use outline::{OutlineParent, OutlineSpan, OutlineStrings, TraceOutline};
+pub use outline::{OutlineError, OutlineParent, OutlineSpan, OutlineStrings, TraceOutline};
 pub use queue_waits::{QueueCounterpart, QueueWait};
 pub use read::TraceReader;
 pub use repeated_calls::RepeatedCallGroup;

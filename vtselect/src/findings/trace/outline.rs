@@ -107,6 +107,20 @@ pub(super) fn clamp_nanos(nanos: u64) -> i64 {
     i64::try_from(nanos).unwrap_or(MAX_NANOS).min(MAX_NANOS)
 }
 
+/// The reason why the spans supplied by a client do not form an outline.
+#[derive(Debug, thiserror::Error)]
+pub enum OutlineError {
+    #[error("the trace has no spans")]
+    NoSpans,
+    #[error("span {index} has {field} {code}, but there are only {count}")]
+    DanglingReference {
+        index: usize,
+        field: &'static str,
+        code: usize,
+        count: usize,
+    },
+}
+
 impl TraceOutline {
     /// Builds an outline from stored spans. `None` if there are none.
     pub(super) fn from_records(
@@ -144,9 +158,13 @@ impl TraceOutline {
     ///
     /// # Errors
     /// Returns an error if there are no spans, or a span refers to a parent or string that does not exist.
-    pub fn from_spans(origin: UnixNanos, mut spans: Vec<OutlineSpan>, strings: OutlineStrings) -> Result<Self, String> {
+    pub fn from_spans(
+        origin: UnixNanos,
+        mut spans: Vec<OutlineSpan>,
+        strings: OutlineStrings,
+    ) -> Result<Self, OutlineError> {
         if spans.is_empty() {
-            return Err("the trace has no spans".to_owned());
+            return Err(OutlineError::NoSpans);
         }
         for (index, span) in spans.iter().enumerate() {
             let codes = [
@@ -161,7 +179,12 @@ impl TraceOutline {
             ];
             for (field, code, count) in codes {
                 if let Some(code) = code.filter(|code| *code >= count) {
-                    return Err(format!("span {index} has {field} {code}, but there are only {count}"));
+                    return Err(OutlineError::DanglingReference {
+                        index,
+                        field,
+                        code,
+                        count,
+                    });
                 }
             }
         }

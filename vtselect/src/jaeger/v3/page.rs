@@ -55,8 +55,13 @@ impl Display for PageCursor {
     }
 }
 
+/// The string is not a page token.
+#[derive(Debug, PartialEq, thiserror::Error)]
+#[error("expected the nextPageToken of an earlier response")]
+pub(super) struct InvalidPageToken;
+
 impl FromStr for PageCursor {
-    type Err = &'static str;
+    type Err = InvalidPageToken;
 
     fn from_str(token: &str) -> Result<Self, Self::Err> {
         let parse = || {
@@ -68,6 +73,6 @@ impl FromStr for PageCursor {
                 kind: SpanKind(kind.parse().ok()?),
             })
         };
-        parse().ok_or("expected the nextPageToken of an earlier response")
+        parse().ok_or(InvalidPageToken)
     }
 }

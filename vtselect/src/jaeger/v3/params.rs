@@ -137,24 +137,33 @@ fn parse_range(
     Ok(TimeRange::new(start, UnixNanos(end.0.saturating_sub(1))))
 }
 
+/// The reason why the value of a parameter is invalid.
+#[derive(Debug, thiserror::Error)]
+enum ParamValueError {
+    #[error("expected {0}, got {1:?}")]
+    Unexpected(&'static str, String),
+    #[error("{limit} exceeds --search.maxTraces={max_traces}")]
+    TooManyTraces { limit: usize, max_traces: usize },
+}
+
 /// Parses an RFC 3339 time. Grafana does not encode the `+` of an offset, so it arrives as a space.
-fn parse_time(text: &str) -> Result<UnixNanos, String> {
+fn parse_time(text: &str) -> Result<UnixNanos, ParamValueError> {
     match parse_rfc3339_url_param(text) {
         Some(nanos) => Ok(UnixNanos(u64::try_from(nanos).unwrap_or(0))),
-        None => Err(format!(
-            "expected a time such as 2026-01-31T12:00:00Z, got {:?}",
-            excerpt(text)
+        None => Err(ParamValueError::Unexpected(
+            "a time such as 2026-01-31T12:00:00Z",
+            excerpt(text),
         )),
     }
 }
 
 /// Parses a limit. 0 selects the default.
-fn parse_limit(text: &str, max_traces: usize) -> Result<usize, String> {
+fn parse_limit(text: &str, max_traces: usize) -> Result<usize, ParamValueError> {
     match text.parse::<usize>() {
         Ok(0) => Ok(DEFAULT_LIMIT.min(max_traces)),
-        Ok(limit) if limit > max_traces => Err(format!("{limit} exceeds --search.maxTraces={max_traces}")),
+        Ok(limit) if limit > max_traces => Err(ParamValueError::TooManyTraces { limit, max_traces }),
         Ok(limit) => Ok(limit),
-        Err(_) => Err(format!("expected an integer, got {:?}", excerpt(text))),
+        Err(_) => Err(ParamValueError::Unexpected("an integer", excerpt(text))),
     }
 }
 
@@ -170,8 +179,8 @@ fn parse_expression(json: &str) -> serde_json::Result<FilterExpression> {
     }
 }
 
-fn parse_bool(text: &str) -> Result<bool, String> {
-    go_bool(text).ok_or_else(|| format!("expected true or false, got {:?}", excerpt(text)))
+fn parse_bool(text: &str) -> Result<bool, ParamValueError> {
+    go_bool(text).ok_or_else(|| ParamValueError::Unexpected("true or false", excerpt(text)))
 }
 
 /// Truncates a value for use in an error message.

@@ -3,30 +3,43 @@
 /// The media type, without parameters.
 pub(super) const MEDIA_TYPE: &str = "multipart/form-data";
 
+/// The reason why a form is malformed.
+#[derive(Debug, PartialEq, thiserror::Error)]
+pub(super) enum MultipartError {
+    #[error("it has no boundary")]
+    NoBoundary,
+    #[error("it has no parts")]
+    NoParts,
+    #[error("a part is not terminated")]
+    UnterminatedPart,
+    #[error("a part has no header")]
+    NoHeader,
+    #[error("the header of a part is not terminated")]
+    UnterminatedHeader,
+}
+
 /// Returns the names and values of the form's fields, in order. Files count as fields. Parts without a name are
 /// skipped.
 ///
 /// # Errors
-/// Returns a description of the problem if the form is malformed.
-pub(super) fn parse_fields(content_type: &str, body: &str) -> Result<Vec<(String, String)>, &'static str> {
-    let boundary = parameter(content_type, "boundary").ok_or("it has no boundary")?;
+/// Fails if the form is malformed.
+pub(super) fn parse_fields(content_type: &str, body: &str) -> Result<Vec<(String, String)>, MultipartError> {
+    let boundary = parameter(content_type, "boundary").ok_or(MultipartError::NoBoundary)?;
     let delimiter = format!("\r\n--{boundary}");
     // The first delimiter need not be preceded by a line break.
     let first = body.strip_prefix(delimiter.trim_start());
     let mut rest = match first {
         Some(rest) => rest,
-        None => body.split_once(&delimiter).ok_or("it has no parts")?.1,
+        None => body.split_once(&delimiter).ok_or(MultipartError::NoParts)?.1,
     };
     let mut fields = Vec::new();
     while !rest.starts_with("--") {
-        let (part, next) = rest.split_once(&delimiter).ok_or("a part is not terminated")?;
+        let (part, next) = rest.split_once(&delimiter).ok_or(MultipartError::UnterminatedPart)?;
         rest = next;
-        let (_, part) = part.split_once("\r\n").ok_or("a part has no header")?;
+        let (_, part) = part.split_once("\r\n").ok_or(MultipartError::NoHeader)?;
         let (header, value) = match part.strip_prefix("\r\n") {
             Some(value) => ("", value),
-            None => part
-                .split_once("\r\n\r\n")
-                .ok_or("the header of a part is not terminated")?,
+            None => part.split_once("\r\n\r\n").ok_or(MultipartError::UnterminatedHeader)?,
         };
         if let Some(name) = header.split("\r\n").find_map(field_name) {
             fields.push((name, value.to_owned()));

@@ -1,6 +1,7 @@
 //! Pagination of trace lists. A trace's position depends on its spans, and more spans may arrive while a user is
 //! paging. A page therefore starts after a given trace, not at an offset.
 
+use crate::query::ParamError;
 use common::ids::TraceId;
 use common::query::traces::TraceSummary;
 use std::fmt;
@@ -74,9 +75,9 @@ impl fmt::Display for TraceListCursor {
 }
 
 impl FromStr for TraceListCursor {
-    type Err = String;
+    type Err = ParamError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, ParamError> {
         let mut parts = text.splitn(3, '-');
         let mut next = || parts.next().unwrap_or_default();
         let listed = next().parse();
@@ -84,8 +85,10 @@ impl FromStr for TraceListCursor {
         let trace = next().parse();
         match (listed, rank, trace) {
             (Ok(listed), Ok(rank), Ok(trace)) => Ok(Self(Some(PageStart { listed, rank, trace }))),
-            _ => Err(format!(
-                "before must be the \"next\" value of an earlier trace list; got {text:?}"
+            _ => Err(ParamError::unexpected(
+                "before",
+                "the \"next\" value of an earlier trace list",
+                text,
             )),
         }
     }

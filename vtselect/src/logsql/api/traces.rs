@@ -162,9 +162,8 @@ impl TraceListParams {
             limit,
             before: args
                 .get("before")
-                .map(str::parse)
-                .transpose()
-                .map_err(LogsqlApiError::bad_request)?
+                .map(str::parse::<TraceListCursor>)
+                .transpose()?
                 .unwrap_or_default(),
             layout: RowLayout::new(&columns).map_err(|error| LogsqlApiError::bad_request(error.to_string()))?,
         })

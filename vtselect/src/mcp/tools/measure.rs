@@ -18,7 +18,7 @@ use crate::tempo::traceql::ast::{
     FieldOperator, MetricsExpr, MetricsFunction, TraceQlBody, TraceQlLiteral, TraceQlQuery, TraceQlStage,
 };
 use crate::tempo::traceql::attribute::TraceQlAttribute;
-use crate::tempo::traceql::{TraceQlType, parse, parse_attribute, suggest_metrics_query};
+use crate::tempo::traceql::{TraceQlParseError, TraceQlType, parse, parse_attribute, suggest_metrics_query};
 use common::query::CompareOp;
 use common::span::StatusCode;
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
@@ -197,10 +197,7 @@ fn run_traceql(
             "Specify either traceql or {other}, not both: put everything in the query, as in {EXAMPLE_QUERY}"
         )));
     }
-    let query = parse(text)
-        .map_err(|error| error.to_string())
-        .and_then(require_metrics_query);
-    let query = query.map_err(|reason| {
+    let query = parse_metrics_query(text).map_err(|reason| {
         let tool_error = ToolError::new(format!(
             "traceql: {reason}. A query consists of a filter, a function and an optional by: {EXAMPLE_QUERY}. Set the time range with start, \
              end and step."
@@ -226,14 +223,26 @@ fn run_traceql(
     Ok(table.report(MeasureKind::Query, intervals, call))
 }
 
-fn require_metrics_query(query: TraceQlQuery) -> Result<TraceQlQuery, String> {
+/// The reason why the `traceql` argument is not a usable metrics query.
+#[derive(Debug, thiserror::Error)]
+enum MetricsQueryError {
+    #[error(transparent)]
+    Parse(#[from] TraceQlParseError),
+    #[error("the query has no metrics function")]
+    NoFunction,
+    #[error("by must come after the function")]
+    MisplacedBy,
+}
+
+fn parse_metrics_query(text: &str) -> Result<TraceQlQuery, MetricsQueryError> {
+    let query = parse(text)?;
     match &query.body {
-        TraceQlBody::Traces(_) => Err("the query has no metrics function".to_owned()),
+        TraceQlBody::Traces(_) => Err(MetricsQueryError::NoFunction),
         // This is valid TraceQL, but it does not group the result.
         TraceQlBody::Metrics(MetricsExpr::Function { stages, by, .. })
             if by.is_empty() && matches!(stages.last(), Some(TraceQlStage::GroupBy(_))) =>
         {
-            Err("by must come after the function".to_owned())
+            Err(MetricsQueryError::MisplacedBy)
         }
         TraceQlBody::Metrics(_) => Ok(query),
     }

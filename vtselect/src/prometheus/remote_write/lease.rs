@@ -2,6 +2,7 @@
 //! which everything is written, so that the next holder continues where the previous one stopped.
 
 use common::cluster::{ClusterView, RemoteWriteLease};
+use common::contract::WriteError;
 use parking_lot::Mutex;
 use std::collections::hash_map::RandomState;
 use std::hash::{BuildHasher as _, Hasher as _};
@@ -45,6 +46,17 @@ struct HeldLeaseState {
     confirmed_at: Instant,
     /// The time of the first request that has had no response. That request may have been applied.
     pending_since: Option<Instant>,
+}
+
+/// The reason why no storage node answered a request for the lease.
+#[derive(Debug, thiserror::Error)]
+enum LeaseRequestError {
+    #[error("no storage node has been discovered")]
+    NoStorageNode,
+    #[error("a storage node is not responding")]
+    Timeout,
+    #[error(transparent)]
+    Failed(#[from] WriteError),
 }
 
 impl RemoteWriteLeaseClient {
@@ -103,12 +115,12 @@ impl RemoteWriteLeaseClient {
 
     /// Requests the lease, on the condition that it has not changed since `lease`. Returns the resulting lease, or the
     /// last error if no storage node responds successfully.
-    async fn request_lease(&self, lease: RemoteWriteLease) -> Result<RemoteWriteLease, String> {
+    async fn request_lease(&self, lease: RemoteWriteLease) -> Result<RemoteWriteLease, LeaseRequestError> {
         let requested = RemoteWriteLease {
             holder: self.holder_id,
             ..lease
         };
-        let mut last_error = "no storage node has been discovered".to_owned();
+        let mut last_error = LeaseRequestError::NoStorageNode;
         let state = self.view.state();
         let members = state.iter().flat_map(|state| state.members.keys());
         for node in members.filter_map(|id| self.view.node(*id)) {
@@ -119,8 +131,8 @@ impl RemoteWriteLeaseClient {
             .await
             {
                 Ok(Ok(lease)) => return Ok(lease),
-                Ok(Err(error)) => last_error = error.to_string(),
-                Err(_) => last_error = "a storage node is not responding".to_owned(),
+                Ok(Err(error)) => last_error = error.into(),
+                Err(_) => last_error = LeaseRequestError::Timeout,
             }
         }
         Err(last_error)

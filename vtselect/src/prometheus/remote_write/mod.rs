@@ -6,6 +6,7 @@
 //! of either side. In a cluster, only one node writes at a time (`lease`).
 
 mod config;
+mod error;
 mod exemplars;
 mod gauges;
 mod lease;
@@ -25,12 +26,12 @@ use common::cluster::ClusterView;
 use common::config::redact_secrets;
 use common::reload::HotReloaded;
 use common::text;
+use error::RemoteWriteError;
 use lease::RemoteWriteLeaseClient;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use queue::RemoteWriteQueue;
 use rules::RemoteWriteRules;
 use sender::RemoteWriteSender;
-use std::fmt::Display;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,7 +53,7 @@ pub(crate) fn start(
     let Some(url) = config.remote_write_url.clone() else {
         return Ok(());
     };
-    let invalid_input = |error: String| io::Error::new(io::ErrorKind::InvalidInput, error);
+    let invalid_input = |error: RemoteWriteError| io::Error::new(io::ErrorKind::InvalidInput, error);
     sender::parse_url(&url).map_err(invalid_input)?;
     writer::check_interval(config).map_err(invalid_input)?;
     let rules = watch_rules(config).map_err(invalid_input)?;
@@ -61,15 +62,18 @@ pub(crate) fn start(
     Ok(())
 }
 
-fn watch_rules(config: &RemoteWriteConfig) -> Result<HotReloaded<RemoteWriteRules>, String> {
+fn watch_rules(config: &RemoteWriteConfig) -> Result<HotReloaded<RemoteWriteRules>, RemoteWriteError> {
     let Some(path) = config.remote_write_config.clone() else {
         return Ok(RemoteWriteRules::default().into());
     };
     let files = vec![path.clone()];
     HotReloaded::watch("remote write rules", files, move || {
-        let in_file = |error: &dyn Display| format!("--remoteWrite.config: {}: {error}", path.display());
-        let text = text::read(&path).map_err(|error| in_file(&error))?;
-        text.parse::<RemoteWriteRules>().map_err(|error| in_file(&error))
+        let in_file = |error| RemoteWriteError::RulesFile {
+            path: path.clone(),
+            error,
+        };
+        let text = text::read(&path).map_err(|error| in_file(error.into()))?;
+        text.parse::<RemoteWriteRules>().map_err(in_file)
     })
 }
 
@@ -106,9 +110,12 @@ fn prepare(
     rules: &HotReloaded<RemoteWriteRules>,
     api: &Arc<PrometheusApi>,
     is_clustered: bool,
-) -> Result<(RemoteWriteProducer, RemoteWriteSender), String> {
+) -> Result<(RemoteWriteProducer, RemoteWriteSender), RemoteWriteError> {
     let directory = &config.remote_write_queue_path;
-    let in_directory = |error: io::Error| format!("--remoteWrite.queuePath: {}: {error}", directory.display());
+    let in_directory = |error| RemoteWriteError::OpenQueue {
+        path: directory.clone(),
+        error,
+    };
     let queue = RemoteWriteQueue::open(directory, config.remote_write_max_queue_bytes.as_usize() as u64)
         .map_err(in_directory)?;
     if is_clustered {

@@ -1,5 +1,6 @@
 //! The TOML file that defines which series remote write sends.
 
+use crate::prometheus::error::PromApiError;
 use crate::prometheus::lower::{EvalSteps, lower};
 use crate::prometheus::metric::SpanMetricFamily;
 use crate::prometheus::parser::parse_query;
@@ -55,22 +56,45 @@ fn tenant<'de, D: Deserializer<'de>>(deserializer: D) -> Result<TenantId, D::Err
     tenant.parse().map_err(invalid)
 }
 
+/// The reason why the rules file cannot be loaded.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum RemoteWriteRulesError {
+    #[error(transparent)]
+    Unreadable(#[from] std::io::Error),
+    #[error("{0}")]
+    Syntax(String),
+    #[error("headers: {name:?} or its value contains a character that is invalid in HTTP headers")]
+    InvalidHeader { name: String },
+    #[error("a series has an empty name")]
+    EmptyName,
+    #[error("the file has no [[series]]: nothing would be written")]
+    NoSeries,
+    #[error("{name}: {error}")]
+    InvalidQuery { name: String, error: PromApiError },
+    #[error("{0}: exemplars require a query with exactly one selector, of span or service graph metrics")]
+    UnsupportedExemplars(String),
+    #[error("{0}: the query must return an instant vector, not a scalar")]
+    ScalarQuery(String),
+    #[error("{0}: duplicate name; each query needs a unique name")]
+    DuplicateName(String),
+}
+
 impl RemoteWriteRules {
     /// Rejects rules that a server would reject, or that would never send anything.
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), RemoteWriteRulesError> {
         for (name, value) in &self.headers {
             // The value may be a secret, so keep it out of the error.
             if HeaderName::try_from(name).is_err() || HeaderValue::try_from(value).is_err() {
-                return Err(format!(
-                    "headers: {name:?} or its value contains a character that is invalid in HTTP headers"
-                ));
+                return Err(RemoteWriteRulesError::InvalidHeader { name: name.clone() });
             }
         }
-        match self.rules.iter().any(|rule| rule.name.is_empty()) {
-            true => Err("a series has an empty name".to_owned()),
-            false if self.rules.is_empty() => Err("the file has no [[series]]: nothing would be written".to_owned()),
-            false => Ok(()),
+        if self.rules.iter().any(|rule| rule.name.is_empty()) {
+            return Err(RemoteWriteRulesError::EmptyName);
         }
+        if self.rules.is_empty() {
+            return Err(RemoteWriteRulesError::NoSeries);
+        }
+        Ok(())
     }
 }
 
@@ -83,10 +107,11 @@ impl RemoteWriteRule {
 }
 
 impl FromStr for RemoteWriteRules {
-    type Err = String;
+    type Err = RemoteWriteRulesError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let rules: Self = toml::from_str(text).map_err(|error| describe_toml_error(text, &error))?;
+    fn from_str(text: &str) -> Result<Self, RemoteWriteRulesError> {
+        let rules: Self =
+            toml::from_str(text).map_err(|error| RemoteWriteRulesError::Syntax(describe_toml_error(text, &error)))?;
         rules.validate()?;
         let lookback = Duration::from_secs(60);
         let steps = EvalSteps {
@@ -96,24 +121,22 @@ impl FromStr for RemoteWriteRules {
             lookback,
         };
         for rule in &rules.rules {
-            let query = parse_query(&rule.query(lookback)).map_err(|error| format!("{}: {error}", rule.name))?;
-            let program = lower(&query, steps).map_err(|error| format!("{}: {error}", rule.name))?;
+            let invalid_query = |error| RemoteWriteRulesError::InvalidQuery {
+                name: rule.name.clone(),
+                error,
+            };
+            let query = parse_query(&rule.query(lookback)).map_err(invalid_query)?;
+            let program = lower(&query, steps).map_err(invalid_query)?;
             let supports_exemplars = matches!(program.selections.as_slice(), [only] if only.metric.family != SpanMetricFamily::Resources && !only.metric.is_usage());
             if rule.exemplars && !supports_exemplars {
-                return Err(format!(
-                    "{}: exemplars require a query with exactly one selector, of span or service graph metrics",
-                    rule.name
-                ));
+                return Err(RemoteWriteRulesError::UnsupportedExemplars(rule.name.clone()));
             }
             if query.value_type() != ValueType::Vector {
-                return Err(format!(
-                    "{}: the query must return an instant vector, not a scalar",
-                    rule.name
-                ));
+                return Err(RemoteWriteRulesError::ScalarQuery(rule.name.clone()));
             }
         }
         match duplicate_name(&rules.rules) {
-            Some(name) => Err(format!("{name}: duplicate name; each query needs a unique name")),
+            Some(name) => Err(RemoteWriteRulesError::DuplicateName(name.to_owned())),
             None => Ok(rules),
         }
     }

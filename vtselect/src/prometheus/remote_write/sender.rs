@@ -1,5 +1,6 @@
 //! Sends queued requests, oldest first and one at a time, so that the samples of a series stay in order.
 
+use super::error::RemoteWriteError;
 use super::queue::RemoteWriteQueue;
 use super::rules::RemoteWriteRules;
 use base64::Engine as _;
@@ -60,7 +61,7 @@ impl RemoteWriteSender {
         url: &str,
         rules: impl Into<HotReloaded<RemoteWriteRules>>,
         queue: Arc<RemoteWriteQueue>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, RemoteWriteError> {
         let mut parsed = parse_url(url)?;
         let config = Agent::config_builder()
             .timeout_global(Some(REQUEST_TIMEOUT))
@@ -179,11 +180,11 @@ impl RemoteWriteSender {
 ///
 /// # Errors
 /// Fails if the URL is invalid or does not use HTTP or HTTPS.
-pub(super) fn parse_url(url: &str) -> Result<Url, String> {
-    let parsed = Url::parse(url).map_err(|error| format!("--remoteWrite.url: {error}"))?;
+pub(super) fn parse_url(url: &str) -> Result<Url, RemoteWriteError> {
+    let parsed = Url::parse(url).map_err(RemoteWriteError::InvalidUrl)?;
     match parsed.scheme() {
         "http" | "https" => Ok(parsed),
-        other => Err(format!("--remoteWrite.url: expected http or https, got {other:?}")),
+        other => Err(RemoteWriteError::UnsupportedScheme(other.to_owned())),
     }
 }
 

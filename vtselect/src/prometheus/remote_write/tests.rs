@@ -335,7 +335,7 @@ fn invalid_rules_files_are_rejected() {
         ("series = []\nheaders = \"hunter2\"", "line 2: expected a map"),
         ("headers = {A = \"hunter2\", A = 1}", "line 1"),
     ] {
-        let error = text.parse::<RemoteWriteRules>().unwrap_err();
+        let error = text.parse::<RemoteWriteRules>().unwrap_err().to_string();
         assert!(error.contains(part) && !error.contains("hunter2"), "{text}: {error}");
     }
     assert!(encode_requests(&[]).unwrap().is_empty());

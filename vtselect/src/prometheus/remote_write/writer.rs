@@ -1,6 +1,7 @@
 //! Computes the remote write intervals in order, each after the configured delay.
 
 use super::config::RemoteWriteConfig;
+use super::error::RemoteWriteError;
 use super::exemplars;
 use super::gauges::ActiveGauges;
 use super::lease::RemoteWriteLeaseClient;
@@ -65,7 +66,7 @@ impl RemoteWriteProducer {
         rules: impl Into<HotReloaded<RemoteWriteRules>>,
         api: Arc<PrometheusApi>,
         queue: Arc<RemoteWriteQueue>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, RemoteWriteError> {
         let latest_rules = rules.into();
         Ok(Self {
             interval: check_interval(config)?,
@@ -158,7 +159,7 @@ impl RemoteWriteProducer {
     }
 
     /// Computes the interval that ends at `end` and queues its requests.
-    pub(super) async fn write(&mut self, end: i64) -> Result<(), String> {
+    pub(super) async fn write(&mut self, end: i64) -> Result<(), RemoteWriteError> {
         let interval = self.interval_millis();
         self.refresh_rules();
         if self.totals.until != Some(end - interval) {
@@ -187,9 +188,12 @@ impl RemoteWriteProducer {
         all_series
             .extend(ended.map(|(name, labels, marker)| build_time_series(name, labels, &self.rules.labels, marker)));
         totals.until = Some(end);
-        let requests = encode_requests(&all_series).map_err(|error| error.to_string())?;
+        let requests = encode_requests(&all_series)?;
         let persisted = self.persist(end, &requests);
-        persisted.map_err(|error| format!("{}: {error}", self.queue.directory().display()))?;
+        persisted.map_err(|error| RemoteWriteError::Io {
+            path: self.queue.directory().to_owned(),
+            error,
+        })?;
         let sample_count: usize = all_series.iter().map(|series| series.samples.len()).sum();
         counter!("vt_remote_write_samples_total").increment(sample_count as u64);
         (self.totals, self.gauges, self.written_until) = (totals, gauges, Some(end));
@@ -204,7 +208,7 @@ impl RemoteWriteProducer {
     }
 
     /// Recomputes all counters as of `time`, from the spans since `begin`.
-    async fn totals_at(&self, time: i64, begin: i64) -> Result<CounterTotals, String> {
+    async fn totals_at(&self, time: i64, begin: i64) -> Result<CounterTotals, RemoteWriteError> {
         let mut counters = Vec::new();
         for rule in self.rules.rules.iter().filter(|rule| rule.counter && time > begin) {
             counters.push((rule.name.clone(), self.exact_total(rule, begin, time).await?));
@@ -220,7 +224,7 @@ impl RemoteWriteProducer {
         rule: &RemoteWriteRule,
         begin: i64,
         end: i64,
-    ) -> Result<Vec<(SeriesLabels, f64)>, String> {
+    ) -> Result<Vec<(SeriesLabels, f64)>, RemoteWriteError> {
         let mut totals = BTreeMap::new();
         let mut ranges = vec![(begin, end)];
         while let Some((begin, end)) = ranges.pop() {
@@ -240,7 +244,7 @@ impl RemoteWriteProducer {
     }
 
     /// Recomputes the gauge series of the interval that ends at `end`, if that interval was written.
-    async fn gauges_at(&self, end: i64) -> Result<ActiveGauges, String> {
+    async fn gauges_at(&self, end: i64) -> Result<ActiveGauges, RemoteWriteError> {
         let mut gauges = ActiveGauges::default();
         let was_written = self.written_until == Some(end);
         for rule in self.rules.rules.iter().filter(|rule| !rule.counter && was_written) {
@@ -315,8 +319,7 @@ impl RemoteWriteProducer {
         rule: &RemoteWriteRule,
         end: i64,
         interval: Duration,
-    ) -> Result<(Vec<(SeriesLabels, f64)>, bool), String> {
-        let rule_error = |error: &dyn std::fmt::Display| format!("{}: {error}", rule.name);
+    ) -> Result<(Vec<(SeriesLabels, f64)>, bool), RemoteWriteError> {
         let evaluation = async {
             let (mut session, program, steps) = self.begin_query(rule, end, interval).await?;
             let value = session.run_program(program, steps).await?;
@@ -324,10 +327,17 @@ impl RemoteWriteProducer {
             session.finish();
             Ok::<_, PromApiError>((value, is_estimated))
         };
-        let (value, is_estimated) = evaluation.await.map_err(|error| rule_error(&error))?;
+        let (value, is_estimated) = evaluation.await.map_err(|error| RemoteWriteError::Query {
+            rule: rule.name.clone(),
+            error,
+        })?;
         let series = match value {
             PromqlValue::Vector(series) => series,
-            PromqlValue::Scalar(_) => return Err(rule_error(&"a rule must return an instant vector, not a scalar")),
+            PromqlValue::Scalar(_) => {
+                return Err(RemoteWriteError::ScalarResult {
+                    rule: rule.name.clone(),
+                });
+            }
         };
         let values = series
             .into_iter()
@@ -340,22 +350,26 @@ impl RemoteWriteProducer {
 ///
 /// # Errors
 /// Fails if it is shorter than a second.
-pub(super) fn check_interval(config: &RemoteWriteConfig) -> Result<Duration, String> {
+pub(super) fn check_interval(config: &RemoteWriteConfig) -> Result<Duration, RemoteWriteError> {
     let interval: Duration = config.remote_write_interval.into();
     if interval >= Duration::from_secs(1) {
         Ok(interval)
     } else {
-        Err("--remoteWrite.interval must be at least 1s".to_owned())
+        Err(RemoteWriteError::ShortInterval)
     }
 }
 
 /// Reads the position of the previous process. Returns `None` if there was none.
-fn read_position(directory: &Path) -> Result<Option<i64>, String> {
+fn read_position(directory: &Path) -> Result<Option<i64>, RemoteWriteError> {
     let path = directory.join(POSITION_FILE);
-    let with_path = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
+
     match std::fs::read_to_string(&path) {
-        Ok(text) => text.trim().parse().map(Some).map_err(|error| with_path(&error)),
+        Ok(text) => text
+            .trim()
+            .parse()
+            .map(Some)
+            .map_err(|error| RemoteWriteError::InvalidPosition { path, error }),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(with_path(&error)),
+        Err(error) => Err(RemoteWriteError::Io { path, error }),
     }
 }

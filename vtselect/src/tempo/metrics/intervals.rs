@@ -24,6 +24,22 @@ pub struct MetricsIntervals {
     includes_start: bool,
 }
 
+/// The reason why a range cannot be divided into intervals. Steps are in nanoseconds.
+#[derive(Debug, PartialEq, thiserror::Error)]
+pub enum MetricsRangeError {
+    #[error("step of {} is too small, minimum step for given range is {}", format_duration(*.step), format_duration(*.min_step))]
+    StepTooSmall { step: u64, min_step: u64 },
+    #[error(
+        "start is less than {} ago, and spans for that time are still arriving: use an earlier start",
+        format_duration(INGESTION_DELAY)
+    )]
+    StartTooRecent,
+}
+
+fn format_duration(nanos: u64) -> String {
+    crate::go::duration::format(nanos.cast_signed())
+}
+
 impl MetricsIntervals {
     /// Returns a single interval that includes both `start` and `end`.
     pub fn instant(start: u64, end: u64) -> Self {
@@ -60,22 +76,14 @@ impl MetricsIntervals {
     ///
     /// # Errors
     /// Fails if there would be too many intervals, or none. The message says how to change the request.
-    pub fn for_range_query(start: u64, end: u64, step: u64, now: u64) -> Result<Self, String> {
-        let format_duration = |nanos: u64| crate::go::duration::format(nanos.cast_signed());
+    pub fn for_range_query(start: u64, end: u64, step: u64, now: u64) -> Result<Self, MetricsRangeError> {
         let min_step = end.saturating_sub(start).div_ceil(MAX_INTERVALS);
         if step < min_step {
-            return Err(format!(
-                "step of {} is too small, minimum step for given range is {}",
-                format_duration(step),
-                format_duration(min_step)
-            ));
+            return Err(MetricsRangeError::StepTooSmall { step, min_step });
         }
         let complete_until = now.saturating_sub(INGESTION_DELAY);
         if start >= complete_until {
-            return Err(format!(
-                "start is less than {} ago, and spans for that time are still arriving: use an earlier start",
-                format_duration(INGESTION_DELAY)
-            ));
+            return Err(MetricsRangeError::StartTooRecent);
         }
         let mut intervals = Self::covering(start.saturating_sub(step), end, step);
         if intervals.end > complete_until {
@@ -215,8 +223,8 @@ mod tests {
         assert!(MetricsIntervals::for_range_query(0, 60 * SECOND, 6_000_000, 3_600 * SECOND).is_ok());
         let rejected = MetricsIntervals::for_range_query(0, 60 * SECOND, 1_000_000, 3_600 * SECOND);
         assert_eq!(
-            rejected,
-            Err("step of 1ms is too small, minimum step for given range is 6ms".to_owned())
+            rejected.unwrap_err().to_string(),
+            "step of 1ms is too small, minimum step for given range is 6ms"
         );
     }
 
@@ -225,7 +233,7 @@ mod tests {
         let last = |start: u64, end: u64, now: u64| {
             let intervals = MetricsIntervals::for_range_query(start * SECOND, end * SECOND, MINUTE, now * SECOND)?;
             assert!(!intervals.is_empty(), "{intervals:?}");
-            Ok::<_, String>(intervals.timestamp(intervals.len() - 1) / SECOND)
+            Ok::<_, MetricsRangeError>(intervals.timestamp(intervals.len() - 1) / SECOND)
         };
         // A range that ended long ago is extended to the end of its last step.
         assert_eq!(last(600, 1_210, 3_600), Ok(1_260));
@@ -236,7 +244,7 @@ mod tests {
         assert_eq!(last(600, 9_999, 1_230), Ok(1_200));
         // A short range still gets the preceding interval.
         assert_eq!(last(1_190, 1_230, 1_230), Ok(1_200));
-        let rejected = last(1_210, 1_230, 1_230).unwrap_err();
+        let rejected = last(1_210, 1_230, 1_230).unwrap_err().to_string();
         assert!(rejected.contains("less than 30s ago"), "{rejected}");
     }
 

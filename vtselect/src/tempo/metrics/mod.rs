@@ -25,7 +25,7 @@ mod value_counts;
 pub(crate) use attributes::column_to_attribute;
 pub(super) use incremental::StreamingRangeQuery;
 pub(crate) use internal_api::{MetricsSeriesSet, compile_metrics_filter, query_series};
-pub use intervals::{MetricsIntervals, default_step};
+pub use intervals::{MetricsIntervals, MetricsRangeError, default_step};
 
 use super::TempoApi;
 use super::encoding;

@@ -64,7 +64,7 @@ impl TempoMetricsRequest {
             let step = call.params.get("step").map(parse_step).transpose()?;
             let step = step.unwrap_or_else(|| default_step(end - start));
             MetricsIntervals::for_range_query(start, end, step, UnixNanos::now().0)
-                .map_err(TempoApiError::bad_request)?
+                .map_err(|error| TempoApiError::bad_request(error.to_string()))?
         };
         let limit_param = |name, default| {
             let number = call.integer(name, 0, usize::MAX)?;

@@ -32,10 +32,10 @@ pub(super) struct RawParseError {
 }
 
 impl RawParseError {
-    pub(super) fn syntax(offset: usize, reason: impl Into<String>) -> Self {
+    pub(super) fn syntax(offset: usize, reason: impl fmt::Display) -> Self {
         Self {
             offset,
-            reason: reason.into(),
+            reason: reason.to_string(),
             kind: TraceQlErrorKind::Syntax,
         }
     }
@@ -45,7 +45,7 @@ impl RawParseError {
         Self::syntax(offset, format!("expected {expected}, got {found}"))
     }
 
-    pub(super) fn semantic(offset: usize, reason: impl Into<String>) -> Self {
+    pub(super) fn semantic(offset: usize, reason: impl fmt::Display) -> Self {
         Self {
             kind: TraceQlErrorKind::Semantic,
             ..Self::syntax(offset, reason)
@@ -60,6 +60,34 @@ impl RawParseError {
             column: line.chars().count() + 1,
             reason: self.reason,
             kind: self.kind,
+        }
+    }
+}
+
+/// The reason why an operator or a stage of a pipeline does not accept its operands.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum OperandError {
+    #[error("expected {expected}, got {found}")]
+    Unexpected { expected: &'static str, found: String },
+    #[error("expected a comparison such as `{0} > 1`, got only a number")]
+    BareScalar(String),
+    #[error("`{symbol}` {reason}")]
+    InvalidOperator { symbol: String, reason: &'static str },
+    #[error("the aggregate of a query in parentheses can only be combined with another such aggregate")]
+    MixedAggregateArithmetic,
+    #[error("the aggregate of a parenthesized query must be compared with another one, or with a constant after it")]
+    MixedAggregateComparison,
+    #[error("`{0}` is the same for all traces: expected an aggregate such as count()")]
+    ConstantComparison(String),
+    #[error("the result of compare() cannot be used in further calculations")]
+    CompareAsOperand,
+}
+
+impl OperandError {
+    pub(super) fn invalid_operator(symbol: &str, reason: &'static str) -> Self {
+        Self::InvalidOperator {
+            symbol: symbol.to_owned(),
+            reason,
         }
     }
 }

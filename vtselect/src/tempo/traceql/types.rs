@@ -2,7 +2,7 @@
 
 use super::ast::{FieldExpr, FieldOperator, SpansetScalarExpr, TraceQlAggregate, TraceQlLiteral};
 use super::attribute::{AttributeName, TraceQlAttribute};
-use common::query::regexp::to_regex;
+use common::query::regexp::{RegexpError, to_regex};
 use common::query::{ArithmeticOp, CompareOp};
 use common::span::SERVICE_NAME;
 
@@ -19,6 +19,39 @@ pub enum TraceQlType {
     Str,
     Status,
     Kind,
+}
+
+/// The reason why an expression cannot be used where it is. Expressions are held as they appear in the message.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum TraceQlTypeError {
+    #[error("expected {expected}, but {expr} is {found}")]
+    Unexpected {
+        expected: &'static str,
+        expr: String,
+        found: &'static str,
+    },
+    #[error("{0} can only be compared with = and !=")]
+    Unordered(&'static str),
+    #[error("{left} is {}, and {right} is {}: they can never be equal", .left_type.description(), .right_type.description())]
+    Incomparable {
+        left: String,
+        left_type: TraceQlType,
+        right: String,
+        right_type: TraceQlType,
+    },
+    #[error("expected {keyword} without quotes: it is {}, not a string", .expected_type.description())]
+    QuotedKeyword {
+        keyword: String,
+        expected_type: TraceQlType,
+    },
+    #[error("only strings can match regular expressions, but `{expr}` is {}", .found.description())]
+    MatchOnNonString { expr: String, found: TraceQlType },
+    #[error("expected a regular expression in quotes, got `{0}`")]
+    NotAPattern(String),
+    #[error(transparent)]
+    InvalidPattern(RegexpError),
+    #[error("`{0}` is never nil")]
+    NeverNil(String),
 }
 
 impl TraceQlType {
@@ -98,38 +131,39 @@ impl FieldExpr {
     }
 
     /// Fails if the expression cannot be a boolean.
-    pub(super) fn check_condition(&self) -> Result<(), String> {
+    pub(super) fn check_condition(&self) -> Result<(), TraceQlTypeError> {
         match self.static_type() {
             TraceQlType::Bool | TraceQlType::Any => Ok(()),
-            other => Err(format!(
-                "expected a condition, but {} is {}",
-                quote_expr(self),
-                other.description()
-            )),
+            other => Err(TraceQlTypeError::Unexpected {
+                expected: "a condition",
+                expr: quote_expr(self),
+                found: other.description(),
+            }),
         }
     }
 
     /// Fails if the expression cannot be a number.
-    pub(super) fn check_number(&self) -> Result<(), String> {
+    pub(super) fn check_number(&self) -> Result<(), TraceQlTypeError> {
         match self.static_type() {
             TraceQlType::Number | TraceQlType::Duration | TraceQlType::Any => Ok(()),
-            other => Err(format!(
-                "expected a number, but {} is {}",
-                quote_expr(self),
-                other.description()
-            )),
+            other => Err(TraceQlTypeError::Unexpected {
+                expected: "a number",
+                expr: quote_expr(self),
+                found: other.description(),
+            }),
         }
     }
 
     /// Fails if the expression is the same for all spans.
-    pub(super) fn check_depends_on_spans(&self) -> Result<(), String> {
+    pub(super) fn check_depends_on_spans(&self) -> Result<(), TraceQlTypeError> {
         if self.depends_on_spans() {
             Ok(())
         } else {
-            Err(format!(
-                "expected a span field or attribute, but {} is a constant",
-                quote_expr(self)
-            ))
+            Err(TraceQlTypeError::Unexpected {
+                expected: "a span field or attribute",
+                expr: quote_expr(self),
+                found: "a constant",
+            })
         }
     }
 }
@@ -148,14 +182,18 @@ impl SpansetScalarExpr {
 }
 
 /// Fails if `operator` is not valid for the two operands.
-pub(super) fn check_binary_op(left: &FieldExpr, operator: FieldOperator, right: &FieldExpr) -> Result<(), String> {
+pub(super) fn check_binary_op(
+    left: &FieldExpr,
+    operator: FieldOperator,
+    right: &FieldExpr,
+) -> Result<(), TraceQlTypeError> {
     let a = left.static_type();
     let b = right.static_type();
     match operator {
         FieldOperator::Arithmetic(_) => left.check_number().and_then(|()| right.check_number()),
         FieldOperator::RegexMatch | FieldOperator::RegexNotMatch => check_pattern(left, right),
         FieldOperator::Compare(op) if a == TraceQlType::Nil || b == TraceQlType::Nil => check_nil(left, op, right),
-        FieldOperator::Compare(_) if !a.is_compatible_with(b) => Err(type_mismatch_message(left, right)),
+        FieldOperator::Compare(_) if !a.is_compatible_with(b) => Err(type_mismatch(left, right)),
         FieldOperator::Compare(CompareOp::Equal | CompareOp::NotEqual) => Ok(()),
         FieldOperator::Compare(_) => match [a, b].into_iter().find(|operand_type| {
             matches!(
@@ -163,44 +201,36 @@ pub(super) fn check_binary_op(left: &FieldExpr, operator: FieldOperator, right: 
                 TraceQlType::Bool | TraceQlType::Status | TraceQlType::Kind
             )
         }) {
-            Some(operand_type) => Err(format!(
-                "{} can only be compared with = and !=",
-                operand_type.description()
-            )),
+            Some(operand_type) => Err(TraceQlTypeError::Unordered(operand_type.description())),
             None => Ok(()),
         },
     }
 }
 
-/// Returns the error message for a comparison of incompatible types.
-fn type_mismatch_message(left: &FieldExpr, right: &FieldExpr) -> String {
+/// Returns the error for a comparison of incompatible types.
+fn type_mismatch(left: &FieldExpr, right: &FieldExpr) -> TraceQlTypeError {
     let a = left.static_type();
     let b = right.static_type();
-    if let Some(reason) = quoted_keyword_message(a, right).or_else(|| quoted_keyword_message(b, left)) {
-        return reason;
+    if let Some(error) = quoted_keyword(a, right).or_else(|| quoted_keyword(b, left)) {
+        return error;
     }
-    let left = quote_expr(left);
-    let right = quote_expr(right);
-    format!(
-        "{left} is {}, and {right} is {}: they can never be equal",
-        a.description(),
-        b.description()
-    )
+
+    TraceQlTypeError::Incomparable {
+        left: quote_expr(left),
+        left_type: a,
+        right: quote_expr(right),
+        right_type: b,
+    }
 }
 
-/// Returns an error message if `field` is a quoted keyword of `expected_type`, such as `"error"` for a status.
-fn quoted_keyword_message(expected_type: TraceQlType, field: &FieldExpr) -> Option<String> {
+/// Returns an error if `field` is a quoted keyword of `expected_type`, such as `"error"` for a status.
+fn quoted_keyword(expected_type: TraceQlType, field: &FieldExpr) -> Option<TraceQlTypeError> {
     let FieldExpr::Value(TraceQlLiteral::Str(text)) = field else {
         return None;
     };
     let keyword = text.to_lowercase();
     let is_keyword = TraceQlLiteral::from_keyword(&keyword).is_some_and(|value| value.static_type() == expected_type);
-    is_keyword.then(|| {
-        format!(
-            "expected {keyword} without quotes: it is {}, not a string",
-            expected_type.description()
-        )
-    })
+    is_keyword.then_some(TraceQlTypeError::QuotedKeyword { keyword, expected_type })
 }
 
 /// Formats an expression for an error message. String literals already have their own quotes.
@@ -211,23 +241,23 @@ fn quote_expr(field: &FieldExpr) -> String {
     }
 }
 
-fn check_pattern(left: &FieldExpr, right: &FieldExpr) -> Result<(), String> {
+fn check_pattern(left: &FieldExpr, right: &FieldExpr) -> Result<(), TraceQlTypeError> {
     if !matches!(left.static_type(), TraceQlType::Str | TraceQlType::Any) {
-        return Err(format!(
-            "only strings can match regular expressions, but `{left}` is {}",
-            left.static_type().description()
-        ));
+        return Err(TraceQlTypeError::MatchOnNonString {
+            expr: left.to_string(),
+            found: left.static_type(),
+        });
     }
     let FieldExpr::Value(TraceQlLiteral::Str(pattern)) = right else {
-        return Err(format!("expected a regular expression in quotes, got `{right}`"));
+        return Err(TraceQlTypeError::NotAPattern(right.to_string()));
     };
-    to_regex(pattern).map(drop).map_err(|error| error.to_string())
+    to_regex(pattern).map(drop).map_err(TraceQlTypeError::InvalidPattern)
 }
 
 /// Checks a comparison with nil. A field that every span has can never be nil.
-fn check_nil(left: &FieldExpr, op: CompareOp, right: &FieldExpr) -> Result<(), String> {
+fn check_nil(left: &FieldExpr, op: CompareOp, right: &FieldExpr) -> Result<(), TraceQlTypeError> {
     if !matches!(op, CompareOp::Equal | CompareOp::NotEqual) {
-        return Err("nil can only be compared with = and !=".to_owned());
+        return Err(TraceQlTypeError::Unordered("nil"));
     }
     let is_always_present = |field: &FieldExpr| match field {
         FieldExpr::Attribute(TraceQlAttribute { on_parent: false, name }) => match name {
@@ -237,7 +267,7 @@ fn check_nil(left: &FieldExpr, op: CompareOp, right: &FieldExpr) -> Result<(), S
         _ => false,
     };
     match [left, right].into_iter().find(|side| is_always_present(side)) {
-        Some(side) if op == CompareOp::Equal => Err(format!("`{side}` is never nil")),
+        Some(side) if op == CompareOp::Equal => Err(TraceQlTypeError::NeverNil(side.to_string())),
         _ => Ok(()),
     }
 }

@@ -88,6 +88,7 @@ async fn only_binaries_with_the_web_ui_need_the_client_secret() {
         .unwrap()
         .access
         .check_sso_config(false)
-        .unwrap_err();
+        .unwrap_err()
+        .to_string();
     assert!(error.contains("cannot read client_secret_file"), "{error}");
 }

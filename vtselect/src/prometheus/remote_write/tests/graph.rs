@@ -119,6 +119,6 @@ async fn message_exemplar_is_the_slowest_trace_in_its_bucket() {
 #[test]
 fn exemplars_require_exactly_one_selector() {
     let file = "[[series]]\nname = 'share'\nquery = 'sum(calls_total) / sum(calls)'\nexemplars = true";
-    let error = file.parse::<RemoteWriteRules>().unwrap_err();
+    let error = file.parse::<RemoteWriteRules>().unwrap_err().to_string();
     assert!(error.starts_with("share: exemplars require"), "{error}");
 }

@@ -4,7 +4,7 @@ use super::super::ast::{
     FieldExpr, MetricsExpr, MetricsFunction, SpansetScalarExpr, TraceQlAggregateOp, TraceQlLiteral,
 };
 use super::super::attribute::TraceQlAttribute;
-use super::super::error::RawParseError;
+use super::super::error::{OperandError, RawParseError};
 use super::super::lexer::TraceQlToken;
 use super::TraceQlParser;
 use super::field::{PREC_SUM, arithmetic_op, comparison_op};
@@ -131,14 +131,17 @@ pub(super) fn join_metrics(
     left: PipelineFragment,
     symbol: &str,
     right: PipelineFragment,
-) -> Result<MetricsExpr, String> {
+) -> Result<MetricsExpr, OperandError> {
     let (left, right) = match (left, comparison_op(symbol), right) {
         (PipelineFragment::Metrics(input), Some(op), PipelineFragment::Scalar(right)) => {
             let number = match &right {
                 SpansetScalarExpr::Value(TraceQlLiteral::Duration(nanos)) => Some(*nanos as f64 / NANOS_PER_SECOND),
                 right => evaluate_constant(right),
             };
-            let number = number.ok_or_else(|| format!("expected a number or a duration, got `{right}`"))?;
+            let number = number.ok_or_else(|| OperandError::Unexpected {
+                expected: "a number or a duration",
+                found: format!("`{right}`"),
+            })?;
             input.check_composable()?;
             return Ok(MetricsExpr::Filter(input.into(), op, number));
         }
@@ -146,14 +149,21 @@ pub(super) fn join_metrics(
     };
     let op = arithmetic_op(symbol).map(|(op, _)| op);
     let op = op.filter(|op| !matches!(op, ArithmeticOp::Remainder | ArithmeticOp::Power));
-    let op = op.ok_or_else(|| format!("`{symbol}` is not valid here: metrics support only + - * /"))?;
+    let op =
+        op.ok_or_else(|| OperandError::invalid_operator(symbol, "is not valid here: metrics support only + - * /"))?;
     let side = |part: PipelineFragment| match part {
         PipelineFragment::Metrics(metrics) => metrics.check_composable().map(|()| metrics),
         PipelineFragment::Scalar(scalar) => {
-            let number = evaluate_constant(&scalar).ok_or_else(|| format!("expected a number, got `{scalar}`"))?;
+            let number = evaluate_constant(&scalar).ok_or_else(|| OperandError::Unexpected {
+                expected: "a number",
+                found: format!("`{scalar}`"),
+            })?;
             Ok(MetricsExpr::Number(number))
         }
-        _ => Err("expected a metrics query, got spans".to_owned()),
+        _ => Err(OperandError::Unexpected {
+            expected: "a metrics query",
+            found: "spans".to_owned(),
+        }),
     };
     Ok(MetricsExpr::Math(op, Box::new((side(left)?, side(right)?))))
 }
@@ -176,12 +186,12 @@ fn evaluate_constant(scalar: &SpansetScalarExpr) -> Option<f64> {
 
 impl MetricsExpr {
     /// Fails for `compare()`, whose result cannot be used in further calculations.
-    fn check_composable(&self) -> Result<(), String> {
+    fn check_composable(&self) -> Result<(), OperandError> {
         match self {
             Self::Function {
                 function: MetricsFunction::Compare(..),
                 ..
-            } => Err("the result of compare() cannot be used in further calculations".to_owned()),
+            } => Err(OperandError::CompareAsOperand),
             _ => Ok(()),
         }
     }

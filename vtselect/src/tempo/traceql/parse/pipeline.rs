@@ -6,7 +6,7 @@ use super::super::ast::{
     TraceQlAggregate, TraceQlAggregateOp, TraceQlBody, TraceQlHint, TraceQlLiteral, TraceQlQuery, TraceQlStage,
 };
 use super::super::attribute::TraceQlAttribute;
-use super::super::error::RawParseError;
+use super::super::error::{OperandError, RawParseError};
 use super::super::lexer::TraceQlToken;
 use super::TraceQlParser;
 use super::field::{PREC_COMPARISON, PREC_LOGICAL, PREC_SUM, arithmetic_op, comparison_op};
@@ -290,25 +290,28 @@ impl TraceQlParser {
 }
 
 /// Converts a fragment to pipeline stages.
-fn into_stages(part: PipelineFragment) -> Result<Vec<TraceQlStage>, String> {
+fn into_stages(part: PipelineFragment) -> Result<Vec<TraceQlStage>, OperandError> {
     match part {
         PipelineFragment::Spans(spans) => Ok(vec![TraceQlStage::Spans(spans)]),
         PipelineFragment::Stages(stages) => Ok(stages),
         PipelineFragment::Comparison(stage) => Ok(vec![stage]),
-        PipelineFragment::Scalar(scalar) => Err(format!(
-            "expected a comparison such as `{scalar} > 1`, got only a number"
-        )),
-        PipelineFragment::Metrics(metrics) => Err(format!("expected spans, got a metrics query: `{metrics}`")),
+        PipelineFragment::Scalar(scalar) => Err(OperandError::BareScalar(scalar.to_string())),
+        PipelineFragment::Metrics(metrics) => Err(OperandError::Unexpected {
+            expected: "spans",
+            found: format!("a metrics query: `{metrics}`"),
+        }),
     }
 }
 
-fn join_fragments(left: PipelineFragment, symbol: &str, right: PipelineFragment) -> Result<PipelineFragment, String> {
-    let invalid_operands = |left: &str, right: &str| Err(format!("`{symbol}` is not valid between {left} and {right}"));
+fn join_fragments(
+    left: PipelineFragment,
+    symbol: &str,
+    right: PipelineFragment,
+) -> Result<PipelineFragment, OperandError> {
+    let invalid_operator = |reason| Err(OperandError::invalid_operator(symbol, reason));
     Ok(match (left, right) {
         (PipelineFragment::Comparison(_), _) | (_, PipelineFragment::Comparison(_)) => {
-            return Err(format!(
-                "`{symbol}` combines spansets: put a numeric comparison such as `count() > 3` after `|`"
-            ));
+            return invalid_operator("combines spansets: put a numeric comparison such as `count() > 3` after `|`");
         }
         (PipelineFragment::Scalar(left), PipelineFragment::Scalar(right)) => return join_scalars(left, symbol, right),
         (
@@ -316,7 +319,7 @@ fn join_fragments(left: PipelineFragment, symbol: &str, right: PipelineFragment)
             right @ (PipelineFragment::Spans(_) | PipelineFragment::Stages(_)),
         ) => {
             let Some((op, _)) = spanset_op(symbol) else {
-                return invalid_operands("spans", "spans");
+                return invalid_operator("is not valid between spans and spans");
             };
             PipelineFragment::Spans(SpansetExpr::Combined(
                 op,
@@ -327,35 +330,40 @@ fn join_fragments(left: PipelineFragment, symbol: &str, right: PipelineFragment)
             left @ (PipelineFragment::Metrics(_) | PipelineFragment::Scalar(_)),
             right @ (PipelineFragment::Metrics(_) | PipelineFragment::Scalar(_)),
         ) => PipelineFragment::Metrics(super::metrics::join_metrics(left, symbol, right)?),
-        (PipelineFragment::Spans(_) | PipelineFragment::Stages(_), _) => return invalid_operands("spans", "a number"),
-        (_, PipelineFragment::Spans(_) | PipelineFragment::Stages(_)) => return invalid_operands("a number", "spans"),
+        (PipelineFragment::Spans(_) | PipelineFragment::Stages(_), _) => {
+            return invalid_operator("is not valid between spans and a number");
+        }
+        (_, PipelineFragment::Spans(_) | PipelineFragment::Stages(_)) => {
+            return invalid_operator("is not valid between a number and spans");
+        }
     })
 }
 
-fn into_spanset(part: PipelineFragment) -> Result<SpansetExpr, String> {
+fn into_spanset(part: PipelineFragment) -> Result<SpansetExpr, OperandError> {
     match part {
         PipelineFragment::Spans(spans) => Ok(spans),
         part => into_stages(part).map(SpansetExpr::Pipeline),
     }
 }
 
-fn join_scalars(left: SpansetScalarExpr, symbol: &str, right: SpansetScalarExpr) -> Result<PipelineFragment, String> {
+fn join_scalars(
+    left: SpansetScalarExpr,
+    symbol: &str,
+    right: SpansetScalarExpr,
+) -> Result<PipelineFragment, OperandError> {
     if let Some((op, _)) = arithmetic_op(symbol) {
         return match (left.is_pipeline(), right.is_pipeline()) {
-            (true, false) | (false, true) => Err(
-                "the aggregate of a query in parentheses can only be combined with another such aggregate".to_owned(),
-            ),
+            (true, false) | (false, true) => Err(OperandError::MixedAggregateArithmetic),
             _ => Ok(PipelineFragment::Scalar(SpansetScalarExpr::Arithmetic(
                 op,
                 Box::new((left, right)),
             ))),
         };
     }
-    let op: CompareOp = comparison_op(symbol).ok_or_else(|| format!("`{symbol}` is not valid between numbers"))?;
+    let op: CompareOp =
+        comparison_op(symbol).ok_or_else(|| OperandError::invalid_operator(symbol, "is not valid between numbers"))?;
     if !left.depends_on_spans() && !right.depends_on_spans() {
-        return Err(format!(
-            "`{left} {symbol} {right}` is the same for all traces: expected an aggregate such as count()"
-        ));
+        return Err(OperandError::ConstantComparison(format!("{left} {symbol} {right}")));
     }
     let is_comparable = match (left.is_pipeline(), right.is_pipeline()) {
         (true, false) => matches!(right, SpansetScalarExpr::Value(_)),
@@ -367,10 +375,7 @@ fn join_scalars(left: SpansetScalarExpr, symbol: &str, right: SpansetScalarExpr)
             left, op, right,
         )))
     } else {
-        Err(
-            "the aggregate of a parenthesized query must be compared with another one, or with a constant after it"
-                .to_owned(),
-        )
+        Err(OperandError::MixedAggregateComparison)
     }
 }
 

@@ -1,0 +1,35 @@
+//! Errors of remote write.
+
+use super::rules::RemoteWriteRulesError;
+use crate::prometheus::error::PromApiError;
+use std::io;
+use std::num::ParseIntError;
+use std::path::PathBuf;
+
+/// The reason why remote write cannot start, or cannot compute and queue an interval.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum RemoteWriteError {
+    #[error("--remoteWrite.url: {0}")]
+    InvalidUrl(url::ParseError),
+    #[error("--remoteWrite.url: expected http or https, got {0:?}")]
+    UnsupportedScheme(String),
+    #[error("--remoteWrite.config: {}: {error}", .path.display())]
+    RulesFile {
+        path: PathBuf,
+        error: RemoteWriteRulesError,
+    },
+    #[error("--remoteWrite.queuePath: {}: {error}", .path.display())]
+    OpenQueue { path: PathBuf, error: io::Error },
+    #[error("--remoteWrite.interval must be at least 1s")]
+    ShortInterval,
+    #[error(transparent)]
+    Compression(#[from] snap::Error),
+    #[error("{}: {error}", .path.display())]
+    Io { path: PathBuf, error: io::Error },
+    #[error("{rule}: {error}")]
+    Query { rule: String, error: PromApiError },
+    #[error("{rule}: a rule must return an instant vector, not a scalar")]
+    ScalarResult { rule: String },
+    #[error("{}: {error}", .path.display())]
+    InvalidPosition { path: PathBuf, error: ParseIntError },
+}
