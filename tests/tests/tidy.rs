@@ -59,7 +59,9 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "vtstorage/src/engine/store",
-        "setup < policy < disk < wal < memory < control < inner < corruption|trace_index|usage < dedup < write < maintenance < recovery < hints < erasure < variants|expiry < engine",
+        "setup < policy < disk < wal < memory < control < blocks|disk_monitor|span_codec|wal_sync < \
+         corruption|dedup|flush|rewrite|usage < expiry|merge|write < hints < erasure < inner < maintenance < recovery < \
+         variants < engine",
     ),
     // Code that the query APIs share is in the layers below them.
     (

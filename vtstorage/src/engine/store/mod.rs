@@ -10,38 +10,50 @@
 //! | `wal` | Write-ahead log (WAL) records, sync markers, request deduplication |
 //! | `memory` | The in-memory state that queries read: heads and the list of blocks |
 //! | `control` | Small pieces of shared state through which threads coordinate |
-//! | `inner` | [`StoreInner`](inner::StoreInner), which holds all of the above, and its lock order |
-//! | `corruption` | Detects unreadable blocks and quarantines them |
-//! | `trace_index` | Finds the blocks of a trace |
+//! | `span_codec` | Converts between messages, batches and WAL records |
+//! | `wal_sync` | Syncs the WAL |
+//! | `disk_monitor` | Free space, read-only mode and fatal RocksDB errors |
+//! | `blocks` | The set of blocks and partitions, its commit lock, and the trace index |
+//! | `corruption` | Detects unreadable blocks |
 //! | `usage` | Storage usage by tenant and partition |
 //! | `dedup` | Keeps exactly one record of each span visible |
+//! | `flush` | Turns heads into blocks |
+//! | `rewrite` | Rewrites blocks without the rows that a filter selects |
+//! | `merge` | Combines small blocks |
 //! | `write` | Accepts spans from clients and other nodes, and detached events |
-//! | `maintenance` | Flushes, merges, retention and other background work |
-//! | `recovery` | Restores a consistent state after a crash or shutdown |
 //! | `hints` | Writes stored for nodes that are down |
 //! | `erasure` | Removes erased data from all of the above |
-//! | `expiry` | Deletes spans past their tenant's retention from partitions that other tenants still retain |
-//! | `variants` | Deletes the obsolete variant (full or downsampled) of a partition |
+//! | `expiry` | Deletes spans past their tenant's retention, and obsolete variants (full or downsampled) of partitions |
+//! | `inner` | [`StoreInner`](inner::StoreInner), which creates and connects all of the above, and the lock order |
+//! | `maintenance` | Retention, gauges and other periodic work |
+//! | `recovery` | Restores a consistent state after a crash or shutdown |
+//! | `variants` | Persists the downsampling state |
 //! | `engine` | [`Engine`], the facade: opens the store, runs its threads, delegates calls |
 
+mod blocks;
 mod control;
 mod corruption;
 mod dedup;
 mod disk;
+mod disk_monitor;
 mod engine;
 mod erasure;
 mod expiry;
+mod flush;
 mod hints;
 mod inner;
 mod maintenance;
 mod memory;
+mod merge;
 mod policy;
 mod recovery;
+mod rewrite;
 mod setup;
-mod trace_index;
+mod span_codec;
 mod usage;
 mod variants;
 mod wal;
+mod wal_sync;
 mod write;
 
 #[cfg(test)]
@@ -49,6 +61,7 @@ pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
 
+pub use blocks::BlockFinder;
 pub(crate) use control::background;
 pub use control::query_cpu::{CpuAccount, FilterValueHashes};
 pub use control::retention::UNLIMITED_RETENTION;
@@ -66,6 +79,6 @@ pub use setup::disk_space::DiskSpace;
 pub use setup::disk_watchdog::UnresponsiveDisk;
 pub use setup::environment::StoreEnvironment;
 pub use setup::failpoint::{Failpoint, FailpointConfig};
-pub use trace_index::BlockFinder;
+pub(crate) use span_codec::RowEdits;
 pub use usage::{StoredBytes, UsageMeter};
-pub(crate) use write::{RowEdits, restrict_to_slots};
+pub(crate) use write::restrict_to_slots;

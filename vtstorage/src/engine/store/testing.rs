@@ -312,9 +312,10 @@ pub(crate) fn assert_consistent(engine: &Engine) {
             .sum::<usize>();
         assert_eq!(traces.count(), expected);
     }
+    let codec = engine.inner.writer.codec();
     let logged = entries(engine, families::WAL)
         .into_iter()
-        .map(|(_, record)| engine.inner.decode_record(&record).unwrap().batch.rows.len());
+        .map(|(_, record)| codec.decode_record(&record).unwrap().batch.rows.len());
     let in_heads = view.batches().map(|head| head.batch.rows.len()).sum::<usize>();
     assert_eq!(logged.sum::<usize>(), in_heads);
 }
@@ -325,7 +326,7 @@ pub(crate) async fn quarantine_one_block(engine: &Engine, day: u32) {
     engine.force_merge().await.unwrap();
     let block = engine.view().blocks().find(|block| block.day == day).unwrap().clone();
     let error = crate::engine::error::StorageError::corrupt("block", "a test says so");
-    engine.inner.quarantine_block(&block, &error);
+    engine.inner.blocks.quarantine_block(&block, &error);
     assert_eq!(engine.corrupt_part_count(), 1);
 }
 

@@ -2,10 +2,9 @@
 
 use common::cluster::{ErasureId, ErasureProgress, ErasureStep};
 use common::erasure::{ErasureList, TombstoneSet};
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
 /// The progress, erasure list and tombstones of each erasure request that the store knows.
 #[derive(Debug, Default)]
@@ -13,11 +12,7 @@ pub(crate) struct ErasureControl {
     /// Writers hold this lock shared from checking incoming spans until they are in a head or stored as hints. So once
     /// tombstones are installed, a span is either already stored, where the erasure pass finds it, or is checked
     /// against them.
-    pub(crate) tombstones: RwLock<Arc<TombstoneSet>>,
-    /// Held while the erasure records on disk are changed, until the in-memory state matches them.
-    pub(crate) update_lock: Mutex<()>,
-    /// True if a query has started since an erasure pass last checked.
-    pub(crate) has_queries: AtomicBool,
+    tombstones: RwLock<Arc<TombstoneSet>>,
     tracked: Mutex<BTreeMap<ErasureId, TrackedErasure>>,
 }
 
@@ -32,6 +27,17 @@ impl ErasureControl {
     /// Returns the current tombstones, for callers that do not store spans.
     pub(crate) fn tombstones(&self) -> Arc<TombstoneSet> {
         self.tombstones.read().clone()
+    }
+
+    /// Returns the current tombstones, for callers that store spans. They must hold the guard until the spans are
+    /// stored.
+    pub(crate) fn lock_tombstones(&self) -> RwLockReadGuard<'_, Arc<TombstoneSet>> {
+        self.tombstones.read()
+    }
+
+    /// Waits for the writes that are in flight, and blocks further ones until the guard is dropped.
+    pub(crate) fn pause_writes(&self) -> RwLockWriteGuard<'_, Arc<TombstoneSet>> {
+        self.tombstones.write()
     }
 
     /// Rebuilds the tombstones from the current lists. Waits for writes that were checked against the previous

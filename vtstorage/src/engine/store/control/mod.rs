@@ -2,32 +2,29 @@
 //! whole, so they can be used and tested in isolation.
 //!
 //! # Locks
-//! Each lock is held only for a few in-memory steps, by a thread that holds either no other lock or `commit`. There are
-//! three exceptions: [`MergeControl`](merges::MergeControl) reads the heads while it plans, and
+//! Each lock is held only for a few in-memory steps, by a thread that holds either no other lock or the commit lock.
+//! There are three exceptions: [`MergeControl`](merges::MergeControl) reads the heads while it plans, and
 //! [`CorruptionTracker`](corruption::CorruptionTracker) and [`StandaloneTrash`](standalone_trash::StandaloneTrash) stay
 //! locked while they are persisted, so that an earlier change cannot overwrite a later one.
 
 pub(super) mod arrivals;
 pub(crate) mod background;
 pub(super) mod commit_queue;
+pub(super) mod context;
 pub(super) mod corruption;
 pub(super) mod counters;
 pub(super) mod epoch_groups;
 pub(super) mod erasures;
-pub(super) mod expiry;
 pub(super) mod flushes;
-pub(super) mod hint_index;
-pub(super) mod hints;
 pub(super) mod merges;
 pub(super) mod pending_events;
 pub(super) mod query_cpu;
 pub(super) mod reference_day;
+pub(super) mod retained_days;
 pub(crate) mod retention;
 pub(super) mod retention_floor;
-pub(super) mod retired;
 pub(super) mod signal;
 pub(super) mod standalone_tenants;
 pub(super) mod standalone_trash;
-pub(super) mod syncer;
 pub(super) mod tiering;
 pub(super) mod variants;

@@ -1,5 +1,6 @@
 //! The store's current view of read-only and downsampled partitions.
 
+use crate::engine::store::disk::rocks::RocksStore;
 use crate::engine::store::policy::variants::VariantSnapshot;
 use common::cluster::DownsamplingState;
 use parking_lot::{Mutex, RwLock};
@@ -68,4 +69,10 @@ impl VariantControl {
     pub(crate) fn set_permanently_downsampled(&self, days: std::collections::BTreeSet<u32>) {
         Arc::make_mut(&mut self.state.write().variants).permanently_downsampled = days;
     }
+}
+
+/// True if any row may belong to a hidden variant. It is not enough that the cluster state lists no downsampled
+/// partition, because it may have lost track of one.
+pub(crate) fn has_variants(variants: &VariantSnapshot, rocks: &RocksStore) -> bool {
+    variants.first_untouched_day() > 0 || rocks.directory().may_have_variants()
 }

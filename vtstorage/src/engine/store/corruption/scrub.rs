@@ -3,10 +3,11 @@
 
 use crate::engine::block::{BlockId, StoredBlock};
 use crate::engine::error::StorageError;
+use crate::engine::store::blocks::BlockSet;
 use crate::engine::store::control::background;
+use crate::engine::store::control::context::StoreContext;
 use crate::engine::store::disk::keys;
 use crate::engine::store::disk::partition::Partition;
-use crate::engine::store::inner::StoreInner;
 use common::date::Date;
 use rocksdb::{IteratorMode, ReadOptions};
 use std::collections::VecDeque;
@@ -34,20 +35,31 @@ enum ScrubItem {
     Index(u32),
 }
 
-impl StoreInner {
+/// Verifies stored data, and quarantines what is corrupt.
+#[derive(Debug)]
+pub(crate) struct Scrubber {
+    context: Arc<StoreContext>,
+    blocks: Arc<BlockSet>,
+}
+
+impl Scrubber {
+    pub(crate) fn new(context: Arc<StoreContext>, blocks: Arc<BlockSet>) -> Self {
+        Self { context, blocks }
+    }
+
     /// Main loop of the scrubber thread.
-    pub(crate) fn run_scrub(&self) {
+    pub(crate) fn run(&self) {
         background::lower_thread_priority();
         let mut pass = self.next_pass();
         let mut pause = Duration::ZERO;
-        while self.corruption.signal.wait(pause) {
+        while self.blocks.corruption().signal.wait(pause) {
             self.check_suspects();
             let rate = self.scrub_rate();
             let item = rate.and_then(|_| pass.remaining.pop_front());
             pause = match (item, rate) {
                 (Some(item), Some(rate)) => {
                     let bytes = self.scrub(item);
-                    self.counters.scrubbed_bytes.add(bytes);
+                    self.context.counters.scrubbed_bytes.add(bytes);
                     if pass.remaining.is_empty() {
                         self.end_pass(&pass);
                         pass = self.next_pass();
@@ -72,8 +84,8 @@ impl StoreInner {
     /// Returns the scrub rate in bytes per second, or `None` if scrubbing is disabled. The rate is unlimited while
     /// searching for a file that stopped RocksDB.
     fn scrub_rate(&self) -> Option<f64> {
-        let bytes = self.config.storage_scrub_bytes_per_second.bytes();
-        if self.corruption.is_suspect() {
+        let bytes = self.context.config.storage_scrub_bytes_per_second.bytes();
+        if self.blocks.corruption().is_suspect() {
             Some(f64::INFINITY)
         } else {
             Some(bytes as f64).filter(|bytes| *bytes > 0.0)
@@ -81,7 +93,7 @@ impl StoreInner {
     }
 
     fn next_pass(&self) -> ScrubPass {
-        let partitions = self.heads.partitions();
+        let partitions = self.blocks.partitions();
         let partition_items = |day: u32, blocks: &[Arc<StoredBlock>]| {
             let blocks = blocks.iter().map(|block| ScrubItem::Block(day, block.id));
             blocks.chain([ScrubItem::Index(day)]).collect::<Vec<_>>()
@@ -97,12 +109,12 @@ impl StoreInner {
     }
 
     fn end_pass(&self, pass: &ScrubPass) {
-        self.counters.scrubs.increment();
+        self.context.counters.scrubs.increment();
         metrics::gauge!("vt_scrub_progress_ratio").set(1.0);
         tracing::debug!(parts = pass.total_items, "finished scrubbing all stored data");
-        if self.corruption.is_suspect() {
-            self.corruption.set_suspect(false);
-            if self.corruption.was_suspect {
+        if self.blocks.corruption().is_suspect() {
+            self.blocks.corruption().set_suspect(false);
+            if self.blocks.corruption().was_suspect {
                 self.resume_compactions();
             }
         }
@@ -111,26 +123,26 @@ impl StoreInner {
     /// Re-enables the compactions that were disabled for all partitions while it was unknown which one has the corrupt
     /// file.
     fn resume_compactions(&self) {
-        let days: Vec<u32> = self.heads.partitions().keys().rev().copied().collect();
+        let days: Vec<u32> = self.blocks.partitions().keys().rev().copied().collect();
         for day in days {
-            if self.corruption.is_compaction_blocked(day) {
+            if self.blocks.corruption().is_compaction_blocked(day) {
                 continue;
             }
             // The pass has read the whole index, but only the chunks of live blocks. A compaction would also fail on
             // corruption in other chunks.
             let read = self.read_family(&Partition::new(day).chunks, None, Some(f64::INFINITY));
-            if self.corruption.signal.is_stopped() {
+            if self.blocks.corruption().signal.is_stopped() {
                 return;
             }
             if read.is_err_and(|error| error.is_corruption()) {
-                self.corruption.block_compaction(day);
+                self.blocks.corruption().block_compaction(day);
                 continue;
             }
-            self.rocks.resume_compactions(day);
+            self.context.rocks.resume_compactions(day);
             // A query may have found corruption in the meantime. It records the corruption before it disables
             // compactions, so either that thread or this one disables them last.
-            if self.corruption.is_compaction_blocked(day) {
-                self.rocks.stop_compactions(day);
+            if self.blocks.corruption().is_compaction_blocked(day) {
+                self.context.rocks.stop_compactions(day);
             }
         }
     }
@@ -152,8 +164,8 @@ impl StoreInner {
                 let name = Partition::new(day).index;
                 match self.read_family(&name, None, self.scrub_rate()) {
                     Ok(bytes) => bytes,
-                    Err(error) if error.is_corruption() && self.rocks.has_family(&name) => {
-                        self.record_index_corruption(day, &error);
+                    Err(error) if error.is_corruption() && self.context.rocks.has_family(&name) => {
+                        self.blocks.record_index_corruption(day, &error);
                         0
                     }
                     Err(_) => 0,
@@ -165,7 +177,7 @@ impl StoreInner {
     /// Checks the blocks for which a read failed. Must be called after each wait on the signal, which is raised only
     /// once for them.
     fn check_suspects(&self) {
-        for (day, id) in self.corruption.take_suspects() {
+        for (day, id) in self.blocks.corruption().take_suspects() {
             self.check_block(day, id);
         }
     }
@@ -184,7 +196,7 @@ impl StoreInner {
 
     fn handle_read_error(&self, block: &Arc<StoredBlock>, error: &StorageError) {
         if error.is_corruption() {
-            self.quarantine_block(block, error)
+            self.blocks.quarantine_block(block, error)
         } else {
             // A transient error, such as too many open files.
             tracing::error!(error = %error, ?block, "a block is currently unreadable")
@@ -192,11 +204,11 @@ impl StoreInner {
     }
 
     fn current_block(&self, day: u32, id: BlockId) -> Option<Arc<StoredBlock>> {
-        self.heads.partitions().get(&day)?.block(id).cloned()
+        self.blocks.partitions().get(&day)?.block(id).cloned()
     }
 
     fn chunk_bytes(&self, day: u32, id: BlockId) -> u32 {
-        let partitions = self.heads.partitions();
+        let partitions = self.blocks.partitions();
         let known = partitions.get(&day).and_then(|view| view.chunk_bytes.get(&id).copied());
         known.unwrap_or_default()
     }
@@ -206,7 +218,7 @@ impl StoreInner {
         let day = block.day;
         let id = block.id;
         let expected = self.chunk_bytes(day, id);
-        let found = self.chunks.read_header(day, id).and_then(|_| {
+        let found = self.blocks.chunks().read_header(day, id).and_then(|_| {
             let (from, to) = keys::chunk_range(id);
             self.read_family(&Partition::new(day).chunks, Some((&from, &to)), None)
         });
@@ -230,6 +242,7 @@ impl StoreInner {
         reason = "RocksDB would rather have no range deletions ignored, but a compaction reads behind them"
     )]
     fn read_family(&self, name: &str, bounds: Option<(&[u8], &[u8])>, rate: Option<f64>) -> Result<u64, StorageError> {
+        let rocks = &self.context.rocks;
         let mut options = ReadOptions::default();
         options.set_total_order_seek(true);
         options.fill_cache(false);
@@ -241,18 +254,19 @@ impl StoreInner {
             }
             None => options.set_ignore_range_deletions(true),
         }
-        let family = self.rocks.family(name)?;
+        let family = rocks.family(name)?;
         let mut bytes = 0;
         let mut keys = 0;
-        for entry in self.rocks.db().iterator_cf_opt(&family, options, IteratorMode::Start) {
+        for entry in rocks.db().iterator_cf_opt(&family, options, IteratorMode::Start) {
             let (key, value) = entry?;
             (bytes, keys) = (bytes + value.len() as u64, keys + key.len() as u64);
             let Some(rate) = rate else { continue };
             if bytes + keys > BYTES_BETWEEN_PAUSES {
-                self.counters.scrubbed_bytes.add(bytes);
+                self.context.counters.scrubbed_bytes.add(bytes);
                 (bytes, keys) = (0, 0);
                 if !self
-                    .corruption
+                    .blocks
+                    .corruption()
                     .signal
                     .wait(Duration::from_secs_f64(BYTES_BETWEEN_PAUSES as f64 / rate))
                 {

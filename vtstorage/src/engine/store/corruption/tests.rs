@@ -164,13 +164,13 @@ async fn suspect_block_is_checked_while_an_index_is_being_scrubbed() {
     drop(index);
     drop(engine);
     let engine = open(dir.path(), &["--storage.scrubBytesPerSecond=200KiB"]);
-    let scrubbed = &engine.inner.counters.scrubbed_bytes;
+    let scrubbed = &engine.inner.context.counters.scrubbed_bytes;
     // More than the size of the block.
     wait_until("the index is being read", async || scrubbed.get() > 512 << 10).await;
     let block = engine.view().blocks().next().unwrap().clone();
     delete_chunks(&engine.inner.rocks, &[(block.day, block.id)]).unwrap();
     let error = StorageError::RocksDbCorruption("a test says so".into());
-    engine.inner.corruption.report_unreadable(&block, &error);
+    engine.inner.blocks.corruption().report_unreadable(&block, &error);
     wait_until("it is put aside", async || !engine.corrupt_parts().is_empty()).await;
 }
 
@@ -193,10 +193,13 @@ async fn compactions_resume_once_corrupt_files_are_located() {
     write(&engine, message("shop", spans(0, 10, 2))).await.unwrap();
     engine.force_flush().await.unwrap();
     // Simulates a compaction that hit a corrupt file.
-    engine.inner.corruption.set_suspect(true);
+    engine.inner.blocks.corruption().set_suspect(true);
     drop(engine);
     let engine = open(dir.path(), &[NO_SCRUB]);
-    wait_until("all is looked at", async || !engine.inner.corruption.is_suspect()).await;
+    wait_until("all is looked at", async || {
+        !engine.inner.blocks.corruption().is_suspect()
+    })
+    .await;
     for round in 1..20 {
         write(&engine, message("shop", spans(round * 10, 10, 2))).await.unwrap();
         engine.force_flush().await.unwrap();

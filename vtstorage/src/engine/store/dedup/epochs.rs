@@ -1,13 +1,14 @@
 //! Persists the [`EpochGroups`]. The WAL is replayed before the cluster state is known, and the replay must find the
 //! same duplicates that were found when the batches arrived.
 
+use super::SpanDeduplicator;
 use crate::engine::error::StorageError;
 use crate::engine::store::disk::{families, keys};
-use crate::engine::store::inner::StoreInner;
 use crate::engine::store::policy::epoch_groups::EpochGroups;
+use common::cluster::ClusterState;
 use rocksdb::WriteBatch;
 
-impl StoreInner {
+impl SpanDeduplicator {
     /// Loads the epoch groups. Call this before the WAL is replayed. The record is derived from the cluster state, so
     /// the store can open without it.
     pub(crate) fn recover_epoch_groups(&self) {
@@ -20,8 +21,8 @@ impl StoreInner {
     }
 
     fn read_epoch_groups(&self) -> Result<EpochGroups, StorageError> {
-        let meta = self.rocks.family(families::META)?;
-        let Some(record) = self.rocks.db().get_cf(&meta, keys::EPOCH_GROUPS)? else {
+        let meta = self.context.rocks.family(families::META)?;
+        let Some(record) = self.context.rocks.db().get_cf(&meta, keys::EPOCH_GROUPS)? else {
             return Ok(EpochGroups::default());
         };
         serde_json::from_slice(&record).map_err(|error| StorageError::corrupt("epoch groups", error.to_string()))
@@ -33,8 +34,13 @@ impl StoreInner {
         self.epoch_groups.activate(|groups| {
             let record = serde_json::to_vec(groups).map_err(|error| StorageError::Directory(error.to_string()))?;
             let mut batch = WriteBatch::default();
-            batch.put_cf(&self.rocks.family(families::META)?, keys::EPOCH_GROUPS, record);
-            self.rocks.write(batch)
+            batch.put_cf(&self.context.rocks.family(families::META)?, keys::EPOCH_GROUPS, record);
+            self.context.rocks.write(batch)
         })
+    }
+
+    /// Records the epoch groups of a cluster state. They take effect before the next batch is logged.
+    pub(crate) fn follow_placement(&self, state: &ClusterState) {
+        self.epoch_groups.follow(state);
     }
 }

@@ -5,7 +5,7 @@ use crate::engine::batch::{SpanBatch, SpanReader};
 use crate::engine::block::{BlockId, BlockRows, CachePolicy, StoredBlock};
 use crate::engine::error::StorageError;
 use crate::engine::rows::{LoadedColumn, LoadedValues, RowSet, RowSource as _, SupersededRows};
-use crate::engine::store::inner::StoreInner;
+use crate::engine::store::blocks::BlockSet;
 use crate::engine::store::memory::recent::{CandidateStarts, SpanKey};
 use crate::engine::store::memory::view::{HeadBatch, StoreView};
 use common::ids::{Epoch, TenantId, TraceId};
@@ -76,7 +76,7 @@ type KeyedRows = Vec<(u32, SpanKey)>;
 
 /// A lookup of the stored records of a set of spans.
 pub(crate) struct RecordLookup<'a> {
-    store: &'a StoreInner,
+    blocks: &'a BlockSet,
     view: &'a StoreView,
     tenant: TenantId,
     /// The epoch to search, or `None` for all epochs.
@@ -88,7 +88,7 @@ pub(crate) struct RecordLookup<'a> {
 
 impl<'a> RecordLookup<'a> {
     pub(crate) fn new(
-        store: &'a StoreInner,
+        blocks: &'a BlockSet,
         view: &'a StoreView,
         tenant: TenantId,
         epoch: Option<Epoch>,
@@ -98,7 +98,7 @@ impl<'a> RecordLookup<'a> {
         let first = ranges().map(|range| *range.start()).min().unwrap_or_default();
         let last = ranges().map(|range| *range.end()).max().unwrap_or_default();
         Self {
-            store,
+            blocks,
             view,
             tenant,
             epoch,
@@ -192,7 +192,7 @@ impl<'a> RecordLookup<'a> {
         }
         let traces: BTreeSet<(u64, TraceId)> = traces.collect();
         let hashes: Vec<u64> = traces.iter().map(|(hash, _)| *hash).collect();
-        let indexed = self.store.blocks_of_traces(&days, self.tenant, &hashes)?;
+        let indexed = self.blocks.blocks_of_traces(&days, self.tenant, &hashes)?;
         let mut blocks: BTreeMap<BlockId, (Arc<StoredBlock>, Vec<_>)> = BTreeMap::new();
         for (trace, indexed) in traces.into_iter().zip(indexed) {
             for block in indexed.into_iter().filter(may_have_any) {
@@ -244,7 +244,7 @@ impl<'a> RecordLookup<'a> {
     ) -> Result<T, StorageError> {
         match result {
             Err(error) if error.is_unreadable_data() => {
-                self.store.corruption.report_unreadable(block, &error);
+                self.blocks.corruption().report_unreadable(block, &error);
                 Ok(T::default())
             }
             result => result,

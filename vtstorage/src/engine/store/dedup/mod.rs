@@ -11,21 +11,54 @@ mod epochs;
 mod find;
 
 use crate::engine::error::StorageError;
-use crate::engine::store::inner::StoreInner;
-use crate::engine::store::memory::heads::DedupOutcome;
+use crate::engine::store::blocks::BlockSet;
+use crate::engine::store::control::context::StoreContext;
+use crate::engine::store::control::epoch_groups::EpochGroupControl;
+use crate::engine::store::disk::{families, keys};
+use crate::engine::store::memory::heads::{DedupOutcome, HeadManager};
 use crate::engine::store::memory::recent::DuplicateCandidates;
 use crate::engine::store::memory::view::HeadBatch;
+use crate::engine::store::span_codec::SpanCodec;
+use common::erasure::TombstoneSet;
 use common::ids::Epoch;
 use common::otlp::encode::protobuf;
 use common::span::Span;
 use common::span::dedup::{DedupMode, MergedSpan, find_duplicates, merge_records};
+use common::time::UnixNanos;
 pub(super) use find::{FoundRecords, RecordLookup};
+use rocksdb::WriteBatch;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// Number of candidates checked at a time. Their records are held in memory as owned spans.
 const CANDIDATES_PER_LOOKUP: usize = 4_096;
 
-impl StoreInner {
+/// Decides which records an arriving batch supersedes, and logs the spans that it merges.
+#[derive(Debug)]
+pub(crate) struct SpanDeduplicator {
+    context: Arc<StoreContext>,
+    heads: Arc<HeadManager>,
+    blocks: Arc<BlockSet>,
+    codec: Arc<SpanCodec>,
+    epoch_groups: EpochGroupControl,
+}
+
+impl SpanDeduplicator {
+    pub(crate) fn new(
+        context: Arc<StoreContext>,
+        heads: Arc<HeadManager>,
+        blocks: Arc<BlockSet>,
+        codec: Arc<SpanCodec>,
+    ) -> Self {
+        Self {
+            epoch_groups: EpochGroupControl::default(),
+            context,
+            heads,
+            blocks,
+            codec,
+        }
+    }
+
     /// Determines which rows are superseded by the arrival of a batch that is not in a head yet. If the lookup fails,
     /// no rows are superseded: counting a span twice is better than rejecting it.
     pub(crate) fn deduplicate_batch(
@@ -34,7 +67,7 @@ impl StoreInner {
         candidates: &DuplicateCandidates,
         dedup_mode: DedupMode,
     ) -> DedupOutcome {
-        self.counters.repeat_lookups.add(candidates.spans.len() as u64);
+        self.context.counters.repeat_lookups.add(candidates.spans.len() as u64);
         self.try_deduplicate_batch(incoming, candidates, dedup_mode)
             .unwrap_or_else(|error| {
                 tracing::warn!(%error, "cannot check some spans for duplicates; any duplicates will count twice");
@@ -58,7 +91,7 @@ impl StoreInner {
         let mut merged: BTreeMap<Epoch, Vec<Span>> = BTreeMap::new();
         let candidate_spans: Vec<_> = candidates.spans.iter().collect();
         for chunk in candidate_spans.chunks(CANDIDATES_PER_LOOKUP) {
-            let search = RecordLookup::new(self, &view, tenant, only_epoch, chunk);
+            let search = RecordLookup::new(&self.blocks, &view, tenant, only_epoch, chunk);
             let mut found = search.find_duplicates(incoming, candidates.any_recent)?;
             found.retain(|record, stored_in| groups.may_join(record, stored_in, epoch));
             for indices in find_duplicates(&found.records, dedup_mode) {
@@ -68,10 +101,54 @@ impl StoreInner {
             }
         }
         for (epoch, spans) in merged {
-            let batch = self.decode(tenant, epoch, protobuf(&spans))?;
+            let batch = self.codec.decode(tenant, epoch, protobuf(&spans))?;
             outcome.joined.push(HeadBatch::new(batch));
         }
         Ok(outcome)
+    }
+
+    /// Logs merged spans before their records are superseded: a flush or a merge may drop those records at once, and a
+    /// replay could then not merge them again. If the WAL write fails, all records stay visible. The batch itself is
+    /// already logged, so its sender must not get an error.
+    pub(crate) fn log_dedup_outcome(
+        &self,
+        mut outcome: DedupOutcome,
+        tombstones: &TombstoneSet,
+        now: UnixNanos,
+    ) -> DedupOutcome {
+        for merged in &mut outcome.joined {
+            match self.log_merged_spans(merged, tombstones, now) {
+                Ok(bytes) => outcome.wal_bytes += bytes,
+                Err(error) => {
+                    tracing::warn!(
+                        %error,
+                        "cannot merge the parts of spans that arrived in several parts; each part counts as a span"
+                    );
+                    return DedupOutcome::default();
+                }
+            }
+        }
+        self.context.counters.repeated_spans.add(outcome.duplicates);
+        outcome
+    }
+
+    /// Writes merged spans to the WAL. Returns the size of the record in bytes.
+    pub(crate) fn log_merged_spans(
+        &self,
+        merged: &mut HeadBatch,
+        tombstones: &TombstoneSet,
+        now: UnixNanos,
+    ) -> Result<u64, StorageError> {
+        // Merged spans contain data from stored records, which an erasure pass may not have reached yet.
+        if let Some(filtered) = self.codec.filter_erased(&merged.batch, tombstones)? {
+            *merged = HeadBatch::new(filtered);
+        }
+        let record = self.codec.encode_derived_record(&merged.batch, now)?;
+        let mut batch = WriteBatch::default();
+        let key = keys::sequence(self.heads.next_sequence());
+        batch.put_cf(&self.context.rocks.family(families::WAL)?, key, &record);
+        self.context.rocks.write(batch)?;
+        Ok(record.len() as u64)
     }
 }
 

@@ -8,51 +8,45 @@ use crate::engine::error::StorageError;
 use rocksdb::WriteBatch;
 use std::collections::BTreeSet;
 
+/// Why a partition is in the compaction list. A partition has one entry per reason, because each is removed by its own
+/// pass: an erasure is complete only after the catalog and RocksDB's log have been cleaned as well.
+///
+/// The value is the first byte of the entry's key.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[repr(u8)]
+pub(crate) enum CompactionReason {
+    /// The files may contain erased data.
+    Erasure = keys::COMPACT_AFTER_ERASURE,
+    /// The files may contain spans that are past their tenant's retention, or an obsolete variant.
+    Expiry = keys::COMPACT_AFTER_EXPIRY,
+}
+
 impl RocksStore {
-    /// Records that the files of these partitions may contain erased data.
-    pub(crate) fn mark_erased_data(&self, days: &[u32]) -> Result<(), StorageError> {
+    /// Adds partitions to the compaction list, which names those whose files may still contain deleted data.
+    pub(crate) fn request_compaction(&self, reason: CompactionReason, days: &[u32]) -> Result<(), StorageError> {
         let meta = self.family(families::META)?;
         let mut batch = WriteBatch::default();
-        days.iter()
-            .for_each(|day| batch.put_cf(&meta, keys::erased_data_marker(*day), []));
-        self.write(batch)
-    }
-
-    pub(crate) fn clear_erased_data_markers(&self, days: &[u32]) -> Result<(), StorageError> {
-        let meta = self.family(families::META)?;
-        let mut batch = WriteBatch::default();
-        days.iter()
-            .for_each(|day| batch.delete_cf(&meta, keys::erased_data_marker(*day)));
-        self.write(batch)
-    }
-
-    /// Returns the partitions whose files may contain erased data.
-    pub(crate) fn days_with_erased_data(&self) -> Result<Vec<u32>, StorageError> {
-        let mut days = Vec::new();
-        self.scan(families::META, &[keys::ERASED_DATA_MARKER], |key, _| {
-            days.extend(keys::parse_erased_data_marker(key));
-            Ok(())
-        })?;
-        Ok(days)
-    }
-
-    /// Records whether the files of a partition may contain spans that are past their tenant's retention.
-    pub(crate) fn set_unreclaimed(&self, day: u32, is_unreclaimed: bool) -> Result<(), StorageError> {
-        let meta = self.family(families::META)?;
-        let mut batch = WriteBatch::default();
-        if is_unreclaimed {
-            batch.put_cf(&meta, keys::unreclaimed_marker(day), [])
-        } else {
-            batch.delete_cf(&meta, keys::unreclaimed_marker(day))
+        for day in days {
+            batch.put_cf(&meta, keys::compaction_request(reason as u8, *day), []);
         }
         self.write(batch)
     }
 
-    /// Returns the partitions whose files may contain such spans.
-    pub(crate) fn unreclaimed_days(&self) -> Result<Vec<u32>, StorageError> {
+    /// Removes partitions from the compaction list.
+    pub(crate) fn finish_compaction(&self, reason: CompactionReason, days: &[u32]) -> Result<(), StorageError> {
+        let meta = self.family(families::META)?;
+        let mut batch = WriteBatch::default();
+        for day in days {
+            batch.delete_cf(&meta, keys::compaction_request(reason as u8, *day));
+        }
+        self.write(batch)
+    }
+
+    /// Returns the partitions that are in the compaction list for this reason, oldest first.
+    pub(crate) fn days_to_compact(&self, reason: CompactionReason) -> Result<Vec<u32>, StorageError> {
         let mut days = Vec::new();
-        self.scan(families::META, &[keys::UNRECLAIMED_MARKER], |key, _| {
-            days.extend(keys::parse_unreclaimed_marker(key));
+        self.scan(families::META, &[reason as u8], |key, _| {
+            days.extend(keys::parse_compaction_request(key));
             Ok(())
         })?;
         Ok(days)
@@ -111,5 +105,21 @@ impl RocksStore {
             .flatten()
             .filter_map(|entry| entry.file_name().into_string().ok());
         Ok(names.filter(|name| name.ends_with(suffix)).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn entries_have_the_keys_that_earlier_releases_wrote() {
+        for (reason, key) in [
+            (CompactionReason::Erasure, b"w\0\0\x01\x02"),
+            (CompactionReason::Expiry, b"x\0\0\x01\x02"),
+        ] {
+            assert_eq!(keys::compaction_request(reason as u8, 258), key);
+            assert_eq!(keys::parse_compaction_request(key), Some(258));
+        }
     }
 }

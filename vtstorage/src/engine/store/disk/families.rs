@@ -151,7 +151,7 @@ fn table_options(cache: &Cache, block_size: usize) -> BlockBasedOptions {
 pub(crate) const COMBINED_CHUNK_FILES: i32 = 32;
 
 /// Chunks come in ascending order and are large. New files are combined when they leave level 0 (see
-/// `StoreInner::write_block`). After that they do not overlap, so compaction moves them without reading.
+/// `BlockSet::write_block`). After that they do not overlap, so compaction moves them without reading.
 fn chunk_options(options: &mut Options, cache: &Cache) {
     options.set_write_buffer_size(16 * MIB);
     options.set_max_write_buffer_number(3);

@@ -85,8 +85,8 @@ pub(crate) const INDEX_SENTINELS: [&[u8]; 2] = [b"a", b"z"];
 /// One-byte key prefixes.
 pub(crate) const ERASURE: u8 = b'e';
 const ERASURE_LIST: u8 = b'l';
-pub(crate) const ERASED_DATA_MARKER: u8 = b'w';
-pub(crate) const UNRECLAIMED_MARKER: u8 = b'x';
+pub(crate) const COMPACT_AFTER_ERASURE: u8 = b'w';
+pub(crate) const COMPACT_AFTER_EXPIRY: u8 = b'x';
 pub(crate) const PARTITION: u8 = b'p';
 pub(crate) const ORPHAN: u8 = b'u';
 pub(crate) const HEADER: u8 = b'h';
@@ -147,24 +147,13 @@ pub(crate) fn erasure_list(id: ErasureId) -> Vec<u8> {
     [&[ERASURE_LIST][..], &id.0.to_be_bytes()].concat()
 }
 
-pub(crate) fn erased_data_marker(day: u32) -> Vec<u8> {
-    [&[ERASED_DATA_MARKER][..], &day.to_be_bytes()].concat()
+pub(crate) fn compaction_request(reason: u8, day: u32) -> Vec<u8> {
+    [&[reason][..], &day.to_be_bytes()].concat()
 }
 
-pub(crate) fn parse_erased_data_marker(key: &[u8]) -> Option<u32> {
-    Some(u32::from_be_bytes(
-        key.strip_prefix(&[ERASED_DATA_MARKER])?.try_into().ok()?,
-    ))
-}
-
-pub(crate) fn unreclaimed_marker(day: u32) -> Vec<u8> {
-    [&[UNRECLAIMED_MARKER][..], &day.to_be_bytes()].concat()
-}
-
-pub(crate) fn parse_unreclaimed_marker(key: &[u8]) -> Option<u32> {
-    Some(u32::from_be_bytes(
-        key.strip_prefix(&[UNRECLAIMED_MARKER])?.try_into().ok()?,
-    ))
+pub(crate) fn parse_compaction_request(key: &[u8]) -> Option<u32> {
+    let (_reason, day) = key.split_first()?;
+    Some(u32::from_be_bytes(day.try_into().ok()?))
 }
 
 pub(crate) fn query_cpu(hour: u64) -> Vec<u8> {

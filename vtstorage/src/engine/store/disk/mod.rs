@@ -5,7 +5,7 @@ pub(super) mod blocks;
 pub(super) mod catalog;
 mod checkpoint;
 pub(super) mod chunks;
-mod compaction;
+pub(super) mod compaction;
 pub(super) mod corruption_record;
 pub(super) mod directory;
 pub(super) mod families;

@@ -12,6 +12,7 @@ use parking_lot::{Mutex, RwLock};
 use rocksdb::{
     BoundColumnFamily, Cache, ColumnFamilyDescriptor, DB, ErrorKind, FlushOptions, WriteBatch, WriteOptions,
 };
+use serde::Serialize;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -372,5 +373,13 @@ impl RocksStore {
     /// Stops compactions; to be called before the last handle is dropped.
     pub(crate) fn stop_background_work(&self) {
         self.db.cancel_all_background_work(true);
+    }
+
+    /// Writes a record to the metadata family as JSON, and syncs it.
+    pub(crate) fn write_json_synced(&self, key: &[u8], value: &impl Serialize) -> Result<(), StorageError> {
+        let bytes = serde_json::to_vec(value).map_err(|e| StorageError::Directory(e.to_string()))?;
+        let mut batch = WriteBatch::default();
+        batch.put_cf(&self.family(META)?, key, bytes);
+        self.write_synced(batch)
     }
 }

@@ -13,7 +13,7 @@ use common::time::TimeRange;
 impl Engine {
     /// Returns the parts that are unreadable and excluded from queries.
     pub fn corrupt_parts(&self) -> Vec<CorruptPart> {
-        self.inner.corruption.parts()
+        self.inner.blocks.corruption().parts()
     }
 
     /// Returns the number of unreadable parts.
@@ -23,7 +23,7 @@ impl Engine {
 
     /// True if spans that start in `range` and belong to the extent may be missing because of corruption.
     pub fn has_corruption_in(&self, range: TimeRange, extent: Option<&Extent>) -> bool {
-        self.inner.corruption.affects(range, extent)
+        self.inner.blocks.corruption().affects(range, extent)
     }
 
     /// Returns the current view of a tenant, and whether requested data is missing from it. Corruption in the trash
@@ -44,7 +44,7 @@ impl Engine {
     /// Accepts a WAL loss as permanent because no other replica exists. It is logged once, and no longer reported as
     /// missing.
     pub fn accept_wal_loss(&self) {
-        self.inner.corruption.accept_wal_loss();
+        self.inner.blocks.corruption().accept_wal_loss();
     }
 
     /// Drops a whole partition, including its readable data, so that it can be fetched again without its corrupt files.
@@ -55,10 +55,10 @@ impl Engine {
         let inner = self.inner.clone();
         blocking(move || {
             {
-                let _commit = inner.commit.lock();
-                inner.retire_partition(day)?;
+                let _commit = inner.blocks.lock_commit();
+                inner.blocks.retire_partition(day)?;
             }
-            inner.purge()
+            inner.blocks.purge()
         })
         .await
     }
@@ -69,6 +69,6 @@ impl Engine {
     /// On a disk error. The parts then remain unchanged.
     pub async fn mark_repaired(&self, parts: Vec<CorruptPart>) -> Result<(), StorageError> {
         let inner = self.inner.clone();
-        blocking(move || inner.delete_repaired(&parts)).await
+        blocking(move || inner.blocks.delete_repaired(&parts)).await
     }
 }

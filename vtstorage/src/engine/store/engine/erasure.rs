@@ -10,19 +10,18 @@ use common::erasure::TombstoneSet;
 use rocksdb::WriteBatch;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 impl Engine {
     /// Records that a query has started, so that a running erasure pass yields to queries.
     pub(crate) fn record_query_start(&self) {
-        self.inner.erasures.has_queries.store(true, Ordering::Relaxed);
+        self.inner.rewriter.record_query_start();
     }
 
     /// Returns a function that throttles other long-running work like an erasure pass. Call it after each block, with
     /// the time at which work on that block started.
     pub(crate) fn query_throttle(&self) -> impl Fn(std::time::Instant) + Send + use<> {
-        let inner = self.inner.clone();
-        move |started| inner.throttle_for_queries(started)
+        let rewriter = self.inner.rewriter.clone();
+        move |started| rewriter.throttle_for_queries(started)
     }
 
     /// Durably stores the text of an erasure list. It has no effect until its request is passed to
@@ -32,7 +31,7 @@ impl Engine {
     /// On a disk error.
     pub async fn store_erasure_list(&self, id: ErasureId, text: Bytes) -> Result<(), StorageError> {
         let inner = self.inner.clone();
-        blocking(move || inner.store_erasure_list(id, &text)).await
+        blocking(move || inner.eraser.store_erasure_list(id, &text)).await
     }
 
     /// Returns the text of an erasure list, if the store has it.
@@ -41,7 +40,7 @@ impl Engine {
     /// On a disk error.
     pub async fn erasure_list(&self, id: ErasureId) -> Result<Option<Bytes>, StorageError> {
         let inner = self.inner.clone();
-        Ok(blocking(move || inner.erasure_list(id)).await?.map(Bytes::from))
+        Ok(blocking(move || inner.eraser.erasure_list(id)).await?.map(Bytes::from))
     }
 
     /// Installs the tombstones of those requests whose lists are stored here, and durably hides the listed data from
@@ -50,7 +49,7 @@ impl Engine {
     /// # Errors
     /// On a disk error, or if a block is unreadable. Completed work persists, and the next call does the rest.
     pub async fn hide_erased(&self, requests: Vec<ErasureRequest>) -> Result<(), StorageError> {
-        self.inner.hide_erased(requests).await
+        self.inner.eraser.hide_erased(requests).await
     }
 
     /// Physically removes all hidden data from the files.
@@ -59,7 +58,7 @@ impl Engine {
     /// On a disk error, or if queries keep reading the data for too long.
     pub async fn purge_erased(&self) -> Result<(), StorageError> {
         let inner = self.inner.clone();
-        background::run(move || inner.purge_erased()).await
+        background::run(move || inner.eraser.purge_erased()).await
     }
 
     /// Deletes erasure lists and removes their tombstones.
@@ -68,7 +67,7 @@ impl Engine {
     /// On a disk error.
     pub async fn forget_erasures(&self, ids: Vec<ErasureId>) -> Result<(), StorageError> {
         let inner = self.inner.clone();
-        blocking(move || inner.forget_erasures(&ids)).await
+        blocking(move || inner.eraser.forget_erasures(&ids)).await
     }
 
     /// Returns the store's progress on each erasure request whose list it has.

@@ -15,17 +15,19 @@ mod variants;
 pub use variants::ObsoleteBlocks;
 
 use crate::engine::error::StorageError;
+use crate::engine::store::blocks::BlockFinder;
 use crate::engine::store::control::background::{blocking, thread_spawn_error};
+use crate::engine::store::corruption::Scrubber;
 use crate::engine::store::inner::StoreInner;
 use crate::engine::store::maintenance::gauges::{self, EngineStats};
 use crate::engine::store::memory::view::StoreView;
+use crate::engine::store::merge::Merger;
 use crate::engine::store::policy::limits::PendingLimitDetails;
 use crate::engine::store::policy::variants::VariantSelector;
 use crate::engine::store::setup::config::StorageConfig;
 use crate::engine::store::setup::disk_watchdog::{DiskWatchdog, UnresponsiveDisk};
 use crate::engine::store::setup::environment::StoreEnvironment;
 use crate::engine::store::setup::failpoint::FailpointConfig;
-use crate::engine::store::trace_index::BlockFinder;
 use crate::reserve::DiskReserve;
 use async_trait::async_trait;
 use common::cluster::{DiskCapacity, FlagSetting, Incarnation, PendingDiskLimit, StoreStats};
@@ -35,7 +37,6 @@ use common::today::CurrentTimeBounds;
 use parking_lot::Mutex;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -43,6 +44,7 @@ use std::time::Duration;
 #[derive(Debug)]
 pub struct Engine {
     pub(in crate::engine::store) inner: Arc<StoreInner>,
+    block_finder: BlockFinder,
     pool: Arc<QueryThreadPool>,
     disk_watchdog: DiskWatchdog,
     threads: Mutex<Vec<JoinHandle<()>>>,
@@ -76,23 +78,33 @@ impl Engine {
         // Started before anything is opened: on a hung disk, opening never finishes, and that must be reported.
         let disk_watchdog = DiskWatchdog::start(&config.storage_data_path).map_err(thread_spawn_error)?;
         let pool = Arc::new(QueryThreadPool::new("vt-query", config.query_threads()).map_err(thread_spawn_error)?);
+        let inner = open::open(&config, &environment)?;
+        let scrubber = Scrubber::new(inner.context.clone(), inner.blocks.clone());
+        let merger = Merger::new(
+            inner.context.clone(),
+            inner.heads.clone(),
+            inner.blocks.clone(),
+            inner.merges.clone(),
+            inner.disk.clone(),
+        );
         let engine = Arc::new(Self {
-            inner: open::open(&config, &environment)?,
+            block_finder: BlockFinder::new(inner.blocks.clone()),
+            inner,
             pool,
             disk_watchdog,
             threads: Mutex::default(),
         });
-        engine.spawn_worker("vt-flush", StoreInner::run_flushes)?;
-        engine.spawn_worker("vt-merge", StoreInner::run_merges)?;
+        engine.spawn_worker("vt-flush", |store| store.flusher.run())?;
+        engine.spawn_worker("vt-merge", move |_| merger.run())?;
         engine.spawn_worker("vt-maintenance", StoreInner::run_maintenance)?;
-        engine.spawn_worker("vt-expiry", StoreInner::run_expiry)?;
-        engine.spawn_worker("vt-scrub", StoreInner::run_scrub)?;
-        engine.spawn_worker("vt-sync", StoreInner::run_syncs)?;
-        engine.spawn_worker("vt-weigh", StoreInner::run_usage_accounting)?;
+        engine.spawn_worker("vt-expiry", |store| store.expiry.run())?;
+        engine.spawn_worker("vt-scrub", move |_| scrubber.run())?;
+        engine.spawn_worker("vt-sync", |store| store.syncer.run())?;
+        engine.spawn_worker("vt-weigh", |store| store.usage.run())?;
         Ok(engine)
     }
 
-    fn spawn_worker(&self, name: &str, run: fn(&StoreInner)) -> Result<(), StorageError> {
+    fn spawn_worker(&self, name: &str, run: impl FnOnce(&StoreInner) + Send + 'static) -> Result<(), StorageError> {
         let inner = self.inner.clone();
         let thread = std::thread::Builder::new()
             .name(name.into())
@@ -112,12 +124,12 @@ impl Engine {
 
     /// Returns a handle that finds the blocks of traces. It stays usable after the engine is dropped.
     pub fn block_finder(&self) -> BlockFinder {
-        BlockFinder(self.inner.clone())
+        self.block_finder.clone()
     }
 
     /// Returns the earliest and latest possible value of the current time.
     pub fn now(&self) -> CurrentTimeBounds {
-        self.inner.now()
+        self.inner.retained_days.now()
     }
 
     /// Returns the newest day that has spans, in days since 1970-01-01, UTC; 0 if there are none.
@@ -143,12 +155,16 @@ impl Engine {
 
     /// Returns the first day that is currently visible to tenants without their own settings.
     pub fn first_day_kept(&self) -> u32 {
-        self.inner.window().first_day
+        self.inner.retained_days.window().first_day
     }
 
     /// Returns the first day that a standalone store would retain with a retention of `seconds`.
     pub fn first_day_kept_for(&self, seconds: u64) -> u32 {
-        let first_day_by_age = self.inner.window_for_retention(Duration::from_secs(seconds)).first_day;
+        let first_day_by_age = self
+            .inner
+            .retained_days
+            .window_for_retention(Duration::from_secs(seconds))
+            .first_day;
         first_day_by_age.max(self.inner.standalone_trash.lock().record.first_day_with_space)
     }
 
@@ -176,17 +192,12 @@ impl Engine {
     /// Returns the number of the last sync marker. It increases while spans arrive and with each start, and everything
     /// stored before an increase is durable. If it ever decreases, the disk was rolled back.
     pub fn last_sync_marker(&self) -> u64 {
-        self.inner.sync_markers.last_synced()
+        self.inner.syncer.markers().last_synced()
     }
 
     /// Waits until the store can accept no more writes without being reopened, and returns the cause.
     pub async fn wait_for_failure(&self) -> StorageError {
-        let mut failure = self.inner.failure.subscribe();
-        let failed = failure.wait_for(Option::is_some).await;
-        failed
-            .ok()
-            .and_then(|failure| failure.clone())
-            .unwrap_or(StorageError::Closed)
+        self.inner.disk.wait_for_failure().await
     }
 
     /// Returns the reserved disk space that is released when the disk is full.
@@ -214,7 +225,7 @@ impl Engine {
 
     /// True if writes are rejected because the disk is nearly full.
     pub fn is_read_only(&self) -> bool {
-        self.inner.read_only.load(Ordering::Relaxed)
+        self.inner.disk.is_read_only()
     }
 
     /// Returns the disk capacity for spans if the disk may be filled to `max_percent` percent; 0 allows filling it
@@ -258,7 +269,7 @@ impl Engine {
 
     /// True if the engine was shut down and rejects writes.
     pub fn is_closed(&self) -> bool {
-        self.inner.closed.load(Ordering::Relaxed)
+        self.inner.context.is_closed()
     }
 
     /// Returns a summary of the store's disk usage and health.
@@ -283,12 +294,12 @@ impl Engine {
 
     /// Returns once all previously acknowledged spans are in blocks, and RocksDB's memtables are flushed.
     pub async fn force_flush(&self) -> Result<(), StorageError> {
-        self.inner.flush_heads().await?;
+        self.inner.flusher.flush_heads().await?;
         let inner = self.inner.clone();
         blocking(move || {
-            inner.purge()?;
+            inner.blocks.purge()?;
             inner.rocks.flush_all()?;
-            inner.reclaim_events()?;
+            inner.writer.events().reclaim_events()?;
             inner.publish_metrics();
             Ok(())
         })
@@ -303,7 +314,7 @@ impl Engine {
 
     /// Merges all blocks that can be merged, and returns when that is done.
     pub async fn force_merge(&self) -> Result<(), StorageError> {
-        self.inner.ensure_open()?;
+        self.inner.context.ensure_open()?;
         let done = self.inner.merges.force();
         done.await.map_err(|_| StorageError::Closed)?
     }
@@ -322,7 +333,7 @@ impl Engine {
         let threads = std::mem::take(&mut *self.threads.lock());
         blocking(move || {
             stop(&inner, threads);
-            inner.sync_markers.shutdown(&inner.rocks, (inner.environment.now)())
+            inner.syncer.markers().shutdown(&inner.rocks, inner.context.now())
         })
         .await
     }
@@ -335,11 +346,11 @@ impl Engine {
     pub async fn checkpoint(&self, data: PathBuf) -> Result<(), StorageError> {
         let inner = self.inner.clone();
         blocking(move || {
-            inner.ensure_open()?;
+            inner.context.ensure_open()?;
             // Without the lock, the copy could contain a block's header but not its chunks. And corruption that is
             // repaired concurrently could be missing from the copy's corruption record while the copy still lacks the
             // affected spans.
-            let _commit = inner.commit.lock();
+            let _commit = inner.blocks.lock_commit();
             inner.rocks.checkpoint(&data)
         })
         .await
@@ -347,17 +358,14 @@ impl Engine {
 }
 
 fn stop(inner: &StoreInner, threads: Vec<JoinHandle<()>>) {
-    inner.closed.store(true, Ordering::Relaxed);
-    let signals = [
-        &inner.flushes.signal,
-        &inner.merges.signal,
-        &inner.maintenance_signal,
-        &inner.expiry.signal,
-        &inner.usage_signal,
-        &inner.syncer.signal,
-        &inner.corruption.signal,
-    ];
-    signals.iter().for_each(|signal| signal.stop());
+    inner.context.close();
+    inner.flusher.stop();
+    inner.merges.signal.stop();
+    inner.maintenance_signal.stop();
+    inner.expiry.stop();
+    inner.usage.stop();
+    inner.syncer.stop();
+    inner.blocks.corruption().signal.stop();
     for thread in threads {
         if thread.join().is_err() {
             tracing::error!("a storage thread panicked");
@@ -378,6 +386,6 @@ impl Drop for Engine {
 #[async_trait]
 impl SpanSink for Engine {
     async fn write(&self, batch: BatchWrite) -> Result<(), WriteError> {
-        self.inner.write(batch).await
+        self.inner.writer.write(batch).await
     }
 }

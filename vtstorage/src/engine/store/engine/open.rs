@@ -1,6 +1,7 @@
 //! Opens the store: first the data directory, then RocksDB and its log, then recovery of their contents.
 
 use crate::engine::error::StorageError;
+use crate::engine::store::control::context::StoreContext;
 use crate::engine::store::control::corruption::CorruptionTracker;
 use crate::engine::store::disk::chunks::ChunkStore;
 use crate::engine::store::disk::directory::{DataDirectory, file_error};
@@ -9,7 +10,7 @@ use crate::engine::store::disk::rocks::RocksStore;
 use crate::engine::store::disk::wal_open::WalIntegrity;
 use crate::engine::store::inner::StoreInner;
 use crate::engine::store::policy::cache_budget::CacheBudget;
-use crate::engine::store::recovery;
+use crate::engine::store::recovery::{self, WalReplay};
 use crate::engine::store::setup::config::StorageConfig;
 use crate::engine::store::setup::environment::StoreEnvironment;
 use crate::engine::store::wal::sync_markers::{SyncMarkerWriter, possible_loss_since};
@@ -61,20 +62,15 @@ fn open_directory(
         opened.wal_integrity,
     )
     .map_err(explain_fatal_corruption)?;
-    let inner = StoreInner::new(
-        config,
-        environment,
-        rocks,
-        opened.sync_markers,
-        chunks,
-        corruption,
-        recovered,
-    );
-    inner.recover_epoch_groups();
-    let is_wal_corrupt = inner.replay_wal().map_err(explain_fatal_corruption)?;
+    let flushed = recovered.flushed;
+    let context = Arc::new(StoreContext::new(config, environment, rocks));
+    let inner = StoreInner::new(context, opened.sync_markers, chunks, corruption.clone(), recovered);
+    inner.writer.deduplicator().recover_epoch_groups();
+    let replay = WalReplay::new(&inner.context, &inner.heads, &corruption, &inner.writer, flushed);
+    let is_wal_corrupt = replay.run().map_err(explain_fatal_corruption)?;
     let may_lack_spans = opened.may_have_lost_writes || is_wal_corrupt;
-    inner.counters.log_losses.add(u64::from(may_lack_spans));
-    inner.load_erasures()?;
+    inner.context.counters.log_losses.add(u64::from(may_lack_spans));
+    inner.eraser.load_erasures()?;
     inner.load_variants()?;
     inner.load_reference_day()?;
     inner.load_limits()?;
@@ -82,16 +78,17 @@ fn open_directory(
     inner.load_retention()?;
     inner.load_trash()?;
     if is_wal_corrupt {
-        inner.recreate_wal()?;
+        inner.flusher.recreate_wal()?;
     }
-    inner.restore_pending_events()?;
-    if inner.corruption.is_suspect() {
+    let events = inner.writer.events();
+    events.restore_pending_events(&inner.erasures.lock_tombstones())?;
+    if corruption.is_suspect() {
         // Their compactions were disabled until they had been read.
         READ_AT_START
             .iter()
             .for_each(|name| inner.rocks.set_compactions(name, true));
     }
-    inner.check_disk()?;
+    inner.disk.check_space()?;
     inner.merges.plan_all(&inner.heads);
     inner.publish_metrics();
     Ok(Arc::new(inner))

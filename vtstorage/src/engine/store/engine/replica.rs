@@ -4,9 +4,9 @@ use super::Engine;
 use crate::engine::batch::SpanBatch;
 use crate::engine::block::BlockId;
 use crate::engine::error::StorageError;
-use crate::engine::store::control::background::blocking;
+use crate::engine::store::control::background::{self, blocking};
 use crate::engine::store::hints::{HintPin, HintStore};
-use crate::engine::store::maintenance::discard::rows_within;
+use crate::engine::store::rewrite::{heads_overlap_extent, rows_within};
 use common::cluster::{ClusterState, Extent, Placement, ReplicaWrite, TenantOverrides, TrashState};
 use common::contract::WriteError;
 use common::ids::TenantId;
@@ -25,6 +25,7 @@ impl Engine {
         placement: &Placement,
     ) -> Result<(), WriteError> {
         self.inner
+            .writer
             .write_replica(write, slots, placement, DedupMode::WithPartialRecords)
             .await
     }
@@ -34,33 +35,34 @@ impl Engine {
     pub async fn write_copy(&self, write: ReplicaWrite, slots: u16) -> Result<(), WriteError> {
         let placement = Placement::default();
         self.inner
+            .writer
             .write_replica(write, slots, &placement, DedupMode::Identical)
             .await
     }
 
     /// Tells the store across which epochs it may join duplicate spans. A state older than the last one is ignored.
     pub fn follow_placement(&self, state: &ClusterState) {
-        self.inner.epoch_groups.follow(state);
+        self.inner.writer.deduplicator().follow_placement(state);
     }
 
     /// Returns the store of hints for other nodes, limited to `max_bytes` in total.
     pub fn hints(&self, max_bytes: u64) -> HintStore {
-        HintStore::new(self.inner.clone(), max_bytes)
+        HintStore::new(self.inner.hints.clone(), max_bytes)
     }
 
     /// Keeps delivered hints on the disk until the result is dropped.
     pub fn pin_hints(&self) -> HintPin {
-        self.inner.pin_hints()
+        self.inner.hints.pin()
     }
 
     /// Decodes the spans of a write.
     pub(crate) fn decode_write(&self, write: &ReplicaWrite) -> Result<SpanBatch, WriteError> {
-        self.inner.decode_without_erased(write)
+        self.inner.writer.decode_without_erased(write)
     }
 
     /// Returns the first block that can hold spans received at or after `since`.
     pub(crate) fn first_block_since(&self, since: UnixNanos) -> BlockId {
-        self.inner.arrivals.first_block(since)
+        self.inner.flusher.arrivals().first_block(since)
     }
 
     /// Durably drops the rows of an extent: none of them is in a view taken after this returns, or reappears after a
@@ -69,7 +71,11 @@ impl Engine {
     /// # Errors
     /// On a disk error, or if a block with such rows is unreadable. Rows dropped before the error stay dropped.
     pub async fn discard(&self, extent: Extent) -> Result<u64, StorageError> {
-        self.inner.discard(extent).await
+        if heads_overlap_extent(&self.inner.heads.view(), &extent) {
+            self.flush().await?;
+        }
+        let rewriter = self.inner.rewriter.clone();
+        background::run(move || rewriter.discard(&extent)).await
     }
 
     /// Counts the rows in an extent.

@@ -3,6 +3,7 @@
 use super::Engine;
 use crate::engine::error::StorageError;
 use crate::engine::store::control::background::{self, blocking};
+use crate::engine::store::policy::variants::VariantSelector;
 use common::cluster::{DailyUsage, DefaultRetention, TenantChange, TenantOverrides, UsageByDay};
 use common::ids::TenantId;
 use std::collections::BTreeMap;
@@ -70,7 +71,9 @@ impl Engine {
         blocking(move || {
             let mut by_tenant: BTreeMap<_, _> = tenants.into_iter().map(|tenant| (tenant, UsageByDay::new())).collect();
             let spans = inner.spans_by_tenant_and_day(&(0..u32::MAX), |tenant| by_tenant.contains_key(&tenant));
-            let bytes = inner.stored_bytes()?;
+            let bytes = inner
+                .usage
+                .stored_bytes(&inner.view_for(VariantSelector::MostComplete))?;
             for ((tenant, day), spans) in spans {
                 if let Some(days) = by_tenant.get_mut(&tenant) {
                     let bytes = bytes.get(&(tenant, day)).copied().unwrap_or_default();
@@ -88,6 +91,6 @@ impl Engine {
     /// On a disk error, or if a block with such spans is unreadable.
     pub async fn expire(&self) -> Result<(), StorageError> {
         let inner = self.inner.clone();
-        background::run(move || inner.expire()).await
+        background::run(move || inner.expiry.expire()).await
     }
 }

@@ -30,7 +30,7 @@ impl Engine {
 
     /// This node's flag for the trash period. In a cluster, the longest value among the members applies.
     pub fn trash_period(&self) -> Period {
-        self.inner.config.retention_bin_period
+        self.inner.context.config.retention_bin_period
     }
 
     /// Returns statistics of the local data in a trash batch, or `None` if it has no spans here.
@@ -50,7 +50,10 @@ impl Engine {
 
     /// Returns the first day within the retention period of a standalone store.
     pub fn first_day_by_age(&self) -> u32 {
-        self.inner.window_for_retention(self.inner.retention.period()).first_day
+        self.inner
+            .retained_days
+            .window_for_retention(self.inner.retention.period())
+            .first_day
     }
 
     /// Returns the day before which this cluster node needs the space of trashed partitions; 0 if it needs none.

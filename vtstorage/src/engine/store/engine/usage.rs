@@ -2,12 +2,13 @@
 
 use super::Engine;
 use crate::engine::error::StorageError;
+use crate::engine::store::policy::variants::VariantSelector;
 use crate::engine::store::usage::{StoredBytes, UsageMeter};
 
 impl Engine {
     /// Returns a handle that measures the store's usage.
     pub fn usage_meter(&self) -> UsageMeter {
-        UsageMeter(self.inner.clone())
+        self.inner.usage.clone()
     }
 
     /// Returns the size of each tenant's blocks and index for all partitions on this disk, including the trash. Blocks
@@ -16,6 +17,7 @@ impl Engine {
     /// # Errors
     /// If the size breakdown of a block that tenants share cannot be computed now.
     pub fn stored_bytes(&self) -> Result<StoredBytes, StorageError> {
-        self.inner.stored_bytes()
+        let view = self.inner.view_for(VariantSelector::MostComplete);
+        self.inner.usage.stored_bytes(&view)
     }
 }

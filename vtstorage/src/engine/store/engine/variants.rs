@@ -57,7 +57,7 @@ impl Engine {
     /// Returns a view of all days that must be on disk, with the variants that `selector` chooses. The flag is true if
     /// spans that start in `range` and belong to the extent are missing from it.
     pub fn view_for(&self, selector: VariantSelector, range: TimeRange, extent: Option<&Extent>) -> (StoreView, bool) {
-        let corruption = &self.inner.corruption;
+        let corruption = self.inner.blocks.corruption();
         let generation = corruption.generation();
         let was_incomplete = self.has_corruption_in(range, extent);
         let view = self.stored_view_for(selector);
@@ -98,7 +98,7 @@ impl Engine {
 
     /// Returns once all previously acknowledged spans are in blocks.
     pub(crate) async fn flush(&self) -> Result<(), StorageError> {
-        self.inner.flush_heads().await
+        self.inner.flusher.flush_heads().await
     }
 
     /// Flushes the heads, then deletes what an earlier attempt left of a partition's downsampled variant. That variant
@@ -106,12 +106,12 @@ impl Engine {
     pub(crate) async fn clear_downsampled_variant(&self, day: u32) -> Result<(), StorageError> {
         self.flush().await?;
         let inner = self.inner.clone();
-        background::run(move || inner.delete_downsampled_blocks(day)).await
+        background::run(move || inner.expiry.delete_downsampled_blocks(day)).await
     }
 
     /// Returns the obsolete blocks, or `None` if there is nothing to delete.
     pub fn obsolete_blocks(&self) -> Option<ObsoleteBlocks> {
-        Some(ObsoleteBlocks(self.inner.obsolete_blocks())).filter(|obsolete| !obsolete.0.is_empty())
+        Some(ObsoleteBlocks(self.inner.expiry.obsolete_blocks())).filter(|obsolete| !obsolete.0.is_empty())
     }
 
     /// Deletes the blocks that are still obsolete. Since they were listed, the store must have applied the latest
@@ -121,10 +121,10 @@ impl Engine {
     /// On a disk error, or if a block is unreadable. Blocks deleted before the error stay deleted.
     pub async fn delete_obsolete(&self, obsolete: ObsoleteBlocks) -> Result<(), StorageError> {
         let inner = self.inner.clone();
-        background::run(move || inner.delete_obsolete(obsolete.0)).await
+        background::run(move || inner.expiry.delete_obsolete(obsolete.0)).await
     }
 
     pub(crate) fn hit_failpoint(&self, point: Failpoint) -> Result<(), StorageError> {
-        self.inner.hit_failpoint(point)
+        self.inner.context.hit_failpoint(point)
     }
 }

@@ -1,8 +1,8 @@
 //! Persists erasure lists, each with a record of the store's progress on it.
 
+use super::Eraser;
 use crate::engine::error::StorageError;
 use crate::engine::store::disk::{families, keys};
-use crate::engine::store::inner::StoreInner;
 use common::cluster::{ErasureId, ErasureProgress, ErasureRequest, ErasureStep};
 use common::erasure::{ErasureList, sha256};
 use rocksdb::WriteBatch;
@@ -35,10 +35,11 @@ fn from_bytes(bytes: &[u8]) -> Result<ErasureProgress, StorageError> {
     }
 }
 
-impl StoreInner {
+impl Eraser {
     /// Reinstalls the tombstones that were active before the restart. Must be called before any span is accepted.
     pub(crate) fn load_erasures(&self) -> Result<(), StorageError> {
-        self.rocks.scan(families::META, &[keys::ERASURE], |key, record| {
+        let rocks = &self.context.rocks;
+        rocks.scan(families::META, &[keys::ERASURE], |key, record| {
             let id = keys::parse_erasure(key).ok_or_else(|| StorageError::corrupt("erasure", "key"))?;
             let progress = from_bytes(record)?;
             let list = match progress.step {
@@ -54,21 +55,21 @@ impl StoreInner {
 
     /// Returns the text of an erasure list, if the store has it.
     pub(crate) fn erasure_list(&self, id: ErasureId) -> Result<Option<Vec<u8>>, StorageError> {
-        let meta = self.rocks.family(families::META)?;
-        Ok(self.rocks.db().get_cf(&meta, keys::erasure_list(id))?)
+        let meta = self.context.rocks.family(families::META)?;
+        Ok(self.context.rocks.db().get_cf(&meta, keys::erasure_list(id))?)
     }
 
     /// Stores the text of an erasure list, unless one with this id exists.
     pub(crate) fn store_erasure_list(&self, id: ErasureId, text: &[u8]) -> Result<(), StorageError> {
-        let _update_guard = self.erasures.update_lock.lock();
+        let _update_guard = self.update_lock.lock();
         if self.erasures.step(id).is_some() {
             return Ok(());
         }
-        let meta = self.rocks.family(families::META)?;
+        let meta = self.context.rocks.family(families::META)?;
         let mut batch = WriteBatch::default();
         batch.put_cf(&meta, keys::erasure_list(id), text);
         batch.put_cf(&meta, keys::erasure(id), to_bytes(ErasureProgress::default())?);
-        self.rocks.write_synced(batch)?;
+        self.context.rocks.write_synced(batch)?;
         self.erasures.insert(id, ErasureProgress::default(), None);
         Ok(())
     }
@@ -76,7 +77,7 @@ impl StoreInner {
     /// Installs the tombstones of requests whose lists are stored but not yet active. A list that does not match its
     /// request's checksum is deleted.
     pub(super) fn install_tombstones(&self, requests: &[ErasureRequest]) -> Result<(), StorageError> {
-        let _update_guard = self.erasures.update_lock.lock();
+        let _update_guard = self.update_lock.lock();
         let is_inactive = |request: &&ErasureRequest| self.erasures.step(request.id) == Some(ErasureStep::ListStored);
         let result = requests
             .iter()
@@ -108,7 +109,7 @@ impl StoreInner {
 
     /// Persists the progress of the requests that still exist. All earlier writes are durable afterward.
     pub(super) fn persist_step(&self, ids: &[ErasureId], progress: &ErasureProgress) -> Result<(), StorageError> {
-        let _update_guard = self.erasures.update_lock.lock();
+        let _update_guard = self.update_lock.lock();
         let current = ids.iter().copied().filter(|id| self.erasures.step(*id).is_some());
         self.put_progress(&current.collect::<Vec<_>>(), progress)?;
         self.erasures.update_progress(ids, |current| {
@@ -121,30 +122,30 @@ impl StoreInner {
     }
 
     fn put_progress(&self, ids: &[ErasureId], progress: &ErasureProgress) -> Result<(), StorageError> {
-        let meta = self.rocks.family(families::META)?;
+        let meta = self.context.rocks.family(families::META)?;
         let mut batch = WriteBatch::default();
         let record = to_bytes(progress.clone())?;
         ids.iter()
             .for_each(|id| batch.put_cf(&meta, keys::erasure(*id), &record));
-        self.rocks.write_synced(batch)
+        self.context.rocks.write_synced(batch)
     }
 
     /// Deletes erasure lists and removes their tombstones.
     pub(crate) fn forget_erasures(&self, ids: &[ErasureId]) -> Result<(), StorageError> {
-        let _update_guard = self.erasures.update_lock.lock();
+        let _update_guard = self.update_lock.lock();
         self.delete_erasures(ids)?;
         self.erasures.rebuild_tombstones();
         Ok(())
     }
 
     fn delete_erasures(&self, ids: &[ErasureId]) -> Result<(), StorageError> {
-        let meta = self.rocks.family(families::META)?;
+        let meta = self.context.rocks.family(families::META)?;
         let mut batch = WriteBatch::default();
         for id in ids {
             batch.delete_cf(&meta, keys::erasure(*id));
             batch.delete_cf(&meta, keys::erasure_list(*id));
         }
-        self.rocks.write_synced(batch)?;
+        self.context.rocks.write_synced(batch)?;
         ids.iter().for_each(|id| self.erasures.remove(*id));
         Ok(())
     }

@@ -1,11 +1,11 @@
 //! The steps of an erasure pass, in order. Only one pass runs at a time.
 
-use crate::engine::block::BlockId;
+use super::Eraser;
 use crate::engine::error::StorageError;
 use crate::engine::store::control::background::{self, blocking};
+use crate::engine::store::disk::compaction::CompactionReason;
 use crate::engine::store::disk::families;
 use crate::engine::store::disk::partition::Partition;
-use crate::engine::store::inner::StoreInner;
 use common::cluster::{ErasureId, ErasureProgress, ErasureRequest, ErasureStep};
 use common::date::Date;
 use std::collections::BTreeSet;
@@ -17,38 +17,39 @@ use std::time::{Duration, Instant};
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-impl StoreInner {
+impl Eraser {
     /// Runs the first two steps for the requests whose lists are stored here. Afterward, no query finds the listed
     /// data.
     pub(crate) async fn hide_erased(self: &Arc<Self>, requests: Vec<ErasureRequest>) -> Result<(), StorageError> {
-        let inner = self.clone();
-        let mut requests = blocking(move || inner.install_tombstones(&requests).map(|()| requests)).await?;
+        let eraser = self.clone();
+        let mut requests = blocking(move || eraser.install_tombstones(&requests).map(|()| requests)).await?;
         requests.retain(|request| self.erasures.step(request.id) == Some(ErasureStep::WritesFiltered));
         if requests.is_empty() {
             return Ok(());
         }
-        self.flush_heads().await?;
-        let inner = self.clone();
-        background::run(move || inner.hide(&requests)).await
+        self.flusher.flush_heads().await?;
+        let eraser = self.clone();
+        background::run(move || eraser.hide(&requests)).await
     }
 
     fn hide(&self, requests: &[ErasureRequest]) -> Result<(), StorageError> {
+        let rocks = &self.context.rocks;
         // Marked even if no current block contains the data: the files may still contain merged blocks, and slots that
         // have moved away.
         let days: Vec<u32> = requests.iter().flat_map(|request| &request.days).copied().collect();
-        self.rocks.mark_erased_data(&days)?;
+        rocks.request_compaction(CompactionReason::Erasure, &days)?;
         let ids: Vec<ErasureId> = requests.iter().map(|request| request.id).collect();
         let lists: Vec<_> = ids.iter().filter_map(|id| self.erasures.list(*id)).collect();
-        self.erase_from_events()?;
-        self.erase_from_blocks(&lists, |checked, total| {
+        self.events.erase_from_events(&self.erasures.lock_tombstones())?;
+        self.rewriter.erase_from_blocks(&lists, |checked, total| {
             self.erasures
                 .update_progress(&ids, |progress| progress.blocks = (checked, total));
         })?;
         let tenants: BTreeSet<_> = requests.iter().map(|request| request.tenant).collect();
-        for day in self.rocks.days_with_erased_data()? {
+        for day in rocks.days_to_compact(CompactionReason::Erasure)? {
             tenants
                 .iter()
-                .try_for_each(|tenant| self.remove_unused_names(day, *tenant))?;
+                .try_for_each(|tenant| self.blocks.remove_unused_names(day, *tenant))?;
         }
         let hidden = ErasureProgress {
             step: ErasureStep::Hidden,
@@ -64,27 +65,27 @@ impl StoreInner {
         if hidden.is_empty() {
             return Ok(());
         }
-        if self.corruption.is_suspect() {
+        if self.blocks.corruption().is_suspect() {
             let reason = "RocksDB detected corruption, and rewrites no files until the damaged data has been located";
             return Err(StorageError::Directory(reason.to_owned()));
         }
-        let days = self.rocks.days_with_erased_data()?;
+        let days = self.context.rocks.days_to_compact(CompactionReason::Erasure)?;
         self.delete_retired(&days)?;
         // RocksDB stops permanently if a compaction reads a corrupt file. Corrupt partitions are deleted when they
         // expire.
         let (corrupt, healthy): (Vec<u32>, Vec<u32>) = days
             .iter()
-            .partition(|day| self.corruption.is_compaction_blocked(**day));
+            .partition(|day| self.blocks.corruption().is_compaction_blocked(**day));
         let corrupt = corrupt
             .into_iter()
-            .filter(|day| self.rocks.has_family(&Partition::new(*day).chunks));
+            .filter(|day| self.context.rocks.has_family(&Partition::new(*day).chunks));
         let mut skipped: Vec<String> = corrupt.map(|day| format!("partition {}", Date(day))).collect();
         let partitions = healthy.into_iter().map(Partition::new);
         let mut family_names: Vec<String> = partitions
             .flat_map(|partition| [partition.chunks, partition.index])
             .collect();
         family_names.extend([families::WAL, families::EVENTS].map(str::to_owned));
-        if self.erase_from_hints()? {
+        if self.hints.erase_from_hints()? {
             family_names.push(families::HINTS.to_owned())
         } else {
             skipped.push("hints".to_owned())
@@ -95,7 +96,7 @@ impl StoreInner {
             family_names.push(families::QUARANTINE.to_owned())
         }
         self.compact_and_wait(&family_names)?;
-        self.rocks.clear_erased_data_markers(&days)?;
+        self.context.rocks.finish_compaction(CompactionReason::Erasure, &days)?;
         let warning = || {
             format!(
                 "damaged files cannot be rewritten, and may still contain the erased data: {}",
@@ -105,7 +106,7 @@ impl StoreInner {
         let clean = ErasureProgress {
             step: ErasureStep::Clean,
             last_error: (!skipped.is_empty()).then(warning),
-            clean_at: Some((self.environment.now)().0 / 1_000_000),
+            clean_at: Some(self.context.now().0 / 1_000_000),
             ..ErasureProgress::default()
         };
         self.persist_step(&hidden.into_keys().collect::<Vec<_>>(), &clean)
@@ -113,24 +114,18 @@ impl StoreInner {
 
     /// Deletes the chunks of all blocks of these partitions that have been replaced so far, by any operation.
     fn delete_retired(&self, days: &[u32]) -> Result<(), StorageError> {
-        let retired = || -> BTreeSet<(u32, Option<BlockId>)> {
-            let retired = self.retired.lock();
-            let blocks = retired.blocks.iter().map(|block| (block.day, Some(block.id)));
-            let all = blocks.chain(retired.partitions.iter().map(|partition| (partition.day, None)));
-            all.filter(|(day, _)| days.contains(day)).collect()
-        };
-        let before = retired();
+        let before = self.blocks.retired_in(days);
         self.wait_until("a query or a transfer is still reading replaced blocks", || {
-            self.purge()?;
+            self.blocks.purge()?;
             // A thread that has taken blocks off the retired list holds this lock until their chunks are deleted.
-            let _commit = self.commit.lock();
-            Ok(retired().is_disjoint(&before))
+            let _commit = self.blocks.lock_commit();
+            Ok(self.blocks.retired_in(days).is_disjoint(&before))
         })
     }
 
     fn has_quarantined(&self) -> Result<bool, StorageError> {
         let mut has_any = false;
-        self.rocks.scan(families::QUARANTINE, &[], |_, _| {
+        self.context.rocks.scan(families::QUARANTINE, &[], |_, _| {
             has_any = true;
             Ok(())
         })?;
@@ -140,23 +135,24 @@ impl StoreInner {
     /// Compacts these column families to remove deleted data, and waits until RocksDB has deleted the old files and its
     /// log.
     fn compact_and_wait(&self, names: &[String]) -> Result<(), StorageError> {
-        let logs = self.rocks.log_files()?;
-        self.rocks.rotate_log()?;
+        let rocks = &self.context.rocks;
+        let logs = rocks.log_files()?;
+        rocks.rotate_log()?;
         for name in names {
-            self.ensure_open()?;
-            self.rocks.compact_family(name)?;
+            self.context.ensure_open()?;
+            rocks.compact_family(name)?;
         }
         // A canceled compaction reports no error.
-        self.ensure_open()?;
-        let mut tables = self.rocks.unused_sst_files()?;
+        self.context.ensure_open()?;
+        let mut tables = rocks.unused_sst_files()?;
         self.wait_until("RocksDB has not deleted the files that it has rewritten", || {
-            let unused = self.rocks.unused_sst_files()?;
+            let unused = rocks.unused_sst_files()?;
             tables.retain(|table| unused.contains(table));
-            let are_gone = tables.is_empty() && self.rocks.log_files()?.is_disjoint(&logs);
+            let are_gone = tables.is_empty() && rocks.log_files()?.is_disjoint(&logs);
             // This also helps with SST files: one that was being read during its compaction is deleted only after the
             // next flush.
             if !are_gone {
-                self.rocks.rotate_log()?;
+                rocks.rotate_log()?;
             }
             Ok(are_gone)
         })
@@ -169,7 +165,7 @@ impl StoreInner {
     ) -> Result<(), StorageError> {
         let deadline = Instant::now() + RELEASE_TIMEOUT;
         while !is_done()? {
-            self.ensure_open()?;
+            self.context.ensure_open()?;
             if Instant::now() >= deadline {
                 return Err(StorageError::Directory(timeout_message.to_owned()));
             }

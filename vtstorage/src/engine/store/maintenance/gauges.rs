@@ -2,9 +2,6 @@
 
 use crate::engine::store::inner::StoreInner;
 use crate::engine::store::setup::disk_space::DiskSpace;
-use common::cluster::{HintCount, NodeId};
-use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 /// Registers the descriptions of the gauges.
 pub(crate) fn describe() {
@@ -110,15 +107,15 @@ impl StoreInner {
             chunk_bytes: partitions.values().map(|view| size(&view.partition.chunks)).sum(),
             index_bytes: partitions.values().map(|view| size(&view.partition.index)).sum(),
             memtable_bytes: self.rocks.memtable_size(),
-            cached_bytes: self.chunks.cached_bytes(),
-            seen_requests: self.dedup.len(),
-            header_bytes: self.chunks.header_bytes()
+            cached_bytes: self.blocks.chunks().cached_bytes(),
+            seen_requests: self.writer.seen_requests(),
+            header_bytes: self.blocks.chunks().header_bytes()
                 + blocks().map(|block| block.summary.memory_bytes()).sum::<usize>(),
             active_merges,
             pending_merges,
-            merges: self.counters.merges.get(),
-            disk: *self.disk.lock(),
-            read_only: self.read_only.load(Ordering::Relaxed),
+            merges: self.context.counters.merges.get(),
+            disk: self.disk.space(),
+            read_only: self.disk.is_read_only(),
         }
     }
 
@@ -131,18 +128,21 @@ impl StoreInner {
         gauge("vt_storage_rows", stats.rows as f64);
         gauge("vt_head_spans", stats.head_rows as f64);
         gauge("vt_head_bytes", stats.head_bytes as f64);
-        gauge("vt_genai_events_waiting_bytes", self.pending_events.bytes() as f64);
+        gauge(
+            "vt_genai_events_waiting_bytes",
+            self.writer.events().pending_bytes() as f64,
+        );
         gauge("vt_wal_bytes", stats.wal_bytes as f64);
         gauge("vt_header_bytes", stats.header_bytes as f64);
         gauge("vt_memtable_bytes", stats.memtable_bytes as f64);
         gauge("vt_cache_bytes", stats.cached_bytes as f64);
         gauge("vt_seen_requests", stats.seen_requests as f64);
-        gauge("vt_damaged_blocks", self.corruption.count() as f64);
+        gauge("vt_damaged_blocks", self.blocks.corruption().count() as f64);
         let trash = self.trash_stats().unwrap_or_default();
         gauge("vt_bin_spans", trash.spans as f64);
         gauge("vt_bin_bytes", trash.bytes as f64);
         gauge("vt_bin_deadline_timestamp_seconds", trash.until as f64);
-        self.publish_hints();
+        self.hints.publish_metrics();
         let rocks = self.rocks.health();
         gauge("vt_rocksdb_background_errors", rocks.background_errors as f64);
         gauge("vt_rocksdb_writes_stopped", f64::from(u8::from(rocks.writes_stopped)));
@@ -221,29 +221,4 @@ fn describe_gauges() {
     ] {
         metrics::describe_gauge!(name, help);
     }
-}
-
-impl StoreInner {
-    /// Sets the hint gauges of the nodes that have hints, and resets those of nodes that no longer do.
-    fn publish_hints(&self) {
-        let now = (self.environment.now)();
-        let mut published = self.hint_metric_nodes.lock();
-        let targets = self.hints.targets();
-        let previous = std::mem::take(&mut *published).into_iter();
-        for node in previous.filter(|node| targets.iter().all(|(target, _, _)| target != node)) {
-            set_hint_gauges(node, HintCount::default(), 0.0);
-        }
-        for (node, count, oldest) in targets {
-            let age = Duration::from_nanos(now.0.saturating_sub(oldest.0));
-            set_hint_gauges(node, count, age.as_secs_f64());
-            published.push(node);
-        }
-    }
-}
-
-fn set_hint_gauges(node: NodeId, count: HintCount, age: f64) {
-    let gauge = |name: &'static str, value: f64| metrics::gauge!(name, "node" => node.to_string()).set(value);
-    gauge("vt_hints", count.hints as f64);
-    gauge("vt_hint_bytes", count.bytes as f64);
-    gauge("vt_hint_age_seconds", age);
 }

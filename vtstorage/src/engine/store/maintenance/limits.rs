@@ -24,8 +24,8 @@ impl StoreInner {
         let previous = stored.and_then(|bytes| DiskUsageLimits::from_bytes(&bytes));
         let is_empty = self.heads.partitions().is_empty() && self.heads.head_stats().rows == 0;
         let requested = DiskUsageLimits {
-            max_bytes: self.config.retention_max_disk_space_usage_bytes.bytes(),
-            max_percent: self.config.retention_max_disk_usage_percent,
+            max_bytes: self.context.config.retention_max_disk_space_usage_bytes.bytes(),
+            max_percent: self.context.config.retention_max_disk_usage_percent,
         };
         let limits = DiskLimitState::at_startup(previous, requested, is_empty);
         *self.limits.lock() = limits;
@@ -57,7 +57,7 @@ impl StoreInner {
     /// Puts the pending limits into effect, on an operator's confirmation.
     pub(crate) fn confirm_limits(&self) -> Result<(), StorageError> {
         // Retention must not see the new limits before it sees that the trash is exempt.
-        let _commit = self.commit.lock();
+        let _commit = self.blocks.lock_commit();
         let first_kept = self
             .pending_limit
             .lock()

@@ -19,7 +19,7 @@ impl StoreInner {
     /// Loads the persisted date. A store from the first release has none, so it is derived from the newest spans.
     pub(crate) fn load_reference_day(&self) -> Result<(), StorageError> {
         let persisted = u32::try_from(self.rocks.meta_number(keys::TODAY)?).unwrap_or_default();
-        let clock = (self.environment.now)().day();
+        let clock = self.context.now().day();
         let newest = self.heads.view().newest_day();
         let today = match (persisted, newest) {
             (0, 0) => clock,
@@ -61,8 +61,8 @@ impl StoreInner {
         let Some(today) = self.reference_day.today() else {
             return Ok(());
         };
-        let day = (self.environment.now)().day();
-        let uptime = (self.environment.uptime)();
+        let day = self.context.now().day();
+        let uptime = (self.context.environment.uptime)();
         if !self.retention_floor.is_cluster_managed() {
             let clock = ClockEvidence {
                 day,

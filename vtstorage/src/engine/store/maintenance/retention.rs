@@ -2,6 +2,7 @@
 //! `policy::eviction` decide which ones.
 
 use crate::engine::error::StorageError;
+use crate::engine::store::disk::compaction::CompactionReason;
 use crate::engine::store::inner::StoreInner;
 use crate::engine::store::memory::view::PartitionView;
 use crate::engine::store::policy::capacity::{compute_capacity, headroom, shortage};
@@ -11,7 +12,6 @@ use common::cluster::DiskCapacity;
 use common::date::Date;
 use common::ids::TenantId;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 /// Free space needed to drop a partition, for its state record and for the lists of remaining files.
 const FREE_BYTES_NEEDED_TO_DROP: u64 = 1 << 20;
@@ -20,9 +20,9 @@ impl StoreInner {
     /// True if retention must not wait for its next round: partitions have entered or left the trash, or its space is
     /// needed.
     pub(super) fn is_retention_urgent(&self) -> bool {
-        let disk = *self.disk.lock();
+        let disk = self.disk.space();
         self.retention_floor.take_change()
-            || self.has_days_before(self.first_day_on_disk())
+            || self.has_days_before(self.retained_days.first_day_on_disk())
             || self.bytes_needed_from_trash(disk) > 0
     }
 
@@ -34,7 +34,7 @@ impl StoreInner {
     /// Returns how many bytes of the trash must be freed, so that it does not cause spans to be rejected.
     fn bytes_needed_from_trash(&self, disk: DiskSpace) -> u64 {
         if self.has_days_before(self.retention_floor.first_visible_day()) {
-            shortage(disk, self.disk_floor())
+            shortage(disk, self.disk.floor())
         } else {
             0
         }
@@ -42,15 +42,15 @@ impl StoreInner {
 
     /// Retires the partitions that have left the trash, or must be evicted to free space.
     pub(super) fn apply_retention(&self, disk: DiskSpace) -> Result<(), StorageError> {
-        let _commit = self.commit.lock();
+        let _commit = self.blocks.lock_commit();
         self.drop_expired_partitions()?;
-        self.expiry.signal.raise();
+        self.expiry.wake();
         self.end_trash_exemption()?;
         self.free_disk_space(disk)
     }
 
     fn drop_expired_partitions(&self) -> Result<(), StorageError> {
-        let first_day = self.first_day_on_disk();
+        let first_day = self.retained_days.first_day_on_disk();
         let days: Vec<u32> = self
             .heads
             .partitions()
@@ -63,18 +63,18 @@ impl StoreInner {
         }
         // This includes days without local files: they were discarded for a repair, or were being dropped when the
         // process stopped.
-        self.corruption.forget_before(first_day);
+        self.blocks.corruption().forget_before(first_day);
         Ok(())
     }
 
     fn drop_partition(&self, day: u32) -> Result<(), StorageError> {
-        let free = self.disk.lock().free;
+        let free = self.disk.space().free;
         if free < FREE_BYTES_NEEDED_TO_DROP && self.rocks.directory().reserve.release_step() {
-            self.disk.lock().free = FREE_BYTES_NEEDED_TO_DROP;
+            self.disk.set_free_bytes(FREE_BYTES_NEEDED_TO_DROP);
         }
-        self.retire_partition(day)?;
-        self.counters.dropped_partitions.increment();
-        self.corruption.forget_day(day);
+        self.blocks.retire_partition(day)?;
+        self.context.counters.dropped_partitions.increment();
+        self.blocks.corruption().forget_day(day);
         Ok(())
     }
 
@@ -84,9 +84,9 @@ impl StoreInner {
         let (limits, needed) = (*self.limits.lock(), self.bytes_needed_from_trash(disk));
         let has_limits = limits.effective != DiskUsageLimits::default() || limits.pending.is_some();
         // Whole partitions in the trash go first, because dropping them is cheap.
-        let is_short = needed == 0 && shortage(disk, self.disk_floor()) > 0 && self.has_hidden_tenant_rows()?;
+        let is_short = needed == 0 && shortage(disk, self.disk.floor()) > 0 && self.has_hidden_tenant_rows()?;
         // The space of retired partitions has not been freed yet.
-        if (!has_limits && needed == 0 && !is_short) || !self.retired.lock().partitions.is_empty() {
+        if (!has_limits && needed == 0 && !is_short) || self.blocks.has_retired_partitions() {
             self.retention_floor.request_space(None, None);
             return Ok(());
         }
@@ -96,7 +96,7 @@ impl StoreInner {
             first_visible_day: self.retention_floor.first_visible_day(),
             disk,
             hints: self.hint_bytes(),
-            today: self.now().earliest.day(),
+            today: self.retained_days.now().earliest.day(),
             // In a cluster, unrelated files do not count until the other nodes have reported theirs.
             foreign_permille: self
                 .retention_floor
@@ -120,7 +120,7 @@ impl StoreInner {
             // Spans that are hidden from their tenants are deleted before any visible partition, unless their deletion
             // is failing.
             trash_before = Some(self.retention_floor.visible_from().latest());
-            if !self.expiry.has_failed.load(Ordering::Relaxed) {
+            if !self.expiry.has_failed() {
                 visible.clear();
             }
         }
@@ -164,7 +164,7 @@ impl StoreInner {
         let mut blocks = shared.flat_map(|(_, partition)| &partition.blocks);
         let is_hidden = |tenant: &TenantId, day| day < visible_from.for_tenant(*tenant);
         let in_blocks = blocks.any(|block| block.summary.tenants.iter().any(|tenant| is_hidden(tenant, block.day)));
-        Ok(in_blocks || !self.rocks.unreclaimed_days()?.is_empty())
+        Ok(in_blocks || !self.rocks.days_to_compact(CompactionReason::Expiry)?.is_empty())
     }
 
     /// Returns the partitions that exceed the effective limits: from the trash or, if that is empty, visible ones.
@@ -214,7 +214,7 @@ impl StoreInner {
         let first_visible_day = self.retention_floor.first_visible_day();
         let trashed = self.partition_bytes(&(0..first_visible_day));
         let data = self.partition_bytes(&(first_visible_day..u32::MAX));
-        let disk = self.disk.lock().after_freeing(trashed);
+        let disk = self.disk.space().after_freeing(trashed);
         let headroom = headroom(disk.total, max_percent);
         compute_capacity(disk, data, self.hint_bytes(), self.limits.lock().effective, headroom)
     }

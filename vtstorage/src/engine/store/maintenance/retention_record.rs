@@ -17,8 +17,8 @@ impl StoreInner {
             recorded: self.rocks.retention_record()?.as_deref().and_then(from_bytes),
             oldest_age: self.oldest_age(),
         };
-        let flag = self.config.retention_period.as_duration().as_secs();
-        let given = self.config.retention_is_given.then_some(flag);
+        let flag = self.context.config.retention_period.as_duration().as_secs();
+        let given = self.context.config.retention_is_given.then_some(flag);
         let setting = resolve_at_startup(stored, given, flag);
         self.retention.set(setting);
         if stored.recorded == Some(setting) || setting.current == UNLIMITED_RETENTION {

@@ -56,13 +56,6 @@ impl StoreInner {
         self.rocks.write_synced(batch)
     }
 
-    /// Returns the first day that belongs on disk. Earlier days have expired, or are only in object storage.
-    pub(crate) fn first_day_on_disk(&self) -> u32 {
-        self.retention_floor
-            .first_stored_day()
-            .max(self.tiering.cold_partitions().on_disks_from)
-    }
-
     /// Returns the oldest day that has spans, on disk or in object storage.
     pub(crate) fn oldest_day_anywhere(&self) -> Option<u32> {
         let oldest_cold = self.tiering.cold_partitions().days.keys().next().copied();

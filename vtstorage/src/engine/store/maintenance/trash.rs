@@ -26,7 +26,7 @@ impl StoreInner {
         *standalone = StandaloneTrash::restore(
             stored.as_deref(),
             tenants.unwrap_or_default(),
-            (self.environment.uptime)(),
+            (self.context.environment.uptime)(),
         );
         // Nothing is persisted yet, because the store may turn out to belong to a cluster.
         self.refresh_trash(&mut standalone);
@@ -41,7 +41,7 @@ impl StoreInner {
         let mut standalone = self.standalone_trash.lock();
         change(&mut standalone);
         self.refresh_trash(&mut standalone);
-        let uptime = (self.environment.uptime)();
+        let uptime = (self.context.environment.uptime)();
         if standalone.needs_persisting(uptime) {
             let record = serde_json::json!(standalone.record).to_string();
             let mut batch = WriteBatch::default();
@@ -87,10 +87,13 @@ impl StoreInner {
     }
 
     fn refresh_trash(&self, standalone: &mut StandaloneTrash) {
-        let first_day_by_age = self.window_for_retention(self.retention.period()).first_day;
+        let first_day_by_age = self
+            .retained_days
+            .window_for_retention(self.retention.period())
+            .first_day;
         standalone.apply_retention(first_day_by_age, self.oldest_day_anywhere(), self.reference_day.today());
-        let period = self.config.retention_bin_period.as_duration();
-        standalone.age((self.environment.uptime)(), period, (self.environment.now)());
+        let period = self.context.config.retention_bin_period.as_duration();
+        standalone.age((self.context.environment.uptime)(), period, self.context.now());
         self.retention_floor.set_standalone(
             standalone.record.first_day,
             standalone.record.trash.clone(),
@@ -168,8 +171,8 @@ impl StoreInner {
 
     /// Returns when a batch leaves the trash, in seconds since 1970.
     pub(crate) fn trash_deadline(&self, batch: &TrashBatch) -> u64 {
-        let period = self.config.retention_bin_period.as_duration();
-        let CountdownTick { period, clock, .. } = CountdownTick::new(0, period, (self.environment.now)());
+        let period = self.context.config.retention_bin_period.as_duration();
+        let CountdownTick { period, clock, .. } = CountdownTick::new(0, period, self.context.now());
         // The trash of a cluster does not age while there is no leader.
         batch
             .countdown

@@ -19,11 +19,12 @@
 mod blocks;
 mod replay;
 
+pub(crate) use replay::WalReplay;
+
 use crate::engine::block::BlockId;
 use crate::engine::error::StorageError;
 use crate::engine::store::control::arrivals::ArrivalIndex;
 use crate::engine::store::control::corruption::CorruptionTracker;
-use crate::engine::store::control::hints::HintControl;
 use crate::engine::store::disk::blocks::delete_chunks;
 use crate::engine::store::disk::catalog::PartitionCatalog;
 use crate::engine::store::disk::chunks::ChunkStore;
@@ -32,6 +33,7 @@ use crate::engine::store::disk::partitions::{destroy, put_state};
 use crate::engine::store::disk::rocks::RocksStore;
 use crate::engine::store::disk::wal_open::WalIntegrity;
 use crate::engine::store::disk::{families, keys};
+use crate::engine::store::hints::HintIndex;
 use crate::engine::store::inner::RecoveredStore;
 use crate::engine::store::memory::view::PartitionMap;
 use crate::engine::store::setup::config::StorageConfig;
@@ -86,7 +88,7 @@ pub(crate) fn load(
     Ok(RecoveredStore {
         partitions,
         arrivals,
-        hints: HintControl::load(rocks)?,
+        hints: HintIndex::load(rocks)?,
         flushed: rocks.meta_number(keys::FLUSHED)?,
         next_block,
     })

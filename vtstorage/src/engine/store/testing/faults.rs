@@ -84,12 +84,12 @@ pub(crate) async fn corrupt_chunks(dir: &Path) {
 /// Marks the trace index of a partition as unreadable, without changing any file.
 pub(crate) fn mark_index_corrupt(engine: &Engine, day: u32) {
     let error = StorageError::RocksDbCorruption("a test says so".into());
-    engine.inner.record_index_corruption(day, &error);
+    engine.inner.blocks.record_index_corruption(day, &error);
 }
 
 /// True if the files of a partition are left untouched because of corruption.
 pub(crate) fn preserves_corrupt_files(engine: &Engine, day: u32) -> bool {
-    engine.inner.corruption.is_compaction_blocked(day)
+    engine.inner.blocks.corruption().is_compaction_blocked(day)
 }
 
 pub(crate) async fn wait_until(label: &str, condition: impl AsyncFn() -> bool) {
@@ -102,7 +102,10 @@ pub(crate) async fn wait_until(label: &str, condition: impl AsyncFn() -> bool) {
 
 /// Waits until the scrubber has read all blocks once.
 pub(crate) async fn wait_for_scrub(engine: &Engine) {
-    wait_until("all was looked at", async || engine.inner.counters.scrubs.get() > 0).await;
+    wait_until("all was looked at", async || {
+        engine.inner.context.counters.scrubs.get() > 0
+    })
+    .await;
 }
 
 /// Number of consecutive writes in the WAL tests.
@@ -115,9 +118,9 @@ pub(crate) fn all_written_spans() -> impl Iterator<Item = TestSpan> + Clone {
 /// Writes and syncs a sync marker, as the store does every second.
 pub(crate) fn write_sync_marker(engine: &Engine) {
     let inner = &engine.inner;
-    let marker = inner.sync_markers.write_marker(&inner.rocks, noon()).unwrap();
+    let marker = inner.syncer.markers().write_marker(&inner.rocks, noon()).unwrap();
     inner.rocks.sync().unwrap();
-    inner.sync_markers.record_synced(marker).unwrap();
+    inner.syncer.markers().record_synced(marker).unwrap();
 }
 
 /// Returns the data directory of a store that was killed after many writes.

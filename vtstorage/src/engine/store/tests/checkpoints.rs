@@ -77,7 +77,7 @@ async fn checkpoint_waits_for_the_commit_lock() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(&dir.path().join("store"), &[]);
     let copying = {
-        let _commit = engine.inner.commit.lock();
+        let _commit = engine.inner.blocks.lock_commit();
         let engine = engine.clone();
         let copy = dir.path().join("copy");
         let copying = tokio::spawn(async move { engine.checkpoint(copy).await });

@@ -145,7 +145,7 @@ async fn spans_with_same_ids_but_different_starts_are_not_looked_up() {
             .unwrap();
     }
     assert_eq!(visible_spans(&engine.view()).len(), 20);
-    assert_eq!(engine.inner.counters.repeat_lookups.get(), 0);
+    assert_eq!(engine.inner.context.counters.repeat_lookups.get(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -84,7 +84,7 @@ async fn events_and_spans_are_joined_in_either_order_across_flush_and_restart() 
                 [span_with_events(0, contents), chat_span(1)],
                 "{case}"
             );
-            assert_eq!(engine.inner.pending_events.bytes(), 0);
+            assert_eq!(engine.inner.writer.events().pending_bytes(), 0);
         };
         check(&engine, &["yes", "no", "yes"]);
 
@@ -116,7 +116,7 @@ async fn concurrent_events_and_spans_are_joined() {
     }
     let expected: Vec<_> = (0..100).map(|number| span_with_events(number, &["hello"])).collect();
     assert_eq!(visible_spans(&engine.view()), expected);
-    assert_eq!(engine.inner.counters.joined_events.get(), 100);
+    assert_eq!(engine.inner.context.counters.joined_events.get(), 100);
 }
 
 #[tokio::test]
@@ -143,8 +143,8 @@ async fn pending_events_respect_time_and_size_limits() {
         // The maintenance thread may have dropped the events. It updates the counter before it exits.
         let inner = engine.inner.clone();
         drop(engine);
-        assert_eq!(inner.counters.dropped_events.get(), 2);
+        assert_eq!(inner.context.counters.dropped_events.get(), 2);
         drop(inner);
-        assert_eq!(open(dir.path(), &[]).inner.pending_events.bytes(), 0);
+        assert_eq!(open(dir.path(), &[]).inner.writer.events().pending_bytes(), 0);
     }
 }

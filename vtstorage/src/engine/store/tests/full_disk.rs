@@ -186,13 +186,13 @@ async fn partition_dropped_on_a_full_disk_stays_dropped() {
     engine.force_flush().await.unwrap();
     let view = engine.view();
     {
-        let _commit = engine.inner.commit.lock();
-        engine.inner.retire_partition(TODAY - 1).unwrap();
+        let _commit = engine.inner.blocks.lock_commit();
+        engine.inner.blocks.retire_partition(TODAY - 1).unwrap();
     }
     disk.fill();
     drop(view);
     // There may be no space to record the drop.
-    let _ = engine.inner.purge();
+    let _ = engine.inner.blocks.purge();
     assert_eq!(engine.inner.rocks.partition_families().len(), 2, "those of today");
     disk.free_space();
     drop(engine);

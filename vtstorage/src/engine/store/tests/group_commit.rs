@@ -43,7 +43,7 @@ async fn concurrent_requests_share_one_record_and_are_deduplicated_after_a_resta
 
         let engine = open(dir.path(), flags);
         assert!(write_concurrently(&engine, &requests).await.iter().all(Result::is_ok));
-        assert_eq!(engine.inner.counters.repeated_requests.get(), 20);
+        assert_eq!(engine.inner.context.counters.repeated_requests.get(), 20);
         assert_contains_exactly(&engine.view(), spans(0, 60, 2));
     }
 }
@@ -101,7 +101,7 @@ async fn retries_and_partial_spans_in_one_group_are_stored_once() {
     let [first, second, whole] = parts_and_whole(0);
     let requests = [&first, &second, &first].map(|part| Bytes::from(protobuf([part])));
     assert!(write_concurrently(&engine, &requests).await.iter().all(Result::is_ok));
-    assert_eq!(engine.inner.counters.repeated_requests.get(), 1);
+    assert_eq!(engine.inner.context.counters.repeated_requests.get(), 1);
     assert_eq!(visible_spans(&engine.view()), [whole]);
 }
 
@@ -132,7 +132,7 @@ async fn a_crash_leaves_all_requests_of_a_group_or_none() {
         let engine = open(dir.path(), &[]);
         assert_contains_exactly(&engine.view(), spans(0, stored * 3, 2));
         assert!(write_concurrently(&engine, &requests).await.iter().all(Result::is_ok));
-        assert_eq!(engine.inner.counters.repeated_requests.get(), stored);
+        assert_eq!(engine.inner.context.counters.repeated_requests.get(), stored);
         assert_contains_exactly(&engine.view(), spans(0, 12, 2));
     }
 }

@@ -115,7 +115,7 @@ async fn joining_split_traces_leaves_no_tombstone_per_trace_in_the_index() {
         let batch_spans = spans(0, 150, 5).filter(|span| (span.span % 5 > 2) == is_late);
         write(&engine, message("shop", batch_spans)).await.unwrap();
         // As in normal operation, the index entries stay in the memtable until after the merge.
-        engine.inner.flush_heads().await.unwrap();
+        engine.inner.flusher.flush_heads().await.unwrap();
     }
     wait_for_merges(&engine).await;
     let index = Partition::new(TODAY).index;

@@ -49,7 +49,7 @@ async fn partitions_expire_after_the_retention_period() {
     env.advance_days(&engine, 5).await;
     assert_eq!(visible_days(&engine), (TODAY - 2..=TODAY).collect::<Vec<_>>());
     assert_contains_exactly(&engine.view(), spans_over_days(3, 10));
-    assert_eq!(engine.inner.counters.dropped_partitions.get(), 2);
+    assert_eq!(engine.inner.context.counters.dropped_partitions.get(), 2);
     // An existing view can still read the dropped partitions.
     assert_contains_exactly(&old_view, spans_over_days(5, 10));
     assert_eq!(engine.inner.rocks.partition_families().len(), 10);
@@ -147,7 +147,7 @@ async fn expired_spans_are_counted_only_after_a_successful_flush() {
         write(&engine, message("shop", spans(0, 10, 2))).await.unwrap();
         engine.retain_from(TODAY + 1, Some(TODAY + 1));
         assert_eq!(engine.force_flush().await.is_ok(), is_written);
-        let expired = engine.inner.counters.expired_rows.get();
+        let expired = engine.inner.context.counters.expired_rows.get();
         assert_eq!(expired, if is_written { 10 } else { 0 });
     }
 }
@@ -160,8 +160,8 @@ async fn partition_being_dropped_can_be_recreated() {
     engine.force_flush().await.unwrap();
     let old_view = engine.view();
     {
-        let _commit = engine.inner.commit.lock();
-        engine.inner.retire_partition(TODAY - 2).unwrap();
+        let _commit = engine.inner.blocks.lock_commit();
+        engine.inner.blocks.retire_partition(TODAY - 2).unwrap();
     }
     let late = spans(1_000, 10, 4).map(|s| TestSpan {
         start: UnixNanos(s.start.0 - 2 * NANOS_PER_DAY),

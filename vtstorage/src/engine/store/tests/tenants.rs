@@ -3,6 +3,7 @@
 
 use super::Engine;
 use super::simulated_env::{SimulatedEnv, spans_over_days};
+use crate::engine::store::disk::compaction::CompactionReason;
 use crate::engine::store::setup::environment::StoreEnvironment;
 use crate::engine::store::setup::failpoint::{Failpoint, FailpointConfig};
 use crate::engine::store::testing::*;
@@ -83,7 +84,13 @@ async fn stored_rows(engine: &Engine) -> u64 {
     loop {
         engine.maintain().await.unwrap();
         engine.expire().await.unwrap();
-        if engine.inner.rocks.unreclaimed_days().unwrap().is_empty() {
+        if engine
+            .inner
+            .rocks
+            .days_to_compact(CompactionReason::Expiry)
+            .unwrap()
+            .is_empty()
+        {
             return engine.stats().rows;
         }
         assert!(Instant::now() < deadline, "files are not rewritten");
@@ -162,7 +169,7 @@ async fn expiry_completes_after_a_crash_at_any_step() {
         };
         let engine = Engine::open_with_environment(config(dir.path(), &[]), failing).unwrap();
         // Only one pass may hit the failpoint: a second one would continue where a real process would have exited.
-        engine.inner.expiry.signal.stop();
+        engine.inner.expiry.stop();
         drop(engine.empty_trash(u32::MAX).await);
         drop(engine.expire().await);
         drop(engine);
@@ -192,7 +199,7 @@ async fn exports_and_digests_match_before_and_after_expired_rows_are_deleted() {
     let (release, released) = std::sync::mpsc::channel::<()>();
     let (locked, is_locked) = tokio::sync::oneshot::channel();
     let holder = std::thread::spawn(move || {
-        let _pass = inner.expiry.pass_lock.lock();
+        let _pass = inner.expiry.lock_pass();
         locked.send(()).unwrap();
         released.recv().unwrap_err()
     });

@@ -140,7 +140,7 @@ async fn corrupt_wal_table_file_loses_only_affected_records() {
         "{recovered} of {total} are left"
     );
     assert!(reports_missing_data(&engine));
-    assert_eq!(engine.inner.counters.log_losses.get(), 1);
+    assert_eq!(engine.inner.context.counters.log_losses.get(), 1);
     // This makes RocksDB compact the WAL column family.
     engine.force_flush().await.unwrap();
     write(&engine, message("shop", spans(5_000, 10, 2))).await.unwrap();

@@ -1,14 +1,13 @@
 //! Persists each tenant's query CPU time per hour, so that it survives a restart. The filter values of the queries are
 //! not persisted.
 
+use super::UsageMeter;
 use crate::engine::error::StorageError;
 use crate::engine::store::control::query_cpu::NANOS_PER_HOUR;
 use crate::engine::store::disk::{families, keys};
-use crate::engine::store::inner::StoreInner;
 use common::ids::TenantId;
 use common::time::UnixNanos;
 use rocksdb::WriteBatch;
-use std::sync::atomic::Ordering;
 
 /// The first byte of a record, followed by the tenants and their nanoseconds. Records of other versions are ignored.
 const VERSION: u8 = 1;
@@ -16,13 +15,14 @@ const VERSION: u8 = 1;
 /// Number of hours for which records are kept.
 const RETENTION_HOURS: u64 = 400 * 24;
 
-impl StoreInner {
+impl UsageMeter {
     /// Adds the persisted records to the accounts, and deletes expired ones.
     pub(super) fn restore_query_cpu(&self) -> Result<(), StorageError> {
-        let meta = self.rocks.family(families::META)?;
+        let rocks = &self.context.rocks;
+        let meta = rocks.family(families::META)?;
         let mut old = WriteBatch::default();
         let mut hours = Vec::new();
-        self.rocks.scan(families::META, &[keys::QUERY_CPU], |key, value| {
+        rocks.scan(families::META, &[keys::QUERY_CPU], |key, value| {
             hours.extend(keys::parse_query_cpu(key).zip(parse_record(value)));
             Ok(())
         })?;
@@ -41,7 +41,7 @@ impl StoreInner {
 
     /// Persists the hours that have changed.
     pub(super) fn save_query_cpu(&self) -> Result<(), StorageError> {
-        let meta = self.rocks.family(families::META)?;
+        let meta = self.context.rocks.family(families::META)?;
         let mut batch = WriteBatch::default();
         for (hour, tenants) in self.query_cpu.take_changed() {
             if let Ok(record) = postcard::to_extend(&tenants, vec![VERSION]) {
@@ -53,10 +53,10 @@ impl StoreInner {
 
     /// Skips the write on a nearly full disk, whose remaining space is needed for more important data.
     fn write_if_possible(&self, batch: WriteBatch) -> Result<(), StorageError> {
-        if batch.is_empty() || self.read_only.load(Ordering::Relaxed) {
+        if batch.is_empty() || self.disk.is_read_only() {
             Ok(())
         } else {
-            self.rocks.write(batch)
+            self.context.rocks.write(batch)
         }
     }
 }

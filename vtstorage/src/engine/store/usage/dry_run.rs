@@ -4,9 +4,10 @@ use super::records::MIN_RECORDED_BLOCK_BYTES;
 use crate::engine::batch::SpanBatch;
 use crate::engine::block::{Block, BlockId, BlockSummary, CachePolicy, EncodedBlock, MemoryChunks, encode};
 use crate::engine::error::StorageError;
+use crate::engine::store::control::context::StoreContext;
 use crate::engine::store::disk::catalog::PartitionCatalog;
 use crate::engine::store::disk::{families, keys};
-use crate::engine::store::inner::StoreInner;
+use crate::engine::store::memory::heads::HeadLimits;
 use common::contract::QueryContext;
 use common::query::usage::UsageTotals;
 use std::collections::BTreeMap;
@@ -16,7 +17,8 @@ const MEMORY_PURPOSE: &str = "estimating the stored size of spans";
 
 /// Encodes the spans of one day into blocks to measure their size, without storing them.
 pub struct DryRunWriter<'a> {
-    store: &'a StoreInner,
+    store: &'a StoreContext,
+    head_limits: HeadLimits,
     context: &'a QueryContext,
     head: Vec<Arc<SpanBatch>>,
     /// Memory reserved for `head`.
@@ -31,9 +33,10 @@ pub struct DryRunWriter<'a> {
 }
 
 impl<'a> DryRunWriter<'a> {
-    pub(super) fn new(store: &'a StoreInner, context: &'a QueryContext) -> Self {
+    pub(super) fn new(store: &'a StoreContext, head_limits: HeadLimits, context: &'a QueryContext) -> Self {
         Self {
             store,
+            head_limits,
             context,
             head: Vec::new(),
             head_bytes: 0,
@@ -52,7 +55,7 @@ impl<'a> DryRunWriter<'a> {
         self.head_bytes += batch.memory_bytes();
         self.head.push(Arc::new(batch));
         let rows = self.head.iter().map(|batch| batch.rows.len());
-        let limits = self.store.heads.limits;
+        let limits = self.head_limits;
         if rows.sum::<usize>() >= limits.rows || self.head_bytes >= limits.bytes {
             self.flush()
         } else {

@@ -1,8 +1,7 @@
 //! Measures the contents of the data directory other than blocks and their index, by file size.
 
-use super::{bytes_in_chunks, bytes_in_headers};
+use super::{UsageMeter, bytes_in_chunks, bytes_in_headers};
 use crate::engine::store::disk::families::{HINT_INDEX, HINTS, SEEN, WAL};
-use crate::engine::store::inner::StoreInner;
 use crate::engine::store::memory::view::StoreView;
 use common::query::usage::DiskCategory;
 use std::collections::HashSet;
@@ -13,11 +12,11 @@ use std::path::Path;
 /// Maximum depth of a file in a subdirectory of the data directory. The limit also stops at symlink cycles.
 const MAX_DEPTH: usize = 4;
 
-impl StoreInner {
+impl UsageMeter {
     /// Returns the size of each part of the data directory other than the blocks of `view`, which take `block_bytes`
     /// with their index.
     pub(super) fn non_block_usage(&self, view: &StoreView, block_bytes: u64) -> Vec<(DiskCategory, u64)> {
-        let size = |family: &str| self.rocks.family_size(family);
+        let size = |family: &str| self.context.rocks.family_size(family);
         // Small blocks and new headers are temporarily only in RocksDB's log. They count as blocks, so they are
         // subtracted from the log.
         let mut replaced = 0;
@@ -29,9 +28,9 @@ impl StoreInner {
             only_logged += chunks.saturating_sub(files);
             only_logged += bytes_in_headers(partition).saturating_sub(size(&partition.partition.index));
         }
-        let root = &self.config.storage_data_path;
+        let root = &self.context.config.storage_data_path;
         let mut files = FileSizeCounter::default();
-        let data = files.measure(&self.rocks.directory().data, MAX_DEPTH);
+        let data = files.measure(&self.context.rocks.directory().data, MAX_DEPTH);
         let log = (files.log_bytes + size(WAL) + size(SEEN)).saturating_sub(only_logged);
         let hints = size(HINTS) + size(HINT_INDEX);
         vec![

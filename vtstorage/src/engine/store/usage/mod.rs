@@ -10,8 +10,14 @@ mod records;
 
 use crate::engine::block::{SpanUsage, StoredBlock};
 use crate::engine::error::StorageError;
-use crate::engine::store::control::query_cpu::{CpuAccount, FilterValueHashes};
-use crate::engine::store::inner::StoreInner;
+use crate::engine::store::blocks::BlockSet;
+use crate::engine::store::control::context::StoreContext;
+use crate::engine::store::control::query_cpu::{CpuAccount, FilterValueHashes, QueryCpuTracker};
+use crate::engine::store::control::retention_floor::RetentionFloor;
+use crate::engine::store::control::signal::WorkerSignal;
+use crate::engine::store::control::variants::VariantControl;
+use crate::engine::store::disk_monitor::DiskMonitor;
+use crate::engine::store::memory::heads::HeadManager;
 use crate::engine::store::memory::view::{PartitionView, StoreView};
 use crate::engine::store::policy::variants::VariantSelector;
 use common::contract::{CpuChargeTarget, QueryContext};
@@ -30,38 +36,64 @@ const MAX_INDEX_BYTES_PER_TRACE: f64 = 32.0;
 /// Bytes by tenant and day since 1970-01-01, UTC.
 pub type StoredBytes = BTreeMap<(TenantId, u32), u64>;
 
-/// A handle that measures the usage of a store, and keeps the store's state alive.
+/// A handle that measures the usage of a store, and keeps the data that it reads alive. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct UsageMeter(pub(super) Arc<StoreInner>);
+pub struct UsageMeter {
+    context: Arc<StoreContext>,
+    heads: Arc<HeadManager>,
+    blocks: Arc<BlockSet>,
+    disk: Arc<DiskMonitor>,
+    retention_floor: Arc<RetentionFloor>,
+    variants: Arc<VariantControl>,
+    query_cpu: Arc<QueryCpuTracker>,
+    /// Stops the usage thread.
+    signal: Arc<WorkerSignal>,
+}
 
 impl UsageMeter {
-    /// Returns the size of a partition's index per trace, in bytes.
-    pub fn index_bytes_per_trace(&self, partition: &PartitionView) -> f64 {
-        self.0.index_bytes_per_trace(partition)
+    pub(crate) fn new(
+        context: Arc<StoreContext>,
+        heads: Arc<HeadManager>,
+        blocks: Arc<BlockSet>,
+        disk: Arc<DiskMonitor>,
+        retention_floor: Arc<RetentionFloor>,
+        variants: Arc<VariantControl>,
+    ) -> Self {
+        Self {
+            query_cpu: Arc::default(),
+            signal: Arc::default(),
+            context,
+            heads,
+            blocks,
+            disk,
+            retention_floor,
+            variants,
+        }
+    }
+
+    pub(crate) fn stop(&self) {
+        self.signal.stop();
     }
 
     /// Returns a writer that estimates the stored size of spans, within the memory budget of a query.
     pub fn dry_run_writer<'a>(&'a self, context: &'a QueryContext) -> DryRunWriter<'a> {
-        DryRunWriter::new(&self.0, context)
+        DryRunWriter::new(&self.context, self.heads.limits, context)
     }
 
     /// Returns the handle that is charged the CPU time of a query that starts now.
     pub fn payer(&self, tenant: TenantId, filter_values: FilterValueHashes) -> Box<dyn CpuChargeTarget> {
-        self.0
-            .query_cpu
-            .payer((self.0.environment.now)(), tenant, filter_values)
+        self.query_cpu.payer(self.context.now(), tenant, filter_values)
     }
 
     /// Returns the CPU nanoseconds of the queries that started in a time range.
     pub fn query_cpu(&self, range: TimeRange) -> Vec<(CpuAccount, u64)> {
-        self.0.query_cpu.within(range)
+        self.query_cpu.within(range)
     }
 
     /// Returns a breakdown of everything in the data directory. Blocks the calling thread.
     pub fn disk_usage(&self) -> Result<BTreeMap<DiskUsageKey, UsageTotals>, StorageError> {
-        let store = &self.0;
-        let view = self.0.heads.view();
-        let visible_from = store.retention_floor.visible_from();
+        let view = self.heads.view();
+        let visible_from = self.retention_floor.visible_from();
         let mut breakdown: BTreeMap<DiskUsageKey, UsageTotals> = BTreeMap::new();
         let mut add = |part, tenant: TenantId, day: u32, used: UsageTotals| {
             let key = if part == DiskCategory::Trash || day < visible_from.for_tenant(tenant) {
@@ -81,11 +113,11 @@ impl UsageMeter {
             bytes: bytes.round() as u64,
             ..UsageTotals::default()
         };
-        let variants = store.variants.get();
+        let variants = self.variants.get();
         let is_visible = |block: &StoredBlock| variants.includes(VariantSelector::Visible, block.day, block.epoch());
         for partition in view.partitions() {
             let day = partition.day;
-            let per_trace = store.index_bytes_per_trace(partition);
+            let per_trace = self.index_bytes_per_trace(partition);
             let blocks = || partition.blocks.iter();
             // A hidden variant waits to be restored or deleted, like a partition in the trash.
             for (tenant, usage) in usage_by_tenant(&view, blocks().filter(|block| !is_visible(block)))? {
@@ -130,21 +162,18 @@ impl UsageMeter {
             breakdown.entry(key).or_default().cpu += cpu;
         }
         let block_bytes = breakdown.values().map(|used| used.bytes).sum();
-        for (part, bytes) in store.non_block_usage(&view, block_bytes) {
+        for (part, bytes) in self.non_block_usage(&view, block_bytes) {
             breakdown.entry(DiskUsageKey { part, owner: None }).or_default().bytes += bytes;
         }
         Ok(breakdown)
     }
-}
 
-impl StoreInner {
-    /// Returns the size of each tenant's blocks and index for all partitions on disk. Blocks the calling thread.
-    pub(crate) fn stored_bytes(&self) -> Result<StoredBytes, StorageError> {
-        let view = self.view_for(VariantSelector::MostComplete);
+    /// Returns the size of each tenant's blocks and index in a view. Blocks the calling thread.
+    pub(crate) fn stored_bytes(&self, view: &StoreView) -> Result<StoredBytes, StorageError> {
         let mut stored = StoredBytes::new();
         for partition in view.partitions() {
             let per_trace = self.index_bytes_per_trace(partition).min(MAX_INDEX_BYTES_PER_TRACE);
-            for (tenant, usage) in usage_by_tenant(&view, partition.blocks.iter())? {
+            for (tenant, usage) in usage_by_tenant(view, partition.blocks.iter())? {
                 let bytes = usage.bytes + usage.traces * per_trace;
                 stored.insert((tenant, partition.day), bytes.round() as u64);
             }
@@ -152,8 +181,9 @@ impl StoreInner {
         Ok(stored)
     }
 
-    /// Based on the current files, which lack the newest entries: those are only in RocksDB's log.
-    fn index_bytes_per_trace(&self, partition: &PartitionView) -> f64 {
+    /// Returns the size of a partition's index per trace, in bytes. It is based on the current files, which lack the
+    /// newest entries: those are only in RocksDB's log.
+    pub fn index_bytes_per_trace(&self, partition: &PartitionView) -> f64 {
         // Both variants have index entries, but the caller's view may include only one.
         let partitions = self.heads.partitions();
         let partition = partitions.get(&partition.day).map_or(partition, |all| &**all);
@@ -162,7 +192,7 @@ impl StoreInner {
             .iter()
             .map(|block| u64::from(block.summary.traces))
             .sum();
-        let index = self.rocks.family_size(&partition.partition.index);
+        let index = self.context.rocks.family_size(&partition.partition.index);
         index.saturating_sub(bytes_in_headers(partition)) as f64 / traces.max(1) as f64
     }
 }

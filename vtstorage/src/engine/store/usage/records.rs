@@ -1,14 +1,13 @@
 //! Computes and persists the size breakdown of each large block once, so that a usage query over the whole disk reads
 //! no blocks. The records can be recomputed at any time, so a missing one only costs time.
 
+use super::UsageMeter;
 use crate::engine::block::{Block, BlockId, CachePolicy};
 use crate::engine::error::StorageError;
 use crate::engine::store::control::background;
 use crate::engine::store::disk::keys;
-use crate::engine::store::inner::StoreInner;
 use rocksdb::WriteBatch;
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 /// Time between checks for new blocks.
@@ -30,17 +29,17 @@ fn warn_on_error(outcome: Result<(), StorageError>) {
     }
 }
 
-impl StoreInner {
+impl UsageMeter {
     /// Main loop of the usage thread. It holds no block of a view, so it never delays the deletion of one.
-    pub(crate) fn run_usage_accounting(&self) {
+    pub(crate) fn run(&self) {
         warn_on_error(self.restore_query_cpu());
         background::lower_thread_priority();
         let mut saved = Instant::now();
-        let first_new = BlockId(self.next_block.load(Ordering::Relaxed));
+        let first_new = self.blocks.next_block_id();
         let mut queue = BTreeMap::new();
         let mut next_unseen = BlockId(0);
         let mut pause = POLL_INTERVAL;
-        while self.usage_signal.wait(pause) {
+        while self.signal.wait(pause) {
             if saved.elapsed() >= CPU_SAVE_INTERVAL {
                 warn_on_error(self.save_query_cpu());
                 saved = Instant::now();
@@ -78,14 +77,14 @@ impl StoreInner {
     /// Persists the size breakdown of a block, unless it already has one.
     fn record_block_usage(&self, day: u32, id: BlockId) -> Result<(), StorageError> {
         // A write to the index of a corrupt partition could trigger a compaction of it.
-        if self.read_only.load(Ordering::Relaxed)
-            || self.corruption.is_suspect()
-            || self.corruption.is_compaction_blocked(day)
+        if self.disk.is_read_only()
+            || self.blocks.corruption().is_suspect()
+            || self.blocks.corruption().is_compaction_blocked(day)
         {
             return Ok(());
         }
-        let header = self.chunks.read_header(day, id)?;
-        let chunks = self.chunks.clone();
+        let header = self.blocks.chunks().read_header(day, id)?;
+        let chunks = self.blocks.chunks().clone();
         let block = Block {
             id,
             day,
@@ -98,7 +97,7 @@ impl StoreInner {
         let record = block.rows(CachePolicy::NoFill).compute_usage()?.to_bytes();
         // A thread that replaces the block deletes its record while holding this lock, so no record is written after
         // that.
-        let _commit = self.commit.lock();
+        let _commit = self.blocks.lock_commit();
         let partitions = self.heads.partitions();
         let view = partitions.get(&day).filter(|view| view.block(id).is_some());
         let Some((view, record)) = view.zip(record) else {
@@ -106,10 +105,10 @@ impl StoreInner {
         };
         let mut batch = WriteBatch::default();
         batch.put_cf(
-            &self.rocks.family(&view.partition.index)?,
+            &self.context.rocks.family(&view.partition.index)?,
             keys::block_usage(id)?,
             record,
         );
-        self.rocks.write(batch)
+        self.context.rocks.write(batch)
     }
 }

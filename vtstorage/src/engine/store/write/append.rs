@@ -1,26 +1,25 @@
 //! Appends a client's batch: check that writes are accepted, wait for memory, decode, write to the WAL, make visible,
 //! acknowledge. Data that cannot be decoded never enters the WAL.
 
+use super::SpanWriter;
 use super::group_commit::MAX_GROUPED_BYTES;
 use crate::engine::batch::SpanBatch;
 use crate::engine::error::StorageError;
 use crate::engine::store::disk::{families, keys};
-use crate::engine::store::inner::StoreInner;
-use crate::engine::store::memory::heads::DedupOutcome;
 use crate::engine::store::memory::view::HeadBatch;
 use crate::engine::store::setup::config::WalSync;
 use crate::engine::store::setup::failpoint::Failpoint;
+use crate::engine::store::span_codec::RowEdits;
 use crate::engine::store::wal::dedup::{DedupTicket, RequestClaim};
 use crate::engine::store::wal::record::WalHeader;
 use common::contract::{BatchWrite, WriteError};
-use common::erasure::TombstoneSet;
+use common::date::Date;
 use common::ids::{Epoch, RequestId};
 use common::span::dedup::DedupMode;
 use common::time::UnixNanos;
 use rocksdb::WriteBatch;
 use std::borrow::Cow;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinHandle;
@@ -30,8 +29,6 @@ use tokio::time::Instant;
 const BACKPRESSURE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Retry delay for a writer that was rejected because of overload.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// Retry delay for a writer that was rejected for lack of disk space, which takes longer to free than memory.
-const RETRY_AFTER_READ_ONLY: Duration = Duration::from_secs(30);
 
 /// The epoch of all writes to a standalone node.
 pub(super) const STANDALONE_EPOCH: Epoch = Epoch(0);
@@ -53,27 +50,14 @@ const HEADS_FULL: &str =
     "spans arrive faster than they can be written to disk, and the memory buffer is full (--storage.maxHeadBytes)";
 const CPUS_BUSY: &str = "spans arrive faster than the node can decode them: add CPUs or storage nodes";
 
-impl From<StorageError> for WriteError {
-    fn from(e: StorageError) -> Self {
-        match e {
-            StorageError::Closed | StorageError::PartitionReadOnly(_) => Self::Unavailable(e.to_string()),
-            StorageError::DiskFull(reason) => Self::ReadOnly {
-                reason,
-                retry_after: RETRY_AFTER_READ_ONLY,
-            },
-            e => Self::Storage(e.to_string()),
-        }
-    }
-}
-
-impl StoreInner {
+impl SpanWriter {
     /// Stores a batch exactly once, no matter how often the request is retried.
     pub(crate) async fn write(self: &Arc<Self>, batch: BatchWrite) -> Result<(), WriteError> {
         let ticket = loop {
-            self.ensure_writable()?;
-            match self.dedup.claim(batch.request_id) {
+            self.admission.ensure_writable()?;
+            match self.requests.claim(batch.request_id) {
                 RequestClaim::Duplicate => {
-                    self.counters.repeated_requests.increment();
+                    self.context.counters.repeated_requests.increment();
                     return Ok(());
                 }
                 RequestClaim::InFlight(mut finished) => drop(finished.changed().await),
@@ -85,13 +69,13 @@ impl StoreInner {
         }
         let permit = self.acquire_cpu().await?;
         self.wait_for_head_memory().await?;
-        let inner = self.clone();
+        let writer = self.clone();
         // Completes even if the client disconnects: a batch must never be stored without its request id being
         // remembered.
         let logged = tokio::task::spawn_blocking(move || {
-            let logged = inner.decode_and_log(&batch, &ticket);
+            let logged = writer.decode_and_log(&batch, &ticket);
             drop(permit);
-            logged.map(|logged| inner.complete_write(logged, ticket))
+            logged.map(|logged| writer.complete_write(logged, ticket))
         });
         match logged.await.map_err(|e| WriteError::Storage(e.to_string()))?? {
             None => Ok(()),
@@ -106,7 +90,7 @@ impl StoreInner {
         ticket: DedupTicket,
     ) -> Option<JoinHandle<Result<(), WriteError>>> {
         let logged = logged?;
-        if self.config.storage_wal_sync == WalSync::Always {
+        if self.context.config.storage_wal_sync == WalSync::Always {
             return Some(tokio::spawn(self.clone().sync_and_complete_write(logged, ticket)));
         }
         ticket.accept(logged.bucket);
@@ -124,23 +108,9 @@ impl StoreInner {
         Ok(())
     }
 
-    /// Returns an error if the store is not accepting writes.
-    pub(crate) fn ensure_writable(&self) -> Result<(), WriteError> {
-        self.ensure_open()?;
-        if self.read_only.load(Ordering::Relaxed) {
-            let min_free = self.config.storage_min_free_disk_space_bytes;
-            let reason = format!("free disk space is below {min_free} (--storage.minFreeDiskSpaceBytes)");
-            return Err(WriteError::ReadOnly {
-                reason,
-                retry_after: RETRY_AFTER_READ_ONLY,
-            });
-        }
-        Ok(())
-    }
-
     /// Waits until the heads are below their memory budget.
     pub(super) async fn wait_for_head_memory(&self) -> Result<(), WriteError> {
-        let budget = self.config.storage_max_head_bytes.as_usize();
+        let budget = self.context.config.storage_max_head_bytes.as_usize();
         let deadline = Instant::now() + BACKPRESSURE_TIMEOUT;
         loop {
             let freed = self.flushes.memory_freed.notified();
@@ -160,7 +130,7 @@ impl StoreInner {
     }
 
     fn overload_error(&self, reason: &str) -> WriteError {
-        self.counters.overloaded_writes.increment();
+        self.context.counters.overloaded_writes.increment();
         WriteError::Overloaded {
             reason: reason.into(),
             retry_after: RETRY_AFTER,
@@ -173,7 +143,7 @@ impl StoreInner {
         batch: &BatchWrite,
         ticket: &DedupTicket,
     ) -> Result<Option<WalReceipt>, WriteError> {
-        let decoded = self.decode(batch.tenant, STANDALONE_EPOCH, &batch.otlp);
+        let decoded = self.codec.decode(batch.tenant, STANDALONE_EPOCH, &batch.otlp);
         let decoded = HeadBatch::new(decoded.map_err(|e| WriteError::Invalid(e.to_string()))?);
         self.log_decoded(decoded, batch.request_id, std::slice::from_ref(ticket))
     }
@@ -190,22 +160,19 @@ impl StoreInner {
             return Ok(None);
         }
         let tenant = decoded.batch.tenant;
-        if !self
-            .window_for_tenant(tenant)
-            .accepts(decoded.min_start, decoded.max_start)
-        {
+        if !self.admission.is_in_window(&decoded) {
             return Err(WriteError::Invalid(
                 "a span starts outside of the retention window".into(),
             ));
         }
-        let now = (self.environment.now)();
+        let now = self.context.now();
         let header = WalHeader {
             tenant,
             epoch: STANDALONE_EPOCH,
             request,
             received: now,
         };
-        let record = self.wal_encoder.encode(&header, &decoded.batch)?;
+        let record = self.codec.encode_record(&header, &decoded.batch)?;
         Ok(self.log_record(decoded, &record, now, tickets, DedupMode::WithPartialRecords)?)
     }
 
@@ -220,12 +187,15 @@ impl StoreInner {
         dedup_mode: DedupMode,
     ) -> Result<Option<WalReceipt>, StorageError> {
         // Held until the batch is in a head: see `ErasureControl::tombstones`.
-        let tombstones = self.erasures.tombstones.read();
+        let tombstones = self.admission.erasures().lock_tombstones();
         let writable = self.filter_read_only_days(&batch, dedup_mode)?;
         let filtered = self
+            .codec
             .filter_erased(writable.as_ref().unwrap_or(&batch.batch), &tombstones)?
             .or(writable);
-        let spans = self.extract_detached_events(filtered.as_ref().unwrap_or(&batch.batch), &tombstones)?;
+        let spans = self
+            .events
+            .extract_detached_events(filtered.as_ref().unwrap_or(&batch.batch), &tombstones)?;
         let receipt = |bucket| WalReceipt {
             bucket,
             sync_ticket: self.syncer.record_write(),
@@ -235,77 +205,28 @@ impl StoreInner {
             None => (batch, Cow::Borrowed(record)),
             // The id of a request that contains only events is not persisted: receiving events again is harmless.
             Some(remaining) if remaining.rows.is_empty() => {
-                return Ok(had_events.then(|| receipt(self.dedup.bucket(now))));
+                return Ok(had_events.then(|| receipt(self.requests.bucket(now))));
             }
             // The original record still contains the removed rows, so encode a new one.
             Some(remaining) => {
-                let record = self.encode_derived_record(&remaining, now)?;
+                let record = self.codec.encode_derived_record(&remaining, now)?;
                 (HeadBatch::new(remaining), Cow::Owned(record))
             }
         };
-        self.hit_failpoint(Failpoint::BeforeWal)?;
-        let bucket = self.dedup.bucket(now);
+        self.context.hit_failpoint(Failpoint::BeforeWal)?;
+        let bucket = self.requests.bucket(now);
         let write_wal = |sequence| self.write_wal_record(sequence, &record, bucket, tickets);
         let deduplicate = |batch: &_, candidates: &_| {
-            self.log_dedup_outcome(self.deduplicate_batch(batch, candidates, dedup_mode), &tombstones, now)
+            let outcome = self.deduplicator.deduplicate_batch(batch, candidates, dedup_mode);
+            self.deduplicator.log_dedup_outcome(outcome, &tombstones, now)
         };
         let incoming = batch.batch.clone();
         let appended = self.heads.append(batch, record.len() as u64, write_wal, deduplicate)?;
         if appended.sealed {
             self.flushes.signal.raise();
         }
-        self.join_events_for_batch(&incoming, &tombstones);
+        self.events.join_events_for_batch(&incoming, &tombstones);
         Ok(Some(receipt(bucket)))
-    }
-
-    /// Logs merged spans before their records are superseded: a flush or a merge may drop those records at once, and a
-    /// replay could then not merge them again. If the WAL write fails, all records stay visible. The batch itself is
-    /// already logged, so its sender must not get an error.
-    fn log_dedup_outcome(&self, mut outcome: DedupOutcome, tombstones: &TombstoneSet, now: UnixNanos) -> DedupOutcome {
-        for merged in &mut outcome.joined {
-            match self.log_merged_spans(merged, tombstones, now) {
-                Ok(bytes) => outcome.wal_bytes += bytes,
-                Err(error) => {
-                    tracing::warn!(
-                        %error,
-                        "cannot merge the parts of spans that arrived in several parts; each part counts as a span"
-                    );
-                    return DedupOutcome::default();
-                }
-            }
-        }
-        self.counters.repeated_spans.add(outcome.duplicates);
-        outcome
-    }
-
-    /// Encodes the WAL record of a batch that the store has built itself, rather than received from a client.
-    fn encode_derived_record(&self, batch: &SpanBatch, now: UnixNanos) -> Result<Vec<u8>, StorageError> {
-        let header = WalHeader {
-            tenant: batch.tenant,
-            epoch: batch.epoch,
-            request: RequestId::default(),
-            received: now,
-        };
-        self.wal_encoder.encode(&header, batch)
-    }
-
-    /// Writes merged spans to the WAL. Returns the size of the record in bytes.
-    pub(super) fn log_merged_spans(
-        &self,
-        merged: &mut HeadBatch,
-        tombstones: &TombstoneSet,
-        now: UnixNanos,
-    ) -> Result<u64, StorageError> {
-        // Merged spans contain data from stored records, which an erasure pass may not have reached yet.
-        if let Some(filtered) = self.filter_erased(&merged.batch, tombstones)? {
-            *merged = HeadBatch::new(filtered);
-        }
-        let record = self.encode_derived_record(&merged.batch, now)?;
-        let mut batch = WriteBatch::default();
-        let key = keys::sequence(self.heads.next_sequence());
-        batch.put_cf(&self.rocks.family(families::WAL)?, key, &record);
-        self.rocks.write(batch)?;
-        Ok(record.len() as u64)
     }
 
     /// Atomically writes a record to the WAL and marks its requests as seen.
@@ -326,12 +247,45 @@ impl StoreInner {
         let entry_bytes = |(key, slots): &(Vec<u8>, Vec<u8>)| key.len() + slots.len() + ENTRY_OVERHEAD_BYTES;
         let capacity = record.len() + ENTRY_OVERHEAD_BYTES + requests.iter().map(entry_bytes).sum::<usize>();
         let mut batch = WriteBatch::with_capacity_bytes(capacity);
-        batch.put_cf(&self.rocks.family(families::WAL)?, keys::sequence(sequence), record);
-        let seen = self.rocks.family(families::SEEN)?;
+        let wal = self.context.rocks.family(families::WAL)?;
+        batch.put_cf(&wal, keys::sequence(sequence), record);
+        let seen = self.context.rocks.family(families::SEEN)?;
         for (key, slots) in requests {
             batch.put_cf(&seen, key, slots);
         }
-        self.rocks.write(batch)?;
-        self.hit_failpoint(Failpoint::AfterWal)
+        self.context.rocks.write(batch)?;
+        self.context.hit_failpoint(Failpoint::AfterWal)
+    }
+
+    /// Removes the spans of read-only partitions from a client's batch. Returns `None` if there are none. Receivers
+    /// normally drop and report such spans, unless they run an earlier release or the partition has become read-only in
+    /// the meantime.
+    fn filter_read_only_days(
+        &self,
+        head: &HeadBatch,
+        dedup_mode: DedupMode,
+    ) -> Result<Option<SpanBatch>, StorageError> {
+        // Data copied between nodes may belong to any partition.
+        if matches!(dedup_mode, DedupMode::Identical) {
+            return Ok(None);
+        }
+        let batch = &head.batch;
+        let first_day = UnixNanos(head.min_start).day();
+        let read_only_before = self.admission.read_only_before(batch.epoch);
+        if first_day >= read_only_before {
+            return Ok(None);
+        }
+        // Only a standalone store can reject the write: a write that a replica rejects is retried as a hint forever.
+        if batch.epoch == Epoch(0) {
+            return Err(StorageError::PartitionReadOnly(Date(first_day)));
+        }
+        let late = (0..)
+            .zip(&batch.rows)
+            .filter(|(_, row)| UnixNanos(row.start).day() < read_only_before);
+        let rows: Vec<_> = late.map(|(row, _)| (row, None)).collect();
+        self.context.counters.closed_arrivals.add(rows.len() as u64);
+        self.codec
+            .decode(batch.tenant, batch.epoch, RowEdits { rows }.apply_to(batch)?)
+            .map(Some)
     }
 }

@@ -5,10 +5,10 @@
 //! The record and the ids of all its requests are written atomically, and no request is acknowledged before that. A
 //! crash therefore leaves each request either stored and known as a duplicate, or absent, as it does without a group.
 
+use super::SpanWriter;
 use super::append::{STANDALONE_EPOCH, WalReceipt};
 use crate::engine::error::StorageError;
 use crate::engine::store::control::commit_queue::QueuedWrite;
-use crate::engine::store::inner::StoreInner;
 use crate::engine::store::memory::view::HeadBatch;
 use crate::engine::store::setup::config::WalSync;
 use crate::engine::store::wal::dedup::DedupTicket;
@@ -25,7 +25,7 @@ pub(super) const MAX_GROUPED_BYTES: usize = 16 << 10;
 /// The result of logging a request: `None` if there was nothing to store.
 type LogResult = Result<Option<WalReceipt>, WriteError>;
 
-impl StoreInner {
+impl SpanWriter {
     /// Stores a small request together with those that arrive at about the same time.
     pub(super) async fn write_in_group(
         self: &Arc<Self>,
@@ -74,11 +74,11 @@ impl StoreInner {
     ) -> Result<Vec<Result<(), WriteError>>, WriteError> {
         let permit = self.acquire_cpu().await?;
         // The store may have been shut down while the group was open.
-        self.ensure_writable()?;
+        self.admission.ensure_writable()?;
         let (batches, tickets): (Vec<_>, Vec<_>) = requests.into_iter().unzip();
-        let inner = self.clone();
+        let writer = self.clone();
         let work = tokio::task::spawn_blocking(move || {
-            let logged = inner.log_group(&batches, &tickets);
+            let logged = writer.log_group(&batches, &tickets);
             drop(permit);
             (logged, tickets)
         });
@@ -91,9 +91,9 @@ impl StoreInner {
     }
 
     /// Remembers a logged request as stored, once it is as durable as configured. One fsync covers the whole group.
-    async fn acknowledge(&self, logged: LogResult, ticket: DedupTicket) -> Result<(), WriteError> {
+    pub(super) async fn acknowledge(&self, logged: LogResult, ticket: DedupTicket) -> Result<(), WriteError> {
         let Some(logged) = logged? else { return Ok(()) };
-        if self.config.storage_wal_sync == WalSync::Always {
+        if self.context.config.storage_wal_sync == WalSync::Always {
             self.syncer.wait_for_sync(logged.sync_ticket).await?;
         }
         ticket.accept(logged.bucket);
@@ -127,12 +127,11 @@ impl StoreInner {
             return None;
         }
         // Concatenated protobuf messages are one message with the repeated fields of all.
-        let combined = HeadBatch::new(self.decode(first.tenant, STANDALONE_EPOCH, messages.concat()).ok()?);
-        let in_window = self
-            .window_for_tenant(first.tenant)
-            .accepts(combined.min_start, combined.max_start);
-        let closed_before = self.variants.get().downsampling.closed_at(STANDALONE_EPOCH);
-        let tombstones = self.erasures.tombstones.read();
+        let decoded = self.codec.decode(first.tenant, STANDALONE_EPOCH, messages.concat());
+        let combined = HeadBatch::new(decoded.ok()?);
+        let in_window = self.admission.is_in_window(&combined);
+        let closed_before = self.admission.read_only_before(STANDALONE_EPOCH);
+        let tombstones = self.admission.erasures().lock_tombstones();
         let mut rows = combined.batch.rows.iter();
         let is_plain = in_window
             && UnixNanos(combined.min_start).day() >= closed_before

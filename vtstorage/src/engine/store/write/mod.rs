@@ -13,15 +13,104 @@
 //! (`group_commit`).
 //!
 //! # Locks
-//! The write path never takes `commit`, which may be held for seconds. The gate of the heads is held in shared mode
-//! while the WAL is written.
+//! The write path never takes the commit lock, which may be held for seconds. The tombstones, and then the seal lock of
+//! the heads, are held shared while the WAL is written.
 
+use crate::engine::store::blocks::BlockSet;
+use crate::engine::store::control::commit_queue::{CommitQueue, QueuedWrite};
+use crate::engine::store::control::context::StoreContext;
+use crate::engine::store::control::flushes::FlushControl;
+use crate::engine::store::dedup::SpanDeduplicator;
+use crate::engine::store::memory::heads::HeadManager;
+use crate::engine::store::span_codec::SpanCodec;
+use crate::engine::store::wal::dedup::RequestDedup;
+use crate::engine::store::wal_sync::WalSyncer;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use tokio::sync::Semaphore;
+
+mod admission;
 mod append;
 mod events;
-mod filter;
 mod group_commit;
 mod replica;
+mod request_ids;
 mod slot_filter;
 
-pub(crate) use filter::RowEdits;
+pub(crate) use admission::WriteAdmission;
+pub(crate) use events::EventJoiner;
 pub(crate) use slot_filter::restrict_to_slots;
+
+/// Stores each request exactly once: in the WAL, and in the open head.
+#[derive(Debug)]
+pub(crate) struct SpanWriter {
+    context: Arc<StoreContext>,
+    heads: Arc<HeadManager>,
+    codec: Arc<SpanCodec>,
+    admission: Arc<WriteAdmission>,
+    syncer: Arc<WalSyncer>,
+    flushes: Arc<FlushControl>,
+    deduplicator: Arc<SpanDeduplicator>,
+    events: Arc<EventJoiner>,
+    requests: Arc<RequestDedup>,
+    /// The oldest bucket of request ids that is still stored.
+    first_request_bucket: AtomicU64,
+    /// Limits the messages that are concurrently decoded and written to the WAL to the number of CPUs.
+    ingest_permits: Arc<Semaphore>,
+    commit_queue: CommitQueue<QueuedWrite>,
+}
+
+impl SpanWriter {
+    pub(crate) fn new(
+        context: Arc<StoreContext>,
+        heads: Arc<HeadManager>,
+        codec: Arc<SpanCodec>,
+        admission: Arc<WriteAdmission>,
+        syncer: Arc<WalSyncer>,
+        flushes: Arc<FlushControl>,
+        blocks: Arc<BlockSet>,
+    ) -> Self {
+        let deduplicator = SpanDeduplicator::new(context.clone(), heads.clone(), blocks.clone(), codec.clone());
+        let deduplicator = Arc::new(deduplicator);
+        let events = EventJoiner::new(
+            context.clone(),
+            heads.clone(),
+            blocks,
+            codec.clone(),
+            deduplicator.clone(),
+            flushes.clone(),
+        );
+        let cpus = std::thread::available_parallelism().map_or(1, usize::from);
+        Self {
+            deduplicator,
+            events: Arc::new(events),
+            requests: Arc::new(RequestDedup::new(context.config.storage_max_seen_requests)),
+            first_request_bucket: AtomicU64::default(),
+            ingest_permits: Arc::new(Semaphore::new(cpus)),
+            commit_queue: CommitQueue::default(),
+            context,
+            heads,
+            codec,
+            admission,
+            syncer,
+            flushes,
+        }
+    }
+
+    pub(crate) fn codec(&self) -> &SpanCodec {
+        &self.codec
+    }
+
+    pub(crate) fn deduplicator(&self) -> &SpanDeduplicator {
+        &self.deduplicator
+    }
+
+    pub(crate) fn events(&self) -> &Arc<EventJoiner> {
+        &self.events
+    }
+
+    /// Returns the number of requests whose ids are remembered.
+    pub(crate) fn seen_requests(&self) -> usize {
+        self.requests.len()
+    }
+}

@@ -2,23 +2,20 @@
 //! written like a client's batch, but under a placement epoch, and requests are deduplicated per slot. The payload is
 //! logged as received. It is filtered and re-encoded only if part of it is already stored.
 
+use super::SpanWriter;
 use super::append::WalReceipt;
 use super::slot_filter::copy_spans_in_slots;
 use crate::engine::batch::SpanBatch;
 use crate::engine::error::StorageError;
-use crate::engine::store::inner::StoreInner;
 use crate::engine::store::memory::view::HeadBatch;
-use crate::engine::store::setup::config::WalSync;
 use crate::engine::store::wal::dedup::{DedupTicket, RequestClaim};
 use crate::engine::store::wal::record::{self, WalHeader};
 use crate::engine::store::wal::slots::RequestSlots;
 use common::cluster::{Placement, ReplicaWrite, RequestPart, Slot, SlotSet};
 use common::contract::WriteError;
-use common::date::Date;
 use common::ids::RequestId;
 use common::otlp::write::MessageWriter;
 use common::span::dedup::DedupMode;
-use common::time::UnixNanos;
 use std::sync::Arc;
 
 /// A decoded message and its WAL record, ready to be logged.
@@ -27,13 +24,14 @@ struct PreparedWrite {
     record: Vec<u8>,
 }
 
-impl StoreInner {
+impl SpanWriter {
     /// Decodes the spans of a write that would be stored, that is, without erased data.
     pub(crate) fn decode_without_erased(&self, write: &ReplicaWrite) -> Result<SpanBatch, WriteError> {
-        let decode = |otlp: &[u8]| self.decode(write.tenant, write.epoch, otlp);
-        let batch = self.with_decompressed(write, decode)?.map_err(invalid)?;
+        let decode = |otlp: &[u8]| self.codec.decode(write.tenant, write.epoch, otlp);
+        let batch = self.codec.with_decompressed(write, decode)?.map_err(invalid)?;
         Ok(self
-            .filter_erased(&batch, &self.erasures.tombstones())?
+            .codec
+            .filter_erased(&batch, &self.admission.erasures().tombstones())?
             .unwrap_or(batch))
     }
 
@@ -47,10 +45,10 @@ impl StoreInner {
     ) -> Result<(), WriteError> {
         check_part_lengths(&write)?;
         let ticket = loop {
-            self.ensure_writable()?;
-            match self.dedup.claim_parts(&write.parts, write.epoch, placement) {
+            self.admission.ensure_writable()?;
+            match self.requests.claim_parts(&write.parts, write.epoch, placement) {
                 RequestClaim::Duplicate => {
-                    self.counters.repeated_requests.add(write.parts.len() as u64);
+                    self.context.counters.repeated_requests.add(write.parts.len() as u64);
                     return Ok(());
                 }
                 RequestClaim::InFlight(mut finished) => drop(finished.changed().await),
@@ -72,19 +70,14 @@ impl StoreInner {
     ) -> Result<(), WriteError> {
         let permit = self.ingest_permits.clone().acquire_owned().await;
         let permit = permit.map_err(|_| StorageError::Closed)?;
-        let inner = self.clone();
+        let writer = self.clone();
         let work = tokio::task::spawn_blocking(move || {
-            let logged = inner.log_replica(&write, &ticket, slot_count, dedup_mode);
+            let logged = writer.log_replica(&write, &ticket, slot_count, dedup_mode);
             drop(permit);
             (logged, ticket)
         });
         let (logged, ticket) = work.await.map_err(|e| WriteError::Storage(e.to_string()))?;
-        let Some(logged) = logged? else { return Ok(()) };
-        if self.config.storage_wal_sync == WalSync::Always {
-            self.syncer.wait_for_sync(logged.sync_ticket).await?;
-        }
-        ticket.accept(logged.bucket);
-        Ok(())
+        self.acknowledge(logged, ticket).await
     }
 
     /// Logs the parts of a message that `ticket` grants and makes them visible. Returns `None` if they contain no
@@ -96,31 +89,20 @@ impl StoreInner {
         slot_count: u16,
         dedup_mode: DedupMode,
     ) -> Result<Option<WalReceipt>, WriteError> {
-        let prepared = self.with_decompressed(write, |otlp| {
+        let prepared = self.codec.with_decompressed(write, |otlp| {
             self.prepare_replica_write(write, otlp, ticket, slot_count)
         })??;
-        let now = (self.environment.now)();
+        let now = self.context.now();
         if prepared.batch.batch.rows.is_empty() {
             return Ok(None);
         }
         if write.epoch.is_downsampled() {
-            self.rocks.directory().enable_variants()?;
+            self.context.rocks.directory().enable_variants()?;
         }
-        self.check_age(&prepared.batch, now)?;
-        self.activate_epoch_groups()?;
+        self.admission.check_age(&prepared.batch, now)?;
+        self.deduplicator.activate_epoch_groups()?;
         let tickets = std::slice::from_ref(ticket);
         Ok(self.log_record(prepared.batch, &prepared.record, now, tickets, dedup_mode)?)
-    }
-
-    fn with_decompressed<T>(&self, write: &ReplicaWrite, read: impl FnOnce(&[u8]) -> T) -> Result<T, WriteError> {
-        let length = write.length as usize;
-        match write.compressed {
-            true => self.decompressor.read(&write.payload, length, read).map_err(invalid),
-            false if write.payload.len() == length => Ok(read(&write.payload)),
-            false => Err(WriteError::Invalid(
-                "the message length differs from its declared length".into(),
-            )),
-        }
     }
 
     fn prepare_replica_write(
@@ -145,7 +127,9 @@ impl StoreInner {
         }
         let otlp = retain_granted(write, otlp, granted, slot_count).map_err(invalid)?;
         let batch = self.decode_replica(write, &otlp, granted, slot_count)?;
-        let record = self.wal_encoder.encode(&self.replica_wal_header(write), &batch.batch)?;
+        let record = self
+            .codec
+            .encode_record(&self.replica_wal_header(write), &batch.batch)?;
         Ok(PreparedWrite { batch, record })
     }
 
@@ -154,7 +138,7 @@ impl StoreInner {
             tenant: write.tenant,
             epoch: write.epoch,
             request: write.parts.first().map(|part| part.id).unwrap_or_default(),
-            received: (self.environment.now)(),
+            received: self.context.now(),
         }
     }
 
@@ -165,7 +149,7 @@ impl StoreInner {
         granted: &[(RequestId, RequestSlots)],
         slot_count: u16,
     ) -> Result<HeadBatch, WriteError> {
-        let batch = self.decode(write.tenant, write.epoch, otlp).map_err(invalid)?;
+        let batch = self.codec.decode(write.tenant, write.epoch, otlp).map_err(invalid)?;
         let listed_slots = granted_slots(granted);
         // A span outside the listed slots would break request deduplication: spans could be considered stored when they
         // are not.
@@ -180,27 +164,6 @@ impl StoreInner {
                 "a span belongs to a slot that the message does not list".into(),
             ))
         }
-    }
-
-    /// Expired spans are not rejected, because nobody could act on the error. They are not dropped here either, but by
-    /// the flush: the sender may have learned of a longer retention just before this node. Also, spans of partitions in
-    /// the trash arrive through hints, rebalancing and repairs, and would be missing if those partitions were restored.
-    ///
-    /// # Errors
-    /// Fails if the spans have expired by the cluster's reference date, but not by this machine's clock. One of the two
-    /// is wrong, and it may be the reference date. The sender retries.
-    fn check_age(&self, batch: &HeadBatch, now: UnixNanos) -> Result<(), WriteError> {
-        let newest_day = UnixNanos(batch.max_start).day();
-        let first_day = self.retention_floor.visible_from().for_tenant(batch.batch.tenant);
-        let days_behind = self.now().latest.day().saturating_sub(now.day());
-        if newest_day < first_day && newest_day.saturating_add(days_behind) >= first_day {
-            return Err(WriteError::Unavailable(format!(
-                "spans of {} have expired by the cluster's reference date, but not by this node's clock, which is \
-                 {days_behind} days behind",
-                Date(newest_day)
-            )));
-        }
-        Ok(())
     }
 }
 

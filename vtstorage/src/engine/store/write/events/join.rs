@@ -3,10 +3,10 @@
 use crate::engine::error::StorageError;
 use crate::engine::store::control::pending_events::PendingEventEntry;
 use crate::engine::store::dedup::{FoundRecords, RecordLookup};
-use crate::engine::store::inner::StoreInner;
 use crate::engine::store::memory::heads::DedupOutcome;
 use crate::engine::store::memory::recent::{CandidateStarts, SpanKey};
 use crate::engine::store::memory::view::HeadBatch;
+use crate::engine::store::write::EventJoiner;
 use common::erasure::TombstoneSet;
 use common::ids::{Epoch, SpanId, TenantId, TraceId};
 use common::otlp::encode::protobuf;
@@ -32,7 +32,7 @@ struct EventJoinOutcome {
     too_large: BTreeSet<TraceAndSpanId>,
 }
 
-impl StoreInner {
+impl EventJoiner {
     /// Joins pending events with their spans. On failure the events stay pending and no error is returned: the request
     /// is already stored, so its sender must not see a failure.
     pub(super) fn join_events(&self, mut entries: Vec<PendingEventEntry>, tombstones: &TombstoneSet) {
@@ -82,7 +82,7 @@ impl StoreInner {
                 .filter(|entry| spans.contains(&(entry.trace, entry.span)));
             matching.copied().collect()
         };
-        let counters = &self.counters;
+        let counters = &self.context.counters;
         counters
             .joined_events
             .add(self.remove_pending_events(&entries_for(&outcome.joined))?);
@@ -121,7 +121,7 @@ impl StoreInner {
     ) -> Result<FoundRecords, StorageError> {
         let view = self.heads.view();
         let wanted = Vec::from_iter(starts);
-        RecordLookup::new(self, &view, tenant, epoch, &wanted).find_stored(traces)
+        RecordLookup::new(&self.blocks, &view, tenant, epoch, &wanted).find_stored(traces)
     }
 
     /// Logs the spans that replace the rows superseded by `dedup_outcome`.
@@ -133,8 +133,10 @@ impl StoreInner {
         tombstones: &TombstoneSet,
     ) -> Result<DedupOutcome, StorageError> {
         if !spans.is_empty() {
-            let mut joined = HeadBatch::new(self.decode(tenant, epoch, protobuf(spans))?);
-            dedup_outcome.wal_bytes = self.log_merged_spans(&mut joined, tombstones, (self.environment.now)())?;
+            let mut joined = HeadBatch::new(self.codec.decode(tenant, epoch, protobuf(spans))?);
+            dedup_outcome.wal_bytes =
+                self.deduplicator
+                    .log_merged_spans(&mut joined, tombstones, self.context.now())?;
             dedup_outcome.joined.push(joined);
         }
         Ok(dedup_outcome)

@@ -10,17 +10,60 @@
 mod join;
 mod pending;
 
-use super::filter::RowEdits;
 use crate::engine::batch::{SpanBatch, SpanReader};
 use crate::engine::error::StorageError;
-use crate::engine::store::inner::StoreInner;
+use crate::engine::store::blocks::BlockSet;
+use crate::engine::store::control::context::StoreContext;
+use crate::engine::store::control::flushes::FlushControl;
+use crate::engine::store::control::pending_events::PendingEventIndex;
+use crate::engine::store::dedup::SpanDeduplicator;
+use crate::engine::store::memory::heads::HeadManager;
+use crate::engine::store::span_codec::{RowEdits, SpanCodec};
 use common::erasure::TombstoneSet;
 use common::ids::{SpanId, TraceId};
 use common::span::Span;
 use common::span::detached_events::DETACHED_EVENT_KIND;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-impl StoreInner {
+/// Holds detached events until their spans arrive. Callers that pass tombstones hold the lock on them, because a join
+/// stores spans.
+#[derive(Debug)]
+pub(crate) struct EventJoiner {
+    context: Arc<StoreContext>,
+    heads: Arc<HeadManager>,
+    blocks: Arc<BlockSet>,
+    codec: Arc<SpanCodec>,
+    deduplicator: Arc<SpanDeduplicator>,
+    flushes: Arc<FlushControl>,
+    pending: PendingEventIndex,
+}
+
+impl EventJoiner {
+    pub(crate) fn new(
+        context: Arc<StoreContext>,
+        heads: Arc<HeadManager>,
+        blocks: Arc<BlockSet>,
+        codec: Arc<SpanCodec>,
+        deduplicator: Arc<SpanDeduplicator>,
+        flushes: Arc<FlushControl>,
+    ) -> Self {
+        Self {
+            pending: PendingEventIndex::default(),
+            context,
+            heads,
+            blocks,
+            codec,
+            deduplicator,
+            flushes,
+        }
+    }
+
+    /// Returns the size of the events that wait for their span.
+    pub(crate) fn pending_bytes(&self) -> u64 {
+        self.pending.bytes()
+    }
+
     /// Extracts and stores the detached events of a batch, and returns the remaining spans. Returns `None` if the batch
     /// has no detached events.
     pub(super) fn extract_detached_events(
@@ -57,12 +100,12 @@ impl StoreInner {
         // Only after the join: events whose span is already stored do not count against the limit.
         self.drop_excess_events()?;
         let spans = RowEdits { rows }.apply_to(batch)?;
-        self.decode(batch.tenant, batch.epoch, spans).map(Some)
+        self.codec.decode(batch.tenant, batch.epoch, spans).map(Some)
     }
 
     /// Adds pending events to the spans of a batch that is already in a head.
     pub(super) fn join_events_for_batch(&self, batch: &SpanBatch, tombstones: &TombstoneSet) {
         let spans = batch.rows.iter().map(|row| (row.hash, row.span_id));
-        self.join_events(self.pending_events.for_spans(batch.tenant, spans), tombstones);
+        self.join_events(self.pending.for_spans(batch.tenant, spans), tombstones);
     }
 }

@@ -3,8 +3,8 @@
 use crate::engine::error::StorageError;
 use crate::engine::store::control::pending_events::PendingEventEntry;
 use crate::engine::store::disk::{families, keys};
-use crate::engine::store::inner::StoreInner;
-use common::erasure::ErasureVerdict;
+use crate::engine::store::write::EventJoiner;
+use common::erasure::{ErasureVerdict, TombstoneSet};
 use common::ids::TenantId;
 use common::otlp::decode;
 use common::otlp::encode::protobuf;
@@ -12,75 +12,78 @@ use common::span::Span;
 use rocksdb::WriteBatch;
 use std::time::Instant;
 
-impl StoreInner {
+impl EventJoiner {
     /// Persists detached events and adds them to the pending index.
     pub(super) fn store_pending_events<'s>(
         &self,
         tenant: TenantId,
         detached_events: impl IntoIterator<Item = &'s Span>,
     ) -> Result<Vec<PendingEventEntry>, StorageError> {
-        let family = self.rocks.family(families::EVENTS)?;
+        let family = self.context.rocks.family(families::EVENTS)?;
         let mut batch = WriteBatch::default();
         let mut entries = Vec::new();
         for detached in detached_events {
-            let number = self.pending_events.next_number();
+            let number = self.pending.next_number();
             let value = keys::events_value(tenant, &protobuf([detached]));
             batch.put_cf(&family, keys::sequence(number), &value);
             entries.push(index_entry(number, tenant, detached, &value));
         }
-        self.rocks.write(batch)?;
-        entries.iter().for_each(|entry| self.pending_events.add(*entry));
+        self.context.rocks.write(batch)?;
+        entries.iter().for_each(|entry| self.pending.add(*entry));
         Ok(entries)
     }
 
     /// Reads the events of an entry. Returns `None` if they have been joined or dropped in the meantime.
     pub(super) fn read_pending_events(&self, entry: &PendingEventEntry) -> Result<Option<Span>, StorageError> {
-        let family = self.rocks.family(families::EVENTS)?;
-        let value = self.rocks.db().get_pinned_cf(&family, keys::sequence(entry.number))?;
+        let rocks = &self.context.rocks;
+        let family = rocks.family(families::EVENTS)?;
+        let value = rocks.db().get_pinned_cf(&family, keys::sequence(entry.number))?;
         value.map(|value| Ok(decode_event_record(&value)?.1)).transpose()
     }
 
     /// Removes entries from the pending index and from disk. Returns the number of events in them.
     pub(super) fn remove_pending_events(&self, entries: &[PendingEventEntry]) -> Result<u64, StorageError> {
-        self.delete_event_records(&self.pending_events.remove(entries))
+        self.delete_event_records(&self.pending.remove(entries))
     }
 
     fn delete_event_records(&self, entries: &[PendingEventEntry]) -> Result<u64, StorageError> {
         if !entries.is_empty() {
-            let family = self.rocks.family(families::EVENTS)?;
+            let family = self.context.rocks.family(families::EVENTS)?;
             let mut batch = WriteBatch::default();
             for entry in entries {
                 batch.delete_cf(&family, keys::sequence(entry.number));
             }
-            self.rocks.write(batch)?;
+            self.context.rocks.write(batch)?;
         }
         Ok(entries.iter().map(|entry| entry.events).sum())
     }
 
     /// Drops events that have waited too long or exceed the size limit.
     pub(crate) fn drop_excess_events(&self) -> Result<(), StorageError> {
-        let max_wait = self.config.storage_max_event_wait.as_duration();
-        let limit = self.config.storage_max_waiting_event_bytes.bytes();
-        let excess = self.pending_events.remove_excess(Instant::now(), max_wait, limit);
-        self.counters.dropped_events.add(self.delete_event_records(&excess)?);
+        let max_wait = self.context.config.storage_max_event_wait.as_duration();
+        let limit = self.context.config.storage_max_waiting_event_bytes.bytes();
+        let excess = self.pending.remove_excess(Instant::now(), max_wait, limit);
+        self.context
+            .counters
+            .dropped_events
+            .add(self.delete_event_records(&excess)?);
         Ok(())
     }
 
     /// Reclaims the disk space of deleted events once none are pending. While events keep arriving, RocksDB's own
     /// compactions do that.
     pub(crate) fn reclaim_events(&self) -> Result<(), StorageError> {
-        let is_idle = self.pending_events.bytes() == 0 && !self.corruption.is_suspect();
-        if is_idle && self.rocks.family_size(families::EVENTS) > 0 {
-            self.rocks.reclaim(families::EVENTS)
+        let is_idle = self.pending.bytes() == 0 && !self.blocks.corruption().is_suspect();
+        if is_idle && self.context.rocks.family_size(families::EVENTS) > 0 {
+            self.context.rocks.reclaim(families::EVENTS)
         } else {
             Ok(())
         }
     }
 
     /// Applies the tombstones to pending events, which may have arrived before the tombstones were installed.
-    pub(crate) fn erase_from_events(&self) -> Result<(), StorageError> {
-        let tombstones = self.erasures.tombstones.read();
-        let mut candidates = self.pending_events.all();
+    pub(crate) fn erase_from_events(&self, tombstones: &TombstoneSet) -> Result<(), StorageError> {
+        let mut candidates = self.pending.all();
         candidates.retain(|entry| tombstones.may_contain(entry.trace.hash()));
         for entry in candidates {
             let Some(mut detached) = self.read_pending_events(&entry)? else {
@@ -92,15 +95,15 @@ impl StoreInner {
                 ErasureVerdict::Erased => Vec::new(),
             };
             self.remove_pending_events(&[entry])?;
-            self.join_events(rewritten, &tombstones);
+            self.join_events(rewritten, tombstones);
         }
         Ok(())
     }
 
     /// Restores the pending events at startup. If they are unreadable, the store continues without them.
-    pub(crate) fn restore_pending_events(&self) -> Result<(), StorageError> {
+    pub(crate) fn restore_pending_events(&self, tombstones: &TombstoneSet) -> Result<(), StorageError> {
         let mut found = Vec::new();
-        let scanned = self.rocks.scan(families::EVENTS, &[], |key, value| {
+        let scanned = self.context.rocks.scan(families::EVENTS, &[], |key, value| {
             let (tenant, detached) = decode_event_record(value)?;
             found.push(index_entry(keys::parse_u64(key)?, tenant, &detached, value));
             Ok(())
@@ -109,11 +112,11 @@ impl StoreInner {
             && error.is_corruption()
         {
             tracing::error!(error = %error, "pending gen_ai.* events cannot be read and are lost");
-            return self.rocks.recreate_family(families::EVENTS);
+            return self.context.rocks.recreate_family(families::EVENTS);
         }
         scanned?;
-        found.iter().for_each(|entry| self.pending_events.add(*entry));
-        self.join_events(found, &self.erasures.tombstones.read());
+        found.iter().for_each(|entry| self.pending.add(*entry));
+        self.join_events(found, tombstones);
         Ok(())
     }
 }

@@ -1,18 +1,20 @@
-//! Removes erased data, and late spans for read-only partitions, from batches and messages.
+//! Converts between OTLP messages, batches and WAL records, and removes erased data from them.
 
-use crate::engine::batch::{SpanBatch, SpanReader};
+use crate::engine::batch::{DecodeLimits, OriginCache, SpanBatch, SpanReader};
 use crate::engine::error::StorageError;
-use crate::engine::store::inner::StoreInner;
+use crate::engine::store::control::context::StoreContext;
 use crate::engine::store::memory::view::HeadBatch;
+use crate::engine::store::wal::decompress::MessageDecompressor;
+use crate::engine::store::wal::record::{self, WalEncoder, WalHeader, WalPayload};
 use common::cluster::ReplicaWrite;
-use common::date::Date;
+use common::contract::WriteError;
 use common::erasure::{ErasureVerdict, TombstoneSet};
-use common::ids::Epoch;
+use common::ids::{Epoch, RequestId, TenantId};
 use common::otlp::encode::protobuf;
 use common::otlp::write::MessageWriter;
 use common::span::Span;
-use common::span::dedup::DedupMode;
 use common::time::UnixNanos;
+use std::sync::Arc;
 
 /// A fast compression level, because the output is read only once.
 const ZSTD_LEVEL: i32 = 1;
@@ -47,7 +49,7 @@ impl RowEdits {
 
     /// Applies the edits and returns the result as a `TracesData` message. Going through OTLP ensures that nothing of
     /// the removed rows survives: no string in the batch's arena, and no resource that only they used.
-    pub(super) fn apply_to(&self, batch: &SpanBatch) -> Result<Vec<u8>, StorageError> {
+    pub(crate) fn apply_to(&self, batch: &SpanBatch) -> Result<Vec<u8>, StorageError> {
         let is_unchanged = |row: &usize| self.rows.binary_search_by_key(row, |(row, _)| *row).is_err();
         let mut out = MessageWriter::default();
         batch.write_otlp((0..batch.rows.len()).filter(is_unchanged).collect(), &mut out)?;
@@ -56,7 +58,87 @@ impl RowEdits {
     }
 }
 
-impl StoreInner {
+/// Decodes and encodes spans with the store's column limit, reusing its caches and compression contexts.
+#[derive(Debug)]
+pub(crate) struct SpanCodec {
+    context: Arc<StoreContext>,
+    origins: OriginCache,
+    decompressor: MessageDecompressor,
+    wal_encoder: WalEncoder,
+}
+
+impl SpanCodec {
+    pub(crate) fn new(context: Arc<StoreContext>) -> Self {
+        Self {
+            origins: OriginCache::default(),
+            decompressor: MessageDecompressor::default(),
+            wal_encoder: WalEncoder::default(),
+            context,
+        }
+    }
+
+    /// Decodes a `TracesData` message.
+    pub(crate) fn decode(
+        &self,
+        tenant: TenantId,
+        epoch: Epoch,
+        otlp: impl AsRef<[u8]>,
+    ) -> Result<SpanBatch, StorageError> {
+        let limits = DecodeLimits {
+            max_columns: self.context.config.storage_max_columns_per_block,
+        };
+        SpanBatch::decode_with_cache(&self.origins, tenant, epoch, otlp, limits)
+    }
+
+    /// Decodes a WAL record.
+    pub(crate) fn decode_record(&self, bytes: &[u8]) -> Result<HeadBatch, StorageError> {
+        let (header, content) = record::decode_record(bytes)?;
+        let batch = match content {
+            WalPayload::Message(otlp) => self.decode(header.tenant, header.epoch, otlp)?,
+            WalPayload::Batch { texts: strings, rows } => SpanBatch {
+                tenant: header.tenant,
+                epoch: header.epoch,
+                ..SpanBatch::from_record(&self.origins, &strings, rows)?
+            },
+        };
+        Ok(HeadBatch::new(batch))
+    }
+
+    /// Encodes a WAL record.
+    pub(crate) fn encode_record(&self, header: &WalHeader, batch: &SpanBatch) -> Result<Vec<u8>, StorageError> {
+        self.wal_encoder.encode(header, batch)
+    }
+
+    /// Encodes the WAL record of a batch that the store has built itself, rather than received from a client.
+    pub(crate) fn encode_derived_record(&self, batch: &SpanBatch, now: UnixNanos) -> Result<Vec<u8>, StorageError> {
+        let header = WalHeader {
+            tenant: batch.tenant,
+            epoch: batch.epoch,
+            request: RequestId::default(),
+            received: now,
+        };
+        self.wal_encoder.encode(&header, batch)
+    }
+
+    /// Passes the uncompressed payload of a write to `read`.
+    pub(crate) fn with_decompressed<T>(
+        &self,
+        write: &ReplicaWrite,
+        read: impl FnOnce(&[u8]) -> T,
+    ) -> Result<T, WriteError> {
+        let length = write.length as usize;
+        if write.compressed {
+            let decompressed = self.decompressor.read(&write.payload, length, read);
+            decompressed.map_err(|error| WriteError::Invalid(error.to_string()))
+        } else if write.payload.len() == length {
+            Ok(read(&write.payload))
+        } else {
+            Err(WriteError::Invalid(
+                "the message length differs from its declared length".into(),
+            ))
+        }
+    }
+
     /// Applies the tombstones to a batch. Returns `None` if nothing changes.
     pub(crate) fn filter_erased(
         &self,
@@ -69,44 +151,13 @@ impl StoreInner {
             .transpose()
     }
 
-    /// Removes the spans of read-only partitions from a client's batch. Returns `None` if there are none. Receivers
-    /// normally drop and report such spans, unless they run an earlier release or the partition has become read-only in
-    /// the meantime.
-    pub(super) fn filter_read_only_days(
-        &self,
-        head: &HeadBatch,
-        dedup_mode: DedupMode,
-    ) -> Result<Option<SpanBatch>, StorageError> {
-        // Data copied between nodes may belong to any partition.
-        if matches!(dedup_mode, DedupMode::Identical) {
-            return Ok(None);
-        }
-        let batch = &head.batch;
-        let first_day = UnixNanos(head.min_start).day();
-        let read_only_before = self.variants.get().downsampling.closed_at(batch.epoch);
-        if first_day >= read_only_before {
-            return Ok(None);
-        }
-        // Only a standalone store can reject the write: a write that a replica rejects is retried as a hint forever.
-        if batch.epoch == Epoch(0) {
-            return Err(StorageError::PartitionReadOnly(Date(first_day)));
-        }
-        let late = (0..)
-            .zip(&batch.rows)
-            .filter(|(_, row)| UnixNanos(row.start).day() < read_only_before);
-        let rows: Vec<_> = late.map(|(row, _)| (row, None)).collect();
-        self.counters.closed_arrivals.add(rows.len() as u64);
-        self.decode(batch.tenant, batch.epoch, RowEdits { rows }.apply_to(batch)?)
-            .map(Some)
-    }
-
     fn encode_without_erased(
         &self,
         batch: &SpanBatch,
         tombstones: &TombstoneSet,
     ) -> Result<Option<Vec<u8>>, StorageError> {
         let edits = RowEdits::from_tombstones(batch, tombstones)?;
-        self.counters.erased_arrivals.add(edits.rows.len() as u64);
+        self.context.counters.erased_arrivals.add(edits.rows.len() as u64);
         (!edits.rows.is_empty()).then(|| edits.apply_to(batch)).transpose()
     }
 

@@ -1,28 +1,27 @@
 //! Replaces blocks with new ones, atomically on disk and then atomically for queries. Used by merges, and to drop rows
 //! from a block.
 
-use super::sources::BlockSources;
+use super::{BlockSet, BlockSources};
 use crate::engine::block::{BlockId, StoredBlock};
 use crate::engine::error::StorageError;
 use crate::engine::store::disk::blocks::{NewBlock, TraceIndexEntries};
 use crate::engine::store::disk::partition::Partition;
 use crate::engine::store::disk::{families, keys};
-use crate::engine::store::inner::StoreInner;
 use crate::engine::store::setup::failpoint::Failpoint;
 use rocksdb::WriteBatch;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-impl StoreInner {
+impl BlockSet {
     /// Encodes the rows that were read from some blocks of a partition, and atomically replaces those blocks with the
     /// result. Returns false if they no longer exist.
-    pub(super) fn replace_blocks(
+    pub(crate) fn replace_blocks(
         &self,
         day: u32,
         inputs: &[(Arc<StoredBlock>, TraceIndexEntries)],
         sources: BlockSources,
     ) -> Result<bool, StorageError> {
-        let (blocks, lineage) = sources.encode(&self.block_options())?;
+        let (blocks, lineage) = sources.encode(&self.context.block_options())?;
         // The inputs were read and encoded without the lock, so that flushes could continue. Now check that they still
         // exist.
         let commit = self.commit.lock();
@@ -43,7 +42,7 @@ impl StoreInner {
         lineage.propagate_superseded(&new);
         let committed = written.and_then(|()| self.commit_merge(inputs, &new));
         committed.inspect_err(|e| self.abort_blocks(&new, e))?;
-        self.hit_failpoint(Failpoint::MergeCommitted)?;
+        self.context.hit_failpoint(Failpoint::MergeCommitted)?;
         let view = Arc::make_mut(view);
         let is_input = |id: &BlockId| inputs.iter().any(|(input, _)| input.id == *id);
         view.blocks.retain(|block| !is_input(&block.id));
@@ -64,14 +63,14 @@ impl StoreInner {
         inputs: &[(Arc<StoredBlock>, TraceIndexEntries)],
         new: &[NewBlock],
     ) -> Result<(), StorageError> {
-        self.hit_failpoint(Failpoint::MergeChunks)?;
+        self.context.hit_failpoint(Failpoint::MergeChunks)?;
         let mut batch = WriteBatch::default();
         for block in new {
             self.put_block(&mut batch, block)?;
         }
-        let meta = self.rocks.family(families::META)?;
+        let meta = self.context.rocks.family(families::META)?;
         for (input, traces) in inputs {
-            let index = self.rocks.family(&Partition::new(input.day).index)?;
+            let index = self.context.rocks.family(&Partition::new(input.day).index)?;
             let short_id = keys::short_block_id(input.id)?;
             batch.delete_cf(&index, keys::header(input.id)?);
             batch.delete_cf(&index, keys::block_usage(input.id)?);
@@ -97,7 +96,7 @@ impl StoreInner {
             .lock()
             .blocks
             .extend(inputs.iter().map(|(input, _)| input.clone()));
-        self.rocks.write(batch).inspect_err(|_| {
+        self.context.rocks.write(batch).inspect_err(|_| {
             self.retired
                 .lock()
                 .blocks

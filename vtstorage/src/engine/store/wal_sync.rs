@@ -1,11 +1,18 @@
 //! Group fsync of the WAL: one sync covers all batches written since the previous one. It runs every second, or as soon
 //! as a writer waits for it.
 
-use super::signal::WorkerSignal;
 use crate::engine::error::StorageError;
-use crate::engine::store::disk::rocks::RocksStore;
+use crate::engine::store::control::context::StoreContext;
+use crate::engine::store::control::signal::WorkerSignal;
+use crate::engine::store::setup::config::WalSync;
+use crate::engine::store::wal::sync_markers::SyncMarkerWriter;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 use tokio::sync::watch;
+
+/// Time between two syncs while no writer is waiting.
+const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug, Default)]
 struct WalSyncProgress {
@@ -16,41 +23,51 @@ struct WalSyncProgress {
     error: Option<StorageError>,
 }
 
-/// Syncs the WAL and notifies the writers that wait for it.
+/// Syncs the WAL, writes sync markers to it, and notifies the writers that wait for a sync.
 #[derive(Debug)]
 pub(crate) struct WalSyncer {
+    context: Arc<StoreContext>,
+    markers: SyncMarkerWriter,
     /// Number of tickets issued.
     last_ticket: AtomicU64,
     /// The highest ticket that a writer is waiting for.
     awaited: AtomicU64,
     progress: watch::Sender<WalSyncProgress>,
-    pub(crate) signal: WorkerSignal,
+    signal: WorkerSignal,
 }
 
-impl Default for WalSyncer {
-    fn default() -> Self {
+impl WalSyncer {
+    pub(crate) fn new(context: Arc<StoreContext>, markers: SyncMarkerWriter) -> Self {
         Self {
+            context,
+            markers,
             last_ticket: AtomicU64::default(),
             awaited: AtomicU64::default(),
             progress: watch::Sender::new(WalSyncProgress::default()),
             signal: WorkerSignal::default(),
         }
     }
-}
 
-impl WalSyncer {
+    pub(crate) fn markers(&self) -> &SyncMarkerWriter {
+        &self.markers
+    }
+
+    pub(crate) fn stop(&self) {
+        self.signal.stop();
+    }
+
     /// Records a completed write and returns a ticket that can be waited for.
     pub(crate) fn record_write(&self) -> u64 {
         self.last_ticket.fetch_add(1, Ordering::SeqCst) + 1
     }
 
     /// Returns the number of writes so far.
-    pub(crate) fn write_count(&self) -> u64 {
+    fn write_count(&self) -> u64 {
         self.last_ticket.load(Ordering::SeqCst)
     }
 
     /// True if a writer is waiting for a sync.
-    pub(crate) fn has_waiters(&self) -> bool {
+    fn has_waiters(&self) -> bool {
         let progress = self.progress.borrow();
         self.awaited.load(Ordering::SeqCst) > progress.synced.max(progress.failed)
     }
@@ -71,22 +88,55 @@ impl WalSyncer {
     }
 
     /// Notifies current and future waiters that there will be no more syncs.
-    pub(crate) fn end(&self) {
+    fn end(&self) {
         let end = |p: &mut WalSyncProgress| (p.failed, p.error) = (u64::MAX, Some(StorageError::Closed));
         self.progress.send_modify(end);
     }
 
     /// Syncs the WAL if anything was written since the last sync.
-    pub(crate) fn sync(&self, rocks: &RocksStore) -> Result<(), StorageError> {
+    fn sync(&self) -> Result<(), StorageError> {
         let upto = self.last_ticket.load(Ordering::SeqCst);
         if upto == self.progress.borrow().synced {
             return Ok(());
         }
-        let result = rocks.sync();
+        let result = self.context.rocks.sync();
         self.progress.send_modify(|progress| match &result {
             Ok(()) => progress.synced = upto,
             Err(e) => (progress.failed, progress.error) = (upto, Some(e.clone())),
         });
         result
+    }
+
+    /// Main loop of the sync thread: syncs the WAL when a writer waits for it, and otherwise every second.
+    pub(crate) fn run(&self) {
+        let mut last_marker = Instant::now();
+        let mut writes = 0;
+        while self.signal.wait(SYNC_INTERVAL) {
+            let is_marker_due =
+                last_marker.elapsed() >= SYNC_INTERVAL && self.write_count() > writes && !self.context.rocks.is_full();
+            if is_marker_due {
+                last_marker = Instant::now();
+                writes = self.write_count();
+            }
+            if let Err(e) = self.sync_wal(is_marker_due) {
+                tracing::error!(error = %e, "cannot sync the WAL to disk: a power failure may lose acknowledged spans");
+                self.context.counters.sync_failures.increment();
+            }
+        }
+        self.end();
+    }
+
+    /// Writes a sync marker if one is due, and syncs the WAL if the flags or a waiting writer require it.
+    fn sync_wal(&self, is_marker_due: bool) -> Result<(), StorageError> {
+        let marker = if is_marker_due {
+            Some(self.markers.write_marker(&self.context.rocks, self.context.now())?)
+        } else {
+            None
+        };
+        if self.context.config.storage_wal_sync == WalSync::Off && !self.has_waiters() {
+            return Ok(());
+        }
+        self.sync()?;
+        marker.map_or(Ok(()), |marker| self.markers.record_synced(marker))
     }
 }

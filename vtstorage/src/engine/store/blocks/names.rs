@@ -1,12 +1,12 @@
 //! Removes services and span names that no span uses anymore from a partition's catalog, because a name may be the very
 //! string that must be erased. Names have no reference counts, so blocks are read until every name has been seen.
 
+use super::BlockSet;
 use crate::engine::block::{BlockId, CachePolicy, StoredBlock};
 use crate::engine::error::StorageError;
 use crate::engine::rows::{LoadedRows, RowSet, RowSource as _};
 use crate::engine::store::disk::catalog::SpanName;
 use crate::engine::store::disk::keys;
-use crate::engine::store::inner::StoreInner;
 use crate::engine::store::memory::view::PartitionView;
 use common::ids::TenantId;
 use common::query::{AttrLevel, Column, SpanField};
@@ -19,7 +19,7 @@ use std::sync::Arc;
 /// Span names with their services.
 type ServiceSpanNames = HashSet<(Arc<str>, SpanName)>;
 
-impl StoreInner {
+impl BlockSet {
     pub(crate) fn remove_unused_names(&self, day: u32, tenant: TenantId) -> Result<(), StorageError> {
         let current_partition = || self.heads.partitions().get(&day).cloned();
         let Some(view) = current_partition() else { return Ok(()) };
@@ -43,7 +43,7 @@ impl StoreInner {
         let _commit = self.commit.lock();
         let Some(view) = current_partition() else { return Ok(()) };
         self.exclude_used_names(&view, tenant, &mut unused, &mut visited)?;
-        let index = self.rocks.family(&view.partition.index)?;
+        let index = self.context.rocks.family(&view.partition.index)?;
         let mut batch = WriteBatch::default();
         for (service, name) in &unused {
             batch.delete_cf(&index, keys::name(tenant, service, name));
@@ -53,7 +53,7 @@ impl StoreInner {
         keys::INDEX_SENTINELS
             .iter()
             .for_each(|key| batch.delete_cf(&index, key));
-        self.rocks.write(batch)?;
+        self.context.rocks.write(batch)?;
         for (service, name) in &unused {
             view.catalog.remove(tenant, service, name);
         }
@@ -69,7 +69,7 @@ impl StoreInner {
         visited: &mut HashSet<BlockId>,
     ) -> Result<(), StorageError> {
         for block in &view.blocks {
-            self.ensure_open()?;
+            self.context.ensure_open()?;
             if !unused.is_empty() && block.summary.tenants.contains(&tenant) && visited.insert(block.id) {
                 for used in
                     read_block_names(block, tenant).inspect_err(|e| self.corruption.report_unreadable(block, e))?

@@ -1,35 +1,26 @@
-//! Replaces the blocks that contain erased data, in the same way as `discard`. The trace index identifies the
-//! candidates. Partitions in the trash are treated like all others.
+//! Rewrites the blocks that contain erased data. The trace index identifies the candidates. Partitions in the trash are
+//! treated like all others.
 
-use super::sources::BlockSources;
+use super::{BlockEdit, BlockRewriter};
 use crate::engine::block::{BlockId, CachePolicy, StoredBlock};
 use crate::engine::error::StorageError;
 use crate::engine::rows::{DedupRevision, RowSet, RowSource as _};
+use crate::engine::store::disk::compaction::CompactionReason;
 use crate::engine::store::disk::partition::Partition;
-use crate::engine::store::inner::StoreInner;
 use crate::engine::store::memory::view::StoreView;
-use crate::engine::store::write::RowEdits;
+use crate::engine::store::span_codec::RowEdits;
 use common::erasure::{ErasureList, TombstoneSet};
 use common::ids::{TenantId, TraceId};
-use common::otlp::encode::protobuf;
-use common::span::Span;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-/// Number of traces that are looked up together, and of modified spans that are decoded together.
-const BATCH_SIZE: usize = 4_096;
+/// Number of traces that are looked up together.
+const TRACES_PER_LOOKUP: usize = 4_096;
 
 /// The space of replaced blocks is reclaimed whenever it reaches this size, because one request may affect every block
 /// of a store.
 const RECLAIM_THRESHOLD_BYTES: u64 = 1 << 30;
-
-/// While queries are running, a pass sleeps this many times as long as it worked. Its low priority alone does not
-/// protect them: cores share their caches, and a query finds no decoded pages of a new block.
-const THROTTLE_FACTOR: u32 = 6;
-/// Upper bound for that sleep. A block that took longer spent most of its time waiting for the CPU or the disk.
-const MAX_THROTTLE_SLEEP: Duration = Duration::from_millis(1_500);
 
 /// A block, and the listed traces that it may contain.
 struct ErasureCandidate {
@@ -37,20 +28,7 @@ struct ErasureCandidate {
     traces: BTreeMap<TenantId, Vec<TraceId>>,
 }
 
-/// The changes that an erasure requires in one block.
-struct BlockEdit {
-    /// Rows that are deleted or modified.
-    removed_rows: RowSet,
-    /// The replacements of the modified rows.
-    replacements: Vec<(TenantId, Vec<(u32, Span)>)>,
-    /// True if some rows of the traces are superseded. They are invisible, but are earlier records of data that may
-    /// have to be erased.
-    has_superseded: bool,
-    /// Size of the block's chunks.
-    bytes: u64,
-}
-
-impl StoreInner {
+impl BlockRewriter {
     /// Replaces blocks until none contains listed data. The tombstones of the lists must be installed, and no head may
     /// contain such data. A merge may produce another such block while others are being replaced. `report_progress`
     /// receives the number of checked blocks and the total.
@@ -68,20 +46,23 @@ impl StoreInner {
             let total = checked + candidates.len() as u64;
             let mut is_clean = true;
             for ErasureCandidate { block, traces } in candidates {
-                self.ensure_open()?;
                 let started = Instant::now();
-                let edit = plan_edit(&block, &traces, &tombstones)
-                    .inspect_err(|e| self.corruption.report_unreadable(&block, e))?;
-                if edit.removed_rows.is_empty() && !edit.has_superseded {
-                    clean.insert(block.id);
-                } else {
+                let id = block.id;
+                let mut block_bytes = 0;
+                let filter = |block: &StoredBlock| {
+                    block_bytes = block.open()?.header.bytes;
+                    plan_edit(block, &traces, &tombstones)
+                };
+                if let Some(rows) = self.rewrite(block, Some(CompactionReason::Erasure), filter)? {
                     is_clean = false;
-                    self.replace_edited(block, &edit)?;
-                    replaced_bytes += edit.bytes;
-                    if replaced_bytes >= RECLAIM_THRESHOLD_BYTES || self.read_only.load(Ordering::Relaxed) {
+                    self.context.counters.erased_rows.add(rows);
+                    replaced_bytes += block_bytes;
+                    if replaced_bytes >= RECLAIM_THRESHOLD_BYTES || self.disk.is_read_only() {
                         self.reclaim_replaced()?;
                         replaced_bytes = 0;
                     }
+                } else {
+                    clean.insert(id);
                 }
                 checked += 1;
                 report_progress(checked, total);
@@ -93,18 +74,12 @@ impl StoreInner {
         }
     }
 
-    /// Call this after working on a block. Sleeps if queries have started since the previous block.
-    pub(crate) fn throttle_for_queries(&self, started: Instant) {
-        if self.erasures.has_queries.swap(false, Ordering::Relaxed) {
-            std::thread::sleep((started.elapsed() * THROTTLE_FACTOR).min(MAX_THROTTLE_SLEEP));
-        }
-    }
-
     fn reclaim_replaced(&self) -> Result<(), StorageError> {
-        self.purge()?;
-        let days = self.rocks.days_with_erased_data()?.into_iter();
-        let mut healthy = days.filter(|day| !self.corruption.is_compaction_blocked(*day));
-        healthy.try_for_each(|day| self.rocks.compact_family(&Partition::new(day).chunks))
+        self.blocks.purge()?;
+        let rocks = &self.context.rocks;
+        let days = rocks.days_to_compact(CompactionReason::Erasure)?.into_iter();
+        let mut healthy = days.filter(|day| !self.blocks.corruption().is_compaction_blocked(*day));
+        healthy.try_for_each(|day| rocks.compact_family(&Partition::new(day).chunks))
     }
 
     fn find_erasure_candidates(
@@ -115,10 +90,10 @@ impl StoreInner {
     ) -> Result<Vec<ErasureCandidate>, StorageError> {
         let mut candidates: BTreeMap<BlockId, ErasureCandidate> = BTreeMap::new();
         for list in lists {
-            for traces in list.traces().chunks(BATCH_SIZE) {
-                self.ensure_open()?;
+            for traces in list.traces().chunks(TRACES_PER_LOOKUP) {
+                self.context.ensure_open()?;
                 let hashes: Vec<u64> = traces.iter().map(TraceId::hash).collect();
-                let found = self.blocks_of_traces(view, list.tenant(), &hashes)?;
+                let found = self.blocks.blocks_of_traces(view, list.tenant(), &hashes)?;
                 for (trace, blocks) in traces.iter().zip(found) {
                     for block in blocks.into_iter().filter(|block| !clean.contains(&block.id)) {
                         let traces = BTreeMap::new();
@@ -130,42 +105,21 @@ impl StoreInner {
         }
         Ok(candidates.into_values().collect())
     }
-
-    /// Applies an edit to a block, unless a merge has replaced it in the meantime.
-    fn replace_edited(&self, block: Arc<StoredBlock>, edit: &BlockEdit) -> Result<(), StorageError> {
-        // Recorded first: after a crash, nothing else would show that this partition's files contain erased data.
-        self.rocks.mark_erased_data(&[block.day])?;
-        let mut sources = BlockSources::default();
-        let traces = sources.add_block(&block, Some(&edit.removed_rows));
-        let traces = traces.inspect_err(|e| self.corruption.report_unreadable(&block, e))?;
-        for (tenant, changed) in &edit.replacements {
-            for changed in changed.chunks(BATCH_SIZE) {
-                let batch = self.decode(*tenant, block.epoch(), protobuf(changed.iter().map(|(_, span)| span)))?;
-                sources.add_replacements(&block, changed.iter().map(|(row, _)| *row).collect(), batch)?;
-            }
-        }
-        if self.replace_blocks(block.day, &[(block, traces)], sources)? {
-            self.counters.erased_rows.add(edit.removed_rows.count().into());
-        }
-        Ok(())
-    }
 }
 
+/// Returns the changes that an erasure requires in one block, if any.
 fn plan_edit(
     block: &StoredBlock,
     traces: &BTreeMap<TenantId, Vec<TraceId>>,
     tombstones: &TombstoneSet,
-) -> Result<BlockEdit, StorageError> {
+) -> Result<Option<BlockEdit>, StorageError> {
     let open = block.open()?;
     let row_count = block.summary.rows;
     let mut source = open.rows(CachePolicy::NoFill);
     let superseded = block.superseded.as_of(DedupRevision::LATEST, row_count);
-    let mut edit = BlockEdit {
-        removed_rows: RowSet::empty(row_count),
-        replacements: Vec::new(),
-        has_superseded: false,
-        bytes: open.header.bytes,
-    };
+    let mut removed = RowSet::empty(row_count);
+    let mut replacements = Vec::new();
+    let mut has_superseded = false;
     for (tenant, traces) in traces {
         let mut rows = RowSet::empty(row_count);
         for trace in traces {
@@ -177,7 +131,7 @@ fn plan_edit(
         if rows.is_empty() {
             continue;
         }
-        edit.has_superseded |= superseded
+        has_superseded |= superseded
             .as_ref()
             .is_some_and(|superseded| rows.iter().any(|row| superseded.contains(row)));
         let row_numbers: Vec<u32> = rows.iter().collect();
@@ -186,10 +140,13 @@ fn plan_edit(
             let row = row_numbers
                 .get(index)
                 .ok_or_else(|| StorageError::corrupt("block", "more rows than were read"))?;
-            edit.removed_rows.insert(*row);
+            removed.insert(*row);
             changed.extend(replacement.map(|span| (*row, span)));
         }
-        edit.replacements.push((*tenant, changed));
+        replacements.push((*tenant, changed));
     }
-    Ok(edit)
+    // Superseded rows are invisible, but are earlier records of data that may have to be erased. Every rewrite drops
+    // them.
+    let needs_rewrite = !removed.is_empty() || has_superseded;
+    Ok(needs_rewrite.then_some(BlockEdit::EditRows { removed, replacements }))
 }

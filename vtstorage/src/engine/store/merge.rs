@@ -2,18 +2,20 @@
 //! re-encodes them without their superseded rows, writes the result, and commits it together with the deletion of its
 //! inputs.
 
-use super::sources::BlockSources;
 use crate::engine::block::{BlockId, StoredBlock};
 use crate::engine::error::StorageError;
+use crate::engine::store::blocks::{BlockSet, BlockSources};
 use crate::engine::store::control::background;
-use crate::engine::store::control::merges::{MergeTask, forced_tasks};
+use crate::engine::store::control::context::StoreContext;
+use crate::engine::store::control::merges::{MergeControl, MergeTask, forced_tasks};
+use crate::engine::store::corruption::Scrubber;
 use crate::engine::store::disk::families;
 use crate::engine::store::disk::partition::Partition;
-use crate::engine::store::inner::StoreInner;
+use crate::engine::store::disk_monitor::DiskMonitor;
+use crate::engine::store::memory::heads::HeadManager;
 use crate::engine::store::memory::view::PartitionView;
 use common::date::Date;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 /// Time between checks for pending merges while the thread is not signaled.
@@ -29,9 +31,37 @@ const MIN_SMALL_PARTITION_GARBAGE: u64 = 64 << 10;
 const BLOCK_BYTES_PER_GARBAGE_BYTE: u64 = 8;
 const MIN_GARBAGE: u64 = 16 << 20;
 
-impl StoreInner {
+/// Runs the merges in the queue.
+#[derive(Debug)]
+pub(crate) struct Merger {
+    context: Arc<StoreContext>,
+    heads: Arc<HeadManager>,
+    blocks: Arc<BlockSet>,
+    merges: Arc<MergeControl>,
+    disk: Arc<DiskMonitor>,
+    scrubber: Scrubber,
+}
+
+impl Merger {
+    pub(crate) fn new(
+        context: Arc<StoreContext>,
+        heads: Arc<HeadManager>,
+        blocks: Arc<BlockSet>,
+        merges: Arc<MergeControl>,
+        disk: Arc<DiskMonitor>,
+    ) -> Self {
+        Self {
+            scrubber: Scrubber::new(context.clone(), blocks.clone()),
+            context,
+            heads,
+            blocks,
+            merges,
+            disk,
+        }
+    }
+
     /// Main loop of the merge thread.
-    pub(crate) fn run_merges(&self) {
+    pub(crate) fn run(&self) {
         background::lower_thread_priority();
         self.merge_until_stopped();
         self.merges.end();
@@ -60,7 +90,7 @@ impl StoreInner {
 
     /// A merge temporarily needs extra disk space.
     fn has_space_to_merge(&self) -> bool {
-        !self.read_only.load(Ordering::Relaxed) && !self.rocks.is_full()
+        !self.disk.is_read_only() && !self.context.rocks.is_full()
     }
 
     fn run_task(&self, task: &MergeTask) -> Result<(), StorageError> {
@@ -69,7 +99,7 @@ impl StoreInner {
             outcome.as_ref().is_err_and(StorageError::is_corruption) && self.check_merge_inputs(task);
         if let (Err(e), false) = (&outcome, found_corruption) {
             tracing::error!(error = %e, day = %Date(task.day), "cannot merge small blocks; they stay as they are");
-            self.counters.merge_failures.increment();
+            self.context.counters.merge_failures.increment();
         }
         // A merge that failed only for lack of space can be retried later.
         let has_failed = !found_corruption && !matches!(outcome, Ok(()) | Err(StorageError::DiskFull(_)));
@@ -77,7 +107,10 @@ impl StoreInner {
         if !has_pending {
             // RocksDB's log retains the merged data until it is flushed to files.
             let partition = Partition::new(task.day);
-            let flushed = self.rocks.flush(&[&partition.chunks, &partition.index, families::META]);
+            let flushed = self
+                .context
+                .rocks
+                .flush(&[&partition.chunks, &partition.index, families::META]);
             outcome = outcome.and(flushed).and_then(|()| self.reclaim_merged(&partition));
         }
         self.merges.end_task();
@@ -92,13 +125,13 @@ impl StoreInner {
         // Without this, a partition of many tiny chunks would be rewritten after every merge, for its keys alone.
         let needed = blocks + self.merges.file_overhead(partition.day);
         if !is_worth_reclaiming(files, needed)
-            || self.corruption.is_suspect()
-            || self.corruption.is_compaction_blocked(partition.day)
+            || self.blocks.corruption().is_suspect()
+            || self.blocks.corruption().is_compaction_blocked(partition.day)
         {
             return Ok(());
         }
-        self.purge()?;
-        self.rocks.compact_family(&partition.chunks)?;
+        self.blocks.purge()?;
+        self.context.rocks.compact_family(&partition.chunks)?;
         let (files, blocks) = self.chunk_sizes(partition);
         if files > SMALL_PARTITION_BYTES {
             self.merges
@@ -109,7 +142,7 @@ impl StoreInner {
 
     /// The bytes of a partition's chunk files, and those of its live chunks.
     fn chunk_sizes(&self, partition: &Partition) -> (u64, u64) {
-        let files = self.rocks.family_size(&partition.chunks);
+        let files = self.context.rocks.family_size(&partition.chunks);
         let live_bytes = |view: &Arc<PartitionView>| view.chunk_bytes.values().copied().map(u64::from).sum::<u64>();
         let blocks = self.heads.partitions().get(&partition.day).map_or(files, live_bytes);
         (files, blocks)
@@ -117,10 +150,12 @@ impl StoreInner {
 
     /// Checks the blocks of a task and quarantines corrupt ones. Returns true if any of them is quarantined.
     fn check_merge_inputs(&self, task: &MergeTask) -> bool {
-        task.blocks.iter().for_each(|id| self.check_block(task.day, *id));
         task.blocks
             .iter()
-            .any(|id| self.corruption.contains_block(task.day, *id))
+            .for_each(|id| self.scrubber.check_block(task.day, *id));
+        task.blocks
+            .iter()
+            .any(|id| self.blocks.corruption().contains_block(task.day, *id))
     }
 
     /// Runs a requested forced merge, once no other merge is pending.
@@ -141,7 +176,7 @@ impl StoreInner {
             self.merges.begin_task(&task);
             outcome = outcome.and(self.run_task(&task));
         }
-        outcome = outcome.and(self.purge());
+        outcome = outcome.and(self.blocks.purge());
         for waiter in forced {
             // The caller may have stopped waiting.
             let _ = waiter.send(outcome.clone());
@@ -150,7 +185,7 @@ impl StoreInner {
     }
 
     /// Merges the blocks of a task, if all of them still exist.
-    pub(crate) fn merge(&self, task: &MergeTask) -> Result<(), StorageError> {
+    fn merge(&self, task: &MergeTask) -> Result<(), StorageError> {
         let started = Instant::now();
         let partitions = self.heads.partitions();
         let block = |id: &BlockId| partitions.get(&task.day).and_then(|view| view.block(*id)).cloned();
@@ -162,11 +197,11 @@ impl StoreInner {
         let mut sources = BlockSources::default();
         let read = |block: Arc<StoredBlock>| sources.add_block(&block, None).map(|traces| (block, traces));
         let inputs = inputs.into_iter().map(read).collect::<Result<Vec<_>, _>>()?;
-        if !self.replace_blocks(task.day, &inputs, sources)? {
+        if !self.blocks.replace_blocks(task.day, &inputs, sources)? {
             return Ok(());
         }
-        self.counters.merges.increment();
-        self.counters.merged_rows.add(rows);
+        self.context.counters.merges.increment();
+        self.context.counters.merged_rows.add(rows);
         tracing::debug!(day = %Date(task.day), inputs = inputs.len(), rows, took = ?started.elapsed(), "merged blocks");
         Ok(())
     }

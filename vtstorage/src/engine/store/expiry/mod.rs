@@ -5,20 +5,33 @@
 //! Each node does this on its own schedule, without coordination. The timing does not matter, because queries, exports
 //! and digests exclude these spans as soon as they leave the trash. The remaining work is derived from the blocks and
 //! catalogs, so a crash at any step is harmless.
+//!
+//! `variants` deletes the obsolete variant (full or downsampled) of a partition in the same way.
+
+mod variants;
 
 use crate::engine::block::StoredBlock;
 use crate::engine::error::StorageError;
 use crate::engine::rows::RowSet;
+use crate::engine::store::blocks::BlockSet;
 use crate::engine::store::control::background;
+use crate::engine::store::control::context::StoreContext;
+use crate::engine::store::control::flushes::FlushControl;
+use crate::engine::store::control::retention_floor::RetentionFloor;
+use crate::engine::store::control::signal::WorkerSignal;
+use crate::engine::store::control::variants::VariantControl;
+use crate::engine::store::disk::compaction::CompactionReason;
 use crate::engine::store::disk::partition::Partition;
-use crate::engine::store::inner::StoreInner;
+use crate::engine::store::memory::heads::HeadManager;
 use crate::engine::store::memory::view::PartitionView;
 use crate::engine::store::policy::first_days::TenantFirstDays;
+use crate::engine::store::rewrite::{BlockEdit, BlockRewriter};
 use common::date::Date;
 use common::ids::TenantId;
 use common::time::UnixNanos;
+use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 /// Time between two passes, unless the retained days change. Passes repeat because late spans arrive, and queries
@@ -29,9 +42,66 @@ const FLUSH_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Time until the next pass after a failure.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 
-impl StoreInner {
+/// Deletes blocks or rows that are no longer retained, and compacts their partitions.
+#[derive(Debug)]
+pub(crate) struct ExpiryWorker {
+    context: Arc<StoreContext>,
+    heads: Arc<HeadManager>,
+    blocks: Arc<BlockSet>,
+    rewriter: Arc<BlockRewriter>,
+    flushes: Arc<FlushControl>,
+    retention_floor: Arc<RetentionFloor>,
+    variants: Arc<VariantControl>,
+    signal: WorkerSignal,
+    pass_lock: Mutex<()>,
+    has_failed: AtomicBool,
+}
+
+impl ExpiryWorker {
+    pub(crate) fn new(
+        context: Arc<StoreContext>,
+        heads: Arc<HeadManager>,
+        blocks: Arc<BlockSet>,
+        rewriter: Arc<BlockRewriter>,
+        flushes: Arc<FlushControl>,
+        retention_floor: Arc<RetentionFloor>,
+        variants: Arc<VariantControl>,
+    ) -> Self {
+        Self {
+            signal: WorkerSignal::default(),
+            pass_lock: Mutex::default(),
+            has_failed: AtomicBool::default(),
+            context,
+            heads,
+            blocks,
+            rewriter,
+            flushes,
+            retention_floor,
+            variants,
+        }
+    }
+
+    /// Starts a pass now.
+    pub(crate) fn wake(&self) {
+        self.signal.raise();
+    }
+
+    pub(crate) fn stop(&self) {
+        self.signal.stop();
+    }
+
+    /// True if the last pass failed. Retention then frees space without waiting for the next pass.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.has_failed.load(Ordering::Relaxed)
+    }
+
+    /// Acquires the lock that is held for a whole pass. It comes before all other locks.
+    pub(crate) fn lock_pass(&self) -> MutexGuard<'_, ()> {
+        self.pass_lock.lock()
+    }
+
     /// Main loop of the expiry thread.
-    pub(crate) fn run_expiry(&self) {
+    pub(crate) fn run(&self) {
         background::lower_thread_priority();
         metrics::describe_gauge!(
             "vt_tenant_expiry_failing",
@@ -39,9 +109,8 @@ impl StoreInner {
         );
         let mut pause = PASS_INTERVAL;
         loop {
-            let has_failed = self.expiry.has_failed.load(Ordering::Relaxed);
-            metrics::gauge!("vt_tenant_expiry_failing").set(f64::from(u8::from(has_failed)));
-            if !self.expiry.signal.wait(pause) {
+            metrics::gauge!("vt_tenant_expiry_failing").set(f64::from(u8::from(self.has_failed())));
+            if !self.signal.wait(pause) {
                 return;
             }
             let has_expired_heads = self.flush_expired_heads();
@@ -51,7 +120,7 @@ impl StoreInner {
                 Err(StorageError::Closed | StorageError::Failpoint(_)) => return,
                 Err(error) => tracing::warn!(%error, "cannot delete spans that are past their tenant's retention yet"),
             }
-            self.expiry.has_failed.store(outcome.is_err(), Ordering::Relaxed);
+            self.has_failed.store(outcome.is_err(), Ordering::Relaxed);
             pause = match outcome {
                 Ok(()) if has_expired_heads => FLUSH_POLL_INTERVAL,
                 Ok(()) => PASS_INTERVAL,
@@ -63,7 +132,7 @@ impl StoreInner {
     /// Starts a flush if heads contain expired spans, because a longer retention takes effect only after they are
     /// deleted. Returns true if there are any.
     fn flush_expired_heads(&self) -> bool {
-        let _pass_guard = self.expiry.pass_lock.lock();
+        let _pass_guard = self.lock_pass();
         if self.retention_floor.tenants().is_empty() {
             return false;
         }
@@ -80,13 +149,13 @@ impl StoreInner {
 
     /// Runs one pass, oldest partition first. A failure in one partition does not block the others.
     pub(crate) fn expire(&self) -> Result<(), StorageError> {
-        let _pass_guard = self.expiry.pass_lock.lock();
+        let _pass_guard = self.lock_pass();
         let stored_from = self.retention_floor.stored_from();
         let days = stored_from.earliest()..stored_from.latest();
         let days: Vec<u32> = self.heads.partitions().range(days).map(|(day, _)| *day).collect();
         let mut outcome = self.reclaim_expired();
         for day in days {
-            self.ensure_open()?;
+            self.context.ensure_open()?;
             outcome = outcome.and(self.expire_day(day));
         }
         outcome
@@ -98,13 +167,17 @@ impl StoreInner {
         let mut spans = 0;
         // One block at a time: a merge may produce another block, and an operator may extend the retention after all.
         loop {
-            self.ensure_open()?;
+            self.context.ensure_open()?;
             let stored_from = self.retention_floor.stored_from();
             let Some(block) = current_partition().and_then(|view| find_block_with_expired_rows(&view, &stored_from))
             else {
                 break;
             };
-            spans += self.expire_block(block, &stored_from)?;
+            let rows = self.rewrite(block, |block| {
+                expired_rows(block, &stored_from).map(BlockEdit::remove_rows)
+            })?;
+            self.context.counters.tenants_expired_rows.add(rows);
+            spans += rows;
         }
         let catalog_tenants = current_partition()
             .map(|view| view.catalog.tenants())
@@ -112,7 +185,7 @@ impl StoreInner {
         let mut expired = catalog_tenants
             .into_iter()
             .filter(|tenant| day < initial_stored_from.for_tenant(*tenant));
-        expired.try_for_each(|tenant| self.remove_unused_names(day, tenant))?;
+        expired.try_for_each(|tenant| self.blocks.remove_unused_names(day, tenant))?;
         if spans == 0 {
             return Ok(());
         }
@@ -120,47 +193,43 @@ impl StoreInner {
         self.reclaim_expired()
     }
 
-    /// Replaces a block with one without its expired rows. Returns the number of deleted rows.
-    fn expire_block(&self, block: Arc<StoredBlock>, stored_from: &TenantFirstDays) -> Result<u64, StorageError> {
+    /// Rewrites a block, and adds its partition to the compaction list. Returns the number of deleted rows.
+    fn rewrite(
+        &self,
+        block: Arc<StoredBlock>,
+        filter: impl FnOnce(&StoredBlock) -> Result<BlockEdit, StorageError>,
+    ) -> Result<u64, StorageError> {
         let started = Instant::now();
-        let open = block
-            .open()
-            .inspect_err(|e| self.corruption.report_unreadable(&block, e))?;
-        let mut rows = RowSet::empty(open.header.rows);
-        let tenants = open.header.tenants.iter();
-        for expired in tenants.filter(|entry| block.day < stored_from.for_tenant(TenantId(entry.tenant))) {
-            rows.insert_range(expired.first_row..expired.first_row + expired.rows);
-        }
-        // Recorded first: after a crash, nothing else would show that this partition's files contain deleted data.
-        self.rocks.set_unreclaimed(block.day, true)?;
-        let spans = self.replace_without(block, &rows)?;
-        self.counters.tenants_expired_rows.add(spans);
-        self.throttle_for_queries(started);
-        Ok(spans)
+        let compaction = Some(CompactionReason::Expiry);
+        let rows = self
+            .rewriter
+            .rewrite(block, compaction, |block| filter(block).map(Some))?;
+        self.rewriter.throttle_for_queries(started);
+        Ok(rows.unwrap_or_default())
     }
 
     /// Compacts the partitions whose blocks were replaced. Old partitions receive no writes that would trigger a
     /// compaction.
     fn reclaim_expired(&self) -> Result<(), StorageError> {
-        for day in self.rocks.unreclaimed_days()? {
-            self.purge()?;
+        for day in self.context.rocks.days_to_compact(CompactionReason::Expiry)? {
+            self.blocks.purge()?;
             // A thread that has taken blocks off the retired list holds this lock until their chunks are deleted.
-            let commit = self.commit.lock();
-            let is_being_read = self.retired.lock().blocks.iter().any(|block| block.day == day);
+            let commit = self.blocks.lock_commit();
+            let is_being_read = self.blocks.retired_in(&[day]).iter().any(|(_, block)| block.is_some());
             drop(commit);
-            if is_being_read || self.corruption.is_suspect() {
+            if is_being_read || self.blocks.corruption().is_suspect() {
                 continue;
             }
             // RocksDB stops permanently if a compaction reads a corrupt file. Such files are deleted with their
             // partition.
-            if !self.corruption.is_compaction_blocked(day) {
+            if !self.blocks.corruption().is_compaction_blocked(day) {
                 let partition = Partition::new(day);
-                self.rocks.compact_family(&partition.chunks)?;
-                self.rocks.compact_family(&partition.index)?;
+                self.context.rocks.compact_family(&partition.chunks)?;
+                self.context.rocks.compact_family(&partition.index)?;
             }
             // A canceled compaction reports no error.
-            self.ensure_open()?;
-            self.rocks.set_unreclaimed(day, false)?;
+            self.context.ensure_open()?;
+            self.context.rocks.finish_compaction(CompactionReason::Expiry, &[day])?;
         }
         Ok(())
     }
@@ -172,4 +241,14 @@ fn find_block_with_expired_rows(view: &PartitionView, stored_from: &TenantFirstD
     blocks
         .find(|block| block.summary.tenants.iter().any(is_expired))
         .cloned()
+}
+
+fn expired_rows(block: &StoredBlock, stored_from: &TenantFirstDays) -> Result<RowSet, StorageError> {
+    let open = block.open()?;
+    let mut rows = RowSet::empty(open.header.rows);
+    let tenants = open.header.tenants.iter();
+    for expired in tenants.filter(|entry| block.day < stored_from.for_tenant(TenantId(entry.tenant))) {
+        rows.insert_range(expired.first_row..expired.first_row + expired.rows);
+    }
+    Ok(rows)
 }

@@ -3,10 +3,11 @@
 //! An index entry is a key without a value: tenant, trace hash, block. A query's view may be older than the index.
 //! Blocks that merges have since removed from the index are still in the view, and are found among the retired blocks.
 
+use super::BlockSet;
 use crate::engine::block::{BlockId, StoredBlock};
 use crate::engine::error::StorageError;
 use crate::engine::store::disk::keys;
-use crate::engine::store::inner::StoreInner;
+
 use crate::engine::store::memory::view::{PartitionView, StoreView};
 use common::ids::TenantId;
 use common::otlp::ResourceCache;
@@ -16,9 +17,19 @@ use std::time::Duration;
 
 /// A handle that finds the blocks of traces. It stays usable after the engine is dropped.
 #[derive(Clone, Debug)]
-pub struct BlockFinder(pub(super) Arc<StoreInner>);
+pub struct BlockFinder {
+    blocks: Arc<BlockSet>,
+    resources: Arc<ResourceCache>,
+}
 
 impl BlockFinder {
+    pub(crate) fn new(blocks: Arc<BlockSet>) -> Self {
+        Self {
+            blocks,
+            resources: Arc::default(),
+        }
+    }
+
     /// Returns, for each trace id hash, the blocks of `view` that may hold its spans, newest partition first. Reads the
     /// index, so call it on the query pool.
     pub fn blocks_of_traces(
@@ -27,27 +38,27 @@ impl BlockFinder {
         tenant: TenantId,
         hashes: &[u64],
     ) -> Result<Vec<Vec<Arc<StoredBlock>>>, StorageError> {
-        self.0.blocks_of_traces(view, tenant, hashes)
+        self.blocks.blocks_of_traces(view, tenant, hashes)
     }
 
     /// How far from a matching span queries look for the other spans of its trace; `None` if there is no limit.
     pub fn max_trace_duration(&self) -> Option<Duration> {
-        let limit = self.0.config.storage_max_trace_duration;
+        let limit = self.blocks.context.config.storage_max_trace_duration;
         (!limit.is_zero()).then(|| limit.as_duration())
     }
 
     /// Returns the cache of recently decoded resources.
     pub fn resources(&self) -> Arc<ResourceCache> {
-        self.0.resources.clone()
+        self.resources.clone()
     }
 
     /// Reports a failed read of a block. If the error is permanent, the block is quarantined soon.
     pub fn report_unreadable(&self, block: &StoredBlock, error: &StorageError) {
-        self.0.corruption.report_unreadable(block, error);
+        self.blocks.corruption.report_unreadable(block, error);
     }
 }
 
-impl StoreInner {
+impl BlockSet {
     /// Returns, for each trace id hash, the blocks of `view` that may hold its spans, newest partition first.
     pub(crate) fn blocks_of_traces(
         &self,
@@ -117,8 +128,8 @@ impl StoreInner {
         } else {
             options.set_prefix_same_as_start(true)
         }
-        let family = self.rocks.family(&partition.partition.index)?;
-        let mut entries = self.rocks.db().raw_iterator_cf_opt(&family, options);
+        let family = self.context.rocks.family(&partition.partition.index)?;
+        let mut entries = self.context.rocks.db().raw_iterator_cf_opt(&family, options);
         let mut blocks = Vec::with_capacity(traces.len());
         let mut last = None;
         for (hash, position) in traces {

@@ -1,6 +1,9 @@
-//! In-memory index of the stored hints: their numbers, sizes and arrival times for each target node. This module
-//! persists nothing.
+//! In-memory index of the stored hints: their numbers, sizes and arrival times for each target node. This module writes
+//! nothing.
 
+use crate::engine::error::StorageError;
+use crate::engine::store::disk::rocks::RocksStore;
+use crate::engine::store::disk::{families, keys};
 use common::cluster::{HintCount, NodeId};
 use common::time::UnixNanos;
 use std::collections::BTreeMap;
@@ -34,6 +37,18 @@ pub(crate) struct HintIndex {
 }
 
 impl HintIndex {
+    /// Loads the index entries that were written with the hints.
+    pub(crate) fn load(rocks: &RocksStore) -> Result<Self, StorageError> {
+        let mut index = Self::default();
+        rocks.scan(families::HINT_INDEX, &[], |key, value| {
+            let (target, number) = keys::parse_hint(key).ok_or_else(|| StorageError::corrupt("hint", "index key"))?;
+            let (bytes, received) = keys::parse_hint_entry(value)?;
+            index.restore(target, number, HintIndexEntry { bytes, received });
+            Ok(())
+        })?;
+        Ok(index)
+    }
+
     /// Reserves space for a hint of `bytes` bytes, which counts toward the totals from now on. Returns its number, or
     /// `None` if the total would exceed `max_bytes`.
     pub(crate) fn reserve(&mut self, target: NodeId, bytes: u32, max_bytes: u64) -> Option<u64> {
@@ -67,7 +82,7 @@ impl HintIndex {
     }
 
     /// Adds a hint that was found at startup.
-    pub(crate) fn restore(&mut self, target: NodeId, number: u64, entry: HintIndexEntry) {
+    fn restore(&mut self, target: NodeId, number: u64, entry: HintIndexEntry) {
         self.last_number = self.last_number.max(number);
         self.total_bytes += u64::from(entry.bytes);
         let target = self.targets.entry(target).or_default();

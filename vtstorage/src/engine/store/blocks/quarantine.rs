@@ -1,17 +1,17 @@
 //! Atomically hides unreadable data from queries, and deletes it once its spans have been repaired.
 
+use super::BlockSet;
 use crate::engine::block::{BlockId, StoredBlock};
 use crate::engine::error::StorageError;
 use crate::engine::store::disk::blocks::delete_chunks;
 use crate::engine::store::disk::corruption_record::CorruptPart;
 use crate::engine::store::disk::partition::Partition;
 use crate::engine::store::disk::{families, keys};
-use crate::engine::store::inner::StoreInner;
 use common::date::Date;
 use rocksdb::WriteBatch;
 use std::sync::Arc;
 
-impl StoreInner {
+impl BlockSet {
     /// Hides a block from queries, if it is still visible.
     pub(crate) fn quarantine_block(&self, block: &Arc<StoredBlock>, error: &StorageError) {
         let day = block.day;
@@ -19,7 +19,7 @@ impl StoreInner {
         let _commit = self.commit.lock();
         // After a failpoint has simulated a crash, the view may lag behind the disk. A process that really crashed
         // would not get here.
-        if self.environment.failpoints.fired() {
+        if self.context.environment.failpoints.fired() {
             return;
         }
         let mut partitions = (*self.heads.partitions()).clone();
@@ -60,8 +60,8 @@ impl StoreInner {
                 why,
                 "found damaged data: it is excluded from queries until it is repaired from replicas"
             );
-            self.counters.damaged_blocks.increment();
-            self.rocks.stop_compactions(day);
+            self.context.counters.damaged_blocks.increment();
+            self.context.rocks.stop_compactions(day);
         }
     }
 
@@ -70,12 +70,12 @@ impl StoreInner {
         let blocks = parts.iter().filter_map(|part| Some((part.day, BlockId(part.block?))));
         let blocks = blocks.collect::<Vec<_>>();
         let _commit = self.commit.lock();
-        let meta = self.rocks.family(families::META)?;
+        let meta = self.context.rocks.family(families::META)?;
         let mut batch = WriteBatch::default();
         for (day, id) in &blocks {
             let index = Partition::new(*day).index;
-            if self.rocks.has_family(&index) {
-                let index = self.rocks.family(&index)?;
+            if self.context.rocks.has_family(&index) {
+                let index = self.context.rocks.family(&index)?;
                 batch.delete_cf(&index, keys::header(*id)?);
                 batch.delete_cf(&index, keys::superseded(*id)?);
                 batch.delete_cf(&index, keys::block_usage(*id)?);
@@ -84,12 +84,12 @@ impl StoreInner {
         }
         if parts.iter().any(|part| part.received_between.is_some()) {
             // A WAL loss includes the quarantined WAL records.
-            let quarantine = self.rocks.family(families::QUARANTINE)?;
+            let quarantine = self.context.rocks.family(families::QUARANTINE)?;
             batch.delete_range_cf(&quarantine, keys::sequence(0), keys::sequence(u64::MAX));
         }
-        self.rocks.write(batch)?;
+        self.context.rocks.write(batch)?;
         let referenced = self.corruption.remove(parts);
-        self.counters.repaired_blocks.add(parts.len() as u64);
+        self.context.counters.repaired_blocks.add(parts.len() as u64);
         let is_referenced = |block: &(u32, BlockId)| {
             referenced
                 .iter()
@@ -99,6 +99,6 @@ impl StoreInner {
         let unreferenced = unreferenced.collect::<Vec<_>>();
         // Older views may still finish reading the referenced blocks.
         self.retired.lock().blocks.extend(referenced);
-        delete_chunks(&self.rocks, &unreferenced)
+        delete_chunks(&self.context.rocks, &unreferenced)
     }
 }

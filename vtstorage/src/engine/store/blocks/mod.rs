@@ -1,24 +1,127 @@
-//! Creates and drops partitions, and writes and deletes their blocks, in such a way that a crash at any step leaves a
-//! state that recovery recognizes. Callers hold the commit lock unless noted otherwise.
+//! The set of blocks and partitions, on disk and as queries see it. This file creates and drops partitions, and writes
+//! and deletes blocks. The submodules replace blocks (`replace`, `sources`), hide corrupt ones (`quarantine`), find
+//! those of a trace (`trace_index`), and remove unused names from the catalog (`names`).
+//!
+//! # Write order
+//! The chunks of a block are written first, while nothing refers to them. One commit then writes the headers and index
+//! entries, and deletes what the blocks replace: WAL records or other blocks. After that, queries see the change
+//! atomically. The chunks of replaced blocks are deleted last, when no query reads them anymore. So a crash at any step
+//! neither loses nor duplicates spans. The module documentation of `recovery` describes what it leaves behind.
+//!
+//! # Locks
+//! A thread that changes the set of blocks holds the commit lock from copying the block list until queries see the
+//! changed copy. Reading and encoding, which take most of the time, run without it. The methods in this file that
+//! change anything expect the caller to hold it, unless noted otherwise. Those in the submodules acquire it themselves.
+
+mod names;
+mod quarantine;
+mod replace;
+mod sources;
+mod trace_index;
+
+pub(crate) use sources::{BlockSources, RowLineage};
+pub use trace_index::BlockFinder;
 
 use crate::engine::block::{Block, BlockId, EncodedBlock, StoredBlock};
 use crate::engine::error::StorageError;
 use crate::engine::rows::RowSet;
+use crate::engine::store::control::context::StoreContext;
+use crate::engine::store::control::corruption::CorruptionTracker;
 use crate::engine::store::disk::blocks::{NewBlock, delete_chunks};
 use crate::engine::store::disk::catalog::PartitionCatalog;
+use crate::engine::store::disk::chunks::ChunkStore;
 use crate::engine::store::disk::partition::{Partition, PartitionState};
 use crate::engine::store::disk::partitions::{create, destroy, put_state};
 use crate::engine::store::disk::{families, keys};
-use crate::engine::store::inner::StoreInner;
+use crate::engine::store::memory::heads::HeadManager;
 use crate::engine::store::memory::view::{PartitionMap, PartitionView};
 use crate::engine::store::setup::failpoint::Failpoint;
 use common::date::Date;
+use parking_lot::{Mutex, MutexGuard};
 use rocksdb::WriteBatch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 
-impl StoreInner {
+/// Blocks and partitions that no new view includes, but that an older view may still reference.
+#[derive(Debug, Default)]
+struct RetiredData {
+    /// Inputs of merges. They are added here before their index entries are deleted.
+    blocks: Vec<Arc<StoredBlock>>,
+    partitions: Vec<Arc<Partition>>,
+}
+
+/// Owns the blocks and partitions of a store. Data that leaves the current view is retired, and is deleted only when no
+/// older view references it.
+#[derive(Debug)]
+pub(crate) struct BlockSet {
+    context: Arc<StoreContext>,
+    heads: Arc<HeadManager>,
+    chunks: Arc<ChunkStore>,
+    corruption: Arc<CorruptionTracker>,
+    commit: Mutex<()>,
+    /// Held for a few in-memory steps, during which no other lock is acquired.
+    retired: Mutex<RetiredData>,
+    next_block: AtomicU64,
+}
+
+impl BlockSet {
+    pub(crate) fn new(
+        context: Arc<StoreContext>,
+        heads: Arc<HeadManager>,
+        chunks: Arc<ChunkStore>,
+        corruption: Arc<CorruptionTracker>,
+        next_block: u64,
+    ) -> Self {
+        Self {
+            commit: Mutex::default(),
+            retired: Mutex::default(),
+            next_block: next_block.into(),
+            context,
+            heads,
+            chunks,
+            corruption,
+        }
+    }
+
+    /// Acquires the commit lock. It is held while chunks are written, which can take seconds, so never acquire it while
+    /// a client waits.
+    pub(crate) fn lock_commit(&self) -> MutexGuard<'_, ()> {
+        self.commit.lock()
+    }
+
+    /// Returns the current partitions and their blocks.
+    pub(crate) fn partitions(&self) -> Arc<PartitionMap> {
+        self.heads.partitions()
+    }
+
+    pub(crate) fn chunks(&self) -> &Arc<ChunkStore> {
+        &self.chunks
+    }
+
+    pub(crate) fn corruption(&self) -> &CorruptionTracker {
+        &self.corruption
+    }
+
+    /// Returns the id that the next block will get.
+    pub(crate) fn next_block_id(&self) -> BlockId {
+        BlockId(self.next_block.load(Ordering::Relaxed))
+    }
+
+    /// True if dropped partitions still use disk space.
+    pub(crate) fn has_retired_partitions(&self) -> bool {
+        !self.retired.lock().partitions.is_empty()
+    }
+
+    /// Returns what is retired of these days: blocks with their id, and whole partitions without one. The result may
+    /// lack data that is being deleted right now, unless the caller holds the commit lock.
+    pub(crate) fn retired_in(&self, days: &[u32]) -> BTreeSet<(u32, Option<BlockId>)> {
+        let retired = self.retired.lock();
+        let blocks = retired.blocks.iter().map(|block| (block.day, Some(block.id)));
+        let all = blocks.chain(retired.partitions.iter().map(|partition| (partition.day, None)));
+        all.filter(|(day, _)| days.contains(day)).collect()
+    }
+
     /// Returns the partition of a day, creating it if necessary.
     pub(crate) fn ensure_partition(
         &self,
@@ -34,8 +137,8 @@ impl StoreInner {
             // reads it.
             self.delete_partition(day)?;
         }
-        let partition = create(&self.rocks, &self.environment.failpoints, day)?;
-        let catalog = Arc::new(PartitionCatalog::new(self.config.storage_max_names_per_service));
+        let partition = create(&self.context.rocks, &self.context.environment.failpoints, day)?;
+        let catalog = Arc::new(PartitionCatalog::new(self.context.config.storage_max_names_per_service));
         let view = PartitionView {
             day,
             blocks: Vec::new(),
@@ -61,13 +164,13 @@ impl StoreInner {
             return Ok(());
         };
         // Persisted first, so that after a crash recovery finishes the drop instead of restoring part of the partition.
-        match put_state(&self.rocks, day, PartitionState::Dropping) {
+        match put_state(&self.context.rocks, day, PartitionState::Dropping) {
             // A full disk cannot store the record, but needs the partition's space. After a crash the partition may
             // reappear, and is dropped again.
             Err(StorageError::DiskFull(_)) => {}
             recorded => recorded?,
         }
-        self.hit_failpoint(Failpoint::PartitionDropRecorded)?;
+        self.context.hit_failpoint(Failpoint::PartitionDropRecorded)?;
         self.retired.lock().partitions.push(view.partition.clone());
         self.heads.install(partitions, None);
         Ok(())
@@ -86,7 +189,7 @@ impl StoreInner {
         } = block;
         let size = chunks.iter().map(|(_, bytes)| bytes.len()).sum::<usize>();
         let chunk_bytes = u32::try_from(size).unwrap_or(u32::MAX);
-        let logged = size < self.environment.min_unlogged_block_bytes;
+        let logged = size < self.context.environment.min_unlogged_block_bytes;
         new.push(NewBlock {
             id,
             day,
@@ -98,23 +201,23 @@ impl StoreInner {
             sources,
             superseded: Arc::default(),
         });
-        let family = self.rocks.family(&Partition::new(day).chunks)?;
+        let family = self.context.rocks.family(&Partition::new(day).chunks)?;
         let mut orphan_marker = WriteBatch::default();
-        orphan_marker.put_cf(&self.rocks.family(families::META)?, keys::orphan(day, id), []);
-        self.rocks.write(orphan_marker)?;
+        orphan_marker.put_cf(&self.context.rocks.family(families::META)?, keys::orphan(day, id), []);
+        self.context.rocks.write(orphan_marker)?;
         let mut batch = WriteBatch::with_capacity_bytes(size + 32 * chunks.len() + 64);
         for (chunk, bytes) in &chunks {
             batch.put_cf(&family, keys::chunk(id, *chunk), bytes);
         }
         if logged {
-            self.rocks.write(batch)
+            self.context.rocks.write(batch)
         } else {
             // This block gets a file of its own. RocksDB combines only files whose key ranges overlap, and would keep
             // one file per block for ever. The tombstone deletes nothing, but makes all new files overlap. Their
             // compaction drops it, so the combined file overlaps no later one and is not rewritten.
             let (from, to) = keys::above_all_chunks();
             batch.delete_range_cf(&family, from, to);
-            self.rocks.write_unlogged(batch)
+            self.context.rocks.write_unlogged(batch)
         }
     }
 
@@ -129,13 +232,15 @@ impl StoreInner {
             .into_iter()
             .map(|day| Partition::new(day).chunks)
             .collect::<Vec<_>>();
-        self.rocks
+        self.context
+            .rocks
             .flush(&families.iter().map(String::as_str).collect::<Vec<_>>())
     }
 
     /// Adds the header and index entries of a block, whose chunks are already written, to a commit.
     pub(crate) fn put_block(&self, batch: &mut WriteBatch, block: &NewBlock) -> Result<(), StorageError> {
-        let index = self.rocks.family(&Partition::new(block.day).index)?;
+        let rocks = &self.context.rocks;
+        let index = rocks.family(&Partition::new(block.day).index)?;
         let short_id = keys::short_block_id(block.id)?;
         batch.put_cf(
             &index,
@@ -150,7 +255,7 @@ impl StoreInner {
             // Safe before the commit: if it fails, the block never becomes visible.
             block.superseded.mark_persisted(&rows);
         }
-        batch.delete_cf(&self.rocks.family(families::META)?, keys::orphan(block.day, block.id));
+        batch.delete_cf(&rocks.family(families::META)?, keys::orphan(block.day, block.id));
         Ok(())
     }
 
@@ -162,7 +267,7 @@ impl StoreInner {
         block: BlockId,
         rows: &RowSet,
     ) -> Result<(), StorageError> {
-        let index = self.rocks.family(&Partition::new(day).index)?;
+        let index = self.context.rocks.family(&Partition::new(day).index)?;
         batch.put_cf(&index, keys::superseded(block)?, keys::superseded_value(rows));
         Ok(())
     }
@@ -208,7 +313,7 @@ impl StoreInner {
             return;
         }
         let blocks = blocks.iter().map(|block| (block.day, block.id)).collect::<Vec<_>>();
-        if let Err(e) = delete_chunks(&self.rocks, &blocks) {
+        if let Err(e) = delete_chunks(&self.context.rocks, &blocks) {
             tracing::warn!(
                 error = %e,
                 "cannot delete the remains of an interrupted block write; they will be deleted at the next start"
@@ -244,14 +349,14 @@ impl StoreInner {
             .iter()
             .map(|block| (block.day, block.id))
             .collect::<Vec<_>>();
-        let deleted = self.hit_failpoint(Failpoint::MergeDelete);
-        let deleted = deleted.and_then(|()| delete_chunks(&self.rocks, &blocks));
+        let deleted = self.context.hit_failpoint(Failpoint::MergeDelete);
+        let deleted = deleted.and_then(|()| delete_chunks(&self.context.rocks, &blocks));
         // Put them back on failure, or their chunks would remain until the next start.
         deleted.inspect_err(|_| self.retired.lock().blocks.extend(unreferenced))
     }
 
     fn delete_partition(&self, day: u32) -> Result<(), StorageError> {
-        destroy(&self.rocks, &self.environment.failpoints, day)?;
+        destroy(&self.context.rocks, &self.context.environment.failpoints, day)?;
         self.corruption.forget_files(day);
         Ok(())
     }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 /// Batches to be encoded.
 #[derive(Default)]
-pub(super) struct BlockSources {
+pub(crate) struct BlockSources {
     batches: Vec<Arc<SpanBatch>>,
     /// The rows to exclude from each batch.
     excluded_rows: Vec<Option<RowSet>>,
@@ -22,7 +22,7 @@ pub(super) struct BlockSources {
 
 /// The origin of each batch that went into new blocks.
 #[derive(Default)]
-pub(super) struct RowLineage(Vec<BatchLineage>);
+pub(crate) struct RowLineage(Vec<BatchLineage>);
 
 /// The head batch or block from which all rows of a batch come.
 struct BatchLineage {
@@ -57,12 +57,12 @@ impl BatchLineage {
 }
 
 impl BlockSources {
-    pub(super) fn add_head(&mut self, head: &HeadBatch) {
+    pub(crate) fn add_head(&mut self, head: &HeadBatch) {
         self.add(head.batch.clone(), &head.superseded, 0, None);
     }
 
     /// Reads a block that will be replaced by one without the `dropped` rows. Returns its index entries.
-    pub(super) fn add_block(
+    pub(crate) fn add_block(
         &mut self,
         block: &StoredBlock,
         dropped: Option<&RowSet>,
@@ -81,7 +81,7 @@ impl BlockSources {
 
     /// Adds replacements for dropped `rows` of a block, one batch row for each. A replacement is superseded if its
     /// original is.
-    pub(super) fn add_replacements(
+    pub(crate) fn add_replacements(
         &mut self,
         block: &StoredBlock,
         rows: Vec<u32>,
@@ -128,7 +128,7 @@ impl BlockSources {
         self.lineage.0.push(origin);
     }
 
-    pub(super) fn encode(self, options: &BlockOptions) -> Result<(Vec<EncodedBlock>, RowLineage), StorageError> {
+    pub(crate) fn encode(self, options: &BlockOptions) -> Result<(Vec<EncodedBlock>, RowLineage), StorageError> {
         Ok((
             encode_excluding(&self.batches, &self.excluded_rows, options)?,
             self.lineage,
@@ -138,7 +138,7 @@ impl BlockSources {
 
 impl RowLineage {
     /// Marks the rows of new blocks that were superseded since their sources were read.
-    pub(super) fn propagate_superseded(&self, new: &[NewBlock]) {
+    pub(crate) fn propagate_superseded(&self, new: &[NewBlock]) {
         if self
             .0
             .iter()
@@ -184,7 +184,13 @@ mod tests {
         let more: Vec<_> = more.map(|number| parts_and_whole(number)[2].clone()).collect();
         write_spans(&engine, &more).await;
         engine.force_flush().await.unwrap();
-        assert!(engine.inner.replace_blocks(TODAY, &[(block, traces)], sources).unwrap());
+        assert!(
+            engine
+                .inner
+                .blocks
+                .replace_blocks(TODAY, &[(block, traces)], sources)
+                .unwrap()
+        );
         spans.remove(7);
         let expected = sorted_spans([spans, more].concat());
         assert_eq!(visible_spans(&engine.view()), expected);
