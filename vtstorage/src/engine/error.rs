@@ -1,6 +1,7 @@
 //! The error type of the storage engine.
 
 use common::otlp::wire::ProtobufError;
+use std::sync::Arc;
 
 /// An error of the storage engine.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -33,9 +34,26 @@ pub enum StorageError {
     /// The data directory cannot be used.
     #[error("data directory: {0}")]
     Directory(String),
-    /// Conflicting flags.
     #[error("configuration: {0}")]
-    Config(String),
+    Config(#[from] ConfigError),
+    /// A record or message cannot be serialized or compressed.
+    #[error("cannot encode {subject}: {reason}")]
+    Encode { subject: &'static str, reason: String },
+    #[error("cannot start a thread: {0}")]
+    ThreadSpawn(Arc<std::io::Error>),
+    /// A merge temporarily needs extra disk space.
+    #[error("no merges while the disk is nearly full")]
+    NoSpaceToMerge,
+    #[error("RocksDB detected corruption, and rewrites no files until the damaged data has been located")]
+    CompactionSuspended,
+    /// Replaced blocks were not released in time, so their chunks cannot be deleted yet.
+    #[error("a query or a transfer is still reading replaced blocks")]
+    BlocksStillRead,
+    #[error("RocksDB has not deleted the files that it has rewritten")]
+    FilesNotDeleted,
+    /// The usage record is derived data, so this does not count as corruption of the block.
+    #[error("the recorded size breakdown does not match the block")]
+    UsageRecordMismatch,
     /// A test stopped the store at this failpoint.
     #[error("failpoint {0}")]
     Failpoint(&'static str),
@@ -53,11 +71,40 @@ pub enum StorageError {
     Query(#[from] common::contract::QueryError),
 }
 
+/// An invalid flag or setting of the store.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ConfigError {
+    #[error("--retentionPeriod={period} is less than the minimum of one day")]
+    RetentionTooShort { period: String },
+    #[error("--retention.maxDiskSpaceUsageBytes and --retention.maxDiskUsagePercent are mutually exclusive")]
+    ConflictingDiskLimits,
+    #[error("--storage.maxRecentSpans must be at most {max}, which uses 7 GB of memory")]
+    TooManyRecentSpans { max: usize },
+    #[error("expected a number, got {0:?}")]
+    NotANumber(String),
+    #[error("expected 1 to {max}, got {found}")]
+    OutOfRange { found: usize, max: usize },
+    #[error("expected a number of hits, got {0:?}")]
+    InvalidFailpointHits(String),
+    #[error("unknown failpoint {name:?}; expected one of: {}", .known.join(", "))]
+    UnknownFailpoint { name: String, known: Box<[&'static str]> },
+    /// The settings of a tenant were rejected for this reason.
+    #[error("{0}")]
+    InvalidTenantChange(String),
+}
+
 impl StorageError {
     pub fn corrupt(subject: &'static str, reason: impl Into<String>) -> Self {
         Self::Corrupt {
             subject,
             reason: reason.into(),
+        }
+    }
+
+    pub fn encode(subject: &'static str, reason: impl std::fmt::Display) -> Self {
+        Self::Encode {
+            subject,
+            reason: reason.to_string(),
         }
     }
 

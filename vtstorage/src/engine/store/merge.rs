@@ -167,9 +167,7 @@ impl Merger {
         let mut outcome = if self.has_space_to_merge() {
             Ok(())
         } else {
-            Err(StorageError::Directory(
-                "no merges while the disk is nearly full".into(),
-            ))
+            Err(StorageError::NoSpaceToMerge)
         };
         let tasks = outcome.as_ref().map(|()| forced_tasks(&self.heads.partitions()));
         for task in tasks.unwrap_or_default() {

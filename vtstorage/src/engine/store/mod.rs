@@ -73,7 +73,7 @@ pub use maintenance::gauges::EngineStats;
 pub use memory::view::{HeadBatch, PartitionView, StoreView};
 pub use policy::limits::PendingLimitDetails;
 pub use policy::variants::VariantSelector;
-pub use setup::cache_size::CacheSize;
+pub use setup::cache_size::{CacheSize, CacheSizeError};
 pub use setup::config::{StorageConfig, WalSync};
 pub use setup::disk_space::DiskSpace;
 pub use setup::disk_watchdog::UnresponsiveDisk;

@@ -206,8 +206,7 @@ impl SpanCodec {
         if !is_changed {
             return Ok(None);
         }
-        let payload =
-            zstd::bulk::compress(&otlp_out, ZSTD_LEVEL).map_err(|e| StorageError::Directory(e.to_string()))?;
+        let payload = zstd::bulk::compress(&otlp_out, ZSTD_LEVEL).map_err(|e| StorageError::encode("a message", e))?;
         Ok(Some(ReplicaWrite {
             tenant: write.tenant,
             epoch: write.epoch,

@@ -71,9 +71,7 @@ impl BlockRows<'_> {
         let items = usage_items(self.header());
         let block_bytes = self.header().bytes;
         if items.len() != usage.item_bytes.len() {
-            return Err(StorageError::Directory(
-                "the recorded size breakdown does not match the block".into(),
-            ));
+            return Err(StorageError::UsageRecordMismatch);
         }
         let mut groups = self.block_groups(row_groups, count + 1)?;
         for (item, bytes) in items.iter().zip(&usage.item_bytes).filter(|(_, bytes)| **bytes > 0) {

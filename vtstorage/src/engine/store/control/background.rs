@@ -56,7 +56,7 @@ pub(crate) async fn blocking<T: Send + 'static>(
 }
 
 pub(crate) fn thread_spawn_error(e: std::io::Error) -> StorageError {
-    StorageError::Directory(format!("cannot start a thread: {e}"))
+    StorageError::ThreadSpawn(e.into())
 }
 
 #[cfg(test)]

@@ -32,7 +32,7 @@ impl SpanDeduplicator {
     /// preserves write order, so the groups survive every crash that the batch survives.
     pub(crate) fn activate_epoch_groups(&self) -> Result<(), StorageError> {
         self.epoch_groups.activate(|groups| {
-            let record = serde_json::to_vec(groups).map_err(|error| StorageError::Directory(error.to_string()))?;
+            let record = serde_json::to_vec(groups).map_err(|error| StorageError::encode("epoch groups", error))?;
             let mut batch = WriteBatch::default();
             batch.put_cf(&self.context.rocks.family(families::META)?, keys::EPOCH_GROUPS, record);
             self.context.rocks.write(batch)

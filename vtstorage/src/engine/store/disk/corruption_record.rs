@@ -117,7 +117,7 @@ impl CorruptionRecord {
 
     /// Writes the file durably.
     pub(crate) fn write(&self, path: &Path) -> Result<(), StorageError> {
-        let fields = serde_json::to_string(self).map_err(|e| StorageError::Directory(e.to_string()))?;
+        let fields = serde_json::to_string(self).map_err(|e| StorageError::encode("the damage record", e))?;
         let checksum = xxh3_64(fields.as_bytes());
         directory::write(path, &format!("{FILE_PREFIX}{checksum:016x}\n{fields}\n"))
     }

@@ -377,7 +377,7 @@ impl RocksStore {
 
     /// Writes a record to the metadata family as JSON, and syncs it.
     pub(crate) fn write_json_synced(&self, key: &[u8], value: &impl Serialize) -> Result<(), StorageError> {
-        let bytes = serde_json::to_vec(value).map_err(|e| StorageError::Directory(e.to_string()))?;
+        let bytes = serde_json::to_vec(value).map_err(|e| StorageError::encode("a metadata record", e))?;
         let mut batch = WriteBatch::default();
         batch.put_cf(&self.family(META)?, key, bytes);
         self.write_synced(batch)

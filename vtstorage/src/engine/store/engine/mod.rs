@@ -55,10 +55,7 @@ impl Engine {
     /// thread.
     pub fn open(config: StorageConfig) -> Result<Arc<Self>, StorageError> {
         let failpoints = config.debug_failpoint.as_deref().map(FailpointConfig::aborting);
-        let failpoints = failpoints
-            .transpose()
-            .map_err(StorageError::Config)?
-            .unwrap_or_default();
+        let failpoints = failpoints.transpose()?.unwrap_or_default();
         Self::open_with_environment(
             config,
             StoreEnvironment {
@@ -73,7 +70,7 @@ impl Engine {
         config: StorageConfig,
         environment: StoreEnvironment,
     ) -> Result<Arc<Self>, StorageError> {
-        config.check().map_err(StorageError::Config)?;
+        config.check()?;
         gauges::describe();
         // Started before anything is opened: on a hung disk, opening never finishes, and that must be reported.
         let disk_watchdog = DiskWatchdog::start(&config.storage_data_path).map_err(thread_spawn_error)?;

@@ -22,7 +22,7 @@ fn to_bytes(progress: ErasureProgress) -> Result<Vec<u8>, StorageError> {
         format: FORMAT,
         progress,
     };
-    serde_json::to_vec(&record).map_err(|e| StorageError::Directory(e.to_string()))
+    serde_json::to_vec(&record).map_err(|e| StorageError::encode("an erasure record", e))
 }
 
 fn from_bytes(bytes: &[u8]) -> Result<ErasureProgress, StorageError> {

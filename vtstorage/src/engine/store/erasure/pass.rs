@@ -66,8 +66,7 @@ impl Eraser {
             return Ok(());
         }
         if self.blocks.corruption().is_suspect() {
-            let reason = "RocksDB detected corruption, and rewrites no files until the damaged data has been located";
-            return Err(StorageError::Directory(reason.to_owned()));
+            return Err(StorageError::CompactionSuspended);
         }
         let days = self.context.rocks.days_to_compact(CompactionReason::Erasure)?;
         self.delete_retired(&days)?;
@@ -115,7 +114,7 @@ impl Eraser {
     /// Deletes the chunks of all blocks of these partitions that have been replaced so far, by any operation.
     fn delete_retired(&self, days: &[u32]) -> Result<(), StorageError> {
         let before = self.blocks.retired_in(days);
-        self.wait_until("a query or a transfer is still reading replaced blocks", || {
+        self.wait_until(StorageError::BlocksStillRead, || {
             self.blocks.purge()?;
             // A thread that has taken blocks off the retired list holds this lock until their chunks are deleted.
             let _commit = self.blocks.lock_commit();
@@ -145,7 +144,7 @@ impl Eraser {
         // A canceled compaction reports no error.
         self.context.ensure_open()?;
         let mut tables = rocks.unused_sst_files()?;
-        self.wait_until("RocksDB has not deleted the files that it has rewritten", || {
+        self.wait_until(StorageError::FilesNotDeleted, || {
             let unused = rocks.unused_sst_files()?;
             tables.retain(|table| unused.contains(table));
             let are_gone = tables.is_empty() && rocks.log_files()?.is_disjoint(&logs);
@@ -160,14 +159,14 @@ impl Eraser {
 
     fn wait_until(
         &self,
-        timeout_message: &str,
+        timeout_error: StorageError,
         mut is_done: impl FnMut() -> Result<bool, StorageError>,
     ) -> Result<(), StorageError> {
         let deadline = Instant::now() + RELEASE_TIMEOUT;
         while !is_done()? {
             self.context.ensure_open()?;
             if Instant::now() >= deadline {
-                return Err(StorageError::Directory(timeout_message.to_owned()));
+                return Err(timeout_error);
             }
             std::thread::sleep(POLL_INTERVAL);
         }

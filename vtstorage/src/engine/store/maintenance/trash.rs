@@ -2,7 +2,7 @@
 //! manages its own trash, and every store reports what it has in it. `retention` deletes the partitions that have left
 //! it.
 
-use crate::engine::error::StorageError;
+use crate::engine::error::{ConfigError, StorageError};
 use crate::engine::store::control::standalone_tenants;
 use crate::engine::store::control::standalone_trash::StandaloneTrash;
 use crate::engine::store::disk::{families, keys};
@@ -66,7 +66,7 @@ impl StoreInner {
         let mut tenants = standalone.tenants.clone();
         let mut batch = WriteBatch::default();
         change(&mut tenants, &standalone.default_retention(self.reference_day.today()))
-            .map_err(StorageError::Config)?;
+            .map_err(ConfigError::InvalidTenantChange)?;
         // Persisted first: after a crash, the store must neither expect data that is deleted now, nor forget a longer
         // retention.
         self.put_tenants(&mut batch, &tenants)?;

@@ -13,16 +13,18 @@ pub enum CacheSize {
     Bytes(ByteSize),
 }
 
-impl FromStr for CacheSize {
-    type Err = String;
+/// The value of a cache size flag is neither a size nor `auto`.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}, or auto")]
+pub struct CacheSizeError(<ByteSize as FromStr>::Err);
 
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromStr for CacheSize {
+    type Err = CacheSizeError;
+
+    fn from_str(text: &str) -> Result<Self, CacheSizeError> {
         match text.trim() {
             "auto" => Ok(Self::Auto),
-            text => text
-                .parse()
-                .map(Self::Bytes)
-                .map_err(|error| format!("{error}, or auto")),
+            text => text.parse().map(Self::Bytes).map_err(CacheSizeError),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The flags of the storage engine. They are independent of the flags of other roles.
 
 use super::cache_size::CacheSize;
+use crate::engine::error::ConfigError;
 use common::config::{ByteSize, EffectiveFlags, Period};
 use std::path::PathBuf;
 
@@ -165,11 +166,14 @@ pub struct StorageConfig {
 /// Column numbers have 16 bits, and intrinsic fields use some of them.
 const MAX_COLUMNS: usize = 60_000;
 
-fn parse_max_columns(text: &str) -> Result<usize, String> {
-    let number: usize = text.parse().map_err(|_| format!("expected a number, got {text:?}"))?;
+fn parse_max_columns(text: &str) -> Result<usize, ConfigError> {
+    let number: usize = text.parse().map_err(|_| ConfigError::NotANumber(text.to_owned()))?;
     match number {
         1..=MAX_COLUMNS => Ok(number),
-        _ => Err(format!("expected 1 to {MAX_COLUMNS}, got {number}")),
+        found => Err(ConfigError::OutOfRange {
+            found,
+            max: MAX_COLUMNS,
+        }),
     }
 }
 
@@ -184,22 +188,17 @@ impl StorageConfig {
     }
 
     /// Validates the combination of flags.
-    pub(crate) fn check(&self) -> Result<(), String> {
+    pub(crate) fn check(&self) -> Result<(), ConfigError> {
         if self.retention_period < Period::from_days(1) {
-            return Err(format!(
-                "--retentionPeriod={} is less than the minimum of one day",
-                self.retention_period
-            ));
+            return Err(ConfigError::RetentionTooShort {
+                period: self.retention_period.to_string(),
+            });
         }
         if self.retention_max_disk_space_usage_bytes.bytes() > 0 && self.retention_max_disk_usage_percent > 0 {
-            return Err(
-                "--retention.maxDiskSpaceUsageBytes and --retention.maxDiskUsagePercent are mutually exclusive".into(),
-            );
+            return Err(ConfigError::ConflictingDiskLimits);
         }
         if self.storage_max_recent_spans > MAX_RECENT_SPANS {
-            return Err(format!(
-                "--storage.maxRecentSpans must be at most {MAX_RECENT_SPANS}, which uses 7 GB of memory"
-            ));
+            return Err(ConfigError::TooManyRecentSpans { max: MAX_RECENT_SPANS });
         }
         Ok(())
     }
@@ -235,13 +234,15 @@ mod tests {
 
     #[test]
     fn invalid_flags_are_rejected() {
-        assert!(parse(&["--retentionPeriod=5h"]).check().is_err());
-        assert!(parse(&["--storage.maxRecentSpans=30000000000"]).check().is_err());
+        let short = parse(&["--retentionPeriod=5h"]).check();
+        assert!(matches!(short, Err(ConfigError::RetentionTooShort { .. })));
+        let many = parse(&["--storage.maxRecentSpans=30000000000"]).check();
+        assert!(matches!(many, Err(ConfigError::TooManyRecentSpans { .. })));
         let both = [
             "--retention.maxDiskSpaceUsageBytes=1GB",
             "--retention.maxDiskUsagePercent=80",
         ];
-        assert!(parse(&both).check().is_err());
+        assert_eq!(parse(&both).check(), Err(ConfigError::ConflictingDiskLimits));
         assert!(StorageTestFlags::try_parse_from(["x", "--storage.maxColumnsPerBlock=70000"]).is_err());
     }
 }

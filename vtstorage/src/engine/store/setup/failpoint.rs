@@ -1,7 +1,7 @@
 //! Named failpoints at which a test can stop the store to exercise recovery. They are inactive unless armed, and use no
 //! global state. The module documentation of `recovery` describes the on-disk state at each one.
 
-use crate::engine::error::StorageError;
+use crate::engine::error::{ConfigError, StorageError};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -118,14 +118,16 @@ pub struct FailpointConfig(Option<Arc<ArmedFailpoint>>);
 
 impl FailpointConfig {
     /// Parses `name` or `name:n`, and aborts the process at the n-th hit of that failpoint.
-    pub fn aborting(text: &str) -> Result<Self, String> {
+    pub fn aborting(text: &str) -> Result<Self, ConfigError> {
         let (name, hits) = text.split_once(':').unwrap_or((text, "1"));
         let hits = hits
             .parse()
-            .map_err(|_| format!("expected a number of hits, got {hits:?}"))?;
+            .map_err(|_| ConfigError::InvalidFailpointHits(hits.to_owned()))?;
         let point = Failpoint::KNOWN.iter().find(|point| point.name() == name);
-        let known = || Failpoint::KNOWN.iter().map(|p| p.name()).collect::<Vec<_>>().join(", ");
-        let point = *point.ok_or_else(|| format!("unknown failpoint {name:?}; expected one of: {}", known()))?;
+        let point = *point.ok_or_else(|| ConfigError::UnknownFailpoint {
+            name: name.to_owned(),
+            known: Failpoint::KNOWN.iter().map(|point| point.name()).collect(),
+        })?;
         Ok(Self::armed(point, hits, FailpointAction::Abort))
     }
 
@@ -194,6 +196,7 @@ mod tests {
         assert!(
             FailpointConfig::aborting("nowhere")
                 .unwrap_err()
+                .to_string()
                 .contains("flush.sealed")
         );
         assert!(FailpointConfig::aborting("flush.sealed:x").is_err());
