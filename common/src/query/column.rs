@@ -113,6 +113,11 @@ impl Column {
         Self::resource(crate::span::SERVICE_NAME)
     }
 
+    /// The sampling weight of a span: see [`crate::span::weight`].
+    pub fn weight() -> Self {
+        Self::span(crate::span::weight::WEIGHT_KEY)
+    }
+
     /// An attribute of any event.
     pub fn event(key: impl Into<Arc<str>>) -> Self {
         Self::Event {
@@ -127,5 +132,22 @@ impl Column {
             field: LinkField::Attr(key.into()),
             index: None,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_nested_attribute_is_not_the_weight() {
+        use crate::value::{AttrValue, Attribute};
+
+        let nested = AttrValue::Map(vec![Attribute::new("stands_for", 20i64)]);
+        let span = crate::span::Span {
+            attributes: vec![Attribute::new("vt", nested)],
+            ..Default::default()
+        };
+        assert!(crate::query::eval::first_value(&Column::weight(), &span).is_none());
     }
 }

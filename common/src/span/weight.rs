@@ -3,7 +3,6 @@
 
 use super::Span;
 use crate::ids::TraceId;
-use crate::query::Column;
 use crate::value::{AttrValue, Attribute, find};
 
 /// The key of the span attribute that holds the weight, as an int. Only stores write it: it is removed from client
@@ -32,18 +31,13 @@ pub fn is_hash_in_sample(hash: u64, one_in: u32) -> bool {
         .is_some_and(|threshold| hash % range < threshold)
 }
 
-/// Returns the column that holds the weights.
-pub fn column() -> Column {
-    Column::span(WEIGHT_KEY)
-}
-
 /// Converts an attribute's int to a weight. Returns 1 if it is outside the range of valid weights.
 pub fn from_int(value: i64) -> u32 {
     let weight = u32::try_from(value).ok();
     weight.filter(|weight| (1..=MAX_WEIGHT).contains(weight)).unwrap_or(1)
 }
 
-/// Converts a span's value in [`column()`] to its weight.
+/// Converts a span's value of the attribute [`WEIGHT_KEY`] to its weight.
 pub fn from_value(value: Option<&AttrValue>) -> u32 {
     match value {
         Some(AttrValue::Int(value)) => from_int(*value),
@@ -70,7 +64,6 @@ impl Span {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::query::eval::first_value;
 
     fn ids() -> impl Iterator<Item = TraceId> {
         (0..20_000u128).map(|number| TraceId(number.to_be_bytes()))
@@ -101,7 +94,7 @@ mod tests {
             assert_eq!(with(WEIGHT_KEY, invalid).weight(), 1);
         }
         let in_map = with("vt", AttrValue::Map(vec![Attribute::new("stands_for", 20i64)]));
-        assert!(in_map.weight() == 1 && first_value(&column(), &in_map).is_none());
+        assert_eq!(in_map.weight(), 1);
         let mut span = with(WEIGHT_KEY, 5i64.into());
         span.set_weight(20);
         assert_eq!((span.weight(), span.attributes.len()), (20, 1));

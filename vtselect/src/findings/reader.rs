@@ -98,7 +98,7 @@ impl AnalysisReader<'_> {
         if !self.downsampled.is_set() {
             return Ok(1.0);
         }
-        let groups = self.aggregate(range, filter, vec![group_by(weight::column())], vec![count(None)])?;
+        let groups = self.aggregate(range, filter, vec![group_by(Column::weight())], vec![count(None)])?;
         let mut weights = 0.0;
         let mut spans = 0.0;
         for group in 0..groups.len() {

@@ -7,9 +7,10 @@ use common::cluster::{RetentionRule, RetentionRules, RuleTenants};
 use common::config::Period;
 use common::contract::QueryError;
 use common::ids::TenantId;
+use common::query::Column;
 use common::query::traces::SummariesQuery;
 use common::query::{QueryPlan, QueryShape, SpanFilter, TraceOrder};
-use common::span::weight::{self, MAX_WEIGHT, WEIGHT_KEY};
+use common::span::weight::{MAX_WEIGHT, WEIGHT_KEY};
 use common::tenancy::{TenantPattern, TenantPatternError};
 use common::text::toml_error;
 use common::time::TimeRange;
@@ -182,7 +183,7 @@ impl RetentionRuleToml {
             }),
         };
         let mut reads_weights = false;
-        plan.for_each_column_mut(&mut |column| reads_weights |= *column == weight::column());
+        plan.for_each_column_mut(&mut |column| reads_weights |= *column == Column::weight());
         if reads_weights {
             return Err(RulesFileError::ReadsWeight);
         }

@@ -10,6 +10,7 @@ use super::scan;
 use crate::engine::error::StorageError;
 use crate::engine::rows::{LoadedColumn, LoadedValues, RowSet, RowSource};
 use common::contract::QueryError;
+use common::query::Column;
 use common::query::QueryShape;
 use common::span::weight;
 use std::collections::BTreeMap;
@@ -78,7 +79,7 @@ pub(super) fn weighted_rows(source: &mut dyn RowSource, selected: &RowSet) -> Re
     if !source.has_weights() {
         return Ok(Vec::new());
     }
-    let Some(LoadedColumn { rows, values }) = source.load(&weight::column(), selected)? else {
+    let Some(LoadedColumn { rows, values }) = source.load(&Column::weight(), selected)? else {
         return Ok(Vec::new());
     };
     let weight = |index: usize| match &values {

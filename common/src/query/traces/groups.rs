@@ -131,7 +131,7 @@ impl CompiledSpanGroupsQuery {
             .iter()
             .map(|field| field.column.clone().into())
             .collect();
-        let weights = SpanExpr::from(weight::column());
+        let weights = SpanExpr::from(Column::weight());
         let inputs: Vec<&SpanExpr> = keys
             .chain(query.functions.iter().filter_map(|f| f.input.as_ref()))
             .chain(&fields)
@@ -151,7 +151,7 @@ impl CompiledSpanGroupsQuery {
         let weights = trace_query
             .columns()
             .iter()
-            .position(|column| *column == weight::column());
+            .position(|column| *column == Column::weight());
         Ok(Self {
             per_field: query
                 .per_field

@@ -120,7 +120,7 @@ impl AggregatePushdown {
         // state.
         self.query.functions.extend(self.has_weights.then(|| AggregateFunction {
             kind: FunctionKind::Sum,
-            columns: vec![weight::column()],
+            columns: vec![Column::weight()],
             condition: None,
         }));
     }

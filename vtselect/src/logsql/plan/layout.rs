@@ -40,7 +40,7 @@ impl RowLayout {
 
     /// Also requests the sampling weight of each row.
     pub(super) fn add_weights(&mut self) {
-        self.columns.push(weight::column());
+        self.columns.push(Column::weight());
         self.has_weights = true;
     }
 
