@@ -2,7 +2,7 @@
 
 use crate::genai::PricesConfig;
 use crate::prometheus::remote_write::RemoteWriteConfig;
-use crate::query::{AllowPartial, GigabytePrice, PRICE_FLAG};
+use crate::query::{AllowPartial, GigabytePrice, PRICE_FLAG, QueryRunnerOptions};
 use crate::ui::UiConfig;
 use clap::Args;
 use common::config::{ByteSize, ListenAddr, Period};
@@ -118,8 +118,24 @@ pub struct SelectConfig {
 }
 
 impl SelectConfig {
+    /// Returns the options for the runner that all query APIs share.
+    pub fn runner_options(&self) -> QueryRunnerOptions {
+        QueryRunnerOptions {
+            max_concurrent: self.concurrent_requests(),
+            max_queue_duration: self.search_max_queue_duration.into(),
+            max_duration: self.max_query_duration(),
+            slow_query_threshold: self.search_log_slow_query_duration.into(),
+            max_memory: self.search_max_memory.as_usize(),
+            max_memory_per_query: self.search_max_memory_per_query.as_usize(),
+            non_query_memory: self.non_query_memory,
+            max_links: self.search_max_links,
+            allow_partial: self.search_allow_partial_response,
+            gigabyte_price: self.usage_gigabyte_price,
+        }
+    }
+
     /// Returns `--search.maxConcurrentRequests`, or a default based on the number of CPUs if it is 0.
-    pub fn concurrent_requests(&self) -> usize {
+    fn concurrent_requests(&self) -> usize {
         match self.search_max_concurrent_requests {
             0 => (32 * std::thread::available_parallelism().map_or(2, usize::from)).max(512),
             limit => limit,

@@ -171,7 +171,7 @@ pub fn query_apis(
     pool: Arc<QueryThreadPool>,
     quotas: Option<Arc<TenantLimiter>>,
 ) -> QueryApis {
-    let runner = Arc::new(QueryRunner::new(config, source, pool).with_quotas(quotas));
+    let runner = Arc::new(QueryRunner::new(config.runner_options(), source, pool).with_quotas(quotas));
     let streaming = StreamingQuerier::server(TempoApi::new(config, runner.clone()));
     let prometheus = Arc::new(PrometheusApi::new(config, runner.clone()));
     QueryApis {
@@ -388,7 +388,7 @@ mod tests {
     async fn grpc_status_for(source: Arc<dyn SpanSource>) -> String {
         let config = SelectConfig::default();
         let pool = Arc::new(QueryThreadPool::new("test", 2).unwrap());
-        let runner = Arc::new(QueryRunner::new(&config, source.clone(), pool.clone()));
+        let runner = Arc::new(QueryRunner::new(config.runner_options(), source.clone(), pool.clone()));
         let apis = query_apis(&config, source, pool, None);
         let grpc_routes = apis
             .grpc

@@ -27,5 +27,5 @@ pub use param_error::ParamError;
 use partial::parse_allow_partial;
 pub use partial::{AllowPartial, ResultKind};
 pub use price::{GigabytePrice, InvalidPrice, PRICE_FLAG};
-pub use runner::{QueryRequest, QueryRunOutput, QueryRunner};
+pub use runner::{QueryRequest, QueryRunOutput, QueryRunner, QueryRunnerOptions};
 pub use session::QuerySession;

@@ -7,7 +7,6 @@ use super::{
     AllowPartial, ApiErrorFormat, GigabytePrice, ParamError, QueryApiError, QuerySession, ResultKind,
     parse_allow_partial,
 };
-use crate::SelectConfig;
 use crate::genai::ModelPrices;
 use crate::http::{UrlParams, track_cost, track_estimated, track_partial};
 use common::contract::{PartialResultFlag, QueryContext, QueryError, QueryMemoryPool, QueryWaitReason, SpanSource};
@@ -38,6 +37,23 @@ pub struct QueryRunner {
     quotas: Option<Arc<TenantLimiter>>,
     prices: OnceLock<HotReloaded<ModelPrices>>,
     downsampling_client: OnceLock<Arc<DownsamplingClient>>,
+}
+
+/// The limits and policies of a [`QueryRunner`]. The `--search.*` flags describe them.
+#[derive(Clone, Copy, Debug)]
+pub struct QueryRunnerOptions {
+    pub max_concurrent: usize,
+    pub max_queue_duration: Duration,
+    pub max_duration: Duration,
+    pub slow_query_threshold: Duration,
+    /// Bytes for all queries together. 0 derives the limit from the available memory.
+    pub max_memory: usize,
+    pub max_memory_per_query: usize,
+    /// Bytes that other parts of the process may use.
+    pub non_query_memory: u64,
+    pub max_links: u64,
+    pub allow_partial: AllowPartial,
+    pub gigabyte_price: Option<GigabytePrice>,
 }
 
 /// Describes a client's request: the caller, the query string and the policy for partial results.
@@ -88,16 +104,13 @@ pub struct QueryRunOutput {
 
 impl QueryRunner {
     /// Creates a runner that queries `source`. CPU-intensive work runs on `pool`.
-    pub fn new(config: &SelectConfig, source: Arc<dyn SpanSource>, pool: Arc<QueryThreadPool>) -> Self {
+    pub fn new(options: QueryRunnerOptions, source: Arc<dyn SpanSource>, pool: Arc<QueryThreadPool>) -> Self {
         describe_metrics();
-        let max_concurrent = config.concurrent_requests();
-        let total_limit = config.search_max_memory;
-        let per_query_limit = config.search_max_memory_per_query;
-        let available_memory = available_memory_excluding(config.non_query_memory);
+        let available_memory = available_memory_excluding(options.non_query_memory);
         let memory = QueryMemoryPool::new(
-            total_limit.as_usize(),
-            per_query_limit.as_usize(),
-            max_concurrent,
+            options.max_memory,
+            options.max_memory_per_query,
+            options.max_concurrent,
             "--search.maxMemory",
             available_memory,
         )
@@ -108,16 +121,16 @@ impl QueryRunner {
             "memory limit for all queries, in bytes"
         );
         Self {
-            source: Arc::new(MessageLinkSource::new(source, config.search_max_links)),
+            source: Arc::new(MessageLinkSource::new(source, options.max_links)),
             pool,
             queries: RunningQueries::new(),
-            admission: QueryAdmission::new(max_concurrent, config.search_max_queue_duration.into()),
+            admission: QueryAdmission::new(options.max_concurrent, options.max_queue_duration),
             body_memory: Arc::new(new_body_memory(&memory)),
             memory: Arc::new(memory),
-            max_duration: config.max_query_duration(),
-            slow_query_threshold: config.search_log_slow_query_duration.into(),
-            allow_partial: config.search_allow_partial_response,
-            gigabyte_price: config.usage_gigabyte_price,
+            max_duration: options.max_duration,
+            slow_query_threshold: options.slow_query_threshold,
+            allow_partial: options.allow_partial,
+            gigabyte_price: options.gigabyte_price,
             quotas: None,
             prices: OnceLock::new(),
             downsampling_client: OnceLock::new(),
@@ -326,7 +339,6 @@ fn describe_metrics() {
 mod tests {
     use super::*;
     use async_trait::async_trait;
-    use common::config::{ByteSize, Period};
     use common::contract::QueryResultStream;
     use common::query::CatalogQuery;
     use common::tenancy::TenantRegistry;
@@ -377,20 +389,33 @@ mod tests {
         }
     }
 
-    fn hanging_runner(config: SelectConfig) -> (Arc<QueryRunner>, mpsc::Receiver<QueryContext>) {
+    const OPTIONS: QueryRunnerOptions = QueryRunnerOptions {
+        max_concurrent: 512,
+        max_queue_duration: Duration::from_secs(10),
+        max_duration: Duration::from_secs(30),
+        slow_query_threshold: Duration::from_secs(5),
+        max_memory: 0,
+        max_memory_per_query: 512 << 20,
+        non_query_memory: 0,
+        max_links: 200_000,
+        allow_partial: AllowPartial::Traces,
+        gigabyte_price: None,
+    };
+
+    fn hanging_runner(options: QueryRunnerOptions) -> (Arc<QueryRunner>, mpsc::Receiver<QueryContext>) {
         let (send, receive) = mpsc::channel(4);
         let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
         (
-            Arc::new(QueryRunner::new(&config, Arc::new(HangingSource(send)), pool)),
+            Arc::new(QueryRunner::new(options, Arc::new(HangingSource(send)), pool)),
             receive,
         )
     }
 
     #[tokio::test]
     async fn dropped_query_is_canceled_and_releases_its_permit() {
-        let (runner, mut contexts) = hanging_runner(SelectConfig {
-            search_max_concurrent_requests: 1,
-            ..SelectConfig::default()
+        let (runner, mut contexts) = hanging_runner(QueryRunnerOptions {
+            max_concurrent: 1,
+            ..OPTIONS
         });
         for _ in 0..2 {
             let running = tokio::spawn({
@@ -407,7 +432,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_query_ends_at_its_deadline() {
-        let (runner, mut contexts) = hanging_runner(SelectConfig::default());
+        let (runner, mut contexts) = hanging_runner(OPTIONS);
         let error = runner.run(plan(), request()).await.unwrap_err();
         assert!(
             matches!(error, QueryError::DeadlineExceeded(limit) if limit == Duration::from_secs(30)),
@@ -421,10 +446,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn polling_rounds_share_permits_with_queries() {
-        let (runner, _contexts) = hanging_runner(SelectConfig {
-            search_max_concurrent_requests: 1,
-            search_max_queue_duration: Period::from_secs(1),
-            ..SelectConfig::default()
+        let (runner, _contexts) = hanging_runner(QueryRunnerOptions {
+            max_concurrent: 1,
+            max_queue_duration: Duration::from_secs(1),
+            ..OPTIONS
         });
         let _unbounded = runner.begin_unbounded(TenantId::default(), request());
         let permit = runner.acquire_permit(TenantId::default()).await.unwrap();
@@ -440,10 +465,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn query_without_a_permit_is_rejected() {
-        let (runner, mut contexts) = hanging_runner(SelectConfig {
-            search_max_concurrent_requests: 1,
-            search_max_queue_duration: Period::from_secs(1),
-            ..SelectConfig::default()
+        let (runner, mut contexts) = hanging_runner(QueryRunnerOptions {
+            max_concurrent: 1,
+            max_queue_duration: Duration::from_secs(1),
+            ..OPTIONS
         });
         let running = tokio::spawn({
             let runner = runner.clone();
@@ -459,10 +484,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn tenant_and_global_permits_share_one_queue_timeout() {
-        let (runner, _contexts) = hanging_runner(SelectConfig {
-            search_max_concurrent_requests: 1,
-            search_max_queue_duration: Period::from_secs(10),
-            ..SelectConfig::default()
+        let (runner, _contexts) = hanging_runner(QueryRunnerOptions {
+            max_concurrent: 1,
+            max_queue_duration: Duration::from_secs(10),
+            ..OPTIONS
         });
         let tenants: TenantRegistry = "[limits]\nconcurrent_queries = 1".parse().unwrap();
         let quotas = TenantLimiter::new(HotReloaded::from(tenants));
@@ -487,9 +512,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn long_queries_free_their_permits_for_new_ones() {
-        let (runner, mut contexts) = hanging_runner(SelectConfig {
-            search_max_concurrent_requests: 1,
-            ..SelectConfig::default()
+        let (runner, mut contexts) = hanging_runner(QueryRunnerOptions {
+            max_concurrent: 1,
+            ..OPTIONS
         });
         let mut running = Vec::new();
         for _ in 0..2 {
@@ -504,9 +529,9 @@ mod tests {
 
     #[tokio::test]
     async fn queue_time_counts_toward_the_query_timeout() {
-        let (runner, _contexts) = hanging_runner(SelectConfig {
-            search_max_concurrent_requests: 1,
-            ..SelectConfig::default()
+        let (runner, _contexts) = hanging_runner(QueryRunnerOptions {
+            max_concurrent: 1,
+            ..OPTIONS
         });
         let permit = runner.acquire_permit(TenantId::default()).await.unwrap();
         let waiting = tokio::spawn({
@@ -524,10 +549,10 @@ mod tests {
 
     #[tokio::test]
     async fn guaranteed_memory_per_query_shrinks_with_the_concurrency_limit() {
-        let (runner, _contexts) = hanging_runner(SelectConfig {
-            search_max_concurrent_requests: 64,
-            search_max_memory: ByteSize::mib(64),
-            ..SelectConfig::default()
+        let (runner, _contexts) = hanging_runner(QueryRunnerOptions {
+            max_concurrent: 64,
+            max_memory: 64 << 20,
+            ..OPTIONS
         });
         let begin = || runner.begin(TenantId::default(), None, request());
         let large = begin().await.unwrap();
@@ -540,7 +565,7 @@ mod tests {
 
     #[tokio::test]
     async fn running_queries_can_be_listed_and_canceled() {
-        let (runner, mut contexts) = hanging_runner(SelectConfig::default());
+        let (runner, mut contexts) = hanging_runner(OPTIONS);
         let running = tokio::spawn({
             let runner = runner.clone();
             async move { runner.run(plan(), request()).await }

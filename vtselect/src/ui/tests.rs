@@ -74,7 +74,7 @@ pub(super) async fn get_json_from(source: Arc<dyn SpanSource>, path: &str) -> (u
 pub(super) async fn send_request(source: Arc<dyn SpanSource>, request: Request<Body>) -> (u16, Value) {
     let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
     let config = SelectConfig::default();
-    let runner = Arc::new(QueryRunner::new(&config, source, pool));
+    let runner = Arc::new(QueryRunner::new(config.runner_options(), source, pool));
     let process = UiProcessInfo {
         access: AccessControl::default(),
         tenants: None,

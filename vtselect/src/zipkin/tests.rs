@@ -139,7 +139,7 @@ fn spans() -> Vec<Span> {
 async fn get_from(source: ZipkinTestSource, path: &str) -> (u16, String) {
     let config = SelectConfig::default();
     let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
-    let runner = Arc::new(QueryRunner::new(&config, Arc::new(source), pool));
+    let runner = Arc::new(QueryRunner::new(config.runner_options(), Arc::new(source), pool));
     let router = Router::new().nest(BASE, ZipkinApi::new(&config, runner).router());
     let request = Request::get(format!("{BASE}/api/v2/{path}"));
     let response = router.oneshot(request.body(Body::empty()).unwrap()).await.unwrap();

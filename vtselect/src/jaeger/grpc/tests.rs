@@ -83,7 +83,11 @@ async fn store_with_spans(spans: &[Span]) -> MemoryStore {
 
 async fn router(source: Arc<dyn SpanSource>) -> Router {
     let config = SelectConfig::default();
-    let runner = QueryRunner::new(&config, source, Arc::new(QueryThreadPool::new("test", 2).unwrap()));
+    let runner = QueryRunner::new(
+        config.runner_options(),
+        source,
+        Arc::new(QueryThreadPool::new("test", 2).unwrap()),
+    );
     let services = register_services(GrpcServices::default(), JaegerApi::new(&config, Arc::new(runner)));
     services.into_router(&ServerLifecycle::new()).await
 }

@@ -169,7 +169,11 @@ mod tests {
     async fn trace_split_across_result_parts_is_merged() {
         let config = SelectConfig::default();
         let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
-        let runner = Arc::new(QueryRunner::new(&config, Arc::new(SplitTraceSource), pool));
+        let runner = Arc::new(QueryRunner::new(
+            config.runner_options(),
+            Arc::new(SplitTraceSource),
+            pool,
+        ));
         let router = JaegerApi::new(&config, runner).router();
         let id = "07".repeat(16);
         for path in [

@@ -93,7 +93,11 @@ mod tests {
             ..SelectConfig::default()
         };
         let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
-        let runner = Arc::new(QueryRunner::new(&config, Arc::new(MemoryStore::new()), pool));
+        let runner = Arc::new(QueryRunner::new(
+            config.runner_options(),
+            Arc::new(MemoryStore::new()),
+            pool,
+        ));
         let router = JaegerApi::new(&config, runner).router();
         for (padding, status) in [(10, 200), (1_000, 422)] {
             let body = format!("{{\"resourceSpans\":[]{}}}", " ".repeat(padding));

@@ -73,7 +73,7 @@ fn some_spans() -> Vec<Span> {
 async fn get_bytes(source: FixedSpanSource, path: &str) -> (u16, Bytes) {
     let config = SelectConfig::default();
     let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
-    let runner = Arc::new(QueryRunner::new(&config, Arc::new(source), pool));
+    let runner = Arc::new(QueryRunner::new(config.runner_options(), Arc::new(source), pool));
     let request = Request::get(path).body(Body::empty()).unwrap();
     let router = JaegerApi::new(&config, runner).router();
     let response = router.oneshot(request).await.unwrap();

@@ -207,7 +207,11 @@ mod tests {
         };
         store.write(write).await.unwrap();
         let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
-        let runner = QueryRunner::new(&SelectConfig::default(), Arc::new(Schema2Store(store)), pool);
+        let runner = QueryRunner::new(
+            SelectConfig::default().runner_options(),
+            Arc::new(Schema2Store(store)),
+            pool,
+        );
         let api = Arc::new(LogsqlApi::new(Arc::new(runner)));
         let response = calls(State(api), Request::get("/?query=*").body(Body::empty()).unwrap()).await;
         let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();

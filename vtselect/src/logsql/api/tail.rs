@@ -314,7 +314,7 @@ mod tests {
 
     async fn tail(store: &Arc<MemoryStore>, pipes: &str) -> BodyDataStream {
         let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
-        let runner = QueryRunner::new(&SelectConfig::default(), store.clone(), pool);
+        let runner = QueryRunner::new(SelectConfig::default().runner_options(), store.clone(), pool);
         let uri = format!("/tail?query=*|{pipes}&refresh_interval=1ms&offset=0s");
         let request = Request::get(uri).body(Body::empty()).unwrap();
         let router = LogsqlApi::new(Arc::new(runner)).router();

@@ -323,7 +323,7 @@ mod tests {
         };
         store.write(batch).await.unwrap();
         let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
-        let runner = QueryRunner::new(&SelectConfig::default(), Arc::new(store), pool);
+        let runner = QueryRunner::new(SelectConfig::default().runner_options(), Arc::new(store), pool);
         let request = Request::get(format!("/traces?{arguments}"))
             .body(Body::empty())
             .unwrap();

@@ -66,7 +66,7 @@ async fn api_with_spans(spans: &[Span], config: &SelectConfig) -> Arc<Prometheus
     };
     store.write(batch).await.unwrap();
     let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
-    let runner = QueryRunner::new(config, Arc::new(store), pool);
+    let runner = QueryRunner::new(config.runner_options(), Arc::new(store), pool);
     Arc::new(PrometheusApi::new(config, runner.into()))
 }
 
