@@ -28,6 +28,8 @@ mod root_cause;
 mod span_comparison;
 mod subgroups;
 #[cfg(test)]
+pub(crate) mod testing;
+#[cfg(test)]
 mod tests;
 mod time_breakdown;
 mod time_series;
@@ -48,8 +50,6 @@ pub use span_comparison::{
     OperationDurations, OverrepresentedValue, SelectionPreset, SpanDifferences, count_each, find_example, newest_start,
     operation_durations, span_differences,
 };
-#[cfg(test)]
-pub(crate) use tests::incidents::{InjectedIncident, injected_incidents};
 pub use time_breakdown::{OperationTime, PerTraceAverages, TimeBreakdown, TimeBreakdownQuery, break_down_time};
 pub use trace_comparison::{TraceDifferences, TraceValueDifference, trace_differences};
 pub use versions::{NewVersion, new_versions};

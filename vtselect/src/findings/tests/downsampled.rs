@@ -1,8 +1,8 @@
 //! Tests of the analyses on downsampled data, where spans have weights.
 
-use super::simulation::{END, MINUTE, OperationRole, SimulatedSystem, SpanFault, timestamp_at};
 use super::{delay, last_hour, simulate_fault, with_reader};
 use crate::findings::reader::longer_than;
+use crate::findings::testing::simulation::{END, MINUTE, OperationRole, SimulatedSystem, SpanFault, timestamp_at};
 use crate::findings::{DetectionDepth, detect_anomalies, span_differences};
 use common::ids::{SpanId, TraceId};
 use common::span::Span;

@@ -1,10 +1,13 @@
 //! Tests of the analyses on simulated traffic, with queries evaluated by the in-memory reference store.
 
 mod downsampled;
-pub(super) mod incidents;
-mod simulation;
+mod incidents;
 
 use super::reader::longer_than;
+use super::testing::simulation::{
+    CallTreeNode, END, MINUTE, OperationRole, SimulatedSystem, SimulationRng, SpanFault, SpanPlacement, last_hour,
+    timestamp_at,
+};
 use super::{
     AnalysisReader, AnomalySymptom, DetectionDepth, ErrorSummaryQuery, detect_anomalies, new_versions,
     summarize_errors, trace_differences,
@@ -15,14 +18,7 @@ use common::memory::evaluate_plan;
 use common::query::{QueryPlan, QueryShape, SpanFilter};
 use common::span::Span;
 use common::time::TimeRange;
-use simulation::{
-    CallTreeNode, END, MINUTE, OperationRole, SimulatedSystem, SimulationRng, SpanFault, SpanPlacement, timestamp_at,
-};
 use std::time::Duration;
-
-fn last_hour() -> TimeRange {
-    TimeRange::new(timestamp_at(END - 60.0 * MINUTE), timestamp_at(END))
-}
 
 fn with_reader<T>(spans: &[Span], find: impl FnOnce(&AnalysisReader<'_>) -> Result<T, QueryError>) -> T {
     let context = QueryContext::new(Duration::from_secs(3600), 1 << 30);

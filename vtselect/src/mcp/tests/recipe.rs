@@ -4,7 +4,7 @@
 
 use super::super::render::{format_bounds, format_service_and_name};
 use super::*;
-use crate::findings::{InjectedIncident, injected_incidents};
+use crate::findings::testing::incidents::{InjectedIncident, injected_incidents};
 use common::time::TimeRange;
 use std::time::Duration;
 

@@ -239,7 +239,9 @@ mod tests {
 
     #[test]
     fn only_requested_rows_are_written() {
-        let otlp = crate::engine::store::testing::message("shop", crate::engine::store::testing::spans(0, 30, 3));
+        use crate::engine::testing::spans::{message, spans};
+
+        let otlp = message("shop", spans(0, 30, 3));
         let batch = decode(&otlp);
         let mut out = MessageWriter::default();
         batch.write_otlp(vec![7, 3], &mut out).unwrap();

@@ -4,7 +4,7 @@ use super::read::values;
 use super::*;
 use crate::engine::batch::{DecodeLimits, SpanReader};
 use crate::engine::rows::{RowSet, RowSource};
-use crate::engine::store::testing::{parts_and_whole, sorted_spans};
+use crate::engine::testing::spans::{parts_and_whole, sorted_spans};
 use crate::engine::testing::{fixed_request, request, to_memory_block};
 use crate::golden;
 use common::ids::TraceId;

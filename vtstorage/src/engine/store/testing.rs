@@ -1,9 +1,10 @@
-//! Shared helpers for the store's tests: span generators, and assertions about the stored data.
+//! Shared helpers for the store's tests: opening a store, writing to it, and assertions about the stored data.
 
 pub(crate) mod faults;
 mod records;
 
-pub(crate) use records::{parts_and_whole, sorted_spans, visible_spans, write_spans};
+pub(crate) use crate::engine::testing::spans::*;
+pub(crate) use records::{visible_spans, write_spans};
 
 use crate::engine::batch::{SpanBatch, SpanReader};
 use crate::engine::block::BlockId;
@@ -18,12 +19,7 @@ use clap::Parser;
 use common::contract::{BatchWrite, SpanSink, WriteError};
 use common::ids::{RequestId, SpanId, TenantId, TraceId};
 use common::query::{QueryPlan, QueryShape, RowOrder, RowProjection, RowsQuery, SpanFilter};
-use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
-use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value::Value};
-use opentelemetry_proto::tonic::resource::v1::Resource;
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
-use prost::Message;
+use common::time::TimeRange;
 use rocksdb::{IteratorMode, ReadOptions};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, TryLockError};
@@ -44,14 +40,6 @@ pub(crate) fn all_spans_query() -> QueryPlan {
         filter: SpanFilter::All,
         shape: QueryShape::Rows(query),
     }
-}
-
-/// The current day in tests.
-pub(crate) const TODAY: u32 = 20_777;
-
-/// Noon of [`TODAY`].
-pub(crate) fn noon() -> UnixNanos {
-    UnixNanos(u64::from(TODAY) * NANOS_PER_DAY + NANOS_PER_DAY / 2)
 }
 
 #[derive(clap::Parser)]
@@ -95,81 +83,6 @@ pub(crate) fn open_with(path: &Path, flags: &[&str], environment: StoreEnvironme
         std::thread::sleep(Duration::from_millis(5));
     }
     Engine::open_with_environment(config(path, flags), environment).unwrap()
-}
-
-/// A span to write. Its ids and name are derived from these numbers.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct TestSpan {
-    pub(crate) trace: u64,
-    pub(crate) span: u64,
-    pub(crate) start: UnixNanos,
-}
-
-pub(crate) fn trace_id(trace: u64) -> TraceId {
-    TraceId((u128::from(trace) + 1).to_be_bytes())
-}
-
-fn string_attribute(key: &str, value: &str) -> KeyValue {
-    let value = Some(AnyValue {
-        value: Some(Value::StringValue(value.into())),
-    });
-    KeyValue {
-        key: key.into(),
-        value,
-        ..KeyValue::default()
-    }
-}
-
-/// Returns an incompressible string, so that blocks are large enough to have chunks.
-fn noise(number: u64) -> String {
-    let word = |i: u64| {
-        (number * 8 + i + 1)
-            .wrapping_mul(0x9e37_79b9_7f4a_7c15)
-            .rotate_left(29)
-            .wrapping_mul(0xbf58_476d_1ce4_e5b9)
-    };
-    (0..8).map(|i| format!("{:016x}", word(i))).collect()
-}
-
-/// Encodes the spans as an OTLP message from one service.
-pub(crate) fn message(service: &str, spans: impl IntoIterator<Item = TestSpan>) -> Bytes {
-    let span = |s: TestSpan| Span {
-        trace_id: trace_id(s.trace).0.to_vec(),
-        span_id: (s.span + 1).to_be_bytes().to_vec(),
-        name: format!("name {}", s.span % 5),
-        kind: 2,
-        start_time_unix_nano: s.start.0,
-        end_time_unix_nano: s.start.0 + 1_000_000,
-        attributes: vec![
-            string_attribute("number", &s.span.to_string()),
-            string_attribute("noise", &noise(s.span)),
-        ],
-        ..Span::default()
-    };
-    let scope_spans = vec![ScopeSpans {
-        spans: spans.into_iter().map(span).collect(),
-        ..ScopeSpans::default()
-    }];
-    let resource = Some(Resource {
-        attributes: vec![string_attribute("service.name", service)],
-        ..Resource::default()
-    });
-    let resource_spans = vec![ResourceSpans {
-        resource,
-        scope_spans,
-        ..ResourceSpans::default()
-    }];
-    ExportTraceServiceRequest { resource_spans }.encode_to_vec().into()
-}
-
-/// Returns `count` spans numbered from `first`, in traces of `per_trace` spans. They start one millisecond apart, from
-/// noon.
-pub(crate) fn spans(first: u64, count: u64, per_trace: u64) -> impl Iterator<Item = TestSpan> + Clone {
-    (first..first + count).map(move |span| TestSpan {
-        trace: span / per_trace,
-        span,
-        start: UnixNanos(noon().0 + span * 1_000_000),
-    })
 }
 
 pub(crate) fn batch(otlp: Bytes) -> BatchWrite {

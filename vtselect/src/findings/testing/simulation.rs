@@ -5,22 +5,22 @@
 use crate::findings::SpanOperation;
 use common::ids::{SpanId, TraceId};
 use common::span::{Resource, Span, SpanKind, StatusCode};
-use common::time::UnixNanos;
+use common::time::{TimeRange, UnixNanos};
 use common::value::Attribute;
 use std::collections::HashMap;
 use std::f64::consts::TAU;
 use std::sync::Arc;
 
 /// Times are milliseconds since the start of the simulation.
-pub(super) const MINUTE: f64 = 60_000.0;
-pub(super) const END: f64 = 90.0 * MINUTE;
+pub(crate) const MINUTE: f64 = 60_000.0;
+pub(crate) const END: f64 = 90.0 * MINUTE;
 
-pub(super) fn timestamp_at(millis: f64) -> UnixNanos {
+pub(crate) fn timestamp_at(millis: f64) -> UnixNanos {
     UnixNanos(1_800_000_017_000_000_000 + (millis * 1e6) as u64)
 }
 
 /// SplitMix64.
-pub(super) struct SimulationRng(pub(super) u64);
+pub(crate) struct SimulationRng(pub(crate) u64);
 
 impl SimulationRng {
     fn next_u64(&mut self) -> u64 {
@@ -30,15 +30,15 @@ impl SimulationRng {
         bits ^ (bits >> 31)
     }
 
-    pub(super) fn between(&mut self, low: f64, high: f64) -> f64 {
+    pub(crate) fn between(&mut self, low: f64, high: f64) -> f64 {
         low + (high - low) * ((self.next_u64() >> 11) as f64 + 0.5) / (1u64 << 53) as f64
     }
 
-    pub(super) fn chance(&mut self, probability: f64) -> bool {
+    pub(crate) fn chance(&mut self, probability: f64) -> bool {
         self.between(0.0, 1.0) < probability
     }
 
-    pub(super) fn below(&mut self, count: usize) -> usize {
+    pub(crate) fn below(&mut self, count: usize) -> usize {
         self.next_u64() as usize % count
     }
 
@@ -58,7 +58,7 @@ impl SimulationRng {
 
 /// The role of an operation in the simulated system.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum OperationRole {
+pub(crate) enum OperationRole {
     Edge,
     Client,
     Middle,
@@ -71,9 +71,9 @@ pub(super) enum OperationRole {
     Consume,
 }
 
-pub(super) struct CallTreeNode {
-    pub(super) role: OperationRole,
-    pub(super) operation: SpanOperation,
+pub(crate) struct CallTreeNode {
+    pub(crate) role: OperationRole,
+    pub(crate) operation: SpanOperation,
     service: usize,
     /// The median of its self time, and the standard deviation of its logarithm
     median_self_time: f64,
@@ -85,38 +85,38 @@ pub(super) struct CallTreeNode {
 
 /// When, where and for which customer a span runs.
 #[derive(Clone, Copy)]
-pub(super) struct SpanPlacement {
-    pub(super) time: f64,
-    pub(super) region: usize,
-    pub(super) customer: usize,
-    pub(super) host: usize,
+pub(crate) struct SpanPlacement {
+    pub(crate) time: f64,
+    pub(crate) region: usize,
+    pub(crate) customer: usize,
+    pub(crate) host: usize,
 }
 
 /// The effect of an incident on a span.
 #[derive(Clone, Copy, Default)]
-pub(super) struct SpanFault {
-    pub(super) extra_factor: f64,
-    pub(super) extra_millis: f64,
-    pub(super) fails: bool,
+pub(crate) struct SpanFault {
+    pub(crate) extra_factor: f64,
+    pub(crate) extra_millis: f64,
+    pub(crate) fails: bool,
     /// Number of failed attempts before the span
-    pub(super) retries: usize,
-    pub(super) queue_wait: f64,
+    pub(crate) retries: usize,
+    pub(crate) queue_wait: f64,
     /// True if the span runs in a new version of its service
-    pub(super) is_new_version: bool,
+    pub(crate) is_new_version: bool,
 }
 
-pub(super) type FaultInjector<'t> = &'t dyn Fn(&CallTreeNode, SpanPlacement, &mut SimulationRng) -> SpanFault;
+pub(crate) type FaultInjector<'t> = &'t dyn Fn(&CallTreeNode, SpanPlacement, &mut SimulationRng) -> SpanFault;
 
-pub(super) struct SimulatedSystem {
+pub(crate) struct SimulatedSystem {
     /// Call trees with their fractions of all requests
     routes: Vec<(f64, CallTreeNode)>,
     /// Attribute keys, each with its values
-    pub(super) regions: (Arc<str>, Vec<Arc<str>>),
-    pub(super) customers: (Arc<str>, Vec<Arc<str>>),
-    pub(super) hosts: (Arc<str>, Vec<Arc<str>>),
+    pub(crate) regions: (Arc<str>, Vec<Arc<str>>),
+    pub(crate) customers: (Arc<str>, Vec<Arc<str>>),
+    pub(crate) hosts: (Arc<str>, Vec<Arc<str>>),
     /// The old version, that of the harmless deployment, and the faulty one
-    pub(super) versions: Vec<Arc<str>>,
-    pub(super) requests_per_minute: f64,
+    pub(crate) versions: Vec<Arc<str>>,
+    pub(crate) requests_per_minute: f64,
     seed: u64,
 }
 
@@ -181,7 +181,7 @@ impl CallTreeBuilder {
 }
 
 impl SimulatedSystem {
-    pub(super) fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64) -> Self {
         use OperationRole::{Backend, Edge, Middle, Partner, Pool, Query, Send, Update};
         let mut random = SimulationRng(seed);
         let services = random.words(4);
@@ -209,7 +209,7 @@ impl SimulatedSystem {
     }
 
     /// Returns the operations that have this role.
-    pub(super) fn operations(&self, role: OperationRole) -> Vec<&SpanOperation> {
+    pub(crate) fn operations(&self, role: OperationRole) -> Vec<&SpanOperation> {
         let mut found = Vec::new();
         let mut stack = Vec::from_iter(self.routes.iter().map(|(_, root)| root));
         while let Some(node) = stack.pop() {
@@ -220,7 +220,7 @@ impl SimulatedSystem {
     }
 
     /// Runs the simulation and returns the spans that have ended by [`END`].
-    pub(super) fn simulate(&self, inject_fault: FaultInjector<'_>) -> Vec<Span> {
+    pub(crate) fn simulate(&self, inject_fault: FaultInjector<'_>) -> Vec<Span> {
         let mut random = SimulationRng(self.seed);
         let mut run = SimulationRun {
             world: self,
@@ -403,4 +403,9 @@ impl SimulationRun<'_> {
             ..Span::default()
         });
     }
+}
+
+/// Returns the range in which incidents begin.
+pub(crate) fn last_hour() -> TimeRange {
+    TimeRange::new(timestamp_at(END - 60.0 * MINUTE), timestamp_at(END))
 }

@@ -1,5 +1,7 @@
 //! Test helpers for the engine: generators of random OTLP requests, and in-memory blocks.
 
+pub(crate) mod spans;
+
 use super::block::{Block, BlockId, EncodedBlock, MemoryChunks};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
