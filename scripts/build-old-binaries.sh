@@ -24,12 +24,12 @@ if [ ! -d "$binaries" ]; then
   trap 'rm -rf "$scratch"' EXIT
   mkdir -p "$scratch/source" "$scratch/programs" "$scratch/target/debug"
   git -C "$root" archive "$commit" | tar -x -C "$scratch/source"
-  # Reuse only dependencies. The workspace's crates have the same names in every commit, and cargo would consider them up to date.
+  # Reuse only dependencies. Some of the workspace's crates have the same names in both commits, and cargo would consider them up to date.
   (
     cd "$scratch/target/debug"
     cp -a "$current_target/debug/build" "$current_target/debug/.fingerprint" .
     cp -al "$current_target/debug/deps" .
-    for crate in "$root"/*/Cargo.toml; do
+    for crate in "$scratch"/source/*/Cargo.toml; do
       crate=$(basename "$(dirname "$crate")")
       rm -rf build/"$crate"-* .fingerprint/"$crate"-* deps/{,lib}"$crate"-*
     done

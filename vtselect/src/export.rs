@@ -3,9 +3,10 @@
 //! The response is either complete or an error, so it must fit in memory. To export a whole day, request it in smaller
 //! time ranges, as `vtctl export` does.
 
+use crate::api_error::{PlainTextFormat, QueryApiError};
 use crate::http::UrlParams;
 use crate::http::openapi::{PlainTextErrors, TenantHeaders};
-use crate::query::{PlainTextFormat, QueryApiError, QueryRequest, QueryRunner, QuerySession, ResultKind};
+use crate::query::{QueryRequest, QueryRunner, QuerySession, ResultKind};
 use crate::tempo;
 use axum::Router;
 use axum::extract::{Request, State};

@@ -2,6 +2,7 @@
 //! responses. [`query`] runs the plans on a [`common::contract::SpanSource`]. This crate depends on neither the storage
 //! engine nor any other role. The `vtselect` binary, which queries a cluster, is assembled in [`node`].
 
+mod api_error;
 mod config;
 mod erase;
 mod export;

@@ -228,7 +228,8 @@ fn with_query_layers(router: Router, runner: &QueryRunner) -> Router {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::query::{AllowPartial, PlainTextFormat, QueryApiError, QueryRequest, ResultKind};
+    use crate::api_error::{PlainTextFormat, QueryApiError};
+    use crate::query::{AllowPartial, QueryRequest, ResultKind};
     use async_trait::async_trait;
     use axum::body::{Body, to_bytes};
     use axum::http::{Method, Request, Response};

@@ -15,7 +15,8 @@ mod stores;
 pub use stores::ErasureClient;
 
 use crate::SelectConfig;
-use crate::query::{PlainTextFormat, QueryApiError, QueryRunner};
+use crate::api_error::{PlainTextFormat, QueryApiError};
+use crate::query::QueryRunner;
 use axum::Router;
 use axum::routing::{get, post};
 use std::sync::Arc;

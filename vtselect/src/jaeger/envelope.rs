@@ -1,8 +1,8 @@
 //! The JSON envelope of Jaeger v1 responses: `{"data":…,"total":…,"limit":0,"offset":0,"errors":null|[…]}`.
 
 use super::ids;
+use crate::api_error::{ApiErrorFormat, QueryApiError};
 use crate::http::{json, mark_partial};
-use crate::query::{ApiErrorFormat, QueryApiError};
 use axum::body::Body;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use axum::http::{HeaderValue, StatusCode};

@@ -4,7 +4,7 @@
 
 use super::render::{escape_hidden, truncate_trusted};
 use super::tool::McpTool;
-use crate::query::{PlainTextFormat, QueryApiError};
+use crate::api_error::{PlainTextFormat, QueryApiError};
 use common::contract::QueryError;
 use serde_json::Value;
 

@@ -4,10 +4,11 @@
 use super::arguments::ToolArguments;
 use super::report::{ToolError, ToolResult};
 use super::tool::McpTool;
+use crate::api_error::{PlainTextFormat, QueryApiError};
 use crate::findings::AnalysisReader;
 use crate::findings::trace::TraceReader;
 use crate::http::UrlParams;
-use crate::query::{PlainTextFormat, QueryRequest, QueryRunner, QuerySession};
+use crate::query::{QueryRequest, QueryRunner, QuerySession};
 use crate::tempo::metrics::{MetricsIntervals, MetricsSeriesSet, query_series};
 use crate::tempo::traceql::ast::TraceQlQuery;
 use common::contract::QueryError;
@@ -49,12 +50,13 @@ pub(super) async fn run(
 ) -> ToolResult {
     let arguments = ToolArguments::new(tool, raw_arguments)?;
     let text = format!("mcp {} {}", tool.name, arguments.with_overrides(json!({})));
-    let request = QueryRequest::new::<PlainTextFormat>(
+    let request = QueryRequest::new(
         &request_context.caller,
         &text,
         tool.result_kind,
         &request_context.params,
-    )?;
+    )
+    .map_err(QueryApiError::<PlainTextFormat>::from)?;
     let session = Arc::new(runner.begin(request_context.tenant, None, request).await?);
     // The worker thread keeps the session alive after the client disconnects, so cancel it explicitly.
     let _cancel_guard = session.cancel_guard();

@@ -1,7 +1,7 @@
 //! Error responses in the format of Prometheus.
 
+use crate::api_error::{ApiErrorFormat, QueryApiError};
 use crate::http::json;
-use crate::query::{ApiErrorFormat, QueryApiError};
 use axum::http::StatusCode;
 use common::contract::QueryError;
 use std::fmt::Display;

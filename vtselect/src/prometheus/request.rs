@@ -54,7 +54,12 @@ impl<S: Send + Sync> FromRequest<S> for PromApiRequest {
 
 impl PromApiRequest {
     pub(super) fn query_request(&self) -> Result<QueryRequest, PromApiError> {
-        QueryRequest::new(&self.caller, &self.description, ResultKind::Numbers, &self.params)
+        Ok(QueryRequest::new(
+            &self.caller,
+            &self.description,
+            ResultKind::Numbers,
+            &self.params,
+        )?)
     }
 
     /// Returns a required parameter.

@@ -1,9 +1,8 @@
 //! Runs query plans for all query APIs. It provides admission control, deadlines, memory budgets, cancellation when the
-//! client disconnects, a common error mapping, and fan-out to a cluster. It does not depend on the storage engine or on
+//! client disconnects, and fan-out to a cluster. It does not depend on the storage engine or on
 //! any query language; `language` only guesses the language of a rejected query.
 
 mod admission;
-mod api_error;
 pub mod cluster;
 pub mod differences;
 mod downsampling_client;
@@ -18,7 +17,6 @@ mod session;
 pub mod windows;
 
 pub use admission::AdmissionPermit;
-pub(crate) use api_error::{ApiErrorFormat, PlainTextFormat, QueryApiError};
 pub use downsampling_client::DownsamplingClient;
 pub(crate) use downsampling_client::StoreDownsamplingReport;
 pub use language::QueryLanguage;

@@ -1,6 +1,5 @@
 //! Errors in the parameters of a request, for the APIs that need not copy the messages of another product.
 
-use super::{ApiErrorFormat, QueryApiError};
 use std::fmt::Display;
 
 /// A request parameter is invalid. Every API responds to this with status 400.
@@ -60,11 +59,5 @@ impl ParamError {
             name,
             reason: reason.to_string(),
         }
-    }
-}
-
-impl<F: ApiErrorFormat> From<ParamError> for QueryApiError<F> {
-    fn from(error: ParamError) -> Self {
-        Self::bad_request(error.to_string())
     }
 }

@@ -3,10 +3,7 @@
 use super::admission::{AdmissionPermit, QueryAdmission};
 use super::downsampling_client::DownsamplingClient;
 use super::messages::MessageLinkSource;
-use super::{
-    AllowPartial, ApiErrorFormat, GigabytePrice, ParamError, QueryApiError, QuerySession, ResultKind,
-    parse_allow_partial,
-};
+use super::{AllowPartial, GigabytePrice, ParamError, QuerySession, ResultKind, parse_allow_partial};
 use crate::genai::ModelPrices;
 use crate::http::{UrlParams, track_cost, track_estimated, track_partial};
 use common::contract::{PartialResultFlag, QueryContext, QueryError, QueryMemoryPool, QueryWaitReason, SpanSource};
@@ -69,12 +66,12 @@ pub struct QueryRequest {
 
 impl QueryRequest {
     /// Creates a request, reading `allow_partial_response` and `redact_query` from `params`.
-    pub(crate) fn new<F: ApiErrorFormat>(
+    pub(crate) fn new(
         caller: &QueryCaller,
         text: &str,
         kind: ResultKind,
         params: &UrlParams,
-    ) -> Result<Self, QueryApiError<F>> {
+    ) -> Result<Self, ParamError> {
         Ok(Self {
             caller: caller.clone(),
             text: loggable_text(text, params)?,
@@ -349,13 +346,8 @@ mod tests {
     fn redact_query_hides_the_query_from_logs() {
         let text = |query| {
             let params = UrlParams::parse(Some(query));
-            QueryRequest::new::<crate::query::PlainTextFormat>(
-                &QueryCaller::default(),
-                "ann@example.com",
-                ResultKind::Numbers,
-                &params,
-            )
-            .map(|request| request.text)
+            QueryRequest::new(&QueryCaller::default(), "ann@example.com", ResultKind::Numbers, &params)
+                .map(|request| request.text)
         };
         assert_eq!(text("").unwrap(), "ann@example.com");
         assert_eq!(text("redact_query=1").unwrap(), "(redacted)");

@@ -18,7 +18,8 @@ mod size_estimate;
 mod trial;
 
 use crate::SelectConfig;
-use crate::query::{DownsamplingClient, PlainTextFormat, QueryApiError, QueryRunner};
+use crate::api_error::{PlainTextFormat, QueryApiError};
+use crate::query::{DownsamplingClient, QueryRunner};
 use axum::Router;
 use axum::routing::{get, post};
 use overview::StoragePrices;

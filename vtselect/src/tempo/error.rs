@@ -2,7 +2,7 @@
 
 use super::plan::TraceQlPlanError;
 use super::traceql::TraceQlParseError;
-use crate::query::{ApiErrorFormat, QueryApiError};
+use crate::api_error::{ApiErrorFormat, QueryApiError};
 use axum::http::StatusCode;
 use std::fmt::Display;
 

@@ -123,7 +123,12 @@ impl TempoCall {
     }
 
     fn query_request(&self) -> Result<QueryRequest, TempoApiError> {
-        QueryRequest::new(&self.caller, &self.path_and_query, ResultKind::Traces, &self.params)
+        Ok(QueryRequest::new(
+            &self.caller,
+            &self.path_and_query,
+            ResultKind::Traces,
+            &self.params,
+        )?)
     }
 
     /// Builds a plan over the time range of the request.

@@ -57,7 +57,12 @@ impl UiRequest {
     }
 
     fn query_request(&self) -> Result<QueryRequest, UiApiError> {
-        QueryRequest::new(&self.caller, &self.uri, ResultKind::Traces, &self.params)
+        Ok(QueryRequest::new(
+            &self.caller,
+            &self.uri,
+            ResultKind::Traces,
+            &self.params,
+        )?)
     }
 
     pub(super) async fn begin_session(&self, api: &UiApi) -> Result<QuerySession, UiApiError> {

@@ -8,9 +8,10 @@ mod request;
 mod tests;
 
 use crate::SelectConfig;
+use crate::api_error::{PlainTextFormat, QueryApiError};
 use crate::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
 use crate::http::{UrlParams, mark_partial};
-use crate::query::{PlainTextFormat, QueryApiError, QueryRequest, QueryRunner, ResultKind};
+use crate::query::{QueryRequest, QueryRunner, ResultKind};
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
@@ -123,7 +124,7 @@ async fn usage(State(api): State<Arc<UsageApi>>, request: Request) -> Result<Res
     let usage_request = UsageRequest::parse(&params, UnixNanos::now())?;
     let caller = QueryCaller::from_extensions(&parts.extensions);
     let text = parts.uri.to_string();
-    let query_request = QueryRequest::new::<PlainTextFormat>(&caller, &text, ResultKind::Numbers, &params)?;
+    let query_request = QueryRequest::new(&caller, &text, ResultKind::Numbers, &params)?;
     let session = api.runner.begin(tenant, None, query_request).await?;
     let QueryResult::Groups { groups, .. } = session.execute(usage_request.plan(tenant)).await? else {
         return Err(UsageApiError::unexpected());

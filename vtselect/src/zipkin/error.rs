@@ -1,6 +1,6 @@
 //! Errors in Zipkin's format: a status code and a plain text message.
 
-use crate::query::{ApiErrorFormat, QueryApiError};
+use crate::api_error::{ApiErrorFormat, QueryApiError};
 use std::fmt::Display;
 
 /// Error of the Zipkin API.

@@ -47,7 +47,12 @@ impl ZipkinApiCall {
     }
 
     fn query_request(&self) -> Result<QueryRequest, ZipkinApiError> {
-        QueryRequest::new(&self.caller, &self.description, ResultKind::Traces, &self.params)
+        Ok(QueryRequest::new(
+            &self.caller,
+            &self.description,
+            ResultKind::Traces,
+            &self.params,
+        )?)
     }
 }
 

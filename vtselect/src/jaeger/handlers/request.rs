@@ -51,7 +51,12 @@ impl JaegerApiCall {
     }
 
     fn query_request(&self) -> Result<QueryRequest, JaegerApiError> {
-        QueryRequest::new(&self.caller, &self.description, ResultKind::Traces, &self.params)
+        Ok(QueryRequest::new(
+            &self.caller,
+            &self.description,
+            ResultKind::Traces,
+            &self.params,
+        )?)
     }
 
     /// True if the response should be pretty-printed.

@@ -2,8 +2,8 @@
 //! `{"error":{"httpCode":404,"message":"…"}}`.
 
 use super::super::envelope::{JaegerApiError, JsonResponseBody, json_response};
+use crate::api_error::{ApiErrorFormat, QueryApiError};
 use crate::http::json;
-use crate::query::{ApiErrorFormat, QueryApiError};
 use axum::response::Response;
 use serde::Serialize;
 

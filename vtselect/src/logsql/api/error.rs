@@ -5,7 +5,7 @@ use axum::response::{IntoResponse, Response};
 use common::contract::QueryError;
 
 use super::super::exec::{ExecError, json};
-use crate::query::{ApiErrorFormat, QueryApiError};
+use crate::api_error::{ApiErrorFormat, QueryApiError};
 
 /// The format in which an endpoint reports errors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

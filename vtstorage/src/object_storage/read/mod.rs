@@ -41,7 +41,7 @@ use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use objects::QueryObjects;
 use parking_lot::Mutex;
 use requests::QueryDownloader;
-use source::ColdBlockSource;
+use source::{ColdBlockSource, ColdTraceIndex};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
@@ -208,7 +208,7 @@ impl BucketStore {
         let mut cold_partitions = ColdPartitions {
             first_local_day: query.first_local_day,
             blocks: Vec::new(),
-            index: Arc::new(source.clone()),
+            index: Arc::new(ColdTraceIndex(source.clone())),
             pool: is_cold.then(|| self.reader.pool.clone()),
         };
         // With many traces, these shapes search all blocks for the traces' other spans instead of using the index.

@@ -149,30 +149,35 @@ fn look_up<'a>(
     matching_pages.flat_map(move |(_, page)| candidate_blocks(page, hash))
 }
 
-impl TraceIndex for Arc<ColdBlockSource> {
+/// Finds the cold blocks that contain a trace.
+pub(super) struct ColdTraceIndex(pub(super) Arc<ColdBlockSource>);
+
+impl TraceIndex for ColdTraceIndex {
     fn blocks_of_traces(
         &self,
         _view: &StoreView,
         _tenant: TenantId,
         hashes: &[u64],
     ) -> Result<Vec<Vec<Arc<StoredBlock>>>, StorageError> {
+        let source = &self.0;
         let mut traces: Vec<(u64, usize)> = hashes.iter().copied().zip(0..).collect();
         traces.sort_unstable();
         let mut found = vec![Vec::new(); hashes.len()];
         let mut blocks_by_rank = HashMap::new();
-        let pieces_by_object = self.objects.iter().map(|object| (object, pages_for(object, &traces)));
-        self.downloader.for_each_index(pieces_by_object, |object, pages| {
+        let pieces_by_object = source.objects.iter().map(|object| (object, pages_for(object, &traces)));
+        source.downloader.for_each_index(pieces_by_object, |object, pages| {
             for (hash, index) in object.traces_in_slots(&traces) {
-                for block in look_up(object, pages, hash).filter_map(|number| self.objects.block(object, number)) {
+                for block in look_up(object, pages, hash).filter_map(|number| source.objects.block(object, number)) {
                     let stored = blocks_by_rank
                         .entry(block.rank)
-                        .or_insert_with(|| self.stored_block(block));
+                        .or_insert_with(|| source.stored_block(block));
                     found[index].push(stored.clone());
                 }
             }
             Ok(())
         })?;
-        self.columns
+        source
+            .columns
             .add_candidates(CandidateSet::FromIndex, blocks_by_rank.into_keys().collect());
         Ok(found)
     }

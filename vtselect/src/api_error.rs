@@ -1,6 +1,7 @@
 //! The error type of all query APIs: HTTP status, gRPC code, message and retry delay. Each API only defines the body
 //! format that its clients expect.
 
+use crate::query::ParamError;
 use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
@@ -33,9 +34,9 @@ pub(crate) trait ApiErrorFormat: Sized {
 /// An error of a query API whose error format is `F`.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct QueryApiError<F> {
-    pub status: StatusCode,
-    pub code: Code,
-    pub message: String,
+    pub(crate) status: StatusCode,
+    pub(crate) code: Code,
+    pub(crate) message: String,
     /// Set for transient errors.
     retry_after: Option<Duration>,
     format: PhantomData<F>,
@@ -124,6 +125,12 @@ impl<F: ApiErrorFormat> From<QueryError> for QueryApiError<F> {
             retry_after: matches!(error, QueryError::Overloaded(_)).then_some(Duration::from_secs(1)),
             ..base
         }
+    }
+}
+
+impl<F: ApiErrorFormat> From<ParamError> for QueryApiError<F> {
+    fn from(error: ParamError) -> Self {
+        Self::bad_request(error.to_string())
     }
 }
 
