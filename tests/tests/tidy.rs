@@ -60,8 +60,8 @@ const LAYERS: &[(&str, &str)] = &[
     (
         "vtstorage/src/engine/store",
         "setup < policy < disk < wal < memory < control < blocks|disk_monitor|span_codec|wal_sync < \
-         corruption|dedup|flush|rewrite|usage < expiry|merge|write < hints < erasure < inner < maintenance < recovery < \
-         variants < engine",
+         corruption|dedup|flush|rewrite|usage < expiry|merge|write < hints < erasure < inner < standalone < maintenance < \
+         recovery < engine",
     ),
     // Code that the query APIs share is in the layers below them.
     (

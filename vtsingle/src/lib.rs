@@ -24,8 +24,8 @@ use vtstorage::cluster::describe_cluster_at;
 use vtstorage::engine::error::StorageError;
 use vtstorage::node::snapshots::{RestoreMode, SnapshotManager, restore, snapshot_router};
 use vtstorage::node::{
-    ConfiguredBucket, DownsamplingService, ErasureService, INTERNAL_REQUIRED_PERMISSIONS, StandaloneSettingsApi,
-    TieringService, internal_router, standalone_openapi, track_disk_readiness,
+    ConfiguredBucket, INTERNAL_REQUIRED_PERMISSIONS, LifecycleServices, LocalMetadataStore, StandaloneSettingsApi,
+    internal_router, standalone_openapi, track_disk_readiness,
 };
 use vtstorage::{Engine, StorageConfig};
 
@@ -74,22 +74,23 @@ pub async fn run(
         frontend.service.set_admin_guard(admin_guard.map_err(SetupError::Io)?);
     }
     let addr = frontend.http.as_ref().and_then(|listener| listener.local_addr().ok());
-    let settings = StandaloneSettingsApi::new(engine.clone(), addr);
-    let pending_changes_task = tokio::spawn(settings.clone().report_pending_changes());
-    let tenants = settings.tenants();
-    let tenants_task = tokio::spawn(tenants.clone().enforce_quotas());
+    let metadata = LocalMetadataStore::new(engine.clone());
+    let settings = StandaloneSettingsApi::new(engine.clone(), metadata.clone(), addr);
     let snapshots = Arc::new(SnapshotManager::new(path, engine.clone(), None));
-    let eraser = ErasureService::standalone(engine.clone(), snapshots.clone()).await?;
-    let erasure_task = tokio::spawn(eraser.clone().run());
-    let downsampler = DownsamplingService::standalone(engine.clone());
-    let downsampling_task = tokio::spawn(downsampler.clone().run());
-    let bucket = TieringService::standalone(bucket, engine.clone(), downsampler.clone()).map_err(SetupError::Io)?;
-    bucket.fetch_indexes().await;
-    let tiering_task = tokio::spawn(bucket.clone().run());
+    let services = LifecycleServices::new(
+        engine.clone(),
+        metadata,
+        snapshots.clone(),
+        bucket,
+        settings.addr_flag(),
+    )
+    .map_err(SetupError::Io)?;
+    services.tiering.fetch_indexes().await;
+    let mut tasks = services.spawn_jobs();
+    tasks.spawn(settings.clone().report_pending_changes());
     let admin_routes = internal_router(engine.clone())
-        .merge(bucket.router())
+        .merge(services.router())
         .merge(settings.router())
-        .merge(tenants.router())
         .merge(snapshot_router(snapshots));
     let quotas = frontend.quotas.clone();
     let store = engine.clone();
@@ -109,11 +110,11 @@ pub async fn run(
         stats: Box::new(move || store.summary()),
     };
     let process_info = UiProcessInfo::new(&frontend.service, storage);
-    let queries = vtselect::query_apis(&config.select, bucket, pool, frontend.quotas.clone())
+    let queries = vtselect::query_apis(&config.select, services.tiering.clone(), pool, frontend.quotas.clone())
         .with_prices()
         .map_err(SetupError::Io)?
-        .with_erasure(ErasureClient::Local(eraser))
-        .with_retention_rules(DownsamplingClient::local(downsampler.clone()))
+        .with_erasure(ErasureClient::Local(services.erasure.clone()))
+        .with_retention_rules(DownsamplingClient::local(services.downsampling.clone()))
         .with_web_ui(process_info)
         .map_err(SetupError::Io)?;
     queries.start_remote_write(None).map_err(SetupError::Io)?;
@@ -138,11 +139,7 @@ pub async fn run(
     engine.exit_if_disk_hangs();
     readiness_task.abort();
     frontend.service.shutdown().await;
-    pending_changes_task.abort();
-    tenants_task.abort();
-    erasure_task.abort();
-    downsampling_task.abort();
-    tiering_task.abort();
+    tasks.abort_all();
     let closed = engine.shutdown().await;
     // A store that cannot be written cannot be closed either, so report the original error first.
     result?;
@@ -232,7 +229,7 @@ impl SingleNodeFrontend {
 fn retention(engine: &Engine, tenant: Option<TenantId>) -> Duration {
     let tenant_days = tenant.and_then(|tenant| engine.tenant_overrides().retention_days(tenant));
     tenant_days.map_or_else(
-        || Duration::from_secs(engine.retention().current),
+        || Duration::from_secs(engine.standalone_state().settings.retention_seconds),
         |days| Period::from_days(days.into()).into(),
     )
 }

@@ -106,8 +106,8 @@ impl JobRunner {
     }
 }
 
-/// Returns once the state has changed, but not before `min_wait`. Never returns without a cluster, or after Raft has
-/// stopped.
+/// Returns once the state has changed, but not before `min_wait`. Never returns without a subscription, or after
+/// Raft has stopped.
 async fn state_change(states: &mut Option<ClusterStateWatch>, min_wait: Duration) {
     if let Some(states) = states {
         sleep(min_wait).await;

@@ -23,6 +23,7 @@ mod testing;
 pub use apply::apply;
 pub use apply::downsampling::DownsamplingContext;
 pub use apply::reopen::ReopenError;
+pub use apply::retention::apply_standalone_retention;
 pub use apply::tiering::TieringContext;
 pub use ids::{ClusterId, Incarnation, NodeId, Slot};
 pub use lease::{READ_LEASE_DURATION, READ_LEASE_EXPIRY_WAIT};
@@ -66,11 +67,14 @@ pub use state::predecessor::{
     FolderOwnership, MergedPartition, PartitionAdoption, PartitionSampling, PartitionVersion, PredecessorFolder,
     RecoveryChange,
 };
-pub use state::rejection::CommandRejection;
+pub use state::rejection::{
+    CommandRejection, DownsamplingRejection, ErasureRejection, TenantRejection, TieringRejection, UnsettledReplicas,
+};
 pub use state::remote_write_lease::RemoteWriteLease;
 pub use state::retention_rules::{RetentionRule, RetentionRules, RuleTenants};
 pub use state::settings::{ClusterSettings, ExplicitFlags, ResolvedFlags, SettledFlagValues};
 pub use state::split_brain::SplitBrainBranch;
+pub use state::standalone::{DEFAULT_SLOT_COUNT, STANDALONE_NODE};
 pub use state::tenants::{
     DailyUsage, DefaultRetention, QuotaAction, QuotaVerdict, TenantChange, TenantOverrides, TenantPolicy,
     TenantRetention, UsageByDay,

@@ -53,20 +53,22 @@ pub struct ClusterConfig {
     pub replication_factor: u8,
 }
 
+/// The only peer is a host name, so the number of nodes that bootstrap the cluster cannot be determined.
+#[derive(PartialEq, Eq, Debug, thiserror::Error)]
+#[error(
+    "--cluster.peers={0} may resolve to several nodes: set --cluster.bootstrapExpect to the initial number of nodes"
+)]
+pub struct UnknownClusterSize(String);
+
 impl ClusterConfig {
     /// Returns the settings for peer discovery.
     ///
     /// # Errors
     /// Fails if the number of nodes that bootstrap the cluster cannot be determined.
-    pub fn discovery(&self) -> Result<PeerDiscovery, String> {
+    pub fn discovery(&self) -> Result<PeerDiscovery, UnknownClusterSize> {
         let expected_nodes = match (self.cluster_bootstrap_expect, self.cluster_peers.as_slice()) {
             (0, []) => 1,
-            (0, [one]) if one.parse::<SocketAddr>().is_err() => {
-                return Err(format!(
-                    "--cluster.peers={one} may resolve to several nodes: set --cluster.bootstrapExpect to the initial \
-                     number of nodes"
-                ));
-            }
+            (0, [one]) if one.parse::<SocketAddr>().is_err() => return Err(UnknownClusterSize(one.clone())),
             (0, several) => several.len(),
             (configured, _) => configured,
         };
@@ -115,7 +117,10 @@ mod tests {
         assert_eq!(expected(&["--cluster.peers=a:1,b:2", "--cluster.peers=c:3"]), Ok(3));
         assert_eq!(expected(&["--cluster.peers=127.0.0.1:1"]), Ok(1));
         assert_eq!(expected(&["--cluster.peers=a:1", "--cluster.bootstrapExpect=5"]), Ok(5));
-        assert!(expected(&["--cluster.peers=a:1"]).is_err());
+        assert_eq!(
+            expected(&["--cluster.peers=a:1"]),
+            Err(UnknownClusterSize("a:1".to_owned()))
+        );
         assert!(TestFlags::try_parse_from(["x", "--cluster.peers=a"]).is_err());
         assert!(TestFlags::try_parse_from(["x", "--replicationFactor=0"]).is_err());
     }

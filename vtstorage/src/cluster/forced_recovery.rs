@@ -141,28 +141,60 @@ fn prepare_switch(disk: &dyn MetaDisk, switch: PendingGroupSwitch) -> io::Result
     Ok(batch)
 }
 
+/// The reason why no forced recovery is needed, or why it must run on another node.
+#[derive(PartialEq, Eq, Debug, thiserror::Error)]
+pub enum RecoveryRejection {
+    #[error("this node has not joined a cluster yet")]
+    NoCluster,
+    #[error("this node has left the cluster: use --addr to send the request to a member")]
+    NotAMember,
+    #[error(
+        "{reachable} of the {voters} voting storage nodes are reachable, so no forced recovery is needed. If there is \
+         no leader yet, they will elect one within seconds"
+    )]
+    HasQuorum { reachable: usize, voters: usize },
+    #[error(
+        "forced recovery must run on one node only, and {0} has the newest cluster state: use --addr to send the \
+         request to that node"
+    )]
+    NewerStateOn(String),
+}
+
+/// The reason why this node does not accept messages from a Raft group.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum RaftGroupRejection {
+    #[error("node {0} is not a member of this cluster")]
+    NotAMember(NodeId),
+    #[error("split brain: {own_addr} and {other_addr} have both performed a forced recovery, and run independently")]
+    SplitBrain { own_addr: String, other_addr: String },
+    #[error("node {0} has a quorum that kept running: the force-recovered node must rejoin it")]
+    HasQuorum(NodeId),
+    #[error("this node will join the new Raft group after a restart")]
+    JoinsAfterRestart,
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
 impl ClusterCore {
     /// Checks that a forced recovery is needed and must run on this node. Returns the addresses of the voters that are
     /// unreachable or have lost their disks.
     ///
     /// # Errors
     /// Explains why no forced recovery is needed, or why it must run on another node.
-    pub(super) async fn lost_voters(&self) -> Result<Vec<String>, String> {
-        let state = self.state().ok_or("this node has not joined a cluster yet")?;
+    pub(super) async fn lost_voters(&self) -> Result<Vec<String>, RecoveryRejection> {
+        let state = self.state().ok_or(RecoveryRejection::NoCluster)?;
         if state.member(self.id()).is_none() {
-            return Err("this node has left the cluster: use --addr to send the request to a member".to_owned());
+            return Err(RecoveryRejection::NotAMember);
         }
         let voters = self.consensus.view().voters;
         let others = probe_members(&*self.peers, &state, self.id()).await;
         let is_reachable = |node: &NodeId| *node == self.id() || others.contains_key(node);
         let (present, lost): (Vec<NodeId>, Vec<NodeId>) = voters.iter().partition(|voter| is_reachable(voter));
         if present.len() > lost.len() {
-            return Err(format!(
-                "{} of the {} voting storage nodes are reachable, so no forced recovery is needed. If there is no \
-                 leader yet, they will elect one within seconds",
-                present.len(),
-                voters.len()
-            ));
+            return Err(RecoveryRejection::HasQuorum {
+                reachable: present.len(),
+                voters: voters.len(),
+            });
         }
         let addr = |node: &NodeId| {
             state
@@ -172,11 +204,9 @@ impl ClusterCore {
         let rank = |node: &NodeId, version: u64| (version, voters.contains(node), Reverse(*node));
         let other = others.iter().max_by_key(|(node, other)| rank(node, other.version));
         match other {
-            Some((node, other)) if rank(node, other.version) > rank(&self.id(), state.version) => Err(format!(
-                "forced recovery must run on one node only, and {} has the newest cluster state: use --addr to send \
-                 the request to that node",
-                addr(node)
-            )),
+            Some((node, other)) if rank(node, other.version) > rank(&self.id(), state.version) => {
+                Err(RecoveryRejection::NewerStateOn(addr(node)))
+            }
             _ => Ok(lost.iter().map(addr).collect()),
         }
     }
@@ -218,13 +248,13 @@ impl ClusterCore {
 
     /// Fails unless this node accepts messages from the Raft group `group_id`. If that group succeeds this node's
     /// group, the node exits and joins it at its next start.
-    pub(super) async fn check_raft_group(&self, group_id: ClusterId) -> Result<(), String> {
+    pub(super) async fn check_raft_group(&self, group_id: ClusterId) -> Result<(), RaftGroupRejection> {
         let own_group = self.identity.raft_group();
         if own_group == Some(group_id) {
             *self.last_raft_message_at.lock() = Some(BootInstant::now());
             return Ok(());
         }
-        let not_a_member = || format!("node {} is not a member of this cluster", self.id());
+        let not_a_member = || RaftGroupRejection::NotAMember(self.id());
         let own_group = own_group.ok_or_else(not_a_member)?;
         let state = self.state();
         // A new member only knows the cluster id. It learns the Raft group id from the leader that adds it.
@@ -233,8 +263,7 @@ impl ClusterCore {
             && self.identity.bootstrap_members().is_none()
             && self.identity.cluster() == Some(own_group)
         {
-            let result = self.identity.set_raft_group(group_id).await;
-            return result.map_err(|error| error.to_string());
+            return Ok(self.identity.set_raft_group(group_id).await?);
         }
         let members: Vec<NodeId> = state.iter().flat_map(|state| state.members.keys()).copied().collect();
         let just_started = self.started.elapsed() <= RECENT_START_WINDOW;
@@ -254,10 +283,10 @@ impl ClusterCore {
                         "split brain: another node has also performed a forced recovery. See `vtctl status`"
                     );
                 }
-                return Err(format!(
-                    "split brain: {} and {addr} have both performed a forced recovery, and run independently",
-                    self.info.addr
-                ));
+                return Err(RaftGroupRejection::SplitBrain {
+                    own_addr: self.info.addr.clone(),
+                    other_addr: addr,
+                });
             }
         }
         if self.has_stable_quorum() {
@@ -275,14 +304,11 @@ impl ClusterCore {
                     );
                 }
             }
-            return Err(format!(
-                "node {} has a quorum that kept running: the force-recovered node must rejoin it",
-                self.id()
-            ));
+            return Err(RaftGroupRejection::HasQuorum(self.id()));
         }
         // A background task checks with the other members, so that the caller does not wait for that.
         self.successor_group.send_replace(Some(group_id));
-        Err("this node will join the new Raft group after a restart".to_owned())
+        Err(RaftGroupRejection::JoinsAfterRestart)
     }
 
     /// Schedules a return to the former Raft group `group_id` for this node's next start.

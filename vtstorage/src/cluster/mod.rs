@@ -39,8 +39,9 @@ mod tests;
 
 pub use self::core::{LocalNodeInfo, LocalStore, RebalanceConfig};
 pub use backup::BackupIdentity;
-pub use config::ClusterConfig;
 pub(crate) use config::MAX_REPLICATION_FACTOR;
+pub use config::{ClusterConfig, UnknownClusterSize};
+pub use forced_recovery::RecoveryRejection;
 pub use hints::HintPermit;
 pub use identity::describe_cluster_at;
 pub use join::{PeerDiscovery, PeerResolver, SystemPeerResolver};

@@ -33,7 +33,7 @@ impl Peer for ClusterCore {
         }
         self.check_raft_group(message.raft_group)
             .await
-            .map_err(PeerError::Rejected)?;
+            .map_err(|rejection| PeerError::Rejected(rejection.to_string()))?;
         let response = self.consensus.handle_message(message.kind, &message.body).await;
         response.map_err(|error| PeerError::Rejected(error.to_string()))
     }
@@ -94,10 +94,7 @@ impl Peer for ClusterCore {
         {
             return Ok(ForwardOutcome::Done(CommandReply::rejected(rejection)));
         }
-        self.proposer
-            .handle_forwarded(command)
-            .await
-            .map_err(PeerError::Rejected)
+        self.proposer.handle_forwarded(command).await
     }
 
     async fn join(&self, member: NewMember) -> Result<JoinAccepted, PeerError> {

@@ -1,7 +1,7 @@
 //! Proposes commands from any node by forwarding them to the leader.
 
 use super::barriers::BarrierCoalescer;
-use super::peer::{ForwardOutcome, PeerConnector};
+use super::peer::{ForwardOutcome, PeerConnector, PeerError};
 use super::raft::{CommandReply, ConsensusError, RaftConsensus};
 use common::cluster::{ClusterCommand, ClusterState, CommandOutcome, CommandRejection, NodeId};
 use futures::future::join_all;
@@ -180,7 +180,7 @@ impl CommandProposer {
     }
 
     /// Proposes a command forwarded by another node, if this node is the leader.
-    pub(crate) async fn handle_forwarded(&self, command: ClusterCommand) -> Result<ForwardOutcome, String> {
+    pub(crate) async fn handle_forwarded(&self, command: ClusterCommand) -> Result<ForwardOutcome, PeerError> {
         match timeout(
             PROPOSE_TIMEOUT,
             self.propose_as_leader(command, &AtomicBool::new(false)),
@@ -191,8 +191,8 @@ impl CommandProposer {
             Ok(Err(ConsensusError::NotLeader(leader))) => Ok(ForwardOutcome::NotLeader(self.resolve_addr(leader))),
             // Respond as if there were no leader, so that the caller knows that the command will not be applied.
             Ok(Err(ConsensusError::NoQuorum)) => Ok(ForwardOutcome::NotLeader(None)),
-            Ok(Err(error)) => Err(error.to_string()),
-            Err(_) => Err("a quorum of voters is unreachable".into()),
+            Ok(Err(error)) => Err(PeerError::Rejected(error.to_string())),
+            Err(_) => Err(PeerError::Rejected("a quorum of voters is unreachable".into())),
         }
     }
 

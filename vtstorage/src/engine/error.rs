@@ -88,9 +88,6 @@ pub enum ConfigError {
     InvalidFailpointHits(String),
     #[error("unknown failpoint {name:?}; expected one of: {}", .known.join(", "))]
     UnknownFailpoint { name: String, known: Box<[&'static str]> },
-    /// The settings of a tenant were rejected for this reason.
-    #[error("{0}")]
-    InvalidTenantChange(String),
 }
 
 impl StorageError {

@@ -1,5 +1,6 @@
 //! Shared state and responses of the `/cluster/*` handlers.
 
+use super::metadata_store::MetadataStore;
 use crate::cluster::{ClusterNode, ProposeError, RebalanceConfig};
 use crate::engine::store::Engine;
 use crate::transfer::PeerLookup;
@@ -15,6 +16,7 @@ use std::sync::Arc;
 #[derive(Clone)]
 pub(super) struct AdminApiState {
     pub(super) cluster: Arc<ClusterNode>,
+    pub(super) metadata: Arc<dyn MetadataStore>,
     pub(super) engine: Arc<Engine>,
     pub(super) flags: ExplicitFlags,
     pub(super) rebalance_config: RebalanceConfig,

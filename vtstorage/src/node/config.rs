@@ -1,6 +1,5 @@
 //! The flags of `vtstorage`: those of its components, and its listen address.
 
-use super::DEFAULT_SLOT_COUNT;
 use super::snapshots::SnapshotConfig;
 use super::tiering::TieringConfig;
 use crate::cluster::ClusterConfig;
@@ -9,6 +8,7 @@ use crate::hints::HintConfig;
 use crate::server::ServerConfig;
 use crate::transfer::TransferConfig;
 use clap::{Args, Command};
+use common::cluster::DEFAULT_SLOT_COUNT;
 use common::config::ListenAddr;
 use common::http::HttpConfig;
 use common::rpc::SecretConfig;
@@ -50,9 +50,13 @@ pub struct StorageNodeConfig {
     pub debug_slots: u16,
 }
 
-fn parse_slots(text: &str) -> Result<u16, String> {
+#[derive(Debug, thiserror::Error)]
+#[error("the number of slots must be a power of two, at most 32768")]
+struct InvalidSlotCount;
+
+fn parse_slots(text: &str) -> Result<u16, InvalidSlotCount> {
     let slots = text.parse::<u16>().ok().filter(|slots| slots.is_power_of_two());
-    slots.ok_or_else(|| "the number of slots must be a power of two, at most 32768".to_owned())
+    slots.ok_or(InvalidSlotCount)
 }
 
 /// Returns the command definition of the binary, without its flags.

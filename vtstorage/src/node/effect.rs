@@ -29,19 +29,7 @@ pub(super) struct RetentionOverview<'a> {
 }
 
 impl<'a> RetentionOverview<'a> {
-    pub(super) fn for_standalone(engine: &'a Engine) -> Self {
-        Self {
-            first_day: engine.first_day_kept(),
-            trash: engine.trash(),
-            trash_period: engine.trash_period(),
-            is_cluster: false,
-            has_bucket: engine.uses_tiering(),
-            tenants: engine.tenant_overrides(),
-            count_spans: Box::new(|days| engine.count_spans(&days)),
-        }
-    }
-
-    pub(super) fn for_cluster_node(engine: &'a Engine, state: &ClusterState) -> Self {
+    pub(super) fn new(engine: &'a Engine, state: &ClusterState) -> Self {
         Self {
             first_day: state.oldest_day,
             trash: state.trash.clone(),
@@ -50,7 +38,7 @@ impl<'a> RetentionOverview<'a> {
             } else {
                 Period::from_secs(0)
             },
-            is_cluster: true,
+            is_cluster: !state.is_standalone(),
             has_bucket: !state.tiering.days.is_empty() || engine.uses_tiering(),
             tenants: state.tenants.clone(),
             count_spans: Box::new(|days| engine.count_spans(&days)),

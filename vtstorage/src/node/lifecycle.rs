@@ -8,12 +8,14 @@ use common::config::Period;
 use common::date::Date;
 use std::time::Duration;
 
-/// Returns the trash period in effect. `state` is `None` on a standalone node.
+/// Returns the trash period in effect. `state` is `None` before the node has joined a cluster.
 pub(super) fn trash_period(state: Option<&ClusterState>, engine: &Engine) -> EffectiveSetting<Duration> {
     let local_period = engine.trash_period().as_duration();
-    state.map_or(EffectiveSetting::standalone(local_period), |state| {
-        state.trash_period(local_period)
-    })
+    let local = EffectiveSetting {
+        value: local_period,
+        blocker: None,
+    };
+    state.map_or(local, |state| state.trash_period(local_period))
 }
 
 /// Returns the trash period in effect, in whole seconds for use in messages.

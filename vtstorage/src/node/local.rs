@@ -4,6 +4,7 @@
 use super::epochs::{EpochTracker, EpochWriteGuard};
 use super::erasure::ErasureService;
 use super::notices::NoticeBoard;
+use super::services::LifecycleServices;
 use super::tiering::TieringService;
 use crate::cluster::{ClusterNode, PeerError};
 use crate::hints::HintQueue;
@@ -83,22 +84,15 @@ impl LocalNode {
         self
     }
 
-    /// Enables the erasure API, and rejects reads while an erasure is overdue on this node.
-    pub(super) fn with_erasure(mut self, erasure: Arc<ErasureService>) -> Self {
-        self.erasure = Some(erasure);
-        self
-    }
-
-    /// Enables the downsampling API.
-    pub(super) fn with_downsampling(self, downsampling: Arc<dyn DownsamplingAdmin>) -> Self {
-        let downsampling = Some(downsampling);
-        Self { downsampling, ..self }
-    }
-
-    /// Makes queries include cold partitions.
-    pub(super) fn with_tiering(self, tiering: Arc<TieringService>) -> Self {
-        let tiering = Some(tiering);
-        Self { tiering, ..self }
+    /// Enables the erasure and downsampling APIs. Queries then include cold partitions, and are rejected while an
+    /// erasure is overdue on this node.
+    pub(super) fn with_services(self, services: &LifecycleServices) -> Self {
+        Self {
+            erasure: Some(services.erasure.clone()),
+            downsampling: Some(services.downsampling.clone()),
+            tiering: Some(services.tiering.clone()),
+            ..self
+        }
     }
 
     pub(super) fn epochs(&self) -> EpochTracker {

@@ -19,14 +19,17 @@ mod lifecycle;
 mod local;
 mod loss_estimate;
 mod membership_effects;
+mod metadata_store;
 mod notices;
 mod openapi;
 mod pending_changes;
 mod ready;
 mod rebalancing;
 mod replication_report;
+mod services;
 mod settings;
 pub mod snapshots;
+mod standalone_import;
 mod standalone_settings;
 mod status;
 mod store;
@@ -40,17 +43,18 @@ pub use erasure::ErasureService;
 pub use hint_recipients::hint_recipient_lookup;
 pub use internal::{INTERNAL_REQUIRED_PERMISSIONS, internal_router};
 pub use local::LocalNode;
+pub use metadata_store::{LocalMetadataStore, MetadataError, MetadataStore, ReplicaHealth};
 pub use openapi::standalone_openapi;
 pub use ready::track_disk_readiness;
+pub use services::LifecycleServices;
 pub use standalone_settings::StandaloneSettingsApi;
-pub use tenants::TenantPolicyService;
 pub use tiering::{ConfiguredBucket, TieringConfig, TieringService};
 
 use crate::cluster::disk::RocksDisk;
 use crate::cluster::grpc::{self, RemotePeers};
 use crate::cluster::{
     ClusterNode, ClusterNodeParams, ConsensusConfig, LocalNodeInfo, PeerDiscovery, RebalanceConfig, SystemPeerResolver,
-    metadata,
+    UnknownClusterSize, metadata,
 };
 use crate::engine::error::StorageError;
 use crate::engine::store::{Engine, StorageConfig};
@@ -67,6 +71,7 @@ use common::rpc::{IdleKeepalive, NodeClientPool, NodeCredentials, write_frames};
 use common::running::queries_router;
 use common::telemetry::MetricsRegistry;
 use common::tls::ServerTls;
+use metadata_store::RaftMetadataStore;
 use ready::ReadinessMonitor;
 use snapshots::{ClusterSnapshotSource, RestoreMode, SnapshotManager, restore, snapshot_router};
 use std::net::SocketAddr;
@@ -74,9 +79,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use store::EngineStoreAdapter;
 use tokio::task::JoinSet;
-
-/// Number of slots in a cluster that this node bootstraps.
-const DEFAULT_SLOT_COUNT: u16 = 1_024;
 
 /// Maximum size of a write from another node, including its framing.
 const MAX_BODY_BYTES: u64 = write_frames::MAX_WRITE_BYTES as u64 + (16 << 20);
@@ -102,8 +104,10 @@ pub enum StorageNodeError {
     Setup(#[from] SetupError),
     #[error("storage: {0}")]
     Storage(#[from] StorageError),
-    #[error("{0}")]
-    Flags(String),
+    #[error("--httpListenAddr must not be empty")]
+    NoListenAddr,
+    #[error(transparent)]
+    Peers(#[from] UnknownClusterSize),
     /// The node can no longer be a cluster member.
     #[error("{0}")]
     Cluster(String),
@@ -137,7 +141,7 @@ pub async fn run(
     // Other nodes keep their connections open: their writes must not fail because a connection is closed.
     server.change_limits(|limits| limits.body.max_bytes = MAX_BODY_BYTES);
     let listener = bind(&config.http_listen_addr).await?;
-    let listener = listener.ok_or_else(|| StorageNodeError::Flags("--httpListenAddr must not be empty".into()))?;
+    let listener = listener.ok_or(StorageNodeError::NoListenAddr)?;
     if let Some(from) = &config.snapshots.storage_restore_from {
         restore(&config.storage.storage_data_path, from, RestoreMode::ClusterMember).await?;
     }
@@ -173,8 +177,7 @@ pub async fn run(
         .merge(in_sync::in_sync_router(node.cluster.clone()))
         .merge(snapshot_router(node.snapshots.clone()))
         .merge(status::status_router(node.admin_api_state()))
-        .merge(node.tenants.router())
-        .merge(node.tiering.router())
+        .merge(node.services.router())
         .merge(queries)
         .merge(grpc);
     let permissions = RoutePermissions::new(REQUIRED_PERMISSIONS).and(INTERNAL_REQUIRED_PERMISSIONS);
@@ -230,14 +233,10 @@ fn load_security_config(config: &StorageNodeConfig) -> Result<(Option<ServerTls>
 }
 
 /// Opens the engine on a blocking thread, because recovery may take a while.
-async fn open_engine(config: StorageConfig) -> Result<Arc<Engine>, StorageNodeError> {
-    let opened = tokio::task::spawn_blocking(|| Engine::open(config))
-        .await
-        .map_err(std::io::Error::from)??;
-    // The cluster decides which partitions are retained. Until it has, none is dropped, whether by this node's flags
-    // and clock or for disk space: otherwise this node would diverge from its replicas.
-    opened.retain_from(0, None);
-    Ok(opened)
+async fn open_engine(mut config: StorageConfig) -> Result<Arc<Engine>, StorageNodeError> {
+    config.is_cluster_member = true;
+    let opened = tokio::task::spawn_blocking(|| Engine::open(config)).await;
+    Ok(opened.map_err(std::io::Error::from)??)
 }
 
 /// Opens the local copy of the cluster metadata on a blocking thread.
@@ -275,7 +274,7 @@ fn initial_settings(config: &StorageNodeConfig, engine: &Engine) -> ClusterSetti
     ClusterSettings {
         replication_factor: config.cluster.replication_factor,
         slots: config.debug_slots,
-        retention_seconds: engine.retention().current,
+        retention_seconds: engine.standalone_state().settings.retention_seconds,
     }
 }
 
@@ -291,8 +290,8 @@ struct NodeComponents {
     snapshots: Arc<SnapshotManager>,
     disk: Arc<RocksDisk>,
     transfers: TransferWorker,
-    tenants: TenantPolicyService,
-    tiering: Arc<TieringService>,
+    metadata: Arc<dyn MetadataStore>,
+    services: LifecycleServices,
     tasks: JoinSet<()>,
 }
 
@@ -333,30 +332,26 @@ impl NodeComponents {
         let grace = config.transfers.cluster_epoch_grace.as_duration();
         let local = LocalNode::new(engine.clone(), hints.clone(), cluster.clone(), grace);
         let snapshots = new_snapshot_manager(config, &engine, &disk, &cluster);
-        let erasure = ErasureService::in_cluster(engine.clone(), snapshots.clone(), cluster.clone(), route.clone());
         let written = local.written_bytes();
         let flags = &config.transfers;
         let transfers = TransferWorker::start(cluster.clone(), engine.clone(), route.clone(), written, flags);
-        let local = local.with_route(route.clone()).with_erasure(erasure.clone());
-        let anti_entropy = transfers.anti_entropy_sync(engine.clone());
-        let downsampling =
-            DownsamplingService::in_cluster(engine.clone(), cluster.clone(), local.epochs(), anti_entropy);
-        let tiering = TieringService::in_cluster(
-            bucket,
+        let metadata: Arc<dyn MetadataStore> = Arc::new(RaftMetadataStore {
+            engine: engine.clone(),
+            cluster: cluster.clone(),
+            route: route.clone(),
+            epochs: local.epochs(),
+            anti_entropy: transfers.anti_entropy_sync(engine.clone()),
+        });
+        let services = LifecycleServices::new(
             engine.clone(),
-            downsampling.clone(),
-            (cluster.clone(), local.epochs()),
+            metadata.clone(),
+            snapshots.clone(),
+            bucket,
+            String::new(),
         )?;
-        let local = local
-            .with_downsampling(downsampling.clone())
-            .with_tiering(tiering.clone());
+        let local = local.with_route(route.clone()).with_services(&services);
         let local = Arc::new(local.with_gc_progress(transfers.gc_progress()));
-        let tenants = TenantPolicyService::in_cluster(engine.clone(), cluster.clone(), route.clone());
-        let mut tasks = JoinSet::new();
-        tasks.spawn(tenants.clone().enforce_quotas());
-        tasks.spawn(erasure.run());
-        tasks.spawn(downsampling.run());
-        tasks.spawn(tiering.clone().run());
+        let mut tasks = services.spawn_jobs();
         tasks.spawn(propagate_cluster_state(
             cluster.clone(),
             engine.clone(),
@@ -368,8 +363,8 @@ impl NodeComponents {
         let bytes_per_second = config.hints.cluster_hint_bytes_per_second.bytes();
         Ok(Self {
             transfers: transfers.with_repair(engine.clone()),
-            tenants,
-            tiering,
+            metadata,
+            services,
             delivery: HintDelivery::start(
                 hints,
                 hint_recipient_lookup(route.clone(), cluster.clone()),
@@ -391,6 +386,7 @@ impl NodeComponents {
     fn admin_api_state(&self) -> AdminApiState {
         AdminApiState {
             cluster: self.cluster.clone(),
+            metadata: self.metadata.clone(),
             engine: self.engine.clone(),
             flags: self.explicit_flags,
             rebalance_config: self.rebalance_config,
@@ -451,7 +447,7 @@ fn cluster_node_params(
         },
         discovery: PeerDiscovery {
             resolver: Arc::new(SystemPeerResolver(credentials.clone())),
-            ..config.cluster.discovery().map_err(StorageNodeError::Flags)?
+            ..config.cluster.discovery()?
         },
         consensus: ConsensusConfig::default(),
         disk,

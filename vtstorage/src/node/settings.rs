@@ -3,9 +3,10 @@
 use super::admin_api::{AdminApiState, error_response, json_response, not_applied_response, respond_with_state};
 use super::effect::{self, RetentionOverview};
 use super::lifecycle;
+use super::metadata_store::MetadataError;
 use super::pending_changes::{self, PendingChangeReporter};
 use super::trash;
-use crate::cluster::{ClusterNode, MAX_REPLICATION_FACTOR, ProposeError};
+use crate::cluster::{MAX_REPLICATION_FACTOR, ProposeError};
 use crate::engine::store::Engine;
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
@@ -21,18 +22,42 @@ use common::api::settings::{
 use common::audit::AuditContext;
 use common::cluster::{
     ClusterCommand, ClusterSettings, ClusterState, CommandRejection, DiskLimit, ExplicitFlags, NodeId, PendingChange,
-    apply,
 };
 use common::config::Period;
-use common::date::Date;
+use common::date::{Date, DateError};
 use common::time::UnixNanos;
-use std::time::Duration;
-use tokio::time::{Instant, sleep};
 use utoipa::OpenApi;
 
-/// Maximum time for a new or just upgraded cluster to find out that all its nodes support a command.
-const FEATURE_LEVEL_TIMEOUT: Duration = Duration::from_secs(5);
-const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// The reason why a settings request is invalid.
+#[derive(PartialEq, Debug, thiserror::Error)]
+pub(super) enum InvalidSettings {
+    #[error("specify one of {0}")]
+    NotExactlyOne(&'static str),
+    #[error("a replication factor of {0} is more than {MAX_REPLICATION_FACTOR}")]
+    TooManyReplicas(u8),
+    /// Holds the parser's message.
+    #[error("{0}")]
+    Retention(String),
+    #[error("a retention of {0} is less than a day")]
+    RetentionTooShort(Period),
+    #[error(transparent)]
+    Date(#[from] DateError),
+    #[error(
+        "spans from {oldest} on are kept, and kept_from={day} would not delete any. It applies to partitions before \
+         {oldest} that were dropped because a disk was full: it restores them from the trash and accepts late spans \
+         for them again. To delete spans, shorten the retention"
+    )]
+    AlreadyKept { day: Date, oldest: Date },
+    /// The request treats a disk limit as an ordinary setting.
+    #[error(
+        "no storage node is waiting for confirmation of this limit. Set disk limits with the flags \
+         --retention.maxDiskUsagePercent and --retention.maxDiskSpaceUsageBytes; they need confirmation here only if \
+         they would delete spans immediately"
+    )]
+    LimitNotPending,
+    #[error(transparent)]
+    Rejected(#[from] CommandRejection),
+}
 
 #[derive(OpenApi)]
 #[openapi(paths(get_settings, change_settings))]
@@ -90,7 +115,7 @@ fn differing_local_flags(flags: ExplicitFlags, settings: &ClusterSettings) -> Ve
 
 /// Lists the changes that need confirmation, with their effect on the spans of this node.
 pub(super) fn pending_changes(api: &AdminApiState, state: &ClusterState) -> Vec<PendingChangeInfo> {
-    pending_changes::list_for_cluster(state, &RetentionOverview::for_cluster_node(&api.engine, state))
+    pending_changes::list_for_cluster(state, &RetentionOverview::new(&api.engine, state))
 }
 
 /// Logs changes of the settings. It remembers what it has logged, to avoid repetition.
@@ -106,7 +131,7 @@ impl SettingsLogger {
     pub(super) fn log_changes(&mut self, state: &ClusterState, node: NodeId, flags: ExplicitFlags, engine: &Engine) {
         self.pending_reporter.report(&pending_changes::list_for_cluster(
             state,
-            &RetentionOverview::for_cluster_node(engine, state),
+            &RetentionOverview::new(engine, state),
         ));
         let settings = &state.settings;
         if self.settings.as_ref().is_some_and(|before| before != settings) {
@@ -162,7 +187,7 @@ fn to_command(
     request: &ClusterSettingsRequest,
     current: &ClusterState,
     clock_day: u32,
-) -> Result<ClusterCommand, String> {
+) -> Result<ClusterCommand, InvalidSettings> {
     let mut commands = [
         request
             .replication_factor
@@ -192,19 +217,15 @@ fn to_command(
     .flatten();
     match (commands.next(), commands.next()) {
         (Some(command), None) => command,
-        _ => Err(
-            "specify one of replication_factor, retention, today, kept_from, bin, max_disk_usage_percent and \
-             max_disk_space_usage_bytes"
-                .into(),
-        ),
+        _ => Err(InvalidSettings::NotExactlyOne(
+            "replication_factor, retention, today, kept_from, bin, max_disk_usage_percent and max_disk_space_usage_bytes",
+        )),
     }
 }
 
-fn replication_factor_command(copies: u8, current: &ClusterState) -> Result<ClusterCommand, String> {
+fn replication_factor_command(copies: u8, current: &ClusterState) -> Result<ClusterCommand, InvalidSettings> {
     if copies > MAX_REPLICATION_FACTOR {
-        return Err(format!(
-            "a replication factor of {copies} is more than {MAX_REPLICATION_FACTOR}"
-        ));
+        return Err(InvalidSettings::TooManyReplicas(copies));
     }
     // Use a command that nodes of the first release also support.
     Ok(ClusterCommand::SetSettings(ClusterSettings {
@@ -213,75 +234,54 @@ fn replication_factor_command(copies: u8, current: &ClusterState) -> Result<Clus
     }))
 }
 
-fn retention_command(retention: &str) -> Result<ClusterCommand, String> {
-    let seconds = parse_retention_seconds(retention)?;
+/// Parses a retention in the format of `--retentionPeriod`.
+pub(super) fn retention_command(text: &str) -> Result<ClusterCommand, InvalidSettings> {
+    let retention = Period::parse_months(text).map_err(|error| InvalidSettings::Retention(error.to_string()))?;
+    if retention < Period::from_days(1) {
+        return Err(InvalidSettings::RetentionTooShort(retention));
+    }
+    let seconds = retention.as_duration().as_secs();
     Ok(ClusterCommand::SetRetention { seconds })
 }
 
-/// Parses a retention in the format of `--retentionPeriod`.
-pub(super) fn parse_retention_seconds(text: &str) -> Result<u64, String> {
-    let retention = Period::parse_months(text).map_err(|error| error.to_string())?;
-    if retention < Period::from_days(1) {
-        Err(format!("a retention of {retention} is less than a day"))
-    } else {
-        Ok(retention.as_duration().as_secs())
-    }
-}
-
-pub(super) fn parse_day(text: &str) -> Result<u32, String> {
-    let date = text.parse::<Date>();
-    date.map(|date| date.0).map_err(|error| error.to_string())
-}
-
-fn reference_day_command(today: &str, current: &ClusterState, clock_day: u32) -> Result<ClusterCommand, String> {
-    let day = parse_day(today)?;
+fn reference_day_command(
+    today: &str,
+    current: &ClusterState,
+    clock_day: u32,
+) -> Result<ClusterCommand, InvalidSettings> {
+    let Date(day) = today.parse()?;
     let latest_known = current.today.unwrap_or(0).max(clock_day);
     if day > latest_known.saturating_add(1) {
         // All spans would be deleted. The leader also rejects such a day if it comes from another node.
-        Err(wrong_day_message(day, latest_known))
+        Err(InvalidSettings::Rejected(CommandRejection::WrongDay {
+            day: Date(day).to_string(),
+            today: Date(latest_known).to_string(),
+        }))
     } else {
         Ok(ClusterCommand::SetToday { day, is_jump: true })
     }
 }
 
-fn kept_from_command(from: &str, current: &ClusterState) -> Result<ClusterCommand, String> {
-    let from = parse_day(from)?;
+pub(super) fn kept_from_command(from: &str, current: &ClusterState) -> Result<ClusterCommand, InvalidSettings> {
+    let Date(from) = from.parse()?;
     if from > current.oldest_day {
-        Err(invalid_kept_from_message(from, current.oldest_day))
+        Err(InvalidSettings::AlreadyKept {
+            day: Date(from),
+            oldest: Date(current.oldest_day),
+        })
     } else {
         Ok(ClusterCommand::RestoreDaysFrom(from))
     }
 }
 
 /// Confirms a disk limit that a node is waiting for. The limits themselves are set by flags.
-fn confirm_limit_command(limit: DiskLimit, current: &ClusterState) -> Result<ClusterCommand, String> {
+fn confirm_limit_command(limit: DiskLimit, current: &ClusterState) -> Result<ClusterCommand, InvalidSettings> {
     let is_pending = |change: &PendingChange| matches!(change, PendingChange::DiskLimit { limit: pending_limit, .. } if *pending_limit == limit);
     if current.pending_changes().keys().any(is_pending) {
         Ok(ClusterCommand::ConfirmDiskLimit(limit))
     } else {
-        Err(LIMIT_NOT_PENDING.into())
+        Err(InvalidSettings::LimitNotPending)
     }
-}
-
-/// The error for a request that treats a disk limit as an ordinary setting.
-pub(super) const LIMIT_NOT_PENDING: &str = "no storage node is waiting for confirmation of this limit. Set disk limits with the flags \
-     --retention.maxDiskUsagePercent and --retention.maxDiskSpaceUsageBytes; they need confirmation here only if they \
-     would delete spans immediately";
-
-fn wrong_day_message(day: u32, today: u32) -> String {
-    let day = Date(day).to_string();
-    let today = Date(today).to_string();
-    CommandRejection::WrongDay { day, today }.to_string()
-}
-
-pub(super) fn invalid_kept_from_message(day: u32, oldest: u32) -> String {
-    let day = Date(day);
-    let oldest = Date(oldest);
-    format!(
-        "spans from {oldest} on are kept, and kept_from={day} would not delete any. It applies to partitions before \
-         {oldest} that were dropped because a disk was full: it restores them from the trash and accepts late spans \
-         for them again. To delete spans, shorten the retention"
-    )
 }
 
 /// Changes one setting of the cluster, or confirms a pending change.
@@ -321,44 +321,24 @@ async fn change_settings(
         Ok(command) => command,
         Err(error) => return error_response(StatusCode::BAD_REQUEST, error),
     };
-    let mut next = Some(ClusterState::clone(&state));
-    if let Err(rejection) = apply(&mut next, &command) {
+    let mut next = ClusterState::clone(&state);
+    if let Err(rejection) = next.apply(&command) {
         return error_response(StatusCode::BAD_REQUEST, rejection);
     }
-    let next = next.unwrap_or_else(|| ClusterState::clone(&state));
-    let effect = describe_command(
-        &command,
-        &state,
-        &next,
-        &RetentionOverview::for_cluster_node(&api.engine, &state),
-    );
+    let effect = describe_command(&command, &state, &next, &RetentionOverview::new(&api.engine, &state));
     audit.add_detail("effect", &effect);
     if request.dry_run {
         audit.mark_read_only();
         let settings = settings_info(&next);
         return json_response(StatusCode::OK, ClusterSettingsDryRun { settings, effect });
     }
-    match propose_when_supported(&api.cluster, command).await {
-        Ok(_) => json_response(StatusCode::OK, settings_response(&api, &next)),
-        Err(ProposeError::Rejected(error)) => error_response(StatusCode::BAD_REQUEST, error),
-        Err(error) => not_applied_response(error, "`vtctl settings` shows the current settings"),
-    }
-}
-
-/// Proposes a command, and retries while a new cluster does not yet know that all nodes support it. Returns the version
-/// of the state that includes the command.
-pub(super) async fn propose_when_supported(
-    cluster: &ClusterNode,
-    command: ClusterCommand,
-) -> Result<u64, ProposeError> {
-    let deadline = Instant::now() + FEATURE_LEVEL_TIMEOUT;
-    loop {
-        match cluster.propose(command.clone()).await {
-            Err(ProposeError::Rejected(CommandRejection::UnsupportedLevel(_))) if Instant::now() < deadline => {
-                sleep(RETRY_INTERVAL).await
-            }
-            outcome => return outcome.map(|committed| committed.applied.version),
+    match api.metadata.commit_when_supported(command).await {
+        Ok(()) => json_response(StatusCode::OK, settings_response(&api, &next)),
+        Err(MetadataError::Propose(ProposeError::Rejected(error))) => error_response(StatusCode::BAD_REQUEST, error),
+        Err(MetadataError::Propose(error)) => {
+            not_applied_response(error, "`vtctl settings` shows the current settings")
         }
+        Err(error) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
     }
 }
 
@@ -385,6 +365,7 @@ fn describe_command(
 mod tests {
     use super::*;
     use crate::cluster::testing::state_with_members;
+    use common::cluster::apply;
 
     const TODAY: u32 = 20_807;
     /// A month later: the cluster was shut down in between.
@@ -422,7 +403,7 @@ mod tests {
             tenants: before.tenants.clone(),
             count_spans: Box::new(|days| 17 * days.len() as u64),
         };
-        let command = to_command(&change, &before, CLOCK_DAY)?;
+        let command = to_command(&change, &before, CLOCK_DAY).map_err(|error| error.to_string())?;
         let mut after = Some(before.clone());
         apply(&mut after, &command).map_err(|rejection| rejection.to_string())?;
         Ok(describe_command(&command, &before, &after.unwrap(), &overview))

@@ -4,11 +4,10 @@
 use super::admin_api::{error_response, json_response};
 use super::effect::{RetentionOverview, describe_retention_change, join_sentences};
 use super::lifecycle;
+use super::metadata_store::{MetadataError, MetadataStore};
 use super::pending_changes::{PendingChangeReporter, describe_change, unset_retention_entry};
-use super::settings::{LIMIT_NOT_PENDING, invalid_kept_from_message, parse_day, parse_retention_seconds};
-use super::tenants::TenantPolicyService;
+use super::settings::{InvalidSettings, kept_from_command, retention_command};
 use super::trash;
-use crate::engine::error::StorageError;
 use crate::engine::store::{Engine, UNLIMITED_RETENTION};
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
@@ -23,7 +22,7 @@ use common::api::settings::{
     StandaloneSettingsResponse, TrashAction,
 };
 use common::audit::AuditContext;
-use common::cluster::{DiskLimit, PendingChange};
+use common::cluster::{ClusterCommand, ClusterState, DiskLimit, PendingChange};
 use common::date::Date;
 use common::http::count_requests;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -43,13 +42,14 @@ pub(super) struct StandaloneSettingsApiDoc;
 #[derive(Clone)]
 pub struct StandaloneSettingsApi {
     engine: Arc<Engine>,
+    metadata: Arc<dyn MetadataStore>,
     /// The `--addr` flag to append to suggested `vtctl` commands, with a leading space.
     addr_flag: String,
 }
 
 impl StandaloneSettingsApi {
     /// Creates the API for the process that listens on `addr`.
-    pub fn new(engine: Arc<Engine>, addr: Option<SocketAddr>) -> Self {
+    pub fn new(engine: Arc<Engine>, metadata: Arc<dyn MetadataStore>, addr: Option<SocketAddr>) -> Self {
         let addr = addr.map(|addr| {
             if addr.ip().is_unspecified() {
                 SocketAddr::from((Ipv4Addr::LOCALHOST, addr.port()))
@@ -59,13 +59,14 @@ impl StandaloneSettingsApi {
         });
         Self {
             engine,
+            metadata,
             addr_flag: addr.map_or_else(String::new, |addr| format!(" --addr {addr}")),
         }
     }
 
-    /// Returns the service for per-tenant retentions and quotas of the same store.
-    pub fn tenants(&self) -> TenantPolicyService {
-        TenantPolicyService::standalone(self.engine.clone(), self.addr_flag.clone())
+    /// Returns the `--addr` flag with which `vtctl` reaches this process, with a leading space.
+    pub fn addr_flag(&self) -> String {
+        self.addr_flag.clone()
     }
 
     /// Returns the route for `/cluster/settings`.
@@ -88,14 +89,15 @@ impl StandaloneSettingsApi {
 
 fn settings_response(api: &StandaloneSettingsApi) -> StandaloneSettingsResponse {
     let engine = &api.engine;
-    let mut trash = trash::describe_standalone_trash(engine);
+    let state = engine.standalone_state();
+    let mut trash = trash::describe_standalone_trash(&state, engine);
     trash.iter_mut().for_each(|batch| batch.undo.push_str(&api.addr_flag));
     StandaloneSettingsResponse {
-        retention_seconds: engine.retention().current,
+        retention_seconds: state.settings.retention_seconds,
         trash_period_seconds: engine.trash_period().as_duration().as_secs(),
-        today: engine.today().map(|day| Date(day).to_string()),
-        kept_from: Date(engine.first_day_kept()).to_string(),
-        read_only: lifecycle::read_only_status(&engine.downsampling(), engine.today()),
+        today: state.today.map(|day| Date(day).to_string()),
+        kept_from: Date(state.oldest_day).to_string(),
+        read_only: lifecycle::read_only_status(&state.downsampling, state.today),
         waiting: pending_changes(api),
         bin: trash,
     }
@@ -103,9 +105,10 @@ fn settings_response(api: &StandaloneSettingsApi) -> StandaloneSettingsResponse 
 
 fn pending_changes(api: &StandaloneSettingsApi) -> Vec<PendingChangeInfo> {
     let engine = &*api.engine;
-    let retention = engine.retention();
+    let state = engine.standalone_state();
+    let retention = state.standalone_retention();
     let shorter = retention.pending.map(|seconds| PendingChangeInfo {
-        effect: describe_retention(engine, seconds),
+        effect: describe_retention(engine, &state, seconds),
         ..describe_change(PendingChange::Retention { seconds })
     });
     let limit = engine
@@ -115,7 +118,7 @@ fn pending_changes(api: &StandaloneSettingsApi) -> Vec<PendingChangeInfo> {
             let limit = pending.limit;
             let first_day_kept = pending.first_day_kept;
             PendingChangeInfo {
-                effect: RetentionOverview::for_standalone(engine).describe_disk_limit(first_day_kept),
+                effect: RetentionOverview::new(engine, &state).describe_disk_limit(first_day_kept),
                 ..describe_change(PendingChange::DiskLimit { limit, first_day_kept })
             }
         });
@@ -126,15 +129,15 @@ fn pending_changes(api: &StandaloneSettingsApi) -> Vec<PendingChangeInfo> {
 }
 
 /// Describes the effect of changing the retention to `seconds`.
-fn describe_retention(engine: &Engine, seconds: u64) -> String {
-    let current = engine.retention().current;
+fn describe_retention(engine: &Engine, state: &ClusterState, seconds: u64) -> String {
+    let current = state.settings.retention_seconds;
     let period = if current == seconds {
         "The retention does not change.".to_owned()
     } else {
         describe_retention_change(current, seconds)
     };
-    let overview = RetentionOverview::for_standalone(engine);
-    let days = overview.describe_first_day_change(engine.first_day_kept_for(seconds));
+    let overview = RetentionOverview::new(engine, state);
+    let days = overview.describe_first_day_change(engine.first_day_by_age(seconds).max(state.oldest_day_by_space));
     join_sentences([Some(period), days, overview.describe_exempt_tenants()])
 }
 
@@ -152,79 +155,68 @@ async fn get_settings(State(api): State<StandaloneSettingsApi>) -> Response {
     json_response(StatusCode::OK, settings_response(&api))
 }
 
-/// A validated settings request.
-#[derive(Clone, Copy)]
-enum SettingsAction {
-    SetRetention { seconds: u64 },
-    RestoreFrom(u32),
-    EmptyTrash { before: u32 },
-    ConfirmDiskLimit(DiskLimit),
+fn to_command(request: &StandaloneSettingsRequest, state: &ClusterState) -> Result<ClusterCommand, InvalidSettings> {
+    let before = state.first_day_visible_to_all();
+    let percent_limit = request.max_disk_usage_percent.map(DiskLimit::Percent);
+    let bytes_limit = request
+        .max_disk_space_usage_bytes
+        .map(|bytes| DiskLimit::Bytes(bytes.bytes()));
+    let mut commands = [
+        request.retention.as_deref().map(retention_command),
+        request.kept_from.as_deref().map(|from| kept_from_command(from, state)),
+        request
+            .bin
+            .map(|TrashAction::Empty| Ok(ClusterCommand::EmptyTrash { before })),
+        percent_limit.map(ClusterCommand::ConfirmDiskLimit).map(Ok),
+        bytes_limit.map(ClusterCommand::ConfirmDiskLimit).map(Ok),
+    ]
+    .into_iter()
+    .flatten();
+    match (commands.next(), commands.next()) {
+        (Some(command), None) => command,
+        _ => Err(InvalidSettings::NotExactlyOne(
+            "retention, kept_from, bin, max_disk_usage_percent and max_disk_space_usage_bytes",
+        )),
+    }
 }
 
-impl SettingsAction {
-    fn from_request(request: &StandaloneSettingsRequest, engine: &Engine) -> Result<Self, String> {
-        let first_day = engine.first_day_kept();
-        let before = engine.first_day_visible_to_all();
-        let set_retention =
-            |retention| parse_retention_seconds(retention).map(|seconds| Self::SetRetention { seconds });
-        let restore_from = |from| match parse_day(from)? {
-            day if day > first_day => Err(invalid_kept_from_message(day, first_day)),
-            day => Ok(Self::RestoreFrom(day)),
-        };
-        let mut actions = [
-            request.retention.as_deref().map(set_retention),
-            request.kept_from.as_deref().map(restore_from),
-            request.bin.map(|TrashAction::Empty| Ok(Self::EmptyTrash { before })),
-            request
-                .max_disk_usage_percent
-                .map(|percent| Ok(Self::ConfirmDiskLimit(DiskLimit::Percent(percent)))),
-            request
-                .max_disk_space_usage_bytes
-                .map(|bytes| Ok(Self::ConfirmDiskLimit(DiskLimit::Bytes(bytes.bytes())))),
-        ]
-        .into_iter()
-        .flatten();
-        match (actions.next(), actions.next()) {
-            (Some(action), None) => action,
-            _ => Err(
-                "specify one of retention, kept_from, bin, max_disk_usage_percent and max_disk_space_usage_bytes"
-                    .into(),
-            ),
-        }
-    }
-
-    /// Describes the effect of the action, or returns why it is invalid.
-    fn describe(self, engine: &Engine) -> Result<String, &'static str> {
-        let overview = RetentionOverview::for_standalone(engine);
-        Ok(match self {
-            Self::SetRetention { seconds } => describe_retention(engine, seconds),
-            Self::RestoreFrom(day) => {
-                let first_day = day.max(engine.first_day_by_age());
-                let unchanged =
-                    || "Nothing changes: no such partition was moved to the trash by a disk limit.".to_owned();
-                let default_effect = overview.describe_first_day_change(first_day.min(overview.first_day));
-                let effect = join_sentences([default_effect, overview.describe_tenant_restore(day)]);
-                if effect.is_empty() { unchanged() } else { effect }
-            }
-            Self::EmptyTrash { before } => overview.describe_empty_trash(before),
-            Self::ConfirmDiskLimit(limit) => {
-                let pending = engine.pending_limit_report().filter(|pending| pending.limit == limit);
-                overview.describe_disk_limit(pending.ok_or(LIMIT_NOT_PENDING)?.first_day_kept)
-            }
-        })
-    }
-
-    async fn execute(self, engine: &Engine) -> Result<(), StorageError> {
-        match self {
-            Self::SetRetention { seconds } => engine.set_retention(seconds).await,
-            Self::RestoreFrom(day) => engine.restore_evicted_from(day).await,
-            Self::EmptyTrash { before } => engine.empty_trash(before).await,
-            Self::ConfirmDiskLimit(_) => {
-                engine.confirm_limits().await?;
-                engine.maintain().await
+/// Returns the command for a request, and the description of its effect.
+fn plan_change(
+    request: &StandaloneSettingsRequest,
+    engine: &Engine,
+) -> Result<(ClusterCommand, String), InvalidSettings> {
+    let state = engine.standalone_state();
+    let command = to_command(request, &state)?;
+    let overview = RetentionOverview::new(engine, &state);
+    let effect = match command {
+        ClusterCommand::SetRetention { seconds } => describe_retention(engine, &state, seconds),
+        ClusterCommand::RestoreDaysFrom(day) => {
+            let first_day = day.max(engine.first_day_by_age(state.settings.retention_seconds));
+            let default_effect = overview.describe_first_day_change(first_day.min(overview.first_day));
+            let effect = join_sentences([default_effect, overview.describe_tenant_restore(day)]);
+            if effect.is_empty() {
+                "Nothing changes: no such partition was moved to the trash by a disk limit.".to_owned()
+            } else {
+                effect
             }
         }
+        ClusterCommand::ConfirmDiskLimit(limit) => {
+            let pending = engine.pending_limit_report().filter(|pending| pending.limit == limit);
+            overview.describe_disk_limit(pending.ok_or(InvalidSettings::LimitNotPending)?.first_day_kept)
+        }
+        _ => overview.describe_empty_trash(state.first_day_visible_to_all()),
+    };
+    Ok((command, effect))
+}
+
+async fn execute(api: &StandaloneSettingsApi, command: ClusterCommand) -> Result<(), MetadataError> {
+    match command {
+        // Disk limits belong to the node. A cluster only relays the confirmation to it.
+        ClusterCommand::ConfirmDiskLimit(_) => api.engine.confirm_limits().await?,
+        command => api.metadata.commit(command).await?,
     }
+    // The response then shows the effect on the disk.
+    Ok(api.engine.maintain().await?)
 }
 
 /// Changes one setting of this standalone node, or confirms a pending change.
@@ -250,11 +242,8 @@ async fn change_settings(
     request: Result<Json<StandaloneSettingsRequest>, JsonRejection>,
 ) -> Response {
     let engine = &*api.engine;
-    let (request, action) = match request {
-        Ok(Json(request)) => match SettingsAction::from_request(&request, engine) {
-            Ok(action) => (request, action),
-            Err(error) => return error_response(StatusCode::BAD_REQUEST, error),
-        },
+    let request = match request {
+        Ok(Json(request)) => request,
         Err(error) => {
             let message = format!(
                 "{}. vtsingle has no other settings: the others apply only to a cluster",
@@ -263,8 +252,8 @@ async fn change_settings(
             return error_response(StatusCode::BAD_REQUEST, message);
         }
     };
-    let effect = match action.describe(engine) {
-        Ok(effect) => effect,
+    let (command, effect) = match plan_change(&request, engine) {
+        Ok(planned) => planned,
         Err(error) => return error_response(StatusCode::BAD_REQUEST, error),
     };
     if request.dry_run {
@@ -274,7 +263,7 @@ async fn change_settings(
     }
     audit.add_detail("effect", &effect);
     tracing::warn!("an operator is changing the settings. {effect}");
-    match action.execute(engine).await {
+    match execute(&api, command).await {
         Ok(()) => json_response(StatusCode::OK, settings_response(&api)),
         Err(error) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
     }
@@ -284,13 +273,18 @@ async fn change_settings(
 mod tests {
     use super::*;
     use crate::engine::store::testing::{TODAY, config, environment, message, spans, write};
+    use crate::node::metadata_store::LocalMetadataStore;
     use common::time::{NANOS_PER_DAY, UnixNanos};
     use serde_json::{Value, json};
 
     const DAY: u64 = 86_400;
 
     fn settings_api(engine: &Arc<Engine>) -> StandaloneSettingsApi {
-        StandaloneSettingsApi::new(engine.clone(), Some(SocketAddr::from(([0; 4], 10_428))))
+        StandaloneSettingsApi::new(
+            engine.clone(),
+            LocalMetadataStore::new(engine.clone()),
+            Some(SocketAddr::from(([0; 4], 10_428))),
+        )
     }
 
     async fn post_settings(engine: &Arc<Engine>, body: &str) -> (StatusCode, Value) {

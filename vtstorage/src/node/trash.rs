@@ -27,8 +27,8 @@ pub(super) fn describe_cluster_trash(state: &ClusterState, engine: &Engine) -> V
 }
 
 /// Describes the trash of a standalone store.
-pub(super) fn describe_standalone_trash(engine: &Engine) -> Vec<TrashBatchInfo> {
-    describe_batches(&engine.trash(), engine.now().earliest.day(), engine)
+pub(super) fn describe_standalone_trash(state: &ClusterState, engine: &Engine) -> Vec<TrashBatchInfo> {
+    describe_batches(&state.trash, engine.now().earliest.day(), engine)
 }
 
 /// Describes each trash batch. A retention of n days includes the n-th day before `reference_day`.

@@ -1,5 +1,4 @@
-//! Applies changes to read-only and downsampled partitions. Pure, like all of [`crate::cluster::apply`]; standalone
-//! stores use it too.
+//! Applies changes to read-only and downsampled partitions. Pure, like all of [`crate::cluster::apply`].
 //!
 //! All replicas serve the same data, for three reasons. An attempt only starts when every replica has all data of its
 //! slots, for the partition and both of its neighbors. Any change to the data that nodes hold aborts it. And the
@@ -7,7 +6,7 @@
 //! writes that were never acknowledged; they then sync with each other and try again.
 
 use crate::cluster::state::event::{ClusterEvent, event_if};
-use crate::cluster::state::rejection::CommandRejection;
+use crate::cluster::state::rejection::{CommandRejection, DownsamplingRejection, UnsettledReplicas};
 use crate::cluster::{
     AttemptReport, ClusterState, DownsamplingAttempt, DownsamplingChange, DownsamplingRecord, DownsamplingRequest,
     DownsamplingStage, DownsamplingState, NodeId, ReadOnlyBoundary, Slot, SlotSet,
@@ -17,7 +16,7 @@ use crate::ids::Epoch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The information that [`DownsamplingState`] needs about the cluster or the standalone store.
+/// The information that [`DownsamplingState`] needs about the cluster.
 #[derive(Clone, Debug)]
 pub struct DownsamplingContext {
     pub today: Option<u32>,
@@ -30,7 +29,7 @@ pub struct DownsamplingContext {
     /// The epoch that starts if partitions are closed.
     pub next_epoch: Epoch,
     /// See [`ClusterState::settled_holders`].
-    pub holders: Result<BTreeSet<NodeId>, String>,
+    pub holders: Result<BTreeSet<NodeId>, UnsettledReplicas>,
     /// True if some disk is full or nearly full. Its node may stay stale, or give up slots, until full variants are
     /// deleted.
     pub is_low_on_space: bool,
@@ -43,7 +42,7 @@ impl DownsamplingContext {
             first_day: state.first_stored_day(),
             complete_before: state.complete_before(),
             epoch: state.epoch,
-            next_epoch: Epoch(state.epoch.0 + 1),
+            next_epoch: state.next_epoch(),
             holders: state.settled_holders(),
             is_low_on_space: state.members.values().any(|member| member.full || member.disk_pressure),
         }
@@ -57,10 +56,7 @@ pub(super) fn apply_change(
     let context = DownsamplingContext::from_state(state);
     let old_closed_before = state.downsampling.closed_before();
     let changed = Arc::make_mut(&mut state.downsampling).apply(change, &context);
-    let mut events = event_if(
-        changed.map_err(CommandRejection::BadDownsampling)?,
-        ClusterEvent::DownsamplingChanged,
-    );
+    let mut events = event_if(changed?, ClusterEvent::DownsamplingChanged);
     if state.downsampling.closed_before() != old_closed_before {
         state.epoch = context.next_epoch;
         events.push(ClusterEvent::Placed(state.epoch));
@@ -95,7 +91,11 @@ impl DownsamplingState {
     ///
     /// # Errors
     /// Returns the reason for the rejection. The state is left unchanged.
-    pub fn apply(&mut self, change: &DownsamplingChange, context: &DownsamplingContext) -> Result<bool, String> {
+    pub fn apply(
+        &mut self,
+        change: &DownsamplingChange,
+        context: &DownsamplingContext,
+    ) -> Result<bool, DownsamplingRejection> {
         let mut next = self.clone();
         match change {
             DownsamplingChange::Request(request) => next.apply_request(request, context)?,
@@ -125,7 +125,11 @@ impl DownsamplingState {
         (day < self.due_before(context.today?) && day + 1 < context.complete_before).then_some(day)
     }
 
-    fn apply_request(&mut self, request: &DownsamplingRequest, context: &DownsamplingContext) -> Result<(), String> {
+    fn apply_request(
+        &mut self,
+        request: &DownsamplingRequest,
+        context: &DownsamplingContext,
+    ) -> Result<(), DownsamplingRejection> {
         match request {
             DownsamplingRequest::SetRules(rules) if *rules == self.rules => Ok(()),
             // The proposer validates the rules: the meaning of a plan may change between releases, but the effect of a
@@ -139,14 +143,12 @@ impl DownsamplingState {
                 Ok(())
             }
             DownsamplingRequest::Undo { day } => self.transition(*day, context, |stage| match stage {
-                DownsamplingStage::Final => {
-                    Err("the undo period is over, and the spans that were not kept are deleted")
-                }
+                DownsamplingStage::Final => Err(DownsamplingRejection::UndoPeriodOver(Date(*day))),
                 _ => Ok(DownsamplingStage::Undone),
             }),
             DownsamplingRequest::Redo { day } => self.transition(*day, context, |stage| match stage {
                 DownsamplingStage::Undone | DownsamplingStage::Again => Ok(DownsamplingStage::Again),
-                _ => Err("the partition is downsampled: it can be downsampled again only after an undo"),
+                _ => Err(DownsamplingRejection::NotUndone(Date(*day))),
             }),
             DownsamplingRequest::Confirm { day } => self.transition(*day, context, |stage| match stage {
                 DownsamplingStage::Undoable { until, left_seconds } => Ok(DownsamplingStage::Undoable {
@@ -154,7 +156,7 @@ impl DownsamplingState {
                     until: until.saturating_sub(left_seconds),
                 }),
                 DownsamplingStage::Final => Ok(stage),
-                _ => Err("downsampling was undone, and the partition has all its spans"),
+                _ => Err(DownsamplingRejection::Undone(Date(*day))),
             }),
         }
     }
@@ -171,12 +173,11 @@ impl DownsamplingState {
         &mut self,
         day: u32,
         context: &DownsamplingContext,
-        next: impl FnOnce(DownsamplingStage) -> Result<DownsamplingStage, &'static str>,
-    ) -> Result<(), String> {
-        let rejection = |reason| format!("{}: {reason}", Date(day));
+        next: impl FnOnce(DownsamplingStage) -> Result<DownsamplingStage, DownsamplingRejection>,
+    ) -> Result<(), DownsamplingRejection> {
         let record = self.days.get_mut(&day).filter(|_| day >= context.first_day);
-        let record = record.ok_or_else(|| rejection("the partition was not downsampled, or is past its retention"))?;
-        record.stage = next(record.stage).map_err(rejection)?;
+        let record = record.ok_or(DownsamplingRejection::NotDownsampled(Date(day)))?;
+        record.stage = next(record.stage)?;
         Ok(())
     }
 
@@ -195,28 +196,32 @@ impl DownsamplingState {
         self.differing_slots = SlotSet::new();
     }
 
-    fn hand_over_to_tiering(&mut self, before: u32, context: &DownsamplingContext) -> Result<(), String> {
+    fn hand_over_to_tiering(
+        &mut self,
+        before: u32,
+        context: &DownsamplingContext,
+    ) -> Result<(), DownsamplingRejection> {
         let final_before = self.final_before(context.first_day, context.complete_before, context.today);
         if before > final_before.max(self.tiered_before) {
-            return Err(format!("partitions before {} may still change", Date(before)));
+            return Err(DownsamplingRejection::NotFinal(Date(before)));
         }
         self.mark_tiered_before(before);
         Ok(())
     }
 
-    fn close(&mut self, before: u32, context: &DownsamplingContext) -> Result<(), String> {
+    fn close(&mut self, before: u32, context: &DownsamplingContext) -> Result<(), DownsamplingRejection> {
         if before <= self.closed_before() {
             return Ok(());
         }
         if context.today.is_none_or(|today| before >= today) {
-            return Err("a partition must stay writable for one day after its end".to_owned());
+            return Err(DownsamplingRejection::TooRecentToClose);
         }
         if let Some(until) = context.today.and_then(|today| self.closing_pause(today)) {
-            return Err(format!("making partitions read-only is paused until {}", Date(until)));
+            return Err(DownsamplingRejection::ClosingPaused(Date(until)));
         }
         // If a node's disk turns out to be lost, its hints are written under the epoch that is current then, and that
         // epoch must still accept their days.
-        context.holders.as_ref().map_err(Clone::clone)?;
+        context.holders.clone()?;
         self.add_read_only_boundary(context.next_epoch, before);
         Ok(())
     }
@@ -247,9 +252,9 @@ impl DownsamplingState {
         }
     }
 
-    fn begin(&mut self, day: u32, context: &DownsamplingContext) -> Result<(), String> {
+    fn begin(&mut self, day: u32, context: &DownsamplingContext) -> Result<(), DownsamplingRejection> {
         if self.current_attempt.is_some() || self.due_day(context) != Some(day) {
-            return Err(format!("partition {} is not due for downsampling", Date(day)));
+            return Err(DownsamplingRejection::NotDue(Date(day)));
         }
         self.attempts += 1;
         self.current_attempt = Some(DownsamplingAttempt {
@@ -264,12 +269,16 @@ impl DownsamplingState {
         Ok(())
     }
 
-    fn record_report(&mut self, report: &AttemptReport, context: &DownsamplingContext) -> Result<(), String> {
+    fn record_report(
+        &mut self,
+        report: &AttemptReport,
+        context: &DownsamplingContext,
+    ) -> Result<(), DownsamplingRejection> {
         let attempt = self
             .current_attempt
             .as_mut()
             .filter(|attempt| attempt.attempt == report.attempt);
-        let attempt = attempt.ok_or("the attempt was aborted")?;
+        let attempt = attempt.ok_or(DownsamplingRejection::Aborted)?;
         if !attempt.awaited.remove(&report.node) {
             return Ok(());
         }
@@ -327,21 +336,21 @@ impl DownsamplingState {
         }
     }
 
-    fn finish(&mut self, day: u32, context: &DownsamplingContext) -> Result<(), String> {
+    fn finish(&mut self, day: u32, context: &DownsamplingContext) -> Result<(), DownsamplingRejection> {
         if !context.is_low_on_space {
-            context.holders.as_ref().map_err(Clone::clone)?;
+            context.holders.clone()?;
         }
         self.transition(day, context, |stage| match stage {
             DownsamplingStage::Undoable { left_seconds: 0, .. } | DownsamplingStage::Final => {
                 Ok(DownsamplingStage::Final)
             }
-            _ => Err("downsampling can still be undone, or has been undone"),
+            _ => Err(DownsamplingRejection::CannotFinalize(Date(day))),
         })
     }
 
-    fn adopt(&mut self, imported: &Self, context: &DownsamplingContext) -> Result<(), String> {
+    fn adopt(&mut self, imported: &Self, context: &DownsamplingContext) -> Result<(), DownsamplingRejection> {
         if self.attempts > 0 {
-            return Err("the cluster has already started downsampling its own partitions".to_owned());
+            return Err(DownsamplingRejection::TooLateToImport);
         }
         let mut boundaries = std::mem::take(&mut self.read_only_boundaries);
         if boundaries.last().map_or(0, |last| last.before) < imported.closed_before() {

@@ -1,7 +1,7 @@
-//! Applies changes to the erasure requests. Pure, like all of [`crate::cluster::apply`]; standalone stores use it too.
+//! Applies changes to the erasure requests. Pure, like all of [`crate::cluster::apply`].
 
 use crate::cluster::state::event::{ClusterEvent, event_if};
-use crate::cluster::state::rejection::CommandRejection;
+use crate::cluster::state::rejection::{CommandRejection, ErasureRejection};
 use crate::cluster::{
     ClusterState, ErasureChange, ErasureId, ErasureRecord, ErasureRegistry, ErasureRequest, ErasureStage, NodeId,
 };
@@ -32,7 +32,7 @@ impl ErasureRegistry {
         change: &ErasureChange,
         members: &BTreeSet<NodeId>,
         first_day: u32,
-    ) -> Result<bool, CommandRejection> {
+    ) -> Result<bool, ErasureRejection> {
         match change {
             ErasureChange::Submit(request) => self.submit(request),
             ErasureChange::DoneBy { node, ids } => {
@@ -49,20 +49,15 @@ impl ErasureRegistry {
         }
     }
 
-    fn submit(&mut self, request: &ErasureRequest) -> Result<bool, CommandRejection> {
+    fn submit(&mut self, request: &ErasureRequest) -> Result<bool, ErasureRejection> {
         if self.get(request.id).is_some() {
             return Ok(false);
         }
         let number = self.0.last().map_or(1, |last| last.number + 1);
         if self.0.len() >= MAX_ERASURE_RECORDS {
             let oldest = self.0.iter().position(|erasure| !erasure.is_active());
-            let reason = || {
-                format!(
-                    "the limit of {MAX_ERASURE_RECORDS} active erasure requests is reached: withdraw some that are complete"
-                )
-            };
             self.0
-                .remove(oldest.ok_or_else(|| CommandRejection::BadErasure(reason()))?);
+                .remove(oldest.ok_or(ErasureRejection::TooManyRequests(MAX_ERASURE_RECORDS))?);
         }
         self.0.push(ErasureRecord {
             number,
@@ -75,12 +70,11 @@ impl ErasureRegistry {
 
     /// Withdraws a request, but only once all members have completed it. Otherwise a member would keep spans that the
     /// others have erased, or erase spans that are sent again.
-    fn withdraw(&mut self, id: ErasureId, members: &BTreeSet<NodeId>) -> Result<bool, CommandRejection> {
-        let reject = |reason: &str| Err(CommandRejection::BadErasure(reason.to_owned()));
+    fn withdraw(&mut self, id: ErasureId, members: &BTreeSet<NodeId>) -> Result<bool, ErasureRejection> {
         match self.get(id) {
-            None => reject("the erasure request does not exist"),
+            None => Err(ErasureRejection::NotFound),
             Some(erasure) if erasure.is_active() && !members.is_subset(&erasure.done_by) => {
-                reject("the erasure request can be withdrawn only after all storage nodes have completed it")
+                Err(ErasureRejection::Incomplete)
             }
             Some(_) => Ok(self.advance(id, ErasureStage::Withdrawn, ErasureRecord::is_active)),
         }
@@ -118,7 +112,7 @@ mod tests {
         }))
     }
 
-    fn apply(registry: &mut ErasureRegistry, change: &ErasureChange, first_day: u32) -> Result<bool, CommandRejection> {
+    fn apply(registry: &mut ErasureRegistry, change: &ErasureChange, first_day: u32) -> Result<bool, ErasureRejection> {
         registry.apply(change, &[NodeId(1), NodeId(2)].into(), first_day)
     }
 
@@ -136,7 +130,7 @@ mod tests {
         for change in [submit(9), done_by(1), ErasureChange::Finish(ErasureId(9))] {
             assert_eq!(apply(&mut registry, &change, 0), Ok(true));
             assert_eq!(apply(&mut registry, &change, 0), Ok(false));
-            assert!(apply(&mut registry, &withdraw, 0).is_err());
+            assert_eq!(apply(&mut registry, &withdraw, 0), Err(ErasureRejection::Incomplete));
         }
         let stored = r#"[{"number":1,"order":{"id":9,"tenant":0,"target":{"what":"traces"},"user":"ann","ordered_at":8640000,"reason":"asked","filter_sha256":"f","list_sha256":"l","entries":1,"traces":1,"spans":2,"days":[98]},"stage":"Done","done_by":[1]}]"#;
         assert_eq!(serde_json::from_str::<ErasureRegistry>(stored).unwrap(), registry);
@@ -152,7 +146,10 @@ mod tests {
         (0..MAX_ERASURE_RECORDS as u64).for_each(|id| assert_eq!(apply(&mut registry, &submit(id), 0), Ok(true)));
         let expire = ErasureChange::Expire(ErasureId(5));
         assert_eq!(apply(&mut registry, &expire, 100), Ok(false));
-        assert!(apply(&mut registry, &submit(9_000), 100).is_err());
+        assert_eq!(
+            apply(&mut registry, &submit(9_000), 100),
+            Err(ErasureRejection::TooManyRequests(MAX_ERASURE_RECORDS))
+        );
         assert_eq!(apply(&mut registry, &expire, 101), Ok(true));
         assert_eq!(apply(&mut registry, &submit(9_000), 101), Ok(true));
         assert!(registry.get(ErasureId(5)).is_none());

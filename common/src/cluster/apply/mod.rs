@@ -10,7 +10,7 @@ mod late_commit;
 mod members_key;
 mod remote_write_lease;
 pub(super) mod reopen;
-mod retention;
+pub(super) mod retention;
 mod settings;
 #[cfg(test)]
 mod settings_tests;
@@ -40,30 +40,36 @@ use std::collections::BTreeSet;
 /// # Errors
 /// If the command is rejected. The state is left unchanged.
 pub fn apply(state: &mut Option<ClusterState>, command: &ClusterCommand) -> Result<CommandOutcome, CommandRejection> {
-    let events = match (&mut *state, command) {
-        (Some(_), ClusterCommand::Init { .. }) => return Err(CommandRejection::AlreadyInitialised),
-        (None, ClusterCommand::Init { .. }) => {
-            *state = Some(init(command)?);
-            vec![ClusterEvent::Initialised]
+    match (&mut *state, command) {
+        (Some(state), command) => state.apply(command),
+        (None, ClusterCommand::Init { .. }) => Ok(CommandOutcome {
+            version: state.insert(init(command)?).version,
+            events: vec![ClusterEvent::Initialised],
+        }),
+        (None, _) => Err(CommandRejection::NotInitialised),
+    }
+}
+
+impl ClusterState {
+    /// Like [`apply`], for a state that is initialized.
+    ///
+    /// # Errors
+    /// If the command is rejected. The state is left unchanged.
+    pub fn apply(&mut self, command: &ClusterCommand) -> Result<CommandOutcome, CommandRejection> {
+        let mut events = apply_to_state(self, command)?;
+        if !events.is_empty() {
+            events.extend(transfers::reconcile(self));
+            downsampling::reconcile(self, &events);
+            tiering::reconcile(self, &events);
+            tiering_after_loss::reconcile(self, &events);
+            self.version += 1;
         }
-        (None, _) => return Err(CommandRejection::NotInitialised),
-        (Some(state), command) => {
-            let mut events = apply_to_state(state, command)?;
-            if !events.is_empty() {
-                events.extend(transfers::reconcile(state));
-                downsampling::reconcile(state, &events);
-                tiering::reconcile(state, &events);
-                tiering_after_loss::reconcile(state, &events);
-            }
-            state.version += u64::from(!events.is_empty());
-            if events.iter().any(|event| matches!(event, ClusterEvent::Placed(_))) {
-                state.placed_at = state.version;
-            }
-            events
+        if events.iter().any(|event| matches!(event, ClusterEvent::Placed(_))) {
+            self.placed_at = self.version;
         }
-    };
-    let version = state.as_ref().map_or(0, |state| state.version);
-    Ok(CommandOutcome { version, events })
+        let version = self.version;
+        Ok(CommandOutcome { version, events })
+    }
 }
 
 fn init(command: &ClusterCommand) -> Result<ClusterState, CommandRejection> {

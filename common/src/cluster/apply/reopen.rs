@@ -1,5 +1,4 @@
-//! Makes read-only partitions writable again. Pure, like all of [`crate::cluster::apply`]; standalone stores use it
-//! too.
+//! Makes read-only partitions writable again. Pure, like all of [`crate::cluster::apply`].
 //!
 //! Partitions are closed, downsampled and uploaded in order, and each step is recorded as a single boundary. Therefore
 //! only the partitions after the newest downsampled or cold partition can be reopened.
@@ -59,7 +58,7 @@ impl PartitionReopening {
 
     /// First step: tiering forgets that it skipped these partitions as empty. Otherwise their new spans would be hidden
     /// from queries and deleted from the disks.
-    pub fn rewind_tiering(self, tiering: &mut TieringState, context: &TieringContext) {
+    fn rewind_tiering(self, tiering: &mut TieringState, context: &TieringContext) {
         if self.from >= context.downsampling.closed_before() {
             return;
         }
@@ -73,7 +72,7 @@ impl PartitionReopening {
     }
 
     /// Second step: the partitions accept writes under `next_epoch` and later epochs.
-    pub fn open_partitions(self, downsampling: &mut DownsamplingState, tiering: &TieringState, next_epoch: Epoch) {
+    fn open_partitions(self, downsampling: &mut DownsamplingState, tiering: &TieringState, next_epoch: Epoch) {
         downsampling.closing_paused_until = Some(self.pause_until);
         if self.from >= downsampling.closed_before() {
             return;
@@ -101,7 +100,7 @@ pub(super) fn reopen(
     let checked = reopening.check(&state.downsampling, &state.tiering);
     checked.map_err(|error| CommandRejection::BadDownsampling(error.to_string()))?;
     let context = TieringContext::from_state(state);
-    let next_epoch = Epoch(state.epoch.0 + 1);
+    let next_epoch = state.next_epoch();
     reopening.rewind_tiering(Arc::make_mut(&mut state.tiering), &context);
     reopening.open_partitions(Arc::make_mut(&mut state.downsampling), &state.tiering, next_epoch);
     let mut events = event_if(

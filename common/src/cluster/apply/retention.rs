@@ -5,7 +5,7 @@
 //! Tenants with their own retention are updated on every change.
 
 use crate::cluster::state::event::{ClusterEvent, event_if};
-use crate::cluster::state::rejection::CommandRejection;
+use crate::cluster::state::rejection::{CommandRejection, TieringRejection};
 use crate::cluster::{ClusterState, FeatureLevel, TenantChange, TenantOverrides, TrashState};
 use crate::date::Date;
 use std::sync::Arc;
@@ -14,8 +14,7 @@ use std::sync::Arc;
 pub(super) fn drop_days_before(state: &mut ClusterState, day: u32) -> Result<Vec<ClusterEvent>, CommandRejection> {
     // This would also drop older, cold partitions, which use no disk space.
     if !state.tiering.days.is_empty() {
-        let reason = "partitions are not deleted to free disk space while the bucket holds partitions";
-        return Err(CommandRejection::BadTiering(reason.to_owned()));
+        return Err(TieringRejection::EvictionWithColdPartitions.into());
     }
     match state.today {
         Some(today) if day > today.saturating_add(1) => Err(wrong_day(day, today)),
@@ -60,9 +59,27 @@ pub(super) fn set_today(
 pub(super) fn recompute_oldest_day(state: &mut ClusterState) -> Vec<ClusterEvent> {
     // Until the nodes agree on the current day, only the days that they have already deleted are known.
     let Some(today) = state.today else { return Vec::new() };
+    // `apply_standalone_retention` follows every command there.
+    if state.is_standalone() {
+        return Vec::new();
+    }
     let by_age = state.settings.oldest_day(today);
     let oldest = by_age.max(state.oldest_day_by_space);
     set_oldest(state, oldest)
+}
+
+/// Recomputes the oldest day of a standalone store, which must call this after every command and as time passes. Unlike
+/// a cluster, it has a single clock and knows all of its data: `first_day_by_age` is the first day within the retention
+/// period by that clock, and `first_day_with_spans` is `None` if the store is empty.
+pub fn apply_standalone_retention(state: &mut ClusterState, first_day_by_age: u32, first_day_with_spans: Option<u32>) {
+    let first_day_with_spans = first_day_with_spans.unwrap_or(u32::MAX);
+    if first_day_with_spans >= state.oldest_day_by_space {
+        // The evicted partitions have been deleted, so late spans for them are accepted again.
+        state.oldest_day_by_space = 0;
+    }
+    let oldest = first_day_by_age.max(state.oldest_day_by_space);
+    set_oldest(state, oldest);
+    state.trash.empty_before(first_day_with_spans);
 }
 
 /// Sets a tenant's retention or quota, or records the result of a quota check.
@@ -71,8 +88,7 @@ pub(super) fn change_tenant(
     change: &TenantChange,
 ) -> Result<Vec<ClusterEvent>, CommandRejection> {
     let mut tenants = TenantOverrides::clone(&state.tenants);
-    let changed = tenants.apply(change, &state.default_retention());
-    changed.map_err(CommandRejection::BadSettings)?;
+    tenants.apply(change, &state.default_retention())?;
     Ok(set_tenants(state, tenants))
 }
 

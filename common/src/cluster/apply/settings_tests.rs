@@ -249,7 +249,12 @@ fn invalid_flags_are_rejected_and_not_recorded() {
             flags,
             restarted: true,
         };
-        assert!(apply(&mut cluster.0, &command).is_err());
+        assert_eq!(
+            apply(&mut cluster.0, &command),
+            Err(crate::cluster::CommandRejection::BadSettings(
+                "the replication factor must be at least 1".into()
+            ))
+        );
         assert_eq!(cluster.0, before);
     }
 }

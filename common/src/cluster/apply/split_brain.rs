@@ -181,7 +181,11 @@ mod tests {
             epoch: Epoch(100),
             ..initial_state()
         });
-        assert!(apply(&mut overlapping, &ClusterCommand::RejoinBranch { branch, last_day: 5 }).is_err());
+        let rejoined = apply(&mut overlapping, &ClusterCommand::RejoinBranch { branch, last_day: 5 });
+        assert!(
+            matches!(rejoined, Err(CommandRejection::BadPlacement(_))),
+            "{rejoined:?}"
+        );
     }
 
     #[test]

@@ -86,19 +86,23 @@ fn invalid_settings_and_placements_are_rejected() {
         last_day: 1,
     };
     let all = |ids: &[u64]| vec![ids.iter().copied().map(NodeId).collect::<Vec<_>>(); 8];
-    for command in [
-        settings(0, 8),
-        settings(1, 16),
-        place(1, all(&[])),
-        place(1, all(&[1, 1])),
-        place(1, all(&[9])),
-        place(1, all(&[1])[..7].to_vec()),
-        place(2, all(&[1])),
-        ClusterCommand::AddMember(new_member(1, 1)),
-        ClusterCommand::Remove { node: NodeId(1) },
-        ClusterCommand::Drain { node: NodeId(9) },
+    for (command, reason) in [
+        (settings(0, 8), "the replication factor must be at least 1"),
+        (settings(1, 16), "the number of slots cannot be changed"),
+        (place(1, all(&[])), "slot 0 has no replicas or duplicate replicas"),
+        (place(1, all(&[1, 1])), "slot 0 has no replicas or duplicate replicas"),
+        (place(1, all(&[9])), "is not a cluster member"),
+        (place(1, all(&[1])[..7].to_vec()), "invalid placement: 7 slots"),
+        (place(2, all(&[1])), "the placement is outdated"),
+        (
+            ClusterCommand::AddMember(new_member(1, 1)),
+            "is already a cluster member",
+        ),
+        (ClusterCommand::Remove { node: NodeId(1) }, "cannot be removed"),
+        (ClusterCommand::Drain { node: NodeId(9) }, "is not a cluster member"),
     ] {
-        assert!(apply(&mut state, &command).is_err(), "{command:?}");
+        let rejection = apply(&mut state, &command).unwrap_err().to_string();
+        assert!(rejection.contains(reason), "{command:?}: {rejection}");
         assert_eq!(state, before);
     }
 }
@@ -115,7 +119,9 @@ fn stale_marker_is_cleared_in_two_steps_unless_a_write_fails_in_between() {
         Ok(vec![ClusterEvent::MarkedStale { node, generation: 1 }])
     );
     assert_eq!(run(ClusterCommand::MarkStale { node }), Ok(vec![]));
-    assert!(run(clear(1)).is_err() && run(begin_clear(2)).is_err());
+    let no_such_marker = |generation| Err(CommandRejection::NoSuchStaleMarker { node, generation });
+    assert_eq!(run(clear(1)), no_such_marker(1));
+    assert_eq!(run(begin_clear(2)), no_such_marker(2));
     assert_eq!(
         run(begin_clear(1)),
         Ok(vec![ClusterEvent::StaleMarkerClosing { node, generation: 1 }])
@@ -124,7 +130,7 @@ fn stale_marker_is_cleared_in_two_steps_unless_a_write_fails_in_between() {
         run(ClusterCommand::MarkStale { node }),
         Ok(vec![ClusterEvent::MarkedStale { node, generation: 2 }])
     );
-    assert!(run(clear(1)).is_err());
+    assert_eq!(run(clear(1)), no_such_marker(1));
     run(begin_clear(2)).unwrap();
     assert_eq!(
         run(clear(2)),

@@ -1,11 +1,11 @@
-//! Applies changes to the tiering state. Pure, like all of [`crate::cluster::apply`]; standalone stores use it too.
+//! Applies changes to the tiering state. Pure, like all of [`crate::cluster::apply`].
 //!
 //! No span can be lost, for three reasons. An upload only starts when the partition is complete and every replica has
 //! all data of its slots. Any change to the data that nodes hold aborts it. And the partition only counts as cold once
 //! all replicas have reported the same digest for each slot and exactly one has uploaded it.
 
 use crate::cluster::state::event::{ClusterEvent, event_if};
-use crate::cluster::state::rejection::CommandRejection;
+use crate::cluster::state::rejection::{CommandRejection, TieringRejection, UnsettledReplicas};
 use crate::cluster::{
     ClusterState, ColdPartition, DownsamplingState, MemberState, NodeId, PartitionOrigin, PredecessorFolder, Slot,
     SlotSet, TieringChange, TieringFolder, TieringJob, TieringState, TieringTask, UploadAttempt, UploadReport,
@@ -19,7 +19,7 @@ mod recovery;
 #[cfg(test)]
 mod tests;
 
-/// The information that [`TieringState`] needs about the cluster or the standalone store.
+/// The information that [`TieringState`] needs about the cluster.
 #[derive(Clone, Debug)]
 pub struct TieringContext {
     /// The state version after the change.
@@ -34,7 +34,7 @@ pub struct TieringContext {
     /// Number of the latest erasure.
     pub erasure: u64,
     /// See [`ClusterState::settled_holders`].
-    pub holders: Result<BTreeSet<NodeId>, String>,
+    pub holders: Result<BTreeSet<NodeId>, UnsettledReplicas>,
 }
 
 impl TieringContext {
@@ -56,8 +56,7 @@ pub(super) fn apply_change(
     change: &TieringChange,
 ) -> Result<Vec<ClusterEvent>, CommandRejection> {
     let context = TieringContext::from_state(state);
-    let changed = Arc::make_mut(&mut state.tiering).apply(change, &context);
-    let changed = changed.map_err(CommandRejection::BadTiering)?;
+    let changed = Arc::make_mut(&mut state.tiering).apply(change, &context)?;
     if changed {
         Arc::make_mut(&mut state.downsampling).apply_tiering_change(change, &state.tiering);
     }
@@ -87,21 +86,13 @@ pub(super) fn reconcile(state: &mut ClusterState, events: &[ClusterEvent]) {
     }
 }
 
-fn aborted_error() -> String {
-    "the attempt was aborted".to_owned()
-}
-
-fn not_tiered_error(day: u32) -> String {
-    format!("partition {} is not in the bucket", Date(day))
-}
-
 impl TieringState {
     /// Applies a change and returns true if it had any effect. In that case,
     /// [`DownsamplingState::apply_tiering_change`] must be called next.
     ///
     /// # Errors
     /// Returns the reason for the rejection. The state is left unchanged.
-    pub fn apply(&mut self, change: &TieringChange, context: &TieringContext) -> Result<bool, String> {
+    pub fn apply(&mut self, change: &TieringChange, context: &TieringContext) -> Result<bool, TieringRejection> {
         let mut next = self.clone();
         match change {
             TieringChange::SetFolder(folder) => next.set_folder(folder),
@@ -175,10 +166,10 @@ impl TieringState {
         due_before: u32,
         parts: &BTreeMap<NodeId, SlotSet>,
         context: &TieringContext,
-    ) -> Result<UploadAttempt, String> {
+    ) -> Result<UploadAttempt, TieringRejection> {
         let before = due_before.min(context.final_before);
         if self.job.is_some() || day != self.next_day(context.first_day) || day >= before {
-            return Err(format!("partition {} is not due to be moved to the bucket", Date(day)));
+            return Err(TieringRejection::NotDueForUpload(Date(day)));
         }
         let slots_of_node = |node: &NodeId| (*node, parts.get(node).cloned().unwrap_or_default());
         Ok(UploadAttempt {
@@ -198,9 +189,9 @@ impl TieringState {
         token: u64,
         task: TieringTask,
         context: &TieringContext,
-    ) -> Result<(), String> {
+    ) -> Result<(), TieringRejection> {
         if self.folder.is_none() || generation != self.generation + 1 {
-            return Err("another job has started writing to the bucket".to_owned());
+            return Err(TieringRejection::WrongGeneration);
         }
         let erasure = context.erasure;
         (self.generation, self.token) = (generation, token);
@@ -208,15 +199,15 @@ impl TieringState {
         Ok(())
     }
 
-    fn current_job(&self, generation: u64) -> Result<&TieringJob, String> {
+    fn current_job(&self, generation: u64) -> Result<&TieringJob, TieringRejection> {
         let job = self.job.as_ref().filter(|_| generation == self.generation);
-        job.ok_or_else(aborted_error)
+        job.ok_or(TieringRejection::Aborted)
     }
 
-    fn current_rewrite_job(&self, generation: u64) -> Result<&TieringJob, String> {
+    fn current_rewrite_job(&self, generation: u64) -> Result<&TieringJob, TieringRejection> {
         let job = Some(self.current_job(generation)?);
         job.filter(|job| job.task == TieringTask::Rewrite)
-            .ok_or_else(aborted_error)
+            .ok_or(TieringRejection::Aborted)
     }
 
     fn abort_job(&mut self, generation: u64, reason: Option<String>) {
@@ -233,10 +224,10 @@ impl TieringState {
         self.failures = Some((previous_count.saturating_add(1), reason));
     }
 
-    fn record_upload(&mut self, report: &UploadReport, context: &TieringContext) -> Result<(), String> {
+    fn record_upload(&mut self, report: &UploadReport, context: &TieringContext) -> Result<(), TieringRejection> {
         let mut job = self.current_job(report.generation)?.clone();
         let TieringTask::Upload(upload) = &mut job.task else {
-            return Err(aborted_error());
+            return Err(TieringRejection::Aborted);
         };
         if upload.awaited.remove(&report.node).is_none() {
             return Ok(());
@@ -289,7 +280,7 @@ impl TieringState {
         day: u32,
         partition: &ColdPartition,
         context: &TieringContext,
-    ) -> Result<(), String> {
+    ) -> Result<(), TieringRejection> {
         self.current_rewrite_job(generation)?;
         let is_same_day = self
             .days
@@ -299,19 +290,16 @@ impl TieringState {
             _ if is_same_day => {}
             // The local disks have none of its spans, even if it is the newest cold partition.
             PartitionOrigin::Adopted(folder) if self.may_adopt(day, folder) => self.read_from_bucket(day + 1, context),
-            _ => return Err(not_tiered_error(day)),
+            _ => return Err(TieringRejection::NotInBucket(Date(day))),
         }
         self.days.insert(day, partition.clone());
         self.to_repair.remove(&day);
         Ok(())
     }
 
-    fn upload_again(&mut self, day: u32, reason: &str, context: &TieringContext) -> Result<(), String> {
+    fn upload_again(&mut self, day: u32, reason: &str, context: &TieringContext) -> Result<(), TieringRejection> {
         if !self.is_on_disks(day) {
-            return Err(format!(
-                "partition {} is not both in the bucket and on local disks",
-                Date(day)
-            ));
+            return Err(TieringRejection::NoLocalCopy(Date(day)));
         }
         self.revert_uploads_from(day, context);
         self.record_failure(format!("{}: {reason}", Date(day)));
@@ -334,9 +322,9 @@ impl TieringState {
         self.history_pruned_at = context.version;
     }
 
-    fn repair(&mut self, day: u32) -> Result<(), String> {
+    fn repair(&mut self, day: u32) -> Result<(), TieringRejection> {
         if !self.days.contains_key(&day) {
-            return Err(not_tiered_error(day));
+            return Err(TieringRejection::NotInBucket(Date(day)));
         }
         // A running job does not know about this repair and would count it as done.
         if self.to_repair.insert(day) && self.current_upload().is_none() {
@@ -352,12 +340,9 @@ impl TieringState {
         }
     }
 
-    fn release(&mut self, before: u32) -> Result<(), String> {
+    fn release(&mut self, before: u32) -> Result<(), TieringRejection> {
         if before > self.read_before {
-            return Err(format!(
-                "partitions before {} are still read from local disks",
-                Date(before)
-            ));
+            return Err(TieringRejection::StillReadLocally(Date(before)));
         }
         self.on_disks_from = self.on_disks_from.max(before);
         while let Some(entry) = self
@@ -370,13 +355,13 @@ impl TieringState {
         Ok(())
     }
 
-    fn inherit(&mut self, imported: &Self, store: &str) -> Result<(), String> {
+    fn inherit(&mut self, imported: &Self, store: &str) -> Result<(), TieringRejection> {
         let folder_name = |state: &Self| state.folder.as_ref().map(|folder| folder.name.clone());
         if folder_name(self) == folder_name(imported) {
             return Ok(());
         }
         if self.moved_before > 0 {
-            return Err("the cluster has already started moving its own partitions to the bucket".to_owned());
+            return Err(TieringRejection::TooLateToImport);
         }
         let store = store.to_owned();
         *self = Self {
@@ -396,6 +381,17 @@ impl TieringState {
     }
 }
 
+/// The reason why the nodes' reports do not add up to a complete partition.
+#[derive(Debug, thiserror::Error)]
+enum UploadMismatch {
+    #[error(
+        "the replicas of {count} slots differ, the first being {first}: each fetches what it lacks from the others"
+    )]
+    ReplicasDiffer { count: usize, first: u16 },
+    #[error("slot {slot} was written {upload_count} times")]
+    WrongUploadCount { slot: u16, upload_count: usize },
+}
+
 impl UploadAttempt {
     /// Merges the report of a node that has just been removed from `awaited`.
     fn add_report(&mut self, report: &UploadReport) {
@@ -410,18 +406,19 @@ impl UploadAttempt {
 
     /// Checks that the replicas agree and that each non-empty slot was uploaded exactly once. Called after all nodes
     /// have reported.
-    fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<(), UploadMismatch> {
         if let Some(first) = self.differing.iter().next() {
             let count = self.differing.len();
             let first = first.0;
-            return Err(format!(
-                "the replicas of {count} slots differ, the first being {first}: each fetches what it lacks from the others"
-            ));
+            return Err(UploadMismatch::ReplicasDiffer { count, first });
         }
         for (slot, digest) in &self.digests {
             let upload_count = self.runs.iter().filter(|run| run.slots.contains(Slot(*slot))).count();
             if upload_count > 1 || (upload_count == 0 && digest.spans > 0) {
-                return Err(format!("slot {slot} was written {upload_count} times"));
+                return Err(UploadMismatch::WrongUploadCount {
+                    slot: *slot,
+                    upload_count,
+                });
             }
         }
         Ok(())

@@ -94,6 +94,9 @@ mod tests {
             reason: String::new(),
         });
         assert!(apply(&mut after_losing(1, FeatureLevel::RECOVERY), &move_again).is_ok());
-        assert!(apply(&mut after_losing(2, FeatureLevel::RECOVERY), &move_again).is_err());
+        assert_eq!(
+            apply(&mut after_losing(2, FeatureLevel::RECOVERY), &move_again),
+            Err(crate::cluster::TieringRejection::NoLocalCopy(crate::date::Date(NEWEST_MOVED)).into())
+        );
     }
 }

@@ -1,10 +1,10 @@
-//! Replicated state of read-only and downsampled partitions. A standalone store keeps the same record.
+//! Replicated state of read-only and downsampled partitions.
 //!
 //! A partition is first *closed*: it becomes read-only. Each replica then builds a downsampled variant next to the full
 //! one. Once all replicas have built the same variant, queries switch to it. This can be undone for a few hours; after
 //! that the partition is *final* and the full variant is deleted.
 
-use crate::cluster::{ClusterState, CountdownTick, NodeId, RetentionRules, Slot, SlotSet};
+use crate::cluster::{ClusterState, CountdownTick, NodeId, RetentionRules, Slot, SlotSet, UnsettledReplicas};
 use crate::ids::Epoch;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -277,27 +277,24 @@ impl ClusterState {
     ///
     /// # Errors
     /// Returns the condition that is not met yet.
-    pub fn settled_holders(&self) -> Result<BTreeSet<NodeId>, String> {
+    pub fn settled_holders(&self) -> Result<BTreeSet<NodeId>, UnsettledReplicas> {
         let is_misplaced = |slot| {
             let owners = self.placement.owners(slot);
             (self.placement.history(slot).iter()).any(|entry| entry.misplaced_count(owners) > 0)
         };
         if !self.transfers.running.is_empty() || (0..self.settings.slots).map(Slot).any(is_misplaced) {
-            return Err("rebalancing is in progress, or replicas are missing".to_owned());
+            return Err(UnsettledReplicas::Rebalancing);
         }
         let holders: BTreeSet<NodeId> = self.placement.all_owners().into_iter().flatten().collect();
         if let Some(node) = holders.iter().find(|node| !self.in_sync(**node)) {
-            return Err(format!("node {node} is a stale replica"));
+            return Err(UnsettledReplicas::Stale(*node));
         }
         match self
             .erasures
             .active()
             .find(|erasure| !holders.is_subset(&erasure.done_by))
         {
-            Some(erasure) => Err(format!(
-                "erasure request {} is not complete on all nodes",
-                erasure.number
-            )),
+            Some(erasure) => Err(UnsettledReplicas::Erasing(erasure.number)),
             None => Ok(holders),
         }
     }

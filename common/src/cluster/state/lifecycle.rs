@@ -46,11 +46,6 @@ pub struct EffectiveSetting<T> {
 }
 
 impl<T> EffectiveSetting<T> {
-    /// On a standalone node the flag simply applies.
-    pub fn standalone(value: T) -> Self {
-        Self { value, blocker: None }
-    }
-
     /// Returns the value if it may be used to delete data or make it read-only.
     pub fn confirmed(self) -> Option<T> {
         self.blocker.is_none().then_some(self.value)

@@ -16,6 +16,7 @@ pub(super) mod remote_write_lease;
 pub(super) mod retention_rules;
 pub(super) mod settings;
 pub(super) mod split_brain;
+pub(super) mod standalone;
 pub(super) mod tenants;
 pub(super) mod tiering;
 pub(super) mod transfer;

@@ -1,6 +1,10 @@
 //! Reasons for rejecting a command, and member lookups that reject unknown nodes.
+//!
+//! Only [`CommandRejection`] is sent between nodes. It carries the more specific reasons as their messages, which is the
+//! released encoding, so those enums can change freely.
 
 use crate::cluster::{ClusterMember, ClusterState, FeatureLevel, NodeId};
+use crate::date::Date;
 use crate::ids::Epoch;
 use serde::{Deserialize, Serialize};
 
@@ -62,6 +66,123 @@ pub enum CommandRejection {
     #[error("rejected for a reason that this release does not know: {0}")]
     #[serde(untagged)]
     Newer(serde_json::Value),
+}
+
+/// The reason why some node may not have all data of its slots.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum UnsettledReplicas {
+    #[error("rebalancing is in progress, or replicas are missing")]
+    Rebalancing,
+    #[error("node {0} is a stale replica")]
+    Stale(NodeId),
+    #[error("erasure request {0} is not complete on all nodes")]
+    Erasing(u64),
+}
+
+/// The reason why a tenant's policy was rejected.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum TenantRejection {
+    #[error("the retention must be at least one day")]
+    ZeroRetention,
+    #[error("a quota of 0 bytes would allow no data; use max_bytes=none to remove the quota")]
+    ZeroQuota,
+    #[error("the limit of {0} tenants with their own retention or quota is reached")]
+    TooManyTenants(usize),
+}
+
+/// The reason why a change to the erasure requests was rejected.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum ErasureRejection {
+    #[error("the limit of {0} active erasure requests is reached: withdraw some that are complete")]
+    TooManyRequests(usize),
+    #[error("the erasure request does not exist")]
+    NotFound,
+    #[error("the erasure request can be withdrawn only after all storage nodes have completed it")]
+    Incomplete,
+}
+
+/// The reason why a change to read-only or downsampled partitions was rejected.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum DownsamplingRejection {
+    #[error(transparent)]
+    Unsettled(#[from] UnsettledReplicas),
+    #[error("{0}: the partition was not downsampled, or is past its retention")]
+    NotDownsampled(Date),
+    #[error("{0}: the undo period is over, and the spans that were not kept are deleted")]
+    UndoPeriodOver(Date),
+    #[error("{0}: the partition is downsampled: it can be downsampled again only after an undo")]
+    NotUndone(Date),
+    #[error("{0}: downsampling was undone, and the partition has all its spans")]
+    Undone(Date),
+    #[error("{0}: downsampling can still be undone, or has been undone")]
+    CannotFinalize(Date),
+    #[error("partitions before {0} may still change")]
+    NotFinal(Date),
+    #[error("a partition must stay writable for one day after its end")]
+    TooRecentToClose,
+    #[error("making partitions read-only is paused until {0}")]
+    ClosingPaused(Date),
+    #[error("partition {0} is not due for downsampling")]
+    NotDue(Date),
+    #[error("the attempt was aborted")]
+    Aborted,
+    #[error("the cluster has already started downsampling its own partitions")]
+    TooLateToImport,
+}
+
+/// The reason why a change to the cold partitions was rejected.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum TieringRejection {
+    #[error(transparent)]
+    Unsettled(#[from] UnsettledReplicas),
+    #[error("the attempt was aborted")]
+    Aborted,
+    #[error("another job has started writing to the bucket")]
+    WrongGeneration,
+    #[error("partition {0} is not in the bucket")]
+    NotInBucket(Date),
+    #[error("partition {0} is not due to be moved to the bucket")]
+    NotDueForUpload(Date),
+    #[error("partition {0} is not due for downsampling")]
+    NotDueForDownsampling(Date),
+    #[error("partition {0} is not both in the bucket and on local disks")]
+    NoLocalCopy(Date),
+    #[error("partitions before {0} are still read from local disks")]
+    StillReadLocally(Date),
+    #[error("partition {0} has not been moved to the bucket yet")]
+    NotUploadedYet(Date),
+    #[error("there is nothing to adopt from the folder {0}")]
+    NothingToAdopt(String),
+    #[error("some partitions have not been adopted yet")]
+    AdoptionIncomplete,
+    #[error("the cluster has already started moving its own partitions to the bucket")]
+    TooLateToImport,
+    #[error("partitions are not deleted to free disk space while the bucket holds partitions")]
+    EvictionWithColdPartitions,
+}
+
+impl From<TenantRejection> for CommandRejection {
+    fn from(reason: TenantRejection) -> Self {
+        Self::BadSettings(reason.to_string())
+    }
+}
+
+impl From<ErasureRejection> for CommandRejection {
+    fn from(reason: ErasureRejection) -> Self {
+        Self::BadErasure(reason.to_string())
+    }
+}
+
+impl From<DownsamplingRejection> for CommandRejection {
+    fn from(reason: DownsamplingRejection) -> Self {
+        Self::BadDownsampling(reason.to_string())
+    }
+}
+
+impl From<TieringRejection> for CommandRejection {
+    fn from(reason: TieringRejection) -> Self {
+        Self::BadTiering(reason.to_string())
+    }
 }
 
 fn too_few(remaining: usize, replication_factor: u8) -> String {

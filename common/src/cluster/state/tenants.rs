@@ -5,6 +5,7 @@
 //! Each node removes the expired spans of the other tenants independently and at its own pace; those spans are no
 //! longer queried, copied or compared.
 
+use super::rejection::TenantRejection;
 use super::trash::TrashState;
 use crate::ids::TenantId;
 use serde::{Deserialize, Serialize};
@@ -213,7 +214,7 @@ impl TenantOverrides {
     ///
     /// # Errors
     /// Returns the reason why the change is invalid. The state is left unchanged.
-    pub fn apply(&mut self, change: &TenantChange, defaults: &DefaultRetention) -> Result<(), String> {
+    pub fn apply(&mut self, change: &TenantChange, defaults: &DefaultRetention) -> Result<(), TenantRejection> {
         match *change {
             TenantChange::Set { tenant, policy } => {
                 self.check(tenant, policy)?;
@@ -236,17 +237,15 @@ impl TenantOverrides {
         Ok(())
     }
 
-    fn check(&self, tenant: TenantId, policy: TenantPolicy) -> Result<(), String> {
+    fn check(&self, tenant: TenantId, policy: TenantPolicy) -> Result<(), TenantRejection> {
         if policy.retention_days == Some(0) {
-            return Err("the retention must be at least one day".to_owned());
+            return Err(TenantRejection::ZeroRetention);
         }
         if policy.max_bytes == Some(0) {
-            return Err("a quota of 0 bytes would allow no data; use max_bytes=none to remove the quota".to_owned());
+            return Err(TenantRejection::ZeroQuota);
         }
         if self.0.len() >= MAX_TENANT_POLICIES && !self.0.contains_key(&tenant) {
-            Err(format!(
-                "the limit of {MAX_TENANT_POLICIES} tenants with their own retention or quota is reached"
-            ))
+            Err(TenantRejection::TooManyTenants(MAX_TENANT_POLICIES))
         } else {
             Ok(())
         }
@@ -386,15 +385,18 @@ mod tests {
         let listed = (0..MAX_TENANT_POLICIES as u64).map(|tenant| (TenantId(tenant), TenantRetention::default()));
         let before: TenantOverrides = listed.collect();
         let mut tenants = before.clone();
-        for (tenant, policy) in [
-            (TENANT, retention(0)),
-            (TENANT, quota(0, QuotaAction::Refuse)),
-            (TenantId(u64::MAX), retention(1)),
+        for (tenant, policy, reason) in [
+            (TENANT, retention(0), TenantRejection::ZeroRetention),
+            (TENANT, quota(0, QuotaAction::Refuse), TenantRejection::ZeroQuota),
+            (
+                TenantId(u64::MAX),
+                retention(1),
+                TenantRejection::TooManyTenants(MAX_TENANT_POLICIES),
+            ),
         ] {
-            assert!(
-                tenants
-                    .apply(&TenantChange::Set { tenant, policy }, &defaults())
-                    .is_err()
+            assert_eq!(
+                tenants.apply(&TenantChange::Set { tenant, policy }, &defaults()),
+                Err(reason)
             );
             assert_eq!(tenants, before);
         }

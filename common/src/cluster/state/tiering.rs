@@ -1,4 +1,4 @@
-//! Replicated metadata of the cold partitions in object storage. A standalone store keeps the same record.
+//! Replicated metadata of the cold partitions in object storage.
 //!
 //! Partitions are uploaded in order, once they are read-only and final. Each node uploads some of its slots and reports
 //! a digest of all of them. When the last matching report arrives, the partition counts as cold. The local copies are

@@ -29,7 +29,7 @@ use tests::contract_suite::{FlushMode, Random, StoreHarness, StoreUnderTest};
 use tower::ServiceExt as _;
 use vtselect::{SelectConfig, http_router};
 use vtstorage::Engine;
-use vtstorage::node::DownsamplingService;
+use vtstorage::node::{DownsamplingService, LocalMetadataStore};
 
 const SECOND: u64 = 1_000_000_000;
 
@@ -320,7 +320,7 @@ async fn keep_only_errors(engine: &Arc<Engine>, noon: u64) {
         one_in: 0,
         text: String::new(),
     };
-    let downsampler = DownsamplingService::standalone(engine.clone());
+    let downsampler = DownsamplingService::new(engine.clone(), LocalMetadataStore::new(engine.clone()));
     downsampler
         .submit(DownsamplingRequest::SetRules(Some(rules)))
         .await

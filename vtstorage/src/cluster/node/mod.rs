@@ -346,7 +346,7 @@ impl ClusterNode {
     ///
     /// # Errors
     /// Explains why no forced recovery is needed, or why it must run on another node.
-    pub async fn lost_voters(&self) -> Result<Vec<String>, String> {
+    pub async fn lost_voters(&self) -> Result<Vec<String>, super::RecoveryRejection> {
         self.core.lost_voters().await
     }
 

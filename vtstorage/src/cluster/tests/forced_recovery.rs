@@ -53,7 +53,7 @@ async fn learner_recovers_a_two_node_cluster_without_the_voter() {
     let (voters, learners) = voters_and_learners(&cluster);
     let lost = voters[0];
     let survivor = learners[0];
-    let error = cluster.node(survivor).lost_voters().await.unwrap_err();
+    let error = cluster.node(survivor).lost_voters().await.unwrap_err().to_string();
     assert!(error.contains("no forced recovery is needed"), "{error}");
     let id = cluster.node(survivor).cluster();
     let before = cluster.node(survivor).state().unwrap();
@@ -110,7 +110,7 @@ async fn surviving_and_returning_nodes_join_the_new_group() {
     for index in [returning, lost] {
         cluster.kill(index).await;
     }
-    let redirect_error = cluster.node(other).lost_voters().await.unwrap_err();
+    let redirect_error = cluster.node(other).lost_voters().await.unwrap_err().to_string();
     assert!(
         redirect_error.contains(&cluster.hosts[survivor].addr),
         "{redirect_error}"
@@ -158,7 +158,7 @@ async fn voter_with_an_outdated_state_cannot_force_a_recovery() {
         cluster.kill(index).await;
     }
     cluster.start(behind).await;
-    let redirect_error = cluster.node(behind).lost_voters().await.unwrap_err();
+    let redirect_error = cluster.node(behind).lost_voters().await.unwrap_err().to_string();
     assert!(redirect_error.contains(&cluster.hosts[other].addr), "{redirect_error}");
     assert_eq!(cluster.node(other).lost_voters().await.unwrap().len(), 2);
 }
@@ -200,7 +200,7 @@ async fn force_recover_two_nodes(cluster: &mut RaftTestCluster) -> [usize; 2] {
         cluster.kill(lost).await;
     }
     assert_eq!(cluster.node(survivors[0]).lost_voters().await.unwrap().len(), 3);
-    let redirect_error = cluster.node(survivors[1]).lost_voters().await.unwrap_err();
+    let redirect_error = cluster.node(survivors[1]).lost_voters().await.unwrap_err().to_string();
     assert!(
         redirect_error.contains(&cluster.hosts[survivors[0]].addr),
         "{redirect_error}"

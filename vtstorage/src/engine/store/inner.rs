@@ -8,8 +8,8 @@
 //! 1. The pass lock of `expiry`.
 //! 2. The commit lock of `blocks`: held to change the set of blocks and partitions, on disk and for queries. It is held
 //!    while chunks are written, which can take seconds. Appends and queries do not need it.
-//! 3. The state of `merges`; or `standalone_trash`, or the `write_lock` of `variants` or of the epoch groups, which are
-//!    held while a record is persisted.
+//! 3. The state of `merges`; or the `writer` of `standalone`, or the `write_lock` of `variants` or of the epoch
+//!    groups, which are held while a record is persisted.
 //! 4. The `update_lock` of `eraser`, then the tombstones of `erasures`, which appends hold shared. Then the `seal_lock`
 //!    of `heads`: appends hold it shared while they write the WAL, and sealing holds it exclusively.
 //! 5. The `insert_lock` of `heads`: held to compare a batch with stored spans, which may read blocks, and to swap rows
@@ -26,12 +26,10 @@ use crate::engine::store::control::corruption::CorruptionTracker;
 use crate::engine::store::control::erasures::ErasureControl;
 use crate::engine::store::control::flushes::FlushControl;
 use crate::engine::store::control::merges::MergeControl;
-use crate::engine::store::control::reference_day::StoreReferenceDay;
 use crate::engine::store::control::retained_days::RetainedDays;
-use crate::engine::store::control::retention::StoreRetention;
 use crate::engine::store::control::retention_floor::RetentionFloor;
 use crate::engine::store::control::signal::WorkerSignal;
-use crate::engine::store::control::standalone_trash::StandaloneTrash;
+use crate::engine::store::control::standalone::StandaloneMetadata;
 use crate::engine::store::control::tiering::TieringControl;
 use crate::engine::store::control::variants::{VariantControl, has_variants};
 use crate::engine::store::disk::chunks::ChunkStore;
@@ -79,17 +77,13 @@ pub(crate) struct StoreInner {
     pub(crate) erasures: Arc<ErasureControl>,
     pub(crate) variants: Arc<VariantControl>,
     pub(crate) retained_days: Arc<RetainedDays>,
-    /// The retention period of a standalone store.
-    pub(crate) retention: Arc<StoreRetention>,
     /// Which days are visible, and which are in the trash.
     pub(crate) retention_floor: Arc<RetentionFloor>,
     pub(crate) tiering: Arc<TieringControl>,
-    /// Used only by a standalone store.
-    pub(crate) standalone_trash: Mutex<StandaloneTrash>,
+    pub(crate) standalone: StandaloneMetadata,
     /// While partitions before this day exist, the trash does not count toward `limits`: see
     /// `maintenance::limits`.
     pub(crate) trash_exempt_before: AtomicU32,
-    pub(crate) reference_day: Arc<StoreReferenceDay>,
     pub(crate) eviction: Mutex<EvictionPlanner>,
     pub(crate) limits: Mutex<DiskLimitState>,
     /// Details of the disk usage limit that needs confirmation.
@@ -130,15 +124,11 @@ impl StoreInner {
         let merges = Arc::new(MergeControl::default());
         let erasures = Arc::new(ErasureControl::default());
         let variants = Arc::new(VariantControl::default());
-        let retention = Arc::new(StoreRetention::default());
         let retention_floor = Arc::new(RetentionFloor::default());
-        let reference_day = Arc::new(StoreReferenceDay::default());
         let tiering = Arc::new(TieringControl::default());
         let retained_days = Arc::new(RetainedDays::new(
             context.clone(),
             retention_floor.clone(),
-            retention.clone(),
-            reference_day.clone(),
             tiering.clone(),
         ));
 
@@ -242,12 +232,10 @@ impl StoreInner {
             erasures,
             variants,
             retained_days,
-            retention,
             retention_floor,
             tiering,
-            standalone_trash: Mutex::default(),
+            standalone: StandaloneMetadata::default(),
             trash_exempt_before: AtomicU32::default(),
-            reference_day,
             eviction: Mutex::default(),
             limits: Mutex::default(),
             pending_limit: Mutex::default(),

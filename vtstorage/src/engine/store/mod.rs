@@ -25,9 +25,9 @@
 //! | `erasure` | Removes erased data from all of the above |
 //! | `expiry` | Deletes spans past their tenant's retention, and obsolete variants (full or downsampled) of partitions |
 //! | `inner` | [`StoreInner`](inner::StoreInner), which creates and connects all of the above, and the lock order |
+//! | `standalone` | The local metadata store, which takes the place of Raft in a standalone store |
 //! | `maintenance` | Retention, gauges and other periodic work |
 //! | `recovery` | Restores a consistent state after a crash or shutdown |
-//! | `variants` | Persists the downsampling state |
 //! | `engine` | [`Engine`], the facade: opens the store, runs its threads, delegates calls |
 
 mod blocks;
@@ -50,8 +50,8 @@ mod recovery;
 mod rewrite;
 mod setup;
 mod span_codec;
+mod standalone;
 mod usage;
-mod variants;
 mod wal;
 mod wal_sync;
 mod write;
@@ -64,7 +64,6 @@ mod tests;
 pub use blocks::BlockFinder;
 pub(crate) use control::background;
 pub use control::query_cpu::{CpuAccount, FilterValueHashes};
-pub use control::retention::UNLIMITED_RETENTION;
 pub use disk::catalog::{PartitionCatalog, SeenInterval, SpanName};
 pub use disk::corruption_record::CorruptPart;
 pub use engine::{Engine, ObsoleteBlocks};
@@ -80,5 +79,6 @@ pub use setup::disk_watchdog::UnresponsiveDisk;
 pub use setup::environment::StoreEnvironment;
 pub use setup::failpoint::{Failpoint, FailpointConfig};
 pub(crate) use span_codec::RowEdits;
+pub use standalone::UNLIMITED_RETENTION;
 pub use usage::{StoredBytes, UsageMeter};
 pub(crate) use write::restrict_to_slots;

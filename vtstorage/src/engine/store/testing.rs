@@ -1,5 +1,6 @@
 //! Shared helpers for the store's tests: opening a store, writing to it, and assertions about the stored data.
 
+mod commands;
 pub(crate) mod faults;
 mod records;
 

@@ -1,7 +1,7 @@
 //! Makes partitions read-only before they are downsampled. Every node does this for the spans on its own disk: see
 //! [`crate::node::closing_gate`].
 
-use super::metadata_store::DownsamplingSnapshot;
+use super::metadata::DownsamplingSnapshot;
 use super::{DownsamplingService, POLL_INTERVAL};
 use common::contract::WriteError;
 use common::date::Date;

@@ -1,7 +1,7 @@
 //! Leader task that starts the downsampling of partitions and counts down their undo period. As for the trash, time is
 //! measured by the leader's own uptime.
 
-use super::metadata_store::DownsamplingSnapshot;
+use super::metadata::DownsamplingSnapshot;
 use super::{DownsamplingService, POLL_INTERVAL};
 use common::backoff::Backoff;
 use common::cluster::{DownsamplingAttempt, DownsamplingChange, DownsamplingStage, DownsamplingState};
@@ -49,7 +49,7 @@ impl DownsamplingService {
             sleep(POLL_INTERVAL).await;
             let downsampling = self.metadata.downsampling_state();
             let is_in_use = downsampling.rules.is_some() || downsampling.closed_before() > 0;
-            let snapshot = (is_in_use && self.metadata.is_leader()).then(|| self.metadata.try_snapshot());
+            let snapshot = (is_in_use && self.metadata.store.is_leader()).then(|| self.metadata.try_snapshot());
             let Some(snapshot) = snapshot.flatten() else {
                 leader = DownsamplingLeaderState::default();
                 continue;
@@ -76,15 +76,14 @@ impl DownsamplingService {
         if let Some(first_open) = downsampling.to_reopen(self.engine.now().latest.day()) {
             // A running move skips the empty partitions after its own. If they became writable now, queries would miss
             // their spans and the disks would release them. When the move has ended, tiering is rewound first.
-            let may_reopen = self
-                .metadata
-                .end_of_running_move(snapshot)
-                .is_none_or(|end| end <= first_open);
+            let upload = snapshot.state.tiering.current_upload();
+            let may_reopen = upload.is_none_or(|upload| upload.next_day <= first_open);
             return [may_reopen.then_some(DownsamplingChange::Reopen), None];
         }
         let finish = partitions_to_finalize(snapshot).find(|day| self.metadata.may_finalize(snapshot, *day));
         // A formerly standalone store may have downsampled partitions that its cluster has not imported yet.
-        let is_imported = snapshot.version == 0 || self.engine.standalone_downsampling().is_none();
+        let pending_import = self.metadata.store.pending_import();
+        let is_imported = pending_import.is_none_or(|local| *local.downsampling == DownsamplingState::default());
         let may_begin =
             downsampling.current_attempt.is_none() && is_imported && self.metadata.trash_period().blocker.is_none();
         let begin = downsampling

@@ -1,28 +1,24 @@
 //! Downsampling on a node. It serves the downsampling API, makes partitions read-only (`closing`), creates and deletes
-//! partition variants (`worker`), and advances partitions through their stages while it is the leader (`leader`). A
-//! standalone store plays all roles itself and keeps the metadata locally (`metadata_store`).
+//! partition variants (`worker`), and advances partitions through their stages while it is the leader (`leader`).
 
 mod closing;
 mod leader;
-mod metadata_store;
+mod metadata;
 #[cfg(test)]
 mod tests;
 mod worker;
 
 use super::closing_gate::ClosingGate;
-use super::epochs::EpochTracker;
-use crate::cluster::ClusterNode;
+use super::metadata_store::MetadataStore;
 use crate::engine::store::Engine;
 use crate::job::JobRunner;
-use crate::transfer::AntiEntropySync;
 use async_trait::async_trait;
-use common::cluster::{DownsamplingAdmin, DownsamplingChange, DownsamplingReport, DownsamplingRequest, SlotSet};
+use common::cluster::{DownsamplingAdmin, DownsamplingChange, DownsamplingReport, DownsamplingRequest};
 use common::contract::WriteError;
 use common::date::Date;
-use metadata_store::{DownsamplingMetadataStore, DownsamplingSnapshot};
+use metadata::{DownsamplingMetadata, DownsamplingSnapshot};
 use metrics::{describe_gauge, gauge};
 use parking_lot::Mutex;
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -33,40 +29,19 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Runs the downsampling jobs of one node, and accepts admin requests about them.
 pub struct DownsamplingService {
     engine: Arc<Engine>,
-    metadata: DownsamplingMetadataStore,
-    /// `None` in a standalone store.
-    anti_entropy: Option<AntiEntropySync>,
+    metadata: DownsamplingMetadata,
     worker: Mutex<worker::DownsamplingWorkerState>,
     closing_gate: Mutex<ClosingGate>,
     runner: JobRunner,
 }
 
 impl DownsamplingService {
-    /// Creates the service for a standalone store. The caller must run [`Self::run`].
-    pub fn standalone(engine: Arc<Engine>) -> Arc<Self> {
-        Self::new(engine, None, None)
-    }
-
-    pub(super) fn in_cluster(
-        engine: Arc<Engine>,
-        cluster: Arc<ClusterNode>,
-        epochs: EpochTracker,
-        anti_entropy: AntiEntropySync,
-    ) -> Arc<Self> {
-        Self::new(engine, Some((cluster, epochs)), Some(anti_entropy))
-    }
-
-    fn new(
-        engine: Arc<Engine>,
-        cluster: Option<(Arc<ClusterNode>, EpochTracker)>,
-        anti_entropy: Option<AntiEntropySync>,
-    ) -> Arc<Self> {
-        let states = cluster.as_ref().map(|(node, _)| node.states());
+    /// Creates the service. The caller must run [`Self::run`].
+    pub fn new(engine: Arc<Engine>, store: Arc<dyn MetadataStore>) -> Arc<Self> {
         Arc::new(Self {
-            runner: states.map(JobRunner::watching).unwrap_or_default(),
-            metadata: DownsamplingMetadataStore::new(engine.clone(), cluster),
-            engine,
-            anti_entropy,
+            engine: engine.clone(),
+            runner: JobRunner::watching(store.states()),
+            metadata: DownsamplingMetadata { engine, store },
             worker: Mutex::default(),
             closing_gate: Mutex::default(),
         })
@@ -89,45 +64,6 @@ impl DownsamplingService {
     /// Fails if one of them ended less than a day ago, or if the change cannot be committed now.
     pub async fn close(&self, before: u32) -> Result<(), WriteError> {
         self.metadata.commit(DownsamplingChange::Close { before }).await
-    }
-
-    /// Returns the day before which partitions are complete, and can no longer be downsampled or reverted.
-    pub fn final_before(&self) -> u32 {
-        let final_before = |DownsamplingSnapshot {
-                                downsampling, context, ..
-                            }: DownsamplingSnapshot| {
-            downsampling.final_before(context.first_day, context.complete_before, context.today)
-        };
-        self.metadata.try_snapshot().map_or(0, final_before)
-    }
-
-    /// Prevents later requests from changing the partitions before this day.
-    ///
-    /// # Errors
-    /// Fails if they are not final, or if the change cannot be committed now.
-    pub async fn freeze_before(&self, before: u32) -> Result<(), WriteError> {
-        self.metadata
-            .commit(DownsamplingChange::HandOverToTiering { before })
-            .await
-    }
-
-    /// Calls [`AntiEntropySync::sync_from_replicas`] in a cluster. The fetched spans are stored in heads.
-    pub(in crate::node) async fn sync_from_replicas(
-        &self,
-        days: RangeInclusive<u32>,
-        slots: &SlotSet,
-    ) -> Result<(), WriteError> {
-        let Some(anti_entropy) = self.anti_entropy.as_ref().filter(|_| !slots.is_empty()) else {
-            return Ok(());
-        };
-        let spans = anti_entropy.sync_from_replicas(days, slots).await?;
-        if spans > 0 {
-            tracing::info!(
-                spans,
-                "fetched spans of read-only partitions that only other replicas had"
-            );
-        }
-        Ok(())
     }
 
     /// Returns the reason why downsampling has failed, on this or another node.
@@ -197,13 +133,10 @@ impl DownsamplingService {
 #[async_trait]
 impl DownsamplingAdmin for DownsamplingService {
     async fn report(&self) -> Result<DownsamplingReport, WriteError> {
-        let snapshot = self
-            .metadata
-            .try_snapshot()
-            .ok_or_else(metadata_store::no_cluster_error)?;
+        let snapshot = DownsamplingSnapshot::from(self.metadata.store.require_state()?);
         Ok(DownsamplingReport {
             tiering: self.engine.tiering_report(),
-            version: snapshot.version,
+            version: snapshot.state.version,
             today: snapshot.context.today,
             days: self.engine.variant_sizes_by_day(),
             last_error: self.error_or_blocking_reason(&snapshot),

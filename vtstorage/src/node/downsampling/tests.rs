@@ -8,8 +8,9 @@ use crate::engine::rows::RowSet;
 use crate::engine::store::testing::{TODAY, assert_consistent, environment, open_with, trace_id};
 use crate::engine::store::{Engine, Failpoint, FailpointConfig, StoreEnvironment, StoreView, VariantSelector};
 use crate::leaf::{DownsampleRequest, Leaf};
+use crate::node::metadata_store::LocalMetadataStore;
 use common::cluster::{
-    DownsamplingAdmin as _, DownsamplingRequest, DownsamplingStage, DownsamplingState, Extent, Placement,
+    ClusterState, DownsamplingAdmin as _, DownsamplingRequest, DownsamplingStage, DownsamplingState, Extent, Placement,
     ReadOnlyBoundary, ReplicaWrite, RequestPart, RetentionRule, RetentionRules, RuleTenants, SlotSet, TenantChange,
     TenantPolicy,
 };
@@ -190,7 +191,8 @@ fn open(path: &Path, failpoints: FailpointConfig) -> Arc<DownsamplingService> {
 }
 
 fn open_in(path: &Path, environment: StoreEnvironment) -> Arc<DownsamplingService> {
-    DownsamplingService::standalone(open_with(path, &["--retentionPeriod=30d"], environment))
+    let engine = open_with(path, &["--retentionPeriod=30d"], environment);
+    DownsamplingService::new(engine.clone(), LocalMetadataStore::new(engine))
 }
 
 async fn open_with_spans(path: &Path) -> Arc<DownsamplingService> {
@@ -397,19 +399,11 @@ async fn finalized_partition_survives_metadata_that_has_forgotten_it() {
     run_until_idle(&service).await.unwrap();
     service.submit(DownsamplingRequest::Confirm { day: DAY }).await.unwrap();
     run_until_idle(&service).await.unwrap();
-    let forget = |state: &mut DownsamplingState| {
-        state
-            .days
-            .values_mut()
-            .for_each(|day| day.stage = DownsamplingStage::Again);
-        Ok(true)
+    let forget = |state: &mut ClusterState| {
+        let records = Arc::make_mut(&mut state.downsampling).days.values_mut();
+        records.for_each(|day| day.stage = DownsamplingStage::Again);
     };
-    service
-        .engine
-        .update_standalone_downsampling(forget)
-        .await
-        .unwrap()
-        .unwrap();
+    service.engine.edit_standalone_state(forget).await.unwrap();
     let mut failures = 0;
     for _ in 0..3 {
         run_leader_round(&service).await;

@@ -2,7 +2,7 @@
 //! again. One task does both, each time based on the latest state, so it never deletes a variant that it has reported
 //! as created. A failure never stops the node.
 
-use super::metadata_store::DownsamplingSnapshot;
+use super::metadata::DownsamplingSnapshot;
 use super::{DownsamplingService, POLL_INTERVAL};
 use crate::engine::store::Failpoint;
 use crate::job::BackgroundJob;
@@ -50,8 +50,7 @@ impl BackgroundJob for DownsamplingJob<'_> {
         self.service.run_worker_step().await
     }
 
-    /// New rules are tried immediately, and a request that frees space is applied. This polls, because a standalone
-    /// store does not announce changes.
+    /// New rules are tried immediately, and a request that frees space is applied.
     async fn woken(&mut self) {
         sleep(POLL_INTERVAL).await;
         while self.service.metadata.downsampling_state() == self.state_before_step {
@@ -70,7 +69,6 @@ impl DownsamplingService {
     }
 
     pub(super) async fn run_worker_step(&self) -> Result<(), WriteError> {
-        self.metadata.import_standalone_state().await?;
         // Delete first, because that frees space. Neither operation blocks the other.
         let deleted = self.delete_obsolete_variants().await;
         if self
@@ -94,7 +92,8 @@ impl DownsamplingService {
     }
 
     fn attempt_awaiting_this_node<'k>(&self, downsampling: &'k DownsamplingState) -> Option<&'k DownsamplingAttempt> {
-        (downsampling.current_attempt.as_ref()).filter(|current| current.awaited.contains(&self.metadata.node_id()))
+        (downsampling.current_attempt.as_ref())
+            .filter(|current| current.awaited.contains(&self.metadata.store.node_id()))
     }
 
     /// Creates the awaited variant, unless that is already done, and reports it.
@@ -179,7 +178,9 @@ impl DownsamplingService {
         };
         // Include the adjacent days, which show which traces cross midnight.
         let around = day.saturating_sub(1)..=day + 1;
-        self.sync_from_replicas(around, &snapshot.downsampling.differing_slots)
+        self.metadata
+            .store
+            .sync_from_replicas(around, &snapshot.downsampling.differing_slots)
             .await?;
         let tallies = Leaf(&self.engine).build_downsampled_variant(&request).await;
         if matches!(tallies, Err(WriteError::ReadOnly { .. })) && self.is_running(current) {
@@ -196,7 +197,7 @@ impl DownsamplingService {
             );
         }
         Ok(AttemptReport {
-            node: self.metadata.node_id(),
+            node: self.metadata.store.node_id(),
             attempt: current.attempt,
             tallies,
             next_day: self.engine.next_day_after(day),

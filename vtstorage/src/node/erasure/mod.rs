@@ -1,24 +1,19 @@
-//! Erasure on a node: serves the erasure API and applies the committed erasure requests (`worker`). A standalone store
-//! does the same, and keeps the requests locally (`metadata_store`).
+//! Erasure on a node: serves the erasure API and applies the committed erasure requests (`worker`).
 
-mod metadata_store;
 mod worker;
 
+use super::metadata_store::MetadataStore;
 use super::snapshots::SnapshotManager;
-use crate::cluster::ClusterNode;
-use crate::engine::error::StorageError;
 use crate::engine::store::Engine;
 use crate::job::JobRunner;
-use crate::transfer::PeerLookup;
 use async_trait::async_trait;
 use bytes::Bytes;
 use common::cluster::{
-    ClusterState, ErasureAdmin, ErasureChange, ErasureId, ErasureProgress, ErasureRecord, ErasureReport,
-    ErasureRequest, ErasureStep, FolderOwnership,
+    ClusterCommand, ClusterState, ErasureAdmin, ErasureChange, ErasureId, ErasureProgress, ErasureRecord,
+    ErasureReport, ErasureRequest, ErasureStep, FolderOwnership,
 };
 use common::contract::{QueryError, WriteError};
 use common::erasure::{ErasureList, sha256};
-use metadata_store::{ErasureMetadataStore, RaftErasureStore, StandaloneErasureStore};
 use std::sync::Arc;
 
 /// Maximum number of stored erasure lists that no request references. Their sender has either failed or is about to
@@ -29,42 +24,23 @@ const MAX_UNREFERENCED_LISTS: usize = 64;
 pub struct ErasureService {
     engine: Arc<Engine>,
     snapshots: Arc<SnapshotManager>,
-    metadata: Box<dyn ErasureMetadataStore>,
+    metadata: Arc<dyn MetadataStore>,
     runner: JobRunner,
 }
 
 impl ErasureService {
-    /// Creates the service for a standalone store. The caller must run [`Self::run`].
-    ///
-    /// # Errors
-    /// Fails if the stored erasure requests cannot be read.
-    pub async fn standalone(engine: Arc<Engine>, snapshots: Arc<SnapshotManager>) -> Result<Arc<Self>, StorageError> {
-        let metadata = StandaloneErasureStore::open(engine.clone()).await?;
-        Ok(Self::new(engine, snapshots, Box::new(metadata), JobRunner::default()))
-    }
-
-    pub(super) fn in_cluster(
-        engine: Arc<Engine>,
-        snapshots: Arc<SnapshotManager>,
-        cluster: Arc<ClusterNode>,
-        route: PeerLookup,
-    ) -> Arc<Self> {
-        let runner = JobRunner::watching(cluster.states());
-        Self::new(engine, snapshots, Box::new(RaftErasureStore { cluster, route }), runner)
-    }
-
-    fn new(
-        engine: Arc<Engine>,
-        snapshots: Arc<SnapshotManager>,
-        metadata: Box<dyn ErasureMetadataStore>,
-        runner: JobRunner,
-    ) -> Arc<Self> {
+    /// Creates the service. The caller must run [`Self::run`].
+    pub fn new(engine: Arc<Engine>, metadata: Arc<dyn MetadataStore>, snapshots: Arc<SnapshotManager>) -> Arc<Self> {
         Arc::new(Self {
+            runner: JobRunner::watching(metadata.states()),
             engine,
             snapshots,
             metadata,
-            runner,
         })
+    }
+
+    async fn commit(&self, change: ErasureChange) -> Result<(), WriteError> {
+        Ok(self.metadata.commit(ClusterCommand::Erase(change)).await?)
     }
 
     /// True if this node has not yet verified that object storage is free of the erased spans. It has not finished the
@@ -127,9 +103,7 @@ impl ErasureService {
 #[async_trait]
 impl ErasureAdmin for ErasureService {
     async fn report(&self) -> Result<ErasureReport, WriteError> {
-        let current = self.metadata.try_snapshot();
-        let current =
-            current.ok_or_else(|| WriteError::Unavailable("this node has not joined a cluster yet".into()))?;
+        let current = self.metadata.require_state()?;
         let snapshots = self.snapshots.list().await;
         let snapshots = snapshots.map_err(|error| WriteError::Storage(format!("cannot list snapshots: {error}")))?;
         let mut progress = self.engine.erasure_progress();
@@ -149,7 +123,7 @@ impl ErasureAdmin for ErasureService {
         Ok(ErasureReport {
             bucket: tiering.folder.as_ref().map(|home| (home.url.clone(), first_unmoved)),
             version: current.version,
-            erasures: current.erasures,
+            erasures: current.erasures.clone(),
             progress,
             snapshots: snapshots
                 .into_iter()
@@ -161,7 +135,7 @@ impl ErasureAdmin for ErasureService {
     async fn store_list(&self, id: ErasureId, list: Bytes) -> Result<(), WriteError> {
         let active_requests = self
             .metadata
-            .try_snapshot()
+            .state()
             .map_or(0, |current| current.erasures.active().count());
         if self.engine.erasure_progress().len() >= active_requests + MAX_UNREFERENCED_LISTS {
             let reason = "too many erasure lists have no erasure request yet: they are deleted after an hour";
@@ -186,10 +160,10 @@ impl ErasureAdmin for ErasureService {
                 "the erasure request does not match its list".to_owned(),
             ));
         }
-        self.metadata.commit(ErasureChange::Submit(request.into())).await
+        self.commit(ErasureChange::Submit(request.into())).await
     }
 
     async fn withdraw(&self, id: ErasureId) -> Result<(), WriteError> {
-        self.metadata.commit(ErasureChange::Withdraw(id)).await
+        self.commit(ErasureChange::Withdraw(id)).await
     }
 }

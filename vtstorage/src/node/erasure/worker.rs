@@ -3,12 +3,11 @@
 //! stops the node.
 
 use super::ErasureService;
-use super::metadata_store::ErasureSnapshot;
 use crate::job::BackgroundJob;
 use async_trait::async_trait;
 use common::backoff::Backoff;
 use common::cluster::{
-    ErasureChange, ErasureId, ErasureRecord, ErasureRegistry, ErasureRequest, ErasureStage, ErasureStep,
+    ClusterState, ErasureChange, ErasureId, ErasureRecord, ErasureRegistry, ErasureRequest, ErasureStage, ErasureStep,
 };
 use common::contract::WriteError;
 use common::erasure::sha256;
@@ -42,10 +41,10 @@ impl BackgroundJob for ErasureJob<'_> {
     type Error = WriteError;
 
     async fn step(&mut self) -> Result<(), WriteError> {
-        let Some(snapshot) = self.service.metadata.try_snapshot() else {
+        let Some(state) = self.service.metadata.state() else {
             return Ok(());
         };
-        let mut pending: Vec<&ErasureRecord> = snapshot.erasures.active().collect();
+        let mut pending: Vec<&ErasureRecord> = state.erasures.active().collect();
         pending.retain(|erasure| self.service.is_pending_on_disk(erasure));
         if pending.is_empty() {
             return Ok(());
@@ -100,7 +99,7 @@ impl ErasureService {
     }
 
     async fn fetch_list(&self, request: &ErasureRequest) -> Result<(), WriteError> {
-        for peer in self.metadata.peers() {
+        for peer in self.metadata.erasure_peers() {
             if let Ok(Ok(list)) = timeout(LIST_FETCH_TIMEOUT, peer.list(request.id)).await
                 && sha256(&list) == request.list_sha256
             {
@@ -115,23 +114,23 @@ impl ErasureService {
     async fn run_bookkeeping(&self) {
         let mut unreferenced_since = BTreeMap::new();
         loop {
-            if let Some(snapshot) = self.metadata.try_snapshot() {
+            if let Some(state) = self.metadata.state() {
                 let is_pending = |erasure: &&ErasureRecord| {
                     self.is_pending_on_disk(erasure)
                         || self.is_pending_in_object_storage(erasure)
                         || self.has_undeletable_copies(erasure)
                 };
-                gauge!("vt_erasures_pending").set(snapshot.erasures.active().filter(is_pending).count() as f64);
-                gauge!("vt_erasures_in_force").set(snapshot.erasures.active().count() as f64);
-                let obsolete = self.obsolete_lists(&snapshot.erasures, &mut unreferenced_since);
+                gauge!("vt_erasures_pending").set(state.erasures.active().filter(is_pending).count() as f64);
+                gauge!("vt_erasures_in_force").set(state.erasures.active().count() as f64);
+                let obsolete = self.obsolete_lists(&state.erasures, &mut unreferenced_since);
                 if !obsolete.is_empty()
                     && let Err(error) = self.engine.forget_erasures(obsolete).await
                 {
                     tracing::warn!(why = %error, "cannot delete the lists of ended erasures yet");
                     sleep(LIST_DELETION_RETRY_DELAY).await;
                 }
-                if let Some(change) = self.next_change(&snapshot) {
-                    match self.metadata.commit(change).await {
+                if let Some(change) = self.next_change(&state) {
+                    match self.commit(change).await {
                         // More changes may be pending.
                         Ok(()) => sleep(Duration::from_millis(10)).await,
                         Err(error) => {
@@ -153,9 +152,11 @@ impl ErasureService {
         erasures: &ErasureRegistry,
         unreferenced_since: &mut BTreeMap<ErasureId, Instant>,
     ) -> Vec<ErasureId> {
-        let is_in_force: BTreeMap<ErasureId, bool> = erasures
-            .0
-            .iter()
+        // Requests from this node's time as a standalone store stay in force until the cluster has imported them.
+        let pending_import = self.metadata.pending_import();
+        let unimported = pending_import.iter().flat_map(|local| local.erasures.active());
+        let is_in_force: BTreeMap<ErasureId, bool> = unimported
+            .chain(&erasures.0)
             .map(|erasure| (erasure.request.id, erasure.is_active()))
             .collect();
         let lists = self.engine.erasure_progress();
@@ -169,13 +170,13 @@ impl ErasureService {
 
     /// Returns the next progress change to commit, if any. Any node may report that an erasure is finished or has
     /// expired.
-    fn next_change(&self, snapshot: &ErasureSnapshot) -> Option<ErasureChange> {
+    fn next_change(&self, state: &ClusterState) -> Option<ErasureChange> {
         let node = self.metadata.node_id();
         let live = self.metadata.live_nodes();
         if !live.contains(&node) {
             return None;
         }
-        let unreported = snapshot
+        let unreported = state
             .erasures
             .active()
             .filter(|erasure| !erasure.done_by.contains(&node));
@@ -185,9 +186,10 @@ impl ErasureService {
         if !ids.is_empty() {
             return Some(ErasureChange::DoneBy { node, ids });
         }
-        snapshot.erasures.active().find_map(|erasure| {
+        state.erasures.active().find_map(|erasure| {
             let is_done = erasure.stage == ErasureStage::Erasing && live.iter().all(|id| erasure.done_by.contains(id));
-            let is_expired = erasure.is_past_retention(snapshot.first_day) && !self.has_undeletable_copies(erasure);
+            let is_expired =
+                erasure.is_past_retention(state.first_stored_day()) && !self.has_undeletable_copies(erasure);
             match (is_done, is_expired) {
                 (true, _) => Some(ErasureChange::Finish(erasure.request.id)),
                 (false, true) => Some(ErasureChange::Expire(erasure.request.id)),

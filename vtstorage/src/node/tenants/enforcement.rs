@@ -1,11 +1,12 @@
 //! Enforces tenant quotas: measures each tenant's usage, and drops its oldest partitions or rejects its spans. In a
 //! cluster the leader does this, and all nodes follow the verdict that it commits to the cluster state.
 
-use super::service::{TenantPolicyError, TenantPolicyService};
+use super::service::TenantPolicyService;
 use crate::job::{BackgroundJob, JobRunner};
+use crate::node::metadata_store::MetadataError;
 use async_trait::async_trait;
 use common::backoff::Backoff;
-use common::cluster::{FeatureLevel, QuotaVerdict, TenantChange, TenantRetention};
+use common::cluster::{QuotaVerdict, TenantChange, TenantRetention};
 use common::config::ByteSize;
 use common::date::Date;
 use common::ids::TenantId;
@@ -26,14 +27,11 @@ impl BackgroundJob for QuotaJob {
     /// No backoff, because tenants can exceed their quotas until the next successful step.
     const BACKOFF: Backoff = Backoff::new(Duration::ZERO, Duration::ZERO);
     const STARTS_IMMEDIATELY: bool = true;
-    type Error = TenantPolicyError;
+    type Error = MetadataError;
 
-    async fn step(&mut self) -> Result<(), TenantPolicyError> {
-        if let Err(error) = self.service.import_standalone_state().await {
-            tracing::warn!(why = %error, "the cluster has not yet imported this node's per-tenant retentions and quotas");
-        }
+    async fn step(&mut self) -> Result<(), MetadataError> {
         match self.service.check_quotas(&mut self.exported).await {
-            Err(TenantPolicyError::NoCluster) => Ok(()),
+            Err(MetadataError::NoCluster) => Ok(()),
             result => result,
         }
     }
@@ -41,7 +39,7 @@ impl BackgroundJob for QuotaJob {
 
 impl TenantPolicyService {
     /// Enforces quotas until the future is dropped.
-    pub async fn enforce_quotas(self) {
+    pub(crate) async fn enforce_quotas(self) {
         describe_gauge!(
             "vt_tenant_quota_used_ratio",
             "Fraction of its storage quota that a tenant uses. In a cluster, only the leader reports it"
@@ -65,28 +63,9 @@ impl TenantPolicyService {
             .await;
     }
 
-    /// Imports the tenant policies of a formerly standalone store into its cluster. Until then, data older than the
-    /// default retention is in the trash.
-    async fn import_standalone_state(&self) -> Result<(), TenantPolicyError> {
-        let state = self.cluster.as_ref().and_then(|(cluster, _)| cluster.state());
-        let Some(state) = state.filter(|state| state.level >= FeatureLevel::TENANTS) else {
-            return Ok(());
-        };
-        let (local, _) = self.engine.standalone_tenants();
-        if local.is_empty() {
-            return Ok(());
-        }
-        let unknown = local.iter().filter(|(tenant, _)| state.tenants.get(*tenant).is_none());
-        let policies: Vec<_> = unknown.map(|(tenant, retention)| (tenant, retention.policy)).collect();
-        for (tenant, policy) in policies {
-            self.commit(TenantChange::Set { tenant, policy }).await?;
-        }
-        Ok(self.engine.clear_standalone_tenants().await?)
-    }
-
     /// Checks all quotas once. `exported` holds the tenants that currently have metrics.
-    async fn check_quotas(&self, exported: &mut BTreeSet<TenantId>) -> Result<(), TenantPolicyError> {
-        let is_leader = (self.cluster.as_ref()).is_none_or(|(cluster, _)| cluster.consensus().is_leader);
+    async fn check_quotas(&self, exported: &mut BTreeSet<TenantId>) -> Result<(), MetadataError> {
+        let is_leader = self.metadata.is_leader();
         let overrides = self.snapshot()?.overrides;
         let with_quota = overrides
             .iter()

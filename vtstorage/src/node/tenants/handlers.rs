@@ -2,10 +2,11 @@
 
 use super::effect::TenantPolicyEffect;
 use super::listing::tenants_response;
-use super::service::{TenantPolicyError, TenantPolicyService, TenantRetentionSnapshot};
+use super::service::{TenantPolicyService, TenantRetentionSnapshot};
 use super::usage::TenantUsageEstimate;
 use crate::cluster::ProposeError;
 use crate::node::admin_api::{error_response, json_response, not_applied_response};
+use crate::node::metadata_store::MetadataError;
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
 use axum::http::StatusCode;
@@ -16,7 +17,7 @@ use axum::{Json, Router};
 use common::api::admin::{AdminEffectResponse, AdminErrorResponse};
 use common::api::tenants::{TenantPoliciesResponse, TenantPolicyOutcome, TenantPolicyRequest};
 use common::audit::AuditContext;
-use common::cluster::{QuotaAction, TenantChange, TenantPolicy};
+use common::cluster::{QuotaAction, TenantChange, TenantPolicy, TenantRejection};
 use common::config::{ByteSize, Period};
 use common::http::count_requests;
 use common::ids::TenantId;
@@ -35,29 +36,52 @@ pub(in crate::node) struct TenantsApiDoc;
 
 impl TenantPolicyService {
     /// Returns the route for `/cluster/tenants`.
-    pub fn router(&self) -> Router {
+    pub(crate) fn router(&self) -> Router {
         Router::new()
             .route("/cluster/tenants", get(handle_list).post(handle_change))
             .layer(from_fn(count_requests))
             .with_state(self.clone())
     }
 
-    async fn list_tenants(&self) -> Result<TenantPoliciesResponse, TenantPolicyError> {
+    async fn list_tenants(&self) -> Result<TenantPoliciesResponse, MetadataError> {
         let snapshot = self.snapshot()?;
         let tenants = snapshot.overrides.iter().map(|(tenant, _)| tenant).collect();
         Ok(tenants_response(self, &snapshot, &self.collect_usage(tenants).await?))
     }
 }
 
-fn parse_tenant(request: &TenantPolicyRequest) -> Result<TenantId, String> {
+const RETENTION_HINT: &str = "Specify days, such as 30d, or `default` for the default retention";
+
+/// The reason why a request is invalid. Strings are the messages of the parsers.
+#[derive(PartialEq, Debug, thiserror::Error)]
+enum InvalidTenantRequest {
+    #[error("tenant: {0}. Tenant names from --tenant.config are not supported here")]
+    Tenant(String),
+    #[error("specify at least one of retention, max_bytes and at_limit")]
+    Empty,
+    #[error("at_limit applies only to a quota: specify max_bytes too")]
+    ActionWithoutQuota,
+    #[error("retention: {0}. {RETENTION_HINT}")]
+    Retention(String),
+    #[error("retention: the number has no unit. {RETENTION_HINT}")]
+    RetentionWithoutUnit,
+    #[error("retention: it must be one or more whole days. {RETENTION_HINT}")]
+    RetentionNotInDays,
+    #[error("max_bytes: {0}. `none` removes the quota")]
+    Quota(String),
+    #[error(transparent)]
+    Rejected(#[from] TenantRejection),
+}
+
+fn parse_tenant(request: &TenantPolicyRequest) -> Result<TenantId, InvalidTenantRequest> {
     let tenant = request.tenant.parse::<TenantId>();
-    tenant.map_err(|error| format!("tenant: {error}. Tenant names from --tenant.config are not supported here"))
+    tenant.map_err(|error| InvalidTenantRequest::Tenant(error.to_string()))
 }
 
 /// Applies the request to the current policy and returns the result.
-fn apply_request(request: &TenantPolicyRequest, current: TenantPolicy) -> Result<TenantPolicy, String> {
+fn apply_request(request: &TenantPolicyRequest, current: TenantPolicy) -> Result<TenantPolicy, InvalidTenantRequest> {
     if request.retention.is_none() && request.max_bytes.is_none() && request.at_limit.is_none() {
-        return Err("specify at least one of retention, max_bytes and at_limit".to_owned());
+        return Err(InvalidTenantRequest::Empty);
     }
     let retention_days = request
         .retention
@@ -68,7 +92,7 @@ fn apply_request(request: &TenantPolicyRequest, current: TenantPolicy) -> Result
         .as_deref()
         .map_or(Ok(current.max_bytes), parse_max_bytes)?;
     let at_limit = match (max_bytes, request.at_limit) {
-        (None, Some(_)) => return Err("at_limit applies only to a quota: specify max_bytes too".to_owned()),
+        (None, Some(_)) => return Err(InvalidTenantRequest::ActionWithoutQuota),
         // A later quota deletes nothing unless that is requested explicitly.
         (None, None) => QuotaAction::default(),
         (Some(_), at_limit) => at_limit.unwrap_or(current.at_limit),
@@ -80,30 +104,28 @@ fn apply_request(request: &TenantPolicyRequest, current: TenantPolicy) -> Result
     })
 }
 
-fn parse_retention_days(text: &str) -> Result<Option<u32>, String> {
+fn parse_retention_days(text: &str) -> Result<Option<u32>, InvalidTenantRequest> {
     if text == "default" {
         return Ok(None);
     }
-    let invalid =
-        |error: &str| format!("retention: {error}. Specify days, such as 30d, or `default` for the default retention");
     // Elsewhere a bare number means months, but here the user may mean days.
     if text.trim().parse::<f64>().is_ok() {
-        return Err(invalid("the number has no unit"));
+        return Err(InvalidTenantRequest::RetentionWithoutUnit);
     }
-    let period = Period::parse_months(text).map_err(|error| invalid(&error.to_string()))?;
+    let period = Period::parse_months(text).map_err(|error| InvalidTenantRequest::Retention(error.to_string()))?;
     let seconds = period.as_duration().as_secs();
     match u32::try_from(seconds / SECONDS_PER_DAY) {
         Ok(days) if days > 0 && seconds.is_multiple_of(SECONDS_PER_DAY) => Ok(Some(days)),
-        _ => Err(invalid("it must be one or more whole days")),
+        _ => Err(InvalidTenantRequest::RetentionNotInDays),
     }
 }
 
-fn parse_max_bytes(text: &str) -> Result<Option<u64>, String> {
+fn parse_max_bytes(text: &str) -> Result<Option<u64>, InvalidTenantRequest> {
     match text {
         "none" => Ok(None),
         size => match size.parse::<ByteSize>() {
             Ok(size) => Ok(Some(size.bytes())),
-            Err(error) => Err(format!("max_bytes: {error}. `none` removes the quota")),
+            Err(error) => Err(InvalidTenantRequest::Quota(error.to_string())),
         },
     }
 }
@@ -123,7 +145,7 @@ fn plan_changes(
     snapshot: &TenantRetentionSnapshot,
     usage: &TenantUsageEstimate,
     request: &TenantPolicyRequest,
-) -> Result<TenantChangePlan, String> {
+) -> Result<TenantChangePlan, InvalidTenantRequest> {
     let tenant = parse_tenant(request)?;
     let defaults = &snapshot.defaults;
     let before = snapshot.overrides.get_or_default(tenant, defaults);
@@ -157,7 +179,7 @@ fn plan_changes(
         trash_period: service.trash_period(),
         addr_flag: &service.addr_flag,
     };
-    let replica_note = service.cluster.as_ref().map(|_| "Sizes are per replica.".to_owned());
+    let replica_note = snapshot.has_replicas.then(|| "Sizes are per replica.".to_owned());
     let sentences = [Some(outcome.describe()), replica_note, usage.caveat.clone()];
     let effect = sentences.into_iter().flatten().collect::<Vec<_>>().join(" ");
     Ok(TenantChangePlan {
@@ -169,13 +191,13 @@ fn plan_changes(
 
 /// The reason why a request was not applied.
 enum TenantRequestError {
-    Invalid(String),
+    Invalid(InvalidTenantRequest),
     DeletionInProgress,
-    Failed(TenantPolicyError),
+    Failed(MetadataError),
 }
 
-impl From<TenantPolicyError> for TenantRequestError {
-    fn from(error: TenantPolicyError) -> Self {
+impl From<MetadataError> for TenantRequestError {
+    fn from(error: MetadataError) -> Self {
         Self::Failed(error)
     }
 }
@@ -270,10 +292,10 @@ async fn handle_change(
              in `vtctl tenants` restores the partitions that are still in the trash",
         ),
         Err(TenantRequestError::Invalid(error)) => error_response(StatusCode::BAD_REQUEST, error),
-        Err(TenantRequestError::Failed(TenantPolicyError::Cluster(ProposeError::Rejected(error)))) => {
+        Err(TenantRequestError::Failed(MetadataError::Propose(ProposeError::Rejected(error)))) => {
             error_response(StatusCode::BAD_REQUEST, error)
         }
-        Err(TenantRequestError::Failed(TenantPolicyError::Cluster(error))) => {
+        Err(TenantRequestError::Failed(MetadataError::Propose(error))) => {
             not_applied_response(error, "`vtctl tenants` shows the current settings")
         }
         Err(TenantRequestError::Failed(error)) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
@@ -292,7 +314,7 @@ mod tests {
 
     fn policy(fields: &str) -> Result<TenantPolicy, String> {
         let request = serde_json::from_str::<TenantPolicyRequest>(&format!(r#"{{"tenant":"5"{fields}}}"#));
-        apply_request(&request.map_err(|error| error.to_string())?, CURRENT)
+        apply_request(&request.map_err(|error| error.to_string())?, CURRENT).map_err(|error| error.to_string())
     }
 
     #[test]

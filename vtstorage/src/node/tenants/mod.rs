@@ -1,10 +1,9 @@
-//! Per-tenant retentions and quotas, in a cluster and in a standalone store. Their semantics are defined in
-//! [`common::cluster::TenantOverrides`].
+//! Per-tenant retentions and quotas. Their semantics are defined in [`common::cluster::TenantOverrides`].
 //!
 //! | Module | Purpose |
 //! |---|---|
 //! | `usage` | Aggregates the tenants' storage usage across all nodes |
-//! | `service` | Reads and commits their settings: in the cluster state, or in the local store |
+//! | `service` | Reads and commits their settings |
 //! | `effect`, `listing` | Descriptions and listings for operators |
 //! | `handlers` | `/cluster/tenants` |
 //! | `enforcement` | Enforces the quotas |
@@ -18,4 +17,4 @@ mod usage;
 
 pub(super) use handlers::TenantsApiDoc;
 pub(super) use listing::quota_warnings;
-pub use service::TenantPolicyService;
+pub(crate) use service::TenantPolicyService;

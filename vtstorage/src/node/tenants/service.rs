@@ -1,32 +1,20 @@
-//! Reads and commits the tenants' retentions and quotas, and collects their usage, in a cluster or in a standalone
-//! store.
+//! Reads and commits the tenants' retentions and quotas, and collects their usage.
 
 use super::usage::TenantUsageEstimate;
-use crate::cluster::{ClusterNode, ProposeError};
-use crate::engine::error::StorageError;
 use crate::engine::store::Engine;
 use crate::node::lifecycle::trash_period_for_display;
-use crate::node::settings::propose_when_supported;
-use crate::transfer::PeerLookup;
-use common::cluster::{ClusterCommand, ClusterMember, ClusterState, DefaultRetention, TenantChange, TenantOverrides};
+use crate::node::metadata_store::{MetadataError, MetadataStore};
+use common::cluster::{ClusterCommand, ClusterState, DefaultRetention, TenantChange, TenantOverrides};
 use common::config::Period;
 use common::ids::TenantId;
-use futures::future::join_all;
+use futures::future::try_join_all;
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::time::timeout;
-
-/// Timeout for a node's usage report. An admin request collects usage twice, and `vtctl` waits for ten seconds.
-const USAGE_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Maximum time to wait until a committed change is applied on this node.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Manages the retentions and quotas of tenants.
 #[derive(Clone)]
-pub struct TenantPolicyService {
+pub(crate) struct TenantPolicyService {
     pub(super) engine: Arc<Engine>,
-    /// `None` in a standalone store.
-    pub(super) cluster: Option<(Arc<ClusterNode>, PeerLookup)>,
+    pub(super) metadata: Arc<dyn MetadataStore>,
     /// The `--addr` flag with which `vtctl` reaches this process, with a leading space. Empty if none is needed.
     pub(super) addr_flag: String,
 }
@@ -37,6 +25,7 @@ pub(super) struct TenantRetentionSnapshot {
     pub(super) defaults: DefaultRetention,
     /// The retention of tenants that do not have their own.
     pub(super) retention_seconds: u64,
+    pub(super) has_replicas: bool,
 }
 
 impl TenantRetentionSnapshot {
@@ -45,80 +34,45 @@ impl TenantRetentionSnapshot {
             overrides: TenantOverrides::clone(&state.tenants),
             defaults: state.default_retention(),
             retention_seconds: state.settings.retention_seconds,
+            has_replicas: !state.is_standalone(),
         }
     }
 }
 
-/// The reason why tenant policies could not be read or changed.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum TenantPolicyError {
-    #[error("this node has not joined a cluster yet")]
-    NoCluster,
-    #[error(transparent)]
-    Cluster(#[from] ProposeError),
-    #[error(transparent)]
-    Storage(#[from] StorageError),
-}
-
 impl TenantPolicyService {
-    pub(in crate::node) fn standalone(engine: Arc<Engine>, addr_flag: String) -> Self {
-        let cluster = None;
+    pub(crate) fn new(engine: Arc<Engine>, metadata: Arc<dyn MetadataStore>, addr_flag: String) -> Self {
         Self {
             engine,
-            cluster,
+            metadata,
             addr_flag,
         }
     }
 
-    pub(in crate::node) fn in_cluster(engine: Arc<Engine>, cluster: Arc<ClusterNode>, route: PeerLookup) -> Self {
-        Self {
-            engine,
-            cluster: Some((cluster, route)),
-            addr_flag: String::new(),
-        }
-    }
-
     pub(super) fn trash_period(&self) -> Period {
-        let state = self.cluster.as_ref().and_then(|(cluster, _)| cluster.state());
-        trash_period_for_display(state.as_deref(), &self.engine)
+        trash_period_for_display(self.metadata.state().as_deref(), &self.engine)
     }
 
     /// Returns the retention state as this node knows it.
-    pub(super) fn snapshot(&self) -> Result<TenantRetentionSnapshot, TenantPolicyError> {
-        if let Some((cluster, _)) = &self.cluster {
-            return Ok(TenantRetentionSnapshot::from_state(
-                &*cluster.state().ok_or(TenantPolicyError::NoCluster)?,
-            ));
-        }
-        let (overrides, defaults) = self.engine.standalone_tenants();
-        Ok(TenantRetentionSnapshot {
-            overrides,
-            defaults,
-            retention_seconds: self.engine.retention().current,
-        })
+    pub(super) fn snapshot(&self) -> Result<TenantRetentionSnapshot, MetadataError> {
+        Ok(TenantRetentionSnapshot::from_state(&*self.metadata.require_state()?))
     }
 
     /// Returns a snapshot that includes all earlier changes. A request carries a tenant's whole policy, so it would
     /// undo changes that it has not seen.
-    pub(super) async fn latest_snapshot(&self) -> Result<TenantRetentionSnapshot, TenantPolicyError> {
-        let local = self.snapshot()?;
-        match &self.cluster {
-            Some((cluster, _)) => Ok(TenantRetentionSnapshot::from_state(&*cluster.newest_state().await?)),
-            None => Ok(local),
-        }
+    pub(super) async fn latest_snapshot(&self) -> Result<TenantRetentionSnapshot, MetadataError> {
+        Ok(TenantRetentionSnapshot::from_state(
+            &*self.metadata.newest_state().await?,
+        ))
     }
 
-    pub(super) async fn commit(&self, change: TenantChange) -> Result<(), TenantPolicyError> {
-        let Some((cluster, _)) = &self.cluster else {
-            return Ok(self.engine.change_tenant(change).await?);
-        };
-        let version = propose_when_supported(cluster, ClusterCommand::Tenant(change)).await?;
-        cluster.wait_for_version(version, CATCH_UP_TIMEOUT).await;
-        Ok(())
+    pub(super) async fn commit(&self, change: TenantChange) -> Result<(), MetadataError> {
+        self.metadata
+            .commit_when_supported(ClusterCommand::Tenant(change))
+            .await
     }
 
     /// Collects the usage of these tenants, on local disks and in object storage.
-    pub(super) async fn collect_usage(&self, tenants: Vec<TenantId>) -> Result<TenantUsageEstimate, TenantPolicyError> {
+    pub(super) async fn collect_usage(&self, tenants: Vec<TenantId>) -> Result<TenantUsageEstimate, MetadataError> {
         let mut usage = self.collect_disk_usage(tenants.clone()).await?;
         let in_bucket = self
             .engine
@@ -131,31 +85,23 @@ impl TenantPolicyService {
         Ok(usage)
     }
 
-    async fn collect_disk_usage(&self, tenants: Vec<TenantId>) -> Result<TenantUsageEstimate, TenantPolicyError> {
+    async fn collect_disk_usage(&self, tenants: Vec<TenantId>) -> Result<TenantUsageEstimate, MetadataError> {
         if tenants.is_empty() {
             return Ok(TenantUsageEstimate::default());
         }
-        let Some((cluster, route)) = &self.cluster else {
-            return Ok(TenantUsageEstimate::exact(self.engine.tenant_usage(tenants).await?));
-        };
-        let state = cluster.state().ok_or(TenantPolicyError::NoCluster)?;
-        let fetch_usage = |member: &ClusterMember| {
-            let node = route(member.id);
-            let tenants = tenants.clone();
-            async move {
-                timeout(USAGE_REPORT_TIMEOUT, node?.tenant_usage(tenants))
-                    .await
-                    .ok()?
-                    .ok()
-            }
-        };
-        let responses = join_all(state.members.values().map(fetch_usage).collect::<Vec<_>>()).await;
+        let state = self.metadata.require_state()?;
+        let nodes = state.members.keys();
+        let requests: Vec<_> = nodes
+            .map(|node| self.metadata.tenant_usage(*node, tenants.clone()))
+            .collect();
+        let responses = try_join_all(requests).await?;
         let members = state.members.values().zip(&responses);
         let unresponsive = members.filter(|(_, response)| response.is_none());
         let unresponsive: Vec<String> = unresponsive.map(|(member, _)| member.addr.clone()).collect();
         let mut nodes: Vec<_> = responses.into_iter().flatten().collect();
         // The nodes may have responded under different placements.
-        if cluster
+        if self
+            .metadata
             .state()
             .is_none_or(|current| current.placement != state.placement)
         {

@@ -18,11 +18,6 @@ pub(super) struct TenantUsageEstimate {
 static NO_USAGE: UsageByDay = UsageByDay::new();
 
 impl TenantUsageEstimate {
-    /// Wraps the exact usage of a standalone store.
-    pub(super) fn exact(tenants: BTreeMap<TenantId, UsageByDay>) -> Self {
-        Self { tenants, caveat: None }
-    }
-
     /// Combines the reports of a cluster with `replicas` replicas of each span. `unresponsive` has the addresses of the
     /// members that did not respond.
     pub(super) fn from_node_reports(nodes: &[NodeTenantUsage], unresponsive: &[String], replicas: u64) -> Self {

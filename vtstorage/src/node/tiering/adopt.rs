@@ -2,11 +2,12 @@
 //! it discovers them, lists their partitions, and advances a takeover. `merge` adopts each partition.
 
 use super::marker::{FolderMarker, JobId};
-use super::metadata_store::TieringSnapshot;
+use super::metadata::TieringSnapshot;
 use super::{TieringError, TieringService};
 use crate::object_storage::{BucketStore, RunDescriptor};
 use common::cluster::{
-    DownsamplingRequest, DownsamplingStage, FolderOwnership, PartitionVersion, RecoveryChange, TieringChange,
+    DownsamplingChange, DownsamplingRequest, DownsamplingStage, FolderOwnership, PartitionVersion, RecoveryChange,
+    TieringChange,
 };
 use futures::stream::{self, StreamExt as _};
 use std::collections::{BTreeMap, BTreeSet};
@@ -134,7 +135,7 @@ impl TieringService {
                 self.add_predecessor(folder).await?;
             }
         }
-        let snapshot = &self.metadata.snapshot().await?;
+        let snapshot = &self.metadata.snapshot()?;
         let predecessors = snapshot.tiering.predecessors.iter();
         let readable = predecessors.filter(|(_, predecessor)| !predecessor.is_writable());
         let folders: BTreeMap<String, FolderOwnership> =
@@ -154,7 +155,7 @@ impl TieringService {
             self.list_predecessors(bucket, snapshot, listings).await?;
             listings.folders.clone_from(&folders);
         }
-        let snapshot = &self.metadata.snapshot().await?;
+        let snapshot = &self.metadata.snapshot()?;
         self.confirm_downsampling(snapshot).await?;
         let is_listed = |(folder, ownership): (&String, &FolderOwnership)| {
             (snapshot.tiering.predecessors.get(folder)).is_some_and(|known| known.ownership == *ownership)
@@ -266,7 +267,7 @@ impl TieringService {
             let is_undoable = matches!(stage, Some(DownsamplingStage::Undoable { left_seconds: 1.., .. }));
             if is_undoable && day >= snapshot.tiering.moved_before && !is_only_from_flag {
                 self.metadata
-                    .submit_downsampling_request(DownsamplingRequest::Confirm { day })
+                    .commit_downsampling(DownsamplingChange::Request(DownsamplingRequest::Confirm { day }))
                     .await?;
             }
         }
@@ -277,7 +278,8 @@ impl TieringService {
 async fn no_such_folder_error(bucket: &BucketStore, folder: &str) -> Result<TieringError, TieringError> {
     let mut folders = bucket.list_owners().await?;
     folders.truncate(MAX_FOLDERS_IN_ERROR);
-    Ok(TieringError::Other(format!(
-        "--bucket.adopt={folder}: the folder does not exist or contains no partitions; the bucket has {folders:?}"
-    )))
+    Ok(TieringError::NoSuchFolder {
+        folder: folder.to_owned(),
+        folders,
+    })
 }

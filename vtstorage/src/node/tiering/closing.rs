@@ -1,12 +1,12 @@
 //! Decides when partitions are due for object storage under the cluster-wide schedule, and makes them read-only before
 //! they move.
 
-use super::metadata_store::TieringSnapshot;
+use super::metadata::TieringSnapshot;
 use super::{ConfiguredBucket, TieringError, TieringService};
 use crate::node::closing_gate::ClosingGate;
 use crate::node::lifecycle::trash_period;
 use crate::object_storage::BucketStore;
-use common::cluster::{EffectiveSetting, TieringSchedule};
+use common::cluster::{DownsamplingChange, EffectiveSetting, TieringSchedule};
 use common::date::Date;
 use std::time::Duration;
 
@@ -20,17 +20,22 @@ impl ConfiguredBucket {
 impl TieringService {
     pub(super) fn schedule(&self) -> EffectiveSetting<TieringSchedule> {
         let local_schedule = self.policy.local_schedule;
-        match self.metadata.cluster_state() {
-            // Without a bucket, this node's defaults are not part of the schedule.
-            Some(state) if self.bucket.is_none() => state.tiering_schedule(TieringSchedule::default()),
+        match self.metadata.store.state() {
+            // Without a bucket, this node's defaults are not part of its cluster's schedule.
+            Some(state) if self.bucket.is_none() && !state.is_standalone() => {
+                state.tiering_schedule(TieringSchedule::default())
+            }
             Some(state) => state.tiering_schedule(local_schedule),
-            None => EffectiveSetting::standalone(local_schedule),
+            None => EffectiveSetting {
+                value: local_schedule,
+                blocker: None,
+            },
         }
     }
 
     /// Returns the period during which downsampling can be undone.
     pub(super) fn trash_period(&self) -> EffectiveSetting<Duration> {
-        trash_period(self.metadata.cluster_state().as_deref(), &self.engine)
+        trash_period(self.metadata.store.state().as_deref(), &self.engine)
     }
 
     /// Returns the day before which partitions are due to move: either they are old enough, or a predecessor has moved
@@ -54,11 +59,7 @@ impl TieringService {
     /// Makes due partitions read-only. Every node does this for the spans on its own disk: see
     /// [`crate::node::closing_gate`].
     pub(super) async fn close_if_due(&self, bucket: &BucketStore, gate: &mut ClosingGate) -> Result<(), TieringError> {
-        let snapshot = self
-            .metadata
-            .try_snapshot()
-            .await?
-            .filter(|snapshot| self.may_write(snapshot));
+        let snapshot = self.metadata.try_snapshot().filter(|snapshot| self.may_write(snapshot));
         if snapshot
             .and_then(|snapshot| self.closing_boundary(&snapshot, gate))
             .is_none()
@@ -69,7 +70,9 @@ impl TieringService {
         self.verify_write_access(bucket).await?;
         // A follower may be behind, and a member may have reported a longer schedule meanwhile.
         if let Some(before) = self.closing_boundary(&self.metadata.latest_snapshot().await?, gate) {
-            self.metadata.close_partitions(before).await?;
+            self.metadata
+                .commit_downsampling(DownsamplingChange::Close { before })
+                .await?;
             tracing::info!(before = %Date(before), "partitions are read-only from now on, to be moved to the bucket");
         }
         Ok(())

@@ -51,8 +51,21 @@ pub(super) struct TieringPolicy {
     pub(super) adopt_folder: Option<String>,
 }
 
+/// The reason why the tiering flags are invalid.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum TieringFlagError {
+    #[error("--bucket.{0} requires --bucket.url")]
+    NoBucket(&'static str),
+    #[error("--bucket.adopt must be the name of a folder directly under --bucket.url, got {0:?}")]
+    NestedFolder(String),
+    #[error("--bucket.leasePeriod must be from 1s to 10m, got {0:?}")]
+    LeasePeriodOutOfRange(Duration),
+    #[error("--bucket.after must be whole days, at least 1d, got {0}")]
+    NotWholeDays(Period),
+}
+
 impl TieringConfig {
-    pub(super) fn policy(&self, has_bucket: bool) -> Result<TieringPolicy, String> {
+    pub(super) fn policy(&self, has_bucket: bool) -> Result<TieringPolicy, TieringFlagError> {
         let adopt = self.bucket_adopt.as_deref().map(|folder| folder.trim_matches('/'));
         let adopt = adopt.filter(|folder| !folder.is_empty());
         let set_flags = [
@@ -62,18 +75,14 @@ impl TieringConfig {
             ("adopt", adopt.is_some()),
         ];
         if let Some((flag, _)) = set_flags.iter().find(|(_, is_set)| *is_set && !has_bucket) {
-            return Err(format!("--bucket.{flag} requires --bucket.url"));
+            return Err(TieringFlagError::NoBucket(flag));
         }
         if let Some(folder) = adopt.filter(|folder| folder.contains(['/', ':'])) {
-            return Err(format!(
-                "--bucket.adopt must be the name of a folder directly under --bucket.url, got {folder:?}"
-            ));
+            return Err(TieringFlagError::NestedFolder(folder.to_owned()));
         }
         let lease_period = self.bucket_lease_period.map_or(DEFAULT_LEASE_PERIOD, Duration::from);
         if !(MIN_LEASE_PERIOD..=MAX_LEASE_PERIOD).contains(&lease_period) {
-            return Err(format!(
-                "--bucket.leasePeriod must be from 1s to 10m, got {lease_period:?}"
-            ));
+            return Err(TieringFlagError::LeasePeriodOutOfRange(lease_period));
         }
         Ok(TieringPolicy {
             local_schedule: TieringSchedule {
@@ -88,11 +97,11 @@ impl TieringConfig {
     }
 }
 
-fn to_whole_days(period: Period) -> Result<u32, String> {
+fn to_whole_days(period: Period) -> Result<u32, TieringFlagError> {
     let seconds = period.as_duration().as_secs();
     let days = u32::try_from(seconds / SECONDS_PER_DAY).ok();
     let days = days.filter(|days| *days > 0 && seconds.is_multiple_of(SECONDS_PER_DAY));
-    days.ok_or_else(|| format!("--bucket.after must be whole days, at least 1d, got {period}"))
+    days.ok_or(TieringFlagError::NotWholeDays(period))
 }
 
 #[cfg(test)]
@@ -106,14 +115,26 @@ mod tests {
             ..TieringConfig::default()
         };
         assert_eq!(after("2w").policy(true).unwrap().local_schedule.after_days, 14);
-        assert!(after("2d").policy(false).unwrap_err().contains("--bucket.url"));
+        assert!(
+            after("2d")
+                .policy(false)
+                .unwrap_err()
+                .to_string()
+                .contains("--bucket.url")
+        );
         for period in ["0d", "12h", "36h"] {
-            assert!(after(period).policy(true).unwrap_err().contains("whole days"));
+            assert!(
+                after(period)
+                    .policy(true)
+                    .unwrap_err()
+                    .to_string()
+                    .contains("whole days")
+            );
         }
         let adopt = TieringConfig {
             bucket_adopt: Some("s3://traces/old".to_owned()),
             ..TieringConfig::default()
         };
-        assert!(adopt.policy(true).unwrap_err().contains("directly under"));
+        assert!(adopt.policy(true).unwrap_err().to_string().contains("directly under"));
     }
 }

@@ -6,7 +6,7 @@
 use super::folder::OwnedFolder;
 use super::gc::ObjectGcState;
 use super::marker::JobId;
-use super::metadata_store::TieringSnapshot;
+use super::metadata::TieringSnapshot;
 use super::{TieringError, TieringService, to_cold_run, to_stored_run, visible_runs};
 use crate::engine::store::Failpoint;
 use crate::object_storage::BucketStore;
@@ -86,7 +86,7 @@ impl TieringService {
         failures: &mut DownsamplingFailures,
         gc: &mut ObjectGcState,
     ) -> Result<(), TieringError> {
-        let Some(snapshot) = self.metadata.try_snapshot().await? else {
+        let Some(snapshot) = self.metadata.try_snapshot() else {
             return Ok(());
         };
         let next = failures.next_partition(&snapshot).filter(|_| {
@@ -130,7 +130,7 @@ impl TieringService {
         let mut runs = Vec::new();
         for full_run in tiering.days.get(&day).into_iter().flat_map(|partition| &partition.runs) {
             if !self.should_continue(generation, rules).await? {
-                return Err(TieringError::Other("the attempt was aborted".to_owned()));
+                return Err(TieringError::Aborted);
             }
             // A trace is kept in full if it continues in another run: on the next day, or on the same day after a
             // merge.
@@ -162,6 +162,6 @@ impl TieringService {
             let is_running = snapshot.tiering.generation == generation && snapshot.tiering.downsampling_day().is_some();
             is_running && snapshot.context.downsampling.rules.as_ref() == Some(rules) && !snapshot.has_pending_erasure()
         };
-        Ok(self.metadata.try_snapshot().await?.is_some_and(should_continue))
+        Ok(self.metadata.try_snapshot().is_some_and(should_continue))
     }
 }

@@ -6,7 +6,7 @@
 
 use super::lease::{LeaseStatus, LeaseVerdict, LeaseWatch};
 use super::marker::{FolderMarker, JobId, StoredMarker};
-use super::metadata_store::TieringSnapshot;
+use super::metadata::TieringSnapshot;
 use super::{POLL_INTERVAL, TieringError, TieringService};
 use crate::object_storage::{BucketStore, WriterIdentity};
 use common::cluster::{ErasureStage, RecoveryChange, TieringChange, TieringFolder, TieringState};
@@ -78,7 +78,6 @@ impl TieringService {
         let own_folder = self
             .metadata
             .try_snapshot()
-            .await?
             .and_then(|snapshot| snapshot.tiering.folder.clone());
         let stored = match &own_folder {
             Some(own_folder) => FolderMarker::read(bucket, &own_folder.name).await?,
@@ -86,9 +85,7 @@ impl TieringService {
         };
         let snapshot = self.metadata.latest_snapshot().await?;
         if snapshot.tiering.folder != own_folder {
-            return Err(TieringError::Other(
-                "the folder in the bucket has just changed".to_owned(),
-            ));
+            return Err(TieringError::FolderChanged);
         }
         Ok((snapshot, stored))
     }
@@ -118,7 +115,7 @@ impl TieringService {
         if !own_folder.snapshot.tiering.left_behind.is_empty() {
             return Err(TieringError::SuspendedAfterForcedRecovery);
         }
-        if self.metadata.is_leader() && !self.lease.holds(&own_folder.marker) {
+        if self.metadata.store.is_leader() && !self.lease.holds(&own_folder.marker) {
             self.lease.set_status(LeaseStatus::NotHeld);
             return Err(TieringError::NotOwner);
         }
@@ -151,9 +148,9 @@ impl TieringService {
         bucket: &BucketStore,
         watch: &mut Option<LeaseWatch>,
     ) -> Result<Option<TieringSnapshot>, TieringError> {
-        let term = self.metadata.term();
+        let term = self.metadata.store.term();
         let (snapshot, stored) = self.read_marker_and_state(bucket).await?;
-        if !self.is_coordinator(&snapshot) || self.metadata.term() != term {
+        if !self.is_coordinator(&snapshot) || self.metadata.store.term() != term {
             return Ok(None);
         }
         match (&snapshot.tiering.folder, stored) {
@@ -187,7 +184,7 @@ impl TieringService {
                     .await?
             }
         }
-        self.metadata.snapshot().await.map(Some)
+        self.metadata.snapshot().map(Some)
     }
 
     /// Continues in a folder whose lease is free or held by this node.
@@ -273,7 +270,7 @@ impl TieringService {
     pub(super) async fn run_health_checks(&self) {
         loop {
             let tiering = self.engine.cold_partitions();
-            let was_leader = self.metadata.is_leader();
+            let was_leader = self.metadata.store.is_leader();
             let outcome = self.check_health(&tiering).await;
             let is_healthy = outcome.is_ok() && tiering.folder.is_some();
             let interval = if is_healthy {
@@ -283,7 +280,7 @@ impl TieringService {
             };
             *self.health_error.lock() = outcome.err().map(|error| error.to_string());
             let next_check = Instant::now() + interval.min(self.lease.renewal_interval());
-            while Instant::now() < next_check && self.metadata.is_leader() == was_leader {
+            while Instant::now() < next_check && self.metadata.store.is_leader() == was_leader {
                 sleep(POLL_INTERVAL).await;
             }
         }

@@ -52,8 +52,7 @@ async fn taken_over_writer(
         .map(|stored| stored.marker.successor);
     // Any other store would have written the marker before using the folder.
     if successor.is_some_and(|successor| successor.as_ref() != Some(&own_folder.name)) {
-        let reason = format!("another deployment now owns the folder {folder} in the bucket: nothing is deleted there");
-        return Err(TieringError::Other(reason));
+        return Err(TieringError::FolderLost(folder.to_owned()));
     }
     Ok(WriterIdentity {
         owner: folder.to_owned(),
@@ -170,7 +169,6 @@ impl TieringService {
         let Some(snapshot) = self
             .metadata
             .try_snapshot()
-            .await?
             .filter(|snapshot| snapshot.tiering.folder.is_some())
         else {
             return Ok(());
@@ -181,12 +179,12 @@ impl TieringService {
             (gc.today, gc.collected_state) = (snapshot.context.today, None);
             gc.clean_partitions.clear();
         }
-        let node = self.metadata.node_id();
+        let node = self.metadata.store.node_id();
         let erased = self.engine.with_tiering_status(|findings| findings.erased_through);
         let is_pending_here = |erasure: &ErasureRecord| erasure.number > erased && !erasure.done_by.contains(&node);
         let has_pending_erasure = (snapshot.erasures.active())
             .any(|erasure| is_pending_here(erasure) && snapshot.tiering.has_applied_erasure(erasure.number));
-        let has_changed = self.metadata.is_leader()
+        let has_changed = self.metadata.store.is_leader()
             && gc.collected_state.as_ref() != Some(&snapshot.tiering)
             && snapshot.tiering.job.is_none();
         if !(has_pending_erasure || has_changed || gc.may_have_garbage) || !self.may_write(&snapshot) {
@@ -194,7 +192,7 @@ impl TieringService {
         }
         let own_folder = self.verify_write_access(bucket).await?;
         let tiering = &own_folder.snapshot.tiering;
-        let is_leader = self.metadata.is_leader() && self.lease.holds(&own_folder.marker);
+        let is_leader = self.metadata.store.is_leader() && self.lease.holds(&own_folder.marker);
         if !is_leader && first_job == Some(tiering.generation) {
             // Within one lease period, the leader of a clone detects the running original and leaves the folder.
             if gc.leader_known_since.get_or_insert_with(Instant::now).elapsed() < self.lease.period() {

@@ -1,9 +1,10 @@
 //! Keeps a node's local information about cold partitions up to date: the indexes of its slots, so that a recent trace
 //! can be read without accessing object storage, and the storage usage of each tenant.
 
-use super::metadata_store::TieringSnapshot;
+use super::metadata::TieringSnapshot;
 use super::{TieringError, TieringService, runs_of_all_variants, visible_runs};
 use crate::engine::store::Engine;
+use crate::node::metadata_store::owned_extent;
 use crate::object_storage::{BucketStore, RunDescriptor};
 use common::cluster::{DailyUsage, UsageByDay};
 use common::ids::TenantId;
@@ -73,7 +74,6 @@ impl TieringService {
         let Some(snapshot) = self
             .metadata
             .try_snapshot()
-            .await?
             .filter(|snapshot| snapshot.tiering.folder.is_some())
         else {
             return Ok(());
@@ -90,7 +90,7 @@ impl TieringService {
         let owned_runs = runs_of_all_variants(
             &snapshot.tiering,
             |_| true,
-            Some(&snapshot.extent_owned_by(self.metadata.node_id()).slot_set()),
+            Some(&owned_extent(&snapshot.state, self.metadata.store.node_id()).slot_set()),
         );
         let index_result = bucket.sync_local_indexes(&all_runs, &owned_runs).await;
         // As on local disks, quotas count the full variant until downsampling is final.

@@ -6,7 +6,7 @@ use super::adopt::PredecessorListings;
 use super::downsample::DownsamplingFailures;
 use super::gc::ObjectGcState;
 use super::lease::{LeaseStatus, LeaseWatch};
-use super::metadata_store::TieringSnapshot;
+use super::metadata::TieringSnapshot;
 use super::{TieringError, TieringLoopState, TieringService};
 use crate::engine::store::Failpoint;
 use crate::object_storage::BucketStore;
@@ -46,11 +46,11 @@ impl TieringService {
         let snapshot = self
             .metadata
             .try_snapshot()
-            .await?
             .filter(|snapshot| snapshot.context.today > 0);
         let is_upgraded = self
             .metadata
-            .cluster_state()
+            .store
+            .state()
             .is_none_or(|state| state.level >= FeatureLevel::RECOVERY);
         let Some(mut snapshot) = snapshot.filter(|snapshot| is_upgraded && self.is_coordinator(snapshot)) else {
             self.lease.set_status(LeaseStatus::NotHeld);
@@ -96,7 +96,7 @@ impl TieringService {
         let tracking_result = self
             .track_predecessors(bucket, snapshot, &mut leader.predecessors)
             .await;
-        let snapshot = &self.metadata.snapshot().await?;
+        let snapshot = &self.metadata.snapshot()?;
         let rewrite_result = self
             .rewrite_if_due(bucket, snapshot, &leader.predecessors, inventory, gc)
             .await;
@@ -114,7 +114,7 @@ impl TieringService {
     }
 
     async fn begin_move(&self, bucket: &BucketStore, leader: &mut TieringLeaderState) -> Result<(), TieringError> {
-        let Some(snapshot) = self.metadata.try_snapshot().await? else {
+        let Some(snapshot) = self.metadata.try_snapshot() else {
             return Ok(());
         };
         let day = snapshot.tiering.next_day(snapshot.context.first_day);

@@ -7,7 +7,7 @@
 
 use super::folder::random_u64;
 use super::marker::{FolderLease, FolderMarker, JobId, StoredMarker};
-use super::metadata_store::TieringSnapshot;
+use super::metadata::TieringSnapshot;
 use super::{TieringError, TieringService};
 use crate::object_storage::BucketStore;
 use parking_lot::Mutex;
@@ -189,13 +189,13 @@ fn holder_id(directory: &Path) -> Option<u64> {
 impl TieringService {
     /// True if this node may hold the lease.
     pub(super) fn is_coordinator(&self, snapshot: &TieringSnapshot) -> bool {
-        self.metadata.is_leader() && snapshot.tiering.left_behind.is_empty()
+        self.metadata.store.is_leader() && snapshot.tiering.left_behind.is_empty()
     }
 
     /// False while the leader waits for the lease, and after a forced recovery.
     pub(super) fn may_write(&self, snapshot: &TieringSnapshot) -> bool {
         snapshot.tiering.left_behind.is_empty()
-            && (!self.metadata.is_leader() || self.lease.status() == LeaseStatus::Held)
+            && (!self.metadata.store.is_leader() || self.lease.status() == LeaseStatus::Held)
     }
 
     /// Renews the lease if this node holds it. A node that is no longer the leader releases it, so that its successor

@@ -25,7 +25,7 @@ impl RewriteJob<'_> {
     pub(super) async fn adopt(&self, pending: &PendingAdoption) -> Result<(), TieringError> {
         let day = pending.day;
         // Another predecessor's version of the day may have been adopted in this job.
-        let snapshot = self.service.metadata.snapshot().await?;
+        let snapshot = self.service.metadata.snapshot()?;
         let existing = snapshot.tiering.days.get(&day);
         let may_discard = snapshot.tiering.to_repair.contains(&day);
         let mut foreign = Vec::new();

@@ -1,6 +1,5 @@
 //! Tiered storage on a node: moves old partitions to object storage and manages them there. The list of cold partitions
-//! is replicated metadata ([`common::cluster::TieringState`]); [`crate::object_storage`] writes and reads the objects. A
-//! standalone store plays all roles itself and keeps the metadata locally.
+//! is replicated metadata ([`common::cluster::TieringState`]); [`crate::object_storage`] writes and reads the objects.
 //!
 //! | Module | Purpose |
 //! |---|---|
@@ -13,7 +12,7 @@
 //! | `adopt`, `merge`, `take_over` | After a restore: reads the predecessor's folder and takes it over |
 //! | `gc`, `inventory` | Deletes unreferenced objects; keeps local indexes and usage statistics up to date |
 //! | `report`, `repair` | Status for operators, and recovery from lost objects |
-//! | `metadata_store`, `config` | Commits metadata changes; flags |
+//! | `metadata`, `config` | Commits metadata changes; flags |
 //!
 //! All steps that write or delete run sequentially in one loop. Each step acts on the current state, so work that a
 //! crash or failure left unfinished is picked up again.
@@ -29,7 +28,7 @@ mod leader;
 mod lease;
 mod marker;
 mod merge;
-mod metadata_store;
+mod metadata;
 mod query;
 mod reopen;
 mod repair;
@@ -43,10 +42,8 @@ mod upload;
 pub use config::TieringConfig;
 pub(super) use report::TieringApiDoc;
 
-use super::DownsamplingService;
 use super::closing_gate::ClosingGate;
-use super::epochs::EpochTracker;
-use crate::cluster::ClusterNode;
+use super::metadata_store::{MetadataError, MetadataStore};
 use crate::engine::error::StorageError;
 use crate::engine::store::Engine;
 use crate::job::{BackgroundJob, JobRunner};
@@ -55,13 +52,13 @@ use async_trait::async_trait;
 use axum::extract::rejection::JsonRejection;
 use common::backoff::Backoff;
 use common::cluster::{
-    ColdRun, DownsamplingState, PredecessorFolder, SlotSet, TieringChange, TieringFolder, TieringState,
+    ColdRun, DownsamplingState, NodeId, PredecessorFolder, SlotSet, TieringChange, TieringFolder, TieringState,
 };
 use common::contract::WriteError;
 use common::date::Date;
 use config::TieringPolicy;
 use lease::LeaseHolder;
-use metadata_store::{TieringMetadataStore, TieringSnapshot};
+use metadata::{TieringMetadata, TieringSnapshot};
 use parking_lot::Mutex;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -82,7 +79,9 @@ enum TieringError {
     #[error(transparent)]
     Storage(#[from] StorageError),
     #[error(transparent)]
-    NotCommitted(#[from] WriteError),
+    Metadata(#[from] MetadataError),
+    #[error(transparent)]
+    Write(#[from] WriteError),
     #[error(
         "--bucket.url={url} lacks the marker object {marker} that was written to {written_to}: correct the flag, or \
          copy the whole bucket. If only the marker is lost, run `vtctl bucket repair`; if the bucket is permanently \
@@ -114,10 +113,22 @@ enum TieringError {
     #[error("partition {0} is not in the bucket")]
     NotInBucket(Date),
     /// An admin request was rejected because it would do harm.
-    #[error("{0}")]
-    Rejected(String),
-    #[error("{0}")]
-    Other(String),
+    #[error(transparent)]
+    Rejected(#[from] take_over::TakeOverRejection),
+    #[error("the attempt was aborted")]
+    Aborted,
+    #[error("{day}, node {node}: {cause}")]
+    UploadFailed { day: Date, node: NodeId, cause: Box<Self> },
+    #[error("what was read back of slot {slot} is not what is on the disk")]
+    ReadBackDiffers { slot: u16 },
+    #[error("the folder in the bucket has just changed")]
+    FolderChanged,
+    #[error("another deployment now owns the folder {0} in the bucket: nothing is deleted there")]
+    FolderLost(String),
+    #[error("--bucket.adopt={folder}: the folder does not exist or contains no partitions; the bucket has {folders:?}")]
+    NoSuchFolder { folder: String, folders: Vec<String> },
+    #[error("this node has not received the list of erasure {0} yet")]
+    ErasureListMissing(u64),
 }
 
 impl TieringError {
@@ -164,7 +175,7 @@ pub struct TieringService {
     engine: Arc<Engine>,
     bucket: Option<BucketStore>,
     policy: TieringPolicy,
-    metadata: TieringMetadataStore,
+    metadata: TieringMetadata,
     lease: LeaseHolder,
     /// Local directory with the indexes of cold partitions.
     index_dir: PathBuf,
@@ -209,52 +220,35 @@ impl BackgroundJob for TieringJob<'_> {
 }
 
 impl TieringService {
-    /// Creates the service for a standalone store. The caller must run [`Self::run`].
+    /// Creates the service. The caller must run [`Self::run`].
     ///
     /// # Errors
-    /// Fails if the name that identifies this store in the bucket cannot be persisted.
-    pub fn standalone(
-        configured: ConfiguredBucket,
+    /// Fails if the name that identifies this store in the bucket cannot be read or persisted.
+    pub fn new(
         engine: Arc<Engine>,
-        downsampling: Arc<DownsamplingService>,
+        store: Arc<dyn MetadataStore>,
+        configured: ConfiguredBucket,
     ) -> io::Result<Arc<Self>> {
-        let store_name = folder::load_store_name(&configured.directory, configured.bucket.is_some())?;
-        let metadata = TieringMetadataStore::standalone(engine.clone(), downsampling, store_name);
-        Ok(Self::new(configured, engine, metadata, JobRunner::default()))
-    }
-
-    /// Creates the service for a cluster node. Must be called before the engine receives the cluster's tiering state.
-    pub(super) fn in_cluster(
-        configured: ConfiguredBucket,
-        engine: Arc<Engine>,
-        downsampling: Arc<DownsamplingService>,
-        cluster: (Arc<ClusterNode>, EpochTracker),
-    ) -> io::Result<Arc<Self>> {
-        let store_name = folder::load_store_name(&configured.directory, false)?;
-        let runner = JobRunner::watching(cluster.0.states());
-        let metadata = TieringMetadataStore::standalone(engine.clone(), downsampling, store_name).with_cluster(cluster);
-        Ok(Self::new(configured, engine, metadata, runner))
-    }
-
-    fn new(
-        configured: ConfiguredBucket,
-        engine: Arc<Engine>,
-        metadata: TieringMetadataStore,
-        runner: JobRunner,
-    ) -> Arc<Self> {
+        let needs_name = configured.bucket.is_some() && store.state().is_some_and(|state| state.is_standalone());
+        let standalone_name = folder::load_store_name(&configured.directory, needs_name)?;
         engine.with_tiering_status(|findings| findings.is_unconfigured = configured.bucket.is_none());
-        Arc::new(Self {
+        Ok(Arc::new(Self {
             engine,
             lease: LeaseHolder::new(&configured.directory, configured.policy.lease_period),
             index_dir: configured.directory.join(INDEX_DIR),
             wake: Notify::new(),
             bucket: configured.bucket,
             policy: configured.policy,
-            metadata,
+            runner: JobRunner::watching(store.states()),
+            metadata: TieringMetadata { store, standalone_name },
             health_error: Mutex::default(),
-            runner,
             downsampling_error: Mutex::default(),
-        })
+        }))
+    }
+
+    /// Returns the name under which this data directory owns or owned a folder in the bucket; empty if it has none.
+    pub(super) fn standalone_name(&self) -> &str {
+        &self.metadata.standalone_name
     }
 
     /// Runs all tiering tasks until the future is dropped.
@@ -275,7 +269,9 @@ impl TieringService {
 
     /// Runs each step once. A failed step does not block the others.
     async fn run_round(&self, loop_state: &mut TieringLoopState) -> Result<(), TieringError> {
-        self.metadata.import_standalone_state().await?;
+        if self.metadata.has_pending_import() {
+            return Ok(());
+        }
         let expiry_result = self.expire_cold_partitions().await;
         let Some(bucket) = &self.bucket else {
             return expiry_result.and(self.run_round_without_bucket().await);
@@ -301,10 +297,10 @@ impl TieringService {
     /// Removes partitions past their retention from the metadata. This needs neither the bucket nor the lease, so
     /// partitions expire even while the bucket is lost. Only the lease holder deletes their objects.
     async fn expire_cold_partitions(&self) -> Result<(), TieringError> {
-        if !self.metadata.is_leader() || self.engine.cold_partitions().days.is_empty() {
+        if !self.metadata.store.is_leader() || self.engine.cold_partitions().days.is_empty() {
             return Ok(());
         }
-        let snapshot = self.metadata.snapshot().await?;
+        let snapshot = self.metadata.snapshot()?;
         if snapshot
             .tiering
             .days
@@ -330,10 +326,10 @@ impl TieringService {
         if tiering.folder.is_none() {
             return Ok(());
         }
-        let Some(snapshot) = self.metadata.try_snapshot().await? else {
+        let Some(snapshot) = self.metadata.try_snapshot() else {
             return Ok(());
         };
-        if self.metadata.is_leader() && snapshot.tiering.job.is_some() {
+        if self.metadata.store.is_leader() && snapshot.tiering.job.is_some() {
             return self.abort_job(snapshot.tiering.generation, None).await;
         }
         if snapshot.tiering.days.is_empty() && snapshot.tiering.has_applied_erasure(snapshot.context.erasure) {

@@ -4,9 +4,9 @@
 
 use super::{TieringService, runs_of_all_variants, visible_runs};
 use crate::leaf::Leaf;
-use crate::node::DEFAULT_SLOT_COUNT;
 use crate::object_storage::{self, BucketQuery, BucketStore, RunDescriptor};
 use async_trait::async_trait;
+use common::cluster::DEFAULT_SLOT_COUNT;
 use common::cluster::{
     ClusterState, Extent, ExtentRange, NodeResponsePart, NodeResponseStream, Slot, SlotSet, TieringState,
 };
@@ -108,7 +108,8 @@ impl TieringService {
         self.engine.cold_partitions().folder.is_some()
             || self
                 .metadata
-                .cluster_state()
+                .store
+                .state()
                 .is_some_and(|state| state.tiering.folder.is_some())
             || self.metadata.has_pending_import()
     }
@@ -166,7 +167,7 @@ impl TieringService {
 
     /// Returns the tiering state, and the first day that is read from local disk.
     fn tier_boundary(&self, query: &TieredQuery) -> Result<(Arc<TieringState>, u32), QueryError> {
-        let (Some(state), Some(extent)) = (self.metadata.cluster_state(), &query.extent) else {
+        let (Some(state), Some(extent)) = (self.metadata.store.state(), &query.extent) else {
             let tiering = self.engine.cold_partitions();
             let first_local_day = tiering.read_before;
             return Ok((tiering, first_local_day));

@@ -1,9 +1,8 @@
 //! `POST /cluster/reopen`: makes read-only partitions writable again, and pauses the closing of partitions.
 
 use super::TieringService;
-use super::metadata_store::TieringSnapshot;
+use super::metadata::TieringSnapshot;
 use crate::node::admin_api::{effect_response, error_response};
-use crate::node::settings::parse_day;
 use axum::Json;
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
@@ -13,20 +12,20 @@ use common::api::admin::{AdminEffectResponse, AdminErrorResponse};
 use common::api::tiering::ReopenRequest;
 use common::audit::AuditContext;
 use common::cluster::{PartitionReopening, ReopenError};
-use common::date::Date;
+use common::date::{Date, DateError};
 use std::sync::Arc;
 
 /// Closing resumes when tomorrow ends, which leaves at least 24 hours.
 const DEFAULT_PAUSE_DAYS: u32 = 2;
 
-fn to_reopening(request: &ReopenRequest, snapshot: &TieringSnapshot) -> Result<PartitionReopening, String> {
-    let from = request.from.as_deref().map(parse_day).transpose()?;
-    let until = request.until.as_deref().map(parse_day).transpose()?;
+fn to_reopening(request: &ReopenRequest, snapshot: &TieringSnapshot) -> Result<PartitionReopening, DateError> {
+    let from = request.from.as_deref().map(str::parse::<Date>).transpose()?;
+    let until = request.until.as_deref().map(str::parse::<Date>).transpose()?;
     let earliest =
         ReopenError::find(&snapshot.context.downsampling, &snapshot.tiering).map_or(0, ReopenError::first_reopenable);
     Ok(PartitionReopening {
-        from: from.unwrap_or(earliest),
-        pause_until: until.unwrap_or(snapshot.context.today.saturating_add(DEFAULT_PAUSE_DAYS)),
+        from: from.map_or(earliest, |date| date.0),
+        pause_until: until.map_or(snapshot.context.today.saturating_add(DEFAULT_PAUSE_DAYS), |date| date.0),
     })
 }
 

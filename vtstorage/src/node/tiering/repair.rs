@@ -6,7 +6,7 @@
 
 use super::adopt::{PARTITION_CONCURRENCY, partition_version};
 use super::marker::{FolderMarker, JobId};
-use super::metadata_store::TieringSnapshot;
+use super::metadata::TieringSnapshot;
 use super::{TieringError, TieringService, visible_runs};
 use crate::node::admin_api::{effect_response, error_response};
 use crate::object_storage::{BucketStore, RunDescriptor};

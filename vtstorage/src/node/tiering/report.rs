@@ -1,7 +1,7 @@
 //! Tiering status for operators: `/cluster/bucket`, the same report for select nodes, and gauges.
 
 use super::lease::LeaseStatus;
-use super::metadata_store::TieringSnapshot;
+use super::metadata::TieringSnapshot;
 use super::{POLL_INTERVAL, TieringError, TieringService, reopen, repair, take_over};
 use crate::node::admin_api::json_response;
 use crate::object_storage::BucketStore;
@@ -88,16 +88,15 @@ impl TieringService {
     /// Builds the report. Returns `None` if no bucket is configured and there are no cold partitions.
     async fn report(&self) -> Option<TieringReport> {
         let tiering = self.engine.cold_partitions();
-        let own_folder = tiering
-            .folder
-            .as_ref()
-            .filter(|_| self.requires_bucket() || self.metadata.cluster_state().is_some());
+        let own_folder = tiering.folder.as_ref().filter(|_| {
+            self.requires_bucket() || self.metadata.store.state().is_some_and(|state| !state.is_standalone())
+        });
         let url = self
             .bucket
             .as_ref()
             .map(BucketStore::url)
             .or(own_folder.map(|own_folder| &*own_folder.url))?;
-        let snapshot = self.metadata.try_snapshot().await.ok()??;
+        let snapshot = self.metadata.try_snapshot()?;
         let after_days = self.schedule().value.after_days;
         let on_disk = self
             .engine
@@ -165,7 +164,8 @@ impl TieringService {
         }
         if self
             .metadata
-            .cluster_state()
+            .store
+            .state()
             .is_some_and(|state| state.level < FeatureLevel::RECOVERY)
         {
             return Some(
@@ -180,7 +180,7 @@ impl TieringService {
             (_, Some(_)) => return None,
             _ if waiting == 0 => return None,
             _ if snapshot.tiering.folder.is_none() => "the leader has not reached the bucket".to_owned(),
-            (Err(reason), _) => reason.clone(),
+            (Err(reason), _) => reason.to_string(),
             // Waiting for a partition's undo period to end is not an error.
             _ => return None,
         };

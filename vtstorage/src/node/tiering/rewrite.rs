@@ -7,7 +7,7 @@ use super::folder::OwnedFolder;
 use super::gc::ObjectGcState;
 use super::inventory::ColdInventory;
 use super::marker::JobId;
-use super::metadata_store::TieringSnapshot;
+use super::metadata::TieringSnapshot;
 use super::{TieringError, TieringService, to_cold_run, to_stored_run};
 use crate::engine::store::Failpoint;
 use crate::object_storage::{BucketStore, RemovalSpec, WriterIdentity};
@@ -153,13 +153,8 @@ impl TieringService {
         let hash = erasure.request.list_sha256.clone();
         let read = move || ErasureList::parse(&text.filter(|text| sha256(text) == hash)?).ok();
         let list = tokio::task::spawn_blocking(read).await.ok().flatten();
-        let missing = || {
-            TieringError::Other(format!(
-                "this node has not received the list of erasure {} yet",
-                erasure.number
-            ))
-        };
-        list.map(Arc::new).ok_or_else(missing)
+        list.map(Arc::new)
+            .ok_or(TieringError::ErasureListMissing(erasure.number))
     }
 }
 

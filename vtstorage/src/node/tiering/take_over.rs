@@ -3,7 +3,7 @@
 
 use super::adopt::read_folder_records;
 use super::marker::{FolderMarker, JobId, StoredMarker};
-use super::metadata_store::TieringSnapshot;
+use super::metadata::TieringSnapshot;
 use super::{POLL_INTERVAL, TieringError, TieringService};
 use crate::object_storage::BucketStore;
 use axum::Json;
@@ -56,6 +56,30 @@ pub(super) async fn handle_takeover(
     super::repair::outcome_response(take_over.await)
 }
 
+/// The reason why a takeover would do harm now.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum TakeOverRejection {
+    #[error(
+        "the deployment that owns the folder {0} has already performed a takeover: retry when `vtctl bucket` lists \
+         that folder"
+    )]
+    AlreadyTakenOver(String),
+    #[error(
+        "the deployment that wrote the folder {folder} kept about {days_kept} days, and this one would delete \
+         partition {day} immediately. First run `vtctl settings retention={days_kept}d --yes`. You can shorten the \
+         retention again afterwards"
+    )]
+    RetentionTooShort { folder: String, days_kept: u32, day: Date },
+    #[error(
+        "the folder {folder} has a live owner: a deployment on {host} still renews its lease. Stop that deployment \
+         permanently first. Nothing was changed"
+    )]
+    LiveOwner { folder: String, host: String },
+    /// This store has no folder of its own yet. Holds the current error or warning of its tiering report.
+    #[error("{0}")]
+    NotReady(String),
+}
+
 impl TieringService {
     /// Takes over all foreign folders and returns a description of the effect. It is safe to repeat.
     pub(super) async fn take_over(&self, is_dry_run: bool) -> Result<String, TieringError> {
@@ -82,11 +106,7 @@ impl TieringService {
                 let is_known =
                     |next: &&String| **next == own_folder || snapshot.tiering.predecessors.contains_key(*next);
                 if let Some(next) = successor.filter(|next| !is_known(next)) {
-                    let reason = format!(
-                        "the deployment that owns the folder {next} has already performed a takeover: retry when \
-                         `vtctl bucket` lists that folder"
-                    );
-                    return Err(TieringError::Rejected(reason));
+                    return Err(TakeOverRejection::AlreadyTakenOver(next.clone()).into());
                 }
             }
             // Write the markers before the state: a store that comes back must have left its folder before anything is
@@ -127,7 +147,9 @@ impl TieringService {
                 let reason = self
                     .current_error()
                     .or_else(|| self.warnings(&snapshot).into_iter().next());
-                return Err(reason.map_or(TieringError::NotOwner, TieringError::Rejected));
+                return Err(reason.map_or(TieringError::NotOwner, |reason| {
+                    TakeOverRejection::NotReady(reason).into()
+                }));
             }
             sleep(POLL_INTERVAL).await;
         }
@@ -151,12 +173,11 @@ async fn count_expired_partitions(
         // Both stores include the trash, which may hold one more day on either side.
         let owner_keeps_from = snapshot.context.today.saturating_sub(days_kept).saturating_add(1);
         if let Some((day, _)) = records.range(owner_keeps_from..).find(|(day, _)| !was_adopted(day)) {
-            return Err(TieringError::Rejected(format!(
-                "the deployment that wrote the folder {folder} kept about {days_kept} days, and this one would delete \
-                 partition {} immediately. First run `vtctl settings retention={days_kept}d --yes`. You can shorten \
-                 the retention again afterwards",
-                Date(*day)
-            )));
+            return Err(TieringError::Rejected(TakeOverRejection::RetentionTooShort {
+                folder: folder.to_owned(),
+                days_kept,
+                day: Date(*day),
+            }));
         }
     }
     Ok(records.len())
@@ -173,11 +194,10 @@ async fn wait_for_lease_expiry(bucket: &BucketStore, folder: &str) -> Result<Opt
         sleep(period / MARKER_READS_PER_PERIOD).await;
         stored = FolderMarker::read(bucket, folder).await?;
         if stored.as_ref().and_then(|stored| stored.marker.lease.as_ref()) != Some(&lease) {
-            return Err(TieringError::Rejected(format!(
-                "the folder {folder} has a live owner: a deployment on {} still renews its lease. Stop that \
-                 deployment permanently first. Nothing was changed",
-                lease.host
-            )));
+            return Err(TieringError::Rejected(TakeOverRejection::LiveOwner {
+                folder: folder.to_owned(),
+                host: lease.host,
+            }));
         }
     }
     Ok(stored)

@@ -6,6 +6,7 @@ use super::gc::ObjectGcState;
 use super::{TieringError, TieringService, to_cold_run};
 use crate::engine::store::Failpoint;
 use crate::leaf::Leaf;
+use crate::node::metadata_store::owned_extent;
 use crate::object_storage::{BucketStore, MAX_RUN_SPANS};
 use common::cluster::{Extent, Slot, SlotDigest, SlotSet, TieringChange, TieringState, UploadReport};
 use common::date::Date;
@@ -22,9 +23,9 @@ impl TieringService {
     ) -> Result<(), TieringError> {
         let assignment = |tiering: &TieringState| {
             let moving = tiering.current_upload()?;
-            Some((moving.day, moving.awaited.get(&self.metadata.node_id())?.clone()))
+            Some((moving.day, moving.awaited.get(&self.metadata.store.node_id())?.clone()))
         };
-        if assignment(&self.engine.cold_partitions()).is_none() || !self.may_write(&self.metadata.snapshot().await?) {
+        if assignment(&self.engine.cold_partitions()).is_none() || !self.may_write(&self.metadata.snapshot()?) {
             return Ok(());
         }
         let folder = self.verify_write_access(bucket).await?;
@@ -36,7 +37,10 @@ impl TieringService {
         else {
             return Ok(());
         };
-        self.metadata.wait_for_in_flight_writes(&folder.snapshot).await?;
+        self.metadata
+            .store
+            .wait_for_in_flight_writes(&folder.snapshot.state)
+            .await?;
         let Err(error) = self.upload(bucket, &folder, day, &assigned_slots).await else {
             return Ok(());
         };
@@ -44,9 +48,13 @@ impl TieringService {
         if self.is_job_aborted(generation) {
             return Ok(());
         }
-        let reason = format!("{}, node {}: {error}", Date(day), self.metadata.node_id());
-        self.abort_job(generation, Some(reason.clone())).await?;
-        Err(TieringError::Other(reason))
+        let failure = TieringError::UploadFailed {
+            day: Date(day),
+            node: self.metadata.store.node_id(),
+            cause: error.into(),
+        };
+        self.abort_job(generation, Some(failure.to_string())).await?;
+        Err(failure)
     }
 
     /// Uploads and verifies the assigned slots, and reports the result. It is never canceled in the middle of a run,
@@ -58,12 +66,13 @@ impl TieringService {
         day: u32,
         assigned_slots: &SlotSet,
     ) -> Result<(), TieringError> {
-        let node = self.metadata.node_id();
+        let node = self.metadata.store.node_id();
         let generation = folder.snapshot.tiering.generation;
         self.metadata
-            .sync_from_replicas(day, &folder.snapshot.tiering.differing)
+            .store
+            .sync_from_replicas(day..=day, &folder.snapshot.tiering.differing)
             .await?;
-        let owned_extent = folder.snapshot.extent_owned_by(node);
+        let owned_extent = owned_extent(&folder.snapshot.state, node);
         let tombstones = self.engine.tombstones();
         let local_digests = Leaf(&self.engine).partition_digest(owned_extent.clone(), day, tombstones.clone());
         let local_digests = local_digests.await?;
@@ -74,7 +83,7 @@ impl TieringService {
             .filter(|_| has_day)
         {
             if self.is_job_aborted(generation) {
-                return Err(TieringError::Other("the attempt was aborted".to_owned()));
+                return Err(TieringError::Aborted);
             }
             let extent = Extent::for_slots(owned_extent.slots, slots.clone());
             let writer = folder.writer(generation);
@@ -85,8 +94,7 @@ impl TieringService {
                 .iter()
                 .find(|slot| local_digests.get(slot) != uploaded_digests.get(slot))
             {
-                let reason = format!("what was read back of slot {} is not what is on the disk", slot.0);
-                return Err(TieringError::Other(reason));
+                return Err(TieringError::ReadBackDiffers { slot: slot.0 });
             }
             runs.extend((run.spans > 0).then(|| to_cold_run(run, slots)));
         }
@@ -113,7 +121,7 @@ impl TieringService {
     }
 
     fn is_job_aborted(&self, generation: u64) -> bool {
-        let state = self.metadata.cluster_state();
+        let state = self.metadata.store.state();
         state.is_some_and(|state| state.tiering.generation != generation || state.tiering.job.is_none())
     }
 

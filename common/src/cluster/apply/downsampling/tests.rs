@@ -4,6 +4,7 @@ mod random;
 
 use crate::cluster::testing::{ClusterModel, balanced_cluster};
 use crate::cluster::*;
+use crate::date::Date;
 use crate::ids::Epoch;
 
 const TODAY: u32 = 1_000;
@@ -88,12 +89,18 @@ fn partitions_close_with_a_new_epoch_and_are_complete_once_earlier_epochs_are_se
         [epoch.0 - 1, epoch.0].map(|number| downsampling.closed_at(Epoch(number))),
         [0, DAY + 2]
     );
-    assert!(apply_change(&mut model, DownsamplingChange::Close { before: TODAY }).is_err());
+    assert_eq!(
+        apply_change(&mut model, DownsamplingChange::Close { before: TODAY }),
+        Err(DownsamplingRejection::TooRecentToClose.into())
+    );
     assert_eq!(
         apply_change(&mut model, DownsamplingChange::Close { before: DAY }),
         Ok(Vec::new())
     );
-    assert!(apply_change(&mut model, DownsamplingChange::Begin { day: DAY }).is_err());
+    assert_eq!(
+        apply_change(&mut model, DownsamplingChange::Begin { day: DAY }),
+        Err(DownsamplingRejection::NotDue(Date(DAY)).into())
+    );
     assert_eq!(model.state().complete_before(), 0);
     model.seal();
     assert_eq!(
@@ -101,7 +108,10 @@ fn partitions_close_with_a_new_epoch_and_are_complete_once_earlier_epochs_are_se
         (DAY + 2, DAY)
     );
     model.run(&ClusterCommand::MarkStale { node: NodeId(2) }).unwrap();
-    assert!(apply_change(&mut model, DownsamplingChange::Begin { day: DAY }).is_err());
+    assert_eq!(
+        apply_change(&mut model, DownsamplingChange::Begin { day: DAY }),
+        Err(DownsamplingRejection::Unsettled(UnsettledReplicas::Stale(NodeId(2))).into())
+    );
 }
 
 #[test]
@@ -146,7 +156,11 @@ fn changes_that_could_make_replicas_differ_abort_the_attempt() {
         let mut model = cluster_in_attempt();
         (1..=2).for_each(|node| drop(apply_change(&mut model, report(node, 1, 7)).unwrap()));
         model.run(&command).unwrap();
-        assert!(apply_change(&mut model, report(3, 1, 7)).is_err(), "{command:?}");
+        assert_eq!(
+            apply_change(&mut model, report(3, 1, 7)),
+            Err(DownsamplingRejection::Aborted.into()),
+            "{command:?}"
+        );
         assert_eq!(stage(&model), None);
     }
     let mut model = cluster_in_attempt();
@@ -160,19 +174,34 @@ fn partition_is_final_only_after_the_undo_period_with_no_replica_missing() {
     let finish = DownsamplingChange::Finish { day: DAY };
     let age = |elapsed| DownsamplingChange::Age { elapsed, clock: 5_000 };
     apply_change(&mut model, age(99)).unwrap();
-    assert!(apply_change(&mut model, finish.clone()).is_err());
-    assert!(apply_change(&mut model, DownsamplingChange::HandOverToTiering { before: DAY + 1 }).is_err());
+    assert_eq!(
+        apply_change(&mut model, finish.clone()),
+        Err(DownsamplingRejection::CannotFinalize(Date(DAY)).into())
+    );
+    assert_eq!(
+        apply_change(&mut model, DownsamplingChange::HandOverToTiering { before: DAY + 1 }),
+        Err(DownsamplingRejection::NotFinal(Date(DAY + 1)).into())
+    );
     apply_change(&mut model, age(1)).unwrap();
     model.run(&ClusterCommand::MarkStale { node: NodeId(2) }).unwrap();
-    assert!(apply_change(&mut model, finish.clone()).is_err());
+    assert_eq!(
+        apply_change(&mut model, finish.clone()),
+        Err(DownsamplingRejection::Unsettled(UnsettledReplicas::Stale(NodeId(2))).into())
+    );
     model.clear_stale(2);
     apply_change(&mut model, finish).unwrap();
     assert_eq!(model.state().final_before(), DAY + 2);
-    for request in [
-        DownsamplingRequest::Undo { day: DAY },
-        DownsamplingRequest::Redo { day: DAY },
+    for (request, reason) in [
+        (
+            DownsamplingRequest::Undo { day: DAY },
+            DownsamplingRejection::UndoPeriodOver(Date(DAY)),
+        ),
+        (
+            DownsamplingRequest::Redo { day: DAY },
+            DownsamplingRejection::NotUndone(Date(DAY)),
+        ),
     ] {
-        assert!(apply_request(&mut model, request).is_err());
+        assert_eq!(apply_request(&mut model, request), Err(reason.into()));
     }
     assert_eq!(stage(&model), Some(DownsamplingStage::Final));
 }
@@ -183,7 +212,10 @@ fn stale_node_with_a_full_disk_does_not_block_finalization() {
     let node = NodeId(2);
     apply_request(&mut model, DownsamplingRequest::Confirm { day: DAY }).unwrap();
     model.run(&ClusterCommand::MarkStale { node }).unwrap();
-    assert!(apply_change(&mut model, DownsamplingChange::Finish { day: DAY }).is_err());
+    assert_eq!(
+        apply_change(&mut model, DownsamplingChange::Finish { day: DAY }),
+        Err(DownsamplingRejection::Unsettled(UnsettledReplicas::Stale(NodeId(2))).into())
+    );
     model.state.as_mut().unwrap().members.get_mut(&node).unwrap().full = true;
     apply_change(&mut model, DownsamplingChange::Finish { day: DAY }).unwrap();
 }
@@ -204,7 +236,10 @@ fn closing_waits_for_pending_hints_and_does_not_abort_an_attempt() {
     let is_jump = false;
     model.run(&ClusterCommand::SetToday { day, is_jump }).unwrap();
     model.run(&ClusterCommand::MarkStale { node: NodeId(2) }).unwrap();
-    assert!(apply_change(&mut model, close.clone()).is_err());
+    assert_eq!(
+        apply_change(&mut model, close.clone()),
+        Err(DownsamplingRejection::Unsettled(UnsettledReplicas::Stale(NodeId(2))).into())
+    );
     model.clear_stale(2);
     apply_change(&mut model, close).unwrap();
     assert_eq!(model.state().downsampling.closed_before(), DAY + 3);
@@ -242,18 +277,28 @@ fn partitions_reopen_when_a_clock_that_was_ahead_is_corrected() {
 fn undone_partition_stays_full_until_it_is_redone() {
     let mut model = downsampled_cluster();
     apply_request(&mut model, DownsamplingRequest::Undo { day: DAY }).unwrap();
-    for change in [
-        DownsamplingChange::Begin { day: DAY },
-        DownsamplingChange::Finish { day: DAY },
-        DownsamplingChange::Request(DownsamplingRequest::Confirm { day: DAY }),
+    for (change, reason) in [
+        (
+            DownsamplingChange::Begin { day: DAY },
+            DownsamplingRejection::NotDue(Date(DAY)),
+        ),
+        (
+            DownsamplingChange::Finish { day: DAY },
+            DownsamplingRejection::CannotFinalize(Date(DAY)),
+        ),
+        (
+            DownsamplingChange::Request(DownsamplingRequest::Confirm { day: DAY }),
+            DownsamplingRejection::Undone(Date(DAY)),
+        ),
     ] {
-        assert!(apply_change(&mut model, change).is_err());
+        assert_eq!(apply_change(&mut model, change), Err(reason.into()));
     }
     apply_request(&mut model, DownsamplingRequest::Redo { day: DAY }).unwrap();
     assert_eq!(model.state().final_before(), DAY);
     apply_change(&mut model, DownsamplingChange::Begin { day: DAY }).unwrap();
-    assert!(
-        apply_change(&mut model, report(1, 1, 7)).is_err(),
+    assert_eq!(
+        apply_change(&mut model, report(1, 1, 7)),
+        Err(DownsamplingRejection::Aborted.into()),
         "it is of the first attempt"
     );
 }

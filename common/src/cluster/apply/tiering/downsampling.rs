@@ -3,7 +3,7 @@
 //! Only a job adds a downsampled variant, and only that step makes one visible. Any later job can therefore drop a
 //! downsampled variant that is not visible, and the full variant of a final partition.
 
-use super::{TieringContext, aborted_error, not_tiered_error};
+use super::{TieringContext, TieringRejection};
 use crate::cluster::{
     DownsampledRuns, DownsamplingRecord, DownsamplingStage, DownsamplingState, RecoveryChange, TieringChange,
     TieringState, TieringTask,
@@ -12,12 +12,17 @@ use crate::date::Date;
 use crate::ids::Epoch;
 
 impl TieringState {
-    pub(super) fn ensure_due(&self, day: u32, job_may_run: bool, context: &TieringContext) -> Result<(), String> {
+    pub(super) fn ensure_due(
+        &self,
+        day: u32,
+        job_may_run: bool,
+        context: &TieringContext,
+    ) -> Result<(), TieringRejection> {
         let mut due = self.days_to_downsample(&context.downsampling, context.today);
         if job_may_run && day >= context.first_day && due.any(|due| due == day) {
             Ok(())
         } else {
-            Err(format!("partition {} is not due for downsampling", Date(day)))
+            Err(TieringRejection::NotDueForDownsampling(Date(day)))
         }
     }
 
@@ -25,35 +30,34 @@ impl TieringState {
         &mut self,
         downsampled: &DownsampledRuns,
         context: &TieringContext,
-    ) -> Result<(), String> {
+    ) -> Result<(), TieringRejection> {
         let day = downsampled.day;
         let job_may_run = self.current_job(downsampled.generation)?.task == TieringTask::Downsample { day };
         self.ensure_due(day, job_may_run, context)?;
         if context.downsampling.rules.as_ref() != Some(&downsampled.rules) {
-            return Err(aborted_error());
+            return Err(TieringRejection::Aborted);
         }
         self.days
             .get_mut(&day)
-            .ok_or_else(|| not_tiered_error(day))?
+            .ok_or(TieringRejection::NotInBucket(Date(day)))?
             .downsampled = Some(downsampled.runs.clone());
         self.job = None;
         Ok(())
     }
 
-    pub(super) fn drop_downsampled(&mut self, generation: u64, day: u32) -> Result<(), String> {
+    pub(super) fn drop_downsampled(&mut self, generation: u64, day: u32) -> Result<(), TieringRejection> {
         self.current_rewrite_job(generation)?;
         self.days
             .get_mut(&day)
-            .ok_or_else(|| not_tiered_error(day))?
+            .ok_or(TieringRejection::NotInBucket(Date(day)))?
             .downsampled = None;
         Ok(())
     }
 }
 
 impl DownsamplingState {
-    /// Updates this state after `change` has been applied to `tiering`. A standalone store may crash between the two
-    /// updates; the downsampled variant is then dropped as one that never became visible.
-    pub fn apply_tiering_change(&mut self, change: &TieringChange, tiering: &TieringState) {
+    /// Updates this state after `change` has been applied to `tiering`.
+    pub(super) fn apply_tiering_change(&mut self, change: &TieringChange, tiering: &TieringState) {
         self.mark_tiered_before(tiering.upload_started_before());
         match change {
             TieringChange::Downsampled(downsampled) => self.record_cold_downsampling(downsampled, tiering),
@@ -69,12 +73,6 @@ impl DownsamplingState {
     }
 
     fn record_cold_downsampling(&mut self, downsampled: &DownsampledRuns, tiering: &TieringState) {
-        // In a standalone store, an admin request may have been applied in between.
-        let is_exempt =
-            (self.days.get(&downsampled.day)).is_some_and(|record| record.stage != DownsamplingStage::Again);
-        if is_exempt || self.rules.as_ref() != Some(&downsampled.rules) {
-            return;
-        }
         let record = DownsamplingRecord {
             stage: DownsamplingStage::Undoable {
                 left_seconds: downsampled.time.period,

@@ -1,6 +1,6 @@
 //! Applies each kind of [`RecoveryChange`].
 
-use super::{TieringContext, not_tiered_error};
+use super::{TieringContext, TieringRejection};
 use crate::cluster::{
     ColdPartition, DownsamplingRecord, DownsamplingStage, DownsamplingState, FolderOwnership, PartitionAdoption,
     PartitionOrigin, PredecessorFolder, RecoveryChange, TieringFolder, TieringState,
@@ -9,7 +9,11 @@ use crate::date::Date;
 use crate::ids::Epoch;
 
 impl TieringState {
-    pub(super) fn recover(&mut self, change: &RecoveryChange, context: &TieringContext) -> Result<(), String> {
+    pub(super) fn recover(
+        &mut self,
+        change: &RecoveryChange,
+        context: &TieringContext,
+    ) -> Result<(), TieringRejection> {
         match change {
             RecoveryChange::NewFolder {
                 folder: new_folder,
@@ -74,10 +78,10 @@ impl TieringState {
         }
     }
 
-    fn readable_predecessor(&mut self, folder: &str) -> Result<&mut PredecessorFolder, String> {
+    fn readable_predecessor(&mut self, folder: &str) -> Result<&mut PredecessorFolder, TieringRejection> {
         let predecessor = self.predecessors.get_mut(folder);
         let readable = predecessor.filter(|predecessor| !predecessor.is_writable());
-        readable.ok_or_else(|| format!("there is nothing to adopt from the folder {folder}"))
+        readable.ok_or_else(|| TieringRejection::NothingToAdopt(folder.to_owned()))
     }
 
     fn predecessors_in(&mut self, ownership: FolderOwnership) -> impl Iterator<Item = &mut PredecessorFolder> {
@@ -85,13 +89,13 @@ impl TieringState {
         all.filter(move |predecessor| predecessor.ownership == ownership)
     }
 
-    fn adopt(&mut self, adoption: &PartitionAdoption, context: &TieringContext) -> Result<(), String> {
+    fn adopt(&mut self, adoption: &PartitionAdoption, context: &TieringContext) -> Result<(), TieringRejection> {
         let PartitionAdoption { folder, day, .. } = adoption;
         self.current_rewrite_job(adoption.generation)?;
         // The merge has only read object storage, so it would hide spans of this day that are still only on the local
         // disks.
         if *day >= self.moved_before {
-            return Err(format!("partition {} has not been moved to the bucket yet", Date(*day)));
+            return Err(TieringRejection::NotUploadedYet(Date(*day)));
         }
         let predecessor = self.readable_predecessor(folder)?;
         predecessor.adopted.insert(*day, adoption.version);
@@ -105,10 +109,10 @@ impl TieringState {
         Ok(())
     }
 
-    fn begin_sweep(&mut self, context: &TieringContext) -> Result<(), String> {
+    fn begin_sweep(&mut self, context: &TieringContext) -> Result<(), TieringRejection> {
         let is_unlisted = |predecessor: &PredecessorFolder| !predecessor.is_writable() && predecessor.listed.is_none();
         if self.predecessors.values().any(is_unlisted) || self.to_adopt(context.first_day).next().is_some() {
-            return Err("some partitions have not been adopted yet".to_owned());
+            return Err(TieringRejection::AdoptionIncomplete);
         }
         for predecessor in self.predecessors_in(FolderOwnership::Claimed) {
             predecessor.ownership = FolderOwnership::Sweeping;
@@ -119,12 +123,12 @@ impl TieringState {
         Ok(())
     }
 
-    fn discard_lost_objects(&mut self, day: u32, context: &TieringContext) -> Result<(), String> {
+    fn discard_lost_objects(&mut self, day: u32, context: &TieringContext) -> Result<(), TieringRejection> {
         if self.days.contains_key(&day) {
             return self.repair(day);
         }
         if !self.to_adopt(context.first_day).any(|(_, pending)| pending == day) {
-            return Err(not_tiered_error(day));
+            return Err(TieringRejection::NotInBucket(Date(day)));
         }
         self.to_repair.insert(day);
         Ok(())

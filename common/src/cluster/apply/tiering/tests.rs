@@ -27,7 +27,7 @@ fn state_with_folder() -> TieringState {
     tiering
 }
 
-fn begin(tiering: &mut TieringState, day: u32) -> Result<bool, String> {
+fn begin(tiering: &mut TieringState, day: u32) -> Result<bool, TieringRejection> {
     let begin = TieringChange::BeginUpload {
         generation: tiering.generation + 1,
         token: 1,
@@ -70,7 +70,11 @@ fn upload_day(tiering: &mut TieringState, day: u32, version: u64) {
 #[test]
 fn partition_becomes_cold_only_when_all_replicas_agree_and_one_uploaded_it() {
     let mut tiering = state_with_folder();
-    assert!(begin(&mut tiering, 101).is_err(), "days move in order");
+    assert_eq!(
+        begin(&mut tiering, 101),
+        Err(TieringRejection::NotDueForUpload(Date(101))),
+        "days move in order"
+    );
     for (failures, (sum, uploads)) in (1..).zip([(8, [true, false]), (7, [false, false]), (7, [true, true])]) {
         begin(&mut tiering, 100).unwrap();
         report(&mut tiering, 1, 7, uploads[0], 2);
@@ -84,7 +88,11 @@ fn partition_becomes_cold_only_when_all_replicas_agree_and_one_uploaded_it() {
     assert_eq!((tiering.moved_before, tiering.days[&100].spans()), (101, 5));
     assert_eq!(tiering.failures, None);
     (101..110).for_each(|day| upload_day(&mut tiering, day, 9));
-    assert!(begin(&mut tiering, 110).is_err(), "it is not final");
+    assert_eq!(
+        begin(&mut tiering, 110),
+        Err(TieringRejection::NotDueForUpload(Date(110))),
+        "it is not final"
+    );
 }
 
 #[test]
@@ -95,7 +103,10 @@ fn newest_cold_partition_stays_local_and_queries_use_the_boundary_of_their_versi
     upload_day(&mut tiering, 102, 30);
     let release = |tiering: &mut TieringState, before| tiering.apply(&TieringChange::Release { before }, &context(40));
     let boundaries = |tiering: &TieringState| [19, 20, 29, 30].map(|version| tiering.read_before_at(version));
-    assert!(release(&mut tiering, 103).is_err());
+    assert_eq!(
+        release(&mut tiering, 103),
+        Err(TieringRejection::StillReadLocally(Date(103)))
+    );
     assert_eq!(boundaries(&tiering), [Some(100), Some(101), Some(101), Some(102)]);
     release(&mut tiering, 101).unwrap();
     assert_eq!(boundaries(&tiering), [None, Some(101), Some(101), Some(102)]);
@@ -114,7 +125,10 @@ fn erasure_aborts_upload_and_completes_when_all_partitions_are_rewritten() {
         .unwrap();
     assert!(tiering.current_upload().is_none() && !tiering.has_applied_erasure(3));
     let end = |generation| TieringChange::EndRewrite { generation };
-    assert!(tiering.apply(&end(generation - 1), &with_erasure).is_err());
+    assert_eq!(
+        tiering.apply(&end(generation - 1), &with_erasure),
+        Err(TieringRejection::Aborted)
+    );
     let later = TieringContext {
         erasure: 4,
         ..with_erasure
@@ -167,26 +181,32 @@ fn partition_is_downsampled_only_when_due_and_by_the_current_rules() {
     let token = 1;
     let generation = tiering.generation + 1;
     let begin = |day| TieringChange::BeginDownsampling { generation, token, day };
-    assert!(tiering.apply(&begin(100), &context(20)).is_err(), "there are no rules");
-    assert!(
-        tiering.apply(&begin(100), &context_with_rules(25)).is_err(),
+    assert_eq!(
+        tiering.apply(&begin(100), &context(20)),
+        Err(TieringRejection::NotDueForDownsampling(Date(100))),
+        "there are no rules"
+    );
+    assert_eq!(
+        tiering.apply(&begin(100), &context_with_rules(25)),
+        Err(TieringRejection::NotDueForDownsampling(Date(100))),
         "it is too young"
     );
-    assert!(
-        tiering.apply(&begin(101), &context_with_rules(2)).is_err(),
+    assert_eq!(
+        tiering.apply(&begin(101), &context_with_rules(2)),
+        Err(TieringRejection::NotDueForDownsampling(Date(101))),
         "the disks have it"
     );
     let mut copy = tiering.clone();
     copy.apply(&set_folder("b"), &context(20)).unwrap();
-    assert!(
-        copy.apply(&begin(100), &context_with_rules(24)).is_err(),
+    assert_eq!(
+        copy.apply(&begin(100), &context_with_rules(24)),
+        Err(TieringRejection::NotDueForDownsampling(Date(100))),
         "it is another store's"
     );
     tiering.apply(&begin(100), &context_with_rules(24)).unwrap();
-    assert!(
-        tiering
-            .apply(&TieringChange::EndRewrite { generation }, &context_with_rules(24))
-            .is_err()
+    assert_eq!(
+        tiering.apply(&TieringChange::EndRewrite { generation }, &context_with_rules(24)),
+        Err(TieringRejection::Aborted)
     );
 
     let elapsed = 0;
@@ -199,7 +219,10 @@ fn partition_is_downsampled_only_when_due_and_by_the_current_rules() {
         rules: rules(24),
         time: CountdownTick { elapsed, period, clock },
     }));
-    assert!(tiering.apply(&downsampled, &context_with_rules(23)).is_err());
+    assert_eq!(
+        tiering.apply(&downsampled, &context_with_rules(23)),
+        Err(TieringRejection::Aborted)
+    );
     tiering.apply(&downsampled, &context_with_rules(24)).unwrap();
     let mut downsampling = DownsamplingState::clone(&context_with_rules(24).downsampling);
     let partition = &tiering.days[&100];
@@ -225,17 +248,19 @@ fn only_partitions_on_local_disks_can_be_uploaded_again() {
         day,
         reason: "lost".into(),
     };
-    assert!(tiering.apply(&upload_again(100), &context(20)).is_err());
+    assert_eq!(
+        tiering.apply(&upload_again(100), &context(20)),
+        Err(TieringRejection::NoLocalCopy(Date(100)))
+    );
     tiering.apply(&upload_again(101), &context(20)).unwrap();
     assert_eq!((tiering.days.len(), tiering.moved_before), (1, 101));
     assert_eq!(
         [19, 20].map(|version| tiering.read_before_at(version)),
         [None, Some(101)]
     );
-    assert!(
-        tiering
-            .apply(&TieringChange::Release { before: 102 }, &context(21))
-            .is_err()
+    assert_eq!(
+        tiering.apply(&TieringChange::Release { before: 102 }, &context(21)),
+        Err(TieringRejection::StillReadLocally(Date(102)))
     );
     upload_day(&mut tiering, 101, 22);
     assert_eq!(tiering.failures, None);

@@ -4,8 +4,8 @@
 //! # Locks
 //! Each lock is held only for a few in-memory steps, by a thread that holds either no other lock or the commit lock.
 //! There are three exceptions: [`MergeControl`](merges::MergeControl) reads the heads while it plans, and
-//! [`CorruptionTracker`](corruption::CorruptionTracker) and [`StandaloneTrash`](standalone_trash::StandaloneTrash) stay
-//! locked while they are persisted, so that an earlier change cannot overwrite a later one.
+//! [`CorruptionTracker`](corruption::CorruptionTracker) and [`StandaloneMetadata`](standalone::StandaloneMetadata)
+//! stay locked while they are persisted, so that an earlier change cannot overwrite a later one.
 
 pub(super) mod arrivals;
 pub(crate) mod background;
@@ -19,12 +19,9 @@ pub(super) mod flushes;
 pub(super) mod merges;
 pub(super) mod pending_events;
 pub(super) mod query_cpu;
-pub(super) mod reference_day;
 pub(super) mod retained_days;
-pub(crate) mod retention;
 pub(super) mod retention_floor;
 pub(super) mod signal;
-pub(super) mod standalone_tenants;
-pub(super) mod standalone_trash;
+pub(super) mod standalone;
 pub(super) mod tiering;
 pub(super) mod variants;

@@ -1,8 +1,6 @@
 //! Which days the store accepts spans for, and which it keeps on disk.
 
 use super::context::StoreContext;
-use super::reference_day::StoreReferenceDay;
-use super::retention::StoreRetention;
 use super::retention_floor::RetentionFloor;
 use super::tiering::TieringControl;
 use crate::engine::store::policy::first_days::TenantFirstDays;
@@ -17,8 +15,6 @@ use std::time::Duration;
 pub(crate) struct RetainedDays {
     context: Arc<StoreContext>,
     retention_floor: Arc<RetentionFloor>,
-    retention: Arc<StoreRetention>,
-    reference_day: Arc<StoreReferenceDay>,
     tiering: Arc<TieringControl>,
 }
 
@@ -26,15 +22,11 @@ impl RetainedDays {
     pub(crate) fn new(
         context: Arc<StoreContext>,
         retention_floor: Arc<RetentionFloor>,
-        retention: Arc<StoreRetention>,
-        reference_day: Arc<StoreReferenceDay>,
         tiering: Arc<TieringControl>,
     ) -> Self {
         Self {
             context,
             retention_floor,
-            retention,
-            reference_day,
             tiering,
         }
     }
@@ -46,7 +38,7 @@ impl RetainedDays {
 
     /// Returns the earliest and latest possible value of the current time.
     pub(crate) fn now(&self) -> CurrentTimeBounds {
-        CurrentTimeBounds::new(self.context.now(), self.reference_day.today())
+        CurrentTimeBounds::new(self.context.now(), self.retention_floor.today())
     }
 
     /// Like [`Self::window`], for a specific tenant. If it has its own retention, a day may have expired since its
@@ -63,10 +55,10 @@ impl RetainedDays {
     /// that would be hidden immediately.
     pub(crate) fn window(&self) -> IngestWindow {
         let first_visible_day = self.retention_floor.visible_from().default_day();
-        if self.retention_floor.is_cluster_managed() {
+        let Some(retention) = self.retention_floor.standalone_retention() else {
             return IngestWindow::from_day(first_visible_day);
-        }
-        let mut window = self.window_for_retention(self.retention.period());
+        };
+        let mut window = self.window_for_retention(retention);
         window.first_day = window.first_day.max(first_visible_day);
         window
     }

@@ -1,14 +1,16 @@
-//! The first visible day, and the trash before it. In a cluster, both are part of the cluster state. A node that is
-//! short of disk space does not drop a partition on its own, because its replicas would diverge. It asks the cluster to
-//! retain less, and then all nodes drop the partition.
+//! The store's copy of the retention state: the reference date, the first visible day, and the trash before it. The
+//! cluster or the standalone metadata store decides them. A cluster member that is short of disk space does not drop a
+//! partition on its own, because its replicas would diverge. It asks the cluster to retain less, and then all nodes drop
+//! the partition.
 //!
 //! Tenants may have their own retention. Operations on whole partitions follow the tenant with the longest one.
 
 use crate::engine::store::policy::first_days::TenantFirstDays;
-use common::cluster::{TenantOverrides, TenantRetention, TrashState};
+use common::cluster::{ClusterState, TenantOverrides, TenantRetention, TrashState};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::time::Duration;
 
 /// The retained days, and this node's requests for disk space. Days count from 1970-01-01, UTC.
 #[derive(Debug, Default)]
@@ -20,11 +22,17 @@ pub(crate) struct RetentionFloor {
     first_day_with_space: AtomicU32,
     /// This node needs the space of the trashed days before this one; 0 if it needs none.
     trash_needed_before: AtomicU32,
+    /// Process uptime at the last warning that the clock differs from the reference date.
+    pub(crate) last_clock_warning: Mutex<Option<Duration>>,
 }
 
 #[derive(Debug, Default)]
 struct RetentionFloorState {
     is_cluster_managed: bool,
+    /// The day from which the age of spans is counted; `None` if the cluster has not agreed on one yet.
+    today: Option<u32>,
+    /// The retention of a standalone store, which rejects older spans itself. In a cluster the insert nodes do.
+    standalone_retention: Option<Duration>,
     /// The trash of tenants without their own settings.
     trash: TrashState,
     tenants: Arc<TenantOverrides>,
@@ -33,9 +41,11 @@ struct RetentionFloorState {
 }
 
 impl RetentionFloorState {
-    fn new(is_cluster_managed: bool, first_day: u32, trash: TrashState, tenants: Arc<TenantOverrides>) -> Self {
+    fn new(first_day: u32, trash: TrashState, tenants: Arc<TenantOverrides>, today: Option<u32>) -> Self {
         Self {
-            is_cluster_managed,
+            is_cluster_managed: true,
+            today,
+            standalone_retention: None,
             visible_from: TenantFirstDays::new(first_day, &tenants, |days| days.first_day).into(),
             stored_from: TenantFirstDays::new(
                 trash.first_stored_day(first_day),
@@ -50,6 +60,16 @@ impl RetentionFloorState {
 }
 
 impl RetentionFloor {
+    /// Returns the reference date for retention.
+    pub(crate) fn today(&self) -> Option<u32> {
+        self.state.lock().today
+    }
+
+    /// Returns `None` on a cluster member.
+    pub(crate) fn standalone_retention(&self) -> Option<Duration> {
+        self.state.lock().standalone_retention
+    }
+
     /// Returns the first day that is visible to any tenant.
     pub(crate) fn first_visible_day(&self) -> u32 {
         self.state.lock().visible_from.earliest()
@@ -92,13 +112,28 @@ impl RetentionFloor {
     }
 
     /// Applies the cluster's decision: days from `first_visible_day` on are visible, and `trash` holds earlier ones.
-    pub(crate) fn set_from_cluster(&self, first_day: u32, trash: TrashState, tenants: Arc<TenantOverrides>) {
-        self.set(RetentionFloorState::new(true, first_day, trash, tenants));
+    pub(crate) fn set_from_cluster(
+        &self,
+        first_day: u32,
+        trash: TrashState,
+        tenants: Arc<TenantOverrides>,
+        today: Option<u32>,
+    ) {
+        self.set(RetentionFloorState::new(first_day, trash, tenants, today));
     }
 
     /// Applies the decision of a standalone store. Ignored once a cluster's decision has been applied.
-    pub(crate) fn set_standalone(&self, first_day: u32, trash: TrashState, tenants: Arc<TenantOverrides>) {
-        self.set(RetentionFloorState::new(false, first_day, trash, tenants));
+    pub(crate) fn set_standalone(&self, state: &ClusterState) {
+        self.set(RetentionFloorState {
+            is_cluster_managed: false,
+            standalone_retention: Some(Duration::from_secs(state.settings.retention_seconds)),
+            ..RetentionFloorState::new(
+                state.oldest_day,
+                state.trash.clone(),
+                state.tenants.clone(),
+                state.today,
+            )
+        });
     }
 
     fn set(&self, next: RetentionFloorState) {

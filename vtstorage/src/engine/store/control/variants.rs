@@ -10,8 +10,7 @@ use std::sync::Arc;
 #[derive(Debug, Default)]
 pub(crate) struct VariantControl {
     state: RwLock<VariantControlState>,
-    /// Held while the standalone record or the set of permanently downsampled days is persisted, until `state` matches
-    /// it.
+    /// Held while the set of permanently downsampled days is persisted, until `state` matches it.
     pub(crate) write_lock: Mutex<()>,
 }
 
@@ -27,10 +26,6 @@ struct VariantControlState {
 impl VariantControl {
     pub(crate) fn get(&self) -> Arc<VariantSnapshot> {
         self.state.read().variants.clone()
-    }
-
-    pub(crate) fn standalone_state(&self) -> Option<Arc<DownsamplingState>> {
-        self.state.read().standalone.clone()
     }
 
     /// Applies a cluster state, unless a later one has already been applied.

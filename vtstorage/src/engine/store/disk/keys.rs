@@ -2,18 +2,14 @@
 //!
 //! | family | key | value |
 //! |---|---|---|
-//! | `default` | `mflushed`, `mnext_block`, `mtoday` | last flushed WAL sequence number, next block id, reference date for retention: u64 |
+//! | `default` | `mflushed`, `mnext_block` | last flushed WAL sequence number, next block id: u64 |
 //! | `default` | `mdisk_limits` | version, percent u8, bytes u64: the disk usage limits in effect |
-//! | `default` | `mretention` | the retention of a standalone store: see `control::retention` |
-//! | `default` | `mbin` | JSON: the trash of a standalone store, see `control::standalone_trash` |
-//! | `default` | `mtenants` | JSON: per-tenant retention and quotas of a standalone store, see `control::standalone_tenants` |
+//! | `default` | `mlifecycle` | JSON: the lifecycle state of a standalone store, see `standalone::record` |
+//! | `default` | `mtoday`, `mretention`, `mbin`, `mtenants`, `merasures`, `mkeeping`, `mbucket` | the same up to commit f98425a6, see `standalone::migration` |
 //! | `default` | `mspared` | day u64: while earlier partitions exist, the trash does not count toward the disk usage limits |
 //! | `default` | `mlog_mark` | number and time of the last sync marker: u64, u64 |
 //! | `default` | `ma` time u64 | the first block created from that time on: u64 |
-//! | `default` | `merasures` | JSON: the erasure requests of a standalone store |
-//! | `default` | `mkeeping` | JSON: the retention rules and downsampled partitions of a standalone store |
 //! | `default` | `mthinned` | JSON: the days whose full variant this store has started to delete |
-//! | `default` | `mbucket` | JSON: the cold partitions of a standalone store |
 //! | `default` | `mepoch_groups` | JSON: the epoch groups within which duplicate spans are joined |
 //! | `default` | `e` id u64 | JSON: the store's progress on an erasure request |
 //! | `default` | `l` id u64 | an erasure list, as text |
@@ -55,26 +51,22 @@ pub(crate) const ARRIVAL: &[u8] = b"ma";
 /// A key that never exists. Deleting it is a write without effect.
 pub(crate) const WRITE_PROBE: &[u8] = b"mnothing";
 
-/// Key of a standalone store's reference date for retention.
+/// Key of the lifecycle state of a standalone store.
+pub(crate) const LIFECYCLE: &[u8] = b"mlifecycle";
+// The keys of the parts of that state up to commit f98425a6.
 pub(crate) const TODAY: &[u8] = b"mtoday";
+pub(crate) const RETENTION: &[u8] = b"mretention";
+pub(crate) const TRASH: &[u8] = b"mbin";
+pub(crate) const TENANTS: &[u8] = b"mtenants";
+pub(crate) const ERASURE_REQUESTS: &[u8] = b"merasures";
+pub(crate) const DOWNSAMPLING: &[u8] = b"mkeeping";
+pub(crate) const COLD_PARTITIONS: &[u8] = b"mbucket";
 
 /// Key of the disk usage limits in effect.
 pub(crate) const DISK_LIMITS: &[u8] = b"mdisk_limits";
-/// Key of a standalone store's retention setting.
-pub(crate) const RETENTION: &[u8] = b"mretention";
-/// Key of a standalone store's trash.
-pub(crate) const TRASH: &[u8] = b"mbin";
-/// Key of a standalone store's per-tenant retention periods and quotas.
-pub(crate) const TENANTS: &[u8] = b"mtenants";
-/// Key of the partitions that a standalone store has moved to object storage.
-pub(crate) const COLD_PARTITIONS: &[u8] = b"mbucket";
 /// Key of the first day that a disk usage limit retained when it was confirmed.
 pub(crate) const TRASH_EXEMPT_BEFORE: &[u8] = b"mspared";
 
-/// Key of a standalone store's erasure requests.
-pub(crate) const ERASURE_REQUESTS: &[u8] = b"merasures";
-/// Key of a standalone store's retention rules and downsampled partitions.
-pub(crate) const DOWNSAMPLING: &[u8] = b"mkeeping";
 /// Key of the days whose full variant the store has started to delete.
 pub(crate) const PERMANENTLY_DOWNSAMPLED: &[u8] = b"mthinned";
 /// Key of the epoch groups within which duplicate spans are joined, as JSON.

@@ -36,9 +36,9 @@ impl RocksStore {
         value.map_or(Ok(0), |value| keys::parse_u64(&value))
     }
 
-    /// Reads the persisted retention setting.
-    pub(crate) fn retention_record(&self) -> Result<Option<Vec<u8>>, StorageError> {
-        Ok(self.db().get_cf(&self.family(META)?, keys::RETENTION)?)
+    /// Reads a record from the metadata family.
+    pub(crate) fn meta_record(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
+        Ok(self.db().get_cf(&self.family(META)?, key)?)
     }
 
     /// Reads the last sync marker.

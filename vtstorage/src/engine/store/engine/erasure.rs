@@ -3,11 +3,9 @@
 use super::Engine;
 use crate::engine::error::StorageError;
 use crate::engine::store::control::background::{self, blocking};
-use crate::engine::store::disk::{families, keys};
 use bytes::Bytes;
 use common::cluster::{ErasureId, ErasureProgress, ErasureRegistry, ErasureRequest, ErasureStage, ErasureStep};
 use common::erasure::TombstoneSet;
-use rocksdb::WriteBatch;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -95,33 +93,5 @@ impl Engine {
 
     pub(crate) fn tombstones(&self) -> Arc<TombstoneSet> {
         self.inner.erasures.tombstones()
-    }
-
-    /// Reads the erasure requests of a standalone store. In a cluster, they are part of the cluster state.
-    pub(crate) async fn standalone_erasures(&self) -> Result<ErasureRegistry, StorageError> {
-        let inner = self.inner.clone();
-        blocking(move || {
-            let stored = inner
-                .rocks
-                .db()
-                .get_cf(&inner.rocks.family(families::META)?, keys::ERASURE_REQUESTS)?;
-            let read = stored.map_or_else(
-                || Ok(ErasureRegistry::default()),
-                |bytes| serde_json::from_slice(&bytes),
-            );
-            read.map_err(|e| StorageError::corrupt("erasure requests", e.to_string()))
-        })
-        .await
-    }
-
-    pub(crate) async fn set_standalone_erasures(&self, erasures: &ErasureRegistry) -> Result<(), StorageError> {
-        let bytes = serde_json::to_vec(erasures).map_err(|e| StorageError::Directory(e.to_string()))?;
-        let inner = self.inner.clone();
-        blocking(move || {
-            let mut batch = WriteBatch::default();
-            batch.put_cf(&inner.rocks.family(families::META)?, keys::ERASURE_REQUESTS, bytes);
-            inner.rocks.write_synced(batch)
-        })
-        .await
     }
 }

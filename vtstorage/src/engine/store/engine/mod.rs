@@ -6,6 +6,7 @@ mod corruption;
 mod erasure;
 mod open;
 mod replica;
+mod standalone;
 mod tenants;
 mod tiering;
 mod trash;
@@ -30,7 +31,7 @@ use crate::engine::store::setup::environment::StoreEnvironment;
 use crate::engine::store::setup::failpoint::FailpointConfig;
 use crate::reserve::DiskReserve;
 use async_trait::async_trait;
-use common::cluster::{DiskCapacity, FlagSetting, Incarnation, PendingDiskLimit, StoreStats};
+use common::cluster::{DiskCapacity, Incarnation, PendingDiskLimit, StoreStats};
 use common::contract::{BatchWrite, SpanSink, WriteError};
 use common::schedule::QueryThreadPool;
 use common::today::CurrentTimeBounds;
@@ -38,7 +39,6 @@ use parking_lot::Mutex;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::Duration;
 
 /// The store of one node. Dropping it stops its threads; all acknowledged writes are in the WAL.
 #[derive(Debug)]
@@ -139,41 +139,9 @@ impl Engine {
         self.inner.heads.view().has_spans_on(day)
     }
 
-    /// Returns the retention setting of a standalone store, in seconds: the effective value, and a different one that
-    /// its flag requests.
-    pub fn retention(&self) -> FlagSetting<u64> {
-        self.inner.retention.get()
-    }
-
     /// Returns the reference date for retention, in days since 1970-01-01, UTC.
     pub fn today(&self) -> Option<u32> {
-        self.inner.reference_day.today()
-    }
-
-    /// Returns the first day that is currently visible to tenants without their own settings.
-    pub fn first_day_kept(&self) -> u32 {
-        self.inner.retained_days.window().first_day
-    }
-
-    /// Returns the first day that a standalone store would retain with a retention of `seconds`.
-    pub fn first_day_kept_for(&self, seconds: u64) -> u32 {
-        let first_day_by_age = self
-            .inner
-            .retained_days
-            .window_for_retention(Duration::from_secs(seconds))
-            .first_day;
-        first_day_by_age.max(self.inner.standalone_trash.lock().record.first_day_with_space)
-    }
-
-    /// Sets the retention of a standalone store to `seconds`, on an operator's request. Partitions that then expire go
-    /// to the trash.
-    ///
-    /// # Errors
-    /// If the setting cannot be persisted. Nothing changes in that case.
-    pub async fn set_retention(&self, seconds: u64) -> Result<(), StorageError> {
-        let inner = self.inner.clone();
-        blocking(move || inner.set_retention(seconds)).await?;
-        self.maintain().await
+        self.inner.retention_floor.today()
     }
 
     /// The threads that queries run on.

@@ -72,11 +72,8 @@ fn open_directory(
     inner.context.counters.log_losses.add(u64::from(may_lack_spans));
     inner.eraser.load_erasures()?;
     inner.load_variants()?;
-    inner.load_reference_day()?;
     inner.load_limits()?;
-    inner.load_cold_partitions()?;
-    inner.load_retention()?;
-    inner.load_trash()?;
+    inner.load_standalone_state()?;
     if is_wal_corrupt {
         inner.flusher.recreate_wal()?;
     }

@@ -96,8 +96,7 @@ impl Engine {
     /// cluster has agreed on one. Earlier days are hidden immediately, and deleted soon unless they are in the trash.
     /// The tenants in `tenants` have their own first day.
     pub fn follow_retention(&self, day: u32, trash: TrashState, tenants: Arc<TenantOverrides>, today: Option<u32>) {
-        self.inner.retention_floor.set_from_cluster(day, trash, tenants);
-        self.inner.reference_day.set(today);
+        self.inner.retention_floor.set_from_cluster(day, trash, tenants, today);
     }
 
     /// Returns the first day that fits within this cluster node's disk usage limits; 0 if all days fit.

@@ -4,7 +4,7 @@ use super::Engine;
 use crate::engine::error::StorageError;
 use crate::engine::store::control::background::{self, blocking};
 use crate::engine::store::policy::variants::VariantSelector;
-use common::cluster::{DailyUsage, DefaultRetention, TenantChange, TenantOverrides, UsageByDay};
+use common::cluster::{DailyUsage, TenantOverrides, UsageByDay};
 use common::ids::TenantId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,42 +23,6 @@ impl Engine {
     /// Returns the first day that is visible to tenants without their own settings.
     pub fn default_first_day(&self) -> u32 {
         self.inner.retention_floor.visible_from().default_day()
-    }
-
-    /// Returns the first day that is visible to all tenants. Nothing from that day on is in any trash.
-    pub fn first_day_visible_to_all(&self) -> u32 {
-        self.inner.retention_floor.visible_from().latest()
-    }
-
-    /// Returns the tenant settings that this store uses while it is standalone, or used before it joined a cluster.
-    pub fn standalone_tenants(&self) -> (TenantOverrides, DefaultRetention) {
-        let standalone = self.inner.standalone_trash.lock();
-        (
-            standalone.tenants.clone(),
-            standalone.default_retention(self.inner.reference_day.today()),
-        )
-    }
-
-    /// Changes the retention or quota of a tenant in a standalone store.
-    ///
-    /// # Errors
-    /// If the change is invalid or cannot be persisted. Nothing changes in that case.
-    pub async fn change_tenant(&self, change: TenantChange) -> Result<(), StorageError> {
-        let inner = self.inner.clone();
-        blocking(move || inner.update_standalone_tenants(|tenants, defaults| tenants.apply(&change, defaults))).await
-    }
-
-    /// Deletes the standalone tenant settings after a cluster has imported them.
-    ///
-    /// # Errors
-    /// On a disk error.
-    pub async fn clear_standalone_tenants(&self) -> Result<(), StorageError> {
-        let inner = self.inner.clone();
-        let clear = |tenants: &mut TenantOverrides, _: &DefaultRetention| {
-            *tenants = TenantOverrides::default();
-            Ok(())
-        };
-        blocking(move || inner.update_standalone_tenants(clear)).await
     }
 
     /// Returns the storage usage of these tenants by day, including days in their trash and days that are being

@@ -1,8 +1,6 @@
 //! Engine methods for cold partitions, which are in object storage.
 
 use super::Engine;
-use crate::engine::error::StorageError;
-use crate::engine::store::control::background::blocking;
 use crate::engine::store::control::tiering::LocalTieringStatus;
 use common::cluster::{TieringReport, TieringState};
 use common::ids::TenantId;
@@ -20,15 +18,6 @@ impl Engine {
     /// soon.
     pub fn follow_tiering(&self, days: Arc<TieringState>) {
         *self.inner.tiering.cold_partitions.lock() = days;
-    }
-
-    /// Persists the cold partitions of a standalone store. Pass `None` once a cluster has imported them.
-    pub(crate) async fn set_standalone_cold_partitions(
-        &self,
-        days: Option<Arc<TieringState>>,
-    ) -> Result<(), StorageError> {
-        let inner = self.inner.clone();
-        blocking(move || inner.write_standalone_cold_partitions(days.as_deref())).await
     }
 
     /// Reads or updates this node's tiering status.

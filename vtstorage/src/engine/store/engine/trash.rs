@@ -1,12 +1,9 @@
 //! Engine methods for the trash: partitions that are hidden from queries, but not deleted yet.
 
 use super::Engine;
-use crate::engine::error::StorageError;
-use crate::engine::store::control::background::blocking;
-use crate::engine::store::control::standalone_trash::StandaloneTrash;
 use crate::engine::store::memory::view::StoreView;
 use crate::engine::store::policy::variants::VariantSelector;
-use common::cluster::{TrashBatch, TrashState, TrashStats};
+use common::cluster::{TrashBatch, TrashStats};
 use common::config::Period;
 use std::ops::Range;
 
@@ -21,11 +18,6 @@ impl Engine {
         let mut view = self.inner.view_for(selector);
         view.retain_from_per_tenant(self.inner.retention_floor.stored_from());
         view
-    }
-
-    /// Returns the current contents of the trash.
-    pub fn trash(&self) -> TrashState {
-        self.inner.retention_floor.trash()
     }
 
     /// This node's flag for the trash period. In a cluster, the longest value among the members applies.
@@ -48,46 +40,8 @@ impl Engine {
         self.inner.spans_by_day(days).values().sum()
     }
 
-    /// Returns the first day within the retention period of a standalone store.
-    pub fn first_day_by_age(&self) -> u32 {
-        self.inner
-            .retained_days
-            .window_for_retention(self.inner.retention.period())
-            .first_day
-    }
-
     /// Returns the day before which this cluster node needs the space of trashed partitions; 0 if it needs none.
     pub fn trash_needed_before(&self) -> u32 {
         self.inner.retention_floor.trash_needed_before()
-    }
-
-    /// Deletes the trashed partitions of a standalone store before the day `before`, on an operator's request.
-    ///
-    /// # Errors
-    /// On a disk error.
-    pub async fn empty_trash(&self, before: u32) -> Result<(), StorageError> {
-        self.update_trash(move |standalone| standalone.update_all_trash(|trash| trash.empty_before(before)))
-            .await
-    }
-
-    /// Restores the partitions from `day` on that a disk usage limit moved to the trash of a standalone store, on an
-    /// operator's request.
-    ///
-    /// # Errors
-    /// On a disk error.
-    pub async fn restore_evicted_from(&self, day: u32) -> Result<(), StorageError> {
-        self.update_trash(move |standalone| {
-            standalone.record.first_day_with_space = standalone.record.first_day_with_space.min(day)
-        })
-        .await
-    }
-
-    async fn update_trash(
-        &self,
-        change: impl FnOnce(&mut StandaloneTrash) + Send + 'static,
-    ) -> Result<(), StorageError> {
-        let inner = self.inner.clone();
-        blocking(move || inner.update_trash(change)).await?;
-        self.maintain().await
     }
 }

@@ -3,7 +3,7 @@
 use super::Engine;
 use crate::engine::block::StoredBlock;
 use crate::engine::error::StorageError;
-use crate::engine::store::control::background::{self, blocking};
+use crate::engine::store::control::background;
 use crate::engine::store::memory::view::StoreView;
 use crate::engine::store::policy::variants::VariantSelector;
 use crate::engine::store::setup::failpoint::Failpoint;
@@ -25,33 +25,6 @@ impl Engine {
     /// Applies the downsampling state of a cluster. A state older than one that was already applied is ignored.
     pub fn follow_downsampling(&self, version: u64, downsampling: &Arc<DownsamplingState>) {
         self.inner.variants.follow(version, downsampling);
-    }
-
-    /// Returns the downsampling state that this store uses while it is standalone, or used before it joined a cluster.
-    pub fn standalone_downsampling(&self) -> Option<Arc<DownsamplingState>> {
-        self.inner.variants.standalone_state()
-    }
-
-    /// Applies `change` to the standalone downsampling state, and persists it if `change` returns true. The inner error
-    /// is that of `change`.
-    ///
-    /// # Errors
-    /// If the state cannot be persisted. Nothing changes in that case.
-    pub async fn update_standalone_downsampling(
-        &self,
-        change: impl FnOnce(&mut DownsamplingState) -> Result<bool, String> + Send + 'static,
-    ) -> Result<Result<(), String>, StorageError> {
-        let inner = self.inner.clone();
-        blocking(move || inner.update_standalone_downsampling(change)).await
-    }
-
-    /// Deletes the standalone downsampling state after a cluster has imported it.
-    ///
-    /// # Errors
-    /// On a disk error.
-    pub async fn clear_standalone_downsampling(&self) -> Result<(), StorageError> {
-        let inner = self.inner.clone();
-        blocking(move || inner.clear_standalone_downsampling()).await
     }
 
     /// Returns a view of all days that must be on disk, with the variants that `selector` chooses. The flag is true if

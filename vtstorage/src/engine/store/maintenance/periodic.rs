@@ -71,8 +71,10 @@ impl StoreInner {
     pub(crate) fn maintain(&self, apply_retention: bool) -> Result<(), StorageError> {
         self.disk.check_rocks();
         let space = self.disk.check_space()?;
-        self.follow_clock()?;
-        self.update_trash(|_| {})?;
+        if !self.retention_floor.is_cluster_managed() {
+            self.advance_standalone_state()?;
+        }
+        self.check_clock();
         if !self.rocks.is_full() {
             self.writer.expire_requests()?;
             self.writer.events().drop_excess_events()?;

@@ -8,7 +8,7 @@ use crate::engine::store::memory::view::PartitionView;
 use crate::engine::store::policy::capacity::{compute_capacity, headroom, shortage};
 use crate::engine::store::policy::eviction::{DiskUsageLimits, DiskUsageSnapshot, EvictionBlocker, PartitionFileSize};
 use crate::engine::store::setup::disk_space::DiskSpace;
-use common::cluster::DiskCapacity;
+use common::cluster::{ClusterCommand, DiskCapacity};
 use common::date::Date;
 use common::ids::TenantId;
 use std::sync::Arc;
@@ -136,7 +136,7 @@ impl StoreInner {
             return Ok(());
         }
         if let Some(before) = trash_before {
-            self.update_trash(|standalone| standalone.update_all_trash(|trash| trash.empty_before(before)))?;
+            self.apply_to_free_space(&ClusterCommand::EmptyTrash { before })?;
         }
         self.evict_partitions(&visible, limits.effective, disk)?;
         self.drop_expired_partitions()
@@ -197,11 +197,18 @@ impl StoreInner {
             );
         }
         match days.last().filter(|_| self.is_trash_exempt()) {
-            Some(last) => {
-                self.update_trash(|standalone| standalone.record.first_day_with_space = last.saturating_add(1))
-            }
+            Some(last) => self.apply_to_free_space(&ClusterCommand::SetOldestDay(last.saturating_add(1))),
             None => days.iter().try_for_each(|day| self.drop_partition(*day)),
         }
+    }
+
+    /// Changes the state of a standalone store. A rejection is not an error: a partition may have become cold since the
+    /// eviction was planned.
+    fn apply_to_free_space(&self, command: &ClusterCommand) -> Result<(), StorageError> {
+        if let Err(rejection) = self.apply_standalone(command)? {
+            tracing::warn!(why = %rejection, "cannot evict partitions to free disk space");
+        }
+        Ok(())
     }
 
     fn hint_bytes(&self) -> u64 {

@@ -1,106 +1,15 @@
-//! The trash: partitions that are hidden, but not deleted yet ([`common::cluster::TrashState`]). A standalone store
-//! manages its own trash, and every store reports what it has in it. `retention` deletes the partitions that have left
-//! it.
+//! Reports what the store has in the trash: partitions that are hidden, but not deleted yet
+//! ([`common::cluster::TrashState`]). `retention` deletes the partitions that have left it.
 
-use crate::engine::error::{ConfigError, StorageError};
-use crate::engine::store::control::standalone_tenants;
-use crate::engine::store::control::standalone_trash::StandaloneTrash;
-use crate::engine::store::disk::{families, keys};
 use crate::engine::store::inner::StoreInner;
 use crate::engine::store::policy::variants::VariantSelector;
-use common::cluster::{CountdownTick, DefaultRetention, TenantOverrides, TrashBatch, TrashStats};
+use common::cluster::{CountdownTick, TrashBatch, TrashStats};
 use common::ids::TenantId;
 use common::time::UnixNanos;
-use rocksdb::WriteBatch;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 impl StoreInner {
-    /// Loads the persisted trash. Must be called after the retention is known, and before any query.
-    pub(crate) fn load_trash(&self) -> Result<(), StorageError> {
-        let meta = self.rocks.family(families::META)?;
-        let stored = self.rocks.db().get_cf(&meta, keys::TRASH)?;
-        let tenants = self.rocks.db().get_cf(&meta, keys::TENANTS)?;
-        let tenants = tenants.as_deref().map(standalone_tenants::from_bytes).transpose()?;
-        let mut standalone = self.standalone_trash.lock();
-        *standalone = StandaloneTrash::restore(
-            stored.as_deref(),
-            tenants.unwrap_or_default(),
-            (self.context.environment.uptime)(),
-        );
-        // Nothing is persisted yet, because the store may turn out to belong to a cluster.
-        self.refresh_trash(&mut standalone);
-        Ok(())
-    }
-
-    /// Applies `change` to the trash of a standalone store, and updates it for the current retention and time.
-    pub(crate) fn update_trash(&self, change: impl FnOnce(&mut StandaloneTrash)) -> Result<(), StorageError> {
-        if self.retention_floor.is_cluster_managed() {
-            return Ok(());
-        }
-        let mut standalone = self.standalone_trash.lock();
-        change(&mut standalone);
-        self.refresh_trash(&mut standalone);
-        let uptime = (self.context.environment.uptime)();
-        if standalone.needs_persisting(uptime) {
-            let record = serde_json::json!(standalone.record).to_string();
-            let mut batch = WriteBatch::default();
-            batch.put_cf(&self.rocks.family(families::META)?, keys::TRASH, record);
-            self.put_tenants(&mut batch, &standalone.tenants)?;
-            match self.rocks.write(batch) {
-                Ok(()) => standalone.mark_persisted(uptime),
-                // Emptying the trash frees space. The next round persists the change.
-                Err(StorageError::DiskFull(_)) => {}
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(())
-    }
-
-    /// Changes the per-tenant retention periods or quotas of a standalone store.
-    pub(crate) fn update_standalone_tenants(
-        &self,
-        change: impl FnOnce(&mut TenantOverrides, &DefaultRetention) -> Result<(), String>,
-    ) -> Result<(), StorageError> {
-        let mut standalone = self.standalone_trash.lock();
-        let mut tenants = standalone.tenants.clone();
-        let mut batch = WriteBatch::default();
-        change(&mut tenants, &standalone.default_retention(self.reference_day.today()))
-            .map_err(ConfigError::InvalidTenantChange)?;
-        // Persisted first: after a crash, the store must neither expect data that is deleted now, nor forget a longer
-        // retention.
-        self.put_tenants(&mut batch, &tenants)?;
-        self.rocks.write(batch)?;
-        standalone.tenants = tenants;
-        self.refresh_trash(&mut standalone);
-        Ok(())
-    }
-
-    fn put_tenants(&self, batch: &mut WriteBatch, tenants: &TenantOverrides) -> Result<(), StorageError> {
-        let meta = self.rocks.family(families::META)?;
-        if tenants.is_empty() {
-            batch.delete_cf(&meta, keys::TENANTS)
-        } else {
-            batch.put_cf(&meta, keys::TENANTS, standalone_tenants::to_json(tenants))
-        }
-        Ok(())
-    }
-
-    fn refresh_trash(&self, standalone: &mut StandaloneTrash) {
-        let first_day_by_age = self
-            .retained_days
-            .window_for_retention(self.retention.period())
-            .first_day;
-        standalone.apply_retention(first_day_by_age, self.oldest_day_anywhere(), self.reference_day.today());
-        let period = self.context.config.retention_bin_period.as_duration();
-        standalone.age((self.context.environment.uptime)(), period, self.context.now());
-        self.retention_floor.set_standalone(
-            standalone.record.first_day,
-            standalone.record.trash.clone(),
-            standalone.tenants.clone().into(),
-        );
-    }
-
     /// Counts the spans of each non-empty day in the range, visible or not, for tenants with the default retention. For
     /// partitions that are only in object storage, it counts the spans of all tenants and nodes.
     pub(crate) fn spans_by_day(&self, days: &Range<u32>) -> BTreeMap<u32, u64> {

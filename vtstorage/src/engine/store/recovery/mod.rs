@@ -18,6 +18,7 @@
 
 mod blocks;
 mod replay;
+mod variants;
 
 pub(crate) use replay::WalReplay;
 

@@ -41,6 +41,11 @@ pub struct StorageConfig {
     #[arg(skip = true)]
     pub retention_is_given: bool,
 
+    /// True if a cluster decides what this store retains. Nothing is then deleted until the store has been given that
+    /// decision
+    #[arg(skip = false)]
+    pub is_cluster_member: bool,
+
     /// How long deleted partitions stay in the trash. They are hidden from queries but remain on disk, so a longer
     /// retention restores them. Only time during which the process runs is counted. They are deleted earlier if their
     /// disk space is needed. In a cluster, the longest value among the storage nodes applies. 0: delete immediately

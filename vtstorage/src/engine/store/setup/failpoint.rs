@@ -79,8 +79,6 @@ failpoints! {
     COLD_DOWNSAMPLING {
         /// A run of the downsampled variant is uploaded, but not reported.
         ColdVariantWritten = "bucket.edition_written",
-        /// A standalone store has persisted the runs of the downsampled variant, but has not activated it.
-        ColdVariantRecorded = "bucket.edition_named",
         /// Queries see the downsampled variant.
         ColdVariantActivated = "bucket.edition_shown",
     }

@@ -230,7 +230,9 @@ async fn store_from_the_first_release_derives_its_reference_day_from_its_spans()
     write(&engine, message("shop", spans_over_days(5, 10))).await.unwrap();
     engine.force_flush().await.unwrap();
     let mut batch = rocksdb::WriteBatch::default();
-    batch.delete_cf(&engine.inner.rocks.family(families::META).unwrap(), keys::TODAY);
+    for key in [keys::LIFECYCLE, keys::TENANTS] {
+        batch.delete_cf(&engine.inner.rocks.family(families::META).unwrap(), key);
+    }
     engine.inner.rocks.write(batch).unwrap();
     drop(engine);
     env.set_day(TODAY + 30);

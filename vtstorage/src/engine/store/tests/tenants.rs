@@ -192,7 +192,9 @@ async fn exports_and_digests_match_before_and_after_expired_rows_are_deleted() {
     let digests = async |engine: &Engine| Leaf(engine).digest(Extent::all(16)).await.unwrap();
     let spans = async |engine: &Engine| digests(engine).await.values().map(|slot| slot.spans).sum::<u64>();
     assert_eq!(spans(&source).await, 120, "the bin counts");
-    let (mut tenants, general) = source.standalone_tenants();
+    let state = source.standalone_state();
+    let general = state.default_retention();
+    let mut tenants = common::cluster::TenantOverrides::clone(&state.tenants);
     tenants.update_trash(|trash| trash.empty_before(TODAY - 2));
     // Block the source from deleting anything. It also gets expired spans in its head.
     let inner = source.inner.clone();

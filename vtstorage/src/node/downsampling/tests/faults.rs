@@ -4,11 +4,21 @@ use super::*;
 use crate::engine::store::DiskSpace;
 use crate::engine::store::testing::quarantine_one_block;
 use crate::node::snapshots::{RestoreMode, SnapshotManager, restore};
-use common::cluster::{ErasureId, ErasureRequest};
-use common::cluster::{TieringJob, TieringState, TieringTask, UploadAttempt};
+use common::cluster::{ClusterCommand, ErasureId, ErasureRequest};
+use common::cluster::{TieringJob, TieringTask, UploadAttempt};
 use common::erasure::{ErasureList, ErasureTarget, ListedSpan, sha256};
 
 const DUE_DAYS: [u32; 2] = [DAY - 1, DAY];
+
+async fn set_today(service: &DownsamplingService, day: u32) {
+    let command = ClusterCommand::SetToday { day, is_jump: true };
+    service.metadata.store.commit(command).await.unwrap();
+}
+
+async fn set_tiering_job(service: &DownsamplingService, job: Option<TieringJob>) {
+    let set_job = |state: &mut ClusterState| Arc::make_mut(&mut state.tiering).job = job;
+    service.engine.edit_standalone_state(set_job).await.unwrap();
+}
 
 /// Runs until the attempt to downsample the first partition with spans has started.
 async fn begin_first_day(service: &DownsamplingService) {
@@ -170,7 +180,7 @@ async fn partitions_downsampled_by_a_wrong_clock_are_restored_and_reopened() {
     let dir = tempfile::tempdir().unwrap();
     let service = open_with_spans(dir.path()).await;
     run_until_idle(&service).await.unwrap();
-    service.engine.retain_from(0, Some(DAY));
+    set_today(&service, DAY).await;
     run_leader_round(&service).await;
     assert!(
         visible_spans(&service.engine) == expected(&DUE_DAYS),
@@ -184,7 +194,7 @@ async fn partitions_downsampled_by_a_wrong_clock_are_restored_and_reopened() {
         ..environment()
     };
     let service = open_in(dir.path(), corrected_clock);
-    service.engine.retain_from(0, Some(DAY));
+    set_today(&service, DAY).await;
     run_leader_round(&service).await;
     assert!(visible_spans(&service.engine) == expected(&[]));
     run_until_idle(&service).await.unwrap();
@@ -206,7 +216,7 @@ async fn partitions_are_not_reopened_while_a_move_skips_them() {
         ..environment()
     };
     let service = open_in(dir.path(), corrected_clock);
-    service.engine.retain_from(0, Some(DAY));
+    set_today(&service, DAY).await;
     let moving = UploadAttempt {
         day: DAY - 2,
         awaited: Default::default(),
@@ -219,15 +229,12 @@ async fn partitions_are_not_reopened_while_a_move_skips_them() {
         erasure: 0,
         task: TieringTask::Upload(moving),
     };
-    service.engine.follow_tiering(Arc::new(TieringState {
-        job: Some(job),
-        ..TieringState::default()
-    }));
+    set_tiering_job(&service, Some(job)).await;
 
     run_leader_round(&service).await;
     assert_eq!(service.engine.downsampling().closed_before(), closed_before);
 
-    service.engine.follow_tiering(Arc::default());
+    set_tiering_job(&service, None).await;
     run_leader_round(&service).await;
     assert!(service.engine.downsampling().closed_before() <= DAY);
 }

@@ -55,11 +55,6 @@ async fn disk_limit_deletes_no_partition_that_is_waiting_to_move() {
     };
     assert!(has_first_day().await);
     let without_flags = ConfiguredBucket::open(&TieringConfig::default(), &path).unwrap();
-    TieringService::standalone(
-        without_flags,
-        engine.clone(),
-        DownsamplingService::standalone(engine.clone()),
-    )
-    .unwrap();
+    TieringService::new(engine.clone(), LocalMetadataStore::new(engine.clone()), without_flags).unwrap();
     assert!(!has_first_day().await);
 }

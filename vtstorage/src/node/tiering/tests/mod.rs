@@ -12,7 +12,7 @@ use super::{ConfiguredBucket, TieringConfig, TieringError, TieringLoopState, Tie
 use crate::engine::store::testing::{TODAY, all_spans_query, environment, open_with, trace_id};
 use crate::engine::store::{Engine, FailpointConfig, StoreEnvironment};
 use crate::node::snapshots::SnapshotManager;
-use crate::node::{DownsamplingService, ErasureService};
+use crate::node::{DownsamplingService, ErasureService, LocalMetadataStore};
 use crate::object_storage::BucketConfig;
 use common::cluster::{
     DownsamplingAdmin as _, DownsamplingRequest, DownsamplingStage, ErasureAdmin as _, ErasureId, ErasureRequest,
@@ -191,11 +191,12 @@ impl TieringFixture {
             ..environment()
         };
         let engine = open_with(&path, &["--retentionPeriod=30d"], environment);
-        let downsampling = DownsamplingService::standalone(engine.clone());
+        let metadata = LocalMetadataStore::new(engine.clone());
+        let downsampling = DownsamplingService::new(engine.clone(), metadata.clone());
         let snapshots = Arc::new(SnapshotManager::new(&path, engine.clone(), None));
-        let erasure = ErasureService::standalone(engine.clone(), snapshots).await.unwrap();
+        let erasure = ErasureService::new(engine.clone(), metadata.clone(), snapshots);
         let configured = ConfiguredBucket::open(flags, &path).unwrap();
-        let service = TieringService::standalone(configured, engine.clone(), downsampling.clone()).unwrap();
+        let service = TieringService::new(engine.clone(), metadata, configured).unwrap();
         let mut tasks = JoinSet::new();
         tasks.spawn(downsampling.clone().run());
         tasks.spawn(erasure.clone().run());

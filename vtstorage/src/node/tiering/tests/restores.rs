@@ -106,9 +106,7 @@ async fn restored_store_merges_backup_bucket_and_late_spans_without_duplicates()
     store.run_round().await.unwrap();
     let on_disks_from = store.engine.cold_partitions().on_disks_from;
     assert_eq!(on_disks_from, NEWEST_MOVED, "downsampling the next day needs it");
-    let warnings = store
-        .service
-        .warnings(&store.service.metadata.snapshot().await.unwrap());
+    let warnings = store.service.warnings(&store.service.metadata.snapshot().unwrap());
     assert!(warnings.concat().contains("vtctl bucket take-over"), "{warnings:?}");
 
     // Traces with spans in runs of both stores stay complete.
@@ -117,7 +115,7 @@ async fn restored_store_merges_backup_bucket_and_late_spans_without_duplicates()
     assert!(
         store
             .service
-            .warnings(&store.service.metadata.snapshot().await.unwrap())
+            .warnings(&store.service.metadata.snapshot().unwrap())
             .is_empty()
     );
     store.submit(rules(4)).await;
@@ -298,8 +296,7 @@ async fn takeover_is_rejected_if_a_shorter_retention_would_delete_unadopted_part
     let engine = open_with(&path, &["--retentionPeriod=3d"], environment());
     engine.maintain().await.unwrap();
     let configured = ConfiguredBucket::open(&adopting, &path).unwrap();
-    let service =
-        TieringService::standalone(configured, engine.clone(), DownsamplingService::standalone(engine)).unwrap();
+    let service = TieringService::new(engine.clone(), LocalMetadataStore::new(engine), configured).unwrap();
     service.run_round(&mut TieringLoopState::default()).await.unwrap();
     let rejection = service.take_over(false).await.unwrap_err().to_string();
     assert!(rejection.contains("vtctl settings retention="), "{rejection}");

@@ -1,9 +1,7 @@
-//! The retention period of a standalone store: the effective value, and the one that its flag requests. In a cluster,
-//! it is part of the cluster state instead.
+//! Determines the retention of a standalone store at startup. A missing or shorter flag deletes nothing: that requires
+//! an operator's confirmation.
 
 use common::cluster::FlagSetting;
-use parking_lot::Mutex;
-use std::time::Duration;
 
 const SECONDS_PER_DAY: u64 = 86_400;
 
@@ -13,17 +11,6 @@ pub const UNLIMITED_RETENTION: u64 = 500 * 365 * SECONDS_PER_DAY;
 
 /// A partition is dropped only when all of it has expired, so one extra day is on disk.
 const SLACK_DAYS: u64 = 1;
-
-/// The retention setting of a standalone store, in seconds.
-#[derive(Debug)]
-pub(crate) struct StoreRetention(Mutex<FlagSetting<u64>>);
-
-impl Default for StoreRetention {
-    /// Deletes nothing until the retention is known.
-    fn default() -> Self {
-        Self(Mutex::new(new_setting(UNLIMITED_RETENTION)))
-    }
-}
 
 fn new_setting(seconds: u64) -> FlagSetting<u64> {
     FlagSetting {
@@ -36,15 +23,15 @@ fn new_setting(seconds: u64) -> FlagSetting<u64> {
 
 /// The persisted state that determines the retention at startup.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct StoredRetentionState {
+pub(super) struct StoredRetentionState {
     /// The setting that an earlier process persisted.
-    pub(crate) recorded: Option<FlagSetting<u64>>,
+    pub(super) recorded: Option<FlagSetting<u64>>,
     /// Age of the oldest partition in days, relative to the reference date; `None` if there are no spans.
-    pub(crate) oldest_age: Option<u64>,
+    pub(super) oldest_age: Option<u64>,
 }
 
 /// Computes the retention setting at startup from the flag, if it was `given`. `default` applies to a new store.
-pub(crate) fn resolve_at_startup(stored: StoredRetentionState, given: Option<u64>, default: u64) -> FlagSetting<u64> {
+pub(super) fn resolve_at_startup(stored: StoredRetentionState, given: Option<u64>, default: u64) -> FlagSetting<u64> {
     let flag = given.unwrap_or(default);
     let Some(age) = stored.oldest_age else {
         // There is no data to lose yet.
@@ -54,10 +41,7 @@ pub(crate) fn resolve_at_startup(stored: StoredRetentionState, given: Option<u64
             ..new_setting(before.map_or(flag, |before| before.current))
         };
     };
-    if let Some(mut recorded) = stored
-        .recorded
-        .filter(|recorded| recorded.current != UNLIMITED_RETENTION)
-    {
+    if let Some(mut recorded) = stored.recorded {
         recorded.settled = None;
         recorded.on_node_start(given, true);
         return recorded;
@@ -77,48 +61,6 @@ pub(crate) fn resolve_at_startup(stored: StoredRetentionState, given: Option<u64
         },
         None => new_setting(UNLIMITED_RETENTION),
     }
-}
-
-impl StoreRetention {
-    pub(crate) fn get(&self) -> FlagSetting<u64> {
-        *self.0.lock()
-    }
-
-    pub(crate) fn set(&self, setting: FlagSetting<u64>) {
-        *self.0.lock() = setting;
-    }
-
-    pub(crate) fn period(&self) -> Duration {
-        Duration::from_secs(self.0.lock().current)
-    }
-}
-
-/// Encodes the record, which earlier releases ignore: the effective value, the last flag value and the pending value,
-/// in seconds; 0 means none.
-pub(crate) fn to_bytes(setting: FlagSetting<u64>) -> [u8; 24] {
-    let mut bytes = [0; 24];
-    let values = [setting.current, setting.flag.unwrap_or(0), setting.pending.unwrap_or(0)];
-    for (field, value) in bytes.chunks_exact_mut(8).zip(values) {
-        field.copy_from_slice(&value.to_be_bytes());
-    }
-    bytes
-}
-
-/// Decodes the output of [`to_bytes`]. Trailing bytes from a later release are ignored.
-pub(crate) fn from_bytes(bytes: &[u8]) -> Option<FlagSetting<u64>> {
-    let mut values = bytes
-        .chunks_exact(8)
-        .map(|value| value.try_into().map(u64::from_be_bytes));
-    let mut next = || values.next()?.ok();
-    let effective = next()?;
-    let flag = next()?;
-    let pending = next()?;
-    let non_zero = |value: u64| Some(value).filter(|value| *value > 0);
-    non_zero(effective).map(|effective| FlagSetting {
-        flag: non_zero(flag),
-        pending: non_zero(pending),
-        ..new_setting(effective)
-    })
 }
 
 #[cfg(test)]
@@ -172,19 +114,6 @@ mod tests {
         }
     }
 
-    #[test]
-    fn record_round_trips() {
-        let pending = FlagSetting {
-            pending: Some(5),
-            ..new_setting(9)
-        };
-        for setting in [new_setting(7), pending] {
-            assert_eq!(from_bytes(&to_bytes(setting)), Some(setting));
-        }
-        assert_eq!(from_bytes(&[0; 24]), None);
-        assert_eq!(from_bytes(&[1; 23]), None);
-    }
-
     proptest! {
         #[test]
         fn no_sequence_of_starts_keeps_less(
@@ -197,8 +126,8 @@ mod tests {
                 let setting = resolve_at_startup(stored, given.map(|days| days * DAY), DEFAULT);
                 prop_assert!(setting.current / DAY + SLACK_DAYS >= oldest_age, "the oldest day is kept");
                 let before = recorded.map_or(0, |before: FlagSetting<u64>| before.current);
-                prop_assert!(setting.current >= before || before == UNLIMITED_RETENTION);
-                recorded = from_bytes(&to_bytes(setting));
+                prop_assert!(setting.current >= before);
+                recorded = Some(setting).filter(|setting| setting.current != UNLIMITED_RETENTION);
             }
         }
     }
