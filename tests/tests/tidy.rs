@@ -47,7 +47,8 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "vtstorage/src",
-        "job < engine < cluster|hints|leaf < object_storage < replicas|server < transfer < node",
+        "job < engine < cluster|hints|leaf < object_storage < replicas|server < admin_response|transfer < snapshots < \
+         lifecycle < admin|local_node < node",
     ),
     (
         "vtstorage/src/engine",

@@ -9,8 +9,8 @@ use common::tls::OtlpGrpcTlsConfig;
 use vtinsert::{InsertConfig, MaskConfig, OtherProtocolsConfig};
 use vtselect::SelectConfig;
 use vtstorage::StorageConfig;
-use vtstorage::node::TieringConfig;
-use vtstorage::node::snapshots::SnapshotConfig;
+use vtstorage::lifecycle::TieringConfig;
+use vtstorage::snapshots::SnapshotConfig;
 
 /// All flags of the single node.
 #[derive(Args, Clone, Debug)]

@@ -20,13 +20,13 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use vtinsert::{IngestPolicy, RetentionWindow, SpanReceiver};
 use vtselect::{DownsamplingClient, ErasureClient, QueryApis, UiProcessInfo, UiStorageBackend};
+use vtstorage::admin::{
+    INTERNAL_REQUIRED_PERMISSIONS, StandaloneSettingsApi, internal_router, standalone_openapi, track_disk_readiness,
+};
 use vtstorage::cluster::describe_cluster_at;
 use vtstorage::engine::error::StorageError;
-use vtstorage::node::snapshots::{RestoreMode, SnapshotManager, restore, snapshot_router};
-use vtstorage::node::{
-    ConfiguredBucket, INTERNAL_REQUIRED_PERMISSIONS, LifecycleServices, LocalMetadataStore, StandaloneSettingsApi,
-    internal_router, standalone_openapi, track_disk_readiness,
-};
+use vtstorage::lifecycle::{ConfiguredBucket, LifecycleServices, LocalMetadataStore};
+use vtstorage::snapshots::{RestoreMode, SnapshotManager, restore, snapshot_router};
 use vtstorage::{Engine, StorageConfig};
 
 /// Reason why the process stopped, other than a signal.

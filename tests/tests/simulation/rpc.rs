@@ -25,7 +25,7 @@ use vtstorage::cluster::{
     ClusterNode, ConsensusMessage, ForwardOutcome, JoinAccepted, LeaseReply, LeaseRequest, NodeIntroduction, Peer,
     PeerConnector, PeerError,
 };
-use vtstorage::node::LocalNode;
+use vtstorage::local_node::LocalNode;
 
 pub const PORT: u16 = 10_491;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);

@@ -18,7 +18,7 @@ use vtstorage::cluster::{
     ClusterNode, ClusterNodeParams, ConsensusConfig, LocalNodeInfo, PeerDiscovery, PeerResolver, RebalanceConfig,
 };
 use vtstorage::hints::HintDelivery;
-use vtstorage::node::{LocalNode, hint_recipient_lookup};
+use vtstorage::local_node::{LocalNode, hint_recipient_lookup};
 use vtstorage::transfer::{PeerLookup, TransferConfig, TransferWorker};
 
 pub const SLOTS: u16 = 16;

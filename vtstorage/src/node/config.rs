@@ -1,11 +1,11 @@
 //! The flags of `vtstorage`: those of its components, and its listen address.
 
-use super::snapshots::SnapshotConfig;
-use super::tiering::TieringConfig;
 use crate::cluster::ClusterConfig;
 use crate::engine::store::StorageConfig;
 use crate::hints::HintConfig;
+use crate::lifecycle::TieringConfig;
 use crate::server::ServerConfig;
+use crate::snapshots::SnapshotConfig;
 use crate::transfer::TransferConfig;
 use clap::{Args, Command};
 use common::cluster::DEFAULT_SLOT_COUNT;

@@ -1,55 +1,15 @@
 //! The `vtstorage` process: opens the engine and the cluster metadata, serves both through one server, and shuts down
-//! gracefully. This module only wires the components together. The API for other nodes is [`LocalNode`](local); all
-//! other logic is in the submodules.
+//! gracefully. This module only wires the components together.
 
-mod admin_api;
-mod closing_gate;
 mod config;
-mod disk_pressure;
-mod downsampling;
-mod effect;
-mod epochs;
-mod erasure;
-mod fault;
-mod gauges;
-mod hint_recipients;
-mod in_sync;
-mod internal;
-mod lifecycle;
-mod local;
-mod loss_estimate;
-mod membership_effects;
-mod metadata_store;
-mod notices;
-mod openapi;
-mod pending_changes;
-mod ready;
-mod rebalancing;
-mod replication_report;
-mod services;
-mod settings;
-pub mod snapshots;
-mod standalone_import;
-mod standalone_settings;
-mod status;
 mod store;
-mod tenants;
-mod tiering;
-mod trash;
 
 pub use config::{StorageNodeConfig, command};
-pub use downsampling::DownsamplingService;
-pub use erasure::ErasureService;
-pub use hint_recipients::hint_recipient_lookup;
-pub use internal::{INTERNAL_REQUIRED_PERMISSIONS, internal_router};
-pub use local::LocalNode;
-pub use metadata_store::{LocalMetadataStore, MetadataError, MetadataStore, ReplicaHealth};
-pub use openapi::standalone_openapi;
-pub use ready::track_disk_readiness;
-pub use services::LifecycleServices;
-pub use standalone_settings::StandaloneSettingsApi;
-pub use tiering::{ConfiguredBucket, TieringConfig, TieringService};
 
+use crate::admin::{
+    AdminApiState, DiskPressureReporter, INTERNAL_REQUIRED_PERMISSIONS, ReadinessMonitor, SettingsLogger,
+    cluster_openapi, export_cluster_gauges, in_sync_router, internal_router, status_router,
+};
 use crate::cluster::disk::RocksDisk;
 use crate::cluster::grpc::{self, RemotePeers};
 use crate::cluster::{
@@ -59,9 +19,11 @@ use crate::cluster::{
 use crate::engine::error::StorageError;
 use crate::engine::store::{Engine, StorageConfig};
 use crate::hints::HintDelivery;
+use crate::lifecycle::{ConfiguredBucket, LifecycleServices, MetadataStore, RaftMetadataStore};
+use crate::local_node::{LocalNode, hint_recipient_lookup};
 use crate::server::{StorageService, routes};
+use crate::snapshots::{ClusterSnapshotSource, RestoreMode, SnapshotManager, restore, snapshot_router};
 use crate::transfer::{PeerLookup, TransferWorker};
-use admin_api::AdminApiState;
 use common::access::{AccessRequirement, AdminRequestGuard, RoutePermissions};
 use common::cluster::{ClusterSettings, ExplicitFlags, PeerNode};
 use common::config::EffectiveFlags;
@@ -71,9 +33,6 @@ use common::rpc::{IdleKeepalive, NodeClientPool, NodeCredentials, write_frames};
 use common::running::queries_router;
 use common::telemetry::MetricsRegistry;
 use common::tls::ServerTls;
-use metadata_store::RaftMetadataStore;
-use ready::ReadinessMonitor;
-use snapshots::{ClusterSnapshotSource, RestoreMode, SnapshotManager, restore, snapshot_router};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -174,14 +133,14 @@ pub async fn run(
     let queries = queries_router(service.running_queries().clone());
     let grpc = routes(service, grpc::routes(node.cluster.peer()), credentials).await;
     let routes = internal_router(engine.clone())
-        .merge(in_sync::in_sync_router(node.cluster.clone()))
+        .merge(in_sync_router(node.cluster.clone()))
         .merge(snapshot_router(node.snapshots.clone()))
-        .merge(status::status_router(node.admin_api_state()))
+        .merge(status_router(node.admin_api_state()))
         .merge(node.services.router())
         .merge(queries)
         .merge(grpc);
     let permissions = RoutePermissions::new(REQUIRED_PERMISSIONS).and(INTERNAL_REQUIRED_PERMISSIONS);
-    server.add_openapi(openapi::cluster_openapi());
+    server.add_openapi(cluster_openapi());
     server.serve(Some(listener), routes, permissions)?;
     let ready = tokio::spawn(node.readiness().run(lifecycle));
 
@@ -359,7 +318,7 @@ impl NodeComponents {
             credentials.clone(),
             explicit_flags,
         ));
-        tasks.spawn(gauges::run(cluster.clone()));
+        tasks.spawn(export_cluster_gauges(cluster.clone()));
         let bytes_per_second = config.hints.cluster_hint_bytes_per_second.bytes();
         Ok(Self {
             transfers: transfers.with_repair(engine.clone()),
@@ -476,8 +435,8 @@ async fn propagate_cluster_state(
     flags: ExplicitFlags,
 ) {
     let mut states = cluster.states();
-    let mut settings_logger = settings::SettingsLogger::default();
-    let mut disk_pressure = disk_pressure::DiskPressureReporter::new();
+    let mut settings_logger = SettingsLogger::default();
+    let mut disk_pressure = DiskPressureReporter::new();
     loop {
         let state = states.borrow_and_update().clone();
         if let Some(state) = state {

@@ -29,7 +29,7 @@ use tests::contract_suite::{FlushMode, Random, StoreHarness, StoreUnderTest};
 use tower::ServiceExt as _;
 use vtselect::{SelectConfig, http_router};
 use vtstorage::Engine;
-use vtstorage::node::{DownsamplingService, LocalMetadataStore};
+use vtstorage::lifecycle::{DownsamplingService, LocalMetadataStore};
 
 const SECOND: u64 = 1_000_000_000;
 

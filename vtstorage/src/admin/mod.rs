@@ -1,0 +1,44 @@
+//! What operators see and control: the admin API, readiness, and the metrics and log messages about the cluster.
+//!
+//! | Module | Purpose |
+//! |---|---|
+//! | `status`, `in_sync`, `rebalancing` | Routes for the cluster's status and membership |
+//! | `settings`, `standalone_settings` | `/cluster/settings`, whose fields differ between a cluster and a standalone store |
+//! | `internal` | Routes that act directly on the engine |
+//! | `effect`, `membership_effects`, `loss_estimate` | Describe what a request would do |
+//! | `lifecycle_report`, `pending_changes`, `replication_report`, `trash` | Parts of several responses |
+//! | `ready`, `fault`, `gauges`, `disk_pressure` | Readiness, metrics and log messages |
+//! | `state`, `openapi` | The handlers' shared state; the API description |
+
+mod disk_pressure;
+mod effect;
+mod fault;
+mod gauges;
+mod in_sync;
+mod internal;
+mod lifecycle_report;
+mod loss_estimate;
+mod membership_effects;
+mod openapi;
+mod pending_changes;
+mod ready;
+mod rebalancing;
+mod replication_report;
+mod settings;
+mod standalone_settings;
+mod state;
+mod status;
+mod trash;
+
+pub(crate) use disk_pressure::DiskPressureReporter;
+pub(crate) use gauges::export_cluster_gauges;
+pub(crate) use in_sync::in_sync_router;
+pub use internal::{INTERNAL_REQUIRED_PERMISSIONS, internal_router};
+pub(crate) use openapi::cluster_openapi;
+pub use openapi::standalone_openapi;
+pub(crate) use ready::ReadinessMonitor;
+pub use ready::track_disk_readiness;
+pub(crate) use settings::SettingsLogger;
+pub use standalone_settings::StandaloneSettingsApi;
+pub(crate) use state::AdminApiState;
+pub(crate) use status::status_router;

@@ -1,0 +1,37 @@
+//! Assembles the OpenAPI description of the admin API from the descriptions of its routers.
+
+use super::in_sync::InSyncApiDoc;
+use super::internal::InternalApiDoc;
+use super::rebalancing::RebalancingApiDoc;
+use super::settings::SettingsApiDoc;
+use super::standalone_settings::StandaloneSettingsApiDoc;
+use super::status::StatusApiDoc;
+use crate::lifecycle::TenantsApiDoc;
+use crate::lifecycle::TieringApiDoc;
+use crate::snapshots::SnapshotApiDoc;
+use common::running::queries_openapi;
+use utoipa::OpenApi as _;
+use utoipa::openapi::OpenApi;
+
+/// Describes the admin API of a standalone store.
+pub fn standalone_openapi() -> OpenApi {
+    store_openapi().merge_from(StandaloneSettingsApiDoc::openapi())
+}
+
+/// Describes the admin API of a storage node in a cluster.
+pub(crate) fn cluster_openapi() -> OpenApi {
+    store_openapi()
+        .merge_from(SettingsApiDoc::openapi())
+        .merge_from(StatusApiDoc::openapi())
+        .merge_from(InSyncApiDoc::openapi())
+        .merge_from(RebalancingApiDoc::openapi())
+}
+
+/// Describes the routes that both kinds of store serve.
+fn store_openapi() -> OpenApi {
+    InternalApiDoc::openapi()
+        .merge_from(SnapshotApiDoc::openapi())
+        .merge_from(TenantsApiDoc::openapi())
+        .merge_from(TieringApiDoc::openapi())
+        .merge_from(queries_openapi())
+}

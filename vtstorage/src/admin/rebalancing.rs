@@ -1,0 +1,437 @@
+//! `/cluster/transfers`, and the admin requests that add, drain, remove or replace a node. Any storage node accepts
+//! these requests; the leader executes them.
+
+use super::membership_effects::{
+    describe_accepted_loss, describe_discarded_hints, describe_drain, describe_forced_recovery, describe_removal,
+    describe_replacement,
+};
+use super::replication_report::{node_addr, replication_summary};
+use super::state::{AdminApiState, respond_with_state};
+use crate::admin_response::{effect_response, error_response, json_response, not_applied_response};
+use crate::cluster::ProposeError;
+use axum::Json;
+use axum::Router;
+use axum::extract::State;
+use axum::extract::rejection::JsonRejection;
+use axum::http::StatusCode;
+use axum::response::Response;
+use axum::routing::{get, post};
+use common::api::admin::{AdminEffectResponse, AdminErrorResponse};
+use common::api::membership::{
+    ClusterRepairOutcome, ClusterRepairRequest, CommittedCommandResponse, ForcedRecoveryResponse, NodeAdminOutcome,
+    NodeAdminRequest, NodeSelector, SlotTransferInfo, TransfersResponse,
+};
+use common::audit::AuditContext;
+use common::cluster::{
+    ClusterCommand, ClusterState, CommandRejection, HeartbeatReports, MemberState, NodeId, SlotTransfer, check_drain,
+    plan_rebalancing, replication_status,
+};
+use std::time::Duration;
+use utoipa::OpenApi;
+
+/// Maximum time that this node waits to apply the state that results from an admin request.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(OpenApi)]
+#[openapi(paths(transfers, pause, resume, join, drain, remove, repair))]
+pub(super) struct RebalancingApiDoc;
+
+/// Returns the routes for transfers and membership changes.
+pub(super) fn rebalancing_router() -> Router<AdminApiState> {
+    Router::new()
+        .route("/cluster/transfers", get(transfers))
+        .route("/cluster/transfers/pause", post(pause))
+        .route("/cluster/transfers/resume", post(resume))
+        .route("/cluster/join", post(join))
+        .route("/cluster/drain", post(drain))
+        .route("/cluster/remove", post(remove))
+        .route("/cluster/repair", post(repair))
+}
+
+/// Returns the progress of rebalancing.
+#[utoipa::path(
+    get,
+    path = "/cluster/transfers",
+    operation_id = "list_transfers",
+    tag = "membership",
+    responses(
+        (status = 200, description = "The running and outstanding transfers", body = TransfersResponse),
+        (status = 503, description = "This node has not joined a cluster yet", body = AdminErrorResponse),
+    )
+)]
+async fn transfers(State(api): State<AdminApiState>) -> Response {
+    let live = api.cluster.live_nodes();
+    let replication = api.cluster.replication_status();
+    respond_with_state(&api, |state| {
+        let plan = plan_rebalancing(state, api.rebalance_config.limits, |node| live.contains(&node));
+        let running = state.transfers.running.values();
+        let summary = replication_summary(state, replication.as_ref());
+        // The number of misplaced slots is known even without a quorum: it follows from the last committed placement.
+        let replication = replication.unwrap_or_else(|| replication_status(state, &HeartbeatReports::new()));
+        TransfersResponse {
+            version: state.version,
+            epoch: state.epoch.0,
+            sealed: state.sealed.0,
+            paused: state.transfers.paused,
+            slots_left: replication.misplaced_count(),
+            slots_waiting: plan.waiting,
+            transfers: running.map(|transfer| transfer_info(state, transfer)).collect(),
+            replication: summary,
+        }
+    })
+}
+
+fn transfer_info(state: &ClusterState, transfer: &SlotTransfer) -> SlotTransferInfo {
+    let spec = &transfer.spec;
+    SlotTransferInfo {
+        id: transfer.id,
+        from: spec.from.to_string(),
+        from_addr: node_addr(state, spec.from),
+        to: spec.to.to_string(),
+        to_addr: node_addr(state, spec.to),
+        leaves: spec.replaces.map(|node| node.to_string()),
+        leaves_addr: spec.replaces.map(|node| node_addr(state, node)),
+        slots: spec.slots.len(),
+        first_epoch: spec.epochs.0.0,
+        last_epoch: spec.epochs.1.0,
+        attempt: transfer.attempt,
+    }
+}
+
+/// Pauses rebalancing.
+#[utoipa::path(
+    post,
+    path = "/cluster/transfers/pause",
+    operation_id = "pause_transfers",
+    tag = "membership",
+    responses(
+        (status = 200, description = "The change was committed", body = CommittedCommandResponse),
+        (status = 409, description = "The cluster rejected the change", body = AdminErrorResponse),
+        (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
+    )
+)]
+async fn pause(State(api): State<AdminApiState>) -> Response {
+    execute(&api, ClusterCommand::PauseTransfers { paused: true }).await
+}
+
+/// Resumes rebalancing.
+#[utoipa::path(
+    post,
+    path = "/cluster/transfers/resume",
+    operation_id = "resume_transfers",
+    tag = "membership",
+    responses(
+        (status = 200, description = "The change was committed", body = CommittedCommandResponse),
+        (status = 409, description = "The cluster rejected the change", body = AdminErrorResponse),
+        (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
+    )
+)]
+async fn resume(State(api): State<AdminApiState>) -> Response {
+    execute(&api, ClusterCommand::PauseTransfers { paused: false }).await
+}
+
+type JsonRequest<T> = Result<Json<T>, JsonRejection>;
+
+fn find_member(selector: &NodeSelector, state: &ClusterState) -> Option<NodeId> {
+    let mut members = state.members.values();
+    let is_match = |id: NodeId, addr: &str| id.to_string() == selector.node || addr == selector.node;
+    let found = members.find(|member| is_match(member.id, &member.addr));
+    found.map(|member| member.id)
+}
+
+/// Resolves the selected member, and returns it with the state in which it was found.
+fn resolve_member(
+    api: &AdminApiState,
+    audit: &AuditContext,
+    request: JsonRequest<NodeSelector>,
+) -> Result<(NodeId, std::sync::Arc<ClusterState>), Box<Response>> {
+    let Json(selector) =
+        request.map_err(|rejection| Box::new(error_response(StatusCode::BAD_REQUEST, rejection.body_text())))?;
+    let no_cluster = || {
+        Box::new(error_response(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "this node has not joined a cluster yet",
+        ))
+    };
+    let state = api.cluster.state().ok_or_else(no_cluster)?;
+    let unknown = || {
+        let message = format!("{} is neither the id nor the address of a member", selector.node);
+        Box::new(error_response(StatusCode::NOT_FOUND, message))
+    };
+    let node = find_member(&selector, &state).ok_or_else(unknown)?;
+    audit.add_detail("node", node_addr(&state, node));
+    Ok((node, state))
+}
+
+/// Makes a node that is draining or was declared down active again.
+#[utoipa::path(
+    post,
+    path = "/cluster/join",
+    operation_id = "cancel_drain",
+    tag = "membership",
+    request_body = NodeSelector,
+    responses(
+        (status = 200, description = "The change was committed", body = CommittedCommandResponse),
+        (status = 400, description = "The request is invalid", body = AdminErrorResponse),
+        (status = 404, description = "No member has this id or address", body = AdminErrorResponse),
+        (status = 409, description = "The cluster rejected the change", body = AdminErrorResponse),
+        (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
+    )
+)]
+async fn join(State(api): State<AdminApiState>, audit: AuditContext, selector: JsonRequest<NodeSelector>) -> Response {
+    match resolve_member(&api, &audit, selector) {
+        Ok((node, _)) => execute(&api, ClusterCommand::Rejoin { node }).await,
+        Err(response) => *response,
+    }
+}
+
+/// Drains a node.
+///
+/// Its spans move to the other nodes, and then it leaves the cluster.
+#[utoipa::path(
+    post,
+    path = "/cluster/drain",
+    operation_id = "drain_node",
+    tag = "membership",
+    request_body = NodeAdminRequest,
+    responses(
+        (status = 200, description = "The change was committed, or the dry run succeeded", body = NodeAdminOutcome),
+        (status = 400, description = "The request is invalid", body = AdminErrorResponse),
+        (status = 404, description = "No member has this id or address", body = AdminErrorResponse),
+        (status = 409, description = "The cluster rejected the change", body = AdminErrorResponse),
+        (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
+    )
+)]
+async fn drain(
+    State(api): State<AdminApiState>,
+    audit: AuditContext,
+    request: JsonRequest<NodeAdminRequest>,
+) -> Response {
+    let (selector, dry_run) = split_request(request, &audit);
+    match resolve_member(&api, &audit, selector) {
+        Ok((node, state)) if dry_run => {
+            checked_dry_run_response(&api, check_drain(&state, node), describe_drain(&state, node)).await
+        }
+        Ok((node, _)) => execute(&api, ClusterCommand::Drain { node }).await,
+        Err(response) => *response,
+    }
+}
+
+/// Splits the request into the selected node and the dry-run flag.
+fn split_request(request: JsonRequest<NodeAdminRequest>, audit: &AuditContext) -> (JsonRequest<NodeSelector>, bool) {
+    if request.as_ref().is_ok_and(|request| request.dry_run) {
+        audit.mark_read_only();
+    }
+    match request {
+        Ok(Json(NodeAdminRequest { node, dry_run })) => (Ok(Json(NodeSelector { node })), dry_run),
+        Err(error) => (Err(error), false),
+    }
+}
+
+/// Responds to a dry run with its effect, or with an error if the request would be rejected.
+async fn checked_dry_run_response(
+    api: &AdminApiState,
+    precondition: Result<(), CommandRejection>,
+    effect: String,
+) -> Response {
+    // Without a leader, the request cannot be executed.
+    match (precondition, api.cluster.newest_state().await) {
+        (Ok(()), Ok(_)) => effect_response(effect),
+        (Err(error), _) => error_response(StatusCode::CONFLICT, error),
+        (Ok(()), Err(error)) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
+    }
+}
+
+/// Removes a node.
+///
+/// A node that still holds data is drained first, and leaves when that is done.
+#[utoipa::path(
+    post,
+    path = "/cluster/remove",
+    operation_id = "remove_node",
+    tag = "membership",
+    request_body = NodeAdminRequest,
+    responses(
+        (status = 200, description = "The change was committed, or the dry run succeeded", body = NodeAdminOutcome),
+        (status = 400, description = "The request is invalid", body = AdminErrorResponse),
+        (status = 404, description = "No member has this id or address", body = AdminErrorResponse),
+        (status = 409, description = "The cluster rejected the change", body = AdminErrorResponse),
+        (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
+    )
+)]
+async fn remove(
+    State(api): State<AdminApiState>,
+    audit: AuditContext,
+    request: JsonRequest<NodeAdminRequest>,
+) -> Response {
+    let (selector, dry_run) = split_request(request, &audit);
+    let (node, state) = match resolve_member(&api, &audit, selector) {
+        Ok(found) => found,
+        Err(response) => return *response,
+    };
+    let is_active = state
+        .member(node)
+        .is_some_and(|member| member.state == MemberState::Active);
+    let leaves_immediately = !is_active && !state.placement.references(node);
+    if dry_run {
+        let precondition = if leaves_immediately {
+            Ok(())
+        } else {
+            check_drain(&state, node)
+        };
+        let mut effect = describe_removal(&state, node, leaves_immediately);
+        if leaves_immediately || !api.cluster.live_nodes().contains(&node) {
+            effect.extend(describe_discarded_hints(&state, node));
+        }
+        return checked_dry_run_response(&api, precondition, effect).await;
+    }
+    if let Err(error) = api.cluster.abandon_hints(node, leaves_immediately).await {
+        return propose_error_response(error, "`vtctl members` shows whether the node is still a member");
+    }
+    if leaves_immediately {
+        execute(&api, ClusterCommand::Remove { node }).await
+    } else {
+        let note = format!(
+            "{} still holds spans and is being drained: it leaves the cluster when `vtctl members` no longer lists it",
+            node_addr(&state, node)
+        );
+        execute_with_note(&api, ClusterCommand::Drain { node }, Some(note)).await
+    }
+}
+
+/// Replaces a node that is down, accepts the loss of spans, or starts a forced recovery.
+#[utoipa::path(
+    post,
+    path = "/cluster/repair",
+    operation_id = "repair_cluster",
+    tag = "membership",
+    request_body = ClusterRepairRequest,
+    responses(
+        (status = 200, description = "The request was accepted, or the dry run succeeded", body = ClusterRepairOutcome),
+        (status = 400, description = "The request is invalid", body = AdminErrorResponse),
+        (status = 404, description = "No member has this id or address", body = AdminErrorResponse),
+        (status = 409, description = "The cluster rejected the change", body = AdminErrorResponse),
+        (status = 500, description = "The forced recovery could not be started", body = AdminErrorResponse),
+        (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
+    )
+)]
+async fn repair(
+    State(api): State<AdminApiState>,
+    audit: AuditContext,
+    request: JsonRequest<ClusterRepairRequest>,
+) -> Response {
+    let repair = match request {
+        Ok(Json(repair)) => repair,
+        Err(error) => return error_response(StatusCode::BAD_REQUEST, error.body_text()),
+    };
+    audit.add_detail("accept_loss", repair.accept_loss.then_some(true));
+    audit.add_detail("majority", repair.majority.then_some(true));
+    if repair.dry_run {
+        audit.mark_read_only();
+    }
+    match (repair.node, repair.accept_loss, repair.majority) {
+        (None, false, true) => force_recovery(&api, repair.dry_run).await,
+        (Some(node), false, false) => match resolve_member(&api, &audit, Ok(Json(NodeSelector { node }))) {
+            Ok((node, state)) => {
+                let effect =
+                    || describe_replacement(&state, node) + &describe_discarded_hints(&state, node).unwrap_or_default();
+                replace_node(&api, node, repair.dry_run.then(effect)).await
+            }
+            Err(response) => *response,
+        },
+        (None, true, false) if repair.dry_run => respond_with_state(&api, |state| AdminEffectResponse {
+            effect: describe_accepted_loss(state),
+        }),
+        (None, true, false) => execute(&api, ClusterCommand::AcceptLoss).await,
+        _ => error_response(
+            StatusCode::BAD_REQUEST,
+            "specify one of \"node\", \"accept_loss\": true and \"majority\": true",
+        ),
+    }
+}
+
+/// Replaces a node that is down with other nodes. If `effect` is given, only responds with it.
+async fn replace_node(api: &AdminApiState, node: NodeId, effect: Option<String>) -> Response {
+    let check_hint = "`vtctl members` shows the state of the node";
+    let live = match api.cluster.wait_for_live_nodes().await {
+        Ok(live) => live,
+        Err(error) => return propose_error_response(error, check_hint),
+    };
+    if live.contains(&node) {
+        let state = api.cluster.state();
+        let addr = state.map_or_else(|| node.to_string(), |state| node_addr(&state, node));
+        let message = format!("{addr} is not down: drain it instead (`vtctl drain {addr}`)");
+        return error_response(StatusCode::CONFLICT, message);
+    }
+    if let Some(effect) = effect {
+        return effect_response(effect);
+    }
+    match api.cluster.abandon_hints(node, false).await {
+        Ok(()) => execute(api, ClusterCommand::SetDown { node }).await,
+        Err(error) => propose_error_response(error, check_hint),
+    }
+}
+
+async fn force_recovery(api: &AdminApiState, dry_run: bool) -> Response {
+    let lost_voters = match api.cluster.lost_voters().await {
+        Ok(lost_voters) => lost_voters,
+        Err(error) => return error_response(StatusCode::CONFLICT, error),
+    };
+    if dry_run {
+        let was_left_behind = api.cluster.may_have_missed_writes();
+        return respond_with_state(api, |state| AdminEffectResponse {
+            effect: describe_forced_recovery(state, &lost_voters, was_left_behind),
+        });
+    }
+    match api.cluster.request_forced_recovery().await {
+        Ok(()) => {
+            let note = "this node is exiting, and will become the leader when it is restarted".to_owned();
+            json_response(StatusCode::OK, ForcedRecoveryResponse { note })
+        }
+        Err(error) => error_response(StatusCode::INTERNAL_SERVER_ERROR, error),
+    }
+}
+
+async fn execute(api: &AdminApiState, command: ClusterCommand) -> Response {
+    execute_with_note(api, command, None).await
+}
+
+/// Like [`execute`]. `note` tells the operator what happens next, if the request has follow-up work.
+async fn execute_with_note(api: &AdminApiState, command: ClusterCommand, note: Option<String>) -> Response {
+    let check_hint = check_hint_for(&command);
+    match api.cluster.propose(command).await {
+        Ok(committed) => {
+            // The client will probably ask this node for the result next, so wait until it is applied here. It is
+            // committed in any case.
+            api.cluster
+                .wait_for_version(committed.applied.version, CATCH_UP_TIMEOUT)
+                .await;
+            let body = CommittedCommandResponse {
+                version: committed.applied.version,
+                changed: !committed.applied.events.is_empty(),
+                note,
+            };
+            json_response(StatusCode::OK, body)
+        }
+        Err(error) => propose_error_response(error, check_hint),
+    }
+}
+
+fn propose_error_response(error: ProposeError, check_hint: &str) -> Response {
+    match error {
+        ProposeError::Rejected(error) => error_response(StatusCode::CONFLICT, error),
+        error => not_applied_response(error, check_hint),
+    }
+}
+
+/// Tells the operator how to check whether a command was applied, and how to undo it.
+fn check_hint_for(command: &ClusterCommand) -> &'static str {
+    match command {
+        ClusterCommand::Drain { .. } | ClusterCommand::SetDown { .. } => {
+            "`vtctl members` shows the state of the node; `vtctl cancel-drain` makes it active again"
+        }
+        ClusterCommand::PauseTransfers { .. } => "`vtctl transfers` shows whether they are paused",
+        ClusterCommand::AcceptLoss => "Retry the request: it does nothing if there is no loss to accept",
+        _ => "`vtctl members` shows whether the change was applied",
+    }
+}

@@ -1,0 +1,37 @@
+//! Shared state of the `/cluster/*` handlers.
+
+use crate::admin_response::{error_response, json_response};
+use crate::cluster::{ClusterNode, RebalanceConfig};
+use crate::engine::store::Engine;
+use crate::lifecycle::MetadataStore;
+use crate::transfer::PeerLookup;
+use axum::http::StatusCode;
+use axum::response::Response;
+use common::cluster::{ClusterState, ExplicitFlags};
+use serde::Serialize;
+use std::sync::Arc;
+
+/// State of the admin API handlers: the node and the flags that it was started with.
+#[derive(Clone)]
+pub(crate) struct AdminApiState {
+    pub(crate) cluster: Arc<ClusterNode>,
+    pub(crate) metadata: Arc<dyn MetadataStore>,
+    pub(crate) engine: Arc<Engine>,
+    pub(crate) flags: ExplicitFlags,
+    pub(crate) rebalance_config: RebalanceConfig,
+    pub(crate) route: PeerLookup,
+}
+
+/// Responds with JSON built from the cluster state, or with 503 while there is no state.
+pub(super) fn respond_with_state<T: Serialize>(
+    api: &AdminApiState,
+    build: impl FnOnce(&ClusterState) -> T,
+) -> Response {
+    match api.cluster.state() {
+        Some(state) => json_response(StatusCode::OK, build(&state)),
+        None => error_response(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "this node has not joined a cluster yet",
+        ),
+    }
+}

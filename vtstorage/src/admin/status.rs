@@ -1,0 +1,391 @@
+//! The `/cluster/*` status endpoints for operators. Any storage node serves them from its own copy of the cluster
+//! state. Also `/internal/digest`, which returns a digest of each slot on this node.
+
+use super::fault::NodeFault;
+use super::in_sync::voter_shortage;
+use super::rebalancing::rebalancing_router;
+use super::replication_report::{
+    bucket_warnings, cluster_warnings, lifecycle_summary, node_addr, node_id_strings, replication_summary,
+};
+use super::settings::{ineffective_flags, pending_changes, settings_info, settings_router};
+use super::state::{AdminApiState, respond_with_state};
+use super::trash;
+use crate::admin_response::{error_response, json_response};
+use crate::cluster::ClusterNode;
+use crate::leaf::Leaf;
+use axum::Router;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::middleware::from_fn;
+use axum::response::Response;
+use axum::routing::get;
+use common::api::admin::AdminErrorResponse;
+use common::api::cluster_status::{
+    ClusterMemberInfo, ClusterMemberState, ClusterMembersResponse, ClusterSlotsResponse, ClusterStatusResponse,
+    NodeDigestResponse, RaftStatusResponse, RespondingNodeInfo, SlotDigestInfo, SlotHistoryEntry, SlotPlacementInfo,
+    StaleMarkerInfo,
+};
+use common::cluster::{
+    ClusterMember, ClusterState, Extent, MemberState, NodeId, PlacementEntry, ReplicationStatus, Slot, TieringReport,
+};
+use common::http::count_requests;
+use common::query::scalar::format_rfc3339_seconds;
+use common::time::UnixNanos;
+use futures::future::join_all;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::timeout;
+use utoipa::OpenApi;
+
+/// Maximum time that the status waits for another node's tiering report.
+const REPORT_TIMEOUT: Duration = Duration::from_millis(500);
+
+#[derive(OpenApi)]
+#[openapi(paths(overview, members, slots, raft, digest))]
+pub(super) struct StatusApiDoc;
+
+/// Returns the routes below `/cluster`, and `/internal/digest`.
+pub(crate) fn status_router(api: AdminApiState) -> Router {
+    Router::new()
+        .route("/cluster/status", get(overview))
+        .route("/cluster/members", get(members))
+        .route("/cluster/slots", get(slots))
+        .route("/cluster/raft", get(raft))
+        .route("/internal/digest", get(digest))
+        .merge(rebalancing_router())
+        .merge(settings_router())
+        .layer(from_fn(count_requests))
+        .with_state(api)
+}
+
+/// The live nodes, and how reliable that information is.
+struct ClusterLiveness {
+    /// True if a quorum of voters follows a leader, so that its view of the other nodes is reliable.
+    has_quorum: bool,
+    /// The nodes that the leader has heard from recently. Without a report from the leader, the nodes that this node
+    /// can reach itself.
+    live: BTreeSet<NodeId>,
+}
+
+impl ClusterLiveness {
+    async fn determine(cluster: &ClusterNode) -> Self {
+        let has_quorum = cluster.has_quorum();
+        let reported = cluster.live_nodes();
+        Self {
+            has_quorum,
+            live: if has_quorum && !reported.is_empty() {
+                reported.into_iter().collect()
+            } else {
+                cluster.reachable_members().await
+            },
+        }
+    }
+}
+
+/// Returns when this node's information about the others was last known to be current, or `None` if that has not
+/// happened since startup.
+fn as_of(cluster: &ClusterNode) -> Option<String> {
+    let since = cluster.time_since_quorum()?;
+    Some(format_rfc3339_seconds(
+        UnixNanos::now().saturating_sub(since).0.cast_signed(),
+    ))
+}
+
+/// The note shown by a node that was drained and has left.
+const LEFT_CLUSTER_NOTE: &str =
+    "this node has left the cluster, and its data is no longer needed: you can stop and disable its service";
+
+/// Returns advice for the operator about this node, if there is any.
+fn operator_note(api: &AdminApiState) -> Option<String> {
+    let node = &api.cluster;
+    if node.has_left() {
+        return Some(LEFT_CLUSTER_NOTE.to_owned());
+    }
+    let fault = NodeFault::detect(node, &api.engine).map(|fault| fault.to_string());
+    fault.or_else(|| {
+        let addr = node.rejoining_peer()?;
+        Some(format!(
+            "{addr} was force-recovered without the other nodes (`vtctl unsafe-force-recovery`). It rejoins \
+             automatically, with the spans that it stored in the meantime. No action is needed, except to restart its \
+             process if no supervisor does"
+        ))
+    })
+}
+
+fn node_addrs(state: &ClusterState, nodes: &[NodeId]) -> Vec<String> {
+    nodes.iter().map(|node| node_addr(state, *node)).collect()
+}
+
+/// Collects the tiering reports of this node and all live nodes, by address. Each node has its own credentials and
+/// reads its own slots, so a failure may show on one node only.
+async fn collect_tiering_reports(api: &AdminApiState, live: &BTreeSet<NodeId>) -> Vec<(String, TieringReport)> {
+    let own_report = api.engine.tiering_report();
+    let Some(state) = api.cluster.state() else {
+        return Vec::new();
+    };
+    if own_report.is_none() && state.tiering.folder.is_none() {
+        return Vec::new();
+    }
+    let own_id = api.cluster.id();
+    let state = &*state;
+    let fetch_report = |id: NodeId| async move {
+        let downsampling = (api.route)(id)?.downsampling_admin()?;
+        let report = timeout(REPORT_TIMEOUT, downsampling.report()).await.ok()?.ok()?;
+        Some((node_addr(state, id), report.tiering?))
+    };
+    let others: Vec<_> = live
+        .iter()
+        .copied()
+        .filter(|id| *id != own_id)
+        .map(fetch_report)
+        .collect();
+    let others = join_all(others).await;
+    let local = own_report.map(|report| (node_addr(state, own_id), report));
+    local.into_iter().chain(others.into_iter().flatten()).collect()
+}
+
+/// Returns an overview of the cluster.
+#[utoipa::path(
+    get,
+    path = "/cluster/status",
+    operation_id = "get_cluster_status",
+    tag = "cluster",
+    responses(
+        (status = 200, description = "The overview", body = ClusterStatusResponse),
+        (status = 503, description = "This node has not joined a cluster yet", body = AdminErrorResponse),
+    )
+)]
+async fn overview(State(api): State<AdminApiState>) -> Response {
+    let node = &api.cluster;
+    let consensus = api.cluster.consensus();
+    let ClusterLiveness { has_quorum, live } = ClusterLiveness::determine(node).await;
+    let tiering_reports = collect_tiering_reports(&api, &live).await;
+    let replication = node.replication_status();
+    let leader = consensus.leader.filter(|_| has_quorum);
+    respond_with_state(&api, |state| {
+        let mut summary = replication_summary(state, replication.as_ref());
+        // An operator who waits for `/cluster/in_sync` without success looks here for the reason.
+        let shortage = voter_shortage(node).filter(|_| replication.is_some());
+        summary.backlog.reasons.extend(shortage.map(str::to_owned));
+        let mut warnings = cluster_warnings(state);
+        warnings.extend(bucket_warnings(state, &tiering_reports));
+        ClusterStatusResponse {
+            cluster: state.cluster.to_string(),
+            version: state.version,
+            epoch: state.epoch.0,
+            has_majority: has_quorum,
+            as_of: as_of(node),
+            leader: leader.map(|id| id.to_string()),
+            leader_addr: leader.map(|id| node_addr(state, id)),
+            term: consensus.term,
+            members: state.members.len(),
+            live: live.len(),
+            out_of_sync: replication
+                .as_ref()
+                .map(|replication| node_id_strings(&replication.missing)),
+            out_of_sync_addrs: replication
+                .as_ref()
+                .map(|replication| node_addrs(state, &replication.missing)),
+            replication: summary,
+            settings: settings_info(state),
+            flags_that_differ: ineffective_flags(api.flags, state),
+            waiting: pending_changes(&api, state),
+            oldest_day: state.oldest_day,
+            bin: trash::describe_cluster_trash(state, &api.engine),
+            old_days: lifecycle_summary(state),
+            left: node.departed_addrs(),
+            note: operator_note(&api),
+            warnings,
+            node: RespondingNodeInfo {
+                id: node.id().to_string(),
+                addr: node.introduction().member.addr,
+                in_sync: node.in_sync(),
+                damaged_blocks: api.engine.corrupt_parts().len(),
+                lease_ms: node
+                    .lease_remaining()
+                    .map_or(0, |lease| u64::try_from(lease.as_millis()).unwrap_or(u64::MAX)),
+                is_leader: consensus.is_leader && has_quorum,
+                clock_days_ahead: state
+                    .today
+                    .map(|today| i64::from(UnixNanos::now().day()) - i64::from(today)),
+            },
+        }
+    })
+}
+
+/// Lists the storage nodes.
+#[utoipa::path(
+    get,
+    path = "/cluster/members",
+    operation_id = "list_members",
+    tag = "cluster",
+    responses(
+        (status = 200, description = "The storage nodes", body = ClusterMembersResponse),
+        (status = 503, description = "This node has not joined a cluster yet", body = AdminErrorResponse),
+    )
+)]
+async fn members(State(api): State<AdminApiState>) -> Response {
+    let node = &api.cluster;
+    let consensus = api.cluster.consensus();
+    let ClusterLiveness { has_quorum, live } = ClusterLiveness::determine(node).await;
+    let has_left = |member: &ClusterMember| node.has_left() && member.id == node.id();
+    let replication = node.replication_status();
+    let is_hung = |id: NodeId| {
+        replication
+            .as_ref()
+            .is_some_and(|replication| replication.hung.contains(&id))
+    };
+    respond_with_state(&api, |state| {
+        let owners = state.placement.all_owners();
+        let member = |member: &ClusterMember| {
+            let id = member.id;
+            let is_live = live.contains(&member.id);
+            ClusterMemberInfo {
+                id: id.to_string(),
+                addr: member.addr.clone(),
+                zone: member.zone.clone(),
+                incarnation: member.incarnation.to_string(),
+                state: match member.state {
+                    MemberState::Active => ClusterMemberState::Active,
+                    MemberState::Draining => ClusterMemberState::Draining,
+                    MemberState::Down => ClusterMemberState::Down,
+                },
+                live: is_live,
+                in_sync: has_quorum.then_some(is_live && member.in_sync() && !member.stopped && !is_hung(id)),
+                mark: member.stale_marker.map(|marker| StaleMarkerInfo {
+                    generation: marker.generation,
+                    closing: marker.closing,
+                }),
+                full: member.full,
+                crowded: member.disk_pressure,
+                stopped: member.stopped,
+                slots: owners.iter().filter(|replicas| replicas.contains(&id)).count(),
+                leader: has_quorum && consensus.leader == Some(id),
+                voter: consensus.voters.contains(&id),
+            }
+        };
+        let members = state.members.values().filter(|member| !has_left(member));
+        ClusterMembersResponse {
+            version: state.version,
+            has_majority: has_quorum,
+            as_of: as_of(node),
+            note: operator_note(&api),
+            members: members.map(member).collect(),
+        }
+    })
+}
+
+/// Lists the replicas of each slot.
+#[utoipa::path(
+    get,
+    path = "/cluster/slots",
+    operation_id = "list_slots",
+    tag = "cluster",
+    responses(
+        (status = 200, description = "The placement", body = ClusterSlotsResponse),
+        (status = 503, description = "This node has not joined a cluster yet", body = AdminErrorResponse),
+    )
+)]
+async fn slots(State(api): State<AdminApiState>) -> Response {
+    let replication = api.cluster.replication_status();
+    respond_with_state(&api, |state| {
+        let under_replicated = replication.as_ref().map(ReplicationStatus::under_replicated_slots);
+        let slot = |(slot, history): (Slot, &Vec<PlacementEntry>)| {
+            let entry = |entry: &PlacementEntry| SlotHistoryEntry {
+                from: entry.from.0,
+                replicas: node_id_strings(&entry.replicas),
+                addrs: node_addrs(state, &entry.replicas),
+            };
+            let owners = state.placement.owners(slot);
+            SlotPlacementInfo {
+                slot: slot.0,
+                replicas: node_id_strings(owners),
+                addrs: node_addrs(state, owners),
+                under_replicated: under_replicated
+                    .as_ref()
+                    .map(|under_replicated| under_replicated.contains(slot)),
+                history: history.iter().map(entry).collect(),
+            }
+        };
+        let slots = (0..).map(Slot).zip(&state.placement.slots).map(slot).collect();
+        ClusterSlotsResponse {
+            version: state.version,
+            epoch: state.epoch.0,
+            slots,
+        }
+    })
+}
+
+/// Returns this node's view of the Raft group.
+#[utoipa::path(
+    get,
+    path = "/cluster/raft",
+    operation_id = "get_raft_status",
+    tag = "cluster",
+    responses(
+        (status = 200, description = "The Raft status", body = RaftStatusResponse),
+    )
+)]
+async fn raft(State(api): State<AdminApiState>) -> Response {
+    let view = api.cluster.consensus();
+    let matched = view.matched.iter().map(|(id, last)| (id.to_string(), *last));
+    let status = RaftStatusResponse {
+        node: api.cluster.id().to_string(),
+        term: view.term,
+        leader: view.leader.map(|id| id.to_string()),
+        is_leader: view.is_leader,
+        has_majority: api.cluster.has_quorum(),
+        voters: node_id_strings(&view.voters),
+        learners: node_id_strings(&view.learners),
+        changing: view.changing,
+        last_log: view.last_log,
+        applied: view.applied,
+        snapshot: view.snapshot,
+        purged: view.purged,
+        matched: matched.collect(),
+        ended: view.ended,
+    };
+    json_response(StatusCode::OK, status)
+}
+
+/// Returns the digest of each slot on this node.
+///
+/// This reads all data on the node.
+#[utoipa::path(
+    get,
+    path = "/internal/digest",
+    operation_id = "get_digest",
+    tag = "storage",
+    responses(
+        (status = 200, description = "The digests", body = NodeDigestResponse),
+        (status = 500, description = "The data cannot be read", body = AdminErrorResponse),
+        (status = 503, description = "This node has not joined a cluster yet", body = AdminErrorResponse),
+    )
+)]
+async fn digest(State(api): State<AdminApiState>) -> Response {
+    let Some(state) = api.cluster.state() else {
+        return error_response(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "this node has not joined a cluster yet",
+        );
+    };
+    let digests = match Leaf(&api.engine).digest(Extent::all(state.settings.slots)).await {
+        Ok(digests) => digests,
+        Err(error) => return error_response(StatusCode::INTERNAL_SERVER_ERROR, error),
+    };
+    let slots = digests.into_iter().map(|(slot, digest)| {
+        let sum = format!("{:016x}", digest.sum);
+        (
+            slot.0.to_string(),
+            SlotDigestInfo {
+                spans: digest.spans,
+                sum,
+            },
+        )
+    });
+    let digest = NodeDigestResponse {
+        node: api.cluster.id().to_string(),
+        slots: slots.collect(),
+    };
+    json_response(StatusCode::OK, digest)
+}

@@ -1,0 +1,61 @@
+//! Describes the trash for `/cluster/settings` and `/cluster/status`: which partitions it holds, until when, and the
+//! command that restores them.
+
+use crate::engine::store::Engine;
+use crate::lifecycle::trash_period;
+use common::api::settings::TrashBatchInfo;
+use common::cluster::{ClusterState, CountdownTick, TrashBatch, TrashState, TrashStats};
+use common::date::Date;
+use common::query::scalar::format_rfc3339;
+use common::time::UnixNanos;
+
+/// Describes the trash of a cluster, with the span and byte counts of this node.
+pub(super) fn describe_cluster_trash(state: &ClusterState, engine: &Engine) -> Vec<TrashBatchInfo> {
+    // A cluster keeps one day more than its configured retention.
+    let yesterday = state.today.unwrap_or(state.oldest_day).saturating_sub(1);
+    let mut trash = state.trash.clone();
+    if trash.batches().iter().any(|batch| batch.countdown.is_none()) {
+        // The leader has not started their countdown yet. Show the deadline by the cluster's trash period, not by this
+        // node's flag.
+        trash.age(CountdownTick::new(
+            0,
+            trash_period(Some(state), engine).value,
+            UnixNanos::now(),
+        ));
+    }
+    describe_batches(&trash, yesterday, engine)
+}
+
+/// Describes the trash of a standalone store.
+pub(super) fn describe_standalone_trash(state: &ClusterState, engine: &Engine) -> Vec<TrashBatchInfo> {
+    describe_batches(&state.trash, engine.now().earliest.day(), engine)
+}
+
+/// Describes each trash batch. A retention of n days includes the n-th day before `reference_day`.
+fn describe_batches(trash: &TrashState, reference_day: u32, engine: &Engine) -> Vec<TrashBatchInfo> {
+    let describe = |batch: &TrashBatch| {
+        let local_stats = engine.trash_batch_stats(batch);
+        // Other nodes may have spans for days that this node has none for. However, the trash of a new cluster covers
+        // all days since 1970.
+        let first_day = match batch.days.start {
+            0 => local_stats?.first_day,
+            day => day,
+        };
+        let TrashStats { spans, bytes, .. } = local_stats.unwrap_or_default();
+        let setting = if batch.is_for_disk_space {
+            format!("kept_from={}", Date(first_day))
+        } else {
+            format!("retention={}d", reference_day.saturating_sub(first_day).max(1))
+        };
+        let until = UnixNanos::from_secs(engine.trash_deadline(batch));
+        Some(TrashBatchInfo {
+            first_day: Date(first_day).to_string(),
+            last_day: Date(batch.days.end.saturating_sub(1)).to_string(),
+            spans,
+            bytes,
+            until: format_rfc3339(i64::try_from(until.0).unwrap_or(i64::MAX)),
+            undo: format!("vtctl settings {setting} --yes"),
+        })
+    };
+    trash.batches().iter().filter_map(describe).collect()
+}

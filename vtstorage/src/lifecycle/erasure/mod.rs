@@ -1,0 +1,169 @@
+//! Erasure on a node: serves the erasure API and applies the committed erasure requests (`worker`).
+
+mod worker;
+
+use super::metadata_store::MetadataStore;
+use crate::engine::store::Engine;
+use crate::job::JobRunner;
+use crate::snapshots::SnapshotManager;
+use async_trait::async_trait;
+use bytes::Bytes;
+use common::cluster::{
+    ClusterCommand, ClusterState, ErasureAdmin, ErasureChange, ErasureId, ErasureProgress, ErasureRecord,
+    ErasureReport, ErasureRequest, ErasureStep, FolderOwnership,
+};
+use common::contract::{QueryError, WriteError};
+use common::erasure::{ErasureList, sha256};
+use std::sync::Arc;
+
+/// Maximum number of stored erasure lists that no request references. Their sender has either failed or is about to
+/// submit the request.
+const MAX_UNREFERENCED_LISTS: usize = 64;
+
+/// Accepts erasure requests and applies them on this node.
+pub struct ErasureService {
+    engine: Arc<Engine>,
+    snapshots: Arc<SnapshotManager>,
+    metadata: Arc<dyn MetadataStore>,
+    runner: JobRunner,
+}
+
+impl ErasureService {
+    /// Creates the service. The caller must run [`Self::run`].
+    pub fn new(engine: Arc<Engine>, metadata: Arc<dyn MetadataStore>, snapshots: Arc<SnapshotManager>) -> Arc<Self> {
+        Arc::new(Self {
+            runner: JobRunner::watching(metadata.states()),
+            engine,
+            snapshots,
+            metadata,
+        })
+    }
+
+    async fn commit(&self, change: ErasureChange) -> Result<(), WriteError> {
+        Ok(self.metadata.commit(ClusterCommand::Erase(change)).await?)
+    }
+
+    /// True if this node has not yet verified that object storage is free of the erased spans. It has not finished the
+    /// erasure before that.
+    fn is_pending_in_object_storage(&self, erasure: &ErasureRecord) -> bool {
+        !erasure.done_by.contains(&self.metadata.node_id())
+            && !self.engine.is_erased_from_object_storage(erasure.number)
+    }
+
+    /// Adds the status of object storage to the progress of an erasure that has finished on local disk.
+    fn add_object_storage_progress(&self, erasure: &ErasureRecord, progress: &mut ErasureProgress) {
+        if self.is_pending_in_object_storage(erasure) {
+            progress.step = ErasureStep::WritesFiltered;
+            progress.last_error = self.engine.tiering_report().and_then(|report| report.last_error);
+            return;
+        }
+        let tiering = self.engine.cold_partitions();
+        let folders: Vec<&str> = tiering.folders_out_of_reach(erasure).into_iter().collect();
+        if folders.is_empty() {
+            return;
+        }
+        // The cluster state counts the erasure as done, so that partitions keep moving. Operators see the real status.
+        progress.step = ErasureStep::Hidden;
+        let is_claimed = |folder: &&str| {
+            let predecessor = tiering.predecessors.get(*folder);
+            predecessor.is_some_and(|predecessor| predecessor.ownership > FolderOwnership::Foreign)
+        };
+        progress.needs_takeover = !folders.iter().all(is_claimed);
+        let remaining_error = if progress.needs_takeover {
+            Some(format!(
+                "the data is hidden from queries, but still exists in another deployment's folder in the bucket: {}. \
+                 If that deployment is permanently gone, run `vtctl bucket take-over`. If it is running, erase the \
+                 data there too",
+                folders.join(", ")
+            ))
+        } else {
+            self.engine.tiering_report().and_then(|report| report.last_error)
+        };
+        let errors: Vec<String> = progress.last_error.take().into_iter().chain(remaining_error).collect();
+        progress.last_error = (!errors.is_empty()).then(|| errors.join("; "));
+    }
+
+    /// True if objects that this store cannot delete may still contain the erased spans.
+    fn has_undeletable_copies(&self, erasure: &ErasureRecord) -> bool {
+        let tiering = self.engine.cold_partitions();
+        !tiering.folders_out_of_reach(erasure).is_empty()
+    }
+
+    /// Rejects reads while an erasure counts as done in the cluster but this node has not applied it.
+    pub(crate) fn check_reads_allowed(&self, state: &ClusterState) -> Result<(), QueryError> {
+        match self.engine.overdue_erasure(&state.erasures) {
+            None => Ok(()),
+            Some(number) => Err(QueryError::Unavailable(format!(
+                "this node has not applied erasure {number} yet"
+            ))),
+        }
+    }
+}
+
+#[async_trait]
+impl ErasureAdmin for ErasureService {
+    async fn report(&self) -> Result<ErasureReport, WriteError> {
+        let current = self.metadata.require_state()?;
+        let snapshots = self.snapshots.list().await;
+        let snapshots = snapshots.map_err(|error| WriteError::Storage(format!("cannot list snapshots: {error}")))?;
+        let mut progress = self.engine.erasure_progress();
+        let last_error = self.runner.last_error();
+        for erasure in current.erasures.active() {
+            let progress = progress.entry(erasure.request.id).or_default();
+            if progress.step < ErasureStep::Clean {
+                progress.last_error.clone_from(&last_error);
+            } else {
+                self.add_object_storage_progress(erasure, progress);
+            }
+        }
+        let tiering = self.engine.cold_partitions();
+        let first_unmoved = tiering
+            .current_upload()
+            .map_or(tiering.moved_before, |moving| moving.day + 1);
+        Ok(ErasureReport {
+            bucket: tiering.folder.as_ref().map(|home| (home.url.clone(), first_unmoved)),
+            version: current.version,
+            erasures: current.erasures.clone(),
+            progress,
+            snapshots: snapshots
+                .into_iter()
+                .map(|snapshot| (snapshot.name, snapshot.made_unix_ms))
+                .collect(),
+        })
+    }
+
+    async fn store_list(&self, id: ErasureId, list: Bytes) -> Result<(), WriteError> {
+        let active_requests = self
+            .metadata
+            .state()
+            .map_or(0, |current| current.erasures.active().count());
+        if self.engine.erasure_progress().len() >= active_requests + MAX_UNREFERENCED_LISTS {
+            let reason = "too many erasure lists have no erasure request yet: they are deleted after an hour";
+            return Err(WriteError::Unavailable(reason.to_owned()));
+        }
+        Ok(self.engine.store_erasure_list(id, list).await?)
+    }
+
+    async fn list(&self, id: ErasureId) -> Result<Bytes, WriteError> {
+        let list = self.engine.erasure_list(id).await?;
+        list.ok_or_else(|| WriteError::Unavailable("this node does not have the erasure list".to_owned()))
+    }
+
+    async fn submit(&self, request: ErasureRequest) -> Result<(), WriteError> {
+        // A request that no node can apply would stay pending for as long as its partitions exist.
+        let text = self.list(request.id).await?;
+        let hash = request.list_sha256.clone();
+        let read = move || ErasureList::parse(&text).ok().filter(|_| sha256(&text) == hash);
+        let list = tokio::task::spawn_blocking(read).await.ok().flatten();
+        if !list.is_some_and(|list| list.tenant() == request.tenant && *list.target() == request.target) {
+            return Err(WriteError::Invalid(
+                "the erasure request does not match its list".to_owned(),
+            ));
+        }
+        self.commit(ErasureChange::Submit(request.into())).await
+    }
+
+    async fn withdraw(&self, id: ErasureId) -> Result<(), WriteError> {
+        self.commit(ErasureChange::Withdraw(id)).await
+    }
+}

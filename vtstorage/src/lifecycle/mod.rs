@@ -1,0 +1,32 @@
+//! The lifecycle of stored data: the metadata store that holds its state, and the services that act on that state. They
+//! are the same in a cluster and in a standalone store. A service has its own admin routes, if it needs any.
+//!
+//! | Module | Purpose |
+//! |---|---|
+//! | `metadata_store` | The state and its commands, in Raft or in a local record. Start here |
+//! | `services` | Creates the services and starts their jobs |
+//! | `tenants`, `erasure`, `downsampling`, `tiering` | One service each |
+//! | `standalone_import` | Imports the state of a standalone store into its cluster |
+//! | `closing_gate`, `epochs`, `trash_period` | When partitions may become read-only, when writes to them have ended, and how long deletions can be undone |
+
+mod closing_gate;
+mod downsampling;
+mod epochs;
+mod erasure;
+mod metadata_store;
+mod services;
+mod standalone_import;
+mod tenants;
+mod tiering;
+mod trash_period;
+
+pub use downsampling::DownsamplingService;
+pub(crate) use epochs::{EpochTracker, EpochWriteGuard};
+pub use erasure::ErasureService;
+pub(crate) use metadata_store::RaftMetadataStore;
+pub use metadata_store::{LocalMetadataStore, MetadataError, MetadataStore, ReplicaHealth};
+pub use services::LifecycleServices;
+pub(crate) use tenants::{TenantsApiDoc, quota_warnings};
+pub(crate) use tiering::TieringApiDoc;
+pub use tiering::{ConfiguredBucket, TieringConfig, TieringService};
+pub(crate) use trash_period::{trash_period, trash_period_for_display};

@@ -1,0 +1,216 @@
+//! Imports the lifecycle state of a formerly standalone store into its cluster. The retention is not part of this,
+//! because the cluster is created with it.
+//!
+//! Each part is removed from the local record only after the cluster has it, and importing it twice has no effect. So
+//! the import can be interrupted at any point.
+
+use super::metadata_store::{MetadataError, MetadataStore};
+use crate::engine::store::Engine;
+use crate::job::BackgroundJob;
+use async_trait::async_trait;
+use common::backoff::Backoff;
+use common::cluster::{
+    ClusterCommand, ClusterState, DownsamplingChange, DownsamplingState, ErasureChange, FeatureLevel, TenantChange,
+    TieringChange, TieringState,
+};
+use std::sync::Arc;
+use std::time::Duration;
+
+pub(super) struct StandaloneImportJob {
+    pub(super) engine: Arc<Engine>,
+    pub(super) metadata: Arc<dyn MetadataStore>,
+    /// The name under which this data directory owned a folder in the bucket.
+    pub(super) store_name: String,
+}
+
+#[async_trait]
+impl BackgroundJob for StandaloneImportJob {
+    const NAME: &'static str = "standalone_import";
+    const INTERVAL: Duration = Duration::from_secs(5);
+    const BACKOFF: Backoff = Backoff::new(Duration::from_millis(400), Duration::from_secs(5));
+    const STARTS_IMMEDIATELY: bool = true;
+    type Error = MetadataError;
+
+    async fn step(&mut self) -> Result<(), MetadataError> {
+        let state = self.metadata.state();
+        let state = state.filter(|state| state.level >= FeatureLevel::RECOVERY);
+        let (Some(local), Some(state)) = (self.metadata.pending_import(), state) else {
+            return Ok(());
+        };
+        self.import(&local, &state).await
+    }
+}
+
+impl StandaloneImportJob {
+    async fn import(&self, local: &ClusterState, state: &ClusterState) -> Result<(), MetadataError> {
+        let tenants_result = self.import_tenants(local, state).await;
+        // Downsampling precedes tiering, because a cold variant without its record would be dropped. Erasures come
+        // last, because they would count as done without the cold partitions.
+        self.import_downsampling(local, state).await?;
+        self.import_tiering(local, state).await?;
+        self.import_erasures(local).await?;
+        tenants_result
+    }
+
+    /// Until this is done, spans older than the default retention are in the trash.
+    async fn import_tenants(&self, local: &ClusterState, state: &ClusterState) -> Result<(), MetadataError> {
+        if local.tenants.is_empty() {
+            return Ok(());
+        }
+        for (tenant, retention) in local.tenants.iter() {
+            if state.tenants.get(tenant).is_none() {
+                let policy = retention.policy;
+                let change = TenantChange::Set { tenant, policy };
+                self.metadata.commit(ClusterCommand::Tenant(change)).await?;
+            }
+        }
+        let remove = |local: &mut ClusterState| local.tenants = Arc::default();
+        Ok(self.engine.edit_standalone_state(remove).await?)
+    }
+
+    /// Until this is done, the store uses its own records of downsampled partitions, and no transfer from it completes.
+    async fn import_downsampling(&self, local: &ClusterState, state: &ClusterState) -> Result<(), MetadataError> {
+        if *local.downsampling == DownsamplingState::default() {
+            return Ok(());
+        }
+        if state.downsampling.attempts == 0 {
+            let change = DownsamplingChange::Adopt(DownsamplingState::clone(&local.downsampling).into());
+            self.metadata.commit(ClusterCommand::Downsampling(change)).await?;
+        }
+        // The engine must have the cluster's records before it loses its own.
+        self.metadata.newest_state().await?;
+        let remove = |local: &mut ClusterState| local.downsampling = Arc::default();
+        Ok(self.engine.edit_standalone_state(remove).await?)
+    }
+
+    /// Until this is done, the node serves no queries and takes part in no move.
+    async fn import_tiering(&self, local: &ClusterState, state: &ClusterState) -> Result<(), MetadataError> {
+        let Some(folder) = &local.tiering.folder else {
+            return Ok(());
+        };
+        // A store that was restored from a snapshot does not own the folder, and neither does its cluster.
+        let store = if folder.store == self.store_name {
+            state.cluster.to_string()
+        } else {
+            folder.store.clone()
+        };
+        let days = TieringState::clone(&local.tiering).into();
+        let change = TieringChange::Inherit { days, store };
+        self.metadata.commit(ClusterCommand::Tiering(change)).await?;
+        // Queries resume next, and must find the cold partitions in this node's state.
+        self.metadata.newest_state().await?;
+        let remove = |local: &mut ClusterState| local.tiering = Arc::default();
+        Ok(self.engine.edit_standalone_state(remove).await?)
+    }
+
+    /// Submits the requests that are in force again. The other nodes fetch the lists from this one, whose own tombstones
+    /// stay in place meanwhile.
+    async fn import_erasures(&self, local: &ClusterState) -> Result<(), MetadataError> {
+        if local.erasures.is_empty() {
+            return Ok(());
+        }
+        for erasure in local.erasures.active() {
+            // A conversion by an earlier release kept the requests but deleted their lists. No node could apply them.
+            if self.engine.erasure_step(erasure.request.id).is_some() {
+                let change = ErasureChange::Submit(erasure.request.clone().into());
+                self.metadata.commit(ClusterCommand::Erase(change)).await?;
+            }
+        }
+        // A list that neither state refers to would be deleted.
+        self.metadata.newest_state().await?;
+        let remove = |local: &mut ClusterState| local.erasures = Arc::default();
+        Ok(self.engine.edit_standalone_state(remove).await?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::engine::store::StorageConfig;
+    use crate::engine::store::testing::{TODAY, config, environment, open};
+    use crate::lifecycle::metadata_store::LocalMetadataStore;
+    use common::cluster::{ErasureId, ErasureRequest, STANDALONE_NODE, TenantPolicy, TieringFolder};
+    use common::erasure::{ErasureList, ErasureTarget};
+    use common::ids::TenantId;
+
+    fn submit(id: u64) -> ClusterCommand {
+        let request = ErasureRequest {
+            id: ErasureId(id),
+            tenant: TenantId(0),
+            target: ErasureTarget::Traces,
+            user: None,
+            requested_at: 0,
+            reason: String::new(),
+            filter_sha256: String::new(),
+            list_sha256: String::new(),
+            entries: 0,
+            traces: 0,
+            spans: 0,
+            days: [TODAY].into(),
+        };
+        ClusterCommand::Erase(ErasureChange::Submit(request.into()))
+    }
+
+    #[tokio::test]
+    async fn all_parts_are_imported_once_even_if_the_import_is_repeated() {
+        let [source_dir, target_dir] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let standalone = open(source_dir.path(), &[]);
+        let tenant = TenantId(7);
+        let policy = TenantPolicy {
+            retention_days: Some(90),
+            ..TenantPolicy::default()
+        };
+        let folder = TieringFolder {
+            url: "file:///bucket".to_owned(),
+            name: "folder".to_owned(),
+            store: "single".to_owned(),
+        };
+        // The first erasure is in force, the second is withdrawn, and the list of the third is gone.
+        let withdrawn = ErasureId(2);
+        for id in [ErasureId(1), withdrawn] {
+            let list = ErasureList::new(TenantId(0), ErasureTarget::Traces).to_text();
+            standalone.store_erasure_list(id, list.into()).await.unwrap();
+        }
+        for command in [
+            ClusterCommand::Tenant(TenantChange::Set { tenant, policy }),
+            ClusterCommand::Downsampling(DownsamplingChange::Close { before: TODAY - 3 }),
+            ClusterCommand::Tiering(TieringChange::SetFolder(folder)),
+            submit(1),
+            submit(2),
+            submit(3),
+            ClusterCommand::Erase(ErasureChange::DoneBy {
+                node: STANDALONE_NODE,
+                ids: vec![withdrawn],
+            }),
+            ClusterCommand::Erase(ErasureChange::Withdraw(withdrawn)),
+        ] {
+            standalone.apply_standalone(command).await.unwrap().unwrap();
+        }
+        drop(standalone);
+
+        let member_config = StorageConfig {
+            is_cluster_member: true,
+            ..config(source_dir.path(), &[])
+        };
+        // The same commands apply to any metadata store, so a second standalone one stands in for the cluster.
+        let cluster = open(target_dir.path(), &[]);
+        let job = StandaloneImportJob {
+            engine: Engine::open_with_environment(member_config, environment()).unwrap(),
+            metadata: LocalMetadataStore::new(cluster.clone()),
+            store_name: "single".to_owned(),
+        };
+        let local = job.engine.standalone_state();
+        for _ in 0..2 {
+            job.import(&local, &cluster.standalone_state()).await.unwrap();
+            let state = cluster.standalone_state();
+            assert_eq!(state.tenants.retention_days(tenant), Some(90));
+            assert_eq!(state.downsampling.closed_before(), TODAY - 3);
+            assert_eq!(state.tiering.folder.as_ref().unwrap().store, state.cluster.to_string());
+            let erasures = state.erasures.0.iter().map(|erasure| erasure.request.id);
+            assert_eq!(erasures.collect::<Vec<_>>(), [ErasureId(1)]);
+        }
+        let remaining = job.engine.standalone_state();
+        assert!(remaining.tenants.is_empty() && remaining.erasures.is_empty() && remaining.tiering.folder.is_none());
+        assert_eq!(remaining.downsampling.closed_before(), 0);
+    }
+}

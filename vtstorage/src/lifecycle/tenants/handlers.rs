@@ -1,0 +1,358 @@
+//! `/cluster/tenants`: lists and changes the retentions and quotas of individual tenants.
+
+use super::effect::TenantPolicyEffect;
+use super::listing::tenants_response;
+use super::service::{TenantPolicyService, TenantRetentionSnapshot};
+use super::usage::TenantUsageEstimate;
+use crate::admin_response::{error_response, json_response, not_applied_response};
+use crate::cluster::ProposeError;
+use crate::lifecycle::metadata_store::MetadataError;
+use axum::extract::State;
+use axum::extract::rejection::JsonRejection;
+use axum::http::StatusCode;
+use axum::middleware::from_fn;
+use axum::response::Response;
+use axum::routing::get;
+use axum::{Json, Router};
+use common::api::admin::{AdminEffectResponse, AdminErrorResponse};
+use common::api::tenants::{TenantPoliciesResponse, TenantPolicyOutcome, TenantPolicyRequest};
+use common::audit::AuditContext;
+use common::cluster::{QuotaAction, TenantChange, TenantPolicy, TenantRejection};
+use common::config::{ByteSize, Period};
+use common::http::count_requests;
+use common::ids::TenantId;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use utoipa::OpenApi;
+
+const SECONDS_PER_DAY: u64 = 86_400;
+/// Maximum time that a request waits for nodes to finish deleting partitions that it would make visible again.
+const DELETION_WAIT_TIMEOUT: Duration = Duration::from_secs(3);
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+
+#[derive(OpenApi)]
+#[openapi(paths(handle_list, handle_change))]
+pub(crate) struct TenantsApiDoc;
+
+impl TenantPolicyService {
+    /// Returns the route for `/cluster/tenants`.
+    pub(crate) fn router(&self) -> Router {
+        Router::new()
+            .route("/cluster/tenants", get(handle_list).post(handle_change))
+            .layer(from_fn(count_requests))
+            .with_state(self.clone())
+    }
+
+    async fn list_tenants(&self) -> Result<TenantPoliciesResponse, MetadataError> {
+        let snapshot = self.snapshot()?;
+        let tenants = snapshot.overrides.iter().map(|(tenant, _)| tenant).collect();
+        Ok(tenants_response(self, &snapshot, &self.collect_usage(tenants).await?))
+    }
+}
+
+const RETENTION_HINT: &str = "Specify days, such as 30d, or `default` for the default retention";
+
+/// The reason why a request is invalid. Strings are the messages of the parsers.
+#[derive(PartialEq, Debug, thiserror::Error)]
+enum InvalidTenantRequest {
+    #[error("tenant: {0}. Tenant names from --tenant.config are not supported here")]
+    Tenant(String),
+    #[error("specify at least one of retention, max_bytes and at_limit")]
+    Empty,
+    #[error("at_limit applies only to a quota: specify max_bytes too")]
+    ActionWithoutQuota,
+    #[error("retention: {0}. {RETENTION_HINT}")]
+    Retention(String),
+    #[error("retention: the number has no unit. {RETENTION_HINT}")]
+    RetentionWithoutUnit,
+    #[error("retention: it must be one or more whole days. {RETENTION_HINT}")]
+    RetentionNotInDays,
+    #[error("max_bytes: {0}. `none` removes the quota")]
+    Quota(String),
+    #[error(transparent)]
+    Rejected(#[from] TenantRejection),
+}
+
+fn parse_tenant(request: &TenantPolicyRequest) -> Result<TenantId, InvalidTenantRequest> {
+    let tenant = request.tenant.parse::<TenantId>();
+    tenant.map_err(|error| InvalidTenantRequest::Tenant(error.to_string()))
+}
+
+/// Applies the request to the current policy and returns the result.
+fn apply_request(request: &TenantPolicyRequest, current: TenantPolicy) -> Result<TenantPolicy, InvalidTenantRequest> {
+    if request.retention.is_none() && request.max_bytes.is_none() && request.at_limit.is_none() {
+        return Err(InvalidTenantRequest::Empty);
+    }
+    let retention_days = request
+        .retention
+        .as_deref()
+        .map_or(Ok(current.retention_days), parse_retention_days)?;
+    let max_bytes = request
+        .max_bytes
+        .as_deref()
+        .map_or(Ok(current.max_bytes), parse_max_bytes)?;
+    let at_limit = match (max_bytes, request.at_limit) {
+        (None, Some(_)) => return Err(InvalidTenantRequest::ActionWithoutQuota),
+        // A later quota deletes nothing unless that is requested explicitly.
+        (None, None) => QuotaAction::default(),
+        (Some(_), at_limit) => at_limit.unwrap_or(current.at_limit),
+    };
+    Ok(TenantPolicy {
+        retention_days,
+        max_bytes,
+        at_limit,
+    })
+}
+
+fn parse_retention_days(text: &str) -> Result<Option<u32>, InvalidTenantRequest> {
+    if text == "default" {
+        return Ok(None);
+    }
+    // Elsewhere a bare number means months, but here the user may mean days.
+    if text.trim().parse::<f64>().is_ok() {
+        return Err(InvalidTenantRequest::RetentionWithoutUnit);
+    }
+    let period = Period::parse_months(text).map_err(|error| InvalidTenantRequest::Retention(error.to_string()))?;
+    let seconds = period.as_duration().as_secs();
+    match u32::try_from(seconds / SECONDS_PER_DAY) {
+        Ok(days) if days > 0 && seconds.is_multiple_of(SECONDS_PER_DAY) => Ok(Some(days)),
+        _ => Err(InvalidTenantRequest::RetentionNotInDays),
+    }
+}
+
+fn parse_max_bytes(text: &str) -> Result<Option<u64>, InvalidTenantRequest> {
+    match text {
+        "none" => Ok(None),
+        size => match size.parse::<ByteSize>() {
+            Ok(size) => Ok(Some(size.bytes())),
+            Err(error) => Err(InvalidTenantRequest::Quota(error.to_string())),
+        },
+    }
+}
+
+/// The changes that a request results in, and their effect.
+struct TenantChangePlan {
+    changes: Vec<TenantChange>,
+    effect: String,
+    /// True if the request would expose partitions that have left the trash, but of which some nodes still have spans.
+    is_too_early: bool,
+}
+
+/// Plans the policy change together with the consequences of its quota, so that the described effect holds when the
+/// request returns.
+fn plan_changes(
+    service: &TenantPolicyService,
+    snapshot: &TenantRetentionSnapshot,
+    usage: &TenantUsageEstimate,
+    request: &TenantPolicyRequest,
+) -> Result<TenantChangePlan, InvalidTenantRequest> {
+    let tenant = parse_tenant(request)?;
+    let defaults = &snapshot.defaults;
+    let before = snapshot.overrides.get_or_default(tenant, defaults);
+    let usage_by_day = usage.for_tenant(tenant);
+    let policy = apply_request(request, before.policy)?;
+    let today = defaults.today.unwrap_or_default();
+    let mut overrides = snapshot.overrides.clone();
+    let set_policy = TenantChange::Set { tenant, policy };
+    overrides.apply(&set_policy, defaults)?;
+    let mut changes = vec![set_policy];
+    let before_quota = overrides.get_or_default(tenant, defaults);
+    let verdict = before_quota.evaluate_quota(usage_by_day, today);
+    if verdict != before_quota.verdict {
+        let quota_change = TenantChange::RecordVerdict {
+            tenant,
+            policy,
+            verdict,
+        };
+        overrides.apply(&quota_change, defaults)?;
+        changes.push(quota_change);
+    }
+    let visible_again = before_quota.first_day..before.first_stored_day();
+    let is_too_early = usage_by_day.keys().any(|day| visible_again.contains(day));
+    let outcome = TenantPolicyEffect {
+        tenant,
+        before: &before,
+        after: &overrides.get_or_default(tenant, defaults),
+        usage_by_day,
+        today,
+        default_retention: Period::from_secs(snapshot.retention_seconds),
+        trash_period: service.trash_period(),
+        addr_flag: &service.addr_flag,
+    };
+    let replica_note = snapshot.has_replicas.then(|| "Sizes are per replica.".to_owned());
+    let sentences = [Some(outcome.describe()), replica_note, usage.caveat.clone()];
+    let effect = sentences.into_iter().flatten().collect::<Vec<_>>().join(" ");
+    Ok(TenantChangePlan {
+        changes,
+        effect,
+        is_too_early,
+    })
+}
+
+/// The reason why a request was not applied.
+enum TenantRequestError {
+    Invalid(InvalidTenantRequest),
+    DeletionInProgress,
+    Failed(MetadataError),
+}
+
+impl From<MetadataError> for TenantRequestError {
+    fn from(error: MetadataError) -> Self {
+        Self::Failed(error)
+    }
+}
+
+async fn execute(
+    service: &TenantPolicyService,
+    request: &TenantPolicyRequest,
+    audit: &AuditContext,
+) -> Result<TenantPolicyOutcome, TenantRequestError> {
+    let tenant = parse_tenant(request).map_err(TenantRequestError::Invalid)?;
+    let deadline = Instant::now() + DELETION_WAIT_TIMEOUT;
+    // Wait for running deletions. Otherwise some nodes would keep spans that others have deleted, and results would
+    // depend on which node is queried.
+    let TenantChangePlan { changes, effect, .. } = loop {
+        let usage = service.collect_usage(vec![tenant]).await?;
+        let planned = plan_changes(service, &service.latest_snapshot().await?, &usage, request)
+            .map_err(TenantRequestError::Invalid)?;
+        match planned.is_too_early && !request.dry_run {
+            false => break planned,
+            true if Instant::now() < deadline => sleep(RETRY_INTERVAL).await,
+            true => return Err(TenantRequestError::DeletionInProgress),
+        }
+    };
+    if request.dry_run {
+        audit.mark_read_only();
+        return Ok(TenantPolicyOutcome::DryRun(AdminEffectResponse { effect }));
+    }
+    audit.add_detail("tenant", tenant.to_string());
+    audit.add_detail("effect", &effect);
+    for change in changes {
+        service.commit(change).await?;
+    }
+    tracing::warn!("an operator changed a tenant's retention or quota. {effect}");
+    Ok(TenantPolicyOutcome::Applied(service.list_tenants().await?))
+}
+
+/// Lists the tenants that have their own retention or quota.
+#[utoipa::path(
+    get,
+    path = "/cluster/tenants",
+    operation_id = "list_tenant_policies",
+    tag = "settings",
+    responses(
+        (status = 200, description = "The tenants", body = TenantPoliciesResponse),
+        (status = 503, description = "The settings or the usage are unavailable", body = AdminErrorResponse),
+    )
+)]
+async fn handle_list(State(service): State<TenantPolicyService>) -> Response {
+    match service.list_tenants().await {
+        Ok(listing) => json_response(StatusCode::OK, listing),
+        Err(error) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
+    }
+}
+
+/// Changes a tenant's retention or quota.
+#[utoipa::path(
+    post,
+    path = "/cluster/tenants",
+    operation_id = "change_tenant_policy",
+    tag = "settings",
+    request_body = TenantPolicyRequest,
+    responses(
+        (status = 200, description = "The change was applied, or the dry run succeeded", body = TenantPolicyOutcome),
+        (status = 400, description = "The request is invalid", body = AdminErrorResponse),
+        (
+            status = 409,
+            description = "The affected partitions are being deleted: retry later",
+            body = AdminErrorResponse
+        ),
+        (
+            status = 503,
+            description = "The change could not be committed, or the outcome is unknown",
+            body = AdminErrorResponse
+        ),
+    )
+)]
+async fn handle_change(
+    State(service): State<TenantPolicyService>,
+    audit: AuditContext,
+    request: Result<Json<TenantPolicyRequest>, JsonRejection>,
+) -> Response {
+    let request = match request {
+        Ok(Json(request)) => request,
+        Err(error) => return error_response(StatusCode::BAD_REQUEST, error.body_text()),
+    };
+    match execute(&service, &request, &audit).await {
+        Ok(body) => json_response(StatusCode::OK, body),
+        Err(TenantRequestError::DeletionInProgress) => error_response(
+            StatusCode::CONFLICT,
+            "partitions of this tenant have left the trash and are being deleted, and this request would make part of \
+             them visible again. Nothing was changed: retry when the deletion has finished. The command under `bin` \
+             in `vtctl tenants` restores the partitions that are still in the trash",
+        ),
+        Err(TenantRequestError::Invalid(error)) => error_response(StatusCode::BAD_REQUEST, error),
+        Err(TenantRequestError::Failed(MetadataError::Propose(ProposeError::Rejected(error)))) => {
+            error_response(StatusCode::BAD_REQUEST, error)
+        }
+        Err(TenantRequestError::Failed(MetadataError::Propose(error))) => {
+            not_applied_response(error, "`vtctl tenants` shows the current settings")
+        }
+        Err(TenantRequestError::Failed(error)) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CURRENT: TenantPolicy = TenantPolicy {
+        retention_days: Some(30),
+        max_bytes: Some(1_000),
+        at_limit: QuotaAction::DropOldestDay,
+    };
+
+    fn policy(fields: &str) -> Result<TenantPolicy, String> {
+        let request = serde_json::from_str::<TenantPolicyRequest>(&format!(r#"{{"tenant":"5"{fields}}}"#));
+        apply_request(&request.map_err(|error| error.to_string())?, CURRENT).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn omitted_settings_stay_unchanged() {
+        let retention_days = Some(14);
+        assert_eq!(
+            policy(r#","retention":"2w""#),
+            Ok(TenantPolicy {
+                retention_days,
+                ..CURRENT
+            })
+        );
+        let max_bytes = Some(2_048);
+        assert_eq!(
+            policy(r#","max_bytes":"2KiB""#),
+            Ok(TenantPolicy { max_bytes, ..CURRENT })
+        );
+        assert_eq!(
+            policy(r#","retention":"default","max_bytes":"none""#),
+            Ok(TenantPolicy::default())
+        );
+    }
+
+    #[test]
+    fn invalid_requests_are_rejected_with_a_reason() {
+        for (fields, part) in [
+            ("", "at least one"),
+            (r#","retention":"7""#, "has no unit"),
+            (r#","retention":"36h""#, "whole days"),
+            (r#","retention":"0d""#, "whole days"),
+            (r#","retention":"none""#, "`default`"),
+            (r#","max_bytes":"much""#, "`none` removes"),
+            (r#","max_bytes":"none","at_limit":"refuse""#, "specify max_bytes"),
+            (r#","at_limit":"drop""#, "drop_oldest_day"),
+            (r#","days":3"#, "unknown field"),
+        ] {
+            let error = policy(fields).unwrap_err();
+            assert!(error.contains(part), "{fields}: {error}");
+        }
+    }
+}

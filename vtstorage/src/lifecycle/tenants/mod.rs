@@ -1,0 +1,20 @@
+//! Per-tenant retentions and quotas. Their semantics are defined in [`common::cluster::TenantOverrides`].
+//!
+//! | Module | Purpose |
+//! |---|---|
+//! | `usage` | Aggregates the tenants' storage usage across all nodes |
+//! | `service` | Reads and commits their settings |
+//! | `effect`, `listing` | Descriptions and listings for operators |
+//! | `handlers` | `/cluster/tenants` |
+//! | `enforcement` | Enforces the quotas |
+
+mod effect;
+mod enforcement;
+mod handlers;
+mod listing;
+mod service;
+mod usage;
+
+pub(crate) use handlers::TenantsApiDoc;
+pub(crate) use listing::quota_warnings;
+pub(crate) use service::TenantPolicyService;

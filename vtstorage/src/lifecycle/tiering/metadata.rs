@@ -1,0 +1,89 @@
+//! The view of the metadata store that tiering needs.
+
+use super::TieringError;
+use crate::lifecycle::metadata_store::MetadataStore;
+use common::cluster::{
+    ClusterCommand, ClusterState, DownsamplingChange, ErasureRegistry, Extent, NodeId, PartitionReopening, SlotSet,
+    TieringChange, TieringContext, TieringState, plan_whole_trace_reads,
+};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// A consistent view of the tiering metadata.
+pub(super) struct TieringSnapshot {
+    pub(super) state: Arc<ClusterState>,
+    pub(super) tiering: Arc<TieringState>,
+    pub(super) context: TieringContext,
+    pub(super) erasures: Arc<ErasureRegistry>,
+    /// Identifies this store in the same way as [`common::cluster::TieringFolder::store`].
+    pub(super) store: String,
+}
+
+impl TieringSnapshot {
+    /// Assigns the slots of a partition to nodes for upload. Each node gets the slots that it usually serves queries
+    /// for.
+    pub(super) fn upload_assignments(&self) -> BTreeMap<NodeId, SlotSet> {
+        let reads = plan_whole_trace_reads(&self.state, &Extent::all(self.state.settings.slots), |_| true);
+        let assignments = reads.nodes.into_iter();
+        assignments.map(|(node, extent)| (node, extent.slot_set())).collect()
+    }
+}
+
+/// Reads and commits the tiering metadata.
+pub(super) struct TieringMetadata {
+    pub(super) store: Arc<dyn MetadataStore>,
+    /// Identifies the data directory in the bucket while it has no cluster id.
+    pub(super) standalone_name: String,
+}
+
+impl TieringMetadata {
+    /// True if this node has cold partitions that its cluster has not imported yet.
+    pub(super) fn has_pending_import(&self) -> bool {
+        let pending_import = self.store.pending_import();
+        pending_import.is_some_and(|local| local.tiering.folder.is_some())
+    }
+
+    /// Returns the metadata as this node knows it, or `None` before the node has joined a cluster.
+    pub(super) fn try_snapshot(&self) -> Option<TieringSnapshot> {
+        self.store.state().map(|state| self.snapshot_from_state(state))
+    }
+
+    /// Like [`Self::try_snapshot`], for callers that have already seen a state.
+    pub(super) fn snapshot(&self) -> Result<TieringSnapshot, TieringError> {
+        Ok(self.snapshot_from_state(self.store.require_state()?))
+    }
+
+    /// Returns a snapshot that includes all changes committed before the call.
+    pub(super) async fn latest_snapshot(&self) -> Result<TieringSnapshot, TieringError> {
+        Ok(self.snapshot_from_state(self.store.newest_state().await?))
+    }
+
+    fn snapshot_from_state(&self, state: Arc<ClusterState>) -> TieringSnapshot {
+        let store = if state.is_standalone() {
+            self.standalone_name.clone()
+        } else {
+            state.cluster.to_string()
+        };
+        TieringSnapshot {
+            tiering: state.tiering.clone(),
+            context: TieringContext::from_state(&state),
+            erasures: state.erasures.clone(),
+            store,
+            state,
+        }
+    }
+
+    /// Commits a change, and returns once it is committed.
+    pub(super) async fn commit(&self, change: TieringChange) -> Result<(), TieringError> {
+        Ok(self.store.commit(ClusterCommand::Tiering(change)).await?)
+    }
+
+    pub(super) async fn commit_downsampling(&self, change: DownsamplingChange) -> Result<(), TieringError> {
+        Ok(self.store.commit(ClusterCommand::Downsampling(change)).await?)
+    }
+
+    pub(super) async fn reopen(&self, reopening: PartitionReopening) -> Result<(), TieringError> {
+        let command = ClusterCommand::ReopenPartitions(reopening);
+        Ok(self.store.commit_when_supported(command).await?)
+    }
+}

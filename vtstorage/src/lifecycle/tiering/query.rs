@@ -1,0 +1,427 @@
+//! Queries over local and cold partitions. A plan is not split: the node that serves the newest epoch of a slot also
+//! reads that slot's cold partitions, in the same view as its local data. Traces that cross midnight therefore stay
+//! complete, and select nodes need not know about object storage.
+
+use super::{TieringService, runs_of_all_variants, visible_runs};
+use crate::leaf::Leaf;
+use crate::object_storage::{self, BucketQuery, BucketStore, RunDescriptor};
+use async_trait::async_trait;
+use common::cluster::DEFAULT_SLOT_COUNT;
+use common::cluster::{
+    ClusterState, Extent, ExtentRange, NodeResponsePart, NodeResponseStream, Slot, SlotSet, TieringState,
+};
+use common::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
+use common::ids::Epoch;
+use common::query::{QueryPlan, QueryShape};
+use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Maximum number of attempts of a query while partitions are being released from disk or rewritten.
+const MAX_QUERY_ATTEMPTS: usize = 3;
+
+/// Maximum time that startup waits for indexes.
+const INDEX_FETCH_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Maximum number of times that a query skips unreadable runs and restarts, before it skips object storage entirely.
+const MAX_PARTIAL_RESTARTS: usize = 8;
+
+/// Number of result parts that a query buffers if partial results are allowed. Until the first part is sent, it can
+/// restart without an unreadable run.
+const BUFFERED_PARTS: usize = 16;
+
+/// Interval between two rechecks of failed reads.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A query that may read both local and cold partitions.
+struct TieredQuery {
+    plan: QueryPlan,
+    /// `None` in a standalone store.
+    extent: Option<Extent>,
+    context: QueryContext,
+}
+
+impl TieredQuery {
+    /// Returns the slots to read from object storage, or `None` for all.
+    fn slots(&self) -> Option<SlotSet> {
+        let requested_slots = self
+            .extent
+            .as_ref()
+            .map(|extent| extent.slots_at(object_storage::COLD_EPOCH));
+        let QueryShape::TracesById(ids) = &self.plan.shape else {
+            return requested_slots;
+        };
+        // Large partitions have many runs, and a trace is in only one of them.
+        let slot_count = self.extent.as_ref().map_or(DEFAULT_SLOT_COUNT, |extent| extent.slots);
+        let is_requested = |slot: &Slot| {
+            requested_slots
+                .as_ref()
+                .is_none_or(|requested_slots| requested_slots.contains(*slot))
+        };
+        Some(
+            ids.iter()
+                .map(|id| Slot::for_trace(*id, slot_count))
+                .filter(is_requested)
+                .collect(),
+        )
+    }
+}
+
+/// Which cold partitions a plan reads.
+enum ColdReadScope {
+    /// All, regardless of the time range. The local indexes tell whether object storage must be accessed.
+    ByIndex,
+    /// All, if the time range starts in a cold partition or on the following day, because traces are evaluated as a
+    /// whole.
+    WholeTraces,
+    InRange,
+    Nothing,
+}
+
+impl ColdReadScope {
+    fn for_shape(shape: &QueryShape) -> Self {
+        match shape {
+            QueryShape::TracesById(_) | QueryShape::Search { .. } | QueryShape::Catalog(_) => Self::ByIndex,
+            QueryShape::Summaries(_) | QueryShape::SpanGroups(_) | QueryShape::Calls | QueryShape::ServiceGraph(_) => {
+                Self::WholeTraces
+            }
+            QueryShape::Ranking { .. } | QueryShape::Rows(_) | QueryShape::Columns | QueryShape::Aggregate(_) => {
+                Self::InRange
+            }
+            QueryShape::Differences(_) | QueryShape::DifferencesOf(..) | QueryShape::DifferencesOverTime(..) => {
+                Self::InRange
+            }
+            QueryShape::Usage(_) => Self::Nothing,
+        }
+    }
+}
+
+fn day_range(day: u32) -> (UnixNanos, UnixNanos) {
+    let start = u64::from(day) * NANOS_PER_DAY;
+    (UnixNanos(start), UnixNanos(start + (NANOS_PER_DAY - 1)))
+}
+
+impl TieringService {
+    /// True if queries must go through this service instead of directly to the engine.
+    pub(crate) fn is_in_use(&self) -> bool {
+        self.engine.cold_partitions().folder.is_some()
+            || self
+                .metadata
+                .store
+                .state()
+                .is_some_and(|state| state.tiering.folder.is_some())
+            || self.metadata.has_pending_import()
+    }
+
+    /// Fetches, or starts to fetch, the indexes that are missing on local disk. A standalone store calls this before it
+    /// serves queries, because each query would otherwise request all of them from object storage.
+    pub async fn fetch_indexes(&self) {
+        let runs = runs_of_all_variants(&self.engine.cold_partitions(), |_| true, None);
+        if let Some(bucket) = self.bucket.as_ref().filter(|_| !runs.is_empty()) {
+            // The remaining indexes are fetched later, and any failure is reported then.
+            let _ = tokio::time::timeout(INDEX_FETCH_TIMEOUT, bucket.sync_local_indexes(&runs, &runs)).await;
+        }
+    }
+
+    /// Clears the report of a failed read once its object is readable or no longer needed. Runs until the future is
+    /// dropped.
+    pub(super) async fn recheck_failed_reads(&self) {
+        let Some(bucket) = &self.bucket else { return };
+        loop {
+            tokio::time::sleep(RECHECK_INTERVAL).await;
+            let current_runs = || runs_of_all_variants(&self.engine.cold_partitions(), |_| true, None);
+            bucket.recheck_failed_reads(current_runs).await;
+        }
+    }
+
+    /// Like [`Leaf::query_within`], but includes cold partitions. The query's view of the store is fixed when this
+    /// returns.
+    pub(crate) async fn query_within(
+        &self,
+        plan: QueryPlan,
+        extent: Extent,
+        context: QueryContext,
+    ) -> Result<NodeResponseStream, QueryError> {
+        if self.metadata.has_pending_import() {
+            let reason = "the cluster has not yet imported the partitions that this node moved to the bucket";
+            return Err(QueryError::Unavailable(reason.to_owned()));
+        }
+        let extent = Some(extent);
+        let results = self.execute(&TieredQuery { plan, extent, context }).await?;
+        Ok(results.map_err(unavailable_to_storage_error).boxed())
+    }
+
+    async fn execute(&self, query: &TieredQuery) -> Result<NodeResponseStream, QueryError> {
+        for _ in 0..MAX_QUERY_ATTEMPTS {
+            let (tiering, first_local_day) = self.tier_boundary(query)?;
+            let outcome = self.execute_with_boundary(query, &tiering, first_local_day).await;
+            // The query has taken its view of the store by now.
+            let has_all_days = self.engine.cold_partitions().on_disks_from <= first_local_day;
+            if has_all_days && (outcome.is_ok() || self.tier_boundary(query)?.0.days == tiering.days) {
+                return outcome;
+            }
+        }
+        Err(concurrent_move_error())
+    }
+
+    /// Returns the tiering state, and the first day that is read from local disk.
+    fn tier_boundary(&self, query: &TieredQuery) -> Result<(Arc<TieringState>, u32), QueryError> {
+        let (Some(state), Some(extent)) = (self.metadata.store.state(), &query.extent) else {
+            let tiering = self.engine.cold_partitions();
+            let first_local_day = tiering.read_before;
+            return Ok((tiering, first_local_day));
+        };
+        let tiering = state.tiering.clone();
+        // Traces are joined and names are sets, so duplicates are harmless for these shapes.
+        let is_duplicate_sensitive = !matches!(
+            query.plan.shape,
+            QueryShape::TracesById(_) | QueryShape::Catalog(_) | QueryShape::Usage(_)
+        );
+        let is_affected = is_duplicate_sensitive && query.plan.range.start.day() < tiering.read_before;
+        // Other nodes serve other epochs of these slots, and may have done so before a partition was moved.
+        let is_shared = is_affected && !has_all_epochs(&state, extent);
+        let first_local_day = match query.context.first_version() {
+            _ if !is_shared => tiering.read_before,
+            Some(version) => tiering.read_before_at(version).ok_or_else(concurrent_move_error)?,
+            None if tiering.read_before_history.is_empty() => tiering.read_before,
+            None => {
+                let reason = "rebalancing and a move to the bucket are running at the same time: upgrade vtselect, or retry \
+                     later";
+                return Err(QueryError::Storage(reason.to_owned()));
+            }
+        };
+        Ok((tiering, first_local_day))
+    }
+
+    async fn execute_with_boundary(
+        &self,
+        query: &TieredQuery,
+        tiering: &TieringState,
+        first_local_day: u32,
+    ) -> Result<NodeResponseStream, QueryError> {
+        let runs = self.select_runs(query, tiering, first_local_day);
+        if runs.is_empty() {
+            return self.query_local(query, first_local_day).await;
+        }
+        if query.context.is_partial_allowed() {
+            return self.query_best_effort(query, tiering, runs, first_local_day).await;
+        }
+        let outcome = self.query_both_tiers(query, runs, first_local_day, 1).await;
+        outcome.map_err(|error| match error {
+            error if query.extent.is_some() => unavailable_to_storage_error(error),
+            // Report the same error as a cluster does: the query may succeed later.
+            QueryError::Storage(reason) => QueryError::Unavailable(reason),
+            error => error,
+        })
+    }
+
+    /// Runs a query that allows partial results. Skips the runs that cannot be read, or all runs if the bucket is down.
+    async fn query_best_effort(
+        &self,
+        query: &TieredQuery,
+        tiering: &TieringState,
+        mut runs: Vec<RunDescriptor>,
+        first_local_day: u32,
+    ) -> Result<NodeResponseStream, QueryError> {
+        let total_runs = runs.len();
+        if !self.should_try_cold_read(&query.plan.shape, tiering).await {
+            query.context.partial().set_with_cause(&self.outage_cause());
+            runs.clear();
+        } else if matches!(query.plan.shape, QueryShape::Rows(_)) {
+            // Many rows may be sent before a failure, and they cannot be retracted.
+            self.skip_unreadable_runs(query, &mut runs);
+        }
+        for _ in 0..MAX_PARTIAL_RESTARTS {
+            if runs.is_empty() {
+                break;
+            }
+            let reason = match self
+                .query_both_tiers(query, runs.clone(), first_local_day, BUFFERED_PARTS)
+                .await
+            {
+                Err(QueryError::Unavailable(reason) | QueryError::Storage(reason)) => reason,
+                Ok(results) if runs.len() < total_runs => return Ok(mark_incomplete(results)),
+                outcome => return outcome,
+            };
+            if self.tier_boundary(query)?.0.days != tiering.days {
+                // The object may have been replaced: the caller retries with the new runs.
+                return Err(concurrent_move_error());
+            }
+            tracing::warn!(why = %reason, "a query result leaves out data in the bucket");
+            query.context.partial().set_with_cause(&reason);
+            let attempted_runs = runs.len();
+            self.skip_unreadable_runs(query, &mut runs);
+            if runs.len() == attempted_runs {
+                break;
+            }
+        }
+        Ok(mark_incomplete(self.query_local(query, first_local_day).await?))
+    }
+
+    fn skip_unreadable_runs(&self, query: &TieredQuery, runs: &mut Vec<RunDescriptor>) {
+        runs.retain(|run| {
+            let error = self.bucket.as_ref().and_then(|bucket| bucket.read_error(run));
+            if let Some(error) = &error {
+                query.context.partial().set_with_cause(&error.public_message());
+            }
+            error.is_none()
+        });
+    }
+
+    /// True if a query that allows partial results should try to read object storage.
+    async fn should_try_cold_read(&self, shape: &QueryShape, tiering: &TieringState) -> bool {
+        let is_usable = self.health_error.lock().is_none();
+        match shape {
+            // Local rows are sent before object storage is accessed, and cannot be retracted.
+            QueryShape::Rows(_) => is_usable && self.check_marker_exists(tiering).await.is_ok(),
+            shape => is_usable || matches!(ColdReadScope::for_shape(shape), ColdReadScope::ByIndex),
+        }
+    }
+
+    /// Returns why the bucket's health check fails, in a message that is safe to show to any client.
+    fn outage_cause(&self) -> String {
+        match self.bucket.as_ref().and_then(BucketStore::last_error) {
+            Some(error) => error.public_message(),
+            None => "the bucket does not contain this deployment's folder, or is not mounted (see /cluster/bucket)"
+                .to_owned(),
+        }
+    }
+
+    fn select_runs(&self, query: &TieredQuery, tiering: &TieringState, first_local_day: u32) -> Vec<RunDescriptor> {
+        let plan = &query.plan;
+        let is_for_erasure = query.context.is_for_erasure();
+        let is_visible = |day: u32| {
+            if is_for_erasure {
+                self.engine.retains_tenant_day(plan.tenant, day)
+            } else {
+                day >= self.engine.tenant_first_day(plan.tenant)
+            }
+        };
+        let is_in_scope = |day: u32| match ColdReadScope::for_shape(&plan.shape) {
+            ColdReadScope::ByIndex => true,
+            ColdReadScope::WholeTraces => is_for_erasure || plan.range.start.day() <= first_local_day,
+            ColdReadScope::InRange => plan.range.overlaps(day_range(day).0, day_range(day).1),
+            ColdReadScope::Nothing => false,
+        };
+        let is_read = |day| day < first_local_day && is_in_scope(day) && is_visible(day);
+        // Spans to erase are searched in the full variant, which an undo would restore.
+        let downsampling = (!is_for_erasure).then(|| self.engine.downsampling());
+        visible_runs(tiering, downsampling.as_deref(), is_read, query.slots().as_ref())
+    }
+
+    /// Queries local partitions only. Excludes the local copies of partitions that this or another node reads from
+    /// object storage.
+    async fn query_local(&self, query: &TieredQuery, first_local_day: u32) -> Result<NodeResponseStream, QueryError> {
+        if let Some(bucket) = &self.bucket {
+            bucket.record_recent_query();
+        }
+        let mut plan = query.plan.clone();
+        let context = query.context.child();
+        if !matches!(plan.shape, QueryShape::Usage(_) | QueryShape::TracesById(_)) {
+            plan.range = TimeRange::new(plan.range.start.max(day_range(first_local_day).0), plan.range.end);
+        }
+        match &query.extent {
+            Some(extent) => Leaf(&self.engine).query_within(plan, extent.clone(), context),
+            None => Ok(self
+                .engine
+                .query(plan, context)
+                .await?
+                .map_ok(NodeResponsePart::Part)
+                .boxed()),
+        }
+    }
+
+    /// Queries local and cold partitions. Returns once `buffered_parts` parts, or all parts, are available. Until then,
+    /// the caller can still fall back to a query without some runs.
+    async fn query_both_tiers(
+        &self,
+        query: &TieredQuery,
+        runs: Vec<RunDescriptor>,
+        first_local_day: u32,
+        buffered_parts: usize,
+    ) -> Result<NodeResponseStream, QueryError> {
+        let reason = "some of the partitions are in the bucket, but a storage node has no --bucket.url";
+        let bucket = self
+            .bucket
+            .as_ref()
+            .ok_or_else(|| QueryError::Unavailable(reason.to_owned()))?;
+        let cold_query = BucketQuery {
+            runs,
+            first_local_day,
+            plan: query.plan.clone(),
+            context: query.context.child(),
+        };
+        let mut results = match &query.extent {
+            Some(extent) => bucket.query_within(&self.engine, cold_query, extent.clone())?,
+            None => (bucket
+                .query(&self.engine, cold_query)
+                .await?
+                .map_ok(NodeResponsePart::Part))
+            .boxed(),
+        };
+        let buffered: Vec<NodeResponsePart> = results.by_ref().take(buffered_parts).try_collect().await?;
+        let has_ended = buffered.len() < buffered_parts;
+        let buffered = stream::iter(buffered).map(Ok);
+        Ok(if has_ended {
+            buffered.boxed()
+        } else {
+            buffered.chain(results).boxed()
+        })
+    }
+}
+
+/// Changes the final part of a result so that the select node knows that data is missing.
+fn mark_incomplete(results: NodeResponseStream) -> NodeResponseStream {
+    let mark = |part| match part {
+        NodeResponsePart::End { .. } => NodeResponsePart::End { in_sync: false },
+        part => part,
+    };
+    results.map_ok(mark).boxed()
+}
+
+/// True if the extent covers all epochs that its slots were ever written in.
+fn has_all_epochs(state: &ClusterState, extent: &Extent) -> bool {
+    let is_complete = |range: &ExtentRange| {
+        let first_epoch = |slot| {
+            state
+                .placement
+                .history(slot)
+                .first()
+                .map_or(Epoch(0), |entry| entry.from)
+        };
+        range.epochs.1 == object_storage::COLD_EPOCH
+            && range.slots.iter().all(|slot| range.epochs.0 <= first_epoch(slot))
+    };
+    extent.ranges.iter().all(is_complete)
+}
+
+fn concurrent_move_error() -> QueryError {
+    QueryError::Unavailable("partitions were moved to the bucket while the query ran: retry the query".to_owned())
+}
+
+/// Converts `Unavailable` into a storage error. A select node treats an unavailable storage node as down and stops
+/// sending it queries, but here only the bucket is unavailable.
+fn unavailable_to_storage_error(error: QueryError) -> QueryError {
+    match error {
+        QueryError::Unavailable(reason) => QueryError::Storage(reason),
+        error => error,
+    }
+}
+
+/// Used by a standalone store.
+#[async_trait]
+impl SpanSource for TieringService {
+    async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
+        if !self.is_in_use() {
+            return self.engine.query(plan, context).await;
+        }
+        let extent = None;
+        let parts = self.execute(&TieredQuery { plan, extent, context }).await?;
+        let to_result = |part| match part {
+            NodeResponsePart::Part(result) => Ok(result),
+            NodeResponsePart::Encoded(_) | NodeResponsePart::End { .. } => Err(QueryError::unexpected()),
+        };
+        Ok(parts.map(move |part| part.and_then(to_result)).boxed())
+    }
+}

@@ -1,0 +1,105 @@
+//! `POST /cluster/reopen`: makes read-only partitions writable again, and pauses the closing of partitions.
+
+use super::TieringService;
+use super::metadata::TieringSnapshot;
+use crate::admin_response::{effect_response, error_response};
+use axum::Json;
+use axum::extract::State;
+use axum::extract::rejection::JsonRejection;
+use axum::http::StatusCode;
+use axum::response::Response;
+use common::api::admin::{AdminEffectResponse, AdminErrorResponse};
+use common::api::tiering::ReopenRequest;
+use common::audit::AuditContext;
+use common::cluster::{PartitionReopening, ReopenError};
+use common::date::{Date, DateError};
+use std::sync::Arc;
+
+/// Closing resumes when tomorrow ends, which leaves at least 24 hours.
+const DEFAULT_PAUSE_DAYS: u32 = 2;
+
+fn to_reopening(request: &ReopenRequest, snapshot: &TieringSnapshot) -> Result<PartitionReopening, DateError> {
+    let from = request.from.as_deref().map(str::parse::<Date>).transpose()?;
+    let until = request.until.as_deref().map(str::parse::<Date>).transpose()?;
+    let earliest =
+        ReopenError::find(&snapshot.context.downsampling, &snapshot.tiering).map_or(0, ReopenError::first_reopenable);
+    Ok(PartitionReopening {
+        from: from.map_or(earliest, |date| date.0),
+        pause_until: until.map_or(snapshot.context.today.saturating_add(DEFAULT_PAUSE_DAYS), |date| date.0),
+    })
+}
+
+/// Makes read-only partitions writable again.
+#[utoipa::path(
+    post,
+    path = "/cluster/reopen",
+    operation_id = "reopen_partitions",
+    tag = "tiering",
+    request_body = ReopenRequest,
+    responses(
+        (status = 200, description = "The effect", body = AdminEffectResponse),
+        (status = 400, description = "The request is invalid", body = AdminErrorResponse),
+        (status = 409, description = "A partition from this date on cannot be reopened", body = AdminErrorResponse),
+        (status = 503, description = "The change could not be committed", body = AdminErrorResponse),
+    )
+)]
+pub(super) async fn handle_reopen(
+    State(service): State<Arc<TieringService>>,
+    audit: AuditContext,
+    request: Result<Json<ReopenRequest>, JsonRejection>,
+) -> Response {
+    let Json(request) = match request {
+        Ok(request) => request,
+        Err(rejection) => return error_response(StatusCode::BAD_REQUEST, rejection.body_text()),
+    };
+    if request.dry_run {
+        audit.mark_read_only();
+    }
+    let snapshot = match service.metadata.latest_snapshot().await {
+        Ok(snapshot) => snapshot,
+        Err(error) => return error_response(StatusCode::SERVICE_UNAVAILABLE, error),
+    };
+    let reopening = match to_reopening(&request, &snapshot) {
+        Ok(reopening) => reopening,
+        Err(error) => return error_response(StatusCode::BAD_REQUEST, error),
+    };
+    if let Err(rejection) = reopening.check(&snapshot.context.downsampling, &snapshot.tiering) {
+        let message = format!("{rejection}. Without a date, `vtctl reopen` reopens all later partitions");
+        return error_response(StatusCode::CONFLICT, message);
+    }
+    let effect = describe(reopening, &snapshot);
+    audit.add_detail("effect", &effect);
+    if !request.dry_run
+        && let Err(error) = service.metadata.reopen(reopening).await
+    {
+        return error_response(StatusCode::SERVICE_UNAVAILABLE, error);
+    }
+    effect_response(effect)
+}
+
+fn describe(reopening: PartitionReopening, snapshot: &TieringSnapshot) -> String {
+    let downsampling = &snapshot.context.downsampling;
+    let closed_before = downsampling.closed_before();
+    let mut sentences = vec![match reopening.from {
+        from if from >= closed_before => "No partition is reopened.".to_owned(),
+        0 => "All partitions within the retention accept spans again.".to_owned(),
+        from => format!("Partitions from {} on accept spans again.", Date(from)),
+    }];
+    sentences.extend(ReopenError::find(downsampling, &snapshot.tiering).map(|limit| format!("{limit}.")));
+    if reopening.from < closed_before && downsampling.days.range(reopening.from..).next().is_some() {
+        sentences.push(
+            "Reopened partitions whose downsampling was undone are downsampled again when they become read-only."
+                .to_owned(),
+        );
+    }
+    sentences.push(if reopening.pause_until > snapshot.context.today {
+        format!(
+            "No partition becomes read-only before {} 00:00 UTC. Until then, writable partitions are neither \
+             downsampled nor moved to the bucket, and keep their disk space.",
+            Date(reopening.pause_until)
+        )
+    } else {
+        "Partitions that are due become read-only immediately.".to_owned()
+    });
+    sentences.join(" ")
+}

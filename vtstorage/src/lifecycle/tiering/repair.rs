@@ -1,0 +1,347 @@
+//! Recovery from lost objects in the bucket. Until the loss is resolved, queries that need these objects fail and no
+//! erasure finishes.
+//!
+//! `POST /cluster/bucket/repair` restores whatever can be restored, and discards nothing. `POST /cluster/bucket` does
+//! the same for one partition or for all, and discards the rest.
+
+use super::adopt::{PARTITION_CONCURRENCY, partition_version};
+use super::marker::{FolderMarker, JobId};
+use super::metadata::TieringSnapshot;
+use super::{TieringError, TieringService, visible_runs};
+use crate::admin_response::{effect_response, error_response};
+use crate::object_storage::{BucketStore, RunDescriptor};
+use axum::Json;
+use axum::extract::State;
+use axum::extract::rejection::JsonRejection;
+use axum::http::StatusCode;
+use axum::response::Response;
+use common::api::admin::{AdminEffectResponse, AdminErrorResponse};
+use common::api::tiering::{BucketActionRequest, BucketDiscardRequest};
+use common::audit::AuditContext;
+use common::cluster::{RecoveryChange, TieringChange};
+use common::date::Date;
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The partitions whose lost data a request may discard.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum DiscardScope {
+    Nothing,
+    Day(u32),
+    All,
+}
+
+/// The data of one partition that is missing from the bucket.
+struct PartitionLoss {
+    day: u32,
+    spans: u64,
+    missing_spans: u64,
+    /// Runs whose manifests this node can restore.
+    restorable: Vec<RunDescriptor>,
+}
+
+/// Restores lost objects in the bucket where possible.
+///
+/// This discards nothing.
+#[utoipa::path(
+    post,
+    path = "/cluster/bucket/repair",
+    operation_id = "repair_bucket",
+    tag = "tiering",
+    request_body = BucketActionRequest,
+    responses(
+        (status = 200, description = "The effect", body = AdminEffectResponse),
+        (status = 400, description = "The request is invalid", body = AdminErrorResponse),
+        (status = 409, description = "The request is not safe in the current state", body = AdminErrorResponse),
+        (status = 503, description = "The bucket or the cluster is unavailable", body = AdminErrorResponse),
+    )
+)]
+pub(super) async fn handle_repair(
+    State(service): State<Arc<TieringService>>,
+    audit: AuditContext,
+    request: Result<Json<BucketActionRequest>, JsonRejection>,
+) -> Response {
+    let repair = async {
+        let Json(request) = request?;
+        if request.dry_run {
+            audit.mark_read_only();
+        }
+        service.repair(DiscardScope::Nothing, request.dry_run).await
+    };
+    outcome_response(repair.await)
+}
+
+/// Restores lost objects where possible, and discards the spans in the others.
+#[utoipa::path(
+    post,
+    path = "/cluster/bucket",
+    operation_id = "discard_lost_objects",
+    tag = "tiering",
+    request_body = BucketDiscardRequest,
+    responses(
+        (status = 200, description = "The effect", body = AdminEffectResponse),
+        (status = 400, description = "The request is invalid", body = AdminErrorResponse),
+        (status = 404, description = "The partition is not in the bucket", body = AdminErrorResponse),
+        (status = 409, description = "The request is not safe in the current state", body = AdminErrorResponse),
+        (status = 503, description = "The bucket or the cluster is unavailable", body = AdminErrorResponse),
+    )
+)]
+pub(super) async fn handle_discard(
+    State(service): State<Arc<TieringService>>,
+    audit: AuditContext,
+    request: Result<Json<BucketDiscardRequest>, JsonRejection>,
+) -> Response {
+    let discard = async {
+        let Json(request) = request?;
+        let discard = match request.discard.parse() {
+            Ok(Date(day)) => DiscardScope::Day(day),
+            Err(_) if request.discard == "all" => DiscardScope::All,
+            Err(_) => return Err(TieringError::InvalidDate(request.discard)),
+        };
+        audit.add_detail("day", request.discard);
+        if request.dry_run {
+            audit.mark_read_only();
+        }
+        service.repair(discard, request.dry_run).await
+    };
+    outcome_response(discard.await)
+}
+
+/// Builds the response to an admin request from its effect or its error.
+pub(super) fn outcome_response(effect: Result<String, TieringError>) -> Response {
+    match effect {
+        Ok(effect) => effect_response(effect),
+        Err(TieringError::BadRequest(error)) => error_response(StatusCode::BAD_REQUEST, error.body_text()),
+        Err(error @ TieringError::InvalidDate(_)) => error_response(StatusCode::BAD_REQUEST, error),
+        Err(error @ TieringError::NotInBucket(_)) => error_response(StatusCode::NOT_FOUND, error),
+        Err(error @ TieringError::Rejected(_)) => error_response(StatusCode::CONFLICT, error),
+        Err(error) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
+    }
+}
+
+impl PartitionLoss {
+    /// Describes the loss. Objects cover ranges of time and slots, so about the same share of traces as of spans is
+    /// lost.
+    fn describe(&self) -> String {
+        let Self {
+            spans, missing_spans, ..
+        } = *self;
+        let percent = missing_spans.saturating_mul(100).div_ceil(spans.max(1));
+        let date = Date(self.day);
+        format!("{missing_spans} of the {spans} spans of {date} are missing, about {percent} % of that day's traces")
+    }
+}
+
+impl TieringService {
+    /// Repairs the bucket and returns a description of the effect, one sentence per line.
+    pub(super) async fn repair(&self, discard: DiscardScope, is_dry_run: bool) -> Result<String, TieringError> {
+        let snapshot = self.metadata.latest_snapshot().await?;
+        if !snapshot.tiering.left_behind.is_empty() {
+            return Err(TieringError::SuspendedAfterForcedRecovery);
+        }
+        let Some(own_folder) = &snapshot.tiering.folder else {
+            return match discard {
+                DiscardScope::Day(day) => Err(TieringError::NotInBucket(Date(day))),
+                _ => Ok("This deployment has no folder in a bucket.".to_owned()),
+            };
+        };
+        let Some(bucket) = &self.bucket else {
+            return match discard {
+                DiscardScope::All => self.abandon_folder(&snapshot, is_dry_run).await,
+                _ => Err(TieringError::BucketNotConfigured),
+            };
+        };
+        let losses = find_losses(bucket, &snapshot, discard).await?;
+        let has_marker = match FolderMarker::read(bucket, &own_folder.name).await {
+            Err(error) if error.is_data_loss() => false,
+            read => read?.is_some(),
+        };
+        let mut effects = Vec::new();
+        if has_marker {
+            // If the URL points to an outdated copy of the bucket, objects only appear to be missing.
+            self.verify_folder(bucket).await?;
+        } else {
+            let is_complete = losses.iter().all(|loss| loss.missing_spans == 0);
+            let is_empty = !is_complete && losses.iter().all(|loss| loss.missing_spans == loss.spans);
+            let is_same_address = own_folder.url == bucket.url();
+            match discard {
+                DiscardScope::All if is_empty => return self.abandon_folder(&snapshot, is_dry_run).await,
+                DiscardScope::Day(_) if is_same_address => {}
+                DiscardScope::Nothing | DiscardScope::All if is_complete || (is_same_address && !is_empty) => {}
+                _ => return Err(TieringError::no_marker(bucket, own_folder)),
+            }
+            let name = FolderMarker::object_name(&own_folder.name);
+            effects.push(format!("The marker object {name} is missing and will be rewritten."));
+            if is_empty {
+                effects.push(
+                    "If the bucket is only unmounted or being restored, stop here: nothing is lost yet.".to_owned(),
+                );
+            }
+            if !is_dry_run {
+                let corrupt_marker = bucket.get_versioned(&name).await?;
+                let marker = FolderMarker::new(JobId::last(&snapshot.tiering));
+                marker.write(bucket, &own_folder.name, corrupt_marker.as_ref()).await?;
+                self.wake.notify_one();
+            }
+        }
+        // Newest first: moving a partition again also moves all later ones again.
+        for loss in losses.iter().rev() {
+            effects.extend(
+                self.repair_partition(bucket, &snapshot, loss, discard, is_dry_run)
+                    .await?,
+            );
+        }
+        if effects.is_empty() {
+            effects.push(
+                "No objects are missing from the bucket. `vtctl bucket discard DAY` also finds damaged ones."
+                    .to_owned(),
+            );
+        }
+        Ok(effects.join("\n"))
+    }
+
+    async fn repair_partition(
+        &self,
+        bucket: &BucketStore,
+        snapshot: &TieringSnapshot,
+        loss: &PartitionLoss,
+        discard: DiscardScope,
+        is_dry_run: bool,
+    ) -> Result<Vec<String>, TieringError> {
+        let day = loss.day;
+        let date = Date(day);
+        let mut effects = Vec::new();
+        // In a foreign folder, the owner may have deleted the manifest on purpose. A discard copies it to this store's
+        // folder.
+        let restorable = loss
+            .restorable
+            .iter()
+            .filter(|run| snapshot.may_change_folder(run.folder()));
+        for run in restorable.filter(|_| loss.missing_spans < loss.spans) {
+            effects.push(format!(
+                "The manifest {} is restored from this node's copy.",
+                run.manifest
+            ));
+            if !is_dry_run {
+                bucket.restore_manifest(run).await?;
+            }
+        }
+        let change = if loss.missing_spans == 0 && discard != DiscardScope::Day(day) {
+            return Ok(effects);
+        } else if snapshot.tiering.is_on_disks(day) {
+            effects.push(format!(
+                "Partition {date} is still on local disk. It is read from there and moved to the bucket again: no span is lost."
+            ));
+            let reason = "an operator has it moved once more".to_owned();
+            TieringChange::UploadAgain { day, reason }
+        } else if discard == DiscardScope::Nothing {
+            effects.push(format!(
+                "{}. Restore the objects, or discard them with `vtctl bucket discard {date}`.",
+                loss.describe()
+            ));
+            return Ok(effects);
+        } else {
+            effects.push(format!(
+                "{}. The leader reads the partition, keeps all readable spans, and permanently discards the rest: \
+                 results without those spans then count as complete. If you can restore the objects, for example \
+                 through bucket versioning, do that instead.",
+                loss.describe()
+            ));
+            TieringChange::Recover(RecoveryChange::DiscardLostObjects { day })
+        };
+        if !is_dry_run {
+            self.metadata.commit(change).await?;
+            self.wake.notify_one();
+        }
+        Ok(effects)
+    }
+
+    async fn abandon_folder(&self, snapshot: &TieringSnapshot, is_dry_run: bool) -> Result<String, TieringError> {
+        let mut effects = Vec::new();
+        for (day, partition) in &snapshot.tiering.days {
+            let date = Date(*day);
+            effects.push(if snapshot.tiering.is_on_disks(*day) {
+                format!("Partition {date} is still on local disk: no span is lost.")
+            } else {
+                format!(
+                    "All {} spans of {date} are discarded, 100 % of that day's traces.",
+                    partition.spans()
+                )
+            });
+        }
+        if let Some(own_folder) = &snapshot.tiering.folder {
+            effects.push(format!(
+                "This deployment abandons its folder {folder} in {url}. It deletes nothing there, and erasures no \
+                 longer apply to it. If the folder becomes available again, --bucket.adopt={folder} restores its \
+                 partitions.",
+                folder = own_folder.name,
+                url = own_folder.url
+            ));
+        }
+        if !is_dry_run {
+            tracing::warn!(
+                days = snapshot.tiering.days.len(),
+                "abandoning the bucket, as requested by an operator"
+            );
+            self.commit_recovery_change(RecoveryChange::Abandon).await?;
+        }
+        Ok(effects.join("\n"))
+    }
+}
+
+/// Determines the losses of the partitions that the request covers, oldest first.
+async fn find_losses(
+    bucket: &BucketStore,
+    snapshot: &TieringSnapshot,
+    discard: DiscardScope,
+) -> Result<Vec<PartitionLoss>, TieringError> {
+    let pending = snapshot
+        .tiering
+        .to_adopt(snapshot.context.first_day)
+        .map(|(_, day)| day);
+    let mut days: BTreeSet<u32> = snapshot.tiering.days.keys().copied().chain(pending).collect();
+    if let DiscardScope::Day(day) = discard {
+        days = days
+            .take(&day)
+            .ok_or(TieringError::NotInBucket(Date(day)))
+            .map(|day| [day].into())?;
+    }
+    let checks = stream::iter(days).map(|day| find_partition_loss(bucket, snapshot, day));
+    checks.buffered(PARTITION_CONCURRENCY).boxed().try_collect().await
+}
+
+async fn find_partition_loss(
+    bucket: &BucketStore,
+    snapshot: &TieringSnapshot,
+    day: u32,
+) -> Result<PartitionLoss, TieringError> {
+    let mut runs = visible_runs(&snapshot.tiering, None, |other| other == day, None);
+    // Runs that a predecessor has replaced are not lost: its later version is about to be adopted.
+    for (folder, predecessor) in &snapshot.tiering.predecessors {
+        let is_listed = predecessor
+            .listed
+            .as_ref()
+            .is_none_or(|listed| listed.contains_key(&day));
+        if !predecessor.is_writable()
+            && is_listed
+            && let Some(recorded) = bucket.recorded_runs(folder, day).await?
+            && predecessor.adopted.get(&day) != Some(&partition_version(&recorded))
+        {
+            runs.retain(|run| run.folder() != folder && !recorded.contains(run));
+            runs.extend(recorded);
+        }
+    }
+    let mut loss = PartitionLoss {
+        day,
+        spans: runs.iter().map(|run| run.spans).sum(),
+        missing_spans: 0,
+        restorable: Vec::new(),
+    };
+    for run in runs {
+        let run_loss = bucket.assess_loss(&run).await?;
+        loss.missing_spans += run_loss.missing_spans;
+        loss.restorable.extend(run_loss.can_restore_manifest.then_some(run));
+    }
+    Ok(loss)
+}

@@ -1,0 +1,21 @@
+//! The trash period that is in effect. It is also the period during which downsampling can be undone.
+
+use crate::engine::store::Engine;
+use common::cluster::{ClusterState, EffectiveSetting};
+use common::config::Period;
+use std::time::Duration;
+
+/// Returns the trash period in effect. `state` is `None` before the node has joined a cluster.
+pub(crate) fn trash_period(state: Option<&ClusterState>, engine: &Engine) -> EffectiveSetting<Duration> {
+    let local_period = engine.trash_period().as_duration();
+    let local = EffectiveSetting {
+        value: local_period,
+        blocker: None,
+    };
+    state.map_or(local, |state| state.trash_period(local_period))
+}
+
+/// Returns the trash period in effect, in whole seconds for use in messages.
+pub(crate) fn trash_period_for_display(state: Option<&ClusterState>, engine: &Engine) -> Period {
+    Period::from_secs(trash_period(state, engine).value.as_secs())
+}

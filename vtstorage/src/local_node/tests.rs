@@ -1,0 +1,184 @@
+//! Tests of writes that are addressed to a lost disk or a removed node.
+
+use super::*;
+use crate::cluster::testing::{new_member, single_node_cluster};
+use crate::engine::store::testing::{assert_contains_exactly, message, open, spans, trace_id};
+use crate::local_node::hint_recipient_lookup;
+use common::cluster::{ClusterCommand, RequestPart, Slot, SlotSet, TransferSpec};
+use common::ids::{Epoch, RequestId, TenantId};
+use std::collections::BTreeSet;
+
+/// Builds a write of ten spans, as another node sends it.
+fn replica_write(request: u128, epoch: Epoch, slots: u16) -> ReplicaWrite {
+    let payload = message("shop", spans(0, 10, 1));
+    let length = payload.len() as u32;
+    let part = RequestPart {
+        id: RequestId(request),
+        slots: (0..10).map(|trace| Slot::for_trace(trace_id(trace), slots)).collect(),
+        bytes: length,
+    };
+    ReplicaWrite {
+        tenant: TenantId(0),
+        epoch,
+        parts: vec![part],
+        length,
+        payload,
+        compressed: false,
+    }
+}
+
+/// Waits until the node's cluster state meets a condition.
+async fn wait_for_state(cluster: &ClusterNode, is_met: impl Fn(&ClusterState) -> bool) -> Arc<ClusterState> {
+    let mut states = cluster.states();
+    let met = states.wait_for(|state| state.as_deref().is_some_and(&is_met)).await;
+    let state = met.unwrap().clone();
+    state.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_was_drained_and_has_left_keeps_no_hints() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = open(dir.path(), &[]);
+    let cluster = Arc::new(single_node_cluster().await);
+    let hints = engine.hints(1 << 20);
+    let local = LocalNode::new(engine.clone(), hints.clone(), cluster.clone(), Duration::ZERO);
+    let is_settled = |state: &ClusterState| state.tracks_hint_holders() && state.today.is_some();
+    let before = wait_for_state(&cluster, is_settled).await;
+    let id = cluster.id();
+    let new_owner = NodeId(2);
+    let target = NodeId(3);
+    let slots = before.settings.slots;
+    for node in [new_owner, target] {
+        cluster
+            .propose(ClusterCommand::AddMember(new_member(node.0)))
+            .await
+            .unwrap();
+    }
+    let marked = cluster
+        .propose(ClusterCommand::MarkStale { node: target })
+        .await
+        .unwrap();
+    let generation = marked.generation.unwrap();
+    let all = TransferSpec {
+        slots: SlotSet::all(slots),
+        epochs: (before.epoch, before.epoch),
+        from: id,
+        to: new_owner,
+        replaces: Some(id),
+    };
+    for command in [
+        ClusterCommand::RegisterHintHolder {
+            holder: id,
+            target,
+            generation,
+        },
+        ClusterCommand::Drain { node: id },
+        ClusterCommand::Place {
+            epoch: before.epoch,
+            owners: vec![vec![new_owner]; usize::from(slots)],
+            last_day: 20_000,
+        },
+        ClusterCommand::Seal { epoch: before.epoch },
+        ClusterCommand::PlanTransfers(vec![all]),
+        ClusterCommand::BeginTransfer { id: 1 },
+        ClusterCommand::CompleteTransfer { id: 1, attempt: 1 },
+        // The other nodes do not exist, so none can replace this node as voter, after which it would leave by itself.
+        ClusterCommand::Remove { node: id },
+    ] {
+        cluster.propose(command).await.unwrap();
+    }
+    let state = wait_for_state(&cluster, |state| state.member(id).is_none()).await;
+    assert!(
+        state.member(target).unwrap().may_have_hints_on(id),
+        "it was named before"
+    );
+    let rejected = local
+        .hint(target, generation, replica_write(1, state.epoch, slots))
+        .await;
+    assert!(matches!(rejected, Err(WriteError::Unavailable(_))), "{rejected:?}");
+    assert_eq!(hints.count(target).hints, 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn write_for_a_lost_disk_is_not_stored_under_an_epoch_that_is_never_read() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = open(dir.path(), &[]);
+    let cluster = Arc::new(single_node_cluster().await);
+    let grace = Duration::from_secs(3_600);
+    let local = LocalNode::new(engine.clone(), engine.hints(1 << 20), cluster.clone(), grace);
+    let before = cluster.state().unwrap();
+    local.on_state_applied(&before);
+
+    // The cluster first learns of another disk, and then from the node that it has this one. Each time, the earlier
+    // data counts as lost.
+    let mut member = cluster.introduction().member;
+    member.incarnation = Incarnation(77);
+    let lost = ClusterCommand::UpdateMember {
+        member,
+        last_day: 20_000,
+    };
+    cluster.propose(lost).await.unwrap();
+    let is_back = |state: &ClusterState| local.is_incarnation_registered(state) && state.epoch.0 >= before.epoch.0 + 2;
+    let state = wait_for_state(&cluster, is_back).await;
+
+    let slots = state.settings.slots;
+    let rejected = local.write(replica_write(1, before.epoch, slots)).await;
+    assert!(matches!(rejected, Err(WriteError::StaleEpoch(_))), "{rejected:?}");
+    assert!(engine.epochs().is_empty());
+    // Another node has stored the write as a hint for this node.
+    let hint = replica_write(1, before.epoch, slots);
+    local.deliver_hint(hint.clone()).await.unwrap_err();
+    let local = Arc::new(local);
+    let recipients = hint_recipient_lookup(
+        Arc::new(move |_| Some(local.clone() as Arc<dyn PeerNode>)),
+        cluster.clone(),
+    );
+    recipients(cluster.id()).unwrap().deliver(hint).await.unwrap();
+    assert_eq!(engine.epochs(), BTreeSet::from([state.epoch]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_the_lost_slots_of_a_hint_are_redirected() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = open(dir.path(), &[]);
+    let cluster = Arc::new(single_node_cluster().await);
+    let grace = Duration::from_secs(3_600);
+    let local = LocalNode::new(engine.clone(), engine.hints(1 << 20), cluster.clone(), grace);
+    let before = cluster.state().unwrap();
+    let id = cluster.id();
+    let other = NodeId(2);
+    let slots = before.settings.slots;
+    let owner = |slot: u16| if slot.is_multiple_of(2) { id } else { other };
+    let mut member = cluster.introduction().member;
+    member.incarnation = Incarnation(77);
+    for command in [
+        ClusterCommand::AddMember(new_member(other.0)),
+        ClusterCommand::Place {
+            epoch: before.epoch,
+            owners: (0..slots).map(|slot| vec![owner(slot)]).collect(),
+            last_day: 20_000,
+        },
+        ClusterCommand::UpdateMember {
+            member,
+            last_day: 20_000,
+        },
+    ] {
+        cluster.propose(command).await.unwrap();
+    }
+    let epoch = Epoch(before.epoch.0 + 1);
+    wait_for_state(&cluster, |state| {
+        local.is_incarnation_registered(state) && state.placement.is_lost(Slot(0), epoch)
+    })
+    .await;
+
+    // All recipients resolve to this node, so a span sent to two of them would be stored twice.
+    let local = Arc::new(local);
+    let recipients = hint_recipient_lookup(
+        Arc::new(move |_| Some(local.clone() as Arc<dyn PeerNode>)),
+        cluster.clone(),
+    );
+    let hint = replica_write(1, epoch, slots);
+    recipients(other).unwrap().deliver(hint).await.unwrap();
+    assert_contains_exactly(&engine.view(), spans(0, 10, 1));
+    assert!(engine.epochs().len() == 2 && engine.epochs().contains(&epoch));
+}

@@ -1,0 +1,31 @@
+//! Snapshots: named point-in-time copies of a node's data, for backups.
+//!
+//! ```text
+//! <storageDataPath>/snapshots/<name>/
+//!   snapshot.json   creation time, cluster and backup id
+//!   data/           hard links to the node's data
+//!   meta/           hard links to the cluster metadata, on a cluster node
+//! ```
+//!
+//! [`restore`] initializes a node's directory from a copy of a snapshot. This module does not interpret the contents of
+//! the directories.
+
+mod config;
+mod manager;
+mod manifest;
+mod name;
+mod prepared;
+mod restore;
+mod router;
+
+pub use config::SnapshotConfig;
+pub use manager::{ClusterSnapshotSource, SnapshotError, SnapshotManager};
+pub use manifest::SnapshotManifest;
+pub use name::{BackupId, SnapshotName};
+pub use restore::{RestoreMode, restore};
+pub(crate) use router::SnapshotApiDoc;
+pub use router::snapshot_router;
+
+const MANIFEST_FILE: &str = "snapshot.json";
+const DATA_DIR: &str = "data";
+const META_DIR: &str = "meta";

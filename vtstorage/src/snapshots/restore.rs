@@ -1,0 +1,205 @@
+//! Restores a node's data directory from a snapshot.
+
+use super::{DATA_DIR, MANIFEST_FILE, META_DIR, SnapshotManifest};
+use crate::cluster::disk::RocksDisk;
+use crate::cluster::{BackupIdentity, enter_restored_cluster};
+use std::fs::{self, File};
+use std::io;
+use std::path::Path;
+
+/// Staging directory of an unfinished restore.
+const RESTORING_DIR: &str = "restoring";
+/// Maximum number of snapshots suggested in the error message when the given directory is not a snapshot.
+const MAX_SUGGESTED_SNAPSHOTS: usize = 3;
+
+/// The kind of node that is restored.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RestoreMode {
+    /// A standalone node.
+    Standalone,
+    /// A cluster node. All nodes of a backup keep their node ids and form a cluster with a new cluster id.
+    ClusterMember,
+}
+
+/// Atomically copies the snapshot in `from` into `path`, the `--storageDataPath` of a node that has no data yet. If the
+/// node has data, only logs that. Must be called before anything in `path` is opened.
+///
+/// # Errors
+/// Fails if the snapshot cannot be read or copied, or if it comes from another kind of node.
+pub async fn restore(path: &Path, from: &Path, mode: RestoreMode) -> io::Result<()> {
+    if path.join(DATA_DIR).try_exists()? {
+        tracing::info!(path = %path.display(), "skipping the restore: the data directory already contains data");
+        return Ok(());
+    }
+    let restoring = path.join(RESTORING_DIR);
+    let meta = path.join(META_DIR);
+    // After an interrupted restore, the metadata may already have been moved into place.
+    if meta.try_exists()? && !restoring.try_exists()? {
+        return Err(io::Error::other(format!(
+            "cannot restore: {} exists, but there is no span data",
+            meta.display()
+        )));
+    }
+    let manifest = SnapshotManifest::read(from).map_err(|error| no_snapshot_error(from, &error))?;
+    if mode == RestoreMode::Standalone && manifest.cluster.is_some() {
+        return Err(io::Error::other(
+            "the snapshot comes from a cluster node and contains only part of the cluster's spans",
+        ));
+    }
+    let source = from.to_owned();
+    let target = restoring.clone();
+    tokio::task::spawn_blocking(move || copy_snapshot(&source, &target)).await??;
+    if manifest.cluster.is_some() {
+        let disk = RocksDisk::open(&restoring.join(META_DIR))?;
+        let backup = BackupIdentity {
+            name: manifest.name.clone(),
+            created_unix_ms: manifest.made_unix_ms,
+            id: manifest.backup_id.clone(),
+        };
+        let (old, new) = enter_restored_cluster(&disk, &backup).await?;
+        tracing::info!(%old, %new, %backup, "the restored node belongs to a new cluster, not to that of the backup");
+    }
+    let path = path.to_owned();
+    tokio::task::spawn_blocking(move || move_into_place(&restoring, &path)).await??;
+    tracing::info!(name = manifest.name, from = %from.display(), "restored a snapshot");
+    Ok(())
+}
+
+fn error_with_path(path: &Path, error: &io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("{}: {error}", path.display()))
+}
+
+/// Explains why there is nothing to restore, and suggests snapshots found inside the directory.
+fn no_snapshot_error(from: &Path, error: &io::Error) -> io::Error {
+    if error.kind() != io::ErrorKind::NotFound || !from.is_dir() {
+        return error_with_path(from, error);
+    }
+    let entries = fs::read_dir(from).into_iter().flatten().flatten();
+    let candidates = entries
+        .map(|entry| entry.path())
+        .filter(|path| path.join(MANIFEST_FILE).exists());
+    let mut candidates: Vec<String> = candidates.map(|path| path.display().to_string()).collect();
+    candidates.sort();
+    candidates.truncate(MAX_SUGGESTED_SNAPSHOTS);
+    let hint = if candidates.is_empty() {
+        format!("a snapshot directory contains the file {MANIFEST_FILE}")
+    } else {
+        format!("did you mean {}?", candidates.join(" or "))
+    };
+    io::Error::new(
+        error.kind(),
+        format!("--storage.restoreFrom: {} holds no snapshot; {hint}", from.display()),
+    )
+}
+
+/// Copies the files instead of linking them, because both directories may be written to later.
+fn copy_snapshot(from: &Path, target: &Path) -> io::Result<()> {
+    if target.try_exists()? {
+        fs::remove_dir_all(target)?;
+    }
+    fs::create_dir_all(target)?;
+    for part in [DATA_DIR, META_DIR] {
+        let source = from.join(part);
+        if source.try_exists()? {
+            copy_dir(&source, &target.join(part)).map_err(|error| error_with_path(&source, &error))?;
+        }
+    }
+    Ok(())
+}
+
+fn copy_dir(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let target = to.join(entry.file_name());
+        fs::copy(entry.path(), &target)?;
+        File::open(&target)?.sync_all()?;
+    }
+    File::open(to)?.sync_all()
+}
+
+/// Moves the restored directories into place. The data moves last, so its presence means that the restore is complete.
+fn move_into_place(restoring: &Path, path: &Path) -> io::Result<()> {
+    for part in [META_DIR, DATA_DIR] {
+        let from = restoring.join(part);
+        let to = path.join(part);
+        if from.try_exists()? {
+            if to.try_exists()? {
+                fs::remove_dir_all(&to)?;
+            }
+            fs::rename(from, to)?;
+        }
+        File::open(path)?.sync_all()?;
+    }
+    fs::remove_dir_all(restoring)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::snapshots::SnapshotName;
+
+    fn write_snapshot(directory: &Path, cluster: Option<&str>) {
+        let name: SnapshotName = "monday".parse().unwrap();
+        fs::create_dir_all(directory.join(DATA_DIR)).unwrap();
+        fs::write(directory.join("data/CURRENT"), "a").unwrap();
+        let mut manifest = SnapshotManifest::new(&name, 1);
+        manifest.cluster = cluster.map(str::to_owned);
+        manifest.write(directory).unwrap();
+    }
+
+    #[tokio::test]
+    async fn interrupted_restore_starts_over() {
+        let root = tempfile::tempdir().unwrap();
+        let from = root.path().join("from");
+        let path = root.path().join("node");
+        write_snapshot(&from, None);
+        fs::create_dir_all(path.join("restoring/data")).unwrap();
+        fs::write(path.join("restoring/data/half"), "b").unwrap();
+        restore(&path, &from, RestoreMode::ClusterMember).await.unwrap();
+        assert_eq!(fs::read_to_string(path.join("data/CURRENT")).unwrap(), "a");
+        assert!(!path.join("data/half").exists() && !path.join(RESTORING_DIR).exists());
+    }
+
+    #[tokio::test]
+    async fn existing_data_is_not_overwritten() {
+        let root = tempfile::tempdir().unwrap();
+        let from = root.path().join("from");
+        let path = root.path().join("node");
+        write_snapshot(&from, None);
+        fs::create_dir_all(path.join(DATA_DIR)).unwrap();
+        restore(&path, &from, RestoreMode::Standalone).await.unwrap();
+        assert!(!path.join("data/CURRENT").exists());
+        fs::rename(path.join(DATA_DIR), path.join(META_DIR)).unwrap();
+        let error = restore(&path, &from, RestoreMode::ClusterMember)
+            .await
+            .unwrap_err()
+            .to_string();
+        assert!(error.ends_with("exists, but there is no span data"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn non_snapshots_and_partial_cluster_data_are_rejected() {
+        let root = tempfile::tempdir().unwrap();
+        let from = root.path().join("from");
+        let path = root.path().join("node");
+        let error = restore(&path, &from, RestoreMode::Standalone)
+            .await
+            .unwrap_err()
+            .to_string();
+        assert!(error.contains("from"), "{error}");
+        write_snapshot(&from, Some("c0ffee"));
+        let parent_error = restore(&path, root.path(), RestoreMode::ClusterMember)
+            .await
+            .unwrap_err()
+            .to_string();
+        let expected = format!("holds no snapshot; did you mean {}?", from.display());
+        assert!(parent_error.ends_with(&expected), "{parent_error}");
+        let error = restore(&path, &from, RestoreMode::Standalone)
+            .await
+            .unwrap_err()
+            .to_string();
+        assert!(error.contains("only part of the cluster's spans"), "{error}");
+        assert!(!path.join(DATA_DIR).exists());
+    }
+}
