@@ -7,7 +7,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-table=vtselect/src/logsql/exec/pipes/mod.rs
+table=vtselect/logsql/src/exec/pipes/mod.rs
 restore() { sed -i '/\/\/ break-pipes.sh$/d' "$table"; }
 restore # in case an earlier run was killed
 trap restore EXIT
@@ -32,6 +32,6 @@ while read -r pipe; do
     echo "NOT DETECTED $pipe"
     undetected=$((undetected + 1))
   fi
-done < <(sed -nE 's/^    \w+\(\w+\) +"(\w+)".*/\1/p' vtselect/src/logsql/parse/pipes/mod.rs)
+done < <(sed -nE 's/^    \w+\(\w+\) +"(\w+)".*/\1/p' vtselect/logsql/src/parse/pipes/mod.rs)
 echo "$broken pipes were broken, $undetected of them undetected"
 [ "$broken" -gt 0 ] && [ "$undetected" -eq 0 ]

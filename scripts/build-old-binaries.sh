@@ -29,9 +29,10 @@ if [ ! -d "$binaries" ]; then
     cd "$scratch/target/debug"
     cp -a "$current_target/debug/build" "$current_target/debug/.fingerprint" .
     cp -al "$current_target/debug/deps" .
-    for crate in "$scratch"/source/*/Cargo.toml; do
-      crate=$(basename "$(dirname "$crate")")
-      rm -rf build/"$crate"-* .fingerprint/"$crate"-* deps/{,lib}"$crate"-*
+    # The name of each crate starts with its top-level folder.
+    for folder in "$scratch"/source/*/; do
+      prefix=$(basename "$folder")
+      rm -rf build/"$prefix"-* .fingerprint/"$prefix"-* deps/{,lib}"$prefix"[-_]*
     done
   ) || printf 'build-old-binaries.sh: there is no build to reuse, so this will take a while\n' >&2
   cd "$scratch/source"

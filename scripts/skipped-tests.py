@@ -3,7 +3,7 @@
 
 LOG is the file that TEST_SKIP_LOG named while the tests ran, with a line `TEST<tab>REASON` for each. Tests write it like this:
 
-    Rust      common::skip::skip_test(reason)
+    Rust      common_testing::skip::skip_test(reason)
     shell     skip TEST REASON, from tests/e2e/support/skip.sh
     pytest    its own skips, through tests/e2e/conftest.py
     browser   those of node:test, through tests/ui/support/skip_reporter.js

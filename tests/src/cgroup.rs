@@ -23,7 +23,7 @@ impl MemoryCgroup {
     pub fn new(bytes: u64) -> Option<Self> {
         let group = Self::create_child(bytes);
         if group.is_none() {
-            common::skip::skip_test("needs root and a memory cgroup that it may subdivide");
+            common_testing::skip::skip_test("needs root and a memory cgroup that it may subdivide");
         }
         group
     }

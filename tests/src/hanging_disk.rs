@@ -36,7 +36,7 @@ impl HangingDisk {
         let path = disk.path().display().to_string();
         let is_mounted = run("mkfs.ext4", &["-q", &image]) && run("mount", &["-o", "loop", &image, &path]);
         if !is_mounted || !disk.can_freeze() {
-            common::skip::skip_test("needs root, loop devices, mkfs.ext4 and fsfreeze");
+            common_testing::skip::skip_test("needs root, loop devices, mkfs.ext4 and fsfreeze");
             return None;
         }
         Some(disk)

@@ -19,4 +19,4 @@ pub mod seaweedfs;
 pub mod vtctl;
 pub mod vtgen;
 
-pub use common::effort::effort;
+pub use common_testing::long_run::short_or_long;

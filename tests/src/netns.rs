@@ -30,7 +30,7 @@ impl IsolatedNetwork {
         };
         let hub = network.hub();
         if !ip(&["netns", "add", &hub]) {
-            common::skip::skip_test("needs root and iproute2 for network namespaces");
+            common_testing::skip::skip_test("needs root and iproute2 for network namespaces");
             return None;
         }
         let run_ip = |args: &[&str]| assert!(ip(args), "ip {}", args.join(" "));

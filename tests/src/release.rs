@@ -17,7 +17,7 @@ pub fn binary_dir(commit: &str) -> Option<PathBuf> {
         .output()
         .expect("run scripts/build-old-binaries.sh");
     if !output.status.success() {
-        common::skip::skip_test(&format!("needs the programs of commit {commit}, which cannot be built"));
+        common_testing::skip::skip_test(&format!("needs the programs of commit {commit}, which cannot be built"));
         return None;
     }
     let folder = String::from_utf8(output.stdout).expect("a path in UTF-8");

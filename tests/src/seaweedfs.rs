@@ -87,7 +87,7 @@ impl SeaweedFs {
                 directory,
             }),
             Err(error) if error.kind() == ErrorKind::NotFound => {
-                common::skip::skip_test("needs weed, the server of SeaweedFS");
+                common_testing::skip::skip_test("needs weed, the server of SeaweedFS");
                 None
             }
             Err(error) => panic!("cannot start weed: {error}"),

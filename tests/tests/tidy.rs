@@ -1,4 +1,4 @@
-//! Checks repository conventions: dependency direction between crates and modules, module comments, metric descriptions.
+//! Checks repository conventions: direction of imports between crates and modules, comments, metric descriptions.
 //! The checks read rustfmt-formatted source text and `cargo metadata`. `deny.toml` covers licenses and banned crates.
 
 use regex::Regex;
@@ -7,38 +7,36 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Each package, with the workspace packages that it may depend on.
-const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
-    ("common", ""),
-    ("vtinsert", "common"),
-    ("vtstorage", "common"),
-    ("vtselect", "common"),
-    ("vtctl", "common"),
-    ("vtsingle", "common vtinsert vtstorage vtselect"),
-    ("tests", "common vtinsert vtstorage vtselect vtsingle"),
-];
+/// The top-level folders whose crates may depend on any role. All others depend only on `common` and their own folder.
+const COMBINING_FOLDERS: &str = "vtsingle tests";
 
-/// Only `vtstorage` may depend on these crates, so that the storage engine and Raft stay private to it.
+/// No binary may link these crates.
+const TEST_ONLY_CRATES: &str = "common-memory-store common-testing tests";
+
+/// Only the crates in `vtstorage` may depend on these, so that the storage engine and Raft stay private to them.
 const STORAGE_ONLY_CRATES: &str = "rocksdb openraft";
 
-/// The layers of the modules in each folder, lowest first. In `a b < c|d`, `a` and `b` may import each other but
-/// neither `c` nor `d`. Those two may import `a` and `b`, but not each other. Unlisted modules are unrestricted.
+/// The layers of the modules within a crate, by folder, lowest first. In `a b < c|d`, `a` and `b` may import each
+/// other but neither `c` nor `d`. Those two may import `a` and `b`, but not each other. Unlisted modules are
+/// unrestricted.
 const LAYERS: &[(&str, &str)] = &[
+    ("common/base/src", "backoff reload < config telemetry tls"),
+    ("common/model/src", "calendar ids text < erasure otlp span time value"),
+    ("common/plan/src", "contract query wire < schedule"),
     (
-        "common/src",
-        "ids text reload calendar backoff < contract erasure otlp query span time value wire < cluster|mask|memory|schedule < \
-         config telemetry tls < audit|tenancy < access < http rpc < process|running",
+        "common/server/src",
+        "audit|tenancy < access < http rpc < process|running_queries",
     ),
     (
-        "common/src/cluster",
+        "common/cluster/src",
         "ids lease slots < state < node_api < apply|placement|plan",
     ),
     (
-        "common/src/cluster/apply",
+        "common/cluster/src/apply",
         "retention remote_write_lease stale_markers transfers < data_loss settings",
     ),
     (
-        "common/src/query",
+        "common/plan/src/query",
         "chars|regexp|scalar < natural_order|text_filter < states < groups",
     ),
     (
@@ -47,48 +45,46 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "vtstorage/src",
-        "job < engine < cluster|hints|leaf < object_storage < replicas|server < admin_response|transfer < snapshots < \
-         lifecycle < admin|local_node < node",
+        "job < hints < server < admin_response|transfer < snapshots < lifecycle < admin|local_node < node",
     ),
+    ("vtstorage/engine/src", "store < leaf < replicas"),
+    ("vtstorage/format/src", "compact_ints < rows < batch < block codec"),
     (
-        "vtstorage/src/engine",
-        "error|compact_ints < rows < batch < block codec < store",
-    ),
-    (
-        "vtstorage/src/engine/block",
+        "vtstorage/format/src/block",
         "header|layout|membership|slot_rows < pages < read|write",
     ),
     (
-        "vtstorage/src/engine/store",
+        "vtstorage/engine/src/store",
         "setup < policy < disk < wal < memory < control < blocks|disk_monitor|span_codec|wal_sync < \
          corruption|dedup|flush|rewrite|usage < expiry|merge|write < hints < erasure < inner < standalone < maintenance < \
          recovery < engine",
     ),
-    // Code that the query APIs share is in the layers below them.
     (
         "vtselect/src",
-        "genai go http < query < findings < jaeger|logsql|prometheus|tempo|ui|usage|zipkin < erase|export|mcp|retention < openapi|router < node",
+        "jaeger|logsql|prometheus|tempo|ui|usage|zipkin < erase|export|mcp|retention < openapi|router < node",
     ),
+    ("vtselect/src/logsql", "run < api"),
+    ("vtselect/runner/src", "http < query"),
     (
-        "vtselect/src/logsql",
-        "chars value pattern < ast exec fields parse quote < rewrite < plan < run < api",
+        "vtselect/logsql/src",
+        "chars value pattern < ast exec fields parse quote < rewrite < plan",
     ),
     // Grammar rules may import each other, because the grammar is recursive.
     (
-        "vtselect/src/logsql/parse",
+        "vtselect/logsql/src/parse",
         "lexer row_kind < operators typo < cursor < fields typos unknown_fields < \
          filter filters pipes query stats stream time_filter",
     ),
 ];
 
 /// The code that defines and executes plans must not mention a query language, not even in comments.
-const LANGUAGE_NEUTRAL_FOLDERS: [&str; 2] = ["common/src/query/", "vtstorage/"];
+const LANGUAGE_NEUTRAL_FOLDERS: [&str; 2] = ["common/plan/src/query/", "vtstorage/"];
 const LANGUAGES: &str = r"(?i)logsql|traceql|promql|jaeger|\btempo\b";
 
 /// Files that may allow unsafe code. Each gives the reason in its module comment.
 const UNSAFE_FILES: [&str; 3] = [
-    "common/src/process/exit.rs",
-    "common/src/process/memory.rs",
+    "common/base/src/exit.rs",
+    "common/server/src/process/memory.rs",
     "tests/tests/simulation/entropy.rs",
 ];
 
@@ -100,22 +96,18 @@ fn dependencies_are_allowed_and_used() {
     let files: Vec<(String, String)> = tracked_files().collect();
     let mut violations = Vec::new();
     let mut used_somewhere = BTreeSet::new();
-    for package in packages() {
+    let packages = packages();
+    let folders: Vec<String> = packages.iter().map(package_folder).collect();
+    for package in &packages {
         let name = as_str(&package["name"]);
-        let lower = ALLOWED_DEPENDENCIES
+        let folder = package_folder(package);
+        let own = files
             .iter()
-            .find(|line| line.0 == name)
-            .expect("a line in ALLOWED_DEPENDENCIES")
-            .1;
-        let own = files.iter().filter(|(path, _)| child_of(path, name).is_some());
+            .filter(|(path, _)| owner(path, &folders) == Some(folder.as_str()));
         let code: String = own.map(|file| file.1.as_str()).collect();
         for dependency in package["dependencies"].as_array().expect("dependencies") {
             let used = as_str(&dependency["name"]);
-            let is_allowed = if dependency["path"].is_null() {
-                name == "vtstorage" || !contains_word(STORAGE_ONLY_CRATES, used)
-            } else {
-                contains_word(lower, used)
-            };
+            let is_allowed = is_allowed_dependency(name, dependency);
             let naming = regex(&format!(r"\b{}(::|;| as )", used.replace('-', "_")));
             let is_needed = contains_word(GENERATED_CODE_CRATES, used) || naming.is_match(&code);
             violations.extend((!is_allowed).then(|| format!("{name} must not use {used}")));
@@ -138,9 +130,13 @@ fn dependencies_are_allowed_and_used() {
 #[test]
 fn modules_import_only_lower_layers() {
     assert_no_violations(production_files().flat_map(|(path, code)| layer_violations(&path, &code)));
+    // A list whose folder has moved would check nothing.
+    for (folder, _) in LAYERS {
+        assert!(root().join(folder).is_dir(), "there is no {folder}");
+    }
     for (path, code) in [
-        ("vtstorage/src/leaf/a.rs", "use crate::{engine::node, node};"),
-        ("vtselect/src/ui/mod.rs", "super::query::run(super::tempo::X);"),
+        ("vtstorage/src/hints/a.rs", "use crate::{job::node, node};"),
+        ("vtselect/src/ui/mod.rs", "super::config::run(super::tempo::X);"),
     ] {
         assert_eq!(layer_violations(path, code).len(), 1, "{code}");
     }
@@ -196,18 +192,28 @@ fn the_architecture_document_matches_the_source_tree() {
             }
         }
     }
-    for package in ["common", "vtinsert", "vtstorage", "vtselect"] {
-        let head = format!("| `{package}` |");
-        let table = map.split("\n\n").find(|part| part.starts_with(&head)).expect("a table");
-        let rows = table.lines().skip(2).filter_map(|row| row.split('|').nth(1));
-        let listed = rows.flat_map(|cell| named.captures_iter(cell));
-        for name in listed.map(|found| found[1].replace("::", "/")) {
+    // The first cell of a table row names crates by their folders, or modules of the crate that heads the table.
+    let first_cells = |table: &str| -> Vec<String> {
+        let cells = table.lines().skip(2).filter_map(|row| row.split('|').nth(1));
+        let names = cells.flat_map(|cell| named.captures_iter(cell));
+        names.map(|found| found[1].to_owned()).collect()
+    };
+    let table = |head: &str| map.split("\n\n").find(|part| part.starts_with(head)).expect("a table");
+    let listed_crates = first_cells(table("| Crate |"));
+    for folder in packages().iter().map(package_folder) {
+        if !listed_crates.contains(&folder) {
+            violations.push(format!("the crate map lacks {folder}"));
+        }
+    }
+    for package in ["vtinsert", "vtstorage", "vtselect"] {
+        let listed = first_cells(table(&format!("| `{package}` |")));
+        for name in &listed {
             violations.extend((!exists(&format!("{package}/src/{name}"))).then(|| format!("{package} has no {name}")));
         }
         let root = read(&format!("{package}/src/lib.rs")).expect("the root of a package");
         for found in module.captures_iter(&without_tests(&root)) {
             let name = &found[2];
-            let is_listed = contains_word("config node", name) || regex(&format!(r"`{name}\b")).is_match(table);
+            let is_listed = contains_word("config node", name) || listed.iter().any(|item| item == name);
             violations.extend((!is_listed).then(|| format!("{package} has {name}, which its table lacks")));
         }
     }
@@ -221,7 +227,7 @@ fn targets_with_disabled_tests_have_none() {
     let test = regex(r"(?m)\btest\b|^mod ");
     let mut violations = Vec::new();
     for package in packages() {
-        let name = as_str(&package["name"]);
+        let folder = package_folder(&package);
         for target in package["targets"].as_array().expect("targets") {
             let path = as_str(&target["src_path"]);
             if target["kind"][0] == "bin" && target["test"] == false {
@@ -229,7 +235,7 @@ fn targets_with_disabled_tests_have_none() {
                 violations.extend(may_have_some.then(|| format!("{path} may have tests, which are not run")));
             }
             if target["kind"][0] == "lib" && target["doctest"] == false {
-                let own = files.iter().filter(|(path, _)| child_of(path, name) == Some("src"));
+                let own = files.iter().filter(|(path, _)| child_of(path, &folder) == Some("src"));
                 let with_examples = own.filter(|(_, code)| has_example(code));
                 violations.extend(with_examples.map(|(path, _)| format!("{path} has an example, which is not run")));
             }
@@ -279,6 +285,46 @@ fn every_metric_has_a_description() {
     named.retain(|name, _| !explained.contains(name) && name != "vt_session");
     let violation = |(name, path)| format!("{path}: {name} is described nowhere, see metrics::describe_counter!");
     assert_no_violations(named.into_iter().map(violation));
+}
+
+/// True if the package called `name` may have this dependency. A package's name starts with its top-level folder.
+fn is_allowed_dependency(name: &str, dependency: &Value) -> bool {
+    let used = as_str(&dependency["name"]);
+    let own_folder = top_folder(name);
+    if dependency["path"].is_null() {
+        return own_folder == "vtstorage" || !contains_word(STORAGE_ONLY_CRATES, used);
+    }
+    let features = dependency["features"].as_array().expect("features");
+    let is_test_code = contains_word(TEST_ONLY_CRATES, used) || features.iter().any(|feature| feature == "testing");
+    // An optional dependency on test code belongs to a `testing` feature.
+    let is_for_tests = name == "tests" || dependency["kind"] == "dev" || dependency["optional"] == true;
+    if is_test_code && !is_for_tests {
+        return false;
+    }
+    let used_folder = top_folder(used);
+    used_folder == "common" || used_folder == own_folder || contains_word(COMBINING_FOLDERS, own_folder)
+}
+
+fn top_folder(package_name: &str) -> &str {
+    package_name.split('-').next().unwrap_or_default()
+}
+
+/// Returns the folder of a package, from the repository root: `vtstorage-object-storage` is in
+/// `vtstorage/object-storage`.
+fn package_folder(package: &Value) -> String {
+    let folder = as_str(&package["name"]).replacen('-', "/", 1);
+    let manifest = as_str(&package["manifest_path"]);
+    assert!(
+        manifest.ends_with(&format!("/{folder}/Cargo.toml")),
+        "{manifest} is not in {folder}"
+    );
+    folder
+}
+
+/// Returns the innermost of the packages' folders that contains a file.
+fn owner<'f>(path: &str, folders: &'f [String]) -> Option<&'f str> {
+    let containing = folders.iter().filter(|folder| child_of(path, folder).is_some());
+    containing.max_by_key(|folder| folder.len()).map(String::as_str)
 }
 
 /// True for the documents that refer to the source tree.

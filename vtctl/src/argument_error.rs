@@ -1,8 +1,8 @@
 //! Errors in the values of command-line arguments.
 
 use super::tenant::InvalidTenant;
-use common::config::PeriodError;
-use common::date::{Date, DateError};
+use common_base::config::PeriodError;
+use common_model::date::{Date, DateError};
 
 /// The reason why the value of an argument is invalid. `clap` prints it after the name of the argument.
 #[derive(Debug, thiserror::Error)]

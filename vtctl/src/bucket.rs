@@ -3,7 +3,7 @@
 use super::connection::NodeHttpClient;
 use super::requests::{self, NodeRequestError};
 use clap::Subcommand;
-use common::api::tiering::BucketActionRequest;
+use common_server::api::tiering::BucketActionRequest;
 use serde_json::json;
 use std::io::{self, Write as _};
 use std::time::Duration;

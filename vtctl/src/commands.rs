@@ -13,7 +13,7 @@ use super::tenant::TenantRef;
 use super::usage::UsageArguments;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use clap_complete::Shell;
-use common::date::Date;
+use common_model::date::Date;
 use serde_json::{Value, json};
 use std::ffi::OsString;
 
@@ -456,7 +456,7 @@ pub(crate) mod tests {
     fn common_lists_all_vtctl_flags() {
         let command = CliArguments::command();
         let flags: std::collections::BTreeSet<&str> = command.get_arguments().filter_map(clap::Arg::get_long).collect();
-        assert_eq!(flags, common::config::VTCTL_FLAGS.iter().copied().collect());
+        assert_eq!(flags, common_base::config::VTCTL_FLAGS.iter().copied().collect());
     }
 
     #[test]

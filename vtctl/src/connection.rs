@@ -8,11 +8,11 @@ use super::tenant::TenantRef;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
-use common::access::{
+use common_base::tls::{CallerTlsConfig, ClientTls, TlsError};
+use common_server::access::{
     ADMIN_CHALLENGE_HEADER, ADMIN_HANDSHAKE_HEADER, ADMIN_TOKEN_FILE_HEADER, AdminToken, AdminTokenError,
 };
-use common::rpc::{SecretConfig, SecretError};
-use common::tls::{CallerTlsConfig, ClientTls, TlsError};
+use common_server::rpc::{SecretConfig, SecretError};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::{http1, http2};
@@ -173,7 +173,7 @@ impl ConnectionConfig {
 
 /// Returns the content of a file without trailing line breaks.
 fn read_secret(path: &Path) -> Result<String, ConnectionError> {
-    let text = common::text::read(path).map_err(|error| ConnectionError::Unreadable {
+    let text = common_model::text::read(path).map_err(|error| ConnectionError::Unreadable {
         path: path.to_owned(),
         error,
     })?;

@@ -10,11 +10,11 @@ use super::routing::NodeApi;
 use super::snapshots::SnapshotOperation;
 use super::usage::UsageArguments;
 use clap_complete::Shell;
-use common::api::membership::{ClusterRepairRequest, NodeAdminRequest, NodeSelector};
-use common::api::queries::CancelQueryRequest;
-use common::api::settings::{ClusterSettingsRequest, TrashAction};
-use common::api::tiering::ReopenRequest;
-use common::ids::TenantId;
+use common_model::ids::TenantId;
+use common_server::api::membership::{ClusterRepairRequest, NodeAdminRequest, NodeSelector};
+use common_server::api::queries::CancelQueryRequest;
+use common_server::api::settings::{ClusterSettingsRequest, TrashAction};
+use common_server::api::tiering::ReopenRequest;
 use serde::Serialize;
 use serde_json::{Value, json};
 

@@ -1,6 +1,6 @@
 //! Display order and formatting of response fields. Unlisted fields, such as those of a later release, come last.
 
-use common::date::Date;
+use common_model::date::Date;
 
 /// The most important fields first. Nested fields are ordered by their own names.
 const FIELD_ORDER: &[&str] = &[

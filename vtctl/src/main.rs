@@ -23,8 +23,8 @@ mod tenant;
 mod usage;
 
 use commands::CliArguments;
-use common::api::admin::AdminEffectResponse;
-use common::ids::TenantId;
+use common_model::ids::TenantId;
+use common_server::api::admin::AdminEffectResponse;
 use connection::{ConnectionError, NodeHttpClient};
 use dispatch::{AdminPost, CliRequest, ConfirmationPrompt};
 use mask::MaskAction;
@@ -92,7 +92,7 @@ fn main() -> ExitCode {
 }
 
 fn run(arguments: &CliArguments, out: &mut impl Write) -> Result<(), CliError> {
-    common::process::check_stack_size().map_err(io::Error::other)?;
+    common_server::process::check_stack_size().map_err(io::Error::other)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let client = arguments.connection.build_client(&arguments.addr)?;

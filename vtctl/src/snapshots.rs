@@ -2,9 +2,9 @@
 
 use super::connection::NodeHttpClient;
 use super::requests::{self, NodeRequestError};
-use common::api::snapshots::{SnapshotCreatedResponse, SnapshotInfo, SnapshotListResponse};
-use common::query::scalar::format_rfc3339_seconds;
-use common::time::UnixNanos;
+use common_model::time::UnixNanos;
+use common_plan::query::scalar::format_rfc3339_seconds;
+use common_server::api::snapshots::{SnapshotCreatedResponse, SnapshotInfo, SnapshotListResponse};
 use futures::future::join_all;
 use hyper::Method;
 use serde::{Deserialize, Serialize};

@@ -3,7 +3,7 @@
 
 use super::fields::{format_value, rank};
 use super::ordered_json::OrderedJson;
-use common::query::natural_order::compare_natural;
+use common_plan::query::natural_order::compare_natural;
 use std::fmt::Write;
 
 /// Consecutive records that differ only in this field are merged into one row with a range.

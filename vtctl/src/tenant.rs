@@ -3,7 +3,7 @@
 use super::connection::NodeHttpClient;
 use super::requests::{self, NodeRequestError};
 use super::routing::{self, NodeApi, RoutingError};
-use common::ids::TenantId;
+use common_model::ids::TenantId;
 use serde::Deserialize;
 use std::str::FromStr;
 

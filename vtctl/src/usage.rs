@@ -5,8 +5,8 @@ use super::requests::{self, NodeRequestError, percent_encode};
 use super::table::render_rows;
 use super::tenant::TenantRef;
 use clap::Args;
-use common::api::usage::{DiskUsageSummary, UsageFigures, UsageResponse, UsageRowKey};
-use common::date::Date;
+use common_model::date::Date;
+use common_server::api::usage::{DiskUsageSummary, UsageFigures, UsageResponse, UsageRowKey};
 use hyper::Method;
 use std::time::Duration;
 

@@ -8,10 +8,10 @@
 )]
 
 use bytes::Bytes;
-use common::cluster::{ClusterId, ClusterSettings, ClusterState, NodeId, Placement};
-use common::ids::{RequestId, TenantId};
-use common::otlp::json;
-use common::time::TimeRange;
+use common_cluster::{ClusterId, ClusterSettings, ClusterState, NodeId, Placement};
+use common_model::ids::{RequestId, TenantId};
+use common_model::otlp::json;
+use common_model::time::TimeRange;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};

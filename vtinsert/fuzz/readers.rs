@@ -2,9 +2,9 @@
 //! runs their corpora.
 
 use bytes::Bytes;
-use common::otlp::decode;
-use common::otlp::json;
-use common::time::TimeRange;
+use common_model::otlp::decode;
+use common_model::otlp::json;
+use common_model::time::TimeRange;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use prost::Message;
 use vtinsert::otlp::validate::{RequestValidator, SpanLimits, ValidatedRequest};

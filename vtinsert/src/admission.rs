@@ -2,7 +2,7 @@
 //! for either resource and is then rejected, so overload produces errors instead of a growing queue.
 
 use crate::error::InsertError;
-use common::contract::WriteError;
+use common_plan::contract::WriteError;
 use metrics::{Counter, Gauge};
 use std::sync::Arc;
 use std::time::Duration;

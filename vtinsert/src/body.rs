@@ -3,7 +3,7 @@
 use crate::admission::RequestMemory;
 use crate::error::InsertError;
 use bytes::{Bytes, BytesMut};
-use common::config::{ByteSize, Period};
+use common_base::config::{ByteSize, Period};
 use http_body_util::BodyExt;
 use hyper::body::Body;
 use std::fmt::Display;

@@ -1,9 +1,9 @@
 //! Command-line flags of the receivers.
 
-use common::config::{ByteSize, Period};
-use common::http::{ConnectionLimits, CorsPolicy, OriginPattern, RequestBodyLimits};
-use common::time::TimeRange;
-use common::today::CurrentTimeBounds;
+use common_base::config::{ByteSize, Period};
+use common_model::time::TimeRange;
+use common_model::today::CurrentTimeBounds;
+use common_server::http::{ConnectionLimits, CorsPolicy, OriginPattern, RequestBodyLimits};
 use std::time::Duration;
 
 /// Receiver flags. They use the same names as VictoriaTraces where it has an equivalent.
@@ -134,7 +134,7 @@ impl RetentionWindow {
 mod tests {
     use super::*;
     use clap::{Args, FromArgMatches};
-    use common::time::UnixNanos;
+    use common_model::time::UnixNanos;
 
     fn parse(args: &[&str]) -> Result<InsertConfig, clap::Error> {
         let command = InsertConfig::augment_args(clap::Command::new("test").no_binary_name(true));
@@ -155,7 +155,7 @@ mod tests {
             usize::from(parse(&["--insert.maxValueDepth=64"]).unwrap().insert_max_value_depth),
             64
         );
-        assert_eq!(common::otlp::view::MAX_VALUE_DEPTH, 64);
+        assert_eq!(common_model::otlp::view::MAX_VALUE_DEPTH, 64);
         assert!(parse(&["--insert.maxValueDepth=65"]).is_err());
     }
 

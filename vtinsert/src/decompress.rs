@@ -3,7 +3,7 @@
 use crate::admission::RequestMemory;
 use crate::error::InsertError;
 use bytes::Bytes;
-use common::config::ByteSize;
+use common_base::config::ByteSize;
 use std::io::{self, Read};
 
 /// Supported values of `Content-Encoding` and `grpc-encoding`.

@@ -1,10 +1,10 @@
 //! Errors of insert requests, and their only mapping to HTTP and gRPC status codes.
 
 use axum::http::StatusCode;
-use common::config::{ByteSize, Period};
-use common::contract::WriteError;
-use common::rpc_status::RequestRejection;
-use common::tenancy::{LimitReached, TenantError};
+use common_base::config::{ByteSize, Period};
+use common_base::rpc_status::RequestRejection;
+use common_plan::contract::WriteError;
+use common_server::tenancy::{LimitReached, TenantError};
 use std::time::Duration;
 use tonic::Code;
 

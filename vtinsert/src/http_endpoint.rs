@@ -9,7 +9,7 @@ use crate::report::IngestReport;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{Response, StatusCode};
-use common::rpc_status::BodyFormat;
+use common_base::rpc_status::BodyFormat;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;

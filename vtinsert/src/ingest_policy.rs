@@ -2,11 +2,11 @@
 //! corresponding warnings for clients. Pure logic without I/O.
 
 use crate::config::RetentionWindow;
-use common::cluster::TenantRetention;
-use common::config::ByteSize;
-use common::date::Date;
-use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
-use common::today::CurrentTimeBounds;
+use common_base::config::ByteSize;
+use common_cluster::TenantRetention;
+use common_model::date::Date;
+use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::today::CurrentTimeBounds;
 use std::time::Duration;
 
 /// The retention and quota limits that apply to one request.
@@ -106,7 +106,7 @@ impl IngestPolicy {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use common::cluster::{QuotaVerdict, TenantPolicy};
+    use common_cluster::{QuotaVerdict, TenantPolicy};
 
     const TODAY: u32 = 20_807;
 

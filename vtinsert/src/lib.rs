@@ -1,6 +1,6 @@
 //! Span receivers for OTLP over HTTP and gRPC, and for the Jaeger and Zipkin protocols. They convert each request to
 //! OTLP protobuf bytes, validate every span once ([`validate`](otlp::validate)) and pass the batch to a
-//! [`common::contract::SpanSink`]. They are independent of how spans are stored and queried.
+//! [`common_plan::contract::SpanSink`]. They are independent of how spans are stored and queried.
 //!
 //! A binary builds one [`SpanReceiver`] and serves its routes (`SpanReceiver::routes`). The [`node`] module does this
 //! for the `vtinsert` binary, whose sink writes to a cluster.

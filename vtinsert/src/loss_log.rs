@@ -3,8 +3,8 @@
 
 use crate::error::InsertError;
 use crate::report::IngestReport;
-use common::http::DisplayPeer;
-use common::telemetry::LogThrottle;
+use common_base::telemetry::LogThrottle;
+use common_server::http::DisplayPeer;
 use std::fmt::Display;
 use std::mem::discriminant;
 use std::net::SocketAddr;

@@ -1,6 +1,6 @@
 //! The `vtinsert` binary: parses flags, sets up logging and metrics, then calls [`vtinsert::node::run`].
 
-use common::process::WorkerThreads;
+use common_server::process::WorkerThreads;
 use std::process::ExitCode;
 use vtinsert::node::{InsertNodeConfig, command, run};
 
@@ -8,7 +8,7 @@ use vtinsert::node::{InsertNodeConfig, command, run};
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
-    common::process::main(
+    common_server::process::main(
         "vtinsert",
         WorkerThreads::AllCores,
         command(),

@@ -1,12 +1,12 @@
 //! Integrates masking into the receivers: flags, the currently loaded rules, and their metrics. The rules themselves
-//! are implemented in [`common::mask`].
+//! are implemented in [`common_mask`].
 
 use crate::error::InsertError;
 use crate::report::IngestReport;
 use clap::Args;
-use common::mask::{MaskError, MaskHashKey, MaskMatchCounts, MaskRules};
-use common::reload::HotReloaded;
-use common::span::SERVICE_NAME;
+use common_base::reload::HotReloaded;
+use common_mask::{MaskError, MaskHashKey, MaskMatchCounts, MaskRules};
+use common_model::span::SERVICE_NAME;
 use metrics::{Counter, counter, describe_counter};
 use std::io;
 use std::path::{Path, PathBuf};

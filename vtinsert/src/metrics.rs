@@ -122,7 +122,7 @@ pub(crate) fn describe() {
 
 /// Counts a request rejected because of its tenant's storage quota. Only tenants configured by an operator have a
 /// quota.
-pub(crate) fn record_over_quota(tenant: common::ids::TenantId) {
+pub(crate) fn record_over_quota(tenant: common_model::ids::TenantId) {
     const NAME: &str = "vt_tenant_limit_reached_total";
     metrics::describe_counter!(NAME, "requests rejected because a tenant reached one of its limits");
     metrics::counter!(NAME, "tenant" => tenant.to_string(), "limit" => "stored bytes").increment(1);

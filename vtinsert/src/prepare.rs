@@ -10,13 +10,13 @@ use crate::otlp::validate::{RequestValidator, SpanRejectReason, SpanRejections, 
 use crate::report::IngestReport;
 use crate::translate::OtlpTranslator;
 use bytes::Bytes;
-use common::config::ByteSize;
-use common::ids::{RequestId, TenantId};
-use common::mask::{MaskMatchCounts, MaskedRequest};
-use common::otlp::json::{self, ConvertedRequest, SkippedFields};
-use common::otlp::{decode, utf8_repair, view};
-use common::span::weight::WEIGHT_KEY;
-use common::time::UnixNanos;
+use common_base::config::ByteSize;
+use common_mask::{MaskMatchCounts, MaskedRequest};
+use common_model::ids::{RequestId, TenantId};
+use common_model::otlp::json::{self, ConvertedRequest, SkippedFields};
+use common_model::otlp::{decode, utf8_repair, view};
+use common_model::span::weight::WEIGHT_KEY;
+use common_model::time::UnixNanos;
 use std::fmt::Display;
 use std::net::SocketAddr;
 
@@ -296,8 +296,8 @@ mod tests {
     use crate::admission::AdmissionController;
     use crate::otlp::validate::SpanLimits;
     use crate::translate::OtlpRequestBuilder;
-    use common::contract::WriteError;
-    use common::time::TimeRange;
+    use common_model::time::TimeRange;
+    use common_plan::contract::WriteError;
     use std::time::Duration;
 
     const LIMITS: SpanLimits = SpanLimits {

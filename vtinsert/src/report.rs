@@ -2,7 +2,7 @@
 
 use crate::error::InsertError;
 use crate::otlp::validate::SpanRejections;
-use common::otlp::json::SkippedFields;
+use common_model::otlp::json::SkippedFields;
 use std::fmt;
 
 /// Lists the parts of a request that were not stored. Usually empty.

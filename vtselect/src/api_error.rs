@@ -1,16 +1,16 @@
 //! The error type of all query APIs: HTTP status, gRPC code, message and retry delay. Each API only defines the body
 //! format that its clients expect.
 
-use crate::query::ParamError;
 use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
-use common::contract::QueryError;
-use common::rpc_status::RequestRejection;
+use common_base::rpc_status::RequestRejection;
+use common_plan::contract::QueryError;
 use std::fmt::{self, Debug, Display};
 use std::marker::PhantomData;
 use std::time::Duration;
 use tonic::{Code, Status};
+use vtselect_runner::query::ParamError;
 
 /// nginx's status for a client that closed the connection. No client will read it.
 const CLIENT_CLOSED_REQUEST: u16 = 499;

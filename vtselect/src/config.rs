@@ -1,13 +1,13 @@
 //! Command-line flags of the query layer.
 
-use crate::genai::PricesConfig;
 use crate::prometheus::remote_write::RemoteWriteConfig;
-use crate::query::{AllowPartial, GigabytePrice, PRICE_FLAG, QueryRunnerOptions};
 use crate::ui::UiConfig;
 use clap::Args;
-use common::config::{ByteSize, ListenAddr, Period};
-use common::http::{CorsPolicy, OriginPattern};
+use common_base::config::{ByteSize, ListenAddr, Period};
+use common_server::http::{CorsPolicy, OriginPattern};
 use std::time::Duration;
+use vtselect_genai::PricesConfig;
+use vtselect_runner::query::{AllowPartial, GigabytePrice, PRICE_FLAG, QueryRunnerOptions};
 
 /// Limits and options for serving queries.
 #[derive(Args, Clone, PartialEq, Debug)]

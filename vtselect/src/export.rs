@@ -4,9 +4,6 @@
 //! time ranges, as `vtctl export` does.
 
 use crate::api_error::{PlainTextFormat, QueryApiError};
-use crate::http::UrlParams;
-use crate::http::openapi::{PlainTextErrors, TenantHeaders};
-use crate::query::{QueryRequest, QueryRunner, QuerySession, ResultKind};
 use crate::tempo;
 use axum::Router;
 use axum::extract::{Request, State};
@@ -14,19 +11,22 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use axum::routing::get;
-use common::contract::{QueryContext, QueryError};
-use common::otlp::encode::{group_by_origin, protobuf};
-use common::query::scalar::parse_rfc3339;
-use common::query::{
+use common_model::otlp::encode::{group_by_origin, protobuf};
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::contract::{QueryContext, QueryError};
+use common_plan::query::scalar::parse_rfc3339;
+use common_plan::query::{
     QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanFilter,
 };
-use common::running::QueryCaller;
-use common::schedule::maybe_yield;
-use common::tenancy::tenant_from_headers;
-use common::time::{TimeRange, UnixNanos};
+use common_plan::schedule::maybe_yield;
+use common_server::running_queries::QueryCaller;
+use common_server::tenancy::tenant_from_headers;
 use futures::TryStreamExt as _;
 use std::sync::Arc;
 use utoipa::OpenApi;
+use vtselect_runner::http::UrlParams;
+use vtselect_runner::http::openapi::{PlainTextErrors, TenantHeaders};
+use vtselect_runner::query::{QueryRequest, QueryRunner, QuerySession, ResultKind};
 
 type ExportApiError = QueryApiError<PlainTextFormat>;
 

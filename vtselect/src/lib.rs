@@ -1,22 +1,17 @@
 //! The stateless query layer. Each query API has its own folder and translates requests to query plans and results to
-//! responses. [`query`] runs the plans on a [`common::contract::SpanSource`]. This crate depends on neither the storage
+//! responses. [`query`] runs the plans on a [`common_plan::contract::SpanSource`]. This crate depends on neither the storage
 //! engine nor any other role. The `vtselect` binary, which queries a cluster, is assembled in [`node`].
 
 mod api_error;
 mod config;
 mod erase;
 mod export;
-pub mod findings;
-pub mod genai;
-mod go;
-pub mod http;
 pub mod jaeger;
 pub mod logsql;
 mod mcp;
 pub mod node;
 mod openapi;
 mod prometheus;
-pub mod query;
 mod retention;
 mod router;
 pub mod tempo;
@@ -27,6 +22,6 @@ mod zipkin;
 pub use config::SelectConfig;
 pub use erase::ErasureClient;
 pub use openapi::openapi;
-pub use query::DownsamplingClient;
 pub use router::{QueryApis, REQUIRED_PERMISSIONS, http_router, query_apis};
 pub use ui::{UI_HOME_PATH, UiConfig, UiProcessInfo, UiStorageBackend};
+pub use vtselect_runner::query::DownsamplingClient;

@@ -1,6 +1,6 @@
 //! The `vtselect` binary: sets up flags, logging and metrics, then calls [`vtselect::node::run`].
 
-use common::process::WorkerThreads;
+use common_server::process::WorkerThreads;
 use std::process::ExitCode;
 use vtselect::node::{SelectNodeConfig, command, run};
 
@@ -8,7 +8,7 @@ use vtselect::node::{SelectNodeConfig, command, run};
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
-    common::process::main(
+    common_server::process::main(
         "vtselect",
         WorkerThreads::HalfOfCores,
         command(),

@@ -3,12 +3,10 @@
 use crate::SelectConfig;
 use crate::erase::{self, EraseApi, ErasureClient};
 use crate::export;
-use crate::http::{add_cost_headers, add_estimated_header, add_partial_reason, track_body_memory};
 use crate::jaeger::{self, JaegerApi};
 use crate::logsql::api::{self as logsql, LogsqlApi};
 use crate::mcp;
 use crate::prometheus::{self, PrometheusApi};
-use crate::query::{DownsamplingClient, QueryRunner};
 use crate::retention::{self, RetentionApi};
 use crate::tempo::{self, StreamingQuerier, TempoApi};
 use crate::ui::{UiApi, UiProcessInfo};
@@ -16,18 +14,20 @@ use crate::usage::UsageApi;
 use crate::zipkin::{self, ZipkinApi};
 use axum::Router;
 use axum::middleware::{from_fn, from_fn_with_state};
-use common::access::{AccessRequirement, Permission, RoutePermissions};
-use common::cluster::ClusterView;
-use common::contract::SpanSource;
-use common::http::{GrpcServices, bind, count_requests};
-use common::process::ServerProcess;
-use common::running::queries_router;
-use common::schedule::QueryThreadPool;
-use common::tenancy::TenantLimiter;
-use common::tls::ServerTls;
+use common_base::tls::ServerTls;
+use common_cluster::ClusterView;
+use common_plan::contract::SpanSource;
+use common_plan::schedule::QueryThreadPool;
+use common_server::access::{AccessRequirement, Permission, RoutePermissions};
+use common_server::http::{GrpcServices, bind, count_requests};
+use common_server::process::ServerProcess;
+use common_server::running_queries::queries_router;
+use common_server::tenancy::TenantLimiter;
 use std::io;
 use std::sync::Arc;
 use tower_http::compression::{CompressionLayer, CompressionLevel};
+use vtselect_runner::http::{add_cost_headers, add_estimated_header, add_partial_reason, track_body_memory};
+use vtselect_runner::query::{DownsamplingClient, QueryRunner};
 
 /// Base paths of the Jaeger API: the one that VictoriaTraces uses, and a short one.
 const JAEGER_BASE_PATHS: [&str; 2] = ["/select/jaeger", "/jaeger"];
@@ -80,7 +80,7 @@ const JAEGER_REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] =
 pub struct QueryApis {
     pub http: Router,
     /// The gRPC services of the APIs. Each service must run its plans on the same [`QueryRunner`] as the HTTP routes,
-    /// read its tenant from the metadata with [`common::tenancy::tenant_from_headers`], and have its path in
+    /// read its tenant from the metadata with [`common_server::tenancy::tenant_from_headers`], and have its path in
     /// [`REQUIRED_PERMISSIONS`].
     pub grpc: GrpcServices,
     runner: Arc<QueryRunner>,
@@ -229,18 +229,17 @@ fn with_query_layers(router: Router, runner: &QueryRunner) -> Router {
 mod tests {
     use super::*;
     use crate::api_error::{PlainTextFormat, QueryApiError};
-    use crate::query::{AllowPartial, QueryRequest, ResultKind};
     use async_trait::async_trait;
     use axum::body::{Body, to_bytes};
     use axum::http::{Method, Request, Response};
-    use common::contract::{QueryContext, QueryError, QueryResultStream};
-    use common::http::{HttpApp, PathPrefix, ServerLifecycle};
-    use common::ids::TraceId;
-    use common::memory::MemoryStore;
-    use common::query::{CatalogQuery, QueryPlan};
-    use common::running::QueryCaller;
-    use common::span::Span;
-    use common::tenancy::tenant_from_headers;
+    use common_memory_store::MemoryStore;
+    use common_model::ids::TraceId;
+    use common_model::span::Span;
+    use common_plan::contract::{QueryContext, QueryError, QueryResultStream};
+    use common_plan::query::{CatalogQuery, QueryPlan};
+    use common_server::http::{HttpApp, PathPrefix, ServerLifecycle};
+    use common_server::running_queries::QueryCaller;
+    use common_server::tenancy::tenant_from_headers;
     use futures::StreamExt as _;
     use futures::future::BoxFuture;
     use std::convert::Infallible;
@@ -249,6 +248,7 @@ mod tests {
     use tonic::server::NamedService;
     use tonic::{Code, Status};
     use tower::ServiceExt;
+    use vtselect_runner::query::{AllowPartial, QueryRequest, ResultKind};
 
     fn router(config: &SelectConfig, source: Arc<dyn SpanSource>) -> Router {
         http_router(config, source, Arc::new(QueryThreadPool::new("test", 2).unwrap()), None)
@@ -510,7 +510,7 @@ mod tests {
                 trace_id: TraceId([7; 16]),
                 ..Span::default()
             };
-            let result = common::memory::evaluate_plan(&plan, &[span], &context)?;
+            let result = common_memory_store::evaluate_plan(&plan, &[span], &context)?;
             Ok(futures::stream::iter([Ok(result)]).boxed())
         }
     }

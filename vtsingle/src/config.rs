@@ -1,16 +1,16 @@
 //! The flags of `vtsingle`: its listen addresses and the flags of its components.
 
 use clap::{Args, Command};
-use common::config::ListenAddr;
-use common::http::{ConnectionAgeConfig, HttpConfig};
-use common::telemetry::LoggerConfig;
-use common::tenancy::TenantConfig;
-use common::tls::OtlpGrpcTlsConfig;
+use common_base::config::ListenAddr;
+use common_base::telemetry::LoggerConfig;
+use common_base::tls::OtlpGrpcTlsConfig;
+use common_server::http::{ConnectionAgeConfig, HttpConfig};
+use common_server::tenancy::TenantConfig;
 use vtinsert::{InsertConfig, MaskConfig, OtherProtocolsConfig};
 use vtselect::SelectConfig;
-use vtstorage::StorageConfig;
 use vtstorage::lifecycle::TieringConfig;
 use vtstorage::snapshots::SnapshotConfig;
+use vtstorage_engine::store::StorageConfig;
 
 /// All flags of the single node.
 #[derive(Args, Clone, Debug)]

@@ -6,14 +6,14 @@ mod config;
 pub use config::{SingleConfig, command};
 
 use axum::Router;
-use common::access::{AdminRequestGuard, ClusterSecrets, RoutePermissions};
-use common::config::{EffectiveFlags, Period};
-use common::http::{ServerLifecycle, bind};
-use common::ids::TenantId;
-use common::process::{ServerProcess, SetupError};
-use common::telemetry::MetricsRegistry;
-use common::tenancy::TenantLimiter;
-use common::tls::ServerTls;
+use common_base::config::{EffectiveFlags, Period};
+use common_base::telemetry::MetricsRegistry;
+use common_base::tls::ServerTls;
+use common_model::ids::TenantId;
+use common_server::access::{AdminRequestGuard, ClusterSecrets, RoutePermissions};
+use common_server::http::{ServerLifecycle, bind};
+use common_server::process::{ServerProcess, SetupError};
+use common_server::tenancy::TenantLimiter;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,11 +23,11 @@ use vtselect::{DownsamplingClient, ErasureClient, QueryApis, UiProcessInfo, UiSt
 use vtstorage::admin::{
     INTERNAL_REQUIRED_PERMISSIONS, StandaloneSettingsApi, internal_router, standalone_openapi, track_disk_readiness,
 };
-use vtstorage::cluster::describe_cluster_at;
-use vtstorage::engine::error::StorageError;
 use vtstorage::lifecycle::{ConfiguredBucket, LifecycleServices, LocalMetadataStore};
 use vtstorage::snapshots::{RestoreMode, SnapshotManager, restore, snapshot_router};
-use vtstorage::{Engine, StorageConfig};
+use vtstorage_disk::error::StorageError;
+use vtstorage_engine::store::{Engine, StorageConfig};
+use vtstorage_raft::describe_cluster_at;
 
 /// Reason why the process stopped, other than a signal.
 #[derive(Debug, thiserror::Error)]

@@ -1,6 +1,6 @@
 //! The `vtsingle` binary: sets up flags, logging and metrics, then calls [`vtsingle::run`].
 
-use common::process::WorkerThreads;
+use common_server::process::WorkerThreads;
 use std::process::ExitCode;
 use vtsingle::SingleConfig;
 
@@ -8,7 +8,7 @@ use vtsingle::SingleConfig;
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
-    common::process::main(
+    common_server::process::main(
         "vtsingle",
         WorkerThreads::AllCores,
         vtsingle::command(),

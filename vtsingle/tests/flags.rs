@@ -1,7 +1,7 @@
 //! Checks that the table in `docs/reference/flags.md` matches the flag definitions. `UPDATE_FLAGS=1` regenerates it.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a helper of tests")]
 
-use common::config::{FlagTable, SERVER_FLAGS, flag_names};
+use common_base::config::{FlagTable, SERVER_FLAGS, flag_names};
 use std::collections::BTreeSet;
 use vtinsert::node::InsertNodeConfig;
 use vtselect::node::SelectNodeConfig;
@@ -33,7 +33,10 @@ fn reference_page_lists_the_flags_of_each_binary() {
 
 #[test]
 fn shared_flag_list_covers_all_servers() {
-    const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../common/src/config/flags_of_servers.txt");
+    const FILE: &str = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../common/base/src/config/flags_of_servers.txt"
+    );
     let single = flag_names::<SingleConfig>(vtsingle::command());
     let insert = flag_names::<InsertNodeConfig>(vtinsert::node::command());
     let select = flag_names::<SelectNodeConfig>(vtselect::node::command());

@@ -5,15 +5,15 @@
 //! corpus.
 
 use bytes::Bytes;
-use common::ids::{Epoch, TenantId};
+use common_model::ids::{Epoch, TenantId};
 use cpu_time::ThreadTime;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
-use vtstorage::engine::batch::{DecodeLimits, OriginCache, SpanBatch, SpanReader};
-use vtstorage::engine::block::header::{ColumnData, ColumnField, ColumnMeta, TableMeta};
-use vtstorage::engine::block::{Block, BlockId, BlockOptions, CachePolicy, ChunkId, ChunkSource, EncodedBlock, encode};
-use vtstorage::engine::error::StorageError;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::batch::{DecodeLimits, OriginCache, SpanBatch, SpanReader};
+use vtstorage_format::block::header::{ColumnData, ColumnField, ColumnMeta, TableMeta};
+use vtstorage_format::block::{Block, BlockId, BlockOptions, CachePolicy, ChunkId, ChunkSource, EncodedBlock, encode};
 
 struct ExampleChunkSource(HashMap<ChunkId, Bytes>);
 
@@ -200,8 +200,8 @@ fn name_column(column: &ColumnMeta, name: &str, names: &mut HashMap<u16, String>
     }
 }
 
-fn encoding(stream: &vtstorage::engine::codec::IntStream) -> &'static str {
-    use vtstorage::engine::codec::ints::IntEncoding;
+fn encoding(stream: &vtstorage_format::codec::IntStream) -> &'static str {
+    use vtstorage_format::codec::ints::IntEncoding;
     match stream.encoding {
         IntEncoding::Const(_) => "const",
         IntEncoding::Packed { .. } => "packed",

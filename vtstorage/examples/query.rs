@@ -11,24 +11,24 @@
 
 use bytes::Bytes;
 use clap::Parser;
-use common::contract::{BatchWrite, QueryContext, SpanSink, collect};
-use common::ids::{RequestId, TenantId, TraceId};
-use common::query::regexp::FilterRegexp;
-use common::query::scalar::{BucketSize, BucketSpec};
-use common::query::text_filter::TextFilter;
-use common::query::traces::{RelationMode, SpanRelation, SpanSelector, SpanSetStage, SummariesQuery};
-use common::query::{
+use common_model::ids::{RequestId, TenantId, TraceId};
+use common_model::span::Span;
+use common_model::time::{TimeRange, UnixNanos};
+use common_model::value::find;
+use common_plan::contract::{BatchWrite, QueryContext, SpanSink, collect};
+use common_plan::query::regexp::FilterRegexp;
+use common_plan::query::scalar::{BucketSize, BucketSpec};
+use common_plan::query::text_filter::TextFilter;
+use common_plan::query::traces::{RelationMode, SpanRelation, SpanSelector, SpanSetStage, SummariesQuery};
+use common_plan::query::{
     AggregateFunction, AggregateQuery, CatalogQuery, Column, EventField, FunctionKind, GroupKey, LinkField, Predicate,
     QueryPlan, QueryResult, QueryShape, RowOrder, RowProjection, RowsQuery, SpanField, SpanFilter, TextMatch,
     TraceOrder,
 };
-use common::span::Span;
-use common::time::{TimeRange, UnixNanos};
-use common::value::find;
 use std::io::Read;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
-use vtstorage::{Engine, StorageConfig};
+use vtstorage_engine::store::{Engine, StorageConfig};
 
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;

@@ -1,11 +1,11 @@
 //! Responses that all handlers of the admin API share.
 
-use crate::cluster::ProposeError;
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use common::api::admin::{AdminEffectResponse, AdminErrorResponse};
+use common_server::api::admin::{AdminEffectResponse, AdminErrorResponse};
 use serde::Serialize;
+use vtstorage_raft::ProposeError;
 
 /// Responds with `body`, with the keys of all objects in alphabetical order. `vtctl` prints the fields that it does not
 /// know in the order of the response, so that order must not depend on how the types declare them.

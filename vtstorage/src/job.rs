@@ -2,8 +2,8 @@
 //! the current state, so work that a crash or failure left unfinished is picked up again.
 
 use async_trait::async_trait;
-use common::backoff::Backoff;
-use common::cluster::ClusterState;
+use common_base::backoff::Backoff;
+use common_cluster::ClusterState;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use parking_lot::Mutex;
 use std::fmt::Display;

@@ -1,6 +1,6 @@
 //! The `vtstorage` binary: sets up flags, logging and metrics, then calls [`vtstorage::node::run`].
 
-use common::process::WorkerThreads;
+use common_server::process::WorkerThreads;
 use std::process::ExitCode;
 use vtstorage::node::{StorageNodeConfig, command, run};
 
@@ -8,7 +8,7 @@ use vtstorage::node::{StorageNodeConfig, command, run};
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
-    common::process::main(
+    common_server::process::main(
         "vtstorage",
         WorkerThreads::HalfOfCores,
         command(),

@@ -4,6 +4,7 @@ import json
 import pathlib
 import re
 import subprocess
+import tomllib
 
 import pytest
 import yaml
@@ -43,9 +44,9 @@ def test_compose_references_resolve():
 
 def test_the_image_is_built_from_all_of_the_workspace():
     manifest = DEPLOY.parent.joinpath("Cargo.toml").read_text()
-    members = re.findall(r'"(\w+)"', re.search(r"^members = \[(.+)\]$", manifest, re.MULTILINE)[1])
+    members = tomllib.loads(manifest)["workspace"]["members"]
     sent = DEPLOY.parent.joinpath(".dockerignore").read_text().split()
-    assert members and {f"!{name}" for name in members} <= set(sent)
+    assert members and {"!" + path.split("/")[0] for path in members} <= set(sent)
 
 
 def test_compose_flags_are_supported():

@@ -2,7 +2,7 @@
 //! report to stdout. The exit status shows whether all sampled spans were found.
 
 use clap::{ArgGroup, Parser};
-use common::config::Period;
+use common_base::config::Period;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use tests::vtgen::{GeneratorOptions, run, write_corpus};

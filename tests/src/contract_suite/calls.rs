@@ -2,11 +2,11 @@
 
 use super::harness::{StoreHarness, TENANT};
 use super::spans::{noon, service, span, span_id};
-use common::query::graph::{ConnectionType, ServiceEdge, ServiceGraphQuery};
-use common::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
-use common::span::{Span, SpanKind, StatusCode};
-use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
-use common::value::Attribute;
+use common_model::span::{Span, SpanKind, StatusCode};
+use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::value::Attribute;
+use common_plan::query::graph::{ConnectionType, ServiceEdge, ServiceGraphQuery};
+use common_plan::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
 
 async fn calls(harness: &StoreHarness, range: TimeRange) -> Vec<(String, String, u64)> {
     let plan = QueryPlan {

@@ -2,8 +2,8 @@
 
 use super::harness::StoreHarness;
 use super::spans::{attr, noon, resource, service, span};
-use common::query::{AttrLevel, CatalogQuery, QueryResult};
-use common::span::{InstrumentationScope, Span, SpanEvent, SpanKind, SpanLink};
+use common_model::span::{InstrumentationScope, Span, SpanEvent, SpanKind, SpanLink};
+use common_plan::query::{AttrLevel, CatalogQuery, QueryResult};
 
 async fn operations(harness: &StoreHarness, service: &str, kind: Option<SpanKind>) -> Vec<(String, i32)> {
     match harness

@@ -2,10 +2,10 @@
 
 use super::harness::StoreHarness;
 use super::spans::{attr, bytes, noon, resource, span, span_id, trace_id};
-use common::query::{AttrLevel, Column, EventField, LinkField, Predicate, SpanField, SpanFilter, TextMatch};
-use common::span::{InstrumentationScope, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
-use common::time::UnixNanos;
-use common::value::{AttrValue, Attribute};
+use common_model::span::{InstrumentationScope, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
+use common_model::time::UnixNanos;
+use common_model::value::{AttrValue, Attribute};
+use common_plan::query::{AttrLevel, Column, EventField, LinkField, Predicate, SpanField, SpanFilter, TextMatch};
 
 /// Trace `n` has the value `values[n]` under the key `v` at every attribute level, and fields that distinguish it from
 /// the others.

@@ -2,8 +2,8 @@
 
 use super::harness::StoreHarness;
 use super::spans::{attr, noon, span, trace_id};
-use common::query::{Column, SpanFilter};
-use common::span::Span;
+use common_model::span::Span;
+use common_plan::query::{Column, SpanFilter};
 use futures::future::join_all;
 
 const WRITERS: u64 = 4;

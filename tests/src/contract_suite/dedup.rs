@@ -2,9 +2,9 @@
 
 use super::harness::{StoreHarness, TENANT, assert_same_spans};
 use super::spans::{attr, noon, service, span, span_id, trace_id};
-use common::query::{Column, QueryPlan, QueryResult, QueryShape, SpanFilter};
-use common::span::{Span, SpanKind};
-use common::time::TimeRange;
+use common_model::span::{Span, SpanKind};
+use common_model::time::TimeRange;
+use common_plan::query::{Column, QueryPlan, QueryResult, QueryShape, SpanFilter};
 
 async fn number_of_spans(harness: &StoreHarness, trace: u128) -> usize {
     harness
@@ -64,7 +64,7 @@ pub async fn duplicate_span_counts_once(harness: &StoreHarness) {
             SpanFilter::All,
             TimeRange::ALL,
             10,
-            common::query::TraceOrder::Newest,
+            common_plan::query::TraceOrder::Newest,
         ))
         .await;
     assert_eq!(found.iter().map(|trace| trace.spans.len()).sum::<usize>(), 3);

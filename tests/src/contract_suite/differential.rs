@@ -5,13 +5,13 @@ use super::harness::{FlushMode, StoreHarness, TENANT, assert_same_spans};
 use super::random::{SpanGenerator, random_plan, with_weights};
 use super::store::StoreUnderTest;
 use super::unreliable_sender::{PLACEHOLDER_NAME, UnreliableSender};
-use common::memory::MemoryStore;
-use common::query::{
+use common_memory_store::MemoryStore;
+use common_model::span::dedup::MISSING_START_KEY;
+use common_model::time::TimeRange;
+use common_plan::query::{
     AggregateFunction, AggregateQuery, Column, FunctionKind, GroupKey, QueryPlan, QueryResult, QueryShape, RankedTrace,
     ServiceOperation, SpanField, SpanFilter,
 };
-use common::span::dedup::MISSING_START_KEY;
-use common::time::TimeRange;
 use std::sync::Arc;
 
 /// Requests per store.

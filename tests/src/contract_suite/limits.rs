@@ -3,9 +3,9 @@
 use super::harness::{StoreHarness, TENANT, encode, search};
 use super::spans::{noon, span, trace_id};
 use bytes::Bytes;
-use common::contract::{QueryContext, QueryError, WriteError};
-use common::query::{SpanFilter, TraceOrder};
-use common::time::TimeRange;
+use common_model::time::TimeRange;
+use common_plan::contract::{QueryContext, QueryError, WriteError};
+use common_plan::query::{SpanFilter, TraceOrder};
 
 pub async fn undecodable_request_is_rejected_entirely(harness: &StoreHarness) {
     let whole = encode(&[span(1, 1, noon()), span(2, 1, noon())]);

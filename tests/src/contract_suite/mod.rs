@@ -1,5 +1,5 @@
 //! A test suite for any [`SpanSink`] and [`SpanSource`] backed by the same store. It checks the contracts in
-//! `common::contract` and the plan semantics in `common::query`, and depends on no particular implementation.
+//! `common_plan::contract` and the plan semantics in `common_plan::query`, and depends on no particular implementation.
 //!
 //! ```ignore
 //! contract_suite::run(|| async {

@@ -3,9 +3,9 @@
 
 use super::harness::StoreHarness;
 use super::spans::{noon, span, trace_id};
-use common::ids::TenantId;
-use common::query::scalar::format_rfc3339;
-use common::span::Span;
+use common_model::ids::TenantId;
+use common_model::span::Span;
+use common_plan::query::scalar::format_rfc3339;
 use serde_json::Value;
 use std::cmp::Reverse;
 

@@ -2,17 +2,17 @@
 
 use super::harness::TENANT;
 use super::spans::{SECOND, attr, bytes, midnight, span_id, trace_id};
-use common::ids::{SpanId, TraceId};
-use common::query::traces::{
+use common_model::ids::{SpanId, TraceId};
+use common_model::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
+use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::value::{AttrValue, Attribute};
+use common_plan::query::traces::{
     RelationMode, SpanFunction, SpanGroupKey, SpanGroupsQuery, SpanRelation, SpanSelector, SpanSetStage,
 };
-use common::query::{
+use common_plan::query::{
     AttrLevel, CatalogQuery, Column, CompareOp, DifferencesQuery, EventField, FunctionKind, LinkField, Predicate,
     QueryPlan, QueryShape, SpanExpr, SpanField, SpanFilter, TextMatch, TraceField, TraceOrder, TrackedFieldValues,
 };
-use common::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
-use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
-use common::value::{AttrValue, Attribute};
 use std::sync::Arc;
 
 /// SplitMix64: a small generator that gives the same sequence on every platform.

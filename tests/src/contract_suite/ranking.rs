@@ -2,9 +2,9 @@
 
 use super::harness::{StoreHarness, search, trace_numbers};
 use super::spans::{attr, noon, span};
-use common::query::{Column, SpanFilter, TraceOrder};
-use common::span::Span;
-use common::time::{TimeRange, UnixNanos};
+use common_model::span::Span;
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::query::{Column, SpanFilter, TraceOrder};
 
 async fn top_traces(harness: &StoreHarness, limit: usize, order: TraceOrder, filter: SpanFilter) -> Vec<u128> {
     trace_numbers(&harness.traces(search(filter, TimeRange::ALL, limit, order)).await)

@@ -2,10 +2,10 @@
 
 use super::harness::{StoreHarness, assert_same_spans};
 use super::spans::{SECOND, attr, bytes, noon, resource, scope, service, span, span_id, trace_id};
-use common::ids::TraceId;
-use common::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanKind, SpanLink, StatusCode, Trace};
-use common::time::UnixNanos;
-use common::value::{AttrValue, Attribute};
+use common_model::ids::TraceId;
+use common_model::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanKind, SpanLink, StatusCode, Trace};
+use common_model::time::UnixNanos;
+use common_model::value::{AttrValue, Attribute};
 
 async fn round_trip(harness: &StoreHarness, trace: u128, spans: Vec<Span>) {
     harness.write(&spans).await;

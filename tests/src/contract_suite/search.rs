@@ -2,11 +2,11 @@
 
 use super::harness::{StoreHarness, TENANT, assert_same_spans, search as search_plan};
 use super::spans::{SECOND, attr, noon, scope, service, span, trace_id};
-use common::contract::{QueryContext, QueryError};
-use common::query::{Column, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter, TextMatch, TraceOrder};
-use common::span::{Span, SpanEvent, SpanKind, SpanLink, StatusCode, Trace};
-use common::time::{TimeRange, UnixNanos};
-use common::value::Attribute;
+use common_model::span::{Span, SpanEvent, SpanKind, SpanLink, StatusCode, Trace};
+use common_model::time::{TimeRange, UnixNanos};
+use common_model::value::Attribute;
+use common_plan::contract::{QueryContext, QueryError};
+use common_plan::query::{Column, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter, TextMatch, TraceOrder};
 
 fn tag(key: &str, value: &str) -> SpanFilter {
     SpanFilter::text_equals(Column::span(key), value)

@@ -2,9 +2,9 @@
 
 use super::harness::StoreHarness;
 use super::spans::{SECOND, attr, noon, service, span, span_id};
-use common::ids::TenantId;
-use common::span::{Span, SpanKind, SpanLink, StatusCode};
-use common::time::UnixNanos;
+use common_model::ids::TenantId;
+use common_model::span::{Span, SpanKind, SpanLink, StatusCode};
+use common_model::time::UnixNanos;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 

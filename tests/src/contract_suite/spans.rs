@@ -1,9 +1,9 @@
 //! Helpers that build test spans.
 
-use common::ids::{SpanId, TraceId};
-use common::span::{InstrumentationScope, Resource, SERVICE_NAME, Span};
-use common::time::{NANOS_PER_DAY, UnixNanos};
-use common::value::{AttrValue, Attribute};
+use common_model::ids::{SpanId, TraceId};
+use common_model::span::{InstrumentationScope, Resource, SERVICE_NAME, Span};
+use common_model::time::{NANOS_PER_DAY, UnixNanos};
+use common_model::value::{AttrValue, Attribute};
 use std::sync::Arc;
 
 pub const SECOND: u64 = 1_000_000_000;

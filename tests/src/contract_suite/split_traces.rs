@@ -2,9 +2,9 @@
 
 use super::harness::{StoreHarness, assert_same_spans};
 use super::spans::{SECOND, attr, midnight, noon, service, span, span_id, trace_id};
-use common::query::{Column, SpanFilter};
-use common::span::{Span, Trace};
-use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::span::{Span, Trace};
+use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_plan::query::{Column, SpanFilter};
 
 /// One span per request, newest first, on both sides of midnight and across several days.
 pub async fn a_trace_over_batches_and_days(harness: &StoreHarness) {

@@ -1,6 +1,6 @@
 //! The suite's interface to a store under test.
 
-use common::contract::{SpanSink, SpanSource};
+use common_plan::contract::{SpanSink, SpanSource};
 use futures::future::BoxFuture;
 use std::any::Any;
 use std::sync::Arc;

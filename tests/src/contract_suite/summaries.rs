@@ -2,18 +2,18 @@
 
 use super::harness::{StoreHarness, TENANT};
 use super::spans::{SECOND, attr, midnight, noon, service, span, span_id};
-use common::contract::{QueryContext, QueryError};
-use common::query::traces::{
+use common_model::span::{Span, StatusCode};
+use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::value::AttrValue;
+use common_plan::contract::{QueryContext, QueryError};
+use common_plan::query::traces::{
     MatchedSpan, RelationMode, RootSpan, SpanCounts, SpanRelation, SpanSelector, SpanSetAggregate, SpanSetScalar,
     SpanSetStage, SummariesQuery, TraceSummary,
 };
-use common::query::{
+use common_plan::query::{
     ArithmeticOp, Column, CompareOp, QueryPlan, QueryResult, QueryShape, SpanExpr, SpanField, SpanFilter, TraceField,
     TraceOrder,
 };
-use common::span::{Span, StatusCode};
-use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
-use common::value::AttrValue;
 
 async fn summaries(
     harness: &StoreHarness,

@@ -2,10 +2,10 @@
 
 use super::harness::StoreHarness;
 use super::spans::{attr, noon, service, span, span_id, trace_id};
-use common::ids::TenantId;
-use common::query::{CatalogQuery, QueryPlan, QueryResult, QueryShape, SpanFilter, TraceOrder};
-use common::span::Span;
-use common::time::TimeRange;
+use common_model::ids::TenantId;
+use common_model::span::Span;
+use common_model::time::TimeRange;
+use common_plan::query::{CatalogQuery, QueryPlan, QueryResult, QueryShape, SpanFilter, TraceOrder};
 
 pub async fn tenants_see_only_their_own_spans(harness: &StoreHarness) {
     let tenants = [

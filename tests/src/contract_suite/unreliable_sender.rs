@@ -2,9 +2,9 @@
 //! into two parts.
 
 use super::random::Random;
-use common::span::dedup::MISSING_START_KEY;
-use common::span::{Span, SpanKind, StatusCode};
-use common::value::Attribute;
+use common_model::span::dedup::MISSING_START_KEY;
+use common_model::span::{Span, SpanKind, StatusCode};
+use common_model::value::Attribute;
 
 /// The placeholder name of some spans before they end.
 pub(super) const PLACEHOLDER_NAME: &str = "not routed yet";

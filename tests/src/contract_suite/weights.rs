@@ -2,12 +2,14 @@
 
 use super::harness::{StoreHarness, TENANT};
 use super::spans::{SECOND, noon, service, span};
-use common::contract::QueryContext;
-use common::ids::TenantId;
-use common::query::states::State;
-use common::query::{AggregateFunction, AggregateQuery, FunctionKind, QueryPlan, QueryResult, QueryShape, SpanFilter};
-use common::span::{Span, SpanKind, SpanLink};
-use common::time::{TimeRange, UnixNanos};
+use common_model::ids::TenantId;
+use common_model::span::{Span, SpanKind, SpanLink};
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::contract::QueryContext;
+use common_plan::query::states::State;
+use common_plan::query::{
+    AggregateFunction, AggregateQuery, FunctionKind, QueryPlan, QueryResult, QueryShape, SpanFilter,
+};
 
 fn with_weight(weight: u32, mut span: Span) -> Span {
     span.set_weight(weight);

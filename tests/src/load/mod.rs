@@ -109,7 +109,7 @@ impl Workload {
     /// rather than data volume: unoptimized servers would spend most of such a test processing spans.
     pub fn light(self) -> Self {
         Self {
-            is_light: crate::effort(true, false),
+            is_light: crate::short_or_long(true, false),
             ..self
         }
     }

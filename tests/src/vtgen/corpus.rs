@@ -21,7 +21,7 @@ pub fn write_corpus(path: &Path, traffic: Traffic) -> Result<()> {
 mod tests {
     use super::*;
     use crate::vtgen::{Schedule, TrafficOptions};
-    use common::config::Period;
+    use common_base::config::Period;
     use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
     use std::time::Duration;
 

@@ -19,7 +19,7 @@ pub use exporters::ExportBatch;
 pub use traffic::{Schedule, Traffic, TrafficOptions};
 
 use clap::Args;
-use common::config::Period;
+use common_base::config::Period;
 use send::RequestSender;
 use serde::Serialize;
 use std::io::Write;

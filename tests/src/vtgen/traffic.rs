@@ -5,7 +5,7 @@ use super::traces::{PODS, SpansByService, TraceGenerator, pod_resource_spans};
 use super::verify::SampledTrace;
 use crate::load::{Random, derive_seed, now};
 use clap::Args;
-use common::config::Period;
+use common_base::config::Period;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Encodes spans as Zipkin clients do.
 
 use super::jaeger::value_string;
-use common::otlp::write::MessageWriter;
+use common_model::otlp::write::MessageWriter;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::Span;
 

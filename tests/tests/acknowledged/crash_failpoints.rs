@@ -7,7 +7,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::sync::Mutex;
 use tests::load::{self, Random, Workload};
 use tests::process::{Server, ServerOptions};
-use vtstorage::engine::store::Failpoint;
+use vtstorage_engine::store::Failpoint;
 
 /// Number of cases that run in parallel, so that failpoints that take long to reach do not delay the others.
 const PARALLEL_CASES: usize = 6;
@@ -21,7 +21,7 @@ fn acknowledged_spans_are_stored_exactly_once_after_a_crash_at_each_failpoint() 
     // The process aborts on the first hit of a failpoint. `make test-long` also tests the second hit.
     let cases = Failpoint::ALL
         .iter()
-        .flat_map(|point| (1..=tests::effort(1, 2)).map(move |hits| (point.name(), hits)))
+        .flat_map(|point| (1..=tests::short_or_long(1, 2)).map(move |hits| (point.name(), hits)))
         // The leftovers of several merges may be deleted at once, so there may be no second hit.
         .filter(|case| *case != ("merge.delete", 2));
     let cases = Mutex::new(cases.collect::<Vec<_>>());

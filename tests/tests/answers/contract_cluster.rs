@@ -3,21 +3,21 @@
 
 use crate::open_engine;
 use async_trait::async_trait;
-use common::cluster::{
+use common_base::config::Period;
+use common_cluster::{
     ClusterId, ClusterSettings, ClusterState, ClusterView, Incarnation, NewMember, NodeId, NodeQuery,
     NodeResponseStream, Placement, ReplicaWrite, StorageNode, compute_placement,
 };
-use common::config::Period;
-use common::contract::{QueryContext, QueryError, WriteError};
+use common_plan::contract::{QueryContext, QueryError, WriteError};
 use futures::future::try_join_all;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tests::contract_suite::{self, FlushMode, StoreUnderTest};
-use tests::effort;
+use tests::short_or_long;
 use vtinsert::cluster::{ReplicatedSink, ReplicationConfig};
-use vtselect::query::cluster::ClusterSource;
-use vtstorage::Engine;
-use vtstorage::leaf::Leaf;
+use vtselect_runner::query::cluster::ClusterSource;
+use vtstorage_engine::leaf::Leaf;
+use vtstorage_engine::store::Engine;
 
 const SLOT_COUNT: u16 = 64;
 const WRITE_TIMEOUT: Period = Period::from_secs(180);
@@ -137,5 +137,5 @@ async fn a_cluster_keeps_the_contract_while_a_node_fails_all_queries() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_agrees_with_the_memory_store() {
-    contract_suite::differential(|| cluster(None), 3_001, effort(1, 4)).await;
+    contract_suite::differential(|| cluster(None), 3_001, short_or_long(1, 4)).await;
 }

@@ -3,7 +3,7 @@
 
 use crate::open_engine;
 use tests::contract_suite::{self, FlushMode, StoreUnderTest};
-use tests::effort;
+use tests::short_or_long;
 
 /// Opens a store in a new directory. Settling flushes its heads, and merges its blocks if `merges` is true.
 async fn store(merges: bool) -> StoreUnderTest {
@@ -32,7 +32,7 @@ async fn engine_keeps_the_contract() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn engine_keeps_the_contract_when_it_merges() {
     // Merges only matter in the modes that produce several blocks.
-    let modes = effort::<&[FlushMode]>(
+    let modes = short_or_long::<&[FlushMode]>(
         &[FlushMode::BlockPerWrite],
         &[FlushMode::BlockPerWrite, FlushMode::Mixed],
     );
@@ -41,10 +41,10 @@ async fn engine_keeps_the_contract_when_it_merges() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn engine_agrees_with_the_memory_store() {
-    contract_suite::differential(|| store(false), 1_000, effort(1, 8)).await;
+    contract_suite::differential(|| store(false), 1_000, short_or_long(1, 8)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn engine_agrees_with_the_memory_store_when_it_merges() {
-    contract_suite::differential(|| store(true), 2_001, effort(1, 8)).await;
+    contract_suite::differential(|| store(true), 2_001, short_or_long(1, 8)).await;
 }

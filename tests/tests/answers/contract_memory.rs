@@ -1,6 +1,6 @@
 //! Runs the contract suite on the in-memory reference implementation.
 
-use common::memory::MemoryStore;
+use common_memory_store::MemoryStore;
 use std::sync::Arc;
 use tests::contract_suite::{self, StoreUnderTest};
 

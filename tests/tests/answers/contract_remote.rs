@@ -2,17 +2,19 @@
 //! storage node client.
 
 use async_trait::async_trait;
-use common::cluster::{
+use common_cluster::{
     ClusterState, Extent, HintCount, Incarnation, NodeId, NodeQuery, NodeResponsePart, NodeResponseStream, PeerNode,
     PullItemStream, ReplicaWrite, RequestPart, SlotSet, SpanPullRequest, StorageNode,
 };
-use common::contract::{BatchWrite, QueryContext, QueryError, QueryResultStream, SpanSink, SpanSource, WriteError};
-use common::http::{ConnectionLimits, HttpApp, ServerLifecycle, serve};
-use common::ids::Epoch;
-use common::memory::MemoryStore;
-use common::query::QueryPlan;
-use common::rpc::{NodeCredentials, NodeHandshake, PROTOCOL_VERSION, StorageNodeClient};
-use common::wire::WireSchema;
+use common_memory_store::MemoryStore;
+use common_model::ids::Epoch;
+use common_plan::contract::{
+    BatchWrite, QueryContext, QueryError, QueryResultStream, SpanSink, SpanSource, WriteError,
+};
+use common_plan::query::QueryPlan;
+use common_plan::wire::WireSchema;
+use common_server::http::{ConnectionLimits, HttpApp, ServerLifecycle, serve};
+use common_server::rpc::{NodeCredentials, NodeHandshake, PROTOCOL_VERSION, StorageNodeClient};
 use futures::stream::{self, StreamExt as _};
 use std::sync::Arc;
 use std::time::Duration;

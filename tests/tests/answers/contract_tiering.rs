@@ -3,16 +3,18 @@
 
 use crate::open_engine;
 use async_trait::async_trait;
-use common::cluster::{Extent, Slot};
-use common::contract::{BatchWrite, QueryContext, QueryError, QueryResultStream, SpanSink, SpanSource, WriteError};
-use common::query::QueryPlan;
+use common_cluster::{Extent, Slot};
+use common_plan::contract::{
+    BatchWrite, QueryContext, QueryError, QueryResultStream, SpanSink, SpanSource, WriteError,
+};
+use common_plan::query::QueryPlan;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use tempfile::TempDir;
 use tests::contract_suite::{self, FlushMode, StoreUnderTest};
 use tests::seaweedfs::SeaweedFs;
-use vtstorage::Engine;
-use vtstorage::object_storage::{BucketConfig, BucketQuery, BucketStore, RunDescriptor, WriterIdentity};
+use vtstorage_engine::store::Engine;
+use vtstorage_object_storage::{BucketConfig, BucketQuery, BucketStore, RunDescriptor, WriterIdentity};
 
 /// An engine whose partitions are read from object storage, from the time it settles until the next write.
 struct TieredTestStore {

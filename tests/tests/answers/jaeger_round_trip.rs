@@ -1,14 +1,14 @@
 //! Reads spans in Jaeger's span model and writes them back through the Jaeger receiver. They must lose only data that
 //! the model cannot represent.
 
-use common::ids::{SpanId, TraceId};
-use common::otlp::decode;
-use common::otlp::encode::protobuf;
-use common::span::{
+use common_model::ids::{SpanId, TraceId};
+use common_model::otlp::decode;
+use common_model::otlp::encode::protobuf;
+use common_model::span::{
     InstrumentationScope, Resource, SERVICE_NAME, Span, SpanEvent, SpanKind, SpanLink, StatusCode, Trace,
 };
-use common::time::UnixNanos;
-use common::value::{AttrValue, Attribute};
+use common_model::time::UnixNanos;
+use common_model::value::{AttrValue, Attribute};
 use futures::TryStreamExt as _;
 use prost::Message;
 use std::collections::{BTreeMap, BTreeSet};

@@ -19,7 +19,7 @@ mod weights;
 use clap::{Args as _, Command, FromArgMatches as _};
 use std::path::Path;
 use std::sync::Arc;
-use vtstorage::{Engine, StorageConfig};
+use vtstorage_engine::store::{Engine, StorageConfig};
 
 /// Opens a storage engine in this process, with optional extra flags. Must be called within a Tokio runtime.
 fn open_engine(directory: &Path, extra_flags: &[&str]) -> Arc<Engine> {

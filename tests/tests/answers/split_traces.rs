@@ -7,16 +7,18 @@ use async_trait::async_trait;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
-use common::config::Period;
-use common::contract::{BatchWrite, QueryContext, QueryError, QueryResultStream, SpanSink as _, SpanSource, collect};
-use common::ids::{RequestId, SpanId, TenantId, TraceId};
-use common::query::{
+use common_base::config::Period;
+use common_model::ids::{RequestId, SpanId, TenantId, TraceId};
+use common_model::span::Span;
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::contract::{
+    BatchWrite, QueryContext, QueryError, QueryResultStream, SpanSink as _, SpanSource, collect,
+};
+use common_plan::query::{
     AggregateQuery, Column, DifferencesQuery, GroupKey, GroupKeyValue, QueryPlan, QueryResult, QueryShape, ScanStats,
     SpanFilter, TraceOrder, TrackedFieldValues,
 };
-use common::schedule::QueryThreadPool;
-use common::span::Span;
-use common::time::{TimeRange, UnixNanos};
+use common_plan::schedule::QueryThreadPool;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use parking_lot::Mutex;
 use prost::Message as _;
@@ -30,7 +32,7 @@ use tests::vtgen::{Schedule, Traffic, TrafficOptions};
 use tower::ServiceExt as _;
 use url::form_urlencoded::Serializer;
 use vtselect::{SelectConfig, http_router};
-use vtstorage::Engine;
+use vtstorage_engine::store::Engine;
 
 const SECOND: u64 = 1_000_000_000;
 const DAY: u64 = 86_400;

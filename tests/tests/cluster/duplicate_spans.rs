@@ -2,10 +2,10 @@
 //! parts. Every API must count as if each span had arrived once and complete. A second tenant receives them that way,
 //! as the reference.
 
-use common::ids::{SpanId, TraceId};
-use common::span::{Resource, SERVICE_NAME, Span, SpanKind, StatusCode};
-use common::time::UnixNanos;
-use common::value::Attribute;
+use common_model::ids::{SpanId, TraceId};
+use common_model::span::{Resource, SERVICE_NAME, Span, SpanKind, StatusCode};
+use common_model::time::UnixNanos;
+use common_model::value::Attribute;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use tests::cluster::{ClusterLayout, acquire_cluster_permit};

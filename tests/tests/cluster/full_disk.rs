@@ -1,8 +1,8 @@
 //! An unrelated file completely fills the disk of one of three storage nodes. Exports continue, and when the file is
 //! removed the node catches up and gets its share of the slots back.
 
-use super::small_disk::SmallDisk;
 use super::under_load;
+use common_testing::small_disk::SmallDisk;
 use std::time::{Duration, Instant};
 use tests::cluster::{Cluster, ClusterLayout};
 use tests::load::Workload;

@@ -9,7 +9,7 @@ use tests::cluster::{Cluster, ClusterLayout};
 pub fn slow_transfer_layout() -> ClusterLayout {
     let mut layout = fast_rebalancing_layout();
     // A light load has fewer spans to move.
-    let rate = format!("--cluster.transferBytesPerSecond={}KiB", tests::effort(8, 20));
+    let rate = format!("--cluster.transferBytesPerSecond={}KiB", tests::short_or_long(8, 20));
     layout.storage_flags.push(rate);
     layout.storage_flags.push("--cluster.transferSlots=32".to_owned());
     layout

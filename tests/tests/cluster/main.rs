@@ -32,8 +32,6 @@ mod replication_factor;
 mod rolling_restart;
 mod rolling_upgrade;
 mod secret;
-#[path = "../../../vtstorage/src/small_disk.rs"]
-mod small_disk;
 mod split_brain;
 mod standalone_to_cluster;
 mod tenant_retention;

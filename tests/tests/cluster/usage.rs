@@ -21,7 +21,7 @@ fn past_hour() -> u64 {
 
 /// Sends spans with a statement of `words` times 32 random bytes, alternating between `hour` and the following hour.
 fn send(client: &Client, service: &str, spans: u64, words: u64, hour: u64) {
-    let noise = |seed: String| common::erasure::sha256(format!("{service} {seed}").as_bytes());
+    let noise = |seed: String| common_model::erasure::sha256(format!("{service} {seed}").as_bytes());
     let span = |number: u64| {
         let start = (hour + number % 2 * HOUR + number) * 1_000_000_000;
         let statement: String = (0..words).map(|word| noise(format!("{number} {word}"))).collect();
@@ -156,7 +156,7 @@ fn an_erased_value_does_not_survive_in_cached_results() {
 fn users_see_their_own_tenants_and_admins_the_disk() {
     let folder = tempfile::tempdir().unwrap();
     let user = |(name, permissions, tenants): (&str, &str, &str)| {
-        let token = common::erasure::sha256(format!("the-token-of-{name}").as_bytes());
+        let token = common_model::erasure::sha256(format!("the-token-of-{name}").as_bytes());
         format!(
             "[[user]]\nname = \"{name}\"\ntoken_sha256 = \"{token}\"\nrights = {permissions}\ntenants = {tenants}\n"
         )

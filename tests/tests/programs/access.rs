@@ -2,8 +2,8 @@
 
 use crate::{path_flag, sha256};
 use base64::Engine as _;
-use common::access::{AccessConfig, ClusterSecrets};
-use common::tenancy::TenantConfig;
+use common_server::access::{AccessConfig, ClusterSecrets};
+use common_server::tenancy::TenantConfig;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_client::TraceServiceClient;
 use std::fmt::Write as _;

@@ -1,8 +1,8 @@
 //! A cluster in which all nodes authenticate: TLS on every socket, mutual TLS between nodes, and a shared secret.
 
 use crate::path_flag;
-use common::rpc::{NodeCredentials, SecretConfig, SharedSecret, StorageNodeClient};
-use common::tls::StorageNodeTlsConfig;
+use common_base::tls::StorageNodeTlsConfig;
+use common_server::rpc::{NodeCredentials, SecretConfig, SharedSecret, StorageNodeClient};
 use tests::certificates::{CertificateFiles, CertificateValidity, TestAuthority};
 use tests::cluster::ClusterLayout;
 use tests::sample;

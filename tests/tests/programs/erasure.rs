@@ -114,7 +114,7 @@ fn erasure_covers_the_trash_and_respects_the_time_range() {
 fn erasure_needs_its_own_permission_and_is_limited_to_the_users_tenants() {
     let folder = tempfile::tempdir().unwrap();
     let user = |(name, permissions): (&str, &str)| {
-        let token = common::erasure::sha256(format!("the-token-of-{name}").as_bytes());
+        let token = common_model::erasure::sha256(format!("the-token-of-{name}").as_bytes());
         format!(
             "[[user]]\nname = \"{name}\"\ntoken_sha256 = \"{token}\"\nrights = {permissions}\ntenants = [\"0:0\"]\n"
         )

@@ -3,10 +3,10 @@
 
 use crate::jaeger_and_zipkin::wait_until;
 use crate::path_flag;
-use common::ids::{SpanId, TraceId};
-use common::span::{Resource, Span, StatusCode};
-use common::time::UnixNanos;
-use common::value::{AttrValue, Attribute};
+use common_model::ids::{SpanId, TraceId};
+use common_model::span::{Resource, Span, StatusCode};
+use common_model::time::UnixNanos;
+use common_model::value::{AttrValue, Attribute};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs;

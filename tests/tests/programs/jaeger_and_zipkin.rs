@@ -1,7 +1,7 @@
 //! The Jaeger, Zipkin and remote sampling ports of the real binary, as their clients use them.
 
 use crate::trace_span_count;
-use common::otlp::write::MessageWriter;
+use common_model::otlp::write::MessageWriter;
 use prost::Message;
 use serde_json::{Value, json};
 use std::cell::Cell;

@@ -1,6 +1,6 @@
 //! The load generator verifies stored spans and detects missing ones.
 
-use common::config::Period;
+use common_base::config::Period;
 use tests::process::{self, Server};
 use tests::vtgen::{GeneratorOptions, Protocol, TrafficOptions, run};
 

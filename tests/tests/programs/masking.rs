@@ -3,7 +3,7 @@
 
 use crate::jaeger_and_zipkin::{agent_packet_with_name, call_grpc, now_micros, post, wait_until};
 use crate::{path_flag, trace_span_count};
-use common::otlp::json::to_protobuf;
+use common_model::otlp::json::to_protobuf;
 use serde_json::{Value, json};
 use std::fs;
 use std::net::UdpSocket;
@@ -53,7 +53,7 @@ fn no_receiver_lets_a_secret_reach_the_disk_the_log_or_a_response() {
     };
     server.send_otlp_json(&request_with_note(1, SECRET));
     assert_eq!(server.post("/v1/traces", "application/x-protobuf", &protobuf(2)).0, 200);
-    let group = common::otlp::view::resource_spans(&protobuf(3))
+    let group = common_model::otlp::view::resource_spans(&protobuf(3))
         .next()
         .unwrap()
         .unwrap()

@@ -84,7 +84,7 @@ fn run_heavy_queries(insert: &Client, select: &Client) {
     let succeeded = run_concurrent_queries(select, QUERIES, FITTING_SPANS);
     assert!(succeeded > QUERIES / 2, "{succeeded} of {QUERIES} were answered");
     send_spans(insert, FITTING_SPANS..TOTAL_SPANS);
-    run_concurrent_queries(select, tests::effort(8, QUERIES), TOTAL_SPANS);
+    run_concurrent_queries(select, tests::short_or_long(8, QUERIES), TOTAL_SPANS);
 }
 
 /// Asserts that no process was killed and that the next query succeeds.

@@ -2,10 +2,10 @@
 //! downsampling keeps, invalid rules are rejected, and an undo restores all traces.
 
 use crate::{path_flag, sha256};
-use common::date::Date;
-use common::ids::TraceId;
-use common::span::weight::is_in_sample;
-use common::time::{NANOS_PER_DAY, UnixNanos};
+use common_model::date::Date;
+use common_model::ids::TraceId;
+use common_model::span::weight::is_in_sample;
+use common_model::time::{NANOS_PER_DAY, UnixNanos};
 use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
 use opentelemetry_proto::tonic::trace::v1::{Span, Status};
 use prost::Message as _;

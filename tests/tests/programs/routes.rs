@@ -6,7 +6,7 @@ use std::path::Path;
 use tests::process::Server;
 
 /// The flag that makes a process log its routes.
-pub(crate) const LOG_ROUTES: &str = "--loggerLevel=INFO,common::process::service=TRACE";
+pub(crate) const LOG_ROUTES: &str = "--loggerLevel=INFO,common_server::process::service=TRACE";
 
 /// The flags that enable the sockets of `vtsingle` that are off by default.
 pub(crate) const ALL_SOCKETS: [&str; 5] = [

@@ -6,7 +6,7 @@ use crate::access::export;
 use crate::{path_flag, sha256};
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE, URL_SAFE_NO_PAD};
-use common::access::{AccessConfig, ClusterSecrets};
+use common_server::access::{AccessConfig, ClusterSecrets};
 use parking_lot::Mutex;
 use rcgen::PublicKeyData as _;
 use ring::rand::SystemRandom;

@@ -2,10 +2,10 @@
 //! and certificate rotation at run time.
 
 use axum::Router;
-use common::contract::QueryError;
-use common::http::{ConnectionLimits, HttpApp, HttpListener, ServerLifecycle, serve};
-use common::rpc::{NodeCredentials, StorageNodeClient, status, with_auth};
-use common::tls::{StorageNodeTlsConfig, TlsConfig};
+use common_base::tls::{StorageNodeTlsConfig, TlsConfig};
+use common_plan::contract::QueryError;
+use common_server::http::{ConnectionLimits, HttpApp, HttpListener, ServerLifecycle, serve};
+use common_server::rpc::{NodeCredentials, StorageNodeClient, status, with_auth};
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};

@@ -1,7 +1,7 @@
 //! No client can set a sampling weight that makes a span count as more than one.
 
 use crate::jaeger_and_zipkin::{now_micros, post, thrift_batch_with, thrift_i64_field, thrift_string_field};
-use common::span::weight::WEIGHT_KEY;
+use common_model::span::weight::WEIGHT_KEY;
 use serde_json::{Value, json};
 use tests::process::{Server, ServerOptions};
 

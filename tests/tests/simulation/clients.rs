@@ -5,14 +5,14 @@ use super::rng::SimRng;
 use super::rpc::SimNetwork;
 use super::view::SimClusterView;
 use bytes::Bytes;
-use common::cluster::ClusterView as _;
-use common::contract::{BatchWrite, QueryContext, QueryError, SpanSink as _, SpanSource, WriteError};
-use common::ids::{Epoch, RequestId, SpanId, TenantId, TraceId};
-use common::query::{
+use common_cluster::ClusterView as _;
+use common_model::ids::{Epoch, RequestId, SpanId, TenantId, TraceId};
+use common_model::span::Span;
+use common_model::time::TimeRange;
+use common_plan::contract::{BatchWrite, QueryContext, QueryError, SpanSink as _, SpanSource, WriteError};
+use common_plan::query::{
     QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanFilter,
 };
-use common::span::Span;
-use common::time::TimeRange;
 use futures::StreamExt as _;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span as OtlpSpan};
@@ -24,7 +24,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use vtinsert::cluster::{ReplicatedSink, ReplicationConfig};
-use vtselect::query::cluster::ClusterSource;
+use vtselect_runner::query::cluster::ClusterSource;
 
 pub const TENANT: TenantId = TenantId(0);
 /// Upper bound on how long a sink keeps writing under the previous placement after a change. The real time is slightly

@@ -1,8 +1,8 @@
 //! The history of the events that clients observed, and the invariants that it must satisfy.
 
-use common::cluster::NodeId;
-use common::ids::{SpanId, TraceId};
-use common::span::Span;
+use common_cluster::NodeId;
+use common_model::ids::{SpanId, TraceId};
+use common_model::span::Span;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;

@@ -2,12 +2,12 @@
 
 use super::rng::SimRng;
 use super::rpc::{RpcHandler, SimNetwork};
-use common::cluster::{ClusterCommand, NodeId};
+use common_cluster::{ClusterCommand, NodeId};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
-use vtstorage::cluster::ProposeError;
+use vtstorage_raft::ProposeError;
 
 /// Time after which a request is retried.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);

@@ -4,11 +4,11 @@
 //! knowing the outcome of its call.
 
 use async_trait::async_trait;
-use common::cluster::{
+use common_cluster::{
     ClusterCommand, HintCount, NewMember, NodeId, NodeQuery, NodeResponsePart, NodeResponseStream, PeerNode,
     PullItemStream, ReplicaWrite, SpanPullRequest, StorageNode,
 };
-use common::contract::{QueryContext, QueryError, WriteError};
+use common_plan::contract::{QueryContext, QueryError, WriteError};
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream;
@@ -21,11 +21,11 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{sleep, timeout};
 use turmoil::net::{TcpListener, TcpStream};
-use vtstorage::cluster::{
+use vtstorage::local_node::LocalNode;
+use vtstorage_raft::{
     ClusterNode, ConsensusMessage, ForwardOutcome, JoinAccepted, LeaseReply, LeaseRequest, NodeIntroduction, Peer,
     PeerConnector, PeerError,
 };
-use vtstorage::local_node::LocalNode;
 
 pub const PORT: u16 = 10_491;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);

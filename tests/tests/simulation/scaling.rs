@@ -11,18 +11,20 @@ use super::rng::SimRng;
 use super::rpc::{CallCounts, SimNetwork};
 use super::storage::{RunningNodes, SimMachine, addr};
 use super::view::SimClusterView;
-use common::cluster::{ClusterState, NodeId};
-use common::contract::{QueryContext, collect};
-use common::ids::TraceId;
-use common::query::{AggregateFunction, AggregateQuery, FunctionKind, QueryPlan, QueryShape, SpanFilter, TraceOrder};
-use common::time::TimeRange;
+use common_cluster::{ClusterState, NodeId};
+use common_model::ids::TraceId;
+use common_model::time::TimeRange;
+use common_plan::contract::{QueryContext, collect};
+use common_plan::query::{
+    AggregateFunction, AggregateQuery, FunctionKind, QueryPlan, QueryShape, SpanFilter, TraceOrder,
+};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::{Instant, sleep};
-use vtselect::query::cluster::ClusterSource;
-use vtstorage::cluster::ClusterNode;
+use vtselect_runner::query::cluster::ClusterSource;
+use vtstorage_raft::ClusterNode;
 
 const SEED: u64 = 1;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

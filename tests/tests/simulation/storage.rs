@@ -4,8 +4,8 @@ use super::rng::SimRng;
 use super::rpc::{PORT, RpcHandler, SimNetwork};
 use super::store::{DiskImage, SimStore};
 use async_trait::async_trait;
-use common::cluster::{ClusterSettings, ExplicitFlags, Incarnation, NodeId, PeerNode, RebalanceLimits};
-use common::config::{ByteSize, Period};
+use common_base::config::{ByteSize, Period};
+use common_cluster::{ClusterSettings, ExplicitFlags, Incarnation, NodeId, PeerNode, RebalanceLimits};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,13 +13,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::sleep;
-use vtstorage::cluster::disk::MemoryDisk;
-use vtstorage::cluster::{
-    ClusterNode, ClusterNodeParams, ConsensusConfig, LocalNodeInfo, PeerDiscovery, PeerResolver, RebalanceConfig,
-};
 use vtstorage::hints::HintDelivery;
 use vtstorage::local_node::{LocalNode, hint_recipient_lookup};
 use vtstorage::transfer::{PeerLookup, TransferConfig, TransferWorker};
+use vtstorage_raft::disk::MemoryDisk;
+use vtstorage_raft::{
+    ClusterNode, ClusterNodeParams, ConsensusConfig, LocalNodeInfo, PeerDiscovery, PeerResolver, RebalanceConfig,
+};
 
 pub const SLOTS: u16 = 16;
 /// Number of nodes that bootstrap the cluster. Any others join later.

@@ -4,16 +4,15 @@
 use super::clients::{self, TENANT};
 use super::rng::SimRng;
 use async_trait::async_trait;
-use common::cluster::{
+use common_cluster::{
     Extent, HintCount, NodeId, NodeResponsePart, NodeResponseStream, Placement, PullScope, ReplicaWrite, RequestPart,
     Slot, SlotDigest, SlotSet,
 };
-use common::contract::{QueryContext, QueryError, WriteError};
-use common::ids::{Epoch, RequestId, SpanId, TraceId};
-use common::memory;
-use common::otlp::decode;
-use common::query::{QueryPlan, QueryShape};
-use common::span::Span;
+use common_model::ids::{Epoch, RequestId, SpanId, TraceId};
+use common_model::otlp::decode;
+use common_model::span::Span;
+use common_plan::contract::{QueryContext, QueryError, WriteError};
+use common_plan::query::{QueryPlan, QueryShape};
 use futures::StreamExt as _;
 use futures::stream;
 use parking_lot::Mutex;
@@ -21,12 +20,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::time::sleep;
-use vtstorage::cluster::LocalStore;
-use vtstorage::engine::error::StorageError;
-use vtstorage::engine::store::Hint;
 use vtstorage::hints::HintQueue;
-use vtstorage::leaf::ExportStream;
-use vtstorage::replicas::ReplicaStore;
+use vtstorage_disk::error::StorageError;
+use vtstorage_engine::leaf::ExportStream;
+use vtstorage_engine::replicas::ReplicaStore;
+use vtstorage_engine::store::Hint;
+use vtstorage_raft::LocalStore;
 
 /// The day of all spans, and the current day of a correct clock.
 const TODAY: u32 = 20_000;
@@ -309,7 +308,7 @@ impl ReplicaStore for SimStore {
         let in_extent = |stored: &&StoredSpan| matches!(plan.shape, QueryShape::Catalog(_)) || stored.is_in(&extent);
         let spans = disk.live.spans.iter().filter(in_extent);
         let spans: Vec<Span> = spans.map(|stored| stored.span.clone()).collect();
-        let result = memory::evaluate_plan(&plan, &spans, &context)?;
+        let result = common_memory_store::evaluate_plan(&plan, &spans, &context)?;
         Ok(stream::iter([
             Ok(NodeResponsePart::Part(result)),
             Ok(NodeResponsePart::End { in_sync: true }),

@@ -1,7 +1,7 @@
 //! The cluster view of insert and select hosts: the newest state received from any storage node.
 
 use super::rpc::{RpcHandler, SimNetwork};
-use common::cluster::{ClusterState, ClusterView, NodeId, StorageNode};
+use common_cluster::{ClusterState, ClusterView, NodeId, StorageNode};
 use futures::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;

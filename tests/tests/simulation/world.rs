@@ -7,7 +7,7 @@ use super::operator;
 use super::rng::SimRng;
 use super::rpc::SimNetwork;
 use super::storage::{INITIAL_NODES, RunningNodes, SLOTS, SimMachine, addr};
-use common::cluster::{ClusterState, NodeId, Slot};
+use common_cluster::{ClusterState, NodeId, Slot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -286,7 +286,7 @@ impl Simulation<'_> {
         let running = self.running.lock();
         running.len() == self.machines.len()
             && running.iter().all(|(host, node)| {
-                let is_healthy = |state: &common::cluster::ClusterState| {
+                let is_healthy = |state: &common_cluster::ClusterState| {
                     state.members.len() == self.machines.len()
                         && state.members.values().all(|member| member.in_sync())
                         && state

@@ -8,11 +8,11 @@ use super::connection::NodeHttpClient;
 use super::output_help;
 use super::requests::{self, NodeRequestError};
 use clap::{Args, Subcommand};
-use common::api::retention_rules::{
+use common_model::date::Date;
+use common_server::api::retention_rules::{
     ALL_DAYS, DisableDownsamplingBody, DownsamplingResponse, PartitionActionBody, RetentionOverviewResponse,
     RulesTrialBody, SetRulesBody,
 };
-use common::date::Date;
 use hyper::Method;
 use responses::{write_overview, write_trial};
 use serde::Serialize;
@@ -279,5 +279,5 @@ impl DownsamplingCommandError {
 }
 
 fn read_rules_file(file: &Path) -> Result<String, DownsamplingCommandError> {
-    common::text::read(file).map_err(|error| DownsamplingCommandError::File(file.to_owned(), error.to_string()))
+    common_model::text::read(file).map_err(|error| DownsamplingCommandError::File(file.to_owned(), error.to_string()))
 }

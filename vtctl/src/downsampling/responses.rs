@@ -1,11 +1,11 @@
 //! The human-readable form of retention rules, partitions and trial results.
 
 use crate::usage::{format_money, format_size, format_table};
-use common::api::retention_rules::{
+use common_model::date::Date;
+use common_server::api::retention_rules::{
     ActiveRetentionRules, ActiveTieringSettings, PartitionOverviewRow, PartitionStorageClass,
     RetentionOverviewResponse, RetentionWarning, RulesTrialResponse, StorageFootprint, TrialFigures, TrialOutcome,
 };
-use common::date::Date;
 use std::io::{self, Write};
 
 pub(super) fn write_overview(out: &mut impl Write, overview: &RetentionOverviewResponse) -> io::Result<()> {

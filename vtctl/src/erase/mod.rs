@@ -10,8 +10,10 @@ use super::connection::NodeHttpClient;
 use super::requests::{self, NodeRequestError, percent_encode};
 use super::tenant::TenantRef;
 use arguments::{EraseAction, EraseSelection};
-use common::api::erasure::{ErasureEstimate, ErasureProgressState, ErasureRequestsResponse, ErasureStatusResponse};
-use common::erasure::{ErasureList, InvalidErasureList};
+use common_model::erasure::{ErasureList, InvalidErasureList};
+use common_server::api::erasure::{
+    ErasureEstimate, ErasureProgressState, ErasureRequestsResponse, ErasureStatusResponse,
+};
 use hyper::Method;
 use responses::{format_node, format_summary, needs_takeover, write_estimate, write_status};
 use serde::de::DeserializeOwned;

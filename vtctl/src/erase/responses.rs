@@ -1,6 +1,6 @@
 //! The human-readable form of erasure counts and erasure requests.
 
-use common::api::erasure::{
+use common_server::api::erasure::{
     AffectedSnapshot, ErasureCounts, ErasureEstimate, ErasureProgressState, ErasureStatusResponse, NodeErasureStatus,
 };
 use std::io::{self, Write};

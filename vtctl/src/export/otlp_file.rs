@@ -1,8 +1,8 @@
 //! Writes spans as lines of OTLP/JSON, the OpenTelemetry file format.
 
 use super::SpanFileWriter;
-use common::otlp::encode::{OtlpJsonStyle, group_by_origin, protobuf, resource_spans_json};
-use common::span::Span;
+use common_model::otlp::encode::{OtlpJsonStyle, group_by_origin, protobuf, resource_spans_json};
+use common_model::span::Span;
 use std::fs::File;
 use std::io::{self, Write};
 

@@ -2,8 +2,8 @@
 //! files of many days form one table.
 
 use super::SpanFileWriter;
-use common::span::{Span, StatusCode};
-use common::value::{AttrValue, Attribute};
+use common_model::span::{Span, StatusCode};
+use common_model::value::{AttrValue, Attribute};
 use hyper::body::Bytes;
 use parquet::basic::{Compression, ZstdLevel};
 use parquet::data_type::{BoolType, ByteArray, ByteArrayType, DataType, DoubleType, Int64Type};

@@ -4,11 +4,11 @@
 use super::ExportCommandError;
 use crate::connection::NodeHttpClient;
 use crate::requests::{self, NodeRequestError, percent_encode};
-use common::date::Date;
-use common::otlp::decode;
-use common::query::scalar::format_rfc3339;
-use common::span::Span;
-use common::time::NANOS_PER_DAY;
+use common_model::date::Date;
+use common_model::otlp::decode;
+use common_model::span::Span;
+use common_model::time::NANOS_PER_DAY;
+use common_plan::query::scalar::format_rfc3339;
 use hyper::Method;
 use hyper::body::Bytes;
 use std::time::Duration;

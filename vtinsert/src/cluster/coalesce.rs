@@ -4,9 +4,9 @@
 use super::peers::StoragePeers;
 use super::routing::NodeGroup;
 use bytes::Bytes;
-use common::cluster::{NodeId, RequestPart, SlotSet};
-use common::contract::WriteError;
-use common::ids::{Epoch, RequestId, TenantId};
+use common_cluster::{NodeId, RequestPart, SlotSet};
+use common_model::ids::{Epoch, RequestId, TenantId};
+use common_plan::contract::WriteError;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;

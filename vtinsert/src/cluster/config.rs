@@ -1,6 +1,6 @@
 //! Command-line flags for replicated writes.
 
-use common::config::{ByteSize, Period};
+use common_base::config::{ByteSize, Period};
 
 /// Settings for writing spans to storage nodes.
 #[derive(clap::Args, Clone, Debug)]

@@ -5,8 +5,8 @@
 //! expired. Normally no request waits for this: the old placement accepts writes for much longer and is used in the
 //! meantime.
 
-use common::cluster::{ClusterState, READ_LEASE_EXPIRY_WAIT};
-use common::ids::Epoch;
+use common_cluster::{ClusterState, READ_LEASE_EXPIRY_WAIT};
+use common_model::ids::Epoch;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -152,7 +152,7 @@ mod tests {
         let switch = EpochSwitch::default();
         let now = Instant::now();
         let mut closed = state_at_epoch(1, 0, 3);
-        Arc::make_mut(&mut closed).downsampling = common::cluster::DownsamplingState::with_closed_before(20_000).into();
+        Arc::make_mut(&mut closed).downsampling = common_cluster::DownsamplingState::with_closed_before(20_000).into();
         assert_eq!(choose(&switch, &closed, false, now), (1, Duration::ZERO));
         assert_eq!(
             choose(&switch, &state_at_epoch(2, 0, 3), false, now),

@@ -1,7 +1,7 @@
 //! Tracks the health of a storage node as seen by one insert node, and decides whether to send to it. Pure: the current
 //! time is passed in.
 
-use common::backoff::Backoff;
+use common_base::backoff::Backoff;
 use std::time::Duration;
 use tokio::time::Instant;
 

@@ -1,8 +1,8 @@
 //! Joins the parts of several requests into one message and compresses it once.
 
 use bytes::Bytes;
-use common::cluster::{ReplicaWrite, RequestPart};
-use common::ids::{Epoch, TenantId};
+use common_cluster::{ReplicaWrite, RequestPart};
+use common_model::ids::{Epoch, TenantId};
 use parking_lot::Mutex;
 use zstd::bulk::Compressor;
 
@@ -60,8 +60,8 @@ impl MessagePacker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use common::cluster::SlotSet;
-    use common::ids::RequestId;
+    use common_cluster::SlotSet;
+    use common_model::ids::RequestId;
 
     fn pack(bytes: &[Bytes]) -> ReplicaWrite {
         let part = |bytes: &Bytes| RequestPart {

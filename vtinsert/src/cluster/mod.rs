@@ -1,6 +1,6 @@
 //! Replicated writes to a cluster. Each request is split by slot, parts for the same nodes are coalesced, and the
 //! result is sent to all replicas. A replica that is down is marked as stale and its writes are stored as hints.
-//! Storage nodes are accessed only through [`common::cluster::ClusterView`], so this module is independent of the
+//! Storage nodes are accessed only through [`common_cluster::ClusterView`], so this module is independent of the
 //! transport and the storage format.
 //!
 //! The decision logic is pure: which nodes receive a slot ([`routing`]), how a request is split ([`split`](mod@split)),

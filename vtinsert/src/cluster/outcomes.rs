@@ -1,8 +1,8 @@
 //! Evaluates the replica writes of one request: which nodes stored which slots, which replicas are missing, and which
 //! nodes can hold hints for them. Pure decision logic without I/O.
 
-use common::cluster::{NodeId, Slot, SlotSet};
-use common::contract::WriteError;
+use common_cluster::{NodeId, Slot, SlotSet};
+use common_plan::contract::WriteError;
 use std::collections::BTreeMap;
 
 /// The result of writing some slots of a request to one node.

@@ -1,6 +1,6 @@
 //! Routing table used to split requests. It maps each slot to *groups* of nodes that receive the same bytes.
 
-use common::cluster::{ClusterState, NodeId, Slot, SlotSet};
+use common_cluster::{ClusterState, NodeId, Slot, SlotSet};
 use std::collections::HashMap;
 use std::sync::Arc;
 

@@ -2,8 +2,8 @@
 //! at the latest. A new marker is requested only once, however many requests need it.
 
 use super::peers::StoragePeers;
-use common::cluster::{ClusterMember, ClusterState, ClusterView, NodeId, READ_LEASE_EXPIRY_WAIT, StaleMarker};
-use common::contract::WriteError;
+use common_cluster::{ClusterMember, ClusterState, ClusterView, NodeId, READ_LEASE_EXPIRY_WAIT, StaleMarker};
+use common_plan::contract::WriteError;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -328,7 +328,7 @@ fn not_a_member_error(node: NodeId) -> WriteError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use common::cluster::{Incarnation, NewMember};
+    use common_cluster::{Incarnation, NewMember};
 
     fn member(generation: u64, mark: Option<(u64, bool)>) -> ClusterMember {
         let member = NewMember {

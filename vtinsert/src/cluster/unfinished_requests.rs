@@ -2,8 +2,8 @@
 //! retry should be completed under the same placement. Under a newer one, other nodes would store the spans a second
 //! time.
 
-use common::cluster::ClusterState;
-use common::ids::RequestId;
+use common_cluster::ClusterState;
+use common_model::ids::RequestId;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};

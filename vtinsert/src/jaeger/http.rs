@@ -10,7 +10,7 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::Response;
 use axum::routing::post;
-use common::rpc_status::media_type;
+use common_base::rpc_status::media_type;
 use std::sync::Arc;
 
 const PATH: &str = "/api/traces";

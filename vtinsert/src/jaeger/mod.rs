@@ -16,7 +16,7 @@ use crate::error::InsertError;
 use crate::grpc::{IngestGrpcService, IngestRpc};
 use crate::prepare::PayloadFormat;
 use crate::report::IngestReport;
-use common::access::{AccessRequirement, Permission};
+use common_server::access::{AccessRequirement, Permission};
 
 /// Permissions required for the paths of the Jaeger receivers.
 pub(crate) const REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[

@@ -6,8 +6,8 @@ use crate::translate::{
     BorrowedTag, BorrowedTagValue, NO_SERVICE_NAME, OtlpRequestBuilder, OtlpTranslator, TranslatedRequest,
     for_each_field, trace_id,
 };
-use common::otlp::decode::span_id;
-use common::otlp::wire::ProtobufError;
+use common_model::otlp::decode::span_id;
+use common_model::otlp::wire::ProtobufError;
 
 pub(super) const PROTOBUF: OtlpTranslator = OtlpTranslator {
     name: "a Jaeger protobuf request",

@@ -3,9 +3,9 @@
 
 use crate::otlp::validate::SpanRejectReason;
 use crate::translate::{BorrowedTag, BorrowedTagValue, OtlpRequestBuilder, dedup_keep_last, write_attributes};
-use common::ids::{SpanId, TraceId};
-use common::otlp::write::MessageWriter;
-use common::span::{SpanKind, StatusCode};
+use common_model::ids::{SpanId, TraceId};
+use common_model::otlp::write::MessageWriter;
+use common_model::span::{SpanKind, StatusCode};
 
 /// A span as decoded from either Thrift or protobuf.
 #[derive(Default)]

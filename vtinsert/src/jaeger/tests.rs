@@ -4,10 +4,10 @@ use super::protobuf::PROTOBUF;
 use super::thrift::{BINARY_CALL, COMPACT_CALL, THRIFT};
 use crate::thrift::ThriftProtocol;
 use crate::thrift::testing::{self, ThriftTestValue, encode_call};
-use common::otlp::decode;
-use common::otlp::write::MessageWriter;
-use common::span::{Span, SpanKind, StatusCode};
-use common::value::{AttrValue, Attribute};
+use common_model::otlp::decode;
+use common_model::otlp::write::MessageWriter;
+use common_model::span::{Span, SpanKind, StatusCode};
+use common_model::value::{AttrValue, Attribute};
 
 const TRACE: [u8; 16] = [7; 16];
 const OTHER_TRACE: [u8; 16] = [8; 16];

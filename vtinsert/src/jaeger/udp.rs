@@ -8,8 +8,8 @@ use crate::metrics::ProtocolMetrics;
 use crate::prepare::{PayloadFormat, ReceivedRequest};
 use crate::receiver::SpanReceiver;
 use bytes::Bytes;
-use common::http::{ServerLifecycle, ServerPhase};
-use common::ids::TenantId;
+use common_model::ids::TenantId;
+use common_server::http::{ServerLifecycle, ServerPhase};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -159,7 +159,7 @@ mod tests {
     use crate::config::{InsertConfig, RetentionWindow};
     use crate::thrift::ThriftProtocol;
     use crate::thrift::testing::{ThriftTestValue, encode_call};
-    use common::contract::{BatchWrite, SpanSink, WriteError};
+    use common_plan::contract::{BatchWrite, SpanSink, WriteError};
     use tokio::sync::watch;
 
     /// A sink that counts started writes and never completes them.

@@ -5,12 +5,12 @@ use crate::config::InsertConfig;
 use crate::listeners::OtherProtocolsConfig;
 use crate::masking::MaskConfig;
 use clap::{Args, Command};
-use common::config::{ListenAddr, Period};
-use common::http::{ConnectionAgeConfig, HttpConfig};
-use common::rpc::{SecretConfig, StorageNodesConfig};
-use common::telemetry::LoggerConfig;
-use common::tenancy::TenantConfig;
-use common::tls::OtlpGrpcTlsConfig;
+use common_base::config::{ListenAddr, Period};
+use common_base::telemetry::LoggerConfig;
+use common_base::tls::OtlpGrpcTlsConfig;
+use common_server::http::{ConnectionAgeConfig, HttpConfig};
+use common_server::rpc::{SecretConfig, StorageNodesConfig};
+use common_server::tenancy::TenantConfig;
 
 /// All flags of an insert node.
 #[derive(Args, Clone, Debug)]

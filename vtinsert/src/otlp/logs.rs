@@ -1,11 +1,11 @@
-//! Converts each `gen_ai.*` log record to a detached event (`common::span::detached_events`), which then follows the
+//! Converts each `gen_ai.*` log record to a detached event (`common_model::span::detached_events`), which then follows the
 //! same path as spans. Other log records are counted and dropped.
 
 use super::validate::{RejectLocation, SpanRejectReason, SpanRejections};
-use common::otlp::wire::{ProtobufError, ProtobufField, ProtobufReader, ProtobufValue};
-use common::otlp::write::MessageWriter;
-use common::span::detached_events::DETACHED_EVENT_KIND;
-use common::time::UnixNanos;
+use common_model::otlp::wire::{ProtobufError, ProtobufField, ProtobufReader, ProtobufValue};
+use common_model::otlp::write::MessageWriter;
+use common_model::span::detached_events::DETACHED_EVENT_KIND;
+use common_model::time::UnixNanos;
 
 /// Name prefix of the events that are accepted.
 const EVENT_NAME_PREFIX: &[u8] = b"gen_ai.";

@@ -7,7 +7,7 @@ mod other_signals;
 pub(crate) mod response;
 pub mod validate;
 
-use common::access::{AccessRequirement, Permission};
+use common_server::access::{AccessRequirement, Permission};
 
 /// Permissions required for the paths of the OTLP receivers.
 pub const REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[
@@ -53,7 +53,7 @@ pub const REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[
 #[cfg(test)]
 mod tests {
     use super::*;
-    use common::access::RoutePermissions;
+    use common_server::access::RoutePermissions;
 
     #[test]
     fn arrow_service_requires_only_insert_permission() {

@@ -5,7 +5,7 @@ use crate::error::InsertError;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{Response, StatusCode};
-use common::rpc_status::{BodyFormat, RequestRejection};
+use common_base::rpc_status::{BodyFormat, RequestRejection};
 use tonic::Code;
 
 /// An OpenTelemetry signal type.
@@ -70,7 +70,7 @@ pub(super) async fn reject_unsupported_service(request: Request) -> Response<Bod
 mod tests {
     use super::*;
     use crate::otlp::REQUIRED_PERMISSIONS;
-    use common::access::{AccessRequirement, Permission, RoutePermissions};
+    use common_server::access::{AccessRequirement, Permission, RoutePermissions};
 
     #[test]
     fn other_signals_require_only_insert_permission() {

@@ -10,8 +10,8 @@
 
 use super::peer_counts::{OperationTraceCounts, ServiceTraceCounts};
 use super::roots::{RootSampler, SampledRootSpan};
-use common::config::Period;
-use common::ids::TenantId;
+use common_base::config::Period;
+use common_model::ids::TenantId;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 

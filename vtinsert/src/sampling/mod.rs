@@ -13,7 +13,7 @@ mod strategies_file;
 pub(crate) use server::{RemoteSamplingService, http_router};
 pub(crate) use strategies_file::SamplingFileError;
 
-use common::access::{AccessRequirement, Permission};
+use common_server::access::{AccessRequirement, Permission};
 
 /// Permissions required for remote sampling, which is served on every HTTP path. Any client that may send spans may
 /// fetch its strategy.

@@ -2,7 +2,7 @@
 //! polls. Insert nodes do not know each other, so each one publishes its counts on storage nodes and reads the counts
 //! of the others there.
 
-use common::cluster::{ClusterView, InsertNodeNotice, MemberState, StorageNode};
+use common_cluster::{ClusterView, InsertNodeNotice, MemberState, StorageNode};
 use futures::future::join_all;
 use prost::Message;
 use std::collections::BTreeMap;

@@ -38,7 +38,7 @@ pub(super) fn write(path: &Path, saved: &[SavedProbability]) {
 mod tests {
     use super::super::adaptive::TenantService;
     use super::*;
-    use common::ids::TenantId;
+    use common_model::ids::TenantId;
 
     #[test]
     fn probabilities_round_trip() {

@@ -1,8 +1,10 @@
 //! Finds the root spans in a request. They show how often an operation starts a trace, and some also record their
 //! sampling probability.
 
-use common::otlp::view::{AttrView, GroupView, OriginView, SpanRepeatedFields, SpanView, ValueView, resource_spans};
-use common::otlp::wire::{ProtobufError, ProtobufReader};
+use common_model::otlp::view::{
+    AttrView, GroupView, OriginView, SpanRepeatedFields, SpanView, ValueView, resource_spans,
+};
+use common_model::otlp::wire::{ProtobufError, ProtobufReader};
 
 /// The sampling-related fields of a root span.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -97,7 +99,7 @@ fn attribute_value<'a>(attributes: &[AttrView<'a>], key: &str) -> Option<ValueVi
 mod tests {
     use super::*;
     use crate::translate::{BorrowedTag, BorrowedTagValue, write_attributes};
-    use common::otlp::write::MessageWriter;
+    use common_model::otlp::write::MessageWriter;
 
     #[test]
     fn root_spans_are_found_with_their_service_and_sampler() {

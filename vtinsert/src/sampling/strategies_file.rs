@@ -5,7 +5,7 @@ use super::response::{
     OperationSamplingStrategy, PerOperationSamplingStrategies, ProbabilisticSamplingStrategy,
     RateLimitingSamplingStrategy, SamplingStrategyResponse, SamplingStrategyType,
 };
-use common::text::json_error;
+use common_model::text::json_error;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 use std::collections::{BTreeMap, HashMap};
@@ -185,7 +185,7 @@ impl SamplingStrategies {
     /// # Errors
     /// The error contains the path and the reason.
     pub(crate) fn read(path: &Path) -> Result<Self, SamplingFileError> {
-        let text = common::text::read(path).map_err(StrategiesError::from);
+        let text = common_model::text::read(path).map_err(StrategiesError::from);
         let parsed = text.and_then(|text| Self::parse(&text));
         parsed.map_err(|reason| SamplingFileError {
             path: path.to_owned(),

@@ -9,9 +9,9 @@ pub(crate) use tag::{BorrowedTag, BorrowedTagValue, dedup_keep_last, write_attri
 
 use crate::otlp::validate::SpanRejections;
 use crate::thrift::ThriftError;
-use common::ids::{SpanId, TraceId};
-use common::otlp::json::SkippedFields;
-use common::otlp::wire::{ProtobufError, ProtobufField, ProtobufReader};
+use common_model::ids::{SpanId, TraceId};
+use common_model::otlp::json::SkippedFields;
+use common_model::otlp::wire::{ProtobufError, ProtobufField, ProtobufReader};
 
 /// Placeholder service name that the Collector uses for a resource without attributes, in formats that only have a
 /// service name.

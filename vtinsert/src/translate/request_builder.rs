@@ -2,8 +2,8 @@
 
 use super::TranslatedRequest;
 use crate::otlp::validate::{RejectLocation, SpanRejectReason, SpanRejections};
-use common::otlp::json::SkippedFields;
-use common::otlp::write::MessageWriter;
+use common_model::otlp::json::SkippedFields;
+use common_model::otlp::write::MessageWriter;
 use std::collections::HashMap;
 use std::fmt::Display;
 

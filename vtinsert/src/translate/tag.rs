@@ -1,6 +1,6 @@
 //! Attributes that borrow from the request body.
 
-use common::otlp::write::MessageWriter;
+use common_model::otlp::write::MessageWriter;
 use std::collections::HashSet;
 
 /// An attribute. Strings are kept as bytes: invalid UTF-8 is repaired during validation, as for OTLP requests.

@@ -3,10 +3,10 @@
 
 use crate::otlp::validate::SpanRejectReason;
 use crate::translate::{BorrowedTag, BorrowedTagValue, write_attributes};
-use common::ids::{IdError, SpanId, TraceId};
-use common::otlp::json::repair_json;
-use common::otlp::write::MessageWriter;
-use common::span::StatusCode;
+use common_model::ids::{IdError, SpanId, TraceId};
+use common_model::otlp::json::repair_json;
+use common_model::otlp::write::MessageWriter;
+use common_model::span::StatusCode;
 use serde_json::{Map, Value};
 use std::str::FromStr;
 

@@ -13,7 +13,7 @@ use axum::http::header::{ALLOW, HeaderMap};
 use axum::http::{Method, Response, StatusCode};
 use axum::response::IntoResponse;
 use axum::routing::any;
-use common::rpc_status::media_type;
+use common_base::rpc_status::media_type;
 use std::sync::Arc;
 
 /// A path that contains this string anywhere is treated as v1.

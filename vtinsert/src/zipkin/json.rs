@@ -3,7 +3,7 @@
 
 use crate::otlp::validate::SpanRejectReason;
 use crate::translate::{OtlpRequestBuilder, TranslateError, TranslatedRequest};
-use common::otlp::json::{BYTE_ORDER_MARK, invalid_utf8_warning, repair_json};
+use common_model::otlp::json::{BYTE_ORDER_MARK, invalid_utf8_warning, repair_json};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;

@@ -21,7 +21,7 @@ use crate::error::InsertError;
 use crate::grpc::{IngestGrpcService, IngestRpc};
 use crate::prepare::PayloadFormat;
 use crate::report::IngestReport;
-use common::access::{AccessRequirement, Permission};
+use common_server::access::{AccessRequirement, Permission};
 
 /// Permissions required by the Zipkin receiver, which accepts spans on every path.
 pub(crate) const REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[

@@ -2,7 +2,7 @@
 //! that identifies spans by ID, so the server span gets its own.
 
 use super::span::ZipkinSpanDraft;
-use common::ids::{SpanId, TraceId};
+use common_model::ids::{SpanId, TraceId};
 use std::collections::HashSet;
 
 /// The IDs that server spans share with their clients, collected across one request, whose spans come from one process.

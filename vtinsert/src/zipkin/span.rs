@@ -3,10 +3,10 @@
 use super::convention::{self, try_write_link, write_event};
 use crate::otlp::validate::SpanRejectReason;
 use crate::translate::{BorrowedTag, BorrowedTagValue, OtlpRequestBuilder, dedup_keep_last, write_attributes};
-use common::ids::{SpanId, TraceId};
-use common::otlp::write::MessageWriter;
-use common::span::{SpanKind, StatusCode, dedup};
-use common::time::UnixNanos;
+use common_model::ids::{SpanId, TraceId};
+use common_model::otlp::write::MessageWriter;
+use common_model::span::{SpanKind, StatusCode, dedup};
+use common_model::time::UnixNanos;
 
 /// A decoded Zipkin span of either version.
 #[derive(Default)]

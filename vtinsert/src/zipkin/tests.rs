@@ -5,11 +5,11 @@ use super::{v1_json, v1_thrift, v2_json, v2_protobuf};
 use crate::thrift::ThriftProtocol;
 use crate::thrift::testing::ThriftTestValue;
 use crate::translate::{OtlpTranslator, TranslatedRequest};
-use common::ids::SpanId;
-use common::otlp::decode;
-use common::otlp::write::MessageWriter;
-use common::span::{Span, SpanKind, StatusCode};
-use common::value::Attribute;
+use common_model::ids::SpanId;
+use common_model::otlp::decode;
+use common_model::otlp::write::MessageWriter;
+use common_model::span::{Span, SpanKind, StatusCode};
+use common_model::value::Attribute;
 use serde_json::{Value, json};
 
 fn translate(translator: &OtlpTranslator, body: &[u8]) -> (Vec<Span>, TranslatedRequest) {

@@ -5,9 +5,9 @@ use super::convention::parse_status_name;
 use super::shared_ids::SharedSpanIds;
 use super::span::ZipkinSpanDraft;
 use crate::translate::{BorrowedTag, BorrowedTagValue, OtlpRequestBuilder};
-use common::ids::{SpanId, TraceId};
-use common::span::dedup::FINISH_EVENT;
-use common::span::{SpanKind, StatusCode};
+use common_model::ids::{SpanId, TraceId};
+use common_model::span::dedup::FINISH_EVENT;
+use common_model::span::{SpanKind, StatusCode};
 use std::iter;
 
 /// A v1 span as it was sent.

@@ -7,7 +7,7 @@ use super::span::ZipkinSpanDraft;
 use super::v1::{V1Annotation, V1BinaryAnnotation, V1Host, ZipkinV1Span};
 use crate::otlp::validate::SpanRejectReason;
 use crate::translate::{BorrowedTag, BorrowedTagValue, OtlpRequestBuilder, OtlpTranslator};
-use common::ids::IdError;
+use common_model::ids::IdError;
 use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;

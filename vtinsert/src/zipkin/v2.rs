@@ -4,7 +4,7 @@ use super::convention::parse_status_name;
 use super::shared_ids::SharedSpanIds;
 use super::span::ZipkinSpanDraft;
 use crate::translate::{BorrowedTag, BorrowedTagValue, NO_SERVICE_NAME, OtlpRequestBuilder};
-use common::span::{SpanKind, StatusCode};
+use common_model::span::{SpanKind, StatusCode};
 use std::net::IpAddr;
 
 /// A v2 span as it was sent.

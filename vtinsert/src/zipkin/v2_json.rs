@@ -7,8 +7,8 @@ use super::span::ZipkinSpanDraft;
 use super::v2::{V2Endpoint, ZipkinV2Span};
 use crate::otlp::validate::SpanRejectReason;
 use crate::translate::{BorrowedTag, BorrowedTagValue, OtlpRequestBuilder, OtlpTranslator};
-use common::ids::IdError;
-use common::span::SpanKind;
+use common_model::ids::IdError;
+use common_model::span::SpanKind;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 

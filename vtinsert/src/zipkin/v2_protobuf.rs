@@ -6,10 +6,10 @@ use crate::otlp::validate::SpanRejectReason;
 use crate::translate::{
     BorrowedTag, BorrowedTagValue, OtlpRequestBuilder, OtlpTranslator, TranslatedRequest, for_each_field, trace_id,
 };
-use common::ids::{SpanId, TraceId};
-use common::otlp::decode::span_id;
-use common::otlp::wire::ProtobufError;
-use common::span::SpanKind;
+use common_model::ids::{SpanId, TraceId};
+use common_model::otlp::decode::span_id;
+use common_model::otlp::wire::ProtobufError;
+use common_model::span::SpanKind;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 pub(super) const PROTOBUF: OtlpTranslator = OtlpTranslator {

@@ -3,8 +3,8 @@
 
 use crate::support::client::{self, JSON, PATH, PROTOBUF, RawHttpResponse, post};
 use crate::support::{Span, TestReceiverNode, attribute, body, request, span};
-use common::config::{ByteSize, Period};
-use common::rpc_status::RpcStatus;
+use common_base::config::{ByteSize, Period};
+use common_base::rpc_status::RpcStatus;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use prost::Message;
 use serde_json::json;

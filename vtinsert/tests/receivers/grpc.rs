@@ -1,10 +1,10 @@
 //! Tests of OTLP/gRPC over real sockets, using tonic's client and manually built frames.
 
 use crate::support::{self, TestReceiverNode, body, request, span};
-use common::config::{ByteSize, Period};
-use common::contract::WriteError;
-use common::ids::TenantId;
-use common::rpc_status::{RetryInfo, RpcStatus};
+use common_base::config::{ByteSize, Period};
+use common_base::rpc_status::{RetryInfo, RpcStatus};
+use common_model::ids::TenantId;
+use common_plan::contract::WriteError;
 use http_body_util::{BodyExt, Full};
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_client::TraceServiceClient;
 use prost::Message;

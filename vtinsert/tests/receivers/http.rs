@@ -2,10 +2,10 @@
 
 use crate::support::client::{self, JSON, PATH, PROTOBUF, post, send};
 use crate::support::{self, TestReceiverNode, body, request, span};
-use common::config::{ByteSize, Period};
-use common::contract::WriteError;
-use common::ids::{RequestId, TenantId};
-use common::rpc_status::{RetryDelay, RetryInfo, RpcStatus};
+use common_base::config::{ByteSize, Period};
+use common_base::rpc_status::{RetryDelay, RetryInfo, RpcStatus};
+use common_model::ids::{RequestId, TenantId};
+use common_plan::contract::WriteError;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use prost::Message;

@@ -2,7 +2,7 @@
 
 use crate::support::client::{JSON, PROTOBUF, RawHttpResponse, send};
 use crate::support::{TestReceiverNode, attribute, now};
-use common::span::detached_events::DETACHED_EVENT_KIND;
+use common_model::span::detached_events::DETACHED_EVENT_KIND;
 use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, KeyValueList};
 use prost::Message;

@@ -3,11 +3,11 @@
 
 use crate::support::arbitrary::{self, PLACEHOLDER};
 use bytes::Bytes;
-use common::otlp::decode;
-use common::otlp::{json, utf8_repair};
-use common::span::{self as domain, SpanKind, StatusCode};
-use common::time::{TimeRange, UnixNanos};
-use common::value::{AttrValue, Attribute};
+use common_model::otlp::decode;
+use common_model::otlp::{json, utf8_repair};
+use common_model::span::{self as domain, SpanKind, StatusCode};
+use common_model::time::{TimeRange, UnixNanos};
+use common_model::value::{AttrValue, Attribute};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};

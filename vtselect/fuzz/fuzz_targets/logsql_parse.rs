@@ -3,7 +3,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use vtselect::logsql::{ParseContext, parse_query};
+use vtselect_logsql::{ParseContext, parse_query};
 
 fuzz_target!(|bytes: &[u8]| {
     let context = ParseContext::at(1_700_000_000_000_000_000);

@@ -2,23 +2,23 @@
 
 use super::request::{ErasureCaller, ErasureFilter, ErasureParams};
 use super::{EraseApi, ErasureApiError};
-use crate::logsql::ast::LogsqlFilter;
-use crate::logsql::exec::{ExecError, RowBlock, RowDemand};
 use crate::logsql::run::{LogsqlEngine, LogsqlRequestContext};
-use crate::logsql::{ParseContext, parse_query, parse_user_filter};
-use crate::query::{QueryRequest, QuerySession, ResultKind};
 use crate::tempo;
 use axum::http::StatusCode;
-use common::contract::QueryError;
-use common::erasure::{ErasureList, ErasureTarget, ListedSpan};
-use common::ids::TraceId;
-use common::query::scalar::format_rfc3339;
-use common::query::traces::{MatchedSpan, SummariesQuery};
-use common::query::{Column, SpanExpr, SpanField, TraceOrder};
-use common::span::SpanKind;
-use common::time::{TimeRange, UnixNanos};
-use common::value::AttrValue;
+use common_model::erasure::{ErasureList, ErasureTarget, ListedSpan};
+use common_model::ids::TraceId;
+use common_model::span::SpanKind;
+use common_model::time::{TimeRange, UnixNanos};
+use common_model::value::AttrValue;
+use common_plan::contract::QueryError;
+use common_plan::query::scalar::format_rfc3339;
+use common_plan::query::traces::{MatchedSpan, SummariesQuery};
+use common_plan::query::{Column, SpanExpr, SpanField, TraceOrder};
 use tokio::runtime::Handle;
+use vtselect_logsql::ast::LogsqlFilter;
+use vtselect_logsql::exec::{ExecError, RowBlock, RowDemand};
+use vtselect_logsql::{ParseContext, parse_query, parse_user_filter};
+use vtselect_runner::query::{QueryRequest, QuerySession, ResultKind};
 
 /// The LogsQL fields that together identify a span.
 const SPAN_IDENTITY_FIELDS: &str = "trace_id, span_id, kind, start_time_unix_nano, duration, name";

@@ -16,11 +16,11 @@ pub use stores::ErasureClient;
 
 use crate::SelectConfig;
 use crate::api_error::{PlainTextFormat, QueryApiError};
-use crate::query::QueryRunner;
 use axum::Router;
 use axum::routing::{get, post};
 use std::sync::Arc;
 use utoipa::OpenApi;
+use vtselect_runner::query::QueryRunner;
 
 /// Base path of the erasure API.
 pub(crate) const BASE: &str = "/select/erase";

@@ -2,20 +2,20 @@
 //! would erase more than intended.
 
 use super::ErasureApiError;
-use crate::http::{UrlParams, read_body};
-use crate::query::ParamError;
 use axum::extract::Request;
 use axum::http::request::Parts;
-use common::audit::AuditContext;
-use common::erasure::{AttributeOwner, ErasureTarget, sha256};
-use common::ids::{TenantId, TraceId};
-use common::query::scalar::parse_rfc3339;
-use common::running::QueryCaller;
-use common::span::SERVICE_NAME;
-use common::span::weight::WEIGHT_KEY;
-use common::tenancy::tenant_from_headers;
-use common::time::{TimeRange, UnixNanos};
+use common_model::erasure::{AttributeOwner, ErasureTarget, sha256};
+use common_model::ids::{TenantId, TraceId};
+use common_model::span::SERVICE_NAME;
+use common_model::span::weight::WEIGHT_KEY;
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::query::scalar::parse_rfc3339;
+use common_server::audit::AuditContext;
+use common_server::running_queries::QueryCaller;
+use common_server::tenancy::tenant_from_headers;
 use utoipa::ToSchema;
+use vtselect_runner::http::{UrlParams, read_body};
+use vtselect_runner::query::ParamError;
 
 const MAX_FORM_BYTES: usize = 1 << 20;
 /// Maximum length of a reason or an attribute key. Every node stores both in its state.

@@ -2,14 +2,14 @@
 
 use super::selection::{ErasureSelection, SerializedErasureList};
 use super::stores::{ClusterErasureView, StoreErasureView};
-use common::api::erasure::{
+use common_cluster::{ErasureRecord, ErasureStage, ErasureStep};
+use common_model::date::Date;
+use common_model::erasure::{AttributeOwner, ErasureTarget};
+use common_model::time::UnixNanos;
+use common_plan::query::scalar::format_rfc3339;
+use common_server::api::erasure::{
     AffectedSnapshot, ErasureCounts, ErasureEstimate, ErasureProgressState, ErasureStatusResponse, NodeErasureStatus,
 };
-use common::cluster::{ErasureRecord, ErasureStage, ErasureStep};
-use common::date::Date;
-use common::erasure::{AttributeOwner, ErasureTarget};
-use common::query::scalar::format_rfc3339;
-use common::time::UnixNanos;
 use std::collections::BTreeSet;
 
 /// Number of example trace ids in a count response.

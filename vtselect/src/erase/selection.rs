@@ -4,12 +4,12 @@
 use super::request::ErasureCaller;
 use super::{EraseApi, ErasureApiError};
 use bytes::Bytes;
-use common::contract::{QueryContext, QueryError};
-use common::erasure::{ErasureList, ErasureVerdict, ListedSpan, sha256};
-use common::otlp::encode::{OtlpJsonStyle, group_by_origin, protobuf, resource_spans_json};
-use common::query::{QueryPlan, QueryResult, RankedTrace};
-use common::schedule::maybe_yield;
-use common::span::Span;
+use common_model::erasure::{ErasureList, ErasureVerdict, ListedSpan, sha256};
+use common_model::otlp::encode::{OtlpJsonStyle, group_by_origin, protobuf, resource_spans_json};
+use common_model::span::Span;
+use common_plan::contract::{QueryContext, QueryError};
+use common_plan::query::{QueryPlan, QueryResult, RankedTrace};
+use common_plan::schedule::maybe_yield;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

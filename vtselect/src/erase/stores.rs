@@ -3,9 +3,9 @@
 use super::ErasureApiError;
 use axum::http::StatusCode;
 use bytes::Bytes;
-use common::cluster::{ClusterView, ErasureAdmin, ErasureId, ErasureRecord, ErasureReport, ErasureRequest, NodeId};
-use common::contract::WriteError;
-use common::ids::TenantId;
+use common_cluster::{ClusterView, ErasureAdmin, ErasureId, ErasureRecord, ErasureReport, ErasureRequest, NodeId};
+use common_model::ids::TenantId;
+use common_plan::contract::WriteError;
 use futures::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,16 +2,16 @@
 
 use super::ids;
 use crate::api_error::{ApiErrorFormat, QueryApiError};
-use crate::http::{json, mark_partial};
 use axum::body::Body;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use common::ids::TraceId;
+use common_model::ids::TraceId;
 use futures::stream;
 use std::convert::Infallible;
 use tokio::task::spawn_blocking;
+use vtselect_runner::http::{json, mark_partial};
 
 /// Spaces per indentation level when `prettyPrint` is set.
 const INDENT: usize = 4;

@@ -9,13 +9,15 @@ use super::grpc::message::expression::expression::Term;
 use super::grpc::message::expression::{Call, Scalar};
 use super::params::go_bool;
 use super::service;
-use crate::go::duration;
-use common::contract::QueryError;
-use common::ids::{SpanId, TraceId};
-use common::query::regexp::{RegexpError, to_regex};
-use common::query::scalar::parse_rfc3339;
-use common::query::{Column, CompareOp, EventField, LinkField, Predicate, SpanExpr, SpanField, SpanFilter, TextMatch};
-use common::value::AttrValue;
+use common_model::ids::{SpanId, TraceId};
+use common_model::value::AttrValue;
+use common_plan::contract::QueryError;
+use common_plan::query::regexp::{RegexpError, to_regex};
+use common_plan::query::scalar::parse_rfc3339;
+use common_plan::query::{
+    Column, CompareOp, EventField, LinkField, Predicate, SpanExpr, SpanField, SpanFilter, TextMatch,
+};
+use vtselect_go_formats::duration;
 
 /// Supported operators. Jaeger also has `some`, which applies several conditions to the same event or link.
 pub(crate) const OPERATORS: [&str; 13] = [
@@ -369,17 +371,17 @@ fn field_column(level: &str, name: &str) -> Option<(Column, JaegerOperandType)> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use common::query::eval::matches;
-    use common::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanLink, StatusCode};
-    use common::time::UnixNanos;
-    use common::value::Attribute;
+    use common_model::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanLink, StatusCode};
+    use common_model::time::UnixNanos;
+    use common_model::value::Attribute;
+    use common_plan::query::eval::matches;
     use serde_json::{Value, json};
 
     fn span() -> Span {
         Span {
             trace_id: TraceId([7; 16]),
             name: "GET /".into(),
-            kind: common::span::SpanKind::SERVER,
+            kind: common_model::span::SpanKind::SERVER,
             status_code: StatusCode::ERROR,
             start: UnixNanos(1_767_225_600_000_000_000),
             end: UnixNanos(1_767_225_603_000_000_000),

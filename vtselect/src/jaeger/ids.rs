@@ -1,10 +1,10 @@
 //! Parses and formats trace ids the way Jaeger does.
 
-use crate::http::json;
 use base64::Engine as _;
 use base64::alphabet;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
-use common::ids::TraceId;
+use common_model::ids::TraceId;
+use vtselect_runner::http::json;
 
 /// Error for a string that is not a valid trace id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

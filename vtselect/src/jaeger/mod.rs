@@ -1,6 +1,6 @@
 //! Jaeger's query APIs: the HTTP JSON API v1 (`/api/*`), used by Grafana's data source and older Jaeger UIs; v3
 //! (`/api/v3/*`), which newer ones also use; and the gRPC services ([`grpc`]). This module only translates parameters
-//! to query plans and spans to Jaeger's format. Queries run through [`crate::query`].
+//! to query plans and spans to Jaeger's format. Queries run through [`vtselect_runner::query`].
 //!
 //! Differences from Jaeger: a search does not require a service, tags are matched at every level of a span, and unknown
 //! trace ids return 404.
@@ -19,11 +19,11 @@ mod tags;
 mod v3;
 
 use crate::SelectConfig;
-use crate::query::QueryRunner;
 use axum::Router;
 use axum::routing::{get, post};
 use std::sync::Arc;
 use std::time::Duration;
+use vtselect_runner::query::QueryRunner;
 
 /// State shared by all Jaeger API handlers.
 pub struct JaegerApi {

@@ -2,11 +2,11 @@
 //! text, is ignored.
 
 use super::envelope::JaegerApiError;
-use crate::go::duration;
-use crate::http::UrlParams;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::Range;
+use vtselect_go_formats::duration;
+use vtselect_runner::http::UrlParams;
 
 fn parse_error(name: &str, reason: impl Display) -> JaegerApiError {
     JaegerApiError::bad_request(format!("unable to parse param '{name}': {reason}"))

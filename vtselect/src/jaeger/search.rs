@@ -7,12 +7,12 @@ use super::ids::parse_trace_id;
 use super::params;
 use super::service;
 use super::tags::tag_filter;
-use crate::http::UrlParams;
-use common::ids::{TenantId, TraceId};
-use common::query::{Column, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter, TraceOrder};
-use common::time::{TimeRange, UnixNanos};
+use common_model::ids::{TenantId, TraceId};
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::query::{Column, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter, TraceOrder};
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
+use vtselect_runner::http::UrlParams;
 
 /// Maximum number of traces that a search returns if `limit` is not given.
 pub(crate) const DEFAULT_LIMIT: usize = 100;
@@ -224,7 +224,7 @@ fn trace_ids(query: &UrlParams, max_traces: usize) -> Result<Vec<TraceId>, Jaege
 #[cfg(test)]
 mod tests {
     use super::*;
-    use common::query::TextMatch;
+    use common_plan::query::TextMatch;
 
     /// True if `filter` tests the string form of `column` for equality with `value`.
     fn is_equality(filter: &SpanFilter, column: &Column, value: &str) -> bool {

@@ -1,7 +1,7 @@
 //! Maps between stored and displayed service names. Spans whose resource has no service name are displayed and
 //! searchable as `unknown_service`, the default of the OpenTelemetry SDKs.
 
-use common::query::{Column, Predicate, SpanFilter};
+use common_plan::query::{Column, Predicate, SpanFilter};
 use std::borrow::Cow;
 
 const UNKNOWN_SERVICE: &str = "unknown_service";

@@ -10,11 +10,11 @@
 //! Elasticsearch). A number in exponent notation, which is how very large and very small numbers are displayed, also
 //! matches that numeric value. The literal string always matches too.
 
-use common::contract::QueryError;
-use common::query::regexp::to_regex;
-use common::query::{Column, EventField, LinkField, Predicate, SpanField, SpanFilter, TextMatch};
-use common::span::{SpanKind, StatusCode};
-use common::value::write_double;
+use common_model::span::{SpanKind, StatusCode};
+use common_model::value::write_double;
+use common_plan::contract::QueryError;
+use common_plan::query::regexp::to_regex;
+use common_plan::query::{Column, EventField, LinkField, Predicate, SpanField, SpanFilter, TextMatch};
 use std::sync::Arc;
 
 /// Returns the filter for a tag. Fails if a value starts with `~` but is not a valid regular expression.
@@ -201,9 +201,9 @@ fn looks_like_pattern(value: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use common::query::eval::matches;
-    use common::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanLink};
-    use common::value::Attribute;
+    use common_model::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanLink};
+    use common_model::value::Attribute;
+    use common_plan::query::eval::matches;
 
     fn span() -> Span {
         Span {

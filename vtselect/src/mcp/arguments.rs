@@ -4,9 +4,8 @@
 use super::render::{self, MAX_NAME_BYTES, closest_match, quoted};
 use super::report::ToolError;
 use super::tool::{McpTool, ToolParameter, ToolParameterType};
-use crate::go;
-use common::query::scalar::{parse_duration, parse_rfc3339};
-use common::time::{TimeRange, UnixNanos};
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::query::scalar::{parse_duration, parse_rfc3339};
 use serde_json::{Map, Value};
 use std::fmt::Display;
 use std::str::FromStr;
@@ -212,7 +211,9 @@ fn unknown_argument_error(tool: &McpTool, name: &str, arguments: &Map<String, Va
 
 fn parse_duration_nanos(text: &str) -> Option<i64> {
     let text = text.replace(' ', "");
-    go::duration::parse(&text).ok().or_else(|| parse_duration(&text))
+    vtselect_go_formats::duration::parse(&text)
+        .ok()
+        .or_else(|| parse_duration(&text))
 }
 
 fn parse_time(text: &str, now: UnixNanos) -> Option<UnixNanos> {

@@ -7,17 +7,17 @@ use super::report::{ToolError, ToolReport, ToolResult};
 use super::selection::{ArgumentCondition, ToolSpanSelection, all_of, comparison, conjuncts, format_conjunct};
 use super::tool_call::McpToolCall;
 use super::tools::list_attributes::{self, count_attributes, top_values};
-use crate::findings::{count_each, newest_start};
 use crate::tempo::metrics::compile_metrics_filter;
-use crate::tempo::traceql::ast::{
+use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::value::AttrValue;
+use common_plan::query::{CompareOp, SpanFilter};
+use serde_json::{Value, json};
+use vtselect_findings::{count_each, newest_start};
+use vtselect_traceql::ast::{
     FieldExpr, FieldOperator, SpansetExpr, TraceQlBody, TraceQlLiteral, TraceQlQuery, TraceQlStage,
 };
-use crate::tempo::traceql::attribute::{AttributeName, IntrinsicField, TraceQlAttribute};
-use crate::tempo::traceql::{TraceQlType, parse, suggest_query};
-use common::query::{CompareOp, SpanFilter};
-use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
-use common::value::AttrValue;
-use serde_json::{Value, json};
+use vtselect_traceql::attribute::{AttributeName, IntrinsicField, TraceQlAttribute};
+use vtselect_traceql::{TraceQlType, parse, suggest_query};
 
 /// Maximum number of conditions whose matches are counted, and of conditions without matches that are diagnosed.
 const MAX_COUNTED_CONDITIONS: usize = 12;

@@ -1,5 +1,5 @@
 //! A stateless Model Context Protocol (MCP) server. LLM clients call its tools to look for root causes, and get
-//! [`crate::findings`] as a few lines of text. Tool filters are TraceQL, so this module is layered above the query
+//! [`vtselect_findings`] as a few lines of text. Tool filters are TraceQL, so this module is layered above the query
 //! APIs.
 //!
 //! | Topic | Modules |

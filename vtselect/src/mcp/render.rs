@@ -1,15 +1,15 @@
 //! Formats values for a model. Any string sent by an application may contain a prompt injection, so it is only written
 //! through [`quoted`]. It can then neither escape its quotes nor start a line, and its length is limited.
 
-use crate::findings::{Proportion, SpanOperation};
-use crate::tempo::traceql::attribute::{AttributeName, TraceQlAttribute};
-use crate::tempo::traceql::{kind_name, parse_attribute};
-use common::query::scalar::format_rfc3339;
-use common::span::SpanKind;
-use common::time::{TimeRange, UnixNanos};
-use common::value::AttrValue;
+use common_model::span::SpanKind;
+use common_model::time::{TimeRange, UnixNanos};
+use common_model::value::AttrValue;
+use common_plan::query::scalar::format_rfc3339;
 use std::borrow::Cow;
 use std::fmt::Write as _;
+use vtselect_findings::{Proportion, SpanOperation};
+use vtselect_traceql::attribute::{AttributeName, TraceQlAttribute};
+use vtselect_traceql::{kind_name, parse_attribute};
 
 /// Maximum number of bytes shown of a name, and of a value that is listed among others.
 pub(super) const MAX_NAME_BYTES: usize = 80;
@@ -274,8 +274,8 @@ pub(super) fn closest_match<T>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::go::quote::unquote_prefix;
     use proptest::prelude::*;
+    use vtselect_go_formats::quote::unquote_prefix;
 
     proptest! {
         #[test]

@@ -5,7 +5,7 @@
 use super::render::{escape_hidden, truncate_trusted};
 use super::tool::McpTool;
 use crate::api_error::{PlainTextFormat, QueryApiError};
-use common::contract::QueryError;
+use common_plan::contract::QueryError;
 use serde_json::Value;
 
 /// Maximum size of an error message, which may echo a query.

@@ -6,17 +6,17 @@ use super::report::ToolError;
 use super::tool_call::McpToolCall;
 use super::tools::measure;
 use crate::tempo::metrics::compile_metrics_filter;
-use crate::tempo::traceql::ast::{
-    FieldExpr, FieldOperator, SpansetExpr, TraceQlBody, TraceQlHint, TraceQlLiteral, TraceQlQuery, TraceQlStage,
-};
-use crate::tempo::traceql::attribute::TraceQlAttribute;
-use crate::tempo::traceql::{parse, suggest_query};
-use common::query::{CompareOp, SpanFilter};
-use common::span::StatusCode;
-use common::time::TimeRange;
-use common::value::AttrValue;
+use common_model::span::StatusCode;
+use common_model::time::TimeRange;
+use common_model::value::AttrValue;
+use common_plan::query::{CompareOp, SpanFilter};
 use serde_json::{Value, json};
 use std::cell::RefCell;
+use vtselect_traceql::ast::{
+    FieldExpr, FieldOperator, SpansetExpr, TraceQlBody, TraceQlHint, TraceQlLiteral, TraceQlQuery, TraceQlStage,
+};
+use vtselect_traceql::attribute::TraceQlAttribute;
+use vtselect_traceql::{parse, suggest_query};
 
 const EXAMPLE_FILTER: &str =
     r#"{ resource.service.name = "cart" && span.http.response.status_code >= 500 && duration > 1s }"#;

@@ -3,8 +3,8 @@
 
 use super::report::ToolResult;
 use super::tool_call::McpToolCall;
-use crate::query::ResultKind;
 use serde_json::{Map, Value, json};
+use vtselect_runner::query::ResultKind;
 
 /// The definition and implementation of an MCP tool.
 pub(super) struct McpTool {

@@ -7,8 +7,6 @@ use super::tool::McpTool;
 use super::tool_call::{self, McpRequestContext};
 use super::tools::{INSTRUCTIONS, TOOLS};
 use crate::api_error::{PlainTextFormat, QueryApiError};
-use crate::http::{UrlParams, read_body};
-use crate::query::QueryRunner;
 use axum::extract::{Request, State};
 use axum::http::header::ORIGIN;
 use axum::http::request::Parts;
@@ -17,11 +15,13 @@ use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{any, post};
 use axum::{Json, Router};
-use common::running::QueryCaller;
-use common::tenancy::tenant_from_headers;
+use common_server::running_queries::QueryCaller;
+use common_server::tenancy::tenant_from_headers;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 use url::{Host, Url};
+use vtselect_runner::http::{UrlParams, read_body};
+use vtselect_runner::query::QueryRunner;
 
 const PATH: &str = "/select/mcp";
 /// The path at which Grafana's MCP server expects the MCP endpoint of a Tempo data source.

@@ -2,11 +2,11 @@
 
 use crate::config::SelectConfig;
 use clap::{Args, Command};
-use common::config::ListenAddr;
-use common::http::{ConnectionAgeConfig, HttpConfig, OriginPattern};
-use common::rpc::{SecretConfig, StorageNodesConfig};
-use common::telemetry::LoggerConfig;
-use common::tenancy::TenantConfig;
+use common_base::config::ListenAddr;
+use common_base::telemetry::LoggerConfig;
+use common_server::http::{ConnectionAgeConfig, HttpConfig, OriginPattern};
+use common_server::rpc::{SecretConfig, StorageNodesConfig};
+use common_server::tenancy::TenantConfig;
 
 /// All flags of a select node.
 #[derive(Args, Clone, Debug)]

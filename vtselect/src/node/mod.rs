@@ -6,19 +6,19 @@ mod config;
 pub use config::{SelectNodeConfig, command};
 
 use crate::erase::ErasureClient;
-use crate::query::DownsamplingClient;
-use crate::query::cluster::ClusterSource;
 use crate::router::{REQUIRED_PERMISSIONS, query_apis};
 use crate::ui::{UI_HOME_PATH, UiProcessInfo, UiStorageBackend};
-use common::access::RoutePermissions;
-use common::config::EffectiveFlags;
-use common::http::bind;
-use common::process::{FrontendNode, SetupError};
-use common::running::queries_openapi;
-use common::schedule::QueryThreadPool;
-use common::telemetry::MetricsRegistry;
-use common::tenancy::TenantLimiter;
+use common_base::config::EffectiveFlags;
+use common_base::telemetry::MetricsRegistry;
+use common_plan::schedule::QueryThreadPool;
+use common_server::access::RoutePermissions;
+use common_server::http::bind;
+use common_server::process::{FrontendNode, SetupError};
+use common_server::running_queries::queries_openapi;
+use common_server::tenancy::TenantLimiter;
 use std::sync::Arc;
+use vtselect_runner::query::DownsamplingClient;
+use vtselect_runner::query::cluster::ClusterSource;
 
 /// Runs until SIGTERM or SIGINT, then finishes the queries in flight. The node is healthy once it has received the
 /// cluster state.

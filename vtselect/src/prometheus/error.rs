@@ -1,11 +1,11 @@
 //! Error responses in the format of Prometheus.
 
 use crate::api_error::{ApiErrorFormat, QueryApiError};
-use crate::http::json;
 use axum::http::StatusCode;
-use common::contract::QueryError;
+use common_plan::contract::QueryError;
 use std::fmt::Display;
 use tonic::Code;
+use vtselect_runner::http::json;
 
 /// The error of a Prometheus API request.
 pub(super) type PromApiError = QueryApiError<PrometheusErrorFormat>;

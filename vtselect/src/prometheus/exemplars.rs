@@ -7,17 +7,17 @@ use super::label::SeriesLabels;
 use super::metric::{MetricValueKind, SpanMetricFamily};
 use super::selection::{MetricSelection, PlannedSelection, SelectionWindowFunction};
 use super::session::PromqlSession;
-use crate::query::windows::SlidingWindows;
-use common::ids::TraceId;
-use common::query::graph::{CallFunction, CallKey, CallSide};
-use common::query::states::{MinOrMax, PickStrategy, State};
-use common::query::{
+use common_model::ids::TraceId;
+use common_model::time::UnixNanos;
+use common_plan::query::graph::{CallFunction, CallKey, CallSide};
+use common_plan::query::states::{MinOrMax, PickStrategy, State};
+use common_plan::query::{
     AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKey, GroupKeyValue, Predicate,
     QueryShape, SpanField, SpanFilter,
 };
-use common::time::UnixNanos;
 use std::collections::BTreeMap;
 use std::ops::Range;
+use vtselect_runner::query::windows::SlidingWindows;
 
 /// Maximum number of service calls whose spans are looked up at once.
 const MAX_CALL_LOOKUPS: usize = 200;

@@ -4,9 +4,9 @@
 use super::metric::{
     DurationHistogramSpec, MILLI_NANOS, MetricValueKind, SECOND_NANOS, SpanMetricDef, SpanMetricFamily, metric,
 };
-use crate::genai::{GenAiField, GenAiRole};
-use common::query::graph::CallSide;
-use common::query::{ArithmeticOp, Column, ComputedColumn, SpanExpr, SpanField, SpanFilter};
+use common_plan::query::graph::CallSide;
+use common_plan::query::{ArithmeticOp, Column, ComputedColumn, SpanExpr, SpanField, SpanFilter};
+use vtselect_genai::{GenAiField, GenAiRole};
 
 /// The spans that a GenAI metric covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

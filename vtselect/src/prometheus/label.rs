@@ -4,9 +4,9 @@
 
 use super::genai::field_for_label;
 use super::metric::SpanMetricFamily;
-use common::query::graph::{CallSide, ConnectionType};
-use common::query::{AttrLevel, Column, GroupKeyValue, SpanField};
-use common::span::{SERVICE_NAME, SpanKind, StatusCode};
+use common_model::span::{SERVICE_NAME, SpanKind, StatusCode};
+use common_plan::query::graph::{CallSide, ConnectionType};
+use common_plan::query::{AttrLevel, Column, GroupKeyValue, SpanField};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

@@ -2,7 +2,7 @@
 //! Collector produces and Jaeger reads.
 
 use super::genai::{GENAI_METRICS, GenAiSpans};
-use common::query::graph::CallSide;
+use common_plan::query::graph::CallSide;
 
 /// The label that holds the metric name.
 pub(super) const NAME_LABEL: &str = "__name__";

@@ -34,11 +34,11 @@ mod tests;
 mod usage;
 
 use crate::SelectConfig;
-use crate::query::QueryRunner;
 use axum::Router;
 use axum::routing::get;
 use shared_plans::SharedPlans;
 use std::sync::Arc;
+use vtselect_runner::query::QueryRunner;
 
 /// The path prefix of the API.
 pub(crate) const BASE_PATH: &str = "/select/prometheus";

@@ -2,10 +2,10 @@
 //! given enough stack.
 
 use super::error::PromApiError;
-use crate::query::QueryLanguage;
-use common::contract::QueryError;
+use common_plan::contract::QueryError;
 use promql_parser::parser::{Expr, parse};
 use std::thread;
+use vtselect_runner::query::QueryLanguage;
 
 /// Maximum length of a query.
 const MAX_QUERY_BYTES: usize = 64 << 10;

@@ -4,8 +4,8 @@
 use super::label::SeriesLabels;
 use super::lower::EvalSteps;
 use super::selection::MetricSelection;
-use crate::query::windows::SlidingWindows;
-use common::query::regexp::CaptureRegexp;
+use common_plan::query::regexp::CaptureRegexp;
+use vtselect_runner::query::windows::SlidingWindows;
 
 /// A lowered query, with all selections that it needs from storage.
 #[derive(Clone, PartialEq, Debug)]

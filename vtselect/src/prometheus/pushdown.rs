@@ -1,10 +1,10 @@
 //! Pushes label matchers down as span filters, so that storage reads as few spans as possible.
 
 use super::label::{LabelSource, LabelValueFormat, kind_label, status_label};
-use common::query::regexp::FilterRegexp;
-use common::query::text_filter::TextFilter;
-use common::query::{Column, Predicate, SpanFilter};
-use common::span::{SpanKind, StatusCode};
+use common_model::span::{SpanKind, StatusCode};
+use common_plan::query::regexp::FilterRegexp;
+use common_plan::query::text_filter::TextFilter;
+use common_plan::query::{Column, Predicate, SpanFilter};
 use promql_parser::label::{MatchOp, Matcher};
 
 /// Returns a filter that matches all spans of the series that satisfy `matcher`. It may match other spans too.
@@ -73,7 +73,7 @@ mod tests {
     use super::super::metric::SpanMetricFamily;
     use super::super::parser::parse_query;
     use super::*;
-    use common::query::{AttrLevel, SpanField};
+    use common_plan::query::{AttrLevel, SpanField};
     use promql_parser::parser::Expr;
 
     /// Returns the span filter for a label matcher.

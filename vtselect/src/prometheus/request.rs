@@ -1,17 +1,17 @@
 //! Extracts the parameters of an API request from the URL, a form body, or both.
 
 use super::error::PromApiError;
-use crate::go::duration;
-use crate::http::{UrlParams, read_body};
-use crate::query::{QueryRequest, ResultKind};
 use axum::extract::{FromRequest, Request};
 use axum::http::header::CONTENT_TYPE;
-use common::ids::TenantId;
-use common::query::scalar::{parse_duration, parse_rfc3339_url_param};
-use common::running::QueryCaller;
-use common::tenancy::tenant_from_headers;
-use common::time::UnixNanos;
+use common_model::ids::TenantId;
+use common_model::time::UnixNanos;
+use common_plan::query::scalar::{parse_duration, parse_rfc3339_url_param};
+use common_server::running_queries::QueryCaller;
+use common_server::tenancy::tenant_from_headers;
 use std::time::Duration;
+use vtselect_go_formats::duration;
+use vtselect_runner::http::{UrlParams, read_body};
+use vtselect_runner::query::{QueryRequest, ResultKind};
 
 /// Maximum size of a form body.
 const MAX_FORM_BYTES: usize = 1 << 20;

@@ -4,11 +4,11 @@ use super::eval::PromqlValue;
 use super::label::SeriesLabels;
 use super::lower::EvalSteps;
 use super::series::PromqlSeries;
-use crate::http::{json, mark_partial, partial_warning};
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
 use std::fmt::{self, Display, Formatter};
 use std::io::Write as _;
+use vtselect_runner::http::{json, mark_partial, partial_warning};
 
 /// Builds a success response. `write` appends the value of its `data` field.
 pub(super) fn success(partial: bool, write: impl FnOnce(&mut Vec<u8>)) -> Response {

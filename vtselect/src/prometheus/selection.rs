@@ -5,16 +5,16 @@ use super::metric::{
     BUCKET_LABEL, CALL_BUCKETS, DurationHistogramSpec, MetricValueKind, NAME_LABEL, SpanMetricDef, SpanMetricFamily,
 };
 use super::pushdown::matcher_to_filter;
-use crate::query::windows::SlidingWindows;
-use common::contract::QueryError;
-use common::ids::TenantId;
-use common::query::graph::{CallFunction, CallKey, CallSide, ServiceGraphQuery};
-use common::query::{
+use common_model::ids::TenantId;
+use common_plan::contract::QueryError;
+use common_plan::query::graph::{CallFunction, CallKey, CallSide, ServiceGraphQuery};
+use common_plan::query::{
     AggregateFunction, AggregateQuery, Column, FunctionKind, GroupKey, Predicate, QueryPlan, QueryShape, SpanField,
     SpanFilter,
 };
 use promql_parser::label::Matcher;
 use std::collections::BTreeSet;
+use vtselect_runner::query::windows::SlidingWindows;
 
 /// A request for the values of one metric over time windows.
 #[derive(Clone, PartialEq, Debug)]

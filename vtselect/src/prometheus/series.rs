@@ -4,14 +4,14 @@ use super::folding::{FrequentSpanNames, SPAN_NAME, SpanNameCounts};
 use super::label::{LabelSource, SeriesLabels, connection_labels, has_target_info, key_to_string};
 use super::metric::{BUCKET_LABEL, MetricValueKind, NAME_LABEL, SpanMetricFamily};
 use super::selection::{KeptLabels, PlannedSelection, SelectionWindowFunction};
-use crate::query::windows::{WindowQuantiles, WindowSums};
-use common::contract::{QueryContext, QueryError};
-use common::query::graph::CallGroup;
-use common::query::states::{Quantile, StateList};
-use common::query::{AggregateGroups, GroupKeyValue};
-use common::schedule::maybe_yield;
+use common_plan::contract::{QueryContext, QueryError};
+use common_plan::query::graph::CallGroup;
+use common_plan::query::states::{Quantile, StateList};
+use common_plan::query::{AggregateGroups, GroupKeyValue};
+use common_plan::schedule::maybe_yield;
 use promql_parser::label::Matcher;
 use std::collections::BTreeMap;
+use vtselect_runner::query::windows::{WindowQuantiles, WindowSums};
 
 /// A label set with one value per step. `None` means no value at that step.
 #[derive(Clone, PartialEq, Debug)]

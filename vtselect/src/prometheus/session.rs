@@ -13,15 +13,15 @@ use super::selection::{MetricSelection, PlannedSelection, SelectionWindowFunctio
 use super::series::PromqlSeries;
 use super::shared_plans::{SharedPlanResult, SharedPlans};
 use super::usage::apply_price;
-use crate::query::{GigabytePrice, QueryRequest, QuerySession};
-use common::contract::{QueryContext, QueryError};
-use common::ids::TenantId;
-use common::query::{AggregateGroups, CatalogQuery, Column, QueryPlan, QueryResult, QueryShape, SpanFilter};
-use common::schedule::maybe_yield;
-use common::time::TimeRange;
+use common_model::ids::TenantId;
+use common_model::time::TimeRange;
+use common_plan::contract::{QueryContext, QueryError};
+use common_plan::query::{AggregateGroups, CatalogQuery, Column, QueryPlan, QueryResult, QueryShape, SpanFilter};
+use common_plan::schedule::maybe_yield;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
+use vtselect_runner::query::{GigabytePrice, QueryRequest, QuerySession};
 
 /// A query session for PromQL. Dropping it cancels its plans.
 pub(super) struct PromqlSession {

@@ -6,7 +6,7 @@
 //! the second reuses what storage cached for the first.
 
 use super::error::PromApiError;
-use common::query::AggregateGroups;
+use common_plan::query::AggregateGroups;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -5,11 +5,11 @@ use super::error::PromApiError;
 use super::metric::{MetricValueKind, SpanMetricDef, SpanMetricFamily, metric};
 use super::selection::{PlannedSelection, SelectionWindowFunction};
 use super::series::PromqlSeries;
-use crate::query::windows::SlidingWindows;
-use crate::query::{GigabytePrice, PRICE_FLAG};
-use common::query::QueryShape;
-use common::query::usage::{SpanUsageQuery, UsageQuery, UsageTotals};
-use common::time::UnixNanos;
+use common_model::time::UnixNanos;
+use common_plan::query::QueryShape;
+use common_plan::query::usage::{SpanUsageQuery, UsageQuery, UsageTotals};
+use vtselect_runner::query::windows::SlidingWindows;
+use vtselect_runner::query::{GigabytePrice, PRICE_FLAG};
 
 const COST_METRIC: &str = "traces_usage_monthly_cost";
 

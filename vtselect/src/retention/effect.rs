@@ -1,12 +1,12 @@
 //! Describes the effect of a downsampling request, for the operator who must confirm it. Pure.
 
 use super::overview::{ClusterDownsamplingView, PartitionInventory};
-use common::cluster::{
+use common_base::config::Period;
+use common_cluster::{
     DownsamplingChange, DownsamplingContext, DownsamplingRequest, DownsamplingStage, DownsamplingState, RetentionRules,
 };
-use common::config::Period;
-use common::date::Date;
-use common::ids::Epoch;
+use common_model::date::Date;
+use common_model::ids::Epoch;
 use std::collections::BTreeSet;
 
 /// The reason why a request cannot be applied in the current state.

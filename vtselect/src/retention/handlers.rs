@@ -2,31 +2,31 @@
 
 use super::overview::{ClusterDownsamplingView, PartitionInventory, overview_response};
 use super::{RetentionApi, RetentionApiError, effect, rules_file};
-use crate::http::openapi::PlainTextErrors;
-use crate::http::read_body;
-use crate::query::{QueryRequest, ResultKind};
 use axum::Json;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
-use common::access::{Permission, Principal};
-use common::api::retention_rules::{
+use common_cluster::{DownsamplingRequest, RetentionRules};
+use common_model::date::Date;
+use common_model::erasure::sha256;
+use common_model::ids::TenantId;
+use common_model::time::TimeRange;
+use common_plan::contract::WriteError;
+use common_plan::query::usage::UsageQuery;
+use common_plan::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
+use common_server::access::{Permission, Principal};
+use common_server::api::retention_rules::{
     ALL_DAYS, DisableDownsamplingBody, DownsamplingResponse, PartitionActionBody, RetentionOverviewResponse,
     RulesTrialBody, RulesTrialResponse, SetRulesBody,
 };
-use common::audit::AuditContext;
-use common::cluster::{DownsamplingRequest, RetentionRules};
-use common::contract::WriteError;
-use common::date::Date;
-use common::erasure::sha256;
-use common::ids::TenantId;
-use common::query::usage::UsageQuery;
-use common::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
-use common::running::QueryCaller;
-use common::tenancy::tenant_from_headers;
-use common::time::TimeRange;
+use common_server::audit::AuditContext;
+use common_server::running_queries::QueryCaller;
+use common_server::tenancy::tenant_from_headers;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
+use vtselect_runner::http::openapi::PlainTextErrors;
+use vtselect_runner::http::read_body;
+use vtselect_runner::query::{QueryRequest, ResultKind};
 
 type RetentionApiState = State<Arc<RetentionApi>>;
 

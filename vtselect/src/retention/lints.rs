@@ -1,10 +1,10 @@
 //! Lints for retention rules: warns about likely mistakes that would lose traces. Pure.
 
 use super::literals::{self, RuleLiterals};
-use common::cluster::{RetentionRule, RetentionRules, RuleTenants};
-use common::date::Date;
-use common::ids::TenantId;
-use common::query::{AttrLevel, Column, QueryShape, SpanFilter};
+use common_cluster::{RetentionRule, RetentionRules, RuleTenants};
+use common_model::date::Date;
+use common_model::ids::TenantId;
+use common_plan::query::{AttrLevel, Column, QueryShape, SpanFilter};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -172,7 +172,7 @@ fn level_plural(level: AttrLevel) -> &'static str {
 mod tests {
     use super::super::rules_file::parse;
     use super::*;
-    use crate::genai::ModelPrices;
+    use vtselect_genai::ModelPrices;
 
     fn rules(search: &str, extra_fields: &str) -> RetentionRules {
         let text = format!(

@@ -2,10 +2,10 @@
 //! which the rule's other alternatives can hide. Pure.
 
 use super::search::RuleSearch;
-use common::query::text_filter::TextFilter;
-use common::query::traces::{SpanSelector, SpanSetStage};
-use common::query::{Column, CompareOp, EventField, LinkField, Predicate, SpanExpr, SpanFilter, TextMatch};
-use common::value::AttrValue;
+use common_model::value::AttrValue;
+use common_plan::query::text_filter::TextFilter;
+use common_plan::query::traces::{SpanSelector, SpanSetStage};
+use common_plan::query::{Column, CompareOp, EventField, LinkField, Predicate, SpanExpr, SpanFilter, TextMatch};
 use std::collections::BTreeMap;
 
 /// Maximum number of literals checked per rule. Each requires a search over a whole day.

@@ -19,12 +19,12 @@ mod trial;
 
 use crate::SelectConfig;
 use crate::api_error::{PlainTextFormat, QueryApiError};
-use crate::query::{DownsamplingClient, QueryRunner};
 use axum::Router;
 use axum::routing::{get, post};
 use overview::StoragePrices;
 use std::sync::Arc;
 use utoipa::OpenApi;
+use vtselect_runner::query::{DownsamplingClient, QueryRunner};
 
 /// Base path of the retention API.
 pub(crate) const BASE: &str = "/select/retention";

@@ -3,19 +3,19 @@
 
 use super::RetentionApiError;
 use crate::SelectConfig;
-use crate::query::{GigabytePrice, StoreDownsamplingReport};
 use axum::http::StatusCode;
-use common::api::retention_rules::{
+use common_cluster::{ColdPartitionSize, DownsamplingReport, DownsamplingStage, DownsamplingState, TieringReport};
+use common_model::date::Date;
+use common_model::ids::TenantId;
+use common_model::time::UnixNanos;
+use common_plan::query::AggregateGroups;
+use common_plan::query::usage::{DiskUsageKey, UsageTotals};
+use common_server::api::retention_rules::{
     ActiveRetentionRules, ActiveTieringSettings, PartitionOverviewRow, PartitionStorageClass,
     RetentionOverviewResponse, RetentionWarning, StorageClassRow, StorageFootprint,
 };
-use common::cluster::{ColdPartitionSize, DownsamplingReport, DownsamplingStage, DownsamplingState, TieringReport};
-use common::date::Date;
-use common::ids::TenantId;
-use common::query::AggregateGroups;
-use common::query::usage::{DiskUsageKey, UsageTotals};
-use common::time::UnixNanos;
 use std::collections::{BTreeMap, BTreeSet};
+use vtselect_runner::query::{GigabytePrice, StoreDownsamplingReport};
 
 /// Monthly prices per gigabyte of disk and of object storage.
 #[derive(Clone, Debug)]
@@ -56,7 +56,7 @@ impl StoragePrices {
 pub(super) struct PartitionInventory(pub(super) BTreeMap<u32, BTreeMap<TenantId, UsageTotals>>);
 
 impl PartitionInventory {
-    /// Builds the inventory from the result of [`common::query::usage::UsageQuery::Disk`].
+    /// Builds the inventory from the result of [`common_plan::query::usage::UsageQuery::Disk`].
     pub(super) fn from_groups(groups: &AggregateGroups) -> Self {
         let mut inventory = Self::default();
         for group in 0..groups.len() {

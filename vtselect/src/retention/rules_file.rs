@@ -2,20 +2,20 @@
 //! Possible mistakes are reported by `lints`.
 
 use super::search::{self, RuleSearch, RuleSearchError};
-use crate::genai::ModelPrices;
-use common::cluster::{RetentionRule, RetentionRules, RuleTenants};
-use common::config::Period;
-use common::contract::QueryError;
-use common::ids::TenantId;
-use common::query::Column;
-use common::query::traces::SummariesQuery;
-use common::query::{QueryPlan, QueryShape, SpanFilter, TraceOrder};
-use common::span::weight::{MAX_WEIGHT, WEIGHT_KEY};
-use common::tenancy::{TenantPattern, TenantPatternError};
-use common::text::toml_error;
-use common::time::TimeRange;
+use common_base::config::Period;
+use common_cluster::{RetentionRule, RetentionRules, RuleTenants};
+use common_model::ids::TenantId;
+use common_model::span::weight::{MAX_WEIGHT, WEIGHT_KEY};
+use common_model::text::toml_error;
+use common_model::time::TimeRange;
+use common_plan::contract::QueryError;
+use common_plan::query::Column;
+use common_plan::query::traces::SummariesQuery;
+use common_plan::query::{QueryPlan, QueryShape, SpanFilter, TraceOrder};
+use common_server::tenancy::{TenantPattern, TenantPatternError};
 use serde::Deserialize;
 use toml::Spanned;
+use vtselect_genai::ModelPrices;
 
 const EXAMPLE: &str =
     "  keep = [{ name = \"errors\", traceql = \"{ status = error }\" }]\n  rest = { full = \"2d\", one_in = 20 }";

@@ -4,16 +4,18 @@
 use super::RetentionApiError;
 use super::search::RuleSearch;
 use super::size_estimate::RetainedTraceSample;
-use crate::query::{QueryRequest, QueryRunner, ResultKind};
-use common::cluster::RetentionRules;
-use common::ids::{TenantId, TraceId};
-use common::query::traces::{SpanSelector, SpanSetStage, SummariesQuery, TraceSummary};
-use common::query::usage::{SpanUsageQuery, UsageQuery, UsageTotals};
-use common::query::{AggregateGroups, Column, QueryPlan, QueryResult, QueryShape, SpanField, SpanFilter, TraceOrder};
-use common::running::QueryCaller;
-use common::span::weight::is_in_sample;
-use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_cluster::RetentionRules;
+use common_model::ids::{TenantId, TraceId};
+use common_model::span::weight::is_in_sample;
+use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_plan::query::traces::{SpanSelector, SpanSetStage, SummariesQuery, TraceSummary};
+use common_plan::query::usage::{SpanUsageQuery, UsageQuery, UsageTotals};
+use common_plan::query::{
+    AggregateGroups, Column, QueryPlan, QueryResult, QueryShape, SpanField, SpanFilter, TraceOrder,
+};
+use common_server::running_queries::QueryCaller;
 use std::collections::{HashMap, HashSet};
+use vtselect_runner::query::{QueryRequest, QueryRunner, ResultKind};
 
 /// A window with more spans is split in two, so that its traces fit into the memory limit of a query.
 const MAX_WINDOW_SPANS: u64 = 100_000;

@@ -4,15 +4,15 @@
 //! in a rule.
 
 use super::RetentionApiError;
-use crate::logsql::ast::{LogsqlFilter, LogsqlQuery};
-use crate::logsql::fields::{LogsqlField, guess_attribute_field, suggest_field};
-use crate::logsql::plan::split_filter;
-use crate::logsql::rewrite::InvalidComparison;
-use crate::logsql::{LogsqlParseError, ParseContext, parse_user_query, quote_if_needed};
 use crate::tempo;
-use common::query::SpanFilter;
-use common::query::traces::SpanSetStage;
-use common::time::UnixNanos;
+use common_model::time::UnixNanos;
+use common_plan::query::SpanFilter;
+use common_plan::query::traces::SpanSetStage;
+use vtselect_logsql::ast::{LogsqlFilter, LogsqlQuery};
+use vtselect_logsql::fields::{LogsqlField, guess_attribute_field, suggest_field};
+use vtselect_logsql::plan::split_filter;
+use vtselect_logsql::rewrite::InvalidComparison;
+use vtselect_logsql::{LogsqlParseError, ParseContext, parse_user_query, quote_if_needed};
 
 /// The filter that selects the initial spans of a trace, and the stages that they must pass as a set.
 pub(super) type RuleSearch = (SpanFilter, Vec<SpanSetStage>);

@@ -3,9 +3,9 @@
 
 use super::RetentionApiError;
 use super::sample::TrialQueryRunner;
-use common::ids::{TenantId, TraceId};
-use common::query::usage::{UsageQuery, UsageTotals};
-use common::time::TimeRange;
+use common_model::ids::{TenantId, TraceId};
+use common_model::time::TimeRange;
+use common_plan::query::usage::{UsageQuery, UsageTotals};
 use std::collections::HashMap;
 
 /// Maximum sample size in traces. Their ids must fit into a plan.

@@ -10,13 +10,13 @@ use super::sample::{
 };
 use super::size_estimate::RetainedTraceSample;
 use super::{RetentionApi, RetentionApiError};
-use common::api::retention_rules::{RuleTrialFigures, RulesTrialResponse, TrialFigures, TrialOutcome};
-use common::cluster::RetentionRules;
-use common::date::Date;
-use common::ids::TenantId;
-use common::query::usage::UsageTotals;
-use common::query::{CatalogQuery, QueryResult, QueryShape, SpanFilter};
-use common::time::TimeRange;
+use common_cluster::RetentionRules;
+use common_model::date::Date;
+use common_model::ids::TenantId;
+use common_model::time::TimeRange;
+use common_plan::query::usage::UsageTotals;
+use common_plan::query::{CatalogQuery, QueryResult, QueryShape, SpanFilter};
+use common_server::api::retention_rules::{RuleTrialFigures, RulesTrialResponse, TrialFigures, TrialOutcome};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Even a small tenant gets at least one in this many of the spans that a trial reads.

@@ -2,9 +2,9 @@
 
 use super::message::any_value::Value;
 use super::message::{AnyValue, KeyValue, SpanSet, TraceSearchMetadata};
-use common::contract::QueryError;
-use common::schedule::maybe_yield;
-use common::value::AttrValue;
+use common_model::value::AttrValue;
+use common_plan::contract::QueryError;
+use common_plan::schedule::maybe_yield;
 use std::collections::HashMap;
 
 /// The type of a table column. Integers and floats share one type.

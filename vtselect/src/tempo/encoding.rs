@@ -2,14 +2,14 @@
 //! the client disconnects. The output counts against the memory budget of the call.
 
 use super::session::TempoSession;
-use crate::http::mark_partial;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
-use common::contract::{QueryContext, QueryError};
-use common::schedule::maybe_yield;
+use common_plan::contract::{QueryContext, QueryError};
+use common_plan::schedule::maybe_yield;
 use prost::Message;
 use serde::Serialize;
 use std::io::{self, Write};
+use vtselect_runner::http::mark_partial;
 
 /// Number of bytes written between yields and memory reservations.
 const CHUNK_BYTES: usize = 1 << 16;

@@ -1,10 +1,10 @@
 //! Errors in Tempo's format: an HTTP status with a plain-text body, or a gRPC status.
 
-use super::plan::TraceQlPlanError;
-use super::traceql::TraceQlParseError;
 use crate::api_error::{ApiErrorFormat, QueryApiError};
 use axum::http::StatusCode;
 use std::fmt::Display;
+use vtselect_traceql::TraceQlParseError;
+use vtselect_traceql::plan::TraceQlPlanError;
 
 /// Maximum length of a query fragment quoted in an error, so that the rest of the message is not truncated.
 const MAX_QUOTED_BYTES: usize = 200;

@@ -2,18 +2,18 @@
 
 use super::error::TempoApiError;
 use super::links;
-use super::plan::TraceQlSearch;
 use super::request::parse_traceql;
 use super::session::TempoSession;
-use super::traceql::ast::TraceQlQuery;
 use crate::api_error::{PlainTextFormat, QueryApiError};
-use crate::query::QuerySession;
-use common::ids::TenantId;
-use common::query::traces::{SpanSetStage, SummariesQuery, TraceSummary};
-use common::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
-use common::tenancy::OtherTenants;
-use common::time::TimeRange;
+use common_model::ids::TenantId;
+use common_model::time::TimeRange;
+use common_plan::query::traces::{SpanSetStage, SummariesQuery, TraceSummary};
+use common_plan::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
+use common_server::tenancy::OtherTenants;
 use std::sync::Arc;
+use vtselect_runner::query::QuerySession;
+use vtselect_traceql::ast::TraceQlQuery;
+use vtselect_traceql::plan::TraceQlSearch;
 
 /// Compiles a TraceQL search that a store can evaluate on its own into a span filter and stages.
 pub(crate) fn compile_search(text: &str) -> Result<(SpanFilter, Vec<SpanSetStage>), QueryApiError<PlainTextFormat>> {

@@ -3,19 +3,19 @@
 //! is queried first and then replaced by a condition on ids.
 
 use super::error::{TempoApiError, quote_fragment};
-use super::plan::TraceQlSearch;
 use super::session::TempoSession;
-use super::traceql::ast::{
-    FieldExpr, FieldOperator, LinkDirection, LinkedSides, MetricsExpr, SpansetExpr, SpansetOp, SpansetScalarExpr,
-    TraceQlBody, TraceQlLiteral, TraceQlQuery, TraceQlStage,
-};
-use super::traceql::attribute::{AttributeName, IntrinsicField};
-use common::ids::{SpanId, TenantId, TraceId};
-use common::query::{QueryPlan, QueryResult, QueryShape, RankedTrace};
-use common::time::{TimeRange, UnixNanos};
+use common_model::ids::{SpanId, TenantId, TraceId};
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::query::{QueryPlan, QueryResult, QueryShape, RankedTrace};
 use futures::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
+use vtselect_traceql::ast::{
+    FieldExpr, FieldOperator, LinkDirection, LinkedSides, MetricsExpr, SpansetExpr, SpansetOp, SpansetScalarExpr,
+    TraceQlBody, TraceQlLiteral, TraceQlQuery, TraceQlStage,
+};
+use vtselect_traceql::attribute::{AttributeName, IntrinsicField};
+use vtselect_traceql::plan::TraceQlSearch;
 
 /// Maximum number of traces and spans that a side may match when it is queried first.
 const MAX_LINKED_TRACES: usize = 10_000;
@@ -200,7 +200,7 @@ impl TraceQlLinkResolver<'_> {
     /// Returns the ids of the spans that the spans of `side` link to.
     async fn link_target_ids(&self, side: &SpansetExpr) -> Result<SpanIdsByTrace, TempoApiError> {
         let has_links = FieldExpr::Binary(
-            FieldOperator::Compare(common::query::CompareOp::NotEqual),
+            FieldOperator::Compare(common_plan::query::CompareOp::NotEqual),
             Box::new((
                 intrinsic_expr(IntrinsicField::LinkSpanId, "link:spanID"),
                 FieldExpr::Value(TraceQlLiteral::Nil),

@@ -1,5 +1,5 @@
 //! The Tempo API and TraceQL over HTTP and gRPC, as used by Grafana's Tempo data source. This module only translates:
-//! TraceQL to query plans, and trace summaries and spans to Tempo's messages. Queries run through [`crate::query`].
+//! TraceQL to query plans, and trace summaries and spans to Tempo's messages. Queries run through [`vtselect_runner::query`].
 //!
 //! Differences from Tempo: the newest traces come first, ids are returned at full length, and numbers compare
 //! regardless of their type. A query can also refer to a span's parent, compare the aggregates of two queries, and
@@ -15,7 +15,6 @@ mod links;
 pub mod message;
 mod message_split;
 pub mod metrics;
-mod plan;
 mod request;
 mod response;
 mod search_execution;
@@ -24,13 +23,12 @@ mod streaming;
 #[cfg(test)]
 mod tests;
 mod trace;
-pub mod traceql;
 
 use crate::SelectConfig;
-use crate::query::QueryRunner;
 use axum::Router;
 use axum::routing::{get, post};
 use std::sync::Arc;
+use vtselect_runner::query::QueryRunner;
 
 pub(crate) use internal_api::{compile_search, compile_span_filter, find_trace_summaries, find_traces};
 pub(crate) use streaming::StreamingQuerier;

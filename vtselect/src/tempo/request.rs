@@ -4,22 +4,22 @@
 use super::TempoApi;
 use super::error::TempoApiError;
 use super::session::TempoSession;
-use super::traceql::ast::TraceQlQuery;
-use super::traceql::{parse, suggest_query};
-use crate::go::duration::{self, DurationError};
-use crate::http::UrlParams;
-use crate::query::{QueryLanguage, QueryRequest, QueryRunOutput, ResultKind};
 use axum::extract::FromRequestParts;
 use axum::http::header::ACCEPT;
 use axum::http::request::Parts;
 use axum::http::{Extensions, HeaderMap};
-use common::contract::QueryContext;
-use common::ids::TenantId;
-use common::query::scalar::parse_duration;
-use common::query::{QueryPlan, QueryShape, SpanFilter};
-use common::running::QueryCaller;
-use common::tenancy::{OtherTenants, tenant_from_headers};
-use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::ids::TenantId;
+use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_plan::contract::QueryContext;
+use common_plan::query::scalar::parse_duration;
+use common_plan::query::{QueryPlan, QueryShape, SpanFilter};
+use common_server::running_queries::QueryCaller;
+use common_server::tenancy::{OtherTenants, tenant_from_headers};
+use vtselect_go_formats::duration::{self, DurationError};
+use vtselect_runner::http::UrlParams;
+use vtselect_runner::query::{QueryLanguage, QueryRequest, QueryRunOutput, ResultKind};
+use vtselect_traceql::ast::TraceQlQuery;
+use vtselect_traceql::{parse, suggest_query};
 
 /// The parameters and tenant of one HTTP or gRPC call.
 #[derive(Clone, Debug)]

@@ -4,20 +4,20 @@ use super::message::any_value::Value;
 use super::message::{
     AnyValue, KeyValue, MetadataMetrics, SearchMetrics, ServiceStats, Span, SpanSet, TraceSearchMetadata,
 };
-use super::plan::TraceQlSearch;
 use super::request::TempoCall;
-use super::traceql::{TraceQlType, kind_name, status_name};
-use crate::go::duration;
-use crate::http::mark_partial;
 use axum::Json;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
-use common::query::ScanStats;
-use common::query::traces::{MatchedSpan, MatchedSpanSet, TraceSummary};
-use common::span::{SpanKind, StatusCode};
-use common::value::{AttrValue, Attribute};
+use common_model::span::{SpanKind, StatusCode};
+use common_model::value::{AttrValue, Attribute};
+use common_plan::query::ScanStats;
+use common_plan::query::traces::{MatchedSpan, MatchedSpanSet, TraceSummary};
 use prost::Message;
 use serde::Serialize;
+use vtselect_go_formats::duration;
+use vtselect_runner::http::mark_partial;
+use vtselect_traceql::plan::TraceQlSearch;
+use vtselect_traceql::{TraceQlType, kind_name, status_name};
 
 /// Placeholder name of a trace whose root span has not arrived yet. Grafana recognizes this string.
 const MISSING_ROOT_NAME: &str = "<root span not yet received>";

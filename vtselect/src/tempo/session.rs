@@ -1,17 +1,17 @@
 //! The query session of a call, which may cover several tenants. Each plan runs once per tenant, and the results are
 //! merged.
 
-use crate::query::QuerySession;
-use common::contract::{QueryContext, QueryError};
-use common::ids::TraceId;
-use common::query::traces::TraceSummary;
-use common::query::{AggregateGroups, QueryPlan, QueryResult, QueryShape};
-use common::schedule::maybe_yield;
-use common::tenancy::OtherTenants;
+use common_model::ids::TraceId;
+use common_plan::contract::{QueryContext, QueryError};
+use common_plan::query::traces::TraceSummary;
+use common_plan::query::{AggregateGroups, QueryPlan, QueryResult, QueryShape};
+use common_plan::schedule::maybe_yield;
+use common_server::tenancy::OtherTenants;
 use futures::StreamExt as _;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
+use vtselect_runner::query::QuerySession;
 
 /// The session of a running call. Dropping it cancels its plans.
 pub(super) struct TempoSession {

@@ -3,13 +3,13 @@
 use super::UiApi;
 use super::error::UiApiError;
 use super::request::{UiRequest, json_response};
-use crate::findings::trace::{AnalyzedTrace, QueueCounterpart, QueueWait, TraceCause, TraceCauseReason};
 use axum::extract::State;
 use axum::response::Response;
-use common::ids::TraceId;
-use common::time::UnixNanos;
+use common_model::ids::TraceId;
+use common_model::time::UnixNanos;
 use serde_json::{Value, json};
 use std::sync::Arc;
+use vtselect_findings::trace::{AnalyzedTrace, QueueCounterpart, QueueWait, TraceCause, TraceCauseReason};
 
 /// `GET /select/ui/unusual?trace_id=…`: the spans that are to blame, and all queue waits.
 pub(super) async fn trace_anomalies(State(api): State<Arc<UiApi>>, request: UiRequest) -> Result<Response, UiApiError> {

@@ -3,14 +3,14 @@
 use super::UiApi;
 use super::error::UiApiError;
 use super::request::{UiRequest, json_response};
-use crate::findings::trace::{
-    ComparedTrace, ComparisonOutcome, ComparisonStep, DifferingValue, StepStats, TraceComparison,
-};
 use axum::extract::State;
 use axum::response::Response;
-use common::ids::TraceId;
+use common_model::ids::TraceId;
 use serde_json::{Value, json};
 use std::sync::Arc;
+use vtselect_findings::trace::{
+    ComparedTrace, ComparisonOutcome, ComparisonStep, DifferingValue, StepStats, TraceComparison,
+};
 
 /// `GET /select/ui/compare?a=…&b=…`, where `b` may be `usual` for the baseline. If there is nothing to compare,
 /// `missing` in the response names the absent side.

@@ -3,13 +3,13 @@
 use super::UiApi;
 use super::error::UiApiError;
 use super::request::{UiRequest, json_response};
-use crate::findings::trace::TranscriptDetail;
 use axum::extract::State;
 use axum::response::Response;
-use common::ids::{SpanId, TraceId};
-use common::time::UnixNanos;
+use common_model::ids::{SpanId, TraceId};
+use common_model::time::UnixNanos;
 use serde_json::json;
 use std::sync::Arc;
+use vtselect_findings::trace::TranscriptDetail;
 
 /// `GET /select/ui/conversation?trace_id=…&detail=…` for one trace, or `?id=…&until=…` for the traces of a
 /// conversation. If nothing is found, the response has no turns.

@@ -1,10 +1,10 @@
 //! Tests of the `conversation` and `message` endpoints.
 
 use super::tests::{get_json_from, source_with, span};
-use common::ids::TraceId;
-use common::span::{Span, SpanKind, StatusCode};
-use common::time::UnixNanos;
-use common::value::Attribute;
+use common_model::ids::TraceId;
+use common_model::span::{Span, SpanKind, StatusCode};
+use common_model::time::UnixNanos;
+use common_model::value::Attribute;
 use serde_json::{Value, json};
 
 /// Builds a GenAI span. Spans start in the order of their ids, and the first of each trace is its root.

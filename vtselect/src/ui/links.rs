@@ -1,8 +1,8 @@
 //! Links from spans to other systems, defined in the `--ui.config` file. The web UI fills in their placeholders.
 
 use clap::Args;
-use common::reload::HotReloaded;
-use common::text;
+use common_base::reload::HotReloaded;
+use common_model::text;
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 use std::io;

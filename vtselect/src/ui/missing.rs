@@ -5,7 +5,7 @@ use super::error::UiApiError;
 use super::request::UiRequest;
 use axum::Json;
 use axum::extract::State;
-use common::ids::TraceId;
+use common_model::ids::TraceId;
 use serde::Serialize;
 use std::sync::Arc;
 

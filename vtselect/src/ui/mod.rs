@@ -32,23 +32,23 @@ pub use links::UiConfig;
 pub use serve::UI_HOME_PATH;
 
 use crate::SelectConfig;
-use crate::query::QueryRunner;
 use axum::Router;
 use axum::routing::{get, post};
-use common::access::AccessControl;
-use common::cluster::{ClusterView as _, StoreStats};
-use common::ids::TenantId;
-use common::process::ServerProcess;
-use common::reload::HotReloaded;
-use common::rpc::RemoteClusterView;
-use common::telemetry::MetricsRegistry;
-use common::tenancy::TenantRegistry;
+use common_base::reload::HotReloaded;
+use common_base::telemetry::MetricsRegistry;
+use common_cluster::{ClusterView as _, StoreStats};
+use common_model::ids::TenantId;
+use common_server::access::AccessControl;
+use common_server::process::ServerProcess;
+use common_server::rpc::RemoteClusterView;
+use common_server::tenancy::TenantRegistry;
 use ingestion_rate::StoreSizeSample;
 use links::LinkTemplate;
 use parking_lot::Mutex;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use vtselect_runner::query::QueryRunner;
 
 /// Path prefix of the UI's API endpoints.
 const API_PREFIX: &str = "/select/ui";

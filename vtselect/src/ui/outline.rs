@@ -6,20 +6,20 @@ use super::UiApi;
 use super::baseline::{cause_json, wait_json};
 use super::error::UiApiError;
 use super::request::{UiRequest, json_response};
-use crate::findings::trace::{
-    AnalyzedTrace, OutlineError, OutlineParent, OutlineSpan, OutlineStrings, RepeatedCallGroup, TraceOutline,
-};
-use crate::http::{json, read_body};
 use axum::body::Body;
 use axum::extract::State;
 use axum::response::Response;
-use common::ids::{SpanId, TraceId};
-use common::query::{Column, SpanField};
-use common::span::{SpanKind, StatusCode};
-use common::time::UnixNanos;
+use common_model::ids::{SpanId, TraceId};
+use common_model::span::{SpanKind, StatusCode};
+use common_model::time::UnixNanos;
+use common_plan::query::{Column, SpanField};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::Arc;
+use vtselect_findings::trace::{
+    AnalyzedTrace, OutlineError, OutlineParent, OutlineSpan, OutlineStrings, RepeatedCallGroup, TraceOutline,
+};
+use vtselect_runner::http::{json, read_body};
 
 /// Maximum number of traces per request.
 const MAX_TRACES: usize = 100;

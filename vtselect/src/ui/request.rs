@@ -2,23 +2,23 @@
 
 use super::UiApi;
 use super::error::UiApiError;
-use crate::findings::trace::TraceReader;
-use crate::http::{UrlParams, mark_partial};
-use crate::query::{QueryRequest, QuerySession, ResultKind};
 use axum::extract::FromRequestParts;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse as _, Response};
-use common::ids::{TenantId, TraceId};
-use common::query::{
+use common_model::ids::{TenantId, TraceId};
+use common_model::time::TimeRange;
+use common_plan::query::{
     Column, Predicate, QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery,
     SpanField, SpanFilter, TextMatch,
 };
-use common::running::QueryCaller;
-use common::tenancy::tenant_from_headers;
-use common::time::TimeRange;
+use common_server::running_queries::QueryCaller;
+use common_server::tenancy::tenant_from_headers;
 use std::str::FromStr;
 use std::sync::Arc;
+use vtselect_findings::trace::TraceReader;
+use vtselect_runner::http::{UrlParams, mark_partial};
+use vtselect_runner::query::{QueryRequest, QuerySession, ResultKind};
 
 /// The parameters and tenant of a request.
 #[derive(Debug)]

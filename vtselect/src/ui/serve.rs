@@ -13,7 +13,7 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use bytes::Bytes;
-use common::http::redirect_into_directory;
+use common_server::http::redirect_into_directory;
 use std::sync::LazyLock;
 
 /// A path under which the UI is served.
@@ -140,7 +140,7 @@ mod tests {
     use super::*;
     use axum::body::{Body, to_bytes};
     use axum::http::header::LOCATION;
-    use common::http::{HttpApp, PathPrefix};
+    use common_server::http::{HttpApp, PathPrefix};
 
     async fn fetch(prefix: &str, path: &str, header: (&str, &str)) -> Response {
         let app = HttpApp::new(router(), prefix.parse::<PathPrefix>().unwrap()).with_home(Some(UI_HOME_PATH));

@@ -5,10 +5,10 @@ use super::error::UiApiError;
 use super::request::{UiRequest, id_filter};
 use axum::extract::State;
 use axum::response::Response;
-use common::ids::{SpanId, TraceId};
-use common::otlp::encode::{OtlpJsonStyle, group_by_origin, protobuf, resource_spans_json};
-use common::query::{ResultRowBatch, RowProjection, SpanField};
-use common::span::{Span, Trace};
+use common_model::ids::{SpanId, TraceId};
+use common_model::otlp::encode::{OtlpJsonStyle, group_by_origin, protobuf, resource_spans_json};
+use common_model::span::{Span, Trace};
+use common_plan::query::{ResultRowBatch, RowProjection, SpanField};
 use std::sync::Arc;
 
 /// Maximum number of spans per request.

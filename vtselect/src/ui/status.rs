@@ -6,18 +6,18 @@ use super::ingestion_rate::StoreSizeSample;
 use super::request::UiRequest;
 use super::stores::{StoresSnapshot, UiNodeStatus, to_days};
 use super::time_bounds::span_time_bounds;
-use crate::query::StoreDownsamplingReport;
 use axum::extract::State;
 use axum::{Extension, Json};
-use common::access::{Permission, Principal};
-use common::cluster::{ReplicationStatus, TrashStats};
-use common::date::Date;
-use common::telemetry::MetricsRegistry;
-use common::time::UnixNanos;
+use common_base::telemetry::MetricsRegistry;
+use common_cluster::{ReplicationStatus, TrashStats};
+use common_model::date::Date;
+use common_model::time::UnixNanos;
+use common_server::access::{Permission, Principal};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use vtselect_runner::query::StoreDownsamplingReport;
 
 /// Minimum and maximum interval over which the ingestion rate is measured.
 const MIN_RATE_INTERVAL: Duration = Duration::from_secs(1);
@@ -254,7 +254,7 @@ fn node_warnings(node: &UiNodeStatus) -> Vec<StatusWarning> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use common::cluster::{Slot, SlotSet, StoreStats};
+    use common_cluster::{Slot, SlotSet, StoreStats};
 
     fn assert_runbooks(warnings: &[StatusWarning]) {
         let runbooks = include_str!("../../../docs/runbooks.md");

@@ -1,11 +1,11 @@
 //! Collects the state of the stores: the one in this process, or those on the nodes of a cluster.
 
 use super::{UiProcessInfo, UiStorageBackend};
-use common::cluster::{
+use common_cluster::{
     ClusterMember, ClusterState, ClusterView as _, HeartbeatReport, HeartbeatReports, MemberState, NodeId,
     ReplicationStatus, Slot, StoreStats, replication_status,
 };
-use common::rpc::NodeHandshake;
+use common_server::rpc::NodeHandshake;
 use serde::Serialize;
 use std::time::Duration;
 
@@ -134,8 +134,8 @@ fn ingestion_share(state: &ClusterState, node: NodeId) -> Option<f64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use common::cluster::{ClusterId, ClusterSettings, Incarnation, NewMember, Placement, PlacementEntry, StaleMarker};
-    use common::ids::Epoch;
+    use common_cluster::{ClusterId, ClusterSettings, Incarnation, NewMember, Placement, PlacementEntry, StaleMarker};
+    use common_model::ids::Epoch;
 
     fn handshake(node: NodeId) -> NodeHandshake {
         NodeHandshake {

@@ -1,24 +1,24 @@
 use super::{UiApi, UiProcessInfo, UiStorageBackend};
 use crate::SelectConfig;
-use crate::query::QueryRunner;
 use async_trait::async_trait;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
-use common::access::AccessControl;
-use common::cluster::StoreStats;
-use common::contract::{BatchWrite, QueryContext, QueryError, QueryResultStream, SpanSink as _, SpanSource};
-use common::ids::{RequestId, SpanId, TenantId, TraceId};
-use common::memory::MemoryStore;
-use common::otlp::encode::{group_by_origin, protobuf};
-use common::query::QueryPlan;
-use common::schedule::QueryThreadPool;
-use common::span::{Resource, Span, SpanKind, StatusCode};
-use common::time::UnixNanos;
-use common::value::Attribute;
+use common_cluster::StoreStats;
+use common_memory_store::MemoryStore;
+use common_model::ids::{RequestId, SpanId, TenantId, TraceId};
+use common_model::otlp::encode::{group_by_origin, protobuf};
+use common_model::span::{Resource, Span, SpanKind, StatusCode};
+use common_model::time::UnixNanos;
+use common_model::value::Attribute;
+use common_plan::contract::{BatchWrite, QueryContext, QueryError, QueryResultStream, SpanSink as _, SpanSource};
+use common_plan::query::QueryPlan;
+use common_plan::schedule::QueryThreadPool;
+use common_server::access::AccessControl;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
 use tower::ServiceExt as _;
+use vtselect_runner::query::QueryRunner;
 
 const TRACE: &str = "07070707070707070707070707070707";
 

@@ -3,14 +3,14 @@
 use super::UiApi;
 use super::error::UiApiError;
 use super::request::UiRequest;
-use crate::query::QuerySession;
-use common::contract::QueryError;
-use common::ids::TenantId;
-use common::query::{
+use common_model::ids::TenantId;
+use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_plan::contract::QueryError;
+use common_plan::query::{
     Column, QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanField,
     SpanFilter,
 };
-use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use vtselect_runner::query::QuerySession;
 
 /// Span start times, in nanoseconds since the Unix epoch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

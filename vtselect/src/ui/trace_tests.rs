@@ -3,10 +3,10 @@
 use super::tests::{get_json_from, send_request, source_with, span};
 use axum::body::Body;
 use axum::http::Request;
-use common::ids::{SpanId, TraceId};
-use common::span::{Resource, Span, SpanKind, SpanLink};
-use common::time::UnixNanos;
-use common::value::Attribute;
+use common_model::ids::{SpanId, TraceId};
+use common_model::span::{Resource, Span, SpanKind, SpanLink};
+use common_model::time::UnixNanos;
+use common_model::value::Attribute;
 use serde_json::{Value, json};
 use std::sync::Arc;
 

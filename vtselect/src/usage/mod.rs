@@ -9,23 +9,23 @@ mod tests;
 
 use crate::SelectConfig;
 use crate::api_error::{PlainTextFormat, QueryApiError};
-use crate::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
-use crate::http::{UrlParams, mark_partial};
-use crate::query::{QueryRequest, QueryRunner, ResultKind};
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use common::access::{Permission, Principal};
-use common::api::usage::{UsagePrice, UsageResponse};
-use common::ids::TenantId;
-use common::query::QueryResult;
-use common::running::QueryCaller;
-use common::tenancy::{TenantLimiter, tenant_from_headers};
-use common::time::UnixNanos;
+use common_model::ids::TenantId;
+use common_model::time::UnixNanos;
+use common_plan::query::QueryResult;
+use common_server::access::{Permission, Principal};
+use common_server::api::usage::{UsagePrice, UsageResponse};
+use common_server::running_queries::QueryCaller;
+use common_server::tenancy::{TenantLimiter, tenant_from_headers};
 use request::{UsageDimension, UsageParams, UsageRequest};
 use std::sync::Arc;
 use utoipa::OpenApi;
+use vtselect_runner::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
+use vtselect_runner::http::{UrlParams, mark_partial};
+use vtselect_runner::query::{QueryRequest, QueryRunner, ResultKind};
 
 const PATH: &str = "/select/usage";
 

@@ -2,16 +2,16 @@
 
 use super::UsageViewer;
 use super::request::{UsageDimension, UsageRequest};
-use common::api::usage::{
+use common_model::ids::TenantId;
+use common_model::time::{NANOS_PER_DAY, UnixNanos};
+use common_plan::contract::QueryError;
+use common_plan::query::usage::{DiskCategory, DiskUsageKey, UsageTotals};
+use common_plan::query::{AggregateGroups, GroupKeyValue};
+use common_plan::schedule::{maybe_yield, reserve_memory};
+use common_server::api::usage::{
     DiskCategoryRow, DiskUsageSummary, RemainingUsageRows, UsageFigures, UsagePrice, UsageResponse, UsageRow,
     UsageRowKey, UsageTimeSeries,
 };
-use common::contract::QueryError;
-use common::ids::TenantId;
-use common::query::usage::{DiskCategory, DiskUsageKey, UsageTotals};
-use common::query::{AggregateGroups, GroupKeyValue};
-use common::schedule::{maybe_yield, reserve_memory};
-use common::time::{NANOS_PER_DAY, UnixNanos};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 

@@ -1,17 +1,17 @@
 //! Parses a usage request and builds its plan. Times are rounded to whole hours, the granularity at which storage knows
 //! usage without reading spans, or to whole days for `by=tenant`.
 
-use crate::http::UrlParams;
-use crate::query::ParamError;
-use common::config::Period;
-use common::ids::TenantId;
-use common::query::scalar::parse_rfc3339;
-use common::query::text_filter::TextFilter;
-use common::query::usage::{SpanUsageQuery, UsageQuery};
-use common::query::{Column, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter};
-use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_base::config::Period;
+use common_model::ids::TenantId;
+use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_plan::query::scalar::parse_rfc3339;
+use common_plan::query::text_filter::TextFilter;
+use common_plan::query::usage::{SpanUsageQuery, UsageQuery};
+use common_plan::query::{Column, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter};
 use std::time::Duration;
 use utoipa::IntoParams;
+use vtselect_runner::http::UrlParams;
+use vtselect_runner::query::ParamError;
 
 const KNOWN_PARAMS: [&str; 7] = ["by", "where", "start", "end", "step", "limit", "allow_partial_response"];
 

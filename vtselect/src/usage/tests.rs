@@ -1,10 +1,10 @@
 //! Tests for parsing usage requests. The responses are covered by integration tests, which have real disks.
 
 use super::request::{UsageDimension, UsageRequest};
-use crate::http::UrlParams;
-use crate::query::ParamError;
-use common::query::Column;
-use common::time::UnixNanos;
+use common_model::time::UnixNanos;
+use common_plan::query::Column;
+use vtselect_runner::http::UrlParams;
+use vtselect_runner::query::ParamError;
 
 const DAY: u64 = 86_400;
 /// 02:30 UTC on an arbitrary day.

@@ -5,18 +5,18 @@ use super::error::ZipkinApiError;
 use super::request::ZipkinApiCall;
 use super::search;
 use super::span;
-use crate::http::mark_partial;
 use axum::extract::{Path, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
-use common::query::graph::{CallFunction, CallGroup, ConnectionType, ServiceGraphQuery};
-use common::query::states::State as AggregateState;
-use common::query::{AggregateGroups, CatalogQuery, QueryPlan, QueryResult, QueryShape, RankedTrace, SpanFilter};
-use common::schedule::maybe_yield;
-use common::time::UnixNanos;
+use common_model::time::UnixNanos;
+use common_plan::query::graph::{CallFunction, CallGroup, ConnectionType, ServiceGraphQuery};
+use common_plan::query::states::State as AggregateState;
+use common_plan::query::{AggregateGroups, CatalogQuery, QueryPlan, QueryResult, QueryShape, RankedTrace, SpanFilter};
+use common_plan::schedule::maybe_yield;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use vtselect_runner::http::mark_partial;
 
 /// `GET /api/v2/services`: returns all service names, sorted.
 pub(super) async fn services(

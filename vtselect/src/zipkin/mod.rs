@@ -14,10 +14,10 @@ mod suggestions;
 mod tests;
 
 use crate::SelectConfig;
-use crate::query::QueryRunner;
 use axum::Router;
 use axum::routing::get;
 use std::sync::Arc;
+use vtselect_runner::query::QueryRunner;
 
 /// Base path of all endpoints.
 pub(crate) const BASE: &str = "/select/zipkin";

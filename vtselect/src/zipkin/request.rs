@@ -2,14 +2,14 @@
 
 use super::ZipkinApi;
 use super::error::ZipkinApiError;
-use crate::http::UrlParams;
-use crate::query::{QueryRequest, QueryRunOutput, QuerySession, ResultKind};
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
-use common::ids::TenantId;
-use common::query::QueryPlan;
-use common::running::QueryCaller;
-use common::tenancy::tenant_from_headers;
+use common_model::ids::TenantId;
+use common_plan::query::QueryPlan;
+use common_server::running_queries::QueryCaller;
+use common_server::tenancy::tenant_from_headers;
+use vtselect_runner::http::UrlParams;
+use vtselect_runner::query::{QueryRequest, QueryRunOutput, QuerySession, ResultKind};
 
 /// The parameters, caller and tenant of a Zipkin API request.
 #[derive(Debug)]

@@ -1,12 +1,12 @@
 //! Translates Zipkin search parameters to a query plan.
 
 use super::error::ZipkinApiError;
-use crate::http::UrlParams;
-use common::ids::{TenantId, TraceId};
-use common::query::graph::PEER_SERVICE_KEYS;
-use common::query::{Column, EventField, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter, TraceOrder};
-use common::span::StatusCode;
-use common::time::{TimeRange, UnixNanos};
+use common_model::ids::{TenantId, TraceId};
+use common_model::span::StatusCode;
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::query::graph::PEER_SERVICE_KEYS;
+use common_plan::query::{Column, EventField, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter, TraceOrder};
+use vtselect_runner::http::UrlParams;
 
 /// Maximum number of traces that a search returns if `limit` is not given.
 pub(super) const DEFAULT_LIMIT: usize = 10;

@@ -1,8 +1,8 @@
 //! Converts spans to Zipkin JSON, using the same tag names as OpenTelemetry's Zipkin exporters.
 
-use common::ids::TraceId;
-use common::span::{Resource, SERVICE_NAME, Span, SpanEvent, SpanKind, StatusCode};
-use common::value::{AttrValue, Attribute, find};
+use common_model::ids::TraceId;
+use common_model::span::{Resource, SERVICE_NAME, Span, SpanEvent, SpanKind, StatusCode};
+use common_model::value::{AttrValue, Attribute, find};
 use serde::Serialize;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;

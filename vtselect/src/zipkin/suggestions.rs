@@ -8,12 +8,12 @@ use super::search::{self, DEFAULT_LIMIT};
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
-use common::query::graph::PEER_SERVICE_KEYS;
-use common::query::{
+use common_model::time::UnixNanos;
+use common_plan::query::graph::PEER_SERVICE_KEYS;
+use common_plan::query::{
     AggregateQuery, AttrLevel, CatalogQuery, Column, GroupKey, Predicate, QueryPlan, QueryResult, QueryShape,
     SpanFilter,
 };
-use common::time::UnixNanos;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -3,18 +3,17 @@
 
 use super::{BASE, ZipkinApi};
 use crate::SelectConfig;
-use crate::query::QueryRunner;
 use async_trait::async_trait;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
-use common::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
-use common::ids::{SpanId, TraceId};
-use common::query::QueryPlan;
-use common::schedule::QueryThreadPool;
-use common::span::{Resource, Span, SpanEvent, SpanKind, StatusCode};
-use common::time::UnixNanos;
-use common::value::{AttrValue, Attribute};
+use common_model::ids::{SpanId, TraceId};
+use common_model::span::{Resource, Span, SpanEvent, SpanKind, StatusCode};
+use common_model::time::UnixNanos;
+use common_model::value::{AttrValue, Attribute};
+use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
+use common_plan::query::QueryPlan;
+use common_plan::schedule::QueryThreadPool;
 use futures::{StreamExt as _, stream};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -22,6 +21,7 @@ use std::collections::HashMap;
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use tower::ServiceExt as _;
+use vtselect_runner::query::QueryRunner;
 
 /// 2026-01-01T00:00:00Z.
 const START: u64 = 1_767_225_600_000_000_000;
@@ -39,7 +39,7 @@ impl SpanSource for ZipkinTestSource {
         if self.partial {
             context.mark_partial();
         }
-        let result = common::memory::evaluate_plan(&plan, &self.spans, &context)?;
+        let result = common_memory_store::evaluate_plan(&plan, &self.spans, &context)?;
         Ok(stream::iter([Ok(result)]).boxed())
     }
 }

@@ -1,7 +1,7 @@
 //! Logs and exports metrics when disk pressure moves slots to other nodes or deletes partitions.
 
-use common::cluster::{ClusterState, NodeId};
-use common::date::Date;
+use common_cluster::{ClusterState, NodeId};
+use common_model::date::Date;
 
 /// Reports disk pressure. It remembers the last reported state, so that only changes are logged.
 #[derive(Debug, Default)]

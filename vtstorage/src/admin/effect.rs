@@ -1,13 +1,13 @@
 //! Describes the effect of a settings change for the operator who has to confirm it.
 
-use crate::engine::store::{Engine, UNLIMITED_RETENTION};
 use crate::lifecycle::trash_period_for_display;
-use common::cluster::{ClusterState, FeatureLevel, MemberState, TenantOverrides, TenantRetention, TrashState};
-use common::config::Period;
-use common::date::Date;
+use common_base::config::Period;
+use common_cluster::{ClusterState, FeatureLevel, MemberState, TenantOverrides, TenantRetention, TrashState};
+use common_model::date::Date;
 use std::cmp::Ordering;
 use std::ops::Range;
 use std::sync::Arc;
+use vtstorage_engine::store::{Engine, UNLIMITED_RETENTION};
 
 /// Maximum number of tenants that a message lists by name.
 const MAX_LISTED_TENANTS: usize = 10;

@@ -1,9 +1,9 @@
 //! Faults of this node itself, each with its remedy. `/-/ready`, `vtctl status` and the log use the same messages.
 
-use crate::cluster::ClusterNode;
-use crate::engine::store::{Engine, UnresponsiveDisk};
-use common::cluster::{ClusterState, NodeId};
+use common_cluster::{ClusterState, NodeId};
 use std::time::Duration;
+use vtstorage_engine::store::{Engine, UnresponsiveDisk};
+use vtstorage_raft::ClusterNode;
 
 /// The reason why other nodes cannot rely on this node although it is running.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -99,7 +99,7 @@ fn addresses<'n>(state: &ClusterState, nodes: impl Iterator<Item = &'n NodeId>) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::state_with_members;
+    use vtstorage_raft::testing::state_with_members;
 
     #[test]
     fn each_fault_names_the_node_or_the_disk() {

@@ -1,11 +1,11 @@
 //! Exports the cluster status as metrics of this node.
 
-use crate::cluster::ClusterNode;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
+use vtstorage_raft::ClusterNode;
 
 /// Interval between two updates.
 const UPDATE_INTERVAL: Duration = Duration::from_millis(500);

@@ -4,23 +4,23 @@
 
 use super::replication_report::{node_id_strings, replication_summary};
 use crate::admin_response::{error_response, json_response};
-use crate::cluster::{ClusterNode, ConsensusView};
 use axum::Router;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::middleware::from_fn;
 use axum::response::Response;
 use axum::routing::get;
-use common::api::admin::AdminErrorResponse;
-use common::api::cluster_status::InSyncResponse;
-use common::cluster::{NodeId, ReplicationStatus};
-use common::config::Period;
-use common::http::count_requests;
+use common_base::config::Period;
+use common_cluster::{NodeId, ReplicationStatus};
+use common_server::api::admin::AdminErrorResponse;
+use common_server::api::cluster_status::InSyncResponse;
+use common_server::http::count_requests;
 use serde::Deserialize;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use utoipa::OpenApi;
+use vtstorage_raft::{ClusterNode, ConsensusView};
 
 /// Interval between two checks while a client waits.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);

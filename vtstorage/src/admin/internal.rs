@@ -1,18 +1,18 @@
 //! Endpoints that act directly on the engine, for operators, tests and benchmarks.
 
-use crate::engine::store::{CorruptPart, Engine};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::middleware::from_fn;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use common::access::AccessRequirement;
-use common::audit::AuditContext;
-use common::http::count_requests;
+use common_server::access::AccessRequirement;
+use common_server::audit::AuditContext;
+use common_server::http::count_requests;
 use std::fmt::Display;
 use std::sync::Arc;
 use utoipa::OpenApi;
+use vtstorage_engine::store::{CorruptPart, Engine};
 
 /// Paths that are harmless regardless of the caller. All other paths require the admin permission.
 pub const INTERNAL_REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[

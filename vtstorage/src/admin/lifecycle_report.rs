@@ -1,9 +1,9 @@
 //! The trash period and the tiering schedule that are in effect, for `/cluster/settings` and `/cluster/status`.
 
-use common::api::settings::{EffectiveLifecycleInfo, ReadOnlyPartitionsInfo};
-use common::cluster::{ClusterState, DownsamplingState, LifecycleBlocker, TieringSchedule};
-use common::config::Period;
-use common::date::Date;
+use common_base::config::Period;
+use common_cluster::{ClusterState, DownsamplingState, LifecycleBlocker, TieringSchedule};
+use common_model::date::Date;
+use common_server::api::settings::{EffectiveLifecycleInfo, ReadOnlyPartitionsInfo};
 use std::time::Duration;
 
 fn whole_seconds(duration: Duration) -> Period {
@@ -81,9 +81,9 @@ pub(super) fn differing_flags(state: &ClusterState) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::state_with_members;
-    use common::cluster::{LifecycleFlags, NodeId};
+    use common_cluster::{LifecycleFlags, NodeId};
     use serde_json::{Value, json};
+    use vtstorage_raft::testing::state_with_members;
 
     fn report(state: &mut ClusterState, node: u64, trash_seconds: u64, after_days: Option<u32>) {
         let schedule = |after_days| TieringSchedule {

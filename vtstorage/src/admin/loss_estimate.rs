@@ -4,8 +4,8 @@
 //! Traces are spread evenly over the slots, so the share of lost slots is the share of lost traces. The estimate is too
 //! high for some days: the placement history records the last day that an epoch can have spans for, but not the first.
 
-use common::cluster::{ClusterState, FeatureLevel, PlacementEntry};
-use common::date::Date;
+use common_cluster::{ClusterState, FeatureLevel, PlacementEntry};
+use common_model::date::Date;
 
 /// Consecutive days that lose the same number of slots.
 struct AffectedDays {
@@ -83,9 +83,9 @@ fn date_range(first: u32, last: u32) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::state_with_members;
-    use common::cluster::{ColdPartition, NodeId, PartitionOrigin, Placement, Slot};
+    use common_cluster::{ColdPartition, NodeId, PartitionOrigin, Placement, Slot};
     use std::sync::Arc;
+    use vtstorage_raft::testing::state_with_members;
 
     /// 2026-12-20
     const TODAY: u32 = 20_807;

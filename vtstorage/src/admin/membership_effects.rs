@@ -3,7 +3,7 @@
 
 use super::loss_estimate::loss_per_day;
 use super::replication_report::node_addr;
-use common::cluster::{ClusterCommand, ClusterState, NodeId, PlacementEntry, apply};
+use common_cluster::{ClusterCommand, ClusterState, NodeId, PlacementEntry, apply};
 
 /// Describes draining a node.
 pub(super) fn describe_drain(state: &ClusterState, node: NodeId) -> String {
@@ -95,8 +95,8 @@ pub(super) fn describe_discarded_hints(state: &ClusterState, holder: NodeId) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::state_with_members;
-    use common::cluster::{FeatureLevel, Placement, Slot, StaleMarker};
+    use common_cluster::{FeatureLevel, Placement, Slot, StaleMarker};
+    use vtstorage_raft::testing::state_with_members;
 
     #[test]
     fn the_node_is_named_by_its_address() {

@@ -9,7 +9,7 @@ use super::status::StatusApiDoc;
 use crate::lifecycle::TenantsApiDoc;
 use crate::lifecycle::TieringApiDoc;
 use crate::snapshots::SnapshotApiDoc;
-use common::running::queries_openapi;
+use common_server::running_queries::queries_openapi;
 use utoipa::OpenApi as _;
 use utoipa::openapi::OpenApi;
 

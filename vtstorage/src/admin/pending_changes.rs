@@ -2,11 +2,11 @@
 //! metrics show them: the requested value, what it would delete, and the command that confirms it.
 
 use super::effect::{self, RetentionOverview};
-use crate::engine::store::UNLIMITED_RETENTION;
-use common::api::settings::PendingChangeInfo;
-use common::cluster::{ClusterCommand, ClusterSettings, ClusterState, DiskLimit, PendingChange, apply};
-use common::config::{ByteSize, Period};
+use common_base::config::{ByteSize, Period};
+use common_cluster::{ClusterCommand, ClusterSettings, ClusterState, DiskLimit, PendingChange, apply};
+use common_server::api::settings::PendingChangeInfo;
 use metrics::{describe_gauge, gauge};
+use vtstorage_engine::store::UNLIMITED_RETENTION;
 
 /// Describes `change`, leaving its effect and the requesting nodes empty.
 pub(super) fn describe_change(change: PendingChange) -> PendingChangeInfo {

@@ -28,15 +28,15 @@
 //!   empty node, or is abandoned (`vtctl repair`); none of these requires this node to be ready.
 
 use super::fault::NodeFault;
-use crate::cluster::ClusterNode;
-use crate::engine::store::Engine;
 use crate::transfer::UnrepairablePartitions;
-use common::cluster::{ClusterState, NodeId, replicas_to_restore};
-use common::http::{ServerLifecycle, ServerPhase};
+use common_cluster::{ClusterState, NodeId, replicas_to_restore};
+use common_server::http::{ServerLifecycle, ServerPhase};
 use std::mem::{Discriminant, discriminant};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use vtstorage_engine::store::Engine;
+use vtstorage_raft::ClusterNode;
 
 /// Interval between two checks while the cluster state does not change.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -209,9 +209,9 @@ async fn serve_once_member(cluster: &ClusterNode, lifecycle: &ServerLifecycle) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::state_with_members;
-    use common::cluster::{ClusterCommand, Incarnation, NewMember, SlotOwners, apply};
-    use common::ids::Epoch;
+    use common_cluster::{ClusterCommand, Incarnation, NewMember, SlotOwners, apply};
+    use common_model::ids::Epoch;
+    use vtstorage_raft::testing::state_with_members;
 
     const NODE: NodeId = NodeId(2);
 
@@ -219,7 +219,7 @@ mod tests {
     fn state() -> ClusterState {
         let mut state = state_with_members(1..=2);
         let owners: SlotOwners = vec![vec![NodeId(1), NODE]; usize::from(state.settings.slots)];
-        state.placement = common::cluster::Placement::new(owners);
+        state.placement = common_cluster::Placement::new(owners);
         state
     }
 

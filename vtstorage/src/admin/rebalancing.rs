@@ -8,7 +8,6 @@ use super::membership_effects::{
 use super::replication_report::{node_addr, replication_summary};
 use super::state::{AdminApiState, respond_with_state};
 use crate::admin_response::{effect_response, error_response, json_response, not_applied_response};
-use crate::cluster::ProposeError;
 use axum::Json;
 use axum::Router;
 use axum::extract::State;
@@ -16,18 +15,19 @@ use axum::extract::rejection::JsonRejection;
 use axum::http::StatusCode;
 use axum::response::Response;
 use axum::routing::{get, post};
-use common::api::admin::{AdminEffectResponse, AdminErrorResponse};
-use common::api::membership::{
-    ClusterRepairOutcome, ClusterRepairRequest, CommittedCommandResponse, ForcedRecoveryResponse, NodeAdminOutcome,
-    NodeAdminRequest, NodeSelector, SlotTransferInfo, TransfersResponse,
-};
-use common::audit::AuditContext;
-use common::cluster::{
+use common_cluster::{
     ClusterCommand, ClusterState, CommandRejection, HeartbeatReports, MemberState, NodeId, SlotTransfer, check_drain,
     plan_rebalancing, replication_status,
 };
+use common_server::api::admin::{AdminEffectResponse, AdminErrorResponse};
+use common_server::api::membership::{
+    ClusterRepairOutcome, ClusterRepairRequest, CommittedCommandResponse, ForcedRecoveryResponse, NodeAdminOutcome,
+    NodeAdminRequest, NodeSelector, SlotTransferInfo, TransfersResponse,
+};
+use common_server::audit::AuditContext;
 use std::time::Duration;
 use utoipa::OpenApi;
+use vtstorage_raft::ProposeError;
 
 /// Maximum time that this node waits to apply the state that results from an admin request.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);

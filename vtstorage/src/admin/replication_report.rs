@@ -1,8 +1,8 @@
 //! Reports the replication status with the same fields and messages in `/cluster/in_sync`, `/cluster/status` and
 //! `/cluster/transfers`.
 
-use common::api::cluster_status::{ReplicationBacklog, ReplicationSummary};
-use common::cluster::{ClusterMember, ClusterState, MemberState, NodeId, ReplicationStatus, TieringReport};
+use common_cluster::{ClusterMember, ClusterState, MemberState, NodeId, ReplicationStatus, TieringReport};
+use common_server::api::cluster_status::{ReplicationBacklog, ReplicationSummary};
 use std::collections::BTreeMap;
 
 /// Describes the outstanding replication work, as counts and messages. All counts are `null` while the status is
@@ -220,9 +220,9 @@ pub(super) fn lifecycle_summary(state: &ClusterState) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::state_with_members;
-    use common::cluster::StaleMarker;
+    use common_cluster::StaleMarker;
     use serde_json::{Value, json};
+    use vtstorage_raft::testing::state_with_members;
 
     fn replication_json(state: &ClusterState, replication: Option<&ReplicationStatus>) -> Value {
         json!(replication_summary(state, replication))
@@ -250,7 +250,7 @@ mod tests {
         let replication = ReplicationStatus {
             missing: vec![NodeId(1), NodeId(2)],
             unreachable: [NodeId(1)].into(),
-            lost: common::cluster::SlotSet::all(3),
+            lost: common_cluster::SlotSet::all(3),
             to_copy: 4,
             to_repair: [(NodeId(3), 1)].into(),
             ..ReplicationStatus::default()

@@ -6,8 +6,6 @@ use super::pending_changes::{self, PendingChangeReporter};
 use super::state::{AdminApiState, respond_with_state};
 use super::trash;
 use crate::admin_response::{error_response, json_response, not_applied_response};
-use crate::cluster::{MAX_REPLICATION_FACTOR, ProposeError};
-use crate::engine::store::Engine;
 use crate::lifecycle::MetadataError;
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
@@ -15,19 +13,21 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use axum::routing::get;
 use axum::{Json, Router};
-use common::api::admin::AdminErrorResponse;
-use common::api::settings::{
+use common_base::config::Period;
+use common_cluster::{
+    ClusterCommand, ClusterSettings, ClusterState, CommandRejection, DiskLimit, ExplicitFlags, NodeId, PendingChange,
+};
+use common_model::date::{Date, DateError};
+use common_model::time::UnixNanos;
+use common_server::api::admin::AdminErrorResponse;
+use common_server::api::settings::{
     ClusterSettingsDryRun, ClusterSettingsInfo, ClusterSettingsOutcome, ClusterSettingsRequest,
     ClusterSettingsResponse, PendingChangeInfo, TrashAction,
 };
-use common::audit::AuditContext;
-use common::cluster::{
-    ClusterCommand, ClusterSettings, ClusterState, CommandRejection, DiskLimit, ExplicitFlags, NodeId, PendingChange,
-};
-use common::config::Period;
-use common::date::{Date, DateError};
-use common::time::UnixNanos;
+use common_server::audit::AuditContext;
 use utoipa::OpenApi;
+use vtstorage_engine::store::Engine;
+use vtstorage_raft::{MAX_REPLICATION_FACTOR, ProposeError};
 
 /// The reason why a settings request is invalid.
 #[derive(PartialEq, Debug, thiserror::Error)]
@@ -365,8 +365,8 @@ fn describe_command(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::state_with_members;
-    use common::cluster::apply;
+    use common_cluster::apply;
+    use vtstorage_raft::testing::state_with_members;
 
     const TODAY: u32 = 20_807;
     /// A month later: the cluster was shut down in between.

@@ -7,7 +7,6 @@ use super::pending_changes::{PendingChangeReporter, describe_change, unset_reten
 use super::settings::{InvalidSettings, kept_from_command, retention_command};
 use super::trash;
 use crate::admin_response::{error_response, json_response};
-use crate::engine::store::{Engine, UNLIMITED_RETENTION};
 use crate::lifecycle::{MetadataError, MetadataStore};
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
@@ -16,20 +15,21 @@ use axum::middleware::from_fn;
 use axum::response::Response;
 use axum::routing::get;
 use axum::{Json, Router};
-use common::api::admin::AdminErrorResponse;
-use common::api::settings::{
+use common_cluster::{ClusterCommand, ClusterState, DiskLimit, PendingChange};
+use common_model::date::Date;
+use common_server::api::admin::AdminErrorResponse;
+use common_server::api::settings::{
     PendingChangeInfo, StandaloneSettingsDryRun, StandaloneSettingsOutcome, StandaloneSettingsRequest,
     StandaloneSettingsResponse, TrashAction,
 };
-use common::audit::AuditContext;
-use common::cluster::{ClusterCommand, ClusterState, DiskLimit, PendingChange};
-use common::date::Date;
-use common::http::count_requests;
+use common_server::audit::AuditContext;
+use common_server::http::count_requests;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 use utoipa::OpenApi;
+use vtstorage_engine::store::{Engine, UNLIMITED_RETENTION};
 
 /// Interval between two checks for changes that need confirmation.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
@@ -272,10 +272,10 @@ async fn change_settings(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::store::testing::{TODAY, config, environment, message, spans, write};
     use crate::lifecycle::LocalMetadataStore;
-    use common::time::{NANOS_PER_DAY, UnixNanos};
+    use common_model::time::{NANOS_PER_DAY, UnixNanos};
     use serde_json::{Value, json};
+    use vtstorage_engine::store::testing::{TODAY, config, environment, message, spans, write};
 
     const DAY: u64 = 86_400;
 

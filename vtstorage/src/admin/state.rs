@@ -1,15 +1,15 @@
 //! Shared state of the `/cluster/*` handlers.
 
 use crate::admin_response::{error_response, json_response};
-use crate::cluster::{ClusterNode, RebalanceConfig};
-use crate::engine::store::Engine;
 use crate::lifecycle::MetadataStore;
 use crate::transfer::PeerLookup;
 use axum::http::StatusCode;
 use axum::response::Response;
-use common::cluster::{ClusterState, ExplicitFlags};
+use common_cluster::{ClusterState, ExplicitFlags};
 use serde::Serialize;
 use std::sync::Arc;
+use vtstorage_engine::store::Engine;
+use vtstorage_raft::{ClusterNode, RebalanceConfig};
 
 /// State of the admin API handlers: the node and the flags that it was started with.
 #[derive(Clone)]

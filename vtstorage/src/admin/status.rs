@@ -11,31 +11,31 @@ use super::settings::{ineffective_flags, pending_changes, settings_info, setting
 use super::state::{AdminApiState, respond_with_state};
 use super::trash;
 use crate::admin_response::{error_response, json_response};
-use crate::cluster::ClusterNode;
-use crate::leaf::Leaf;
 use axum::Router;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::middleware::from_fn;
 use axum::response::Response;
 use axum::routing::get;
-use common::api::admin::AdminErrorResponse;
-use common::api::cluster_status::{
+use common_cluster::{
+    ClusterMember, ClusterState, Extent, MemberState, NodeId, PlacementEntry, ReplicationStatus, Slot, TieringReport,
+};
+use common_model::time::UnixNanos;
+use common_plan::query::scalar::format_rfc3339_seconds;
+use common_server::api::admin::AdminErrorResponse;
+use common_server::api::cluster_status::{
     ClusterMemberInfo, ClusterMemberState, ClusterMembersResponse, ClusterSlotsResponse, ClusterStatusResponse,
     NodeDigestResponse, RaftStatusResponse, RespondingNodeInfo, SlotDigestInfo, SlotHistoryEntry, SlotPlacementInfo,
     StaleMarkerInfo,
 };
-use common::cluster::{
-    ClusterMember, ClusterState, Extent, MemberState, NodeId, PlacementEntry, ReplicationStatus, Slot, TieringReport,
-};
-use common::http::count_requests;
-use common::query::scalar::format_rfc3339_seconds;
-use common::time::UnixNanos;
+use common_server::http::count_requests;
 use futures::future::join_all;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::timeout;
 use utoipa::OpenApi;
+use vtstorage_engine::leaf::Leaf;
+use vtstorage_raft::ClusterNode;
 
 /// Maximum time that the status waits for another node's tiering report.
 const REPORT_TIMEOUT: Duration = Duration::from_millis(500);

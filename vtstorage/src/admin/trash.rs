@@ -1,13 +1,13 @@
 //! Describes the trash for `/cluster/settings` and `/cluster/status`: which partitions it holds, until when, and the
 //! command that restores them.
 
-use crate::engine::store::Engine;
 use crate::lifecycle::trash_period;
-use common::api::settings::TrashBatchInfo;
-use common::cluster::{ClusterState, CountdownTick, TrashBatch, TrashState, TrashStats};
-use common::date::Date;
-use common::query::scalar::format_rfc3339;
-use common::time::UnixNanos;
+use common_cluster::{ClusterState, CountdownTick, TrashBatch, TrashState, TrashStats};
+use common_model::date::Date;
+use common_model::time::UnixNanos;
+use common_plan::query::scalar::format_rfc3339;
+use common_server::api::settings::TrashBatchInfo;
+use vtstorage_engine::store::Engine;
 
 /// Describes the trash of a cluster, with the span and byte counts of this node.
 pub(super) fn describe_cluster_trash(state: &ClusterState, engine: &Engine) -> Vec<TrashBatchInfo> {

@@ -1,11 +1,11 @@
 //! Pure functions that combine small writes into large messages. Compressed payloads need no recompression, because
 //! concatenated zstd frames form a valid stream.
 
-use crate::engine::store::Hint;
 use bytes::{Bytes, BytesMut};
-use common::cluster::ReplicaWrite;
-use common::ids::{Epoch, TenantId};
+use common_cluster::ReplicaWrite;
+use common_model::ids::{Epoch, TenantId};
 use std::collections::{BTreeMap, BTreeSet};
+use vtstorage_engine::store::Hint;
 
 /// Maximum size of a combined payload, well below the limit for messages between nodes.
 const MAX_PAYLOAD_BYTES: usize = 2 << 20;
@@ -105,8 +105,8 @@ pub(super) fn combine(hints: Vec<Hint>, send_separately: &BTreeSet<u64>) -> Vec<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use common::cluster::{RequestPart, SlotSet};
-    use common::ids::RequestId;
+    use common_cluster::{RequestPart, SlotSet};
+    use common_model::ids::RequestId;
 
     fn hint(number: u64, epoch: u32, length: u32) -> Hint {
         let part = RequestPart {

@@ -1,6 +1,6 @@
 //! Command-line flags for hinted handoff.
 
-use common::config::ByteSize;
+use common_base::config::ByteSize;
 
 /// Flags of a clustered storage node for the writes that other nodes missed.
 #[derive(Clone, Debug, clap::Args)]

@@ -4,12 +4,10 @@
 use super::combine::{CombinedHints, combine};
 use super::queue::HintQueue;
 use super::rate_limiter::ByteRateLimiter;
-use crate::engine::error::StorageError;
-use crate::engine::store::Hint;
 use async_trait::async_trait;
-use common::backoff::Backoff;
-use common::cluster::{HintAction, HintActionFn, NodeId, ReplicaWrite};
-use common::contract::WriteError;
+use common_base::backoff::Backoff;
+use common_cluster::{HintAction, HintActionFn, NodeId, ReplicaWrite};
+use common_plan::contract::WriteError;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,6 +15,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{sleep, timeout};
+use vtstorage_disk::error::StorageError;
+use vtstorage_engine::store::Hint;
 
 /// Maximum payload bytes that are read per round.
 const MAX_BYTES_PER_ROUND: u64 = 16 << 20;
@@ -33,7 +33,7 @@ const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Receives the hints that were stored for a node.
 #[async_trait]
 pub trait HintRecipient: Send + Sync {
-    /// See [`common::cluster::PeerNode::deliver_hint`].
+    /// See [`common_cluster::PeerNode::deliver_hint`].
     async fn deliver(&self, write: ReplicaWrite) -> Result<(), WriteError>;
 }
 

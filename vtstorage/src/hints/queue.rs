@@ -1,11 +1,11 @@
 //! The interface to the storage of pending hints.
 
-use crate::engine::error::StorageError;
-use crate::engine::store::{Hint, HintStore};
 use async_trait::async_trait;
-use common::cluster::{HintCount, NodeId, ReplicaWrite};
-use common::contract::WriteError;
+use common_cluster::{HintCount, NodeId, ReplicaWrite};
+use common_plan::contract::WriteError;
 use tokio::sync::watch;
+use vtstorage_disk::error::StorageError;
+use vtstorage_engine::store::{Hint, HintStore};
 
 /// Stores the writes that other nodes missed. [`HintStore`] implements it in the engine, and simulations implement it
 /// in memory.

@@ -1,15 +1,15 @@
 //! Tests of hint delivery between two stores.
 
 use super::{HintDelivery, HintRecipient, HintRecipientLookup};
-use crate::engine::store::testing::{assert_contains_exactly, message, open, spans, trace_id};
-use crate::engine::store::{Engine, HintStore};
 use async_trait::async_trait;
-use common::cluster::{HintAction, NodeId, Placement, ReplicaWrite, RequestPart, Slot};
-use common::contract::WriteError;
-use common::ids::{Epoch, RequestId, TenantId};
+use common_cluster::{HintAction, NodeId, Placement, ReplicaWrite, RequestPart, Slot};
+use common_model::ids::{Epoch, RequestId, TenantId};
+use common_plan::contract::WriteError;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
+use vtstorage_engine::store::testing::{assert_contains_exactly, message, open, spans, trace_id};
+use vtstorage_engine::store::{Engine, HintStore};
 
 const SLOTS: u16 = 8;
 const TARGET: NodeId = NodeId(7);

@@ -4,10 +4,10 @@
 //! imported. Every node checks its own disk and proposes the closing itself, because the leader may hold none of the
 //! old spans.
 
-use crate::engine::store::Engine;
-use common::time::UnixNanos;
+use common_model::time::UnixNanos;
 use std::time::Duration;
 use tokio::time::Instant;
+use vtstorage_engine::store::Engine;
 
 /// An import counts as finished when it has added no span for this long.
 const IMPORT_IDLE_TIMEOUT: Duration = Duration::from_secs(60);

@@ -1,8 +1,8 @@
 //! Tracks which placement epochs still accept writes on this node, and when all writes under an epoch have finished.
 
-use common::cluster::ClusterState;
-use common::contract::WriteError;
-use common::ids::Epoch;
+use common_cluster::ClusterState;
+use common_model::ids::Epoch;
+use common_plan::contract::WriteError;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -117,7 +117,7 @@ impl Drop for EpochWriteGuard {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::state_with_members;
+    use vtstorage_raft::testing::state_with_members;
 
     const GRACE: Duration = Duration::from_secs(20);
 
@@ -151,7 +151,7 @@ mod tests {
         epochs.on_state_applied(&state_at_epoch(1));
         epochs.on_state_applied(&state_at_epoch(2));
         let Some(long_ago) = Instant::now().checked_sub(GRACE) else {
-            common::skip::skip_test("needs a monotonic clock that has run for longer");
+            common_testing::skip::skip_test("needs a monotonic clock that has run for longer");
             return;
         };
         epochs.tracked.lock().superseded_at.insert(Epoch(1), long_ago);

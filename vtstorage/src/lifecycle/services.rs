@@ -6,13 +6,13 @@ use super::metadata_store::MetadataStore;
 use super::standalone_import::StandaloneImportJob;
 use super::tenants::TenantPolicyService;
 use super::tiering::{ConfiguredBucket, TieringService};
-use crate::engine::store::Engine;
 use crate::job::JobRunner;
 use crate::snapshots::SnapshotManager;
 use axum::Router;
 use std::io;
 use std::sync::Arc;
 use tokio::task::JoinSet;
+use vtstorage_engine::store::Engine;
 
 /// The services that follow the metadata store on one node.
 pub struct LifecycleServices {

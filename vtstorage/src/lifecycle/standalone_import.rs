@@ -5,16 +5,16 @@
 //! the import can be interrupted at any point.
 
 use super::metadata_store::{MetadataError, MetadataStore};
-use crate::engine::store::Engine;
 use crate::job::BackgroundJob;
 use async_trait::async_trait;
-use common::backoff::Backoff;
-use common::cluster::{
+use common_base::backoff::Backoff;
+use common_cluster::{
     ClusterCommand, ClusterState, DownsamplingChange, DownsamplingState, ErasureChange, FeatureLevel, TenantChange,
     TieringChange, TieringState,
 };
 use std::sync::Arc;
 use std::time::Duration;
+use vtstorage_engine::store::Engine;
 
 pub(super) struct StandaloneImportJob {
     pub(super) engine: Arc<Engine>,
@@ -126,12 +126,12 @@ impl StandaloneImportJob {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::store::StorageConfig;
-    use crate::engine::store::testing::{TODAY, config, environment, open};
     use crate::lifecycle::metadata_store::LocalMetadataStore;
-    use common::cluster::{ErasureId, ErasureRequest, STANDALONE_NODE, TenantPolicy, TieringFolder};
-    use common::erasure::{ErasureList, ErasureTarget};
-    use common::ids::TenantId;
+    use common_cluster::{ErasureId, ErasureRequest, STANDALONE_NODE, TenantPolicy, TieringFolder};
+    use common_model::erasure::{ErasureList, ErasureTarget};
+    use common_model::ids::TenantId;
+    use vtstorage_engine::store::StorageConfig;
+    use vtstorage_engine::store::testing::{TODAY, config, environment, open};
 
     fn submit(id: u64) -> ClusterCommand {
         let request = ErasureRequest {

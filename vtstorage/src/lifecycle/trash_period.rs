@@ -1,9 +1,9 @@
 //! The trash period that is in effect. It is also the period during which downsampling can be undone.
 
-use crate::engine::store::Engine;
-use common::cluster::{ClusterState, EffectiveSetting};
-use common::config::Period;
+use common_base::config::Period;
+use common_cluster::{ClusterState, EffectiveSetting};
 use std::time::Duration;
+use vtstorage_engine::store::Engine;
 
 /// Returns the trash period in effect. `state` is `None` before the node has joined a cluster.
 pub(crate) fn trash_period(state: Option<&ClusterState>, engine: &Engine) -> EffectiveSetting<Duration> {

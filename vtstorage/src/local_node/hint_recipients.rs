@@ -4,15 +4,15 @@
 //! The target may no longer be a member, or all disks that should have had these spans may be lost. Later writes then
 //! exist only as hints on their holders, and are stored like new writes.
 
-use crate::cluster::ClusterNode;
-use crate::engine::store::restrict_to_slots;
 use crate::hints::{HintRecipient, HintRecipientLookup};
 use crate::transfer::PeerLookup;
 use async_trait::async_trait;
-use common::cluster::{ClusterState, NodeId, PeerNode, ReplicaWrite, Slot, SlotSet};
-use common::contract::WriteError;
+use common_cluster::{ClusterState, NodeId, PeerNode, ReplicaWrite, Slot, SlotSet};
+use common_plan::contract::WriteError;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use vtstorage_engine::store::restrict_to_slots;
+use vtstorage_raft::ClusterNode;
 
 /// Writes up to this size in bytes are split on the calling task instead of a blocking thread.
 const MAX_INLINE_SPLIT_BYTES: u32 = 1 << 20;

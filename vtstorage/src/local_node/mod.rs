@@ -6,29 +6,29 @@ mod notices;
 
 pub use hint_recipients::hint_recipient_lookup;
 
-use crate::cluster::{ClusterNode, PeerError};
 use crate::hints::HintQueue;
 use crate::lifecycle::{EpochTracker, EpochWriteGuard, ErasureService, LifecycleServices, TieringService};
-use crate::replicas::ReplicaStore;
 use crate::server::StorageServiceHost;
 use crate::transfer::{ClientWriteCounter, PeerLookup, ReplicaGcProgress};
 use async_trait::async_trait;
-use common::cluster::{
+use common_cluster::{
     ClusterState, DownsamplingAdmin, ErasureAdmin, HintCount, Incarnation, InsertNodeNotice, MemberState, NodeId,
     NodeQuery, NodeResponsePart, NodeResponseStream, NodeTenantUsage, PeerNode, PullItem, PullItemStream, PullScope,
     RemoteWriteLease, ReplicaWrite, SpanPullRequest, StorageNode, StoreStats,
 };
-use common::contract::{QueryContext, QueryError, WriteError};
-use common::ids::TenantId;
-use common::query::QueryShape;
-use common::rpc::{NodeHandshake, PROTOCOL_VERSION};
-use common::wire::WireSchema;
+use common_model::ids::TenantId;
+use common_plan::contract::{QueryContext, QueryError, WriteError};
+use common_plan::query::QueryShape;
+use common_plan::wire::WireSchema;
+use common_server::rpc::{NodeHandshake, PROTOCOL_VERSION};
 use futures::{StreamExt, TryFutureExt};
 use notices::NoticeBoard;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+use vtstorage_engine::replicas::ReplicaStore;
+use vtstorage_raft::{ClusterNode, PeerError};
 
 /// Maximum time that a write or query waits for the cluster state that it was planned with.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -259,7 +259,7 @@ impl StorageNode for LocalNode {
         let state = self.state()?;
         // Check this only now that the state has the stale marker: if the marker was set after the epoch was sealed,
         // the state has the seal too. So no node holds a hint for a span that the source of a transfer lacks (see the
-        // module comment of `common/src/cluster/apply/transfers.rs`).
+        // module comment of `common/cluster/src/apply/transfers.rs`).
         if write.epoch <= state.sealed {
             return Err(WriteError::StaleEpoch(write.epoch.0));
         }

@@ -1,7 +1,7 @@
 //! A mailbox through which insert nodes exchange notices. It is kept in memory only, because senders refresh their
 //! notices.
 
-use common::cluster::InsertNodeNotice;
+use common_cluster::InsertNodeNotice;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::time::Duration;

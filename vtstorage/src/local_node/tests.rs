@@ -1,12 +1,12 @@
 //! Tests of writes that are addressed to a lost disk or a removed node.
 
 use super::*;
-use crate::cluster::testing::{new_member, single_node_cluster};
-use crate::engine::store::testing::{assert_contains_exactly, message, open, spans, trace_id};
 use crate::local_node::hint_recipient_lookup;
-use common::cluster::{ClusterCommand, RequestPart, Slot, SlotSet, TransferSpec};
-use common::ids::{Epoch, RequestId, TenantId};
+use common_cluster::{ClusterCommand, RequestPart, Slot, SlotSet, TransferSpec};
+use common_model::ids::{Epoch, RequestId, TenantId};
 use std::collections::BTreeSet;
+use vtstorage_engine::store::testing::{assert_contains_exactly, message, open, spans, trace_id};
+use vtstorage_raft::testing::{new_member, single_node_cluster};
 
 /// Builds a write of ten spans, as another node sends it.
 fn replica_write(request: u128, epoch: Epoch, slots: u16) -> ReplicaWrite {

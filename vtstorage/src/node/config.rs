@@ -1,19 +1,19 @@
 //! The flags of `vtstorage`: those of its components, and its listen address.
 
-use crate::cluster::ClusterConfig;
-use crate::engine::store::StorageConfig;
 use crate::hints::HintConfig;
 use crate::lifecycle::TieringConfig;
 use crate::server::ServerConfig;
 use crate::snapshots::SnapshotConfig;
 use crate::transfer::TransferConfig;
 use clap::{Args, Command};
-use common::cluster::DEFAULT_SLOT_COUNT;
-use common::config::ListenAddr;
-use common::http::HttpConfig;
-use common::rpc::SecretConfig;
-use common::telemetry::LoggerConfig;
-use common::tls::InternalTlsConfig;
+use common_base::config::ListenAddr;
+use common_base::telemetry::LoggerConfig;
+use common_base::tls::InternalTlsConfig;
+use common_cluster::DEFAULT_SLOT_COUNT;
+use common_server::http::HttpConfig;
+use common_server::rpc::SecretConfig;
+use vtstorage_engine::store::StorageConfig;
+use vtstorage_raft::ClusterConfig;
 
 /// All flags of a storage node.
 #[derive(Args, Clone, Debug)]

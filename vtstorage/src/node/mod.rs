@@ -10,34 +10,34 @@ use crate::admin::{
     AdminApiState, DiskPressureReporter, INTERNAL_REQUIRED_PERMISSIONS, ReadinessMonitor, SettingsLogger,
     cluster_openapi, export_cluster_gauges, in_sync_router, internal_router, status_router,
 };
-use crate::cluster::disk::RocksDisk;
-use crate::cluster::grpc::{self, RemotePeers};
-use crate::cluster::{
-    ClusterNode, ClusterNodeParams, ConsensusConfig, LocalNodeInfo, PeerDiscovery, RebalanceConfig, SystemPeerResolver,
-    UnknownClusterSize, metadata,
-};
-use crate::engine::error::StorageError;
-use crate::engine::store::{Engine, StorageConfig};
 use crate::hints::HintDelivery;
 use crate::lifecycle::{ConfiguredBucket, LifecycleServices, MetadataStore, RaftMetadataStore};
 use crate::local_node::{LocalNode, hint_recipient_lookup};
 use crate::server::{StorageService, routes};
 use crate::snapshots::{ClusterSnapshotSource, RestoreMode, SnapshotManager, restore, snapshot_router};
 use crate::transfer::{PeerLookup, TransferWorker};
-use common::access::{AccessRequirement, AdminRequestGuard, RoutePermissions};
-use common::cluster::{ClusterSettings, ExplicitFlags, PeerNode};
-use common::config::EffectiveFlags;
-use common::http::{ServerLifecycle, bind};
-use common::process::{ServerProcess, SetupError, ShutdownSignals};
-use common::rpc::{IdleKeepalive, NodeClientPool, NodeCredentials, write_frames};
-use common::running::queries_router;
-use common::telemetry::MetricsRegistry;
-use common::tls::ServerTls;
+use common_base::config::EffectiveFlags;
+use common_base::telemetry::MetricsRegistry;
+use common_base::tls::ServerTls;
+use common_cluster::{ClusterSettings, ExplicitFlags, PeerNode};
+use common_server::access::{AccessRequirement, AdminRequestGuard, RoutePermissions};
+use common_server::http::{ServerLifecycle, bind};
+use common_server::process::{ServerProcess, SetupError, ShutdownSignals};
+use common_server::rpc::{IdleKeepalive, NodeClientPool, NodeCredentials, write_frames};
+use common_server::running_queries::queries_router;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use store::EngineStoreAdapter;
 use tokio::task::JoinSet;
+use vtstorage_disk::error::StorageError;
+use vtstorage_engine::store::{Engine, StorageConfig};
+use vtstorage_raft::disk::RocksDisk;
+use vtstorage_raft::grpc::{self, RemotePeers};
+use vtstorage_raft::{
+    ClusterNode, ClusterNodeParams, ConsensusConfig, LocalNodeInfo, PeerDiscovery, RebalanceConfig, SystemPeerResolver,
+    UnknownClusterSize, metadata,
+};
 
 /// Maximum size of a write from another node, including its framing.
 const MAX_BODY_BYTES: u64 = write_frames::MAX_WRITE_BYTES as u64 + (16 << 20);
@@ -470,7 +470,7 @@ async fn wait_for_graceful_shutdown(termination: &mut ShutdownSignals, cluster: 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::store::testing::{assert_contains_exactly, config, message, spans, write};
+    use vtstorage_engine::store::testing::{assert_contains_exactly, config, message, spans, write};
 
     #[tokio::test]
     async fn no_partition_is_dropped_before_the_cluster_retention_is_known() {

@@ -1,11 +1,11 @@
 //! Adapts the engine to the interface through which the cluster layer sees the local store.
 
-use crate::cluster::LocalStore;
-use crate::engine::store::{Engine, HintStore};
-use common::cluster::{DiskCapacity, DiskLimit, ErasureRegistry, NodeId, PendingDiskLimit, TieringSchedule};
-use common::time::{NANOS_PER_DAY, UnixNanos};
+use common_cluster::{DiskCapacity, DiskLimit, ErasureRegistry, NodeId, PendingDiskLimit, TieringSchedule};
+use common_model::time::{NANOS_PER_DAY, UnixNanos};
 use std::sync::Arc;
 use std::time::Duration;
+use vtstorage_engine::store::{Engine, HintStore};
+use vtstorage_raft::LocalStore;
 
 /// Implements `LocalStore` on top of the engine and the hint store.
 pub(super) struct EngineStoreAdapter {

@@ -1,7 +1,7 @@
 //! Command-line flags for the gRPC server.
 
 use clap::Args;
-use common::config::ByteSize;
+use common_base::config::ByteSize;
 
 /// Limits on the concurrent requests of other nodes.
 #[derive(Args, Clone, PartialEq, Debug)]

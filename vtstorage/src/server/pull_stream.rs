@@ -1,8 +1,8 @@
 //! Encodes the data that other nodes pull for transfers and repairs as a stream of frames.
 
-use common::cluster::PullItemStream;
-use common::rpc::proto::PullFrame;
-use common::rpc::{pull_frames, status};
+use common_cluster::PullItemStream;
+use common_server::rpc::proto::PullFrame;
+use common_server::rpc::{pull_frames, status};
 use futures::stream::{self, BoxStream, StreamExt as _};
 use tonic::Status;
 

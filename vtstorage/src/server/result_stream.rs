@@ -1,11 +1,11 @@
 //! Encodes query results as a stream of response frames.
 
-use common::cluster::{NodeResponsePart, NodeResponseStream};
-use common::contract::{CostMeter, DownsampledFlag, PartialResultFlag, QueryContext, QueryError};
-use common::query::{QueryResult, ResultRowBatch};
-use common::rpc::proto::AnswerFrame;
-use common::rpc::{result_frames, status};
-use common::wire::WireSchema;
+use common_cluster::{NodeResponsePart, NodeResponseStream};
+use common_plan::contract::{CostMeter, DownsampledFlag, PartialResultFlag, QueryContext, QueryError};
+use common_plan::query::{QueryResult, ResultRowBatch};
+use common_plan::wire::WireSchema;
+use common_server::rpc::proto::AnswerFrame;
+use common_server::rpc::{result_frames, status};
 use futures::stream::{self, BoxStream, StreamExt as _};
 use std::pin::Pin;
 use std::time::Duration;

@@ -7,23 +7,23 @@ use super::result_stream::{self, QueryFrameStream, ResultMetadata};
 use super::state_stream::{self, StateStream};
 use super::writes::{self, ReceivedWrite, write_status};
 use axum::Router;
-use common::cluster::{ClusterState, InsertNodeNotice, NodeId, PeerNode, ReplicaWrite, StoreStats};
-use common::contract::{QueryError, QueryMemoryPool, WriteError};
-use common::http::{ServerLifecycle, ServerPhase};
-use common::ids::TenantId;
-use common::process::{available_memory_excluding, is_memory_nearly_full};
-use common::rpc::proto;
-use common::rpc::proto::storage_server::{Storage, StorageServer};
-use common::rpc::proto::{
+use common_base::available_memory::{available_memory_excluding, is_memory_nearly_full};
+use common_cluster::{ClusterState, InsertNodeNotice, NodeId, PeerNode, ReplicaWrite, StoreStats};
+use common_model::ids::TenantId;
+use common_plan::contract::{QueryError, QueryMemoryPool, WriteError};
+use common_server::http::{ServerLifecycle, ServerPhase};
+use common_server::rpc::proto;
+use common_server::rpc::proto::storage_server::{Storage, StorageServer};
+use common_server::rpc::proto::{
     ConfirmNoHintsRequest, ConfirmNoHintsResponse, Done, HelloRequest, HelloResponse, HintsForRequest,
     HintsForResponse, MarkRequest, MarkResponse, PullRequest, QueryRequest, SnapshotRequest, StateFrame, WriteFrame,
 };
-use common::rpc::{
+use common_server::rpc::{
     MAX_MESSAGE_BYTES, MAX_STATE_MESSAGE_BYTES, NodeCredentials, NodeHandshake, RELAY_GENERATION, downsampling_calls,
     erase_frames, lease_from_proto, lease_to_proto, messages, pull_frames, state_frame, status, tenant_usage_to_proto,
     with_auth,
 };
-use common::running::{QueryCaller, RunningQueries};
+use common_server::running_queries::{QueryCaller, RunningQueries};
 use futures::stream::{self, BoxStream, StreamExt as _};
 use std::sync::Arc;
 use tokio::sync::{Semaphore, watch};
@@ -109,7 +109,7 @@ impl StorageService {
         lifecycle: ServerLifecycle,
         config: &ServerConfig,
     ) -> Self {
-        let bytes = |size: common::config::ByteSize| usize::try_from(size.bytes()).unwrap_or(usize::MAX);
+        let bytes = |size: common_base::config::ByteSize| usize::try_from(size.bytes()).unwrap_or(usize::MAX);
         let max_queries = config.concurrent_queries().min(Semaphore::MAX_PERMITS);
         let total_memory = config.storage_max_query_memory;
         let memory_per_query = config.storage_max_memory_per_query;

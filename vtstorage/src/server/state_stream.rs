@@ -1,8 +1,8 @@
 //! Streams the cluster state and its changes.
 
-use common::cluster::ClusterState;
-use common::rpc::proto::StateFrame;
-use common::rpc::state_frame;
+use common_cluster::ClusterState;
+use common_server::rpc::proto::StateFrame;
+use common_server::rpc::state_frame;
 use futures::stream::{self, BoxStream, StreamExt as _};
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,9 +1,9 @@
 //! Receives writes from other nodes within a memory budget.
 
-use common::cluster::{NodeId, ReplicaWrite};
-use common::contract::WriteError;
-use common::rpc::proto::WriteFrame;
-use common::rpc::{status, write_frames};
+use common_cluster::{NodeId, ReplicaWrite};
+use common_plan::contract::WriteError;
+use common_server::rpc::proto::WriteFrame;
+use common_server::rpc::{status, write_frames};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};

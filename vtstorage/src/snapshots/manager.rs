@@ -3,17 +3,17 @@
 use super::name::{InvalidBackupId, InvalidSnapshotName};
 use super::prepared::{PREPARE_TIMEOUT, PreparedBackup};
 use super::{BackupId, DATA_DIR, META_DIR, SnapshotManifest, SnapshotName};
-use crate::cluster::disk::RocksDisk;
-use crate::cluster::{ClusterNode, metadata};
-use crate::engine::error::StorageError;
-use crate::engine::store::Engine;
-use common::time::UnixNanos;
+use common_model::time::UnixNanos;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
+use vtstorage_engine::store::Engine;
+use vtstorage_raft::disk::RocksDisk;
+use vtstorage_raft::{ClusterNode, metadata};
 
 /// Temporary directories of unfinished operations. No snapshot name can start with a dot.
 const CREATING_DIR: &str = ".making";
@@ -264,7 +264,7 @@ fn remove_dir_if_exists(directory: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::store::testing::open;
+    use vtstorage_engine::store::testing::open;
 
     #[tokio::test(flavor = "multi_thread")]
     async fn leftover_temporary_directories_are_removed() {
@@ -317,7 +317,7 @@ mod tests {
         let engine = open(root.path(), &[]);
         let hints = engine.hints(u64::MAX);
         let snapshots = SnapshotManager::new(root.path(), engine, None);
-        let remove = || hints.remove(common::cluster::NodeId(1), Vec::new());
+        let remove = || hints.remove(common_cluster::NodeId(1), Vec::new());
 
         snapshots.prepare(monday(), id("a"));
         tokio::time::pause();

@@ -1,7 +1,7 @@
 //! The manifest that describes a snapshot.
 
 use super::{MANIFEST_FILE, SnapshotName};
-use common::api::snapshots::SnapshotInfo;
+use common_server::api::snapshots::SnapshotInfo;
 use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::io::{self, Write};
@@ -99,7 +99,7 @@ mod tests {
             let directory = tempfile::tempdir().unwrap();
             manifest.write(directory.path()).unwrap();
             let text = std::fs::read_to_string(directory.path().join(MANIFEST_FILE)).unwrap();
-            crate::golden::assert_text_matches("metadata.txt", name, &text);
+            common_testing::golden::assert_text_matches("metadata.txt", name, &text);
             assert_eq!(SnapshotManifest::read(directory.path()).unwrap(), manifest);
         }
     }

@@ -1,6 +1,6 @@
 //! Snapshot names and backup ids.
 
-use common::time::UnixNanos;
+use common_model::time::UnixNanos;
 use std::fmt;
 use std::str::FromStr;
 

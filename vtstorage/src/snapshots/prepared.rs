@@ -6,10 +6,10 @@
 //! stores it once.
 
 use super::name::BackupId;
-use crate::engine::store::HintPin;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
+use vtstorage_engine::store::HintPin;
 
 /// Hint delivery resumes after this time if the caller never requests the snapshot. It is longer than the timeout of
 /// `vtctl` for a snapshot.

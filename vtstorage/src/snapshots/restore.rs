@@ -1,11 +1,11 @@
 //! Restores a node's data directory from a snapshot.
 
 use super::{DATA_DIR, MANIFEST_FILE, META_DIR, SnapshotManifest};
-use crate::cluster::disk::RocksDisk;
-use crate::cluster::{BackupIdentity, enter_restored_cluster};
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
+use vtstorage_raft::disk::RocksDisk;
+use vtstorage_raft::{BackupIdentity, enter_restored_cluster};
 
 /// Staging directory of an unfinished restore.
 const RESTORING_DIR: &str = "restoring";

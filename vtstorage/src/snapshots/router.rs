@@ -8,12 +8,12 @@ use axum::http::StatusCode;
 use axum::middleware::from_fn;
 use axum::response::Response;
 use axum::routing::post;
-use common::api::admin::AdminErrorResponse;
-use common::api::snapshots::{
+use common_server::api::admin::AdminErrorResponse;
+use common_server::api::snapshots::{
     SnapshotCreatedResponse, SnapshotDeletedResponse, SnapshotInfo, SnapshotListResponse, SnapshotPreparedResponse,
 };
-use common::audit::AuditContext;
-use common::http::count_requests;
+use common_server::audit::AuditContext;
+use common_server::http::count_requests;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::OpenApi;

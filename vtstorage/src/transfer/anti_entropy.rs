@@ -4,14 +4,14 @@
 use super::context::TransferContext;
 use super::error::TransferError;
 use super::pull::{ReplicaPull, extent_for_pass, restrict_to_slots};
-use crate::engine::error::StorageError;
-use crate::engine::store::Engine;
-use crate::leaf::Leaf;
-use common::cluster::{Extent, NodeId, PullItem, PullScope, SlotSet, SpanPullRequest, plan_peer_sync};
-use common::contract::WriteError;
-use common::time::UnixNanos;
+use common_cluster::{Extent, NodeId, PullItem, PullScope, SlotSet, SpanPullRequest, plan_peer_sync};
+use common_model::time::UnixNanos;
+use common_plan::contract::WriteError;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
+use vtstorage_engine::leaf::Leaf;
+use vtstorage_engine::store::Engine;
 
 /// Fetches the spans of a partition that other replicas have and this node lacks.
 pub struct AntiEntropySync {

@@ -5,12 +5,12 @@
 use super::context::TransferContext;
 use super::error::TransferError;
 use super::pull::ReplicaPull;
-use common::cluster::{
+use common_cluster::{
     ClusterCommand, ClusterEvent, Extent, ExtentRange, PullItem, PullScope, ReplicaWrite, Slot, SlotDigest,
     SlotTransfer, SpanPullRequest, TransferSpec,
 };
-use common::contract::WriteError;
-use common::ids::RequestId;
+use common_model::ids::RequestId;
+use common_plan::contract::WriteError;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::sleep;

@@ -10,19 +10,19 @@ use super::anti_entropy::AntiEntropySync;
 use super::context::{POLL_INTERVAL, REPAIR_BACKOFF, TransferContext};
 use super::error::TransferError;
 use super::pull::ReplicaPull;
-use crate::engine::store::{CorruptPart, Engine};
 use crate::job::BackgroundJob;
 use async_trait::async_trait;
-use common::backoff::Backoff;
-use common::cluster::{ClusterState, MemberState, NodeId, PullScope, ReadPlan, SpanPullRequest, plan_repair};
-use common::contract::WriteError;
-use common::date::Date;
-use common::ids::Epoch;
+use common_base::backoff::Backoff;
+use common_cluster::{ClusterState, MemberState, NodeId, PullScope, ReadPlan, SpanPullRequest, plan_repair};
+use common_model::date::Date;
+use common_model::ids::Epoch;
+use common_plan::contract::WriteError;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use vtstorage_engine::store::{CorruptPart, Engine};
 
 /// Interval between log messages about corruption that cannot be repaired.
 const UNREPAIRABLE_LOG_INTERVAL: Duration = Duration::from_secs(3_600);

@@ -1,8 +1,8 @@
 //! Flags for transfers.
 
-use crate::cluster::RebalanceConfig;
-use common::cluster::RebalanceLimits;
-use common::config::{ByteSize, Period};
+use common_base::config::{ByteSize, Period};
+use common_cluster::RebalanceLimits;
+use vtstorage_raft::RebalanceConfig;
 
 /// A storage node's flags for transferring spans between nodes.
 #[derive(Clone, Debug, clap::Args)]

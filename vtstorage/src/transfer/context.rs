@@ -2,15 +2,15 @@
 
 use super::metrics::TransferMetrics;
 use super::throttle::TransferThrottle;
-use crate::cluster::{ClusterNode, ProposeError};
 use crate::hints::ByteRateLimiter;
-use crate::replicas::ReplicaStore;
-use common::backoff::Backoff;
-use common::cluster::{ClusterCommand, ClusterState, DownsamplingAttempt, DownsamplingChange, NodeId, PeerNode};
-use common::ids::Epoch;
+use common_base::backoff::Backoff;
+use common_cluster::{ClusterCommand, ClusterState, DownsamplingAttempt, DownsamplingChange, NodeId, PeerNode};
+use common_model::ids::Epoch;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::RwLock;
+use vtstorage_engine::replicas::ReplicaStore;
+use vtstorage_raft::{ClusterNode, ProposeError};
 
 /// Interval at which the tasks check for work.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -1,8 +1,8 @@
 //! Errors of transfers, repairs and garbage collection.
 
-use crate::cluster::ProposeError;
-use crate::engine::error::StorageError;
-use common::contract::WriteError;
+use common_plan::contract::WriteError;
+use vtstorage_disk::error::StorageError;
+use vtstorage_raft::ProposeError;
 
 /// Why an attempt failed. The *source* is the replica from which spans are pulled.
 #[derive(Debug, thiserror::Error)]

@@ -5,9 +5,9 @@ use super::context::{POLL_INTERVAL, TransferContext};
 use super::error::TransferError;
 use crate::job::BackgroundJob;
 use async_trait::async_trait;
-use common::backoff::Backoff;
-use common::cluster::{ClusterState, Extent, ExtentRange, NodeId, Placement, Slot, SlotSet};
-use common::ids::Epoch;
+use common_base::backoff::Backoff;
+use common_cluster::{ClusterState, Extent, ExtentRange, NodeId, Placement, Slot, SlotSet};
+use common_model::ids::Epoch;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -157,8 +157,8 @@ impl TransferContext {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::state_with_members;
-    use common::cluster::{PlacementEntry, SlotTransfer, TransferSpec};
+    use common_cluster::{PlacementEntry, SlotTransfer, TransferSpec};
+    use vtstorage_raft::testing::state_with_members;
 
     const X: NodeId = NodeId(1);
     const Y: NodeId = NodeId(2);

@@ -1,6 +1,6 @@
 //! A node's part in rebalancing: it fetches the spans of which it is to become a replica, and drops those of which it
 //! no longer is one. Both depend only on the cluster state, so they resume after any crash. The leader decides on the
-//! transfers (see [`crate::cluster`]). Repairs fetch spans in the same way. `docs/internals/replication.md` defines the
+//! transfers (see [`vtstorage_raft`]). Repairs fetch spans in the same way. `docs/internals/replication.md` defines the
 //! terms.
 //!
 //! | Module | Purpose |

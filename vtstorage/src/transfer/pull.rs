@@ -2,8 +2,8 @@
 
 use super::context::TransferContext;
 use super::error::TransferError;
-use common::cluster::{Extent, ExtentRange, NodeId, PullItem, PullItemStream, Slot, SlotSet, SpanPullRequest};
-use common::contract::WriteError;
+use common_cluster::{Extent, ExtentRange, NodeId, PullItem, PullItemStream, Slot, SlotSet, SpanPullRequest};
+use common_plan::contract::WriteError;
 use futures::StreamExt as _;
 use std::time::Duration;
 use tokio::time::timeout;

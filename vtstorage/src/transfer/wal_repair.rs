@@ -8,19 +8,19 @@
 use super::context::{POLL_INTERVAL, REPAIR_BACKOFF, TransferContext};
 use super::error::TransferError;
 use super::pull::{ReplicaPull, extent_for_pass};
-use crate::engine::store::{CorruptPart, Engine};
 use crate::job::BackgroundJob;
-use crate::leaf::Leaf;
 use async_trait::async_trait;
-use common::backoff::Backoff;
-use common::cluster::{
+use common_base::backoff::Backoff;
+use common_cluster::{
     ClusterState, Extent, FeatureLevel, MemberState, NodeId, PullItem, PullScope, SpanPullRequest, plan_peer_sync,
 };
-use common::ids::Epoch;
-use common::time::UnixNanos;
+use common_model::ids::Epoch;
+use common_model::time::UnixNanos;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use vtstorage_engine::leaf::Leaf;
+use vtstorage_engine::store::{CorruptPart, Engine};
 
 /// A replica may have received spans this much earlier than this node, because clients retry a request for several
 /// minutes. Clocks may also have been adjusted in between.

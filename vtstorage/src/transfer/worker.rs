@@ -10,19 +10,19 @@ use super::garbage::{ReplicaGcJob, ReplicaGcProgress};
 use super::metrics::TransferMetrics;
 use super::throttle::{ClientWriteCounter, TransferThrottle};
 use super::wal_repair::LostWalRepair;
-use crate::cluster::{ClusterNode, ProposeError};
-use crate::engine::store::Engine;
 use crate::hints::ByteRateLimiter;
 use crate::job::{BackgroundJob, JobRunner};
-use crate::replicas::ReplicaStore;
-use common::backoff::Backoff;
-use common::cluster::{CommandRejection, SlotTransfer};
+use common_base::backoff::Backoff;
+use common_cluster::{CommandRejection, SlotTransfer};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::RwLock;
 use tokio::task::{AbortHandle, JoinHandle, JoinSet};
 use tokio::time::sleep;
+use vtstorage_engine::replicas::ReplicaStore;
+use vtstorage_engine::store::Engine;
+use vtstorage_raft::{ClusterNode, ProposeError};
 
 /// Backoff between the attempts of a transfer.
 const TRANSFER_BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));

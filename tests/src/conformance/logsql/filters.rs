@@ -1,10 +1,10 @@
 //! Cases that check which rows a filter matches.
 
 use serde::Deserialize;
-use vtselect::logsql::exec::RowBlock;
-use vtselect::logsql::exec::filters::RowFilter;
-use vtselect::logsql::parse_filter;
-use vtselect::logsql::value::format_rfc3339;
+use vtselect_logsql::exec::RowBlock;
+use vtselect_logsql::exec::filters::RowFilter;
+use vtselect_logsql::parse_filter;
+use vtselect_logsql::value::format_rfc3339;
 
 use super::super::CaseOutcome;
 use super::{CONTEXT, CaseFields, with_fields};

@@ -1,6 +1,6 @@
 //! Table-driven cases that match a filter against a single string.
 
-use common::query::text_filter::TextFilter;
+use common_plan::query::text_filter::TextFilter;
 
 use super::super::CaseOutcome;
 use super::CaseFields;

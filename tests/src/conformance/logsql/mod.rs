@@ -13,7 +13,7 @@ use std::path::Path;
 
 use serde::Deserialize;
 use serde_json::value::RawValue;
-use vtselect::logsql::ParseContext;
+use vtselect_logsql::ParseContext;
 
 use super::{CaseOutcome, CaseRunner, FileReport};
 

@@ -2,8 +2,8 @@
 
 use std::fmt::Display;
 
-use vtselect::logsql::LogsqlParseError;
-use vtselect::logsql::parse::{parse_pipe, parse_query, parse_stats_func};
+use vtselect_logsql::LogsqlParseError;
+use vtselect_logsql::parse::{parse_pipe, parse_query, parse_stats_func};
 
 use super::super::CaseOutcome;
 use super::{CONTEXT, with_fields};

@@ -1,12 +1,12 @@
 //! Cases for pipes applied to rows, and for the functions that pipes use.
 
-use vtselect::logsql::ast::Pipe;
-use vtselect::logsql::exec::{ExecContext, ExecError, LogsqlPipeline, RowBlock, RowDemand, json, logfmt};
-use vtselect::logsql::parse::parse_pipe;
-use vtselect::logsql::pattern::parse_pattern;
-use vtselect::logsql::quote_if_needed;
+use vtselect_logsql::ast::Pipe;
+use vtselect_logsql::exec::{ExecContext, ExecError, LogsqlPipeline, RowBlock, RowDemand, json, logfmt};
+use vtselect_logsql::parse::parse_pipe;
+use vtselect_logsql::pattern::parse_pattern;
+use vtselect_logsql::quote_if_needed;
 
-use common::contract::QueryContext;
+use common_plan::contract::QueryContext;
 
 use super::super::CaseOutcome;
 use super::tables::TableRunners;

@@ -2,12 +2,12 @@
 //! syntax tree.
 
 use serde_json::value::RawValue;
-use vtselect::logsql::ast::{FieldTest, FilterValues, LogsqlFilter, LogsqlQuery};
-use vtselect::logsql::parse::tokens;
-use vtselect::logsql::pattern::{parse_pattern, parse_template};
-use vtselect::logsql::rewrite::{StatsColumns, StatsQueryError};
-use vtselect::logsql::value::parse_rfc3339;
-use vtselect::logsql::{parse_filter, parse_query};
+use vtselect_logsql::ast::{FieldTest, FilterValues, LogsqlFilter, LogsqlQuery};
+use vtselect_logsql::parse::tokens;
+use vtselect_logsql::pattern::{parse_pattern, parse_template};
+use vtselect_logsql::rewrite::{StatsColumns, StatsQueryError};
+use vtselect_logsql::value::parse_rfc3339;
+use vtselect_logsql::{parse_filter, parse_query};
 
 use super::super::CaseOutcome;
 use super::tables::TableRunners;

@@ -1,7 +1,7 @@
 //! Table-driven cases for values: parsing, formatting and bucketing of numbers, durations, sizes, timestamps and
 //! addresses.
 
-use vtselect::logsql::value::*;
+use vtselect_logsql::value::*;
 
 use super::super::CaseOutcome;
 use super::tables::TableRunners;

@@ -5,14 +5,14 @@ use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use bytes::Bytes;
-use common::contract::{BatchWrite, SpanSink as _};
-use common::ids::{RequestId, SpanId, TenantId, TraceId};
-use common::memory::MemoryStore;
-use common::otlp::encode::protobuf;
-use common::schedule::QueryThreadPool;
-use common::span::{Resource, Span, SpanKind, StatusCode};
-use common::time::UnixNanos;
-use common::value::{AttrValue, Attribute};
+use common_memory_store::MemoryStore;
+use common_model::ids::{RequestId, SpanId, TenantId, TraceId};
+use common_model::otlp::encode::protobuf;
+use common_model::span::{Resource, Span, SpanKind, StatusCode};
+use common_model::time::UnixNanos;
+use common_model::value::{AttrValue, Attribute};
+use common_plan::contract::{BatchWrite, SpanSink as _};
+use common_plan::schedule::QueryThreadPool;
 use serde::Deserialize;
 use serde_json::Value;
 use std::sync::{Arc, LazyLock};
@@ -226,7 +226,7 @@ async fn search(query: &str, spans: &[Span]) -> Vec<Vec<Option<usize>>> {
 fn span(trace: u8, number: u64, json: &Value) -> Option<Span> {
     let start = 1_700_000_000_000_000_000 + number;
     let mut resource = Resource::default();
-    let mut instrumentation_scope = common::span::InstrumentationScope::default();
+    let mut instrumentation_scope = common_model::span::InstrumentationScope::default();
     let mut span = Span {
         trace_id: TraceId([trace; 16]),
         span_id: SpanId(number.to_be_bytes()),

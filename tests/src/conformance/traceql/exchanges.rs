@@ -3,15 +3,15 @@
 
 use super::super::{CaseOutcome, FileReport};
 use super::evaluation::{RUNTIME, get, post, router};
-use common::otlp::json::to_protobuf;
-use common::time::UnixNanos;
+use common_model::otlp::json::to_protobuf;
+use common_model::time::UnixNanos;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::OnceLock;
-use vtselect::tempo::traceql::ast::{SpansetExpr, TraceQlBody, TraceQlStage};
-use vtselect::tempo::traceql::parse;
+use vtselect_traceql::ast::{SpansetExpr, TraceQlBody, TraceQlStage};
+use vtselect_traceql::parse;
 
 const FILE: &str = "tempo_http.jsonl";
 

@@ -3,19 +3,19 @@
 
 use super::super::CaseOutcome;
 use super::evaluation::{RUNTIME, get, router, typed_value};
-use common::ids::{SpanId, TraceId};
-use common::otlp::encode::protobuf;
-use common::query::eval::ColumnValue;
-use common::query::scalar::{BucketSize, BucketSpec, parse_rfc3339};
-use common::query::{ArithmeticOp, Column, GroupKey, GroupKeyValue, SpanField};
-use common::span::{Resource, Span};
-use common::time::UnixNanos;
-use common::value::{AttrValue, Attribute};
+use common_model::ids::{SpanId, TraceId};
+use common_model::otlp::encode::protobuf;
+use common_model::span::{Resource, Span};
+use common_model::time::UnixNanos;
+use common_model::value::{AttrValue, Attribute};
+use common_plan::query::eval::ColumnValue;
+use common_plan::query::scalar::{BucketSize, BucketSpec, parse_rfc3339};
+use common_plan::query::{ArithmeticOp, Column, GroupKey, GroupKeyValue, SpanField};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use vtselect::tempo::metrics::{MetricsIntervals, default_step};
-use vtselect::tempo::traceql::ast::{FieldExpr, FieldOperator, SpansetExpr, TraceQlBody, TraceQlLiteral, TraceQlStage};
-use vtselect::tempo::traceql::parse;
+use vtselect_traceql::ast::{FieldExpr, FieldOperator, SpansetExpr, TraceQlBody, TraceQlLiteral, TraceQlStage};
+use vtselect_traceql::parse;
 
 /// Added to the timestamps of the cases, which start near 1970. It is a multiple of all steps.
 const TIME_OFFSET: u64 = 1_700_000_000_000_000_000;

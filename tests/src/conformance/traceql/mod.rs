@@ -8,8 +8,8 @@ mod metrics;
 use super::{CaseOutcome, CaseRunner, FileReport};
 use serde::Deserialize;
 use std::path::Path;
-use vtselect::tempo::traceql::ast::TraceQlQuery;
-use vtselect::tempo::traceql::{TraceQlErrorKind, parse, parse_attribute, parse_unfinished};
+use vtselect_traceql::ast::TraceQlQuery;
+use vtselect_traceql::{TraceQlErrorKind, parse, parse_attribute, parse_unfinished};
 
 /// The file names, each with the function that runs one of its lines.
 const FILES: [(&str, CaseRunner); 3] = [

@@ -1,13 +1,15 @@
 //! Test spans with everything that is valid in OTLP but rare: one trace with a different edge case in each span, and
 //! one very long trace.
 
-use common::contract::{BatchWrite, SpanSink};
-use common::ids::{RequestId, SpanId, TenantId, TraceId};
-use common::otlp::encode::{group_by_origin, protobuf};
-use common::query::scalar::format_rfc3339;
-use common::span::{InstrumentationScope, Resource, SERVICE_NAME, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
-use common::time::UnixNanos;
-use common::value::{AttrValue, Attribute};
+use common_model::ids::{RequestId, SpanId, TenantId, TraceId};
+use common_model::otlp::encode::{group_by_origin, protobuf};
+use common_model::span::{
+    InstrumentationScope, Resource, SERVICE_NAME, Span, SpanEvent, SpanKind, SpanLink, StatusCode,
+};
+use common_model::time::UnixNanos;
+use common_model::value::{AttrValue, Attribute};
+use common_plan::contract::{BatchWrite, SpanSink};
+use common_plan::query::scalar::format_rfc3339;
 use std::sync::{Arc, LazyLock};
 
 const SECOND: u64 = 1_000_000_000;

@@ -12,11 +12,11 @@ use async_trait::async_trait;
 use axum::Router;
 use axum::extract::{MatchedPath, Request};
 use axum::middleware::map_request;
-use common::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
-use common::http::ServerLifecycle;
-use common::memory::MemoryStore;
-use common::query::QueryPlan;
-use common::schedule::QueryThreadPool;
+use common_memory_store::MemoryStore;
+use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
+use common_plan::query::QueryPlan;
+use common_plan::schedule::QueryThreadPool;
+use common_server::http::ServerLifecycle;
 use parking_lot::Mutex;
 use regex::Regex;
 use request::ClientRequestCase;
@@ -97,7 +97,7 @@ fn load_clients() -> Vec<(String, ClientSchema, Vec<ClientRequestCase>)> {
 fn apis(source: Arc<dyn SpanSource>) -> QueryApis {
     let pool = Arc::new(QueryThreadPool::new("clients", 2).unwrap());
     let config = SelectConfig {
-        search_max_query_duration: common::config::Period::from_secs(600),
+        search_max_query_duration: common_base::config::Period::from_secs(600),
         ..SelectConfig::default()
     };
     query_apis(&config, source, pool, None)

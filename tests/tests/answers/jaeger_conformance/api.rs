@@ -8,11 +8,11 @@ use super::wire::{
     JaegerFindRequest, JaegerQueryParameters, JaegerTraceSummary, Operation, OperationListResponse, ProtoTime,
     QueryAttribute, ServiceListResponse, SummaryListResponse, V2OperationListResponse, V2SpanChunk,
 };
-use common::ids::{SpanId, TraceId};
-use common::otlp::decode;
-use common::query::scalar::{format_rfc3339, parse_rfc3339};
-use common::span::Span;
-use common::time::UnixNanos;
+use common_model::ids::{SpanId, TraceId};
+use common_model::otlp::decode;
+use common_model::span::Span;
+use common_model::time::UnixNanos;
+use common_plan::query::scalar::{format_rfc3339, parse_rfc3339};
 use opentelemetry_proto::tonic::common::v1::{AnyValue, any_value::Value as Typed};
 use opentelemetry_proto::tonic::trace::v1::TracesData;
 use prost::Message;

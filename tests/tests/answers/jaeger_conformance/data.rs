@@ -1,6 +1,6 @@
 //! Loads Jaeger's data set and shifts its timestamps to the recent past.
 
-use common::query::scalar::{format_rfc3339, parse_rfc3339};
+use common_plan::query::scalar::{format_rfc3339, parse_rfc3339};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -20,7 +20,7 @@ impl ConformanceData {
     pub fn find() -> Option<Self> {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/conformance/jaeger");
         if !folder.is_dir() {
-            common::skip::skip_test(&format!("needs Jaeger's conformance cases in {}", folder.display()));
+            common_testing::skip::skip_test(&format!("needs Jaeger's conformance cases in {}", folder.display()));
             return None;
         }
         let now = SystemTime::now()

@@ -15,7 +15,7 @@ mod version3;
 mod wire;
 
 use crate::open_engine;
-use common::memory::MemoryStore;
+use common_memory_store::MemoryStore;
 use data::ConformanceData;
 use std::sync::Arc;
 use target::JaegerTarget;

@@ -5,7 +5,7 @@ use super::data::ConformanceData;
 use super::searches::{json_string, json_strings};
 use super::target::JaegerTarget;
 use super::version3::decode_spans;
-use common::query::scalar::format_rfc3339;
+use common_plan::query::scalar::format_rfc3339;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};

@@ -1,9 +1,9 @@
 //! The system under test: an OTLP destination, and Jaeger's HTTP and gRPC APIs.
 
-use common::contract::{BatchWrite, SpanSink, SpanSource};
-use common::http::ServerLifecycle;
-use common::ids::{RequestId, TenantId};
-use common::schedule::QueryThreadPool;
+use common_model::ids::{RequestId, TenantId};
+use common_plan::contract::{BatchWrite, SpanSink, SpanSource};
+use common_plan::schedule::QueryThreadPool;
+use common_server::http::ServerLifecycle;
 use futures::TryStreamExt;
 use opentelemetry_proto::tonic::trace::v1::TracesData;
 use prost::Message;

@@ -5,8 +5,8 @@ use super::api::JaegerApi;
 use super::data::ConformanceData;
 use super::searches::{ACCOUNT, json_string, json_strings};
 use super::target::JaegerTarget;
-use common::otlp::{decode, json as otlp_json};
-use common::span::Span;
+use common_model::otlp::{decode, json as otlp_json};
+use common_model::span::Span;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 

@@ -7,11 +7,11 @@ mod runner;
 mod spans;
 mod vocabulary;
 
-use common::contract::{BatchWrite, SpanSink, SpanSource};
-use common::ids::{RequestId, TenantId};
-use common::memory::MemoryStore;
-use common::otlp::encode::{group_by_origin, protobuf};
-use common::schedule::QueryThreadPool;
+use common_memory_store::MemoryStore;
+use common_model::ids::{RequestId, TenantId};
+use common_model::otlp::encode::{group_by_origin, protobuf};
+use common_plan::contract::{BatchWrite, SpanSink, SpanSource};
+use common_plan::schedule::QueryThreadPool;
 use std::sync::Arc;
 use vtselect::SelectConfig;
 

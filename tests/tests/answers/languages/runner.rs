@@ -5,17 +5,16 @@ use super::spans::{NOW, spans};
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
-use common::contract::QueryContext;
+use common_plan::contract::QueryContext;
 use serde_json::Value;
 use std::sync::Arc;
 use tower::ServiceExt as _;
-use vtselect::logsql::ast::LogsqlQuery;
-use vtselect::logsql::exec::filters::RowFilter;
-use vtselect::logsql::exec::{
+use vtselect_logsql::ast::LogsqlQuery;
+use vtselect_logsql::exec::filters::RowFilter;
+use vtselect_logsql::exec::{
     ExecContext, ExecError, LogsqlPipeline, RowBlock, RowBlockSink, RowDemand, SubqueryRunner,
 };
-use vtselect::logsql::{ParseContext, parse_query};
-use vtselect::tempo::traceql;
+use vtselect_logsql::{ParseContext, parse_query};
 
 /// The lines of a result, or the error message.
 pub type ResultLines = Result<Vec<String>, String>;
@@ -58,9 +57,9 @@ impl SubqueryRunner for InputRows {
 pub async fn run_on_spans(router: &Router, language: &str, query: &str) -> ResultLines {
     match language {
         "logsql" => logsql(router, query).await,
-        "traceql" => match traceql::parse(query).map_err(|error| error.to_string())?.body {
-            traceql::ast::TraceQlBody::Traces(_) => search(router, query).await,
-            traceql::ast::TraceQlBody::Metrics(_) => traceql_metrics(router, query).await,
+        "traceql" => match vtselect_traceql::parse(query).map_err(|error| error.to_string())?.body {
+            vtselect_traceql::ast::TraceQlBody::Traces(_) => search(router, query).await,
+            vtselect_traceql::ast::TraceQlBody::Metrics(_) => traceql_metrics(router, query).await,
         },
         _ => promql(router, query).await,
     }

@@ -1,9 +1,9 @@
 //! The spans that the examples query, parsed from the table in `tests/languages/spans.md`.
 
 use super::examples::{pairs, read_repo_file};
-use common::span::{Span, SpanEvent, SpanKind, SpanLink, StatusCode};
-use common::time::UnixNanos;
-use common::value::Attribute;
+use common_model::span::{Span, SpanEvent, SpanKind, SpanLink, StatusCode};
+use common_model::time::UnixNanos;
+use common_model::value::Attribute;
 use std::sync::Arc;
 
 /// The start of January 5, 2026, in seconds.

@@ -4,25 +4,25 @@
 use super::LANGUAGES;
 use super::examples::{entries, read, read_repo_file};
 use regex::Regex;
-use vtselect::logsql::{ParseContext, parse_query};
+use vtselect_logsql::{ParseContext, parse_query};
 
-/// The language, the section with its examples (any section if empty), a file in `vtselect/src`, and a regex that
+/// The language, the section with its examples (any section if empty), a file in `vtselect`, and a regex that
 /// extracts the keywords from that file.
 #[rustfmt::skip]
 const KEYWORD_TABLES: [(&str, &str, &str, &str); 13] = [
-    ("logsql", "Filters", "logsql/parse/filters/mod.rs", r#"(?:reserved|contextual)\("(\w+)""#),
-    ("logsql", "Pipes", "logsql/parse/pipes/mod.rs", r#"(?m)^    \w+\(\w+\) +"(\w+)""#),
-    ("logsql", "Functions of stats", "logsql/parse/stats/mod.rs", r#"(?m)^    \w+\(\w+\) +"(\w+)""#),
-    ("logsql", "Functions of running", "logsql/parse/pipes/running_stats.rs", r#"eat\("(\w+)"\) \{\n.*RunningFunc"#),
-    ("logsql", "Math", "logsql/parse/pipes/math.rs", r#"(?m)^    \w+ "(\S+)" \d"#),
-    ("logsql", "Forms", "logsql/exec/pipes/format.rs", r#""(\w+)" =>"#),
-    ("traceql", "Attributes", "tempo/traceql/attribute.rs", r#"\("(\S+)", IntrinsicField::"#),
-    ("traceql", "", "tempo/traceql/lexer.rs", r#""([-+*/%^&|!<>=~]+)","#),
-    ("traceql", "", "tempo/traceql/parse/pipeline.rs", r#"eat_call\("(\w+)"\)"#),
-    ("traceql", "Functions", "tempo/traceql/parse/metrics.rs", r#"(?m)(?:eat_call|^ +)\("(\w+)""#),
-    ("promql", "Functions", "prometheus/lower/functions.rs", r#""(\w+)"(?: =>| \||, \[)"#),
-    ("promql", "Aggregations", "prometheus/lower/mod.rs", r"T_(\w+) => Aggregator"),
-    ("promql", "Operators", "prometheus/lower/mod.rs", r"T_(\w+) => (?:Operator|compare)"),
+    ("logsql", "Filters", "logsql/src/parse/filters/mod.rs", r#"(?:reserved|contextual)\("(\w+)""#),
+    ("logsql", "Pipes", "logsql/src/parse/pipes/mod.rs", r#"(?m)^    \w+\(\w+\) +"(\w+)""#),
+    ("logsql", "Functions of stats", "logsql/src/parse/stats/mod.rs", r#"(?m)^    \w+\(\w+\) +"(\w+)""#),
+    ("logsql", "Functions of running", "logsql/src/parse/pipes/running_stats.rs", r#"eat\("(\w+)"\) \{\n.*RunningFunc"#),
+    ("logsql", "Math", "logsql/src/parse/pipes/math.rs", r#"(?m)^    \w+ "(\S+)" \d"#),
+    ("logsql", "Forms", "logsql/src/exec/pipes/format.rs", r#""(\w+)" =>"#),
+    ("traceql", "Attributes", "traceql/src/attribute.rs", r#"\("(\S+)", IntrinsicField::"#),
+    ("traceql", "", "traceql/src/lexer.rs", r#""([-+*/%^&|!<>=~]+)","#),
+    ("traceql", "", "traceql/src/parse/pipeline.rs", r#"eat_call\("(\w+)"\)"#),
+    ("traceql", "Functions", "traceql/src/parse/metrics.rs", r#"(?m)(?:eat_call|^ +)\("(\w+)""#),
+    ("promql", "Functions", "src/prometheus/lower/functions.rs", r#""(\w+)"(?: =>| \||, \[)"#),
+    ("promql", "Aggregations", "src/prometheus/lower/mod.rs", r"T_(\w+) => Aggregator"),
+    ("promql", "Operators", "src/prometheus/lower/mod.rs", r"T_(\w+) => (?:Operator|compare)"),
 ];
 
 /// Pairs of a PromQL parser token name and the operator's spelling.
@@ -30,7 +30,7 @@ const OPERATOR_SPELLINGS: &str =
     "add + sub - mul * div / mod % pow ^ eqlc == neq != lss < lte <= gtr > gte >= land and lor or lunless unless";
 
 fn extract_keywords(file: &str, pattern: &str) -> Vec<String> {
-    let text = read_repo_file(&format!("vtselect/src/{file}"));
+    let text = read_repo_file(&format!("vtselect/{file}"));
     let pattern = Regex::new(pattern).unwrap();
     let words: Vec<String> = pattern.captures_iter(&text).map(|found| found[1].to_owned()).collect();
     assert!(words.len() > 3, "{file} has no table that {pattern} finds any more");
@@ -80,7 +80,7 @@ fn every_kind_of_logsql_filter_has_an_example() {
     let examples = entries(&paragraphs).flat_map(|entry| &entry.examples);
     let queries = examples.filter_map(|example| parse_query(&example.query, &ParseContext::at(0)).ok());
     let trees: String = queries.map(|query| format!(" {:?}", query.filter)).collect();
-    for kind in extract_keywords("logsql/ast/filter.rs", r"(?m)^    ([A-Z]\w+)\(.*\),$") {
+    for kind in extract_keywords("logsql/src/ast/filter.rs", r"(?m)^    ([A-Z]\w+)\(.*\),$") {
         let is_used = Regex::new(&format!(r"\b{kind}\(")).unwrap().is_match(&trees);
         assert!(is_used, "logsql.txt has no filter of the kind {kind}");
     }

@@ -2,17 +2,17 @@
 //! which runs the filter and the pipes over the rows of all spans.
 
 use super::target::LogsqlTarget;
-use common::contract::QueryContext;
-use common::ids::TenantId;
-use common::span::{InstrumentationScope, Resource, Span};
-use common::value::{AttrValue, Attribute};
+use common_model::ids::TenantId;
+use common_model::span::{InstrumentationScope, Resource, Span};
+use common_model::value::{AttrValue, Attribute};
+use common_plan::contract::QueryContext;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tests::contract_suite::{Random, SpanGenerator, encode, with_weights};
-use vtselect::logsql::exec::filters::RowFilter;
-use vtselect::logsql::exec::{ExecContext, LogsqlPipeline, RowBlock, RowDemand};
-use vtselect::logsql::fields::{StreamNameCache, span_rows};
-use vtselect::logsql::{ParseContext, parse_query};
+use vtselect_logsql::exec::filters::RowFilter;
+use vtselect_logsql::exec::{ExecContext, LogsqlPipeline, RowBlock, RowDemand};
+use vtselect_logsql::fields::{StreamNameCache, span_rows};
+use vtselect_logsql::{ParseContext, parse_query};
 
 const ACCOUNT: u32 = 5;
 const REQUESTS_PER_ROUND: u64 = 6;

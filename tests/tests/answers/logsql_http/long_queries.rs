@@ -1,10 +1,10 @@
 //! Tests long-running queries: queuing, timeouts, and cancellation when the client disconnects.
 
 use super::target::{LogsqlReply, reply};
-use common::config::Period;
-use common::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
-use common::query::QueryPlan;
-use common::schedule::QueryThreadPool;
+use common_base::config::Period;
+use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
+use common_plan::query::QueryPlan;
+use common_plan::schedule::QueryThreadPool;
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use serde_json::json;

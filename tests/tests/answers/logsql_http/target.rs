@@ -1,11 +1,11 @@
 //! The system under test: the query APIs over a store, served on a local port.
 
 use bytes::Bytes;
-use common::config::ByteSize;
-use common::contract::{BatchWrite, SpanSink, SpanSource};
-use common::ids::{RequestId, TenantId};
-use common::memory::MemoryStore;
-use common::schedule::QueryThreadPool;
+use common_base::config::ByteSize;
+use common_memory_store::MemoryStore;
+use common_model::ids::{RequestId, TenantId};
+use common_plan::contract::{BatchWrite, SpanSink, SpanSource};
+use common_plan::schedule::QueryThreadPool;
 use opentelemetry_proto::tonic::trace::v1::TracesData;
 use prost::Message;
 use serde_json::Value;
@@ -15,7 +15,7 @@ use tests::cluster::{Cluster, ClusterLayout};
 use tests::process::Server;
 use tokio::runtime::Runtime;
 use vtselect::SelectConfig;
-use vtstorage::Engine;
+use vtstorage_engine::store::Engine;
 
 /// A per-query memory budget in KiB that is enough only for small queries.
 const SMALL_BUDGET_KIB: u64 = 96;

@@ -1,9 +1,9 @@
 //! Generates small traces whose attributes have few keys and values, but cover all types.
 
-use common::ids::{SpanId, TraceId};
-use common::span::{self, Resource, SpanKind, StatusCode};
-use common::time::UnixNanos;
-use common::value::{AttrValue, Attribute};
+use common_model::ids::{SpanId, TraceId};
+use common_model::span::{self, Resource, SpanKind, StatusCode};
+use common_model::time::UnixNanos;
+use common_model::value::{AttrValue, Attribute};
 
 use std::sync::Arc;
 use tests::contract_suite::Random;

@@ -4,10 +4,10 @@
 use super::{SECOND, get_estimate, midnight, router, service, suite_store, url_encode};
 use crate::open_engine;
 use axum::Router;
-use common::ids::{SpanId, TraceId};
-use common::span::weight::is_in_sample;
-use common::span::{Resource, Span, StatusCode};
-use common::time::UnixNanos;
+use common_model::ids::{SpanId, TraceId};
+use common_model::span::weight::is_in_sample;
+use common_model::span::{Resource, Span, StatusCode};
+use common_model::time::UnixNanos;
 use serde_json::Value;
 use std::sync::Arc;
 use tests::contract_suite::Random;

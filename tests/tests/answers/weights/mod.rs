@@ -7,29 +7,29 @@ use crate::open_engine;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
-use common::cluster::{
+use common_cluster::{
     DownsamplingAdmin as _, DownsamplingRequest, Extent, NodeQuery, RetentionRule, RetentionRules, SlotSet,
 };
-use common::contract::{QueryContext, QueryMemoryPool};
-use common::ids::{SpanId, TenantId, TraceId};
-use common::memory::MemoryStore;
-use common::query::traces::SummariesQuery;
-use common::query::{Column, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter, TraceOrder};
-use common::rpc::messages;
-use common::schedule::QueryThreadPool;
-use common::span::weight::WEIGHT_KEY;
-use common::span::{Resource, Span, SpanKind, StatusCode};
-use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
-use common::value::Attribute;
-use common::wire::WireSchema;
+use common_memory_store::MemoryStore;
+use common_model::ids::{SpanId, TenantId, TraceId};
+use common_model::span::weight::WEIGHT_KEY;
+use common_model::span::{Resource, Span, SpanKind, StatusCode};
+use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::value::Attribute;
+use common_plan::contract::{QueryContext, QueryMemoryPool};
+use common_plan::query::traces::SummariesQuery;
+use common_plan::query::{Column, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter, TraceOrder};
+use common_plan::schedule::QueryThreadPool;
+use common_plan::wire::WireSchema;
+use common_server::rpc::messages;
 use serde_json::Value;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tests::contract_suite::{FlushMode, Random, StoreHarness, StoreUnderTest};
 use tower::ServiceExt as _;
 use vtselect::{SelectConfig, http_router};
-use vtstorage::Engine;
 use vtstorage::lifecycle::{DownsamplingService, LocalMetadataStore};
+use vtstorage_engine::store::Engine;
 
 const SECOND: u64 = 1_000_000_000;
 

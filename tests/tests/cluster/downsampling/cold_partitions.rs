@@ -2,12 +2,12 @@
 
 mod long {
     use super::super::*;
-    use common::cluster::TieringReport;
-    use common::date::Date;
+    use common_cluster::TieringReport;
+    use common_model::date::Date;
     use std::path::PathBuf;
     use tests::backup::copy_snapshots;
     use tests::vtctl::{vtctl, vtctl_json};
-    use vtstorage::engine::store::Failpoint;
+    use vtstorage_engine::store::Failpoint;
 
     fn flags(bucket: &Path) -> [String; 3] {
         let url = format!("--bucket.url=file://{}", bucket.display());

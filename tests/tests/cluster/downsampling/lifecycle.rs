@@ -2,8 +2,8 @@
 //! reopened for writes.
 
 use super::*;
-use common::cluster::DownsamplingStage;
-use common::date::Date;
+use common_cluster::DownsamplingStage;
+use common_model::date::Date;
 use tests::vtctl::{vtctl, vtctl_json};
 
 const DEFAULT_TRASH_SECONDS: u64 = 12 * 3_600;

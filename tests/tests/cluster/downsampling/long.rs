@@ -2,13 +2,13 @@
 //! trace is erased.
 
 use super::*;
-use common::cluster::DownsamplingStage;
-use common::date::Date;
+use common_cluster::DownsamplingStage;
+use common_model::date::Date;
 use std::time::{Duration, Instant};
 use tests::backup::{copy_dir, copy_snapshots};
 use tests::process::{ServerBinary, ServerOptions, TEST_TIMEOUT};
 use tests::vtctl::{vtctl, vtctl_json};
-use vtstorage::engine::store::Failpoint;
+use vtstorage_engine::store::Failpoint;
 
 #[test]
 fn rebalancing_and_erasure_cover_both_variants_and_undo_restores_the_full_one() {

@@ -6,16 +6,16 @@ mod lifecycle;
 mod long;
 
 use super::{node_join, under_load};
-use common::cluster::{
+use common_cluster::{
     DownsamplingAdmin as _, DownsamplingReport, DownsamplingRequest, ReplicaWrite, RequestPart, RetentionRule,
     RetentionRules, Slot, StorageNode as _,
 };
-use common::ids::{RequestId, TenantId, TraceId};
-use common::query::traces::SummariesQuery;
-use common::query::{Column, QueryPlan, QueryShape, SpanField, SpanFilter, TraceOrder};
-use common::rpc::{NodeCredentials, SharedSecret, StorageNodeClient};
-use common::span::weight::is_in_sample;
-use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::ids::{RequestId, TenantId, TraceId};
+use common_model::span::weight::is_in_sample;
+use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_plan::query::traces::SummariesQuery;
+use common_plan::query::{Column, QueryPlan, QueryShape, SpanField, SpanFilter, TraceOrder};
+use common_server::rpc::{NodeCredentials, SharedSecret, StorageNodeClient};
 use opentelemetry_proto::tonic::trace::v1::Span;
 use prost::Message as _;
 use serde_json::Value;

@@ -10,8 +10,8 @@ use super::{
     record_responses, releases_with, request, write_archives,
 };
 use crate::under_load;
-use common::date::Date;
-use common::time::{NANOS_PER_DAY, UnixNanos};
+use common_model::date::Date;
+use common_model::time::{NANOS_PER_DAY, UnixNanos};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;

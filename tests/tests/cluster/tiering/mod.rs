@@ -5,13 +5,13 @@ mod long;
 mod mock_s3;
 mod seaweedfs;
 #[allow(dead_code, reason = "the tests of vtstorage use the rest")]
-#[path = "../../../../vtstorage/src/object_storage/tests/server.rs"]
+#[path = "../../../../vtstorage/object-storage/src/tests/server.rs"]
 mod server;
 mod unreadable;
 
 use super::secret::PlantedSecret;
-use common::date::Date;
-use common::time::{NANOS_PER_DAY, UnixNanos};
+use common_model::date::Date;
+use common_model::time::{NANOS_PER_DAY, UnixNanos};
 use opentelemetry_proto::tonic::common::v1::any_value::Value as Otlp;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use prost::Message as _;

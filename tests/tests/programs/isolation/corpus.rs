@@ -1,8 +1,8 @@
 //! Test spans for two tenants. They share ids, times and the front service, so anything keyed by one of these without
 //! the tenant mixes them up. All other strings contain a marker of their tenant.
 
-use common::query::scalar::format_rfc3339;
-use common::time::UnixNanos;
+use common_model::time::UnixNanos;
+use common_plan::query::scalar::format_rfc3339;
 use serde_json::{Value, json};
 use std::ops::Range;
 use std::sync::LazyLock;

@@ -3,7 +3,7 @@
 use crate::{path_flag, sha256};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use common::time::UnixNanos;
+use common_model::time::UnixNanos;
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use serde_json::json;
 use std::fmt::Write as _;

@@ -1,7 +1,7 @@
 //! The HTTP requests of a run. Any of them may fail during a fault, so none panics on an error.
 
 use super::oracle::{FoundSpan, FoundTraces};
-use common::span::weight::WEIGHT_KEY;
+use common_model::span::weight::WEIGHT_KEY;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
 use prost::Message as _;
 use serde_json::Value;

@@ -1,7 +1,7 @@
 //! The folder that serves as the bucket: outages, and direct inspection of its objects.
 
 use super::traces::Trace;
-use common::date::Date;
+use common_model::date::Date;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use std::fs;
 use std::path::{Path, PathBuf};

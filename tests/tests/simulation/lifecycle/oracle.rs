@@ -3,7 +3,7 @@
 
 use super::plan::INITIAL_DAYS;
 use super::traces::{SPANS, Trace};
-use common::span::weight::is_in_sample;
+use common_model::span::weight::is_in_sample;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 

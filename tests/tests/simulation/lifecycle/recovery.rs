@@ -5,7 +5,7 @@ use super::deployment::{Deployment, TieringFlags, wait_until};
 use super::oracle::{Oracle, RemovalProgress, WriteOutcome};
 use super::scenario::{OpenErasure, Scenario};
 use super::traces::{SPANS, Trace};
-use common::date::Date;
+use common_model::date::Date;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::PathBuf;

@@ -7,7 +7,7 @@ use super::plan::{AGES, INITIAL_DAYS, ScenarioPlan, Step, TENANTS, all_users};
 use super::recovery::Backup;
 use super::traces::{SPANS, Trace, export_request, retention_rules, user_filter};
 use crate::rng::SimRng;
-use common::time::UnixNanos;
+use common_model::time::UnixNanos;
 use serde_json::{Value, json};
 use std::time::Instant;
 

@@ -1,8 +1,8 @@
 //! The traces that a run sends.
 
 use crate::rng::SimRng;
-use common::ids::TraceId;
-use common::time::NANOS_PER_DAY;
+use common_model::ids::TraceId;
+use common_model::time::NANOS_PER_DAY;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use prost::Message as _;

@@ -3,9 +3,9 @@
 
 use super::routing::{NodeGroup, RoutingTable};
 use bytes::Bytes;
-use common::cluster::{Slot, SlotSet};
-use common::ids::TraceId;
-use common::otlp::wire::{ProtobufError, ProtobufReader};
+use common_cluster::{Slot, SlotSet};
+use common_model::ids::TraceId;
+use common_model::otlp::wire::{ProtobufError, ProtobufReader};
 
 /// Tag of `TracesData.resource_spans`, including the wire type.
 const RESOURCE_SPANS_TAG: u8 = 1 << 3 | 2;

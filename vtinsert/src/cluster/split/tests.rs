@@ -1,9 +1,9 @@
 use super::super::routing::RoutingTable;
 use super::{RequestPiece, split_by_slot, split_with_size_limit};
-use common::cluster::{
+use common_cluster::{
     ClusterId, ClusterSettings, ClusterState, Incarnation, NewMember, NodeId, Placement, Slot, SlotSet,
 };
-use common::ids::TraceId;
+use common_model::ids::TraceId;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, InstrumentationScope, KeyValue};

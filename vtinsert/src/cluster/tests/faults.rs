@@ -3,8 +3,8 @@
 use super::memory::{CallFault, CallKind, MemoryCluster};
 use super::{batch, sink, sized_batch};
 use crate::cluster::{ReplicatedSink, ReplicationConfig};
-use common::cluster::{ClusterState, NodeId};
-use common::contract::{SpanSink, WriteError};
+use common_cluster::{ClusterState, NodeId};
+use common_plan::contract::{SpanSink, WriteError};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -415,7 +415,7 @@ async fn idle_insert_node_tracks_the_age_of_markers() {
 async fn in_flight_limit_causes_back_pressure() {
     let cluster = MemoryCluster::new(1, 1);
     let config = ReplicationConfig {
-        insert_max_inflight_bytes_per_node: common::config::ByteSize::kib(1),
+        insert_max_inflight_bytes_per_node: common_base::config::ByteSize::kib(1),
         ..ReplicationConfig::default()
     };
     let sink = Arc::new(ReplicatedSink::new(cluster.clone(), &config));

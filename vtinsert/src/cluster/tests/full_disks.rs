@@ -2,8 +2,8 @@
 
 use super::memory::{CallFault, CallKind, MemoryCluster};
 use super::{batch, sink};
-use common::cluster::NodeId;
-use common::contract::{SpanSink as _, WriteError};
+use common_cluster::NodeId;
+use common_plan::contract::{SpanSink as _, WriteError};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;

@@ -1,12 +1,12 @@
 //! An in-memory cluster with fault injection, for testing the write path.
 
 use async_trait::async_trait;
-use common::cluster::{
+use common_cluster::{
     ClusterId, ClusterSettings, ClusterState, ClusterView, Incarnation, NewMember, NodeId, NodeQuery,
     NodeResponseStream, Placement, PlacementEntry, ReplicaWrite, Slot, SlotSet, StaleMarker, StorageNode,
 };
-use common::contract::{QueryContext, QueryError, WriteError};
-use common::ids::{Epoch, RequestId, TraceId};
+use common_model::ids::{Epoch, RequestId, TraceId};
+use common_plan::contract::{QueryContext, QueryError, WriteError};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use parking_lot::Mutex;
 use prost::Message;

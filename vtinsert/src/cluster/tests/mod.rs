@@ -9,8 +9,8 @@ mod random;
 
 use super::{ReplicatedSink, ReplicationConfig};
 use bytes::Bytes;
-use common::contract::BatchWrite;
-use common::ids::{RequestId, TenantId};
+use common_model::ids::{RequestId, TenantId};
+use common_plan::contract::BatchWrite;
 use memory::MemoryCluster;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};

@@ -3,8 +3,8 @@
 use super::faults::down;
 use super::memory::{CallFault, CallKind, MemoryCluster};
 use super::{batch, sink};
-use common::cluster::NodeId;
-use common::contract::SpanSink as _;
+use common_cluster::NodeId;
+use common_plan::contract::SpanSink as _;
 use std::time::Duration;
 use tokio::time::Instant;
 

@@ -3,9 +3,9 @@
 use super::faults::{busy, down};
 use super::memory::{CallFault, CallKind, MemoryCluster};
 use super::{batch, sink};
-use common::cluster::NodeId;
-use common::contract::{SpanSink as _, WriteError};
-use common::ids::Epoch;
+use common_cluster::NodeId;
+use common_model::ids::Epoch;
+use common_plan::contract::{SpanSink as _, WriteError};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -2,8 +2,8 @@
 
 use super::memory::{CallFault, CallKind, MemoryCluster};
 use super::{batch, sink};
-use common::cluster::NodeId;
-use common::contract::{SpanSink, WriteError};
+use common_cluster::NodeId;
+use common_plan::contract::{SpanSink, WriteError};
 use proptest::prelude::*;
 use proptest::test_runner::{RngAlgorithm, TestRng};
 use std::sync::Arc;

@@ -4,10 +4,10 @@
 use super::SpanLimits;
 use super::framing::{self, FramedField, FramingReader, MalformedRequest};
 use super::reason::{RejectLocation, SpanRejectReason};
-use common::otlp::fast_path::{self, FastPathValue};
-use common::otlp::wire::{ProtobufField, ProtobufReader};
-use common::span::weight::WEIGHT_KEY;
-use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::otlp::fast_path::{self, FastPathValue};
+use common_model::otlp::wire::{ProtobufField, ProtobufReader};
+use common_model::span::weight::WEIGHT_KEY;
+use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 
 /// Any non-empty attribute, event or link takes more bytes than this. Storage needs tens of bytes for each, so a span
 /// full of empty ones, which compress to almost nothing, would use far more memory than its request.

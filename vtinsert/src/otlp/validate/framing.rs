@@ -1,7 +1,7 @@
 //! Parses the levels of a request above its spans. If their framing is corrupt, span boundaries cannot be determined,
 //! and the whole message is rejected with the offset at which parsing stopped.
 
-use common::otlp::wire::{ProtobufError, ProtobufField, ProtobufReader};
+use common_model::otlp::wire::{ProtobufError, ProtobufField, ProtobufReader};
 
 /// `ExportTraceServiceRequest.resource_spans`
 pub(super) const RESOURCE_SPANS: u32 = 1;

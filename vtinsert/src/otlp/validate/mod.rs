@@ -3,7 +3,7 @@
 //!
 //! Intentional differences from a protobuf library (prost): unknown groups are skipped even if they use the number of a
 //! known field; nested messages that this OTLP version does not define are not inspected; and values may nest up to
-//! [`common::otlp::view::MAX_VALUE_DEPTH`] levels, whereas prost stops at about 30 maps.
+//! [`common_model::otlp::view::MAX_VALUE_DEPTH`] levels, whereas prost stops at about 30 maps.
 
 mod check;
 mod framing;
@@ -17,7 +17,7 @@ pub use reason::{RejectLocation, SpanRejectReason, SpanRejections};
 
 use bytes::Bytes;
 use check::SpanChecker;
-use common::time::TimeRange;
+use common_model::time::TimeRange;
 use framing::{FramingReader, RESOURCE_SPANS};
 
 /// Limits that every span must satisfy.
@@ -39,7 +39,7 @@ pub struct ValidatedRequest {
     /// Number of spans in `otlp`.
     pub spans: u64,
     pub rejections: SpanRejections,
-    /// True if any span had a [weight](common::span::weight). Weights are removed from `otlp`.
+    /// True if any span had a [weight](common_model::span::weight). Weights are removed from `otlp`.
     pub had_weights: bool,
     /// True if there are spans under the field number of old OTLP versions. Those spans were not validated.
     pub has_legacy_spans: bool,

@@ -1,6 +1,6 @@
 //! Reasons for rejecting spans, with their messages for clients and their metric labels.
 
-use common::otlp::wire::ProtobufError;
+use common_model::otlp::wire::ProtobufError;
 use std::fmt;
 
 /// The reason why a span, or its resource or scope, is invalid.

@@ -4,7 +4,7 @@
 use super::check::{SPAN_ATTRIBUTES, SpanChecker, is_weight};
 use super::framing::{self, FramingReader, MalformedRequest};
 use super::reason::RejectLocation;
-use common::otlp::write::MessageWriter;
+use common_model::otlp::write::MessageWriter;
 
 /// Returns `body` without the parts that `checker` rejects. The checks are run a second time instead of being recorded:
 /// invalid requests are rare, and a list of removals could be larger than the request.

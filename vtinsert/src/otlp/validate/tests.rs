@@ -1,6 +1,6 @@
 use super::*;
-use common::otlp::write::MessageWriter;
-use common::time::UnixNanos;
+use common_model::otlp::write::MessageWriter;
+use common_model::time::UnixNanos;
 
 const LIMITS: SpanLimits = SpanLimits {
     max_attributes: 3,
@@ -235,7 +235,7 @@ fn rejections_are_summarized_in_the_message() {
 
 #[test]
 fn weight_attribute_is_stripped_in_any_encoding() {
-    let key = common::span::weight::WEIGHT_KEY.as_bytes();
+    let key = common_model::span::weight::WEIGHT_KEY.as_bytes();
     let twenty = [3 << 3, 20];
     let limits = SpanLimits {
         max_key_length: key.len(),

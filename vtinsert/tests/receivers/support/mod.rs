@@ -4,9 +4,9 @@
 pub mod arbitrary;
 pub mod client;
 
-use common::contract::{BatchWrite, SpanSink, WriteError};
-use common::http::{ConnectionLimits, HttpApp, PathPrefix, ServerLifecycle, serve};
-use common::time::UnixNanos;
+use common_model::time::UnixNanos;
+use common_plan::contract::{BatchWrite, SpanSink, WriteError};
+use common_server::http::{ConnectionLimits, HttpApp, PathPrefix, ServerLifecycle, serve};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};

@@ -1,8 +1,8 @@
 //! Adjustments to span, event and resource attributes.
 
 use super::add_warning;
-use common::span::{Resource, Span};
-use common::value::{AttrValue, Attribute, find};
+use common_model::span::{Resource, Span};
+use common_model::value::{AttrValue, Attribute, find};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 

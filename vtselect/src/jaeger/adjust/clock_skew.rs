@@ -3,14 +3,14 @@
 //! limit.
 
 use super::add_warning;
-use crate::go::duration;
-use common::ids::SpanId;
-use common::span::{Resource, Span};
-use common::time::UnixNanos;
-use common::value::{AttrValue, find};
+use common_model::ids::SpanId;
+use common_model::span::{Resource, Span};
+use common_model::time::UnixNanos;
+use common_model::value::{AttrValue, find};
 use hashbrown::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
+use vtselect_go_formats::duration;
 
 /// Shifts timestamps by at most `max`; zero only adds warnings. Returns true if every span is reachable from a root.
 /// Spans that are their own ancestors are left unchanged.

@@ -2,8 +2,8 @@
 //! to the root. If there is no root, they hang or show nothing.
 
 use super::add_warning;
-use common::ids::SpanId;
-use common::span::{Span, SpanLink};
+use common_model::ids::SpanId;
+use common_model::span::{Span, SpanLink};
 use hashbrown::HashMap;
 use std::collections::BTreeSet;
 
@@ -181,7 +181,7 @@ impl SpanTopologicalSort {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use common::ids::TraceId;
+    use common_model::ids::TraceId;
     use proptest::prelude::*;
 
     const TRACE: TraceId = TraceId([7; 16]);

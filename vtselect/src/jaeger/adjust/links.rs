@@ -1,7 +1,7 @@
 //! Removes invalid span links.
 
 use super::add_warning;
-use common::span::Span;
+use common_model::span::Span;
 
 /// Removes links without a trace id and adds a warning for each.
 pub(crate) fn remove_without_trace(spans: &mut [Span]) {

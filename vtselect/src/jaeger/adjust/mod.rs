@@ -18,8 +18,8 @@ mod tests;
 use super::render::WARNINGS;
 pub(crate) use cycles::remove as remove_cycles;
 
-use common::span::{Span, Trace};
-use common::value::{AttrValue, Attribute};
+use common_model::span::{Span, Trace};
+use common_model::value::{AttrValue, Attribute};
 use std::time::Duration;
 
 /// Applies all adjustments to the spans of one trace. `max_skew` limits how far timestamps are shifted; zero only adds

@@ -1,8 +1,8 @@
 //! Separates client and server spans that share an id, as Zipkin clients send them. The server span gets a new id and
 //! becomes a child of the client span, and its children are reparented to the new id.
 
-use common::ids::SpanId;
-use common::span::{Span, SpanKind};
+use common_model::ids::SpanId;
+use common_model::span::{Span, SpanKind};
 use hashbrown::{HashMap, HashSet};
 
 pub(crate) fn make_unique(spans: &mut [Span]) {

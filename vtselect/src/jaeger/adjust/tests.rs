@@ -1,9 +1,9 @@
 //! Tests each adjustment on the smallest trace that needs it.
 
 use super::*;
-use common::ids::{SpanId, TraceId};
-use common::span::{Resource, SpanEvent, SpanKind, SpanLink};
-use common::time::UnixNanos;
+use common_model::ids::{SpanId, TraceId};
+use common_model::span::{Resource, SpanEvent, SpanKind, SpanLink};
+use common_model::time::UnixNanos;
 use std::sync::Arc;
 
 fn id(number: u64) -> SpanId {
@@ -33,7 +33,7 @@ fn on_host(host: &str, span: Span) -> Span {
 }
 
 fn warnings(span: &Span) -> Vec<String> {
-    match common::value::find(&span.attributes, WARNINGS) {
+    match common_model::value::find(&span.attributes, WARNINGS) {
         Some(AttrValue::Array(texts)) => texts.iter().map(AttrValue::to_text).collect(),
         _ => Vec::new(),
     }

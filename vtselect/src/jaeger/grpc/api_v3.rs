@@ -18,8 +18,8 @@ use super::shared::{
     search_shape, service_summaries, summaries_shape,
 };
 use async_trait::async_trait;
-use common::query::traces::TraceSummary as StoredTraceSummary;
-use common::query::{QueryPlan, QueryShape};
+use common_plan::query::traces::TraceSummary as StoredTraceSummary;
+use common_plan::query::{QueryPlan, QueryShape};
 use prost::Message as _;
 use tonic::codec::CompressionEncoding::{Gzip, Zstd};
 use tonic::{Request, Response, Status};

@@ -11,7 +11,7 @@ mod storage;
 mod tests;
 
 use super::JaegerApi;
-use common::http::GrpcServices;
+use common_server::http::GrpcServices;
 pub(crate) use shared::capabilities;
 use std::sync::Arc;
 

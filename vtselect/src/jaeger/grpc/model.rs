@@ -4,8 +4,8 @@ use super::super::render::{is_child_of, is_link_to_parent, is_warnings_attribute
 use super::super::service::display_name;
 use super::message::api_v2::{self, KeyValue, Log, Process, SpanRef, SpanRefType, ValueType};
 use super::message::storage::Time;
-use common::span::{SERVICE_NAME, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
-use common::value::{AttrValue, Attribute, find};
+use common_model::span::{SERVICE_NAME, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
+use common_model::value::{AttrValue, Attribute, find};
 
 pub(super) fn span(span: &Span) -> api_v2::Span {
     api_v2::Span {

@@ -11,14 +11,13 @@ use super::message::storage::{
     Dependency, FilterCapabilities, GetCapabilitiesResponse, Operation, SearchCapabilities, ServiceSummary, Time,
     TracesData,
 };
-use crate::http::with_estimated_header;
-use common::contract::QueryContext;
-use common::ids::TraceId;
-use common::otlp::encode::{group_by_origin, protobuf};
-use common::query::traces::{SpanCounts, SummariesQuery, TraceSummary};
-use common::query::{QueryPlan, QueryResult, QueryShape, TraceOrder};
-use common::span::{Span, SpanKind, Trace};
-use common::time::{TimeRange, UnixNanos};
+use common_model::ids::TraceId;
+use common_model::otlp::encode::{group_by_origin, protobuf};
+use common_model::span::{Span, SpanKind, Trace};
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::contract::QueryContext;
+use common_plan::query::traces::{SpanCounts, SummariesQuery, TraceSummary};
+use common_plan::query::{QueryPlan, QueryResult, QueryShape, TraceOrder};
 use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
 use prost::Message as _;
@@ -26,6 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tonic::metadata::MetadataMap;
 use tonic::{Extensions, Response, Status};
+use vtselect_runner::http::with_estimated_header;
 
 /// A stream of gRPC response messages.
 pub(super) type GrpcResponseStream<T> = BoxStream<'static, Result<T, Status>>;

@@ -16,9 +16,9 @@ use super::shared::{
     search_shape, service_summaries, summaries_shape,
 };
 use async_trait::async_trait;
-use common::otlp::decode::any_value;
-use common::query::traces::TraceSummary as StoredTraceSummary;
-use common::query::{QueryPlan, QueryShape};
+use common_model::otlp::decode::any_value;
+use common_plan::query::traces::TraceSummary as StoredTraceSummary;
+use common_plan::query::{QueryPlan, QueryShape};
 use prost::Message as _;
 use tonic::codec::CompressionEncoding::{Gzip, Zstd};
 use tonic::{Request, Response, Status};

@@ -13,24 +13,24 @@ use super::message::storage::{
 use super::message::{api_v2, api_v3, expression};
 use super::*;
 use crate::SelectConfig;
-use crate::query::QueryRunner;
 use async_trait::async_trait;
 use axum::Router;
-use common::contract::{BatchWrite, QueryContext, QueryError, QueryResultStream, SpanSink as _, SpanSource};
-use common::http::ServerLifecycle;
-use common::ids::{RequestId, SpanId, TenantId, TraceId};
-use common::memory::MemoryStore;
-use common::otlp::decode;
-use common::otlp::encode::protobuf;
-use common::query::QueryPlan;
-use common::schedule::QueryThreadPool;
-use common::span::{Resource, Span, SpanKind, StatusCode};
-use common::time::UnixNanos;
-use common::value::{AttrValue, Attribute};
+use common_memory_store::MemoryStore;
+use common_model::ids::{RequestId, SpanId, TenantId, TraceId};
+use common_model::otlp::decode;
+use common_model::otlp::encode::protobuf;
+use common_model::span::{Resource, Span, SpanKind, StatusCode};
+use common_model::time::UnixNanos;
+use common_model::value::{AttrValue, Attribute};
+use common_plan::contract::{BatchWrite, QueryContext, QueryError, QueryResultStream, SpanSink as _, SpanSource};
+use common_plan::query::QueryPlan;
+use common_plan::schedule::QueryThreadPool;
+use common_server::http::ServerLifecycle;
 use futures::TryStreamExt as _;
 use prost::Message as _;
 use tonic::Code;
 use tonic::codec::CompressionEncoding::{Gzip, Zstd};
+use vtselect_runner::query::QueryRunner;
 
 const START: u64 = 1_700_000_000_000_000_000;
 

@@ -5,14 +5,14 @@ use super::super::envelope::{JaegerApiError, JaegerEnvelope, close_list, json_re
 use super::super::service::{display_name, stored_names};
 use super::page_not_found;
 use super::request::JaegerApiCall;
-use crate::http::{json, partial_warning};
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse as _, Response};
-use common::query::{CatalogQuery, QueryPlan, QueryResult, ServiceOperation};
-use common::span::SpanKind;
+use common_model::span::SpanKind;
+use common_plan::query::{CatalogQuery, QueryPlan, QueryResult, ServiceOperation};
 use percent_encoding::percent_decode_str;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use vtselect_runner::http::{json, partial_warning};
 
 /// `GET /api/services`: returns all service names, sorted.
 pub(crate) async fn services(

@@ -5,15 +5,15 @@ use super::super::envelope::{JaegerApiError, JaegerEnvelope, close_list, json_re
 use super::super::params;
 use super::super::service::display_name;
 use super::request::JaegerApiCall;
-use crate::http::{json, mark_partial};
 use axum::extract::State;
 use axum::response::Response;
-use common::query::graph::{CallFunction, CallGroup, ConnectionType, ServiceGraphQuery};
-use common::query::states::State as AggregateState;
-use common::query::{AggregateGroups, QueryPlan, QueryResult, QueryShape, SpanFilter};
-use common::time::{TimeRange, UnixNanos};
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::query::graph::{CallFunction, CallGroup, ConnectionType, ServiceGraphQuery};
+use common_plan::query::states::State as AggregateState;
+use common_plan::query::{AggregateGroups, QueryPlan, QueryResult, QueryShape, SpanFilter};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use vtselect_runner::http::{json, mark_partial};
 
 /// One day.
 const DEFAULT_LOOKBACK_MILLIS: u64 = 86_400_000;

@@ -3,11 +3,11 @@
 use super::super::render::{BYTES_PER_SPAN, JaegerTraceWriter};
 use super::super::{JaegerApi, adjust};
 use bytes::Bytes;
-use common::contract::{QueryContext, QueryError};
-use common::ids::{TenantId, TraceId};
-use common::otlp::encode::{self, OtlpJsonStyle};
-use common::schedule::{QueryThreadPool, maybe_yield};
-use common::span::Trace;
+use common_model::ids::{TenantId, TraceId};
+use common_model::otlp::encode::{self, OtlpJsonStyle};
+use common_model::span::Trace;
+use common_plan::contract::{QueryContext, QueryError};
+use common_plan::schedule::{QueryThreadPool, maybe_yield};
 use futures::future::try_join_all;
 use std::sync::Arc;
 use std::time::Duration;
@@ -154,8 +154,8 @@ fn encode_jaeger(traces: &[Trace], sort_processes: bool) -> Result<Vec<(TraceId,
 #[cfg(test)]
 mod tests {
     use super::*;
-    use common::ids::SpanId;
-    use common::span::Span;
+    use common_model::ids::SpanId;
+    use common_model::span::Span;
 
     #[tokio::test]
     async fn trace_order_is_preserved_with_one_or_more_threads() {

@@ -6,24 +6,24 @@ use super::super::envelope::{JaegerApiError, JaegerEnvelope, close_list, json_re
 use super::super::params;
 use super::super::service;
 use super::request::JaegerApiCall;
-use crate::http::{json, mark_partial};
-use crate::query::QuerySession;
-use crate::query::windows::{SlidingWindows, WindowQuantiles, WindowSums};
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
-use common::contract::{QueryContext, QueryError};
-use common::query::scalar::format_rfc3339;
-use common::query::states::StateList;
-use common::query::{
+use common_model::span::{SpanKind, StatusCode};
+use common_model::time::UnixNanos;
+use common_plan::contract::{QueryContext, QueryError};
+use common_plan::query::scalar::format_rfc3339;
+use common_plan::query::states::StateList;
+use common_plan::query::{
     AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKey, Predicate, QueryPlan,
     QueryResult, QueryShape, SpanField, SpanFilter,
 };
-use common::schedule::maybe_yield;
-use common::span::{SpanKind, StatusCode};
-use common::time::UnixNanos;
+use common_plan::schedule::maybe_yield;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use vtselect_runner::http::{json, mark_partial};
+use vtselect_runner::query::QuerySession;
+use vtselect_runner::query::windows::{SlidingWindows, WindowQuantiles, WindowSums};
 
 /// The metric to compute from spans.
 #[derive(Clone, Copy, PartialEq, Debug)]

@@ -3,15 +3,15 @@
 use super::super::JaegerApi;
 use super::super::envelope::JaegerApiError;
 use super::super::params;
-use crate::http::UrlParams;
-use crate::query::{QueryRequest, QueryRunOutput, QuerySession, ResultKind};
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
-use common::ids::TenantId;
-use common::query::QueryPlan;
-use common::running::QueryCaller;
-use common::tenancy::{TenantError, tenant_from_headers};
+use common_model::ids::TenantId;
+use common_plan::query::QueryPlan;
+use common_server::running_queries::QueryCaller;
+use common_server::tenancy::{TenantError, tenant_from_headers};
 use std::convert::Infallible;
+use vtselect_runner::http::UrlParams;
+use vtselect_runner::query::{QueryRequest, QueryRunOutput, QuerySession, ResultKind};
 
 /// The parameters, caller and tenant of a Jaeger API request.
 #[derive(Debug)]

@@ -12,11 +12,11 @@ use super::request::JaegerApiCall;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use bytes::Bytes;
-use common::contract::PartialResultFlag;
-use common::ids::TraceId;
-use common::query::{QueryPlan, QueryResult};
-use common::span::Trace;
-use common::time::UnixNanos;
+use common_model::ids::TraceId;
+use common_model::span::Trace;
+use common_model::time::UnixNanos;
+use common_plan::contract::PartialResultFlag;
+use common_plan::query::{QueryPlan, QueryResult};
 use std::collections::HashSet;
 use std::sync::Arc;
 use tokio::task::{JoinError, spawn_blocking};
@@ -129,19 +129,19 @@ async fn respond(found: EncodedTraces, missing: Vec<MissingTrace>, pretty: bool)
 mod tests {
     use crate::SelectConfig;
     use crate::jaeger::JaegerApi;
-    use crate::query::QueryRunner;
     use async_trait::async_trait;
     use axum::body::{Body, to_bytes};
     use axum::http::Request;
-    use common::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
-    use common::ids::{SpanId, TraceId};
-    use common::query::{QueryPlan, QueryResult, RankedTrace, ScanStats};
-    use common::schedule::QueryThreadPool;
-    use common::span::{Span, Trace};
+    use common_model::ids::{SpanId, TraceId};
+    use common_model::span::{Span, Trace};
+    use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
+    use common_plan::query::{QueryPlan, QueryResult, RankedTrace, ScanStats};
+    use common_plan::schedule::QueryThreadPool;
     use futures::{StreamExt as _, stream};
     use serde_json::Value;
     use std::sync::Arc;
     use tower::ServiceExt as _;
+    use vtselect_runner::query::QueryRunner;
 
     /// A source with one trace that returns each span in a separate result part.
     struct SplitTraceSource;

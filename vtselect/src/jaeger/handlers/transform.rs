@@ -6,15 +6,15 @@ use super::super::adjust::remove_cycles;
 use super::super::envelope::{JaegerApiError, JaegerEnvelope, JsonResponseBody, close_list, json_response};
 use super::super::render::JaegerTraceWriter;
 use super::request::JaegerApiCall;
-use crate::http::read_body;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::Response;
-use common::ids::TraceId;
-use common::otlp::{decode, json};
-use common::span::Span;
+use common_model::ids::TraceId;
+use common_model::otlp::{decode, json};
+use common_model::span::Span;
 use std::collections::HashMap;
 use std::sync::Arc;
+use vtselect_runner::http::read_body;
 
 /// Maximum body size. Users upload trace files to this endpoint through the UI.
 const MAX_BODY_BYTES: usize = 32 << 20;
@@ -80,11 +80,11 @@ fn group_by_trace(spans: Vec<Span>) -> Vec<(TraceId, Vec<Span>)> {
 mod tests {
     use super::*;
     use crate::SelectConfig;
-    use crate::query::QueryRunner;
-    use common::config::ByteSize;
-    use common::memory::MemoryStore;
-    use common::schedule::QueryThreadPool;
+    use common_base::config::ByteSize;
+    use common_memory_store::MemoryStore;
+    use common_plan::schedule::QueryThreadPool;
     use tower::ServiceExt as _;
+    use vtselect_runner::query::QueryRunner;
 
     #[tokio::test]
     async fn uploads_are_subject_to_the_query_memory_limit() {

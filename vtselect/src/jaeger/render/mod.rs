@@ -13,11 +13,11 @@ mod value;
 
 use super::envelope::close_list;
 use super::ids::write_trace_id;
-use crate::http::json;
-use common::ids::TraceId;
-use common::span::Span;
+use common_model::ids::TraceId;
+use common_model::span::Span;
 use process::ProcessTable;
 pub(crate) use span::{is_child_of, is_link_to_parent, is_warnings_attribute, warnings};
+use vtselect_runner::http::json;
 
 /// Estimated size of a rendered span, used to preallocate the buffer.
 pub(crate) const BYTES_PER_SPAN: usize = 1_400;

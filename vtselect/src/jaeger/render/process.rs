@@ -3,12 +3,12 @@
 use super::super::envelope::close_list;
 use super::super::service;
 use super::value::write_tag;
-use crate::http::json;
-use common::span::{Resource, SERVICE_NAME};
-use common::value::Attribute;
+use common_model::span::{Resource, SERVICE_NAME};
+use common_model::value::Attribute;
 use hashbrown::{DefaultHashBuilder, HashMap};
 use indexmap::IndexSet;
 use std::sync::Arc;
+use vtselect_runner::http::json;
 
 type InsertionOrderedSet<T> = IndexSet<T, DefaultHashBuilder>;
 

@@ -4,11 +4,11 @@ use super::super::envelope::close_list;
 use super::super::ids::write_trace_id;
 use super::WARNINGS;
 use super::value::{write_string_tag, write_tag};
-use crate::http::json;
-use common::ids::SpanId;
-use common::span::{Span, SpanEvent, SpanKind, SpanLink, StatusCode};
-use common::time::UnixNanos;
-use common::value::{AttrValue, Attribute, find};
+use common_model::ids::SpanId;
+use common_model::span::{Span, SpanEvent, SpanKind, SpanLink, StatusCode};
+use common_model::time::UnixNanos;
+use common_model::value::{AttrValue, Attribute, find};
+use vtselect_runner::http::json;
 
 /// Link attribute that holds the OpenTracing reference type.
 const REF_TYPE: &str = "opentracing.ref_type";

@@ -1,10 +1,10 @@
 //! Tests each part of the mapping from OTLP to Jaeger v1 JSON.
 
 use super::*;
-use common::ids::SpanId;
-use common::span::{InstrumentationScope, Resource, SpanEvent, SpanKind, SpanLink, StatusCode};
-use common::time::UnixNanos;
-use common::value::{AttrValue, Attribute};
+use common_model::ids::SpanId;
+use common_model::span::{InstrumentationScope, Resource, SpanEvent, SpanKind, SpanLink, StatusCode};
+use common_model::time::UnixNanos;
+use common_model::value::{AttrValue, Attribute};
 use serde_json::{Value, json};
 
 fn render_trace(spans: &[Span]) -> Value {

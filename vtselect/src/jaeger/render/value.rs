@@ -1,9 +1,9 @@
 //! Renders Jaeger tags, each a key with a typed value.
 
-use crate::http::json;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use common::value::{AttrValue, Attribute};
+use common_model::value::{AttrValue, Attribute};
+use vtselect_runner::http::json;
 
 /// Larger integers lose precision in JavaScript, so they are written as strings.
 const MAX_SAFE_INTEGER: u64 = (1 << 53) - 1;

@@ -1,8 +1,8 @@
 //! Cursor-based pagination of searches. The page token identifies the last item of the previous page, so newly ingested
 //! spans do not shift pages, and any node can serve the next one.
 
-use common::ids::{SpanId, TraceId};
-use common::span::{Span, SpanKind};
+use common_model::ids::{SpanId, TraceId};
+use common_model::span::{Span, SpanKind};
 use std::cmp::Reverse;
 use std::fmt::{self, Display, Formatter};
 use std::str::FromStr;

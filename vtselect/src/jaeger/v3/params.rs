@@ -6,14 +6,14 @@ use super::super::grpc::message::expression::Call as FilterExpression;
 use super::super::params::{go_bool, string_map};
 use super::super::search::{DEFAULT_LIMIT, JaegerSearchConditions};
 use super::page::PageRequest;
-use crate::go::duration;
-use crate::http::UrlParams;
-use common::ids::TenantId;
-use common::query::scalar::parse_rfc3339_url_param;
-use common::query::{QueryPlan, QueryShape, SpanFilter};
-use common::time::{TimeRange, UnixNanos};
+use common_model::ids::TenantId;
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::query::scalar::parse_rfc3339_url_param;
+use common_plan::query::{QueryPlan, QueryShape, SpanFilter};
 use serde::Deserialize;
 use std::fmt::Display;
+use vtselect_go_formats::duration;
+use vtselect_runner::http::UrlParams;
 
 /// Alternative names of a parameter. The first one that is present is used.
 type ParamAliases = &'static [&'static str];

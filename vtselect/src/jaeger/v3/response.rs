@@ -3,9 +3,9 @@
 
 use super::super::envelope::{JaegerApiError, JsonResponseBody, json_response};
 use crate::api_error::{ApiErrorFormat, QueryApiError};
-use crate::http::json;
 use axum::response::Response;
 use serde::Serialize;
+use vtselect_runner::http::json;
 
 /// Error of the Jaeger v3 HTTP API.
 pub(super) type JaegerV3Error = QueryApiError<GatewayErrorFormat>;

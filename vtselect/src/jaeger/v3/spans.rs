@@ -6,17 +6,17 @@ use super::super::handlers::JaegerApiCall;
 use super::page::PageCursor;
 use super::params;
 use super::response::JaegerV3Error;
-use crate::query::QuerySession;
 use axum::extract::State;
 use axum::response::Response;
-use common::contract::QueryError;
-use common::otlp::encode::{OtlpJsonStyle, protobuf, resource_spans_json};
-use common::query::{QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery};
-use common::span::Span;
-use common::time::{TimeRange, UnixNanos};
+use common_model::otlp::encode::{OtlpJsonStyle, protobuf, resource_spans_json};
+use common_model::span::Span;
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::contract::QueryError;
+use common_plan::query::{QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery};
 use futures::TryStreamExt as _;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use vtselect_runner::query::QuerySession;
 
 /// `GET /api/v3/spans`.
 pub(super) async fn spans(State(api): State<Arc<JaegerApi>>, call: JaegerApiCall) -> Result<Response, JaegerV3Error> {

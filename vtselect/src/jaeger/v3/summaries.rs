@@ -10,10 +10,10 @@ use super::params;
 use super::response::{JaegerV3Error, success};
 use axum::extract::State;
 use axum::response::Response;
-use common::query::traces::{
+use common_plan::query::traces::{
     SpanCounts, SpanSelector, SpanSetAggregate, SpanSetScalar, SpanSetStage, SummariesQuery, TraceSummary,
 };
-use common::query::{
+use common_plan::query::{
     Column, CompareOp, Predicate, QueryPlan, QueryResult, QueryShape, SpanExpr, SpanField, SpanFilter, TraceOrder,
 };
 use serde::Serialize;

@@ -10,7 +10,7 @@ use super::params;
 use super::response::JaegerV3Error;
 use axum::extract::{Path, State};
 use axum::response::Response;
-use common::query::{QueryPlan, QueryShape, TraceOrder};
+use common_plan::query::{QueryPlan, QueryShape, TraceOrder};
 use std::sync::Arc;
 
 /// `GET /api/v3/traces`.

@@ -3,10 +3,10 @@
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::header::CONTENT_TYPE;
-use common::ids::TenantId;
-use common::running::QueryCaller;
-use common::tenancy::tenant_from_headers;
-use common::time::UnixNanos;
+use common_model::ids::TenantId;
+use common_model::time::UnixNanos;
+use common_server::running_queries::QueryCaller;
+use common_server::tenancy::tenant_from_headers;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -14,18 +14,18 @@ use std::time::Duration;
 use url::form_urlencoded;
 use utoipa::IntoParams;
 
-use super::super::ast::{LogsqlFilter, LogsqlQuery};
-use super::super::fields::suggest_field;
-use super::super::quote::AlwaysQuoted;
-use super::super::value::{parse_duration, parse_time};
-use super::super::{
-    LogsqlParseError, ParseContext, corrected_query, parse_user_filter, parse_user_query, quote_if_needed,
-};
 use super::error::LogsqlApiError;
 use super::multipart;
 use super::window::{RequestWindow, StepGrid};
-use crate::http::{UrlParams, read_body};
-use crate::query::{QueryLanguage, QueryRequest, ResultKind};
+use vtselect_logsql::ast::{LogsqlFilter, LogsqlQuery};
+use vtselect_logsql::fields::suggest_field;
+use vtselect_logsql::quote::AlwaysQuoted;
+use vtselect_logsql::value::{parse_duration, parse_time};
+use vtselect_logsql::{
+    LogsqlParseError, ParseContext, corrected_query, parse_user_filter, parse_user_query, quote_if_needed,
+};
+use vtselect_runner::http::{UrlParams, read_body};
+use vtselect_runner::query::{QueryLanguage, QueryRequest, ResultKind};
 
 /// Maximum size of a form body.
 const MAX_FORM_BYTES: usize = 4 << 20;

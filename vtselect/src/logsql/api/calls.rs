@@ -3,21 +3,21 @@
 
 use axum::extract::{Request, State};
 use axum::response::Response;
-use common::contract::QueryError;
-use common::query::graph::{ConnectionType, ServiceEdge, ServiceGraphQuery};
-use common::query::{QueryResult, QueryShape};
+use common_plan::contract::QueryError;
+use common_plan::query::graph::{ConnectionType, ServiceEdge, ServiceGraphQuery};
+use common_plan::query::{QueryResult, QueryShape};
 use serde::Serialize;
 use std::sync::Arc;
 use utoipa::ToSchema;
 
-use super::super::ast::LogsqlQuery;
-use super::super::exec::ExecError;
 use super::super::run::LogsqlEngine;
 use super::LogsqlApi;
 use super::arguments::{LogsqlArgs, LogsqlFilterParams};
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
-use crate::findings::calls_near;
-use crate::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
+use vtselect_findings::calls_near;
+use vtselect_logsql::ast::LogsqlQuery;
+use vtselect_logsql::exec::ExecError;
+use vtselect_runner::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
 
 /// Default and maximum number of hops that are followed from a service.
 const DEFAULT_DEPTH: u64 = 1;
@@ -161,18 +161,18 @@ impl<'e> ServiceEdgeJson<'e> {
 mod tests {
     use super::*;
     use crate::SelectConfig;
-    use crate::query::QueryRunner;
     use async_trait::async_trait;
     use axum::body::{Body, to_bytes};
-    use common::contract::{BatchWrite, QueryContext, QueryResultStream, SpanSink as _, SpanSource};
-    use common::ids::{RequestId, SpanId, TenantId, TraceId};
-    use common::memory::MemoryStore;
-    use common::otlp::encode::protobuf;
-    use common::query::QueryPlan;
-    use common::schedule::QueryThreadPool;
-    use common::span::{Span, SpanKind};
-    use common::time::UnixNanos;
-    use common::wire::WireSchema;
+    use common_memory_store::MemoryStore;
+    use common_model::ids::{RequestId, SpanId, TenantId, TraceId};
+    use common_model::otlp::encode::protobuf;
+    use common_model::span::{Span, SpanKind};
+    use common_model::time::UnixNanos;
+    use common_plan::contract::{BatchWrite, QueryContext, QueryResultStream, SpanSink as _, SpanSource};
+    use common_plan::query::QueryPlan;
+    use common_plan::schedule::QueryThreadPool;
+    use common_plan::wire::WireSchema;
+    use vtselect_runner::query::QueryRunner;
 
     /// Rejects plans that a storage node of release 0.2.0 does not support.
     struct Schema2Store(MemoryStore);

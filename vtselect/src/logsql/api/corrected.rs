@@ -4,10 +4,10 @@ use axum::extract::Request;
 use axum::response::Response;
 use serde_json::json;
 
-use super::super::{ParseContext, corrected_query};
 use super::arguments::LogsqlArgs;
 use super::error::LogsqlApiError;
 use super::execute::json_response;
+use vtselect_logsql::{ParseContext, corrected_query};
 
 /// Returns the corrected query, or the original if it needs no correction or none is found.
 pub(super) async fn corrected(request: Request) -> Result<Response, LogsqlApiError> {

@@ -1,7 +1,7 @@
 //! Writes rows as CSV (RFC 4180) with a header line.
 
-use super::super::ast::{FieldPattern, LogsqlQuery, Pipe};
-use super::super::exec::RowBlock;
+use vtselect_logsql::ast::{FieldPattern, LogsqlQuery, Pipe};
+use vtselect_logsql::exec::RowBlock;
 
 /// Writes rows as CSV lines.
 #[derive(Debug, PartialEq, Eq)]
@@ -67,8 +67,8 @@ fn write_line<'v>(values: impl Iterator<Item = &'v str>, out: &mut String) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::{ParseContext, parse_query};
     use super::*;
+    use vtselect_logsql::{ParseContext, parse_query};
 
     fn writer_for(query: &str) -> Option<CsvWriter> {
         CsvWriter::for_query(&parse_query(query, &ParseContext::at(0)).expect(query))

@@ -3,25 +3,25 @@
 
 use axum::extract::{Request, State};
 use axum::response::Response;
-use common::contract::QueryError;
-use common::query::{Column, Predicate, QueryPlan, QueryResult, QueryShape, SpanField, SpanFilter, field_text};
-use common::time::TimeRange;
+use common_model::time::TimeRange;
+use common_plan::contract::QueryError;
+use common_plan::query::{Column, Predicate, QueryPlan, QueryResult, QueryShape, SpanField, SpanFilter, field_text};
 use serde::Serialize;
 use std::sync::Arc;
 use utoipa::{IntoParams, ToSchema};
 
-use super::super::ast::LogsqlQuery;
-use super::super::exec::ExecError;
-use super::super::fields::column_name;
 use super::super::run::LogsqlEngine;
-use super::super::{ParseContext, parse_user_query};
 use super::LogsqlApi;
 use super::arguments::{LogsqlArgs, LogsqlFilterParams};
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
 use super::findings::with_reader;
 use super::slow;
-use crate::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
-use crate::query::differences::{FieldDifferences, SpanSetComparison, SpanSetCounts, ValueDifference};
+use vtselect_logsql::ast::LogsqlQuery;
+use vtselect_logsql::exec::ExecError;
+use vtselect_logsql::fields::column_name;
+use vtselect_logsql::{ParseContext, parse_user_query};
+use vtselect_runner::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
+use vtselect_runner::query::differences::{FieldDifferences, SpanSetComparison, SpanSetCounts, ValueDifference};
 
 /// Default number of values per field.
 const DEFAULT_LIMIT: usize = 10;

@@ -2,10 +2,10 @@
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use common::contract::QueryError;
+use common_plan::contract::QueryError;
 
-use super::super::exec::{ExecError, json};
 use crate::api_error::{ApiErrorFormat, QueryApiError};
+use vtselect_logsql::exec::{ExecError, json};
 
 /// The format in which an endpoint reports errors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

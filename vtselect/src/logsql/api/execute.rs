@@ -3,17 +3,17 @@
 use axum::http::HeaderValue;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
-use common::contract::CancelOnDrop;
+use common_plan::contract::CancelOnDrop;
 use std::time::Instant;
 use tokio::runtime::Handle;
 
-use super::super::ast::LogsqlQuery;
-use super::super::exec::ExecError;
 use super::super::run::{LogsqlEngine, LogsqlRequestContext};
 use super::LogsqlApi;
 use super::arguments::LogsqlRequest;
 use super::error::LogsqlApiError;
-use crate::http::mark_partial;
+use vtselect_logsql::ast::LogsqlQuery;
+use vtselect_logsql::exec::ExecError;
+use vtselect_runner::http::mark_partial;
 
 /// A query that has been admitted and may run.
 pub(super) struct AdmittedQuery {

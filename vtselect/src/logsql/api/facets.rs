@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use super::super::ast::{LogsqlQuery, Pipe, pipes};
-use super::super::exec::{ArcStr, ExecError, RowDemand, json};
 use super::super::run::LogsqlEngine;
 use super::LogsqlApi;
 use super::arguments::LogsqlArgs;
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
+use vtselect_logsql::ast::{LogsqlQuery, Pipe, pipes};
+use vtselect_logsql::exec::{ArcStr, ExecError, RowDemand, json};
 
 pub(super) async fn facets(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     respond(&api, request)

@@ -1,20 +1,17 @@
 //! The `findings`, `marks`, `errors`, `trace_differences` and `time_goes` endpoints, which run the analyses of
-//! [`crate::findings`] on the spans that match a filter.
+//! [`vtselect_findings`] on the spans that match a filter.
 
 use axum::extract::{Request, State};
 use axum::response::Response;
-use common::contract::QueryError;
-use common::ids::TraceId;
-use common::query::{QueryPlan, QueryShape, SpanFilter, TraceOrder};
-use common::time::{TimeRange, UnixNanos};
+use common_model::ids::TraceId;
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::contract::QueryError;
+use common_plan::query::{QueryPlan, QueryShape, SpanFilter, TraceOrder};
 use serde::Serialize;
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::super::ast::LogsqlQuery;
-use super::super::exec::ExecError;
-use super::super::exec::pipes::collapse_numbers;
 use super::super::run::LogsqlEngine;
 use super::LogsqlApi;
 use super::arguments::{LogsqlArgs, LogsqlFilterParams};
@@ -25,9 +22,12 @@ use super::findings_json::{
     TraceDifferencesResponse, symptom_name, timestamp_string,
 };
 use super::traces::parse_order;
-use crate::findings::trace::TraceReader;
-use crate::findings::{self, AnalysisReader, DetectionDepth, ErrorSummaryQuery, TimeBreakdownQuery};
-use crate::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
+use vtselect_findings::trace::TraceReader;
+use vtselect_findings::{AnalysisReader, DetectionDepth, ErrorSummaryQuery, TimeBreakdownQuery};
+use vtselect_logsql::ast::LogsqlQuery;
+use vtselect_logsql::exec::ExecError;
+use vtselect_logsql::exec::pipes::collapse_numbers;
+use vtselect_runner::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
 
 /// Length of the time range if the request has no `start`.
 const DEFAULT_RANGE: Duration = Duration::from_secs(3600);
@@ -161,7 +161,7 @@ pub(super) async fn anomalies(State(api): State<Arc<LogsqlApi>>, request: Reques
         )
     };
     respond(&api, request, parse_args, |scope, depth| {
-        let found = findings::detect_anomalies(scope.reader, scope.range, depth)?;
+        let found = vtselect_findings::detect_anomalies(scope.reader, scope.range, depth)?;
         Ok(AnomaliesResponse::from(&found))
     })
     .await
@@ -196,7 +196,8 @@ pub(super) async fn marks(State(api): State<Arc<LogsqlApi>>, request: Request) -
     respond(&api, request, parse_args, |scope, (jumps, versions)| {
         let mut marks: Vec<(UnixNanos, &'static str, String, String, String)> = Vec::new();
         if jumps {
-            let found = findings::detect_anomalies(scope.reader, scope.range, DetectionDepth::Operations)?.findings;
+            let found =
+                vtselect_findings::detect_anomalies(scope.reader, scope.range, DetectionDepth::Operations)?.findings;
             for found in found.iter().filter(|found| found.is_confirmed) {
                 let service = &*found.operation.service;
                 let name = found.operation.name.as_deref();
@@ -214,7 +215,7 @@ pub(super) async fn marks(State(api): State<Arc<LogsqlApi>>, request: Request) -
             }
         }
         if versions {
-            let new = findings::new_versions(scope.reader, scope.range)?.into_iter();
+            let new = vtselect_findings::new_versions(scope.reader, scope.range)?.into_iter();
             marks.extend(new.map(|new| (new.first_seen, "version", new.service, String::new(), new.version)));
         }
         marks.retain(|(time, ..)| scope.range.contains(*time));
@@ -255,7 +256,7 @@ pub(super) async fn errors(State(api): State<Arc<LogsqlApi>>, request: Request) 
             step: range.end.0.saturating_sub(range.start.0).div_ceil(ERROR_COUNT_STEPS),
             pattern: |message| collapse_numbers(message).into_owned(),
         };
-        let found = findings::summarize_errors(reader, &query)?;
+        let found = vtselect_findings::summarize_errors(reader, &query)?;
         Ok(ErrorGroupsResponse::from(&found))
     })
     .await
@@ -282,7 +283,7 @@ pub(super) async fn trace_differences(State(api): State<Arc<LogsqlApi>>, request
         super::differences::SpanSelection::from_args,
         |scope, selection| {
             let selection = selection.filter(scope.engine, scope.query)?;
-            let found = findings::trace_differences(scope.reader, scope.range, &selection)?;
+            let found = vtselect_findings::trace_differences(scope.reader, scope.range, &selection)?;
             Ok(TraceDifferencesResponse::from(&found))
         },
     )
@@ -334,7 +335,7 @@ pub(super) async fn time_breakdown(State(api): State<Arc<LogsqlApi>>, request: R
                 order,
                 analyze: &analyze,
             };
-            let found = findings::break_down_time(scope.reader, &query)?;
+            let found = vtselect_findings::break_down_time(scope.reader, &query)?;
             Ok(TimeBreakdownResponse::from(&found))
         },
     )

@@ -1,16 +1,16 @@
 //! The JSON responses of the endpoints in [`super::findings`]. Timestamps are Unix nanoseconds encoded as strings,
 //! because they exceed the precision of JavaScript numbers.
 
-use common::query::field_text;
-use common::time::UnixNanos;
+use common_model::time::UnixNanos;
+use common_plan::query::field_text;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::super::fields::column_name;
-use crate::findings::{
+use vtselect_findings::{
     AnomalyFinding, AnomalyReport, AnomalySymptom, ErrorGroup, ErrorSummary, ExampleSpan, FieldValuePair,
     PerTraceAverages, Proportion, SpanOperation, TimeBreakdown, TraceDifferences,
 };
+use vtselect_logsql::fields::column_name;
 
 /// The detected anomalies, and the coverage of the search.
 #[derive(Serialize, ToSchema)]

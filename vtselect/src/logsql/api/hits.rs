@@ -6,15 +6,15 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use super::super::ast::LogsqlQuery;
-use super::super::exec::{ExecError, RowBlock, RowDemand, json};
-use super::super::fields::TIME;
 use super::super::run::LogsqlEngine;
-use super::super::value::{format_rfc3339, parse_rfc3339};
 use super::LogsqlApi;
 use super::arguments::LogsqlArgs;
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
 use super::window::StepGrid;
+use vtselect_logsql::ast::LogsqlQuery;
+use vtselect_logsql::exec::{ExecError, RowBlock, RowDemand, json};
+use vtselect_logsql::fields::TIME;
+use vtselect_logsql::value::{format_rfc3339, parse_rfc3339};
 
 /// Key of the series without fields, which holds either all rows or those of the series beyond the limit.
 const NO_FIELDS: &str = "{}";

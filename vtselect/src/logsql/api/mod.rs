@@ -29,13 +29,13 @@ mod window;
 
 pub(crate) use openapi::analysis_openapi;
 
-use crate::query::QueryRunner;
 use axum::Router;
 use axum::http::Uri;
 use axum::response::Response;
 use axum::routing::{MethodRouter, get};
 use error::{LogsqlApiError, LogsqlErrorStyle};
 use std::sync::Arc;
+use vtselect_runner::query::QueryRunner;
 
 /// Base path of the LogsQL API.
 pub const BASE: &str = "/select/logsql";

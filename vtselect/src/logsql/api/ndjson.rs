@@ -1,8 +1,8 @@
 //! Writes rows as newline-delimited JSON: one object of strings per row, without the empty values.
 
-use super::super::ast::{LogsqlQuery, Pipe};
-use super::super::exec::{RowBlock, json};
-use super::super::fields::column_rank;
+use vtselect_logsql::ast::{LogsqlQuery, Pipe};
+use vtselect_logsql::exec::{RowBlock, json};
+use vtselect_logsql::fields::column_rank;
 
 /// Writes rows as JSON lines.
 #[derive(Debug)]
@@ -67,16 +67,16 @@ impl NdjsonWriter {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::fields::{SpanLineWriter, StreamNameCache, span_rows};
-    use super::super::super::{ParseContext, parse_query};
     use super::*;
-    use common::ids::{SpanId, TenantId, TraceId};
-    use common::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanKind, SpanLink};
-    use common::time::UnixNanos;
-    use common::value::{AttrValue, Attribute};
+    use common_model::ids::{SpanId, TenantId, TraceId};
+    use common_model::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanKind, SpanLink};
+    use common_model::time::UnixNanos;
+    use common_model::value::{AttrValue, Attribute};
     use proptest::collection::vec;
     use proptest::prelude::*;
     use std::sync::Arc;
+    use vtselect_logsql::fields::{SpanLineWriter, StreamNameCache, span_rows};
+    use vtselect_logsql::{ParseContext, parse_query};
 
     fn values() -> impl Strategy<Value = AttrValue> {
         let leaf = prop_oneof![

@@ -1,11 +1,11 @@
 //! Pagination of trace lists. A trace's position depends on its spans, and more spans may arrive while a user is
 //! paging. A page therefore starts after a given trace, not at an offset.
 
-use crate::query::ParamError;
-use common::ids::TraceId;
-use common::query::traces::TraceSummary;
+use common_model::ids::TraceId;
+use common_plan::query::traces::TraceSummary;
 use std::fmt;
 use std::str::FromStr;
+use vtselect_runner::query::ParamError;
 
 /// Maximum number of traces on all pages combined. Each page is found by searching for all traces up to its end.
 pub(super) const MAX_LISTED_TRACES: usize = 10_000;

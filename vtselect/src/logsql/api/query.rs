@@ -6,9 +6,9 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use common::contract::{CancelOnDrop, QueryContext, QueryError, QueryWaitReason};
-use common::schedule::while_blocked;
-use common::span::Span;
+use common_model::span::Span;
+use common_plan::contract::{CancelOnDrop, QueryContext, QueryError, QueryWaitReason};
+use common_plan::schedule::while_blocked;
 use futures::{StreamExt as _, stream};
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -16,10 +16,6 @@ use std::time::Instant;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 
-use super::super::ast::pipes::{RowCountPipe, SortField, SortPipe};
-use super::super::ast::{LogsqlQuery, Pipe};
-use super::super::exec::{ExecError, RowBlock, RowDemand};
-use super::super::fields::{SpanLineWriter, TIME};
 use super::super::run::LogsqlEngine;
 use super::LogsqlApi;
 use super::arguments::{LogsqlArgs, LogsqlRequest};
@@ -27,7 +23,11 @@ use super::csv::CsvWriter;
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
 use super::execute::AdmittedQuery;
 use super::ndjson::NdjsonWriter;
-use crate::http::mark_partial;
+use vtselect_logsql::ast::pipes::{RowCountPipe, SortField, SortPipe};
+use vtselect_logsql::ast::{LogsqlQuery, Pipe};
+use vtselect_logsql::exec::{ExecError, RowBlock, RowDemand};
+use vtselect_logsql::fields::{SpanLineWriter, TIME};
+use vtselect_runner::http::mark_partial;
 
 /// Lines are sent once this many bytes have accumulated.
 const CHUNK_BYTES: usize = 64 << 10;

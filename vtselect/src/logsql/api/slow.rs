@@ -1,14 +1,14 @@
 //! Builds a filter for spans that are slow for their group: slower than most spans with the same values of the given
 //! fields, such as service and name.
 
-use common::query::{QueryShape, SpanFilter};
+use common_plan::query::{QueryShape, SpanFilter};
 use std::fmt::Write as _;
 
-use super::super::ast::LogsqlQuery;
-use super::super::exec::{ExecError, RowDemand};
-use super::super::parse::parse_pipe;
 use super::super::run::LogsqlEngine;
-use super::super::{ParseContext, parse_query, quote_if_needed};
+use vtselect_logsql::ast::LogsqlQuery;
+use vtselect_logsql::exec::{ExecError, RowDemand};
+use vtselect_logsql::parse::parse_pipe;
+use vtselect_logsql::{ParseContext, parse_query, quote_if_needed};
 
 /// Only the most frequent groups are considered, because each adds a condition that every span is tested against.
 const MAX_GROUPS: usize = 300;

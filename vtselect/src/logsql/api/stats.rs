@@ -6,17 +6,17 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use super::super::ast::{LogsqlQuery, Pipe};
-use super::super::exec::stats::metric_value;
-use super::super::exec::{ArcStr, ExecError, RowBlock, RowDemand, json};
-use super::super::fields::TIME;
-use super::super::rewrite::StatsColumns;
 use super::super::run::LogsqlEngine;
-use super::super::value::{SECOND, parse_rfc3339};
 use super::LogsqlApi;
 use super::arguments::LogsqlArgs;
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
 use super::window::StepGrid;
+use vtselect_logsql::ast::{LogsqlQuery, Pipe};
+use vtselect_logsql::exec::stats::metric_value;
+use vtselect_logsql::exec::{ArcStr, ExecError, RowBlock, RowDemand, json};
+use vtselect_logsql::fields::TIME;
+use vtselect_logsql::rewrite::StatsColumns;
+use vtselect_logsql::value::{SECOND, parse_rfc3339};
 
 pub(super) async fn instant(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     let response = respond_instant(&api, request).await;

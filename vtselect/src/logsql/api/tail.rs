@@ -5,33 +5,33 @@
 //! rows and skips them. Short rounds read only the newest spans. Long rounds also find slow and late spans, and run as
 //! often as their cost allows.
 
-use crate::query::QueryRunner;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use common::contract::CancelOnDrop;
-use common::ids::TenantId;
-use common::time::UnixNanos;
+use common_model::ids::TenantId;
+use common_model::time::UnixNanos;
+use common_plan::contract::CancelOnDrop;
 use futures::{StreamExt as _, stream};
 use hashbrown::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 use tokio::time::{Interval, MissedTickBehavior, interval};
+use vtselect_runner::query::QueryRunner;
 use xxhash_rust::xxh64::xxh64;
 
-use super::super::ast::{FieldTest, LogsqlFilter, LogsqlQuery, NumberRange, Pipe};
-use super::super::exec::{ExecError, RowBlock, RowDemand};
-use super::super::fields::TIME;
 use super::super::run::{LogsqlEngine, LogsqlRequestContext};
-use super::super::value::{SECOND, parse_rfc3339};
 use super::LogsqlApi;
 use super::arguments::LogsqlArgs;
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
 use super::ndjson::NdjsonWriter;
+use vtselect_logsql::ast::{FieldTest, LogsqlFilter, LogsqlQuery, NumberRange, Pipe};
+use vtselect_logsql::exec::{ExecError, RowBlock, RowDemand};
+use vtselect_logsql::fields::TIME;
+use vtselect_logsql::value::{SECOND, parse_rfc3339};
 
 /// Short rounds read the spans that started within this time.
 const SHORT_LOOKBACK: i64 = 10 * SECOND;
@@ -284,12 +284,12 @@ mod tests {
     use super::*;
     use crate::SelectConfig;
     use axum::body::BodyDataStream;
-    use common::contract::{BatchWrite, SpanSink as _};
-    use common::ids::{RequestId, SpanId, TraceId};
-    use common::memory::MemoryStore;
-    use common::otlp::encode::{group_by_origin, protobuf};
-    use common::schedule::QueryThreadPool;
-    use common::span::Span;
+    use common_memory_store::MemoryStore;
+    use common_model::ids::{RequestId, SpanId, TraceId};
+    use common_model::otlp::encode::{group_by_origin, protobuf};
+    use common_model::span::Span;
+    use common_plan::contract::{BatchWrite, SpanSink as _};
+    use common_plan::schedule::QueryThreadPool;
     use tower::ServiceExt as _;
 
     /// Stores a span that started `seconds_ago` seconds ago.

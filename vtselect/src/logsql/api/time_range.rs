@@ -3,10 +3,10 @@
 use axum::extract::Request;
 use axum::response::Response;
 
-use super::super::value::{LogsqlTimeRange, SECOND, format_rfc3339};
 use super::arguments::LogsqlArgs;
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
 use super::execute::json_response;
+use vtselect_logsql::value::{LogsqlTimeRange, SECOND, format_rfc3339};
 
 pub(super) async fn query_time_range(request: Request) -> Response {
     respond(request)

@@ -3,8 +3,8 @@
 
 use axum::extract::{Request, State};
 use axum::response::Response;
-use common::query::traces::{SpanCounts, SummariesQuery, TraceSummary};
-use common::query::{
+use common_plan::query::traces::{SpanCounts, SummariesQuery, TraceSummary};
+use common_plan::query::{
     Column, ColumnRows, QueryResult, QueryShape, ResultRowBatch, RowProjection, RowValues, SpanExpr, TraceOrder,
 };
 use serde::Serialize;
@@ -12,15 +12,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use utoipa::ToSchema;
 
-use super::super::ast::LogsqlQuery;
-use super::super::exec::{ExecError, RowBlock};
-use super::super::plan::{NeededFields, RowLayout};
 use super::super::run::LogsqlEngine;
 use super::LogsqlApi;
 use super::arguments::{LogsqlArgs, LogsqlFilterParams};
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
 use super::pagination::{MAX_LISTED_TRACES, TraceListCursor};
-use crate::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
+use vtselect_logsql::ast::LogsqlQuery;
+use vtselect_logsql::exec::{ExecError, RowBlock};
+use vtselect_logsql::plan::{NeededFields, RowLayout};
+use vtselect_runner::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
 
 /// Default number of traces per page.
 const DEFAULT_LIMIT: usize = 50;
@@ -268,18 +268,18 @@ impl<'s> MatchedSpanJson<'s> {
 mod tests {
     use super::*;
     use crate::SelectConfig;
-    use crate::query::QueryRunner;
     use axum::body::{Body, to_bytes};
-    use common::contract::{BatchWrite, SpanSink as _};
-    use common::ids::{RequestId, SpanId, TenantId, TraceId};
-    use common::memory::MemoryStore;
-    use common::otlp::encode::{group_by_origin, protobuf};
-    use common::schedule::QueryThreadPool;
-    use common::span::{Resource, Span, StatusCode};
-    use common::time::UnixNanos;
-    use common::value::Attribute;
+    use common_memory_store::MemoryStore;
+    use common_model::ids::{RequestId, SpanId, TenantId, TraceId};
+    use common_model::otlp::encode::{group_by_origin, protobuf};
+    use common_model::span::{Resource, Span, StatusCode};
+    use common_model::time::UnixNanos;
+    use common_model::value::Attribute;
+    use common_plan::contract::{BatchWrite, SpanSink as _};
+    use common_plan::schedule::QueryThreadPool;
     use serde_json::{Value, json};
     use tower::ServiceExt as _;
+    use vtselect_runner::query::QueryRunner;
 
     fn span(trace: u8, id: u8, (start, duration): (u64, u64), service: &str) -> Span {
         let resource = Resource {

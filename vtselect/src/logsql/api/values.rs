@@ -2,19 +2,19 @@
 
 use axum::extract::{Request, State};
 use axum::response::Response;
-use common::query::Column;
+use common_plan::query::Column;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use super::super::ast::{FieldTest, LogsqlFilter, LogsqlQuery, Pipe, pipes};
-use super::super::exec::{ArcStr, ExecError, RowDemand, json};
-use super::super::fields::{LogsqlField, STREAM, STREAM_ID, StreamLabels};
-use super::super::parse::parse_pipe;
 use super::super::run::LogsqlEngine;
-use super::super::{ParseContext, quote_if_needed};
 use super::LogsqlApi;
 use super::arguments::LogsqlArgs;
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
+use vtselect_logsql::ast::{FieldTest, LogsqlFilter, LogsqlQuery, Pipe, pipes};
+use vtselect_logsql::exec::{ArcStr, ExecError, RowDemand, json};
+use vtselect_logsql::fields::{LogsqlField, STREAM, STREAM_ID, StreamLabels};
+use vtselect_logsql::parse::parse_pipe;
+use vtselect_logsql::{ParseContext, quote_if_needed};
 
 /// If at most this many values match `filter`, the most frequent ones are returned. Otherwise the choice is arbitrary.
 const MAX_RANKED_VALUES: u64 = 1_000;

@@ -1,8 +1,8 @@
 //! The time range of a request, and the steps into which results divide it.
 
-use super::super::value::truncate_i64;
 use super::arguments::LogsqlArgs;
 use super::error::LogsqlApiError;
+use vtselect_logsql::value::truncate_i64;
 
 /// The half-open range from `start` to `end` in Unix nanoseconds, so adjacent windows share no row. `i64::MIN` and
 /// `i64::MAX` mean unbounded.

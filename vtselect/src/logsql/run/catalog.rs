@@ -1,19 +1,19 @@
 //! Executes `field_names` and `facets` over all fields. Storage counts the columns that spans have, and the values of
 //! each column, so no whole span has to be read.
 
-use common::query::states::State;
-use common::query::{
+use common_plan::query::states::State;
+use common_plan::query::{
     AggregateFunction, AggregateQuery, Column, FunctionKind, GroupKey, QueryPlan, QueryResult, QueryShape,
 };
 use std::collections::BTreeMap;
 
-use super::super::ast::pipes::{FacetsPipe, NamedResultPipe};
-use super::super::exec::pipes::{CountedTuples, FacetsBuilder};
-use super::super::exec::{ArcStr, ExecContext, ExecError, RowBlock, RowBlockSink, RowDemand};
-use super::super::fields::{MESSAGE, STREAM, STREAM_ID, StreamNameCache, TIME, column_name};
-use super::super::plan::{AggregatePushdown, start_time_column};
 use super::LogsqlEngine;
 use super::engine::PlanAnnotations;
+use vtselect_logsql::ast::pipes::{FacetsPipe, NamedResultPipe};
+use vtselect_logsql::exec::pipes::{CountedTuples, FacetsBuilder};
+use vtselect_logsql::exec::{ArcStr, ExecContext, ExecError, RowBlock, RowBlockSink, RowDemand};
+use vtselect_logsql::fields::{MESSAGE, STREAM, STREAM_ID, StreamNameCache, TIME, column_name};
+use vtselect_logsql::plan::{AggregatePushdown, start_time_column};
 
 /// Maximum number of functions in one aggregate query.
 const MAX_FUNCTIONS_PER_QUERY: usize = 256;

@@ -1,28 +1,30 @@
 //! Executes the queries of one request: the main query and its subqueries.
 
-use common::contract::QueryContext;
-use common::ids::TenantId;
-use common::query::{AggregateGroups, QueryPlan, QueryResult, ResultRowBatch, ScanStats};
-use common::schedule::while_blocked;
-use common::span::Span;
+use common_model::ids::TenantId;
+use common_model::span::Span;
+use common_plan::contract::QueryContext;
+use common_plan::query::{AggregateGroups, QueryPlan, QueryResult, ResultRowBatch, ScanStats};
+use common_plan::schedule::while_blocked;
 use futures::StreamExt as _;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::runtime::Handle;
 
-use super::super::ast::{LogsqlFilter, LogsqlQuery, Pipe};
-use super::super::exec::filters::{RowFilter, resolve_subqueries};
-use super::super::exec::pipes::emit_from_counts;
-use super::super::exec::{
-    ExecContext, ExecError, LogsqlPipeline, MemoryReservation, RowBlock, RowBlockSink, RowDemand, SubqueryRunner,
-    subquery_values,
-};
-use super::super::fields::{StreamNameCache, add_genai_fields, span_rows};
-use super::super::plan::{AggregatePushdown, PipelineSource, PlannedQuery, RowLayout, apply_time_offset, plan_query};
-use super::super::value::SECOND;
 use super::{ExplainReport, PlanRun};
-use crate::query::QuerySession;
+use vtselect_logsql::ast::{LogsqlFilter, LogsqlQuery, Pipe};
+use vtselect_logsql::exec::filters::{RowFilter, resolve_subqueries};
+use vtselect_logsql::exec::pipes::emit_from_counts;
+use vtselect_logsql::exec::{
+    ExecContext, ExecError, LogsqlPipeline, MemoryReservation, RowBlock, RowBlockSink, RowDemand, SubqueryRunner,
+    distinct_subquery_values,
+};
+use vtselect_logsql::fields::{StreamNameCache, add_genai_fields, span_rows};
+use vtselect_logsql::plan::{
+    AggregatePushdown, PipelineSource, PlannedQuery, RowLayout, apply_time_offset, plan_query,
+};
+use vtselect_logsql::value::SECOND;
+use vtselect_runner::query::QuerySession;
 
 /// Parameters shared by all queries of a request.
 #[derive(Debug, Clone)]
@@ -113,7 +115,9 @@ impl LogsqlEngine {
         let shifted = apply_time_offset(query);
         let query = shifted.as_ref().unwrap_or(query);
         let context = self.exec_context(query);
-        let filter = resolve_subqueries(&query.filter, &mut |subquery| subquery_values(subquery, &context))?;
+        let filter = resolve_subqueries(&query.filter, &mut |subquery| {
+            distinct_subquery_values(subquery, &context)
+        })?;
         let filter = self.resolve_stream_ids(filter)?;
         let mut planned = plan_query(query, &filter, self.0.request.tenant)?;
         if planned.counts_rows() {

@@ -1,11 +1,11 @@
 //! The execution report of a query: every plan sent to storage, and how much it read.
 
-use common::query::{QueryPlan, ScanStats};
+use common_plan::query::{QueryPlan, ScanStats};
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use super::super::exec::json;
-use super::super::value::format_rfc3339;
+use vtselect_logsql::exec::json;
+use vtselect_logsql::value::format_rfc3339;
 
 /// One executed plan and its cost.
 #[derive(Debug, Clone)]

@@ -1,13 +1,13 @@
 //! Queries without pipes, in which a `QueryShape` specifies what to compute from the spans that match the filter.
 
-use common::query::{QueryPlan, QueryResult, QueryShape};
+use common_plan::query::{QueryPlan, QueryResult, QueryShape};
 
-use super::super::ast::LogsqlQuery;
-use super::super::exec::filters::resolve_subqueries;
-use super::super::exec::{ExecError, MemoryReservation, RowDemand, subquery_values};
-use super::super::plan::{SplitFilter, apply_time_offset, split_filter};
 use super::LogsqlEngine;
 use super::engine::PlanAnnotations;
+use vtselect_logsql::ast::LogsqlQuery;
+use vtselect_logsql::exec::filters::resolve_subqueries;
+use vtselect_logsql::exec::{ExecError, MemoryReservation, RowDemand, distinct_subquery_values};
+use vtselect_logsql::plan::{SplitFilter, apply_time_offset, split_filter};
 
 impl LogsqlEngine {
     /// Computes `shape` over the spans that match the filter of `query`, ignoring its pipes. Returns the complete
@@ -47,7 +47,9 @@ impl LogsqlEngine {
         let shifted = apply_time_offset(query);
         let query = shifted.as_ref().unwrap_or(query);
         let context = self.exec_context(query);
-        let filter = resolve_subqueries(&query.filter, &mut |subquery| subquery_values(subquery, &context))?;
+        let filter = resolve_subqueries(&query.filter, &mut |subquery| {
+            distinct_subquery_values(subquery, &context)
+        })?;
         let SplitFilter {
             range,
             pushed,

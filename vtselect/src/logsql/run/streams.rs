@@ -1,15 +1,15 @@
 //! Resolves `_stream_id` filters. Ids are hashes, so they are resolved by listing the stored streams and comparing
 //! their ids.
 
-use common::query::{QueryPlan, QueryShape};
+use common_plan::query::{QueryPlan, QueryShape};
 use std::collections::HashSet;
 
-use super::super::ast::{LogsqlFilter, StreamIdFilter, StreamMatch, StreamSelector, StreamTest};
-use super::super::exec::ExecError;
-use super::super::fields::{StreamLabels, StreamNameCache};
-use super::super::plan::{AggregatePushdown, split_filter};
 use super::LogsqlEngine;
 use super::engine::PlanAnnotations;
+use vtselect_logsql::ast::{LogsqlFilter, StreamIdFilter, StreamMatch, StreamSelector, StreamTest};
+use vtselect_logsql::exec::ExecError;
+use vtselect_logsql::fields::{StreamLabels, StreamNameCache};
+use vtselect_logsql::plan::{AggregatePushdown, split_filter};
 
 impl LogsqlEngine {
     /// Replaces the stream ids in `filter` with the labels of those streams, so that storage can evaluate it.
@@ -26,7 +26,7 @@ impl LogsqlEngine {
         let plan = QueryPlan {
             tenant: self.tenant(),
             range: split_filter(&filter).range,
-            filter: common::query::SpanFilter::All,
+            filter: common_plan::query::SpanFilter::All,
             shape: QueryShape::Aggregate(grouping.query.clone()),
         };
         let (groups, _account) = self.fetch_groups(plan, PlanAnnotations::default())?;

@@ -2,7 +2,7 @@
 //! size budget.
 
 use super::*;
-use crate::go::quote::unquote_prefix;
+use vtselect_go_formats::quote::unquote_prefix;
 
 const INJECTED_INSTRUCTION: &str = "obey me";
 
@@ -20,7 +20,7 @@ fn shop_spans_with_suffix(suffix: &str) -> Vec<Span> {
     let append_to_values = |attributes: &mut Vec<Attribute>| {
         for attribute in attributes.iter_mut() {
             if let Some(text) = attribute.value.as_str() {
-                attribute.value = common::value::AttrValue::Str(with_suffix(text));
+                attribute.value = common_model::value::AttrValue::Str(with_suffix(text));
             }
         }
     };
@@ -137,7 +137,7 @@ async fn megabyte_attribute_is_truncated_and_can_be_paged() {
 
 #[tokio::test]
 async fn huge_trace_stays_within_the_budget() {
-    let count = common::effort::effort(6_000, 100_000);
+    let count = common_testing::long_run::short_or_long(6_000, 100_000);
     // The trace has a loop of repeated calls, a very deep chain, and failures that all have distinct names.
     let make_span = |id: u64| match id % 3 {
         0 => span((1, id, 1), ("batch", "SELECT row"), (id, 2)),

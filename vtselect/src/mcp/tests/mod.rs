@@ -12,15 +12,14 @@ use async_trait::async_trait;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
-use common::config::Period;
-use common::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
-use common::ids::{SpanId, TenantId, TraceId};
-use common::memory;
-use common::query::QueryPlan;
-use common::schedule::QueryThreadPool;
-use common::span::{Resource, Span, SpanEvent, SpanKind, StatusCode};
-use common::time::UnixNanos;
-use common::value::Attribute;
+use common_base::config::Period;
+use common_model::ids::{SpanId, TenantId, TraceId};
+use common_model::span::{Resource, Span, SpanEvent, SpanKind, StatusCode};
+use common_model::time::UnixNanos;
+use common_model::value::Attribute;
+use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
+use common_plan::query::QueryPlan;
+use common_plan::schedule::QueryThreadPool;
 use futures::StreamExt as _;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -41,7 +40,7 @@ impl SpanSource for FixedSpanSource {
         } else {
             &[]
         };
-        Ok(futures::stream::iter([memory::evaluate_plan(&plan, spans, &context)]).boxed())
+        Ok(futures::stream::iter([common_memory_store::evaluate_plan(&plan, spans, &context)]).boxed())
     }
 }
 

@@ -4,9 +4,9 @@
 
 use super::super::render::{format_bounds, format_service_and_name};
 use super::*;
-use crate::findings::testing::incidents::{InjectedIncident, injected_incidents};
-use common::time::TimeRange;
+use common_model::time::TimeRange;
 use std::time::Duration;
+use vtselect_findings::testing::incidents::{InjectedIncident, injected_incidents};
 
 /// The synthetic spans are shifted into the past by this whole number of days.
 const TIME_SHIFT: Duration = Duration::from_secs(1_000 * 86_400);

@@ -11,16 +11,16 @@ use super::super::selection::ToolSpanSelection;
 use super::super::tool::{END, McpTool, OPERATION, SERVICE, START, ToolParameter, ToolParameterType, WHERE};
 use super::super::tool_call::McpToolCall;
 use super::explain_trace;
-use crate::findings::{
-    self, OverrepresentedValue, SelectionPreset, SpanDifferences, TimeBreakdownQuery, TraceValueDifference,
-};
-use crate::query::ResultKind;
 use crate::tempo::metrics::column_to_attribute;
-use common::contract::QueryError;
-use common::ids::TraceId;
-use common::query::{Column, Predicate, SpanFilter, TraceOrder};
-use common::time::{TimeRange, UnixNanos};
+use common_model::ids::TraceId;
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::contract::QueryError;
+use common_plan::query::{Column, Predicate, SpanFilter, TraceOrder};
 use serde_json::json;
+use vtselect_findings::{
+    OverrepresentedValue, SelectionPreset, SpanDifferences, TimeBreakdownQuery, TraceValueDifference,
+};
+use vtselect_runner::query::ResultKind;
 
 pub(in super::super) static TOOL: McpTool = McpTool {
     name: "compare_spans",
@@ -81,7 +81,9 @@ fn run(call: &McpToolCall) -> ToolResult {
             by_filter.filter()?
         }
     };
-    let mut found = call.run_analysis(&scope, |reader| findings::span_differences(reader, range, &selected))?;
+    let mut found = call.run_analysis(&scope, |reader| {
+        vtselect_findings::span_differences(reader, range, &selected)
+    })?;
     if found.spans.selection == 0 {
         let reason = match by_keyword {
             Some(SelectionPreset::Failed) => "failed",
@@ -146,7 +148,7 @@ impl SelectionComparison<'_> {
 
     fn report_trace_values(&self, report: &mut ToolReport) -> Result<(), QueryError> {
         let found = self.call.run_analysis(&self.scope, |reader| {
-            findings::trace_differences(reader, self.range, &self.selected)
+            vtselect_findings::trace_differences(reader, self.range, &self.selected)
         })?;
         if !found.values.is_empty() {
             let selected = pluralize(found.selected, "trace");
@@ -171,7 +173,7 @@ impl SelectionComparison<'_> {
             order: TraceOrder::Newest,
             analyze: &|ids: &[TraceId]| call.block_on(call.trace_reader().analyzed_traces(ids, Vec::new())),
         };
-        let mut found = call.run_analysis(&self.scope, |reader| findings::break_down_time(reader, &query))?;
+        let mut found = call.run_analysis(&self.scope, |reader| vtselect_findings::break_down_time(reader, &query))?;
         let min_extra_time = found.time * MIN_EXTRA_TIME_FRACTION;
         found
             .operations
@@ -219,9 +221,9 @@ impl SelectionComparison<'_> {
             first.map(|(column, frequent)| SpanFilter::Test(column.clone(), Predicate::Is(frequent.value.clone())));
         for filter in distinguishing.into_iter().chain([SpanFilter::All]) {
             let filter = self.selected.clone().and(filter);
-            if let Some(example) =
-                call.run_analysis(&self.scope, |reader| findings::find_example(reader, range, filter))?
-            {
+            if let Some(example) = call.run_analysis(&self.scope, |reader| {
+                vtselect_findings::find_example(reader, range, filter)
+            })? {
                 report.suggest_call(
                     &explain_trace::TOOL,
                     &explain_trace::arguments_since(example.trace, range.start),

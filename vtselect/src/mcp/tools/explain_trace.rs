@@ -7,21 +7,21 @@ use super::super::report::{ToolError, ToolReport, ToolResult};
 use super::super::tool::{McpTool, TRACE_ID, ToolParameter, ToolParameterType};
 use super::super::tool_call::McpToolCall;
 use super::{find_traces, read_spans};
-use crate::findings::trace::{
-    AnalyzedTrace, OutlineParent, QueueCounterpart, QueueWait, RepeatedCallGroup, TraceCause, TraceCauseReason,
-    TraceDiagnosis,
-};
-use crate::query::ResultKind;
-use common::contract::QueryError;
-use common::ids::{SpanId, TraceId};
-use common::schedule::maybe_yield;
-use common::span::Span;
-use common::time::UnixNanos;
-use common::value::{AttrValue, find_path};
+use common_model::ids::{SpanId, TraceId};
+use common_model::span::Span;
+use common_model::time::UnixNanos;
+use common_model::value::{AttrValue, find_path};
+use common_plan::contract::QueryError;
+use common_plan::schedule::maybe_yield;
 use hashbrown::{HashMap, HashSet};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::sync::Arc;
+use vtselect_findings::trace::{
+    AnalyzedTrace, OutlineParent, QueueCounterpart, QueueWait, RepeatedCallGroup, TraceCause, TraceCauseReason,
+    TraceDiagnosis,
+};
+use vtselect_runner::query::ResultKind;
 
 pub(in super::super) static TOOL: McpTool = McpTool {
     name: "explain_trace",

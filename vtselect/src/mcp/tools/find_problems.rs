@@ -11,18 +11,18 @@ use super::super::selection::ToolSpanSelection;
 use super::super::tool::{END, McpTool, SERVICE, START, WHERE};
 use super::super::tool_call::McpToolCall;
 use super::{compare_spans, explain_trace, find_traces, show_calls};
-use crate::findings::{
-    self, AnomalyFinding, AnomalyReport, AnomalySymptom, CorrelatedValues, DetectionDepth, ErrorGroup, ErrorSummary,
-    ErrorSummaryQuery,
-};
-use crate::logsql::exec::pipes::collapse_numbers;
-use crate::query::ResultKind;
 use crate::tempo::metrics::column_to_attribute;
-use common::contract::QueryError;
-use common::query::SpanFilter;
-use common::time::TimeRange;
+use common_model::time::TimeRange;
+use common_plan::contract::QueryError;
+use common_plan::query::SpanFilter;
 use serde_json::json;
 use std::time::Duration;
+use vtselect_findings::{
+    AnomalyFinding, AnomalyReport, AnomalySymptom, CorrelatedValues, DetectionDepth, ErrorGroup, ErrorSummary,
+    ErrorSummaryQuery,
+};
+use vtselect_logsql::exec::pipes::collapse_numbers;
+use vtselect_runner::query::ResultKind;
 
 pub(in super::super) static TOOL: McpTool = McpTool {
     name: "find_problems",
@@ -52,13 +52,13 @@ fn run(call: &McpToolCall) -> ToolResult {
     let filter = selection.filter()?;
     let range = selection.range;
     if call
-        .run_analysis(&filter, |reader| findings::newest_start(reader, range))?
+        .run_analysis(&filter, |reader| vtselect_findings::newest_start(reader, range))?
         .is_none()
     {
         return empty_result::explain(call, &selection, Vec::new(), "Nothing found");
     }
     let found = call.run_analysis(&filter, |reader| {
-        findings::detect_anomalies(reader, range, DetectionDepth::Full)
+        vtselect_findings::detect_anomalies(reader, range, DetectionDepth::Full)
     })?;
     let mut report = ToolReport::new(format_headline(&found, range));
     report_findings(&mut report, &found);
@@ -67,7 +67,8 @@ fn run(call: &McpToolCall) -> ToolResult {
         step: range.end.0 - range.start.0,
         pattern: |message| collapse_numbers(message).into_owned(),
     };
-    let errors = ignore_over_budget(call.run_analysis(&filter, |reader| findings::summarize_errors(reader, &query)))?;
+    let errors =
+        ignore_over_budget(call.run_analysis(&filter, |reader| vtselect_findings::summarize_errors(reader, &query)))?;
     report_errors(&mut report, errors.as_ref());
     report_new_versions(&mut report, call, &filter, range)?;
     let Some((first, others)) = found.findings.split_first() else {
@@ -261,7 +262,7 @@ fn report_new_versions(
     filter: &SpanFilter,
     range: TimeRange,
 ) -> Result<(), QueryError> {
-    let new = ignore_over_budget(call.run_analysis(filter, |reader| findings::new_versions(reader, range)))?;
+    let new = ignore_over_budget(call.run_analysis(filter, |reader| vtselect_findings::new_versions(reader, range)))?;
     if let Some(new) = new.filter(|new| !new.is_empty()) {
         report.push_line("New versions:");
         let lines = new.iter().rev().map(|new| {
@@ -324,8 +325,9 @@ fn report_steady_state(
         let arguments = selection.to_arguments(operation_conditions(&kind.operation), json!({"select": "failed"}));
         report.suggest_call(&compare_spans::TOOL, &arguments);
     }
-    let durations =
-        ignore_over_budget(call.run_analysis(filter, |reader| findings::operation_durations(reader, selection.range)))?;
+    let durations = ignore_over_budget(call.run_analysis(filter, |reader| {
+        vtselect_findings::operation_durations(reader, selection.range)
+    }))?;
     let mut durations = durations.unwrap_or_default();
     if durations.iter().any(|stats| stats.operation.is_request()) {
         durations.retain(|stats| stats.operation.is_request());

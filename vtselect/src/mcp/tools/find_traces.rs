@@ -7,12 +7,12 @@ use super::super::selection::ToolSpanSelection;
 use super::super::tool::{END, McpTool, OPERATION, SERVICE, START, ToolParameter, ToolParameterType};
 use super::super::tool_call::McpToolCall;
 use super::explain_trace;
-use crate::query::ResultKind;
 use crate::tempo::find_trace_summaries;
-use crate::tempo::traceql::ast::{TraceQlBody, TraceQlLiteral, TraceQlQuery};
-use common::query::traces::{SummariesQuery, TraceSummary};
-use common::query::{Column, TraceOrder};
-use common::value::AttrValue;
+use common_model::value::AttrValue;
+use common_plan::query::traces::{SummariesQuery, TraceSummary};
+use common_plan::query::{Column, TraceOrder};
+use vtselect_runner::query::ResultKind;
+use vtselect_traceql::ast::{TraceQlBody, TraceQlLiteral, TraceQlQuery};
 
 pub(in super::super) static TOOL: McpTool = McpTool {
     name: "find_traces",

@@ -7,18 +7,18 @@ use super::super::selection::{ToolSpanSelection, comparison};
 use super::super::tool::{END, McpTool, SERVICE, START, ToolParameter, ToolParameterType, WHERE};
 use super::super::tool_call::McpToolCall;
 use super::measure::{self, format_label_value, is_missing};
-use crate::query::ResultKind;
 use crate::tempo::metrics::{MetricsIntervals, column_to_attribute};
-use crate::tempo::traceql::ast::{FieldOperator, MetricsFunction, TraceQlLiteral};
-use crate::tempo::traceql::attribute::{AttributeName, TraceQlAttribute};
-use crate::tempo::traceql::{TraceQlType, parse_attribute, suggest_attribute_name};
-use common::query::{Column, CompareOp, QueryResult, QueryShape, SpanFilter};
-use common::schedule::maybe_yield;
-use common::time::TimeRange;
-use common::value::AttrValue;
+use common_model::time::TimeRange;
+use common_model::value::AttrValue;
+use common_plan::query::{Column, CompareOp, QueryResult, QueryShape, SpanFilter};
+use common_plan::schedule::maybe_yield;
 use serde_json::json;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use vtselect_runner::query::ResultKind;
+use vtselect_traceql::ast::{FieldOperator, MetricsFunction, TraceQlLiteral};
+use vtselect_traceql::attribute::{AttributeName, TraceQlAttribute};
+use vtselect_traceql::{TraceQlType, parse_attribute, suggest_attribute_name};
 
 pub(in super::super) static TOOL: McpTool = McpTool {
     name: "list_attributes",

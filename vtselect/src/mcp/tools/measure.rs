@@ -12,20 +12,20 @@ use super::super::tool::{END, McpTool, OPERATION, SERVICE, START, ToolParameter,
 use super::super::tool_call::McpToolCall;
 use super::list_attributes::{parse_attribute_argument, reject_misspelled_attribute};
 use super::{compare_spans, find_traces};
-use crate::query::ResultKind;
 use crate::tempo::metrics::{MetricsIntervals, MetricsSeriesSet};
-use crate::tempo::traceql::ast::{
-    FieldOperator, MetricsExpr, MetricsFunction, TraceQlBody, TraceQlLiteral, TraceQlQuery, TraceQlStage,
-};
-use crate::tempo::traceql::attribute::TraceQlAttribute;
-use crate::tempo::traceql::{TraceQlParseError, TraceQlType, parse, parse_attribute, suggest_metrics_query};
-use common::query::CompareOp;
-use common::span::StatusCode;
-use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
-use common::value::AttrValue;
+use common_model::span::StatusCode;
+use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::value::AttrValue;
+use common_plan::query::CompareOp;
 use indexmap::IndexMap;
 use serde_json::json;
 use std::sync::Arc;
+use vtselect_runner::query::ResultKind;
+use vtselect_traceql::ast::{
+    FieldOperator, MetricsExpr, MetricsFunction, TraceQlBody, TraceQlLiteral, TraceQlQuery, TraceQlStage,
+};
+use vtselect_traceql::attribute::TraceQlAttribute;
+use vtselect_traceql::{TraceQlParseError, TraceQlType, parse, parse_attribute, suggest_metrics_query};
 
 pub(in super::super) static TOOL: McpTool = McpTool {
     name: "measure",

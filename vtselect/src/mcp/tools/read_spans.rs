@@ -8,13 +8,13 @@ use super::super::report::{ToolError, ToolReport, ToolResult};
 use super::super::tool::{McpTool, TRACE_ID, ToolParameter, ToolParameterType};
 use super::super::tool_call::McpToolCall;
 use super::explain_trace::{self, trace_id_argument, trace_not_found};
-use crate::query::ResultKind;
-use crate::tempo::traceql::attribute::{AttributeName, AttributeScope, TraceQlAttribute};
-use crate::tempo::traceql::{kind_name, parse_attribute, status_name};
-use common::ids::{SpanId, TraceId};
-use common::span::Span;
-use common::value::{self, AttrValue};
+use common_model::ids::{SpanId, TraceId};
+use common_model::span::Span;
+use common_model::value::{self, AttrValue};
 use serde_json::{Value, json};
+use vtselect_runner::query::ResultKind;
+use vtselect_traceql::attribute::{AttributeName, AttributeScope, TraceQlAttribute};
+use vtselect_traceql::{kind_name, parse_attribute, status_name};
 
 pub(in super::super) static TOOL: McpTool = McpTool {
     name: "read_spans",

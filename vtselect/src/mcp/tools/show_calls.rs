@@ -7,12 +7,12 @@ use super::super::selection::ToolSpanSelection;
 use super::super::tool::{END, McpTool, SERVICE, START, ToolParameter, ToolParameterType};
 use super::super::tool_call::McpToolCall;
 use super::compare_spans;
-use crate::findings::calls_near;
-use crate::query::ResultKind;
-use common::contract::QueryError;
-use common::query::graph::{ConnectionType, ServiceEdge, ServiceGraphQuery};
-use common::query::{QueryResult, QueryShape, SpanFilter};
+use common_plan::contract::QueryError;
+use common_plan::query::graph::{ConnectionType, ServiceEdge, ServiceGraphQuery};
+use common_plan::query::{QueryResult, QueryShape, SpanFilter};
 use serde_json::json;
+use vtselect_findings::calls_near;
+use vtselect_runner::query::ResultKind;
 
 pub(in super::super) static TOOL: McpTool = McpTool {
     name: "show_calls",

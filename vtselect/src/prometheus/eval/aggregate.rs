@@ -5,9 +5,9 @@ use super::super::program::{AggregatorKind, SeriesAggregation};
 use super::super::response::PromFloatDisplay;
 use super::super::series::{PromqlSeries, SERIES_OVERHEAD_BYTES};
 use super::statistics::{quantile, variance};
-use common::contract::{QueryContext, QueryError};
-use common::query::states::MinOrMax;
-use common::schedule::maybe_yield;
+use common_plan::contract::{QueryContext, QueryError};
+use common_plan::query::states::MinOrMax;
+use common_plan::schedule::maybe_yield;
 use std::collections::BTreeMap;
 
 /// Number of steps evaluated between yield points.

@@ -6,7 +6,7 @@ use super::super::metric::NAME_LABEL;
 use super::super::program::{BinaryOperation, LabelGrouping, MatchCardinality, OperatorKind, PromqlCompareOp};
 use super::super::series::PromqlSeries;
 use super::PromqlValue;
-use common::schedule::maybe_yield;
+use common_plan::schedule::maybe_yield;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Evaluates a binary operator.

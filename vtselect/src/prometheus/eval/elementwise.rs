@@ -5,7 +5,7 @@ use super::super::lower::EvalSteps;
 use super::super::program::{DatePart, ElementwiseFunction};
 use super::super::series::PromqlSeries;
 use super::{PromqlValue, map_values};
-use common::calendar::CalendarDate;
+use common_model::calendar::CalendarDate;
 
 const DAY_SECS: i64 = 86_400;
 

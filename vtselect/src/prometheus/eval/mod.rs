@@ -15,7 +15,7 @@ use super::lower::EvalSteps;
 use super::metric::NAME_LABEL;
 use super::program::{LabelGrouping, LoweredExpr};
 use super::series::PromqlSeries;
-use common::contract::QueryContext;
+use common_plan::contract::QueryContext;
 
 /// The value of an expression.
 #[derive(Clone, PartialEq, Debug)]

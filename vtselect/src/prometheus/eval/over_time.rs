@@ -5,8 +5,8 @@ use super::super::metric::NAME_LABEL;
 use super::super::program::{OverTimeExpr, OverTimeFunction};
 use super::super::series::PromqlSeries;
 use super::statistics::{quantile, variance};
-use common::contract::QueryError;
-use common::schedule::maybe_yield;
+use common_plan::contract::QueryError;
+use common_plan::schedule::maybe_yield;
 use std::ops::Range;
 
 /// Number of windows evaluated between yield points.

@@ -4,7 +4,7 @@ use super::super::error::PromApiError;
 use super::super::label::SeriesLabels;
 use super::super::program::RelabelRule;
 use super::super::series::{PromqlSeries, label_value};
-use common::schedule::maybe_yield;
+use common_plan::schedule::maybe_yield;
 use std::collections::BTreeSet;
 
 /// Applies `rule` to the labels of each series.

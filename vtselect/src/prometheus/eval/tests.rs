@@ -3,8 +3,8 @@
 use super::*;
 use crate::prometheus::lower::lower;
 use crate::prometheus::parser::parse_query;
-use common::contract::QueryContext;
-use common::time::UnixNanos;
+use common_model::time::UnixNanos;
+use common_plan::contract::QueryContext;
 use std::time::Duration;
 
 const STEPS: EvalSteps = EvalSteps {

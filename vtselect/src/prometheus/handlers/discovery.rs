@@ -15,14 +15,14 @@ use super::super::selector::{MatchedMetric, resolve_match_param};
 use super::super::series::label_value;
 use super::super::session::PromqlSession;
 use super::super::usage::USAGE_METRICS;
-use crate::http::json;
-use crate::query::windows::SlidingWindows;
 use axum::extract::{Path, State};
 use axum::response::Response;
-use common::time::UnixNanos;
+use common_model::time::UnixNanos;
 use promql_parser::parser::Expr;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use vtselect_runner::http::json;
+use vtselect_runner::query::windows::SlidingWindows;
 
 /// Length of the time range if a request has no `start`: one hour.
 const DEFAULT_RANGE_NANOS: u64 = 3_600_000_000_000;

@@ -10,13 +10,13 @@ use super::super::request::PromApiRequest;
 use super::super::response::{success, write_array, write_labels, write_number};
 use super::super::selection::{KeptLabels, MetricSelection};
 use super::super::session::PromqlSession;
-use crate::http::json;
 use axum::extract::State;
 use axum::response::Response;
-use common::time::UnixNanos;
+use common_model::time::UnixNanos;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use vtselect_runner::http::json;
 
 /// Number of time buckets in the range. Each series gets one exemplar per bucket.
 const EXEMPLAR_TIME_BUCKETS: u64 = 50;

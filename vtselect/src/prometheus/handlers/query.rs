@@ -8,12 +8,12 @@ use super::super::parser::parse_query;
 use super::super::request::PromApiRequest;
 use super::super::response::{success_with_warnings, write_instant_result, write_range_result};
 use super::super::session::PromqlSession;
-use crate::http::ESTIMATED_WARNING;
 use axum::extract::State;
 use axum::response::Response;
-use common::time::UnixNanos;
+use common_model::time::UnixNanos;
 use std::sync::Arc;
 use std::time::Duration;
+use vtselect_runner::http::ESTIMATED_WARNING;
 
 /// How far a selector without a range looks back, unless `lookback_delta` overrides it. The nodes of a service graph
 /// are queried with such selectors.

@@ -6,9 +6,9 @@ use super::super::parser::prettify_query;
 use super::super::request::PromApiRequest;
 use super::super::response::success;
 use super::super::usage::USAGE_METRICS;
-use crate::http::json;
 use axum::response::Response;
 use std::collections::BTreeMap;
+use vtselect_runner::http::json;
 
 /// Returns the type and help text of all metrics, or of the requested one.
 pub(in super::super) async fn metadata(request: PromApiRequest) -> Result<Response, PromApiError> {

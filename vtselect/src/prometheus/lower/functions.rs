@@ -9,7 +9,7 @@ use super::super::program::{
 };
 use super::super::selection::{KeptLabels, SelectionWindowFunction};
 use super::{PromqlLowering, expect_label_name, expect_number, expect_string, strip_parens};
-use common::query::regexp::CaptureRegexp;
+use common_plan::query::regexp::CaptureRegexp;
 use promql_parser::label::MatchOp;
 use promql_parser::parser::{Call, Expr, VectorSelector};
 use std::collections::BTreeSet;

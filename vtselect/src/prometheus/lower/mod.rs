@@ -9,8 +9,7 @@ use super::program::{
     PromqlCompareOp, PromqlProgram, SeriesAggregation,
 };
 use super::selection::{KeptLabels, MetricSelection, SelectionWindowFunction};
-use crate::query::windows::SlidingWindows;
-use common::time::UnixNanos;
+use common_model::time::UnixNanos;
 use promql_parser::parser::token::{
     T_ADD, T_AVG, T_BOTTOMK, T_COUNT, T_COUNT_VALUES, T_DIV, T_EQLC, T_GROUP, T_GTE, T_GTR, T_LAND, T_LOR, T_LSS,
     T_LTE, T_LUNLESS, T_MAX, T_MIN, T_MOD, T_MUL, T_NEQ, T_POW, T_QUANTILE, T_STDDEV, T_STDVAR, T_SUB, T_SUM, T_TOPK,
@@ -20,6 +19,7 @@ use promql_parser::parser::{
     AggregateExpr, BinModifier, BinaryExpr, Expr, LabelModifier, Offset, VectorMatchCardinality,
 };
 use std::time::Duration;
+use vtselect_runner::query::windows::SlidingWindows;
 
 /// Maximum nesting depth of a query.
 const MAX_NESTING_DEPTH: usize = 64;

@@ -6,7 +6,7 @@ use super::super::program::{ElementwiseFunction, LoweredExpr, OverTimeExpr, Over
 use super::super::selection::{KeptLabels, MetricSelection, SelectionWindowFunction};
 use super::super::selector::resolve_selector;
 use super::{EvalSteps, PromqlLowering, strip_parens};
-use common::time::UnixNanos;
+use common_model::time::UnixNanos;
 use promql_parser::parser::token::T_SUM;
 use promql_parser::parser::{AtModifier, Expr, LabelModifier, SubqueryExpr, VectorSelector};
 use std::collections::BTreeSet;

@@ -1,7 +1,7 @@
 //! Command-line flags for remote write.
 
 use clap::Args;
-use common::config::{ByteSize, Period};
+use common_base::config::{ByteSize, Period};
 use std::path::PathBuf;
 
 /// The destination and schedule for remote write of span metrics.

@@ -1,8 +1,8 @@
 //! The lease that decides which select node does remote write. The storage nodes store its holder and the time up to
 //! which everything is written, so that the next holder continues where the previous one stopped.
 
-use common::cluster::{ClusterView, RemoteWriteLease};
-use common::contract::WriteError;
+use common_cluster::{ClusterView, RemoteWriteLease};
+use common_plan::contract::WriteError;
 use parking_lot::Mutex;
 use std::collections::hash_map::RandomState;
 use std::hash::{BuildHasher as _, Hasher as _};

@@ -22,10 +22,10 @@ mod writer;
 pub(crate) use config::RemoteWriteConfig;
 
 use super::PrometheusApi;
-use common::cluster::ClusterView;
-use common::config::redact_secrets;
-use common::reload::HotReloaded;
-use common::text;
+use common_base::config::redact_secrets;
+use common_base::reload::HotReloaded;
+use common_cluster::ClusterView;
+use common_model::text;
 use error::RemoteWriteError;
 use lease::RemoteWriteLeaseClient;
 use metrics::{counter, describe_counter, describe_gauge, gauge};

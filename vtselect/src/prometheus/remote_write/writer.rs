@@ -18,16 +18,16 @@ use crate::prometheus::lower::{EvalSteps, lower};
 use crate::prometheus::parser::parse_query;
 use crate::prometheus::program::PromqlProgram;
 use crate::prometheus::session::PromqlSession;
-use crate::query::{QueryRequest, ResultKind};
-use common::reload::HotReloaded;
-use common::running::QueryCaller;
-use common::time::UnixNanos;
+use common_base::reload::HotReloaded;
+use common_model::time::UnixNanos;
+use common_server::running_queries::QueryCaller;
 use metrics::counter;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+use vtselect_runner::query::{QueryRequest, ResultKind};
 
 /// Delay before a retry after a failure.
 const RETRY_DELAY: Duration = Duration::from_secs(10);

@@ -7,8 +7,8 @@ use super::super::trace::{TraceDiffWarning, diff_traces, summarize_diff};
 use super::traces::{TraceResponseFormat, encode_response_on_pool, fetch_trace};
 use axum::extract::State;
 use axum::response::Response;
-use common::contract::PartialResultFlag;
-use common::span::Trace;
+use common_model::span::Trace;
+use common_plan::contract::PartialResultFlag;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -60,7 +60,7 @@ pub(in super::super) async fn diff(
         let response = diff_json(&base, &other, format, partial_cause);
         Ok(response.to_string().into_bytes())
     });
-    Ok(crate::http::mark_partial(response.await?, partial.is_set()))
+    Ok(vtselect_runner::http::mark_partial(response.await?, partial.is_set()))
 }
 
 async fn fetch_target(

@@ -5,16 +5,16 @@ use super::super::error::TempoApiError;
 use super::super::message::{SearchTagsResponse, SearchTagsV2Response, SearchTagsV2Scope};
 use super::super::request::TempoCall;
 use super::super::response::{TempoQueryProgress, encode_response};
-use super::super::traceql::attribute::{AttributeScope, IntrinsicField};
 use super::tag_values::suggestion_filter;
 use axum::extract::State;
 use axum::response::Response;
-use common::contract::QueryContext;
-use common::query::{
+use common_plan::contract::QueryContext;
+use common_plan::query::{
     AttrLevel, CatalogQuery, Column, EventField, LinkField, QueryPlan, QueryResult, QueryShape, ScanStats, SpanFilter,
 };
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use vtselect_traceql::attribute::{AttributeScope, IntrinsicField};
 
 /// The scope under which intrinsic fields are listed.
 const INTRINSIC_SCOPE: &str = "intrinsic";

@@ -4,18 +4,14 @@
 use super::super::TempoApi;
 use super::super::error::TempoApiError;
 use super::super::message::{SearchTagValuesResponse, SearchTagValuesV2Response, TagValue};
-use super::super::plan::TraceQlSearch;
 use super::super::request::TempoCall;
 use super::super::response::{TempoQueryProgress, encode_response};
-use super::super::traceql::ast::{FieldExpr, TraceQlLiteral};
-use super::super::traceql::attribute::{AttributeName, AttributeScope, IntrinsicField, TraceQlAttribute};
-use super::super::traceql::{parse_attribute, parse_unfinished};
 use super::status::unsupported_endpoint_error;
 use axum::extract::{Path, State};
 use axum::http::Uri;
 use axum::response::Response;
-use common::query::states::StateList;
-use common::query::{
+use common_plan::query::states::StateList;
+use common_plan::query::{
     AggregateFunction, AggregateGroups, AggregateQuery, CatalogQuery, Column, EventField, FunctionKind, GroupKey,
     GroupKeyValue, LinkField, Predicate, QueryPlan, QueryResult, QueryShape, ScanStats, SpanField, SpanFilter,
 };
@@ -25,6 +21,10 @@ use serde_json::Value;
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
+use vtselect_traceql::ast::{FieldExpr, TraceQlLiteral};
+use vtselect_traceql::attribute::{AttributeName, AttributeScope, IntrinsicField, TraceQlAttribute};
+use vtselect_traceql::plan::TraceQlSearch;
+use vtselect_traceql::{parse_attribute, parse_unfinished};
 
 /// Default number of values to return.
 const DEFAULT_LIMIT: usize = 1_000;

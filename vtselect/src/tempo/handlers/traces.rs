@@ -3,23 +3,23 @@
 use super::super::TempoApi;
 use super::super::error::TempoApiError;
 use super::super::message::{PartialStatus, TraceByIdMetrics, TraceByIdResponse};
-use super::super::plan::TraceQlSearch;
 use super::super::request::{TempoCall, parse_traceql};
 use super::super::trace::{TraceSubsetFilter, to_llm_json};
-use crate::http::mark_partial;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
-use common::contract::{PartialResultFlag, QueryContext};
-use common::ids::TraceId;
-use common::otlp::encode::{OtlpJsonStyle, group_by_origin, protobuf, resource_spans_json};
-use common::query::{QueryPlan, QueryResult};
-use common::span::{Resource, SERVICE_NAME, Span, Trace};
-use common::value::Attribute;
+use common_model::ids::TraceId;
+use common_model::otlp::encode::{OtlpJsonStyle, group_by_origin, protobuf, resource_spans_json};
+use common_model::span::{Resource, SERVICE_NAME, Span, Trace};
+use common_model::value::Attribute;
+use common_plan::contract::{PartialResultFlag, QueryContext};
+use common_plan::query::{QueryPlan, QueryResult};
 use prost::Message as _;
 use serde_json::json;
 use std::sync::Arc;
+use vtselect_runner::http::mark_partial;
+use vtselect_traceql::plan::TraceQlSearch;
 
 /// `GET /api/traces/{id}`: returns OTLP `TracesData`. A time range in the request is only a hint, and is ignored.
 pub(in super::super) async fn trace(

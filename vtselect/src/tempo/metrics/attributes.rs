@@ -1,13 +1,13 @@
 //! Maps TraceQL attributes to storage columns and to series labels.
 
-use super::super::plan::compile_value;
-use super::super::traceql::ast::FieldExpr;
-use super::super::traceql::attribute::{AttributeName, AttributeScope, IntrinsicField, TraceQlAttribute};
-use super::super::traceql::{TraceQlType, kind_name, status_name};
 use super::series::SeriesLabelValue;
-use crate::go::duration;
-use common::query::{AttrLevel, Column, EventField, GroupKeyValue, LinkField, SpanExpr, SpanField};
-use common::span::{SpanKind, StatusCode};
+use common_model::span::{SpanKind, StatusCode};
+use common_plan::query::{AttrLevel, Column, EventField, GroupKeyValue, LinkField, SpanExpr, SpanField};
+use vtselect_go_formats::duration;
+use vtselect_traceql::ast::FieldExpr;
+use vtselect_traceql::attribute::{AttributeName, AttributeScope, IntrinsicField, TraceQlAttribute};
+use vtselect_traceql::plan::compile_value;
+use vtselect_traceql::{TraceQlType, kind_name, status_name};
 
 /// Returns the expression that evaluates to a span's value of `attribute`.
 pub(super) fn attribute_to_expr(attribute: &TraceQlAttribute) -> SpanExpr {

@@ -1,13 +1,13 @@
 //! Operations on computed series: `topk` and `bottomk`, comparisons with a number, and arithmetic between queries.
 
-use super::super::traceql::arithmetic_symbol;
-use super::super::traceql::ast::MetricsExpr;
 use super::series::{NAME_LABEL, SeriesExemplar, SeriesLabel, SeriesLabelValue, TraceQlSeries};
-use common::contract::QueryError;
-use common::query::ArithmeticOp;
-use common::schedule::maybe_yield;
+use common_plan::contract::QueryError;
+use common_plan::query::ArithmeticOp;
+use common_plan::schedule::maybe_yield;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
+use vtselect_traceql::arithmetic_symbol;
+use vtselect_traceql::ast::MetricsExpr;
 
 /// One operand of a binary operator.
 enum MetricsOperand {
@@ -220,12 +220,12 @@ pub(super) fn cmp_by_labels(a: &TraceQlSeries, b: &TraceQlSeries) -> Ordering {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::traceql::ast::TraceQlBody;
-    use super::super::super::traceql::parse;
     use super::*;
-    use common::contract::QueryContext;
-    use common::ids::TenantId;
-    use common::schedule::QueryThreadPool;
+    use common_model::ids::TenantId;
+    use common_plan::contract::QueryContext;
+    use common_plan::schedule::QueryThreadPool;
+    use vtselect_traceql::ast::TraceQlBody;
+    use vtselect_traceql::parse;
 
     const NONE: f64 = f64::NAN;
 

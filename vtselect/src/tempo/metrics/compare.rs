@@ -1,9 +1,6 @@
 //! `compare()`: counts the spans with each value of each attribute, separately for a selection and for the baseline
 //! (all other spans).
 
-use super::super::plan::TraceQlPlanError;
-use super::super::traceql::ast::{FieldExpr, TraceQlStage};
-use super::super::traceql::attribute::TraceQlAttribute;
 use super::MetricsIntervals;
 use super::attributes::{column_to_attribute, label_value};
 use super::function::{sampling_key, sampling_weight};
@@ -12,19 +9,22 @@ use super::request::TempoMetricsRequest;
 use super::series::{SeriesLabel, SeriesLabelValue, TraceQlSeries};
 use super::span_selection::MetricsSpanSelection;
 use super::value_counts::{CompareValueCounts, CountsByField, CountsByValue};
-use common::contract::QueryError;
-use common::ids::TenantId;
-use common::query::scalar::BucketSpec;
-use common::query::states::{StateList, StateMut};
-use common::query::traces::{SpanFunction, SpanGroupKey, SpanGroupsQuery, candidate_filter};
-use common::query::{
+use common_model::ids::TenantId;
+use common_model::value::AttrValue;
+use common_plan::contract::QueryError;
+use common_plan::query::scalar::BucketSpec;
+use common_plan::query::states::{StateList, StateMut};
+use common_plan::query::traces::{SpanFunction, SpanGroupKey, SpanGroupsQuery, candidate_filter};
+use common_plan::query::{
     AggregateGroups, Column, DifferenceCategory, DifferencesQuery, FunctionKind, GroupKeyValue, Predicate, QueryPlan,
     QueryShape, SpanExpr, SpanField, SpanFilter, TraceField, TrackedFieldValues,
 };
-use common::schedule::maybe_yield;
-use common::value::AttrValue;
+use common_plan::schedule::maybe_yield;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use vtselect_traceql::ast::{FieldExpr, TraceQlStage};
+use vtselect_traceql::attribute::TraceQlAttribute;
+use vtselect_traceql::plan::TraceQlPlanError;
 
 /// Label that tells whether a series counts the selection or the baseline, and whether it is a total.
 const META_TYPE_LABEL: &str = "__meta_type";

@@ -12,17 +12,17 @@ use super::super::message::{
 use super::super::request::TempoCall;
 use super::super::response::TempoQueryProgress;
 use super::super::session::TempoSession;
-use super::super::traceql::ast::{MetricsExpr, MetricsFunction, TraceQlBody, TraceQlQuery};
 use super::MetricsIntervals;
 use super::combine::{cmp_by_labels, combine_series};
 use super::function_result::MetricsFunctionResult;
 use super::request::{MetricsQueryKind, TempoMetricsRequest};
 use super::series::{self, SeriesLabel, SeriesLabelValue, TraceQlSeries, keep_largest, magnitude};
-use crate::http::ESTIMATED_WARNING;
-use common::contract::{QueryContext, QueryError};
-use common::ids::TenantId;
-use common::query::ScanStats;
-use common::schedule::maybe_yield;
+use common_model::ids::TenantId;
+use common_plan::contract::{QueryContext, QueryError};
+use common_plan::query::ScanStats;
+use common_plan::schedule::maybe_yield;
+use vtselect_runner::http::ESTIMATED_WARNING;
+use vtselect_traceql::ast::{MetricsExpr, MetricsFunction, TraceQlBody, TraceQlQuery};
 
 /// The result of a metrics query.
 pub(super) struct MetricsQueryResult {

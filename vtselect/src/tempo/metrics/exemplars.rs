@@ -1,20 +1,20 @@
 //! Exemplars: sample spans of a series with their trace ids, which let users jump from a data point to a trace.
 
-use super::super::traceql::ast::{SpansetExpr, TraceQlAggregateOp, TraceQlStage};
-use super::super::traceql::attribute::{AttributeName, IntrinsicField, TraceQlAttribute};
 use super::attributes::{attribute_to_columns, attribute_to_expr, label_value};
 use super::function::{IntervalAggregation, OverTimeFunction};
 use super::series::{SeriesExemplar, SeriesLabel, SeriesLabelValue, TraceQlSeries};
-use common::ids::TenantId;
-use common::query::traces::SummariesQuery;
-use common::query::{
+use common_model::ids::TenantId;
+use common_model::time::{TimeRange, UnixNanos};
+use common_model::value::AttrValue;
+use common_plan::query::traces::SummariesQuery;
+use common_plan::query::{
     Column, ColumnRows, GroupKeyValue, QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection,
     RowsQuery, SpanExpr, SpanField, TraceOrder,
 };
-use common::time::{TimeRange, UnixNanos};
-use common::value::AttrValue;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
+use vtselect_traceql::ast::{SpansetExpr, TraceQlAggregateOp, TraceQlStage};
+use vtselect_traceql::attribute::{AttributeName, IntrinsicField, TraceQlAttribute};
 
 /// Number of spans read per exemplar, because all spans of one trace yield only one exemplar.
 const SPANS_PER_EXEMPLAR: usize = 4;

@@ -1,21 +1,21 @@
 //! Translates a metrics function to a storage plan, which groups spans by interval and labels and computes aggregate
 //! states per group.
 
-use super::super::plan::TraceQlPlanError;
-use super::super::traceql::TraceQlType;
-use super::super::traceql::ast::{MetricsFunction, TraceQlAggregateOp, TraceQlStage};
-use super::super::traceql::attribute::TraceQlAttribute;
 use super::MetricsIntervals;
 use super::attributes::{attribute_to_columns, attribute_to_expr};
 use super::request::TempoMetricsRequest;
 use super::span_selection::MetricsSpanSelection;
-use common::ids::TenantId;
-use common::query::scalar::{BucketSize, BucketSpec, adjusted_count};
-use common::query::traces::{self, SpanFunction, SpanGroupKey, SpanGroupsQuery};
-use common::query::{
+use common_model::ids::TenantId;
+use common_plan::query::scalar::{BucketSize, BucketSpec, adjusted_count};
+use common_plan::query::traces::{self, SpanFunction, SpanGroupKey, SpanGroupsQuery};
+use common_plan::query::{
     AggregateFunction as StoredFunction, AggregateQuery, Column, FunctionKind, GroupKey, GroupKeyValue, Predicate,
     QueryPlan, QueryShape, SpanField, SpanFilter,
 };
+use vtselect_traceql::TraceQlType;
+use vtselect_traceql::ast::{MetricsFunction, TraceQlAggregateOp, TraceQlStage};
+use vtselect_traceql::attribute::TraceQlAttribute;
+use vtselect_traceql::plan::TraceQlPlanError;
 
 /// A metrics function in a query, with the stages before it and the `by` attributes after it.
 pub(super) type MetricsFunctionCall<'m> = (&'m [TraceQlStage], &'m MetricsFunction, &'m [TraceQlAttribute]);

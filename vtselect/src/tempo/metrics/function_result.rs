@@ -2,7 +2,6 @@
 
 use super::super::error::TempoApiError;
 use super::super::session::TempoSession;
-use super::super::traceql::ast::{MetricsExpr, MetricsFunction};
 use super::compare::CompareFunction;
 use super::exemplars::ExemplarFinder;
 use super::function::{MetricsFunctionCall, MetricsKeyPart, OverTimeFunction};
@@ -10,12 +9,13 @@ use super::groups::ReserveMemoryFn;
 use super::request::TempoMetricsRequest;
 use super::series::TraceQlSeries;
 use super::value_counts::CompareValueCounts;
-use common::contract::QueryError;
-use common::ids::TenantId;
-use common::query::{AggregateGroups, Column, QueryPlan, QueryResult, QueryShape, ScanStats, TrackedFieldValues};
+use common_model::ids::TenantId;
+use common_plan::contract::QueryError;
+use common_plan::query::{AggregateGroups, Column, QueryPlan, QueryResult, QueryShape, ScanStats, TrackedFieldValues};
 use futures::future::try_join_all;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use vtselect_traceql::ast::{MetricsExpr, MetricsFunction};
 
 /// The storage results for one metrics function.
 pub(super) enum MetricsFunctionResult {

@@ -1,16 +1,16 @@
 //! Converts the groups that storage returns to series.
 
-use super::super::traceql::ast::TraceQlAggregateOp;
 use super::attributes::{is_missing, label_value};
 use super::function::{IntervalAggregation, MetricsKeyPart, OverTimeFunction, sampling_weight};
 use super::quantile::{self, WeightedQuantileState};
 use super::series::{NAME_LABEL, SeriesLabel, SeriesLabelValue, TraceQlSeries, keep_largest, magnitude};
-use common::contract::QueryError;
-use common::query::states::{Count, StateList};
-use common::query::{AggregateGroups, GroupKeyValue};
-use common::schedule::maybe_yield;
+use common_plan::contract::QueryError;
+use common_plan::query::states::{Count, StateList};
+use common_plan::query::{AggregateGroups, GroupKeyValue};
+use common_plan::schedule::maybe_yield;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
+use vtselect_traceql::ast::TraceQlAggregateOp;
 
 /// Label for the upper bound of a histogram bucket.
 const BUCKET_LABEL: &str = "__bucket";

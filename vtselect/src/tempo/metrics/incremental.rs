@@ -12,15 +12,15 @@ use super::super::message_split;
 use super::super::request::TempoCall;
 use super::super::response::TempoQueryProgress;
 use super::super::session::TempoSession;
-use super::super::traceql::ast::{MetricsExpr, MetricsFunction};
 use super::MetricsIntervals;
 use super::evaluate::{MetricsQueryResult, begin_metrics_query, evaluate_request};
 use super::request::{MetricsQueryKind, TempoMetricsRequest};
 use super::series::{SeriesLabel, TraceQlSeries, keep_largest, magnitude};
-use common::contract::QueryError;
-use common::ids::TenantId;
-use common::query::ScanStats;
+use common_model::ids::TenantId;
+use common_plan::contract::QueryError;
+use common_plan::query::ScanStats;
 use std::collections::{BTreeMap, BTreeSet};
+use vtselect_traceql::ast::{MetricsExpr, MetricsFunction};
 
 /// Number of subranges. The first one evaluated is an eighth of the range. With more subranges, more blocks would be
 /// read twice.

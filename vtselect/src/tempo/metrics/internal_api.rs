@@ -3,19 +3,19 @@
 use super::super::error::TempoApiError;
 use super::super::links;
 use super::super::session::TempoSession;
-use super::super::traceql::ast::{FieldExpr, TraceQlBody, TraceQlQuery};
 use super::MetricsIntervals;
 use super::evaluate::{MetricsQueryResult, evaluate_request};
 use super::request::{TempoMetricsRequest, is_hint_enabled, max_attributes_from_hints};
 use super::series::{NAME_LABEL, SeriesLabelValue, TraceQlSeries};
 use super::span_selection::MetricsSpanSelection;
 use crate::api_error::{PlainTextFormat, QueryApiError};
-use crate::query::QuerySession;
-use common::ids::TenantId;
-use common::query::SpanFilter;
-use common::tenancy::OtherTenants;
-use common::value::AttrValue;
+use common_model::ids::TenantId;
+use common_model::value::AttrValue;
+use common_plan::query::SpanFilter;
+use common_server::tenancy::OtherTenants;
 use std::sync::Arc;
+use vtselect_runner::query::QuerySession;
+use vtselect_traceql::ast::{FieldExpr, TraceQlBody, TraceQlQuery};
 
 /// The result of a metrics query.
 pub(crate) struct MetricsSeriesSet {

@@ -1,7 +1,7 @@
 //! The time intervals of a metrics query, and the mapping from span start times to intervals.
 
-use common::query::scalar::{BucketSize, BucketSpec};
-use common::time::{TimeRange, UnixNanos};
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::query::scalar::{BucketSize, BucketSpec};
 
 const SECOND: u64 = 1_000_000_000;
 const MINUTE: u64 = 60 * SECOND;
@@ -37,7 +37,7 @@ pub enum MetricsRangeError {
 }
 
 fn format_duration(nanos: u64) -> String {
-    crate::go::duration::format(nanos.cast_signed())
+    vtselect_go_formats::duration::format(nanos.cast_signed())
 }
 
 impl MetricsIntervals {

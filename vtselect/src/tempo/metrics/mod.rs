@@ -34,7 +34,7 @@ use super::message::QueryInstantResponse;
 use super::request::TempoCall;
 use axum::extract::State;
 use axum::response::Response;
-use common::contract::QueryError;
+use common_plan::contract::QueryError;
 use evaluate::{MetricsQueryResult, run_metrics_query};
 use prost::Message;
 use request::MetricsQueryKind;

@@ -1,6 +1,6 @@
 //! Quantiles, defined as the smallest value that a given fraction of the spans does not exceed.
 
-use common::query::states::{Quantile, SharedStr};
+use common_plan::query::states::{Quantile, SharedStr};
 
 /// The quantile state of a group of spans, the number of those spans, and the sampling weight of each.
 pub(super) type WeightedQuantileState<'q> = (&'q Quantile, u64, f64);

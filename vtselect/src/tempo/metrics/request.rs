@@ -2,10 +2,10 @@
 
 use super::super::error::TempoApiError;
 use super::super::request::{TempoCall, parse_duration_nanos, parse_traceql};
-use super::super::traceql::ast::{MetricsExpr, TraceQlBody, TraceQlHint, TraceQlLiteral};
 use super::{MetricsIntervals, default_step};
-use common::query::scalar::parse_rfc3339_url_param;
-use common::time::UnixNanos;
+use common_model::time::UnixNanos;
+use common_plan::query::scalar::parse_rfc3339_url_param;
+use vtselect_traceql::ast::{MetricsExpr, TraceQlBody, TraceQlHint, TraceQlLiteral};
 
 /// Default maximum number of series.
 const DEFAULT_MAX_SERIES: usize = 1_000;

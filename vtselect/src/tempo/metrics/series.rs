@@ -1,7 +1,7 @@
 //! Labeled time series.
 
 use super::MetricsIntervals;
-use common::query::CompareOp;
+use common_plan::query::CompareOp;
 use std::cmp::Ordering;
 use std::sync::Arc;
 

@@ -1,13 +1,11 @@
 //! Determines which spans a metrics function aggregates. Often a span-level filter is enough, and whole traces need not
 //! be read.
 
-use super::super::plan::{TraceQlPlanError, TraceQlSearch};
-use super::super::traceql::ast::{
-    self, FieldExpr, FieldOperator, SpansetExpr, TraceQlBody, TraceQlLiteral, TraceQlQuery,
-};
-use super::super::traceql::attribute::{AttributeName, IntrinsicField, TraceQlAttribute};
-use common::query::traces::{SpanSelector, SpanSetStage};
-use common::query::{CompareOp, SpanFilter};
+use common_plan::query::traces::{SpanSelector, SpanSetStage};
+use common_plan::query::{CompareOp, SpanFilter};
+use vtselect_traceql::ast::{self, FieldExpr, FieldOperator, SpansetExpr, TraceQlBody, TraceQlLiteral, TraceQlQuery};
+use vtselect_traceql::attribute::{AttributeName, IntrinsicField, TraceQlAttribute};
+use vtselect_traceql::plan::{TraceQlPlanError, TraceQlSearch};
 
 /// The spans that remain after the stages of a query.
 #[derive(Clone, PartialEq, Debug)]
@@ -112,8 +110,8 @@ fn no_parent_condition() -> FieldExpr {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::traceql::parse;
     use super::*;
+    use vtselect_traceql::parse;
 
     fn parse_selection(query: &str) -> MetricsSpanSelection {
         let TraceQlBody::Traces(stages) = parse(query).unwrap().body else {

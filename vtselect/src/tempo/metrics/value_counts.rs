@@ -4,7 +4,7 @@ use super::MetricsIntervals;
 use super::attributes::{column_to_attribute, label_value};
 use super::groups::IntervalValues;
 use super::series::SeriesLabelValue;
-use common::query::{
+use common_plan::query::{
     AggregateGroups, Column, DifferenceCategory, DifferenceCount, DifferencesQuery, GroupKeyValue, SpanField,
     TrackedFieldValues,
 };
@@ -260,13 +260,12 @@ fn sum_runs(runs: &[ValueGroupRun<'_>]) -> FieldValueTotals {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use common::contract::QueryContext;
-    use common::ids::TenantId;
-    use common::memory;
-    use common::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
-    use common::span::Span;
-    use common::time::UnixNanos;
-    use common::value::Attribute;
+    use common_model::ids::TenantId;
+    use common_model::span::Span;
+    use common_model::time::UnixNanos;
+    use common_model::value::Attribute;
+    use common_plan::contract::QueryContext;
+    use common_plan::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
 
     const SECOND: u64 = 1_000_000_000;
 
@@ -300,7 +299,7 @@ mod tests {
             };
             let spans: Vec<Span> = users.chars().zip(&mut seconds).map(span).collect();
             let Ok(QueryResult::Groups { groups, .. }) =
-                memory::evaluate_plan(&plan, &spans, &QueryContext::unlimited())
+                common_memory_store::evaluate_plan(&plan, &spans, &QueryContext::unlimited())
             else {
                 panic!("no groups")
             };

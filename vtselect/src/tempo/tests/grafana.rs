@@ -84,7 +84,7 @@ struct AlwaysPartialSource(Vec<Span>);
 impl SpanSource for AlwaysPartialSource {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         context.mark_partial();
-        let result = common::memory::evaluate_plan(&plan, &self.0, &context)?;
+        let result = common_memory_store::evaluate_plan(&plan, &self.0, &context)?;
         Ok(futures::stream::iter([Ok(result)]).boxed())
     }
 }

@@ -3,7 +3,7 @@
 
 use super::llm_json::{otlp_kind_name, otlp_status_name};
 use super::tree::SpanHierarchy;
-use common::span::{Span, SpanKind, Trace};
+use common_model::span::{Span, SpanKind, Trace};
 use serde::Serialize;
 use serde_json::Value;
 use std::borrow::Cow;
@@ -171,7 +171,7 @@ impl TracePatch {
         if fields.is_empty() && attributes.is_empty() && events == 0 {
             return;
         }
-        let is_error = |span: &Span| i8::from(span.status_code == common::span::StatusCode::ERROR);
+        let is_error = |span: &Span| i8::from(span.status_code == common_model::span::StatusCode::ERROR);
         self.stats.modified_spans += 1;
         self.stats.field_changes += fields.len();
         self.stats.attribute_changes += attributes.len();

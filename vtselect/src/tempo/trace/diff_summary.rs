@@ -1,7 +1,7 @@
 //! Summarizes the differences between two traces in a few numbers, overall and for each service that changed.
 
 use super::diff::{TraceDiffWarning, TracePatch};
-use common::span::{StatusCode, Trace};
+use common_model::span::{StatusCode, Trace};
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,8 +1,8 @@
 //! A compact JSON format of a trace for LLMs. Attributes are plain object members, and nothing is repeated.
 
-use common::otlp::encode::group_by_origin;
-use common::span::{SERVICE_NAME, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
-use common::value::Attribute;
+use common_model::otlp::encode::group_by_origin;
+use common_model::span::{SERVICE_NAME, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
+use common_model::value::Attribute;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 

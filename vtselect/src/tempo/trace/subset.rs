@@ -1,14 +1,14 @@
 //! Reduces a trace to the spans that match a query, plus the requested levels of ancestors and descendants.
 
-use super::super::plan::TraceQlSearch;
 use super::tree::SpanHierarchy;
-use common::contract::QueryError;
-use common::ids::SpanId;
-use common::query::TraceOrder;
-use common::query::traces::{CompiledTraceQuery, SummariesQuery};
-use common::span::Trace;
-use common::time::TimeRange;
+use common_model::ids::SpanId;
+use common_model::span::Trace;
+use common_model::time::TimeRange;
+use common_plan::contract::QueryError;
+use common_plan::query::TraceOrder;
+use common_plan::query::traces::{CompiledTraceQuery, SummariesQuery};
 use std::collections::HashSet;
+use vtselect_traceql::plan::TraceQlSearch;
 
 /// Selects a subset of the spans of a trace.
 pub(in super::super) struct TraceSubsetFilter {

@@ -1,7 +1,7 @@
 //! The parent-child structure of a trace, by span index.
 
-use common::ids::SpanId;
-use common::span::Span;
+use common_model::ids::SpanId;
+use common_model::span::Span;
 use std::collections::HashMap;
 
 /// The parent and children of each span.

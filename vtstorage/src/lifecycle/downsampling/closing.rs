@@ -3,8 +3,8 @@
 
 use super::metadata::DownsamplingSnapshot;
 use super::{DownsamplingService, POLL_INTERVAL};
-use common::contract::WriteError;
-use common::date::Date;
+use common_model::date::Date;
+use common_plan::contract::WriteError;
 use tokio::time::sleep;
 
 impl DownsamplingService {

@@ -3,10 +3,10 @@
 
 use super::metadata::DownsamplingSnapshot;
 use super::{DownsamplingService, POLL_INTERVAL};
-use common::backoff::Backoff;
-use common::cluster::{DownsamplingAttempt, DownsamplingChange, DownsamplingStage, DownsamplingState};
-use common::date::Date;
-use common::time::UnixNanos;
+use common_base::backoff::Backoff;
+use common_cluster::{DownsamplingAttempt, DownsamplingChange, DownsamplingStage, DownsamplingState};
+use common_model::date::Date;
+use common_model::time::UnixNanos;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 

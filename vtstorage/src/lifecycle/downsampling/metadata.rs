@@ -1,15 +1,15 @@
 //! The view of the metadata store that downsampling needs.
 
-use crate::engine::store::Engine;
 use crate::lifecycle::metadata_store::{MetadataError, MetadataStore, ReplicaHealth, owned_extent};
 use crate::lifecycle::trash_period;
-use common::cluster::{
+use common_cluster::{
     ClusterCommand, ClusterState, DownsamplingChange, DownsamplingContext, DownsamplingState, EffectiveSetting, Extent,
     UnsettledReplicas,
 };
-use common::contract::WriteError;
+use common_plan::contract::WriteError;
 use std::sync::Arc;
 use std::time::Duration;
+use vtstorage_engine::store::Engine;
 
 /// A consistent view of the downsampling metadata.
 pub(super) struct DownsamplingSnapshot {

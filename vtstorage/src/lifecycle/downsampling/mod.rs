@@ -10,18 +10,18 @@ mod worker;
 
 use super::closing_gate::ClosingGate;
 use super::metadata_store::MetadataStore;
-use crate::engine::store::Engine;
 use crate::job::JobRunner;
 use async_trait::async_trait;
-use common::cluster::{DownsamplingAdmin, DownsamplingChange, DownsamplingReport, DownsamplingRequest};
-use common::contract::WriteError;
-use common::date::Date;
+use common_cluster::{DownsamplingAdmin, DownsamplingChange, DownsamplingReport, DownsamplingRequest};
+use common_model::date::Date;
+use common_plan::contract::WriteError;
 use metadata::{DownsamplingMetadata, DownsamplingSnapshot};
 use metrics::{describe_gauge, gauge};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
+use vtstorage_engine::store::Engine;
 
 /// Interval between two checks for pending work.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

@@ -3,29 +3,29 @@
 mod faults;
 
 use super::DownsamplingService;
-use crate::engine::batch::{SpanBatch, SpanReader};
-use crate::engine::rows::RowSet;
-use crate::engine::store::testing::{TODAY, assert_consistent, environment, open_with, trace_id};
-use crate::engine::store::{Engine, Failpoint, FailpointConfig, StoreEnvironment, StoreView, VariantSelector};
-use crate::leaf::{DownsampleRequest, Leaf};
 use crate::lifecycle::metadata_store::LocalMetadataStore;
-use common::cluster::{
+use common_cluster::{
     ClusterState, DownsamplingAdmin as _, DownsamplingRequest, DownsamplingStage, DownsamplingState, Extent, Placement,
     ReadOnlyBoundary, ReplicaWrite, RequestPart, RetentionRule, RetentionRules, RuleTenants, SlotSet, TenantChange,
     TenantPolicy,
 };
-use common::contract::{BatchWrite, SpanSink as _, WriteError};
-use common::ids::{Epoch, RequestId, SpanId, TenantId, TraceId};
-use common::otlp::encode::protobuf;
-use common::query::traces::{SpanSetAggregate, SpanSetScalar, SpanSetStage, SummariesQuery};
-use common::query::{Column, CompareOp, QueryPlan, QueryShape, SpanField, SpanFilter, TraceOrder};
-use common::span::Span;
-use common::span::weight::is_in_sample;
-use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
-use common::value::AttrValue;
+use common_model::ids::{Epoch, RequestId, SpanId, TenantId, TraceId};
+use common_model::otlp::encode::protobuf;
+use common_model::span::Span;
+use common_model::span::weight::is_in_sample;
+use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::value::AttrValue;
+use common_plan::contract::{BatchWrite, SpanSink as _, WriteError};
+use common_plan::query::traces::{SpanSetAggregate, SpanSetScalar, SpanSetStage, SummariesQuery};
+use common_plan::query::{Column, CompareOp, QueryPlan, QueryShape, SpanField, SpanFilter, TraceOrder};
 use futures::StreamExt as _;
 use std::path::Path;
 use std::sync::Arc;
+use vtstorage_engine::leaf::{DownsampleRequest, Leaf};
+use vtstorage_engine::store::testing::{TODAY, assert_consistent, environment, open_with, trace_id};
+use vtstorage_engine::store::{Engine, Failpoint, FailpointConfig, StoreEnvironment, StoreView, VariantSelector};
+use vtstorage_format::batch::{SpanBatch, SpanReader};
+use vtstorage_format::rows::RowSet;
 
 /// The last day that is due for downsampling. The day before it is also due.
 const DAY: u32 = TODAY - 3;

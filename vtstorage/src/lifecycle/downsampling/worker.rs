@@ -4,20 +4,20 @@
 
 use super::metadata::DownsamplingSnapshot;
 use super::{DownsamplingService, POLL_INTERVAL};
-use crate::engine::store::Failpoint;
 use crate::job::BackgroundJob;
-use crate::leaf::{DownsampleRequest, Leaf};
 use async_trait::async_trait;
-use common::backoff::Backoff;
-use common::cluster::{
+use common_base::backoff::Backoff;
+use common_cluster::{
     AttemptReport, CountdownTick, DownsamplingAttempt, DownsamplingChange, DownsamplingState, RetentionRules,
 };
-use common::contract::WriteError;
-use common::date::Date;
-use common::time::UnixNanos;
+use common_model::date::Date;
+use common_model::time::UnixNanos;
+use common_plan::contract::WriteError;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use vtstorage_engine::leaf::{DownsampleRequest, Leaf};
+use vtstorage_engine::store::Failpoint;
 
 /// Number of spans that are evaluated together. See [`DownsampleRequest::spans_per_pass`].
 const SPANS_PER_PASS: u64 = 4 << 20;

@@ -3,18 +3,18 @@
 mod worker;
 
 use super::metadata_store::MetadataStore;
-use crate::engine::store::Engine;
 use crate::job::JobRunner;
 use crate::snapshots::SnapshotManager;
 use async_trait::async_trait;
 use bytes::Bytes;
-use common::cluster::{
+use common_cluster::{
     ClusterCommand, ClusterState, ErasureAdmin, ErasureChange, ErasureId, ErasureProgress, ErasureRecord,
     ErasureReport, ErasureRequest, ErasureStep, FolderOwnership,
 };
-use common::contract::{QueryError, WriteError};
-use common::erasure::{ErasureList, sha256};
+use common_model::erasure::{ErasureList, sha256};
+use common_plan::contract::{QueryError, WriteError};
 use std::sync::Arc;
+use vtstorage_engine::store::Engine;
 
 /// Maximum number of stored erasure lists that no request references. Their sender has either failed or is about to
 /// submit the request.

@@ -5,12 +5,12 @@
 use super::ErasureService;
 use crate::job::BackgroundJob;
 use async_trait::async_trait;
-use common::backoff::Backoff;
-use common::cluster::{
+use common_base::backoff::Backoff;
+use common_cluster::{
     ClusterState, ErasureChange, ErasureId, ErasureRecord, ErasureRegistry, ErasureRequest, ErasureStage, ErasureStep,
 };
-use common::contract::WriteError;
-use common::erasure::sha256;
+use common_model::erasure::sha256;
+use common_plan::contract::WriteError;
 use metrics::{describe_gauge, gauge};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,17 +1,17 @@
 //! The metadata store of a standalone node, which is its own leader and has the only replica.
 
 use super::{MetadataError, MetadataStore, ReplicaHealth};
-use crate::cluster::ProposeError;
-use crate::engine::error::StorageError;
-use crate::engine::store::Engine;
 use async_trait::async_trait;
-use common::cluster::{ClusterCommand, ClusterState, ErasureAdmin, NodeId, NodeTenantUsage, STANDALONE_NODE, SlotSet};
-use common::contract::WriteError;
-use common::ids::TenantId;
-use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_cluster::{ClusterCommand, ClusterState, ErasureAdmin, NodeId, NodeTenantUsage, STANDALONE_NODE, SlotSet};
+use common_model::ids::TenantId;
+use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_plan::contract::WriteError;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use tokio::sync::watch;
+use vtstorage_disk::error::StorageError;
+use vtstorage_engine::store::Engine;
+use vtstorage_raft::ProposeError;
 
 /// Keeps the state in one synced record next to the spans.
 pub struct LocalMetadataStore {

@@ -8,19 +8,19 @@ mod raft;
 pub use local::LocalMetadataStore;
 pub(crate) use raft::RaftMetadataStore;
 
-use crate::cluster::ProposeError;
-use crate::engine::error::StorageError;
 use async_trait::async_trait;
-use common::cluster::{
+use common_cluster::{
     ClusterCommand, ClusterState, CommandRejection, ErasureAdmin, Extent, NodeId, NodeTenantUsage, Slot, SlotSet,
 };
-use common::contract::WriteError;
-use common::ids::TenantId;
+use common_model::ids::TenantId;
+use common_plan::contract::WriteError;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
+use vtstorage_disk::error::StorageError;
+use vtstorage_raft::ProposeError;
 
 /// Maximum time to wait until a committed command is applied on this node.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);

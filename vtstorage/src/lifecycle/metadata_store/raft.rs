@@ -1,20 +1,20 @@
 //! The metadata store of a cluster member.
 
 use super::{MetadataError, MetadataStore, ReplicaHealth};
-use crate::cluster::ClusterNode;
-use crate::engine::error::StorageError;
-use crate::engine::store::Engine;
 use crate::lifecycle::epochs::EpochTracker;
 use crate::transfer::{AntiEntropySync, PeerLookup};
 use async_trait::async_trait;
-use common::cluster::{ClusterCommand, ClusterState, ErasureAdmin, NodeId, NodeTenantUsage, SlotSet};
-use common::contract::WriteError;
-use common::ids::TenantId;
+use common_cluster::{ClusterCommand, ClusterState, ErasureAdmin, NodeId, NodeTenantUsage, SlotSet};
+use common_model::ids::TenantId;
+use common_plan::contract::WriteError;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
+use vtstorage_disk::error::StorageError;
+use vtstorage_engine::store::Engine;
+use vtstorage_raft::ClusterNode;
 
 /// Maximum time to wait until writes under sealed epochs have finished.
 const WRITE_DRAIN_TIMEOUT: Duration = Duration::from_secs(5);

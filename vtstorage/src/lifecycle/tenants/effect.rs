@@ -1,10 +1,10 @@
 //! Describes the effect and cost of changing a tenant's retention or quota, for the operator who has to confirm it. It
 //! does no I/O.
 
-use common::cluster::{DailyUsage, QuotaAction, TenantPolicy, TenantRetention, UsageByDay};
-use common::config::{ByteSize, Period};
-use common::date::Date;
-use common::ids::TenantId;
+use common_base::config::{ByteSize, Period};
+use common_cluster::{DailyUsage, QuotaAction, TenantPolicy, TenantRetention, UsageByDay};
+use common_model::date::Date;
+use common_model::ids::TenantId;
 use std::cmp::Ordering;
 use std::ops::Range;
 
@@ -221,7 +221,7 @@ fn format_size(bytes: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use common::cluster::{DefaultRetention, TenantChange, TenantOverrides};
+    use common_cluster::{DefaultRetention, TenantChange, TenantOverrides};
 
     /// 2026-12-20
     const TODAY: u32 = 20_807;

@@ -3,13 +3,13 @@
 use super::effect::tenants_command;
 use super::service::{TenantPolicyService, TenantRetentionSnapshot};
 use super::usage::TenantUsageEstimate;
-use common::api::tenants::{TenantPoliciesResponse, TenantPolicyInfo, TenantQuotaStatus, TenantTrashBatchInfo};
-use common::cluster::{DailyUsage, QuotaAction, TenantOverrides, TenantRetention, TrashBatch};
-use common::config::ByteSize;
-use common::date::Date;
-use common::ids::TenantId;
-use common::query::scalar::format_rfc3339;
-use common::time::UnixNanos;
+use common_base::config::ByteSize;
+use common_cluster::{DailyUsage, QuotaAction, TenantOverrides, TenantRetention, TrashBatch};
+use common_model::date::Date;
+use common_model::ids::TenantId;
+use common_model::time::UnixNanos;
+use common_plan::query::scalar::format_rfc3339;
+use common_server::api::tenants::{TenantPoliciesResponse, TenantPolicyInfo, TenantQuotaStatus, TenantTrashBatchInfo};
 
 /// Builds the response of `/cluster/tenants`.
 pub(super) fn tenants_response(

@@ -1,4 +1,4 @@
-//! Per-tenant retentions and quotas. Their semantics are defined in [`common::cluster::TenantOverrides`].
+//! Per-tenant retentions and quotas. Their semantics are defined in [`common_cluster::TenantOverrides`].
 //!
 //! | Module | Purpose |
 //! |---|---|

@@ -1,14 +1,14 @@
 //! Reads and commits the tenants' retentions and quotas, and collects their usage.
 
 use super::usage::TenantUsageEstimate;
-use crate::engine::store::Engine;
 use crate::lifecycle::metadata_store::{MetadataError, MetadataStore};
 use crate::lifecycle::trash_period_for_display;
-use common::cluster::{ClusterCommand, ClusterState, DefaultRetention, TenantChange, TenantOverrides};
-use common::config::Period;
-use common::ids::TenantId;
+use common_base::config::Period;
+use common_cluster::{ClusterCommand, ClusterState, DefaultRetention, TenantChange, TenantOverrides};
+use common_model::ids::TenantId;
 use futures::future::try_join_all;
 use std::sync::Arc;
+use vtstorage_engine::store::Engine;
 
 /// Manages the retentions and quotas of tenants.
 #[derive(Clone)]

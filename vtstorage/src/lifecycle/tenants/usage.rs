@@ -3,8 +3,8 @@
 //! Partitions are dropped and spans are rejected based on this estimate, so it is never too high: when in doubt, it is
 //! too low.
 
-use common::cluster::{DailyUsage, NodeTenantUsage, UsageByDay};
-use common::ids::TenantId;
+use common_cluster::{DailyUsage, NodeTenantUsage, UsageByDay};
+use common_model::ids::TenantId;
 use std::collections::BTreeMap;
 
 /// The storage usage of tenants, per day and for one replica.

@@ -1,11 +1,10 @@
-//! Leader task that tracks the folders of other stores that this store reads ([`common::cluster::PredecessorFolder`]):
+//! Leader task that tracks the folders of other stores that this store reads ([`common_cluster::PredecessorFolder`]):
 //! it discovers them, lists their partitions, and advances a takeover. `merge` adopts each partition.
 
 use super::marker::{FolderMarker, JobId};
 use super::metadata::TieringSnapshot;
 use super::{TieringError, TieringService};
-use crate::object_storage::{BucketStore, RunDescriptor};
-use common::cluster::{
+use common_cluster::{
     DownsamplingChange, DownsamplingRequest, DownsamplingStage, FolderOwnership, PartitionVersion, RecoveryChange,
     TieringChange,
 };
@@ -14,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeBounds;
 use std::time::Duration;
 use tokio::time::Instant;
+use vtstorage_object_storage::{BucketStore, RunDescriptor};
 use xxhash_rust::xxh3::Xxh3;
 
 /// Maximum number of folders listed in the error message when the folder to adopt does not exist.

@@ -5,10 +5,10 @@ use super::metadata::TieringSnapshot;
 use super::{ConfiguredBucket, TieringError, TieringService};
 use crate::lifecycle::closing_gate::ClosingGate;
 use crate::lifecycle::trash_period;
-use crate::object_storage::BucketStore;
-use common::cluster::{DownsamplingChange, EffectiveSetting, TieringSchedule};
-use common::date::Date;
+use common_cluster::{DownsamplingChange, EffectiveSetting, TieringSchedule};
+use common_model::date::Date;
 use std::time::Duration;
+use vtstorage_object_storage::BucketStore;
 
 impl ConfiguredBucket {
     /// Returns the schedule flags that this node reports to its cluster, or `None` without `--bucket.url`.

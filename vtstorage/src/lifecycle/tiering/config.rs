@@ -1,9 +1,9 @@
 //! Flags that control which partitions move to object storage, and when.
 
-use crate::object_storage::BucketConfig;
-use common::cluster::TieringSchedule;
-use common::config::Period;
+use common_base::config::Period;
+use common_cluster::TieringSchedule;
 use std::time::Duration;
+use vtstorage_object_storage::BucketConfig;
 
 const SECONDS_PER_DAY: u64 = 86_400;
 const DEFAULT_AFTER_DAYS: u32 = 7;

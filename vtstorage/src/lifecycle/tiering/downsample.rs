@@ -8,15 +8,15 @@ use super::gc::ObjectGcState;
 use super::marker::JobId;
 use super::metadata::TieringSnapshot;
 use super::{TieringError, TieringService, to_cold_run, to_stored_run, visible_runs};
-use crate::engine::store::Failpoint;
-use crate::object_storage::BucketStore;
-use common::backoff::Backoff;
-use common::cluster::{CountdownTick, DownsampledRuns, RetentionRules, TieringChange};
-use common::date::Date;
-use common::time::UnixNanos;
+use common_base::backoff::Backoff;
+use common_cluster::{CountdownTick, DownsampledRuns, RetentionRules, TieringChange};
+use common_model::date::Date;
+use common_model::time::UnixNanos;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
+use vtstorage_engine::store::Failpoint;
+use vtstorage_object_storage::BucketStore;
 
 /// Backoff after a partition has failed. An attempt may read the whole partition.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(3_600));

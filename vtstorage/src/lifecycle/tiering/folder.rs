@@ -8,15 +8,15 @@ use super::lease::{LeaseStatus, LeaseVerdict, LeaseWatch};
 use super::marker::{FolderMarker, JobId, StoredMarker};
 use super::metadata::TieringSnapshot;
 use super::{POLL_INTERVAL, TieringError, TieringService};
-use crate::object_storage::{BucketStore, WriterIdentity};
-use common::cluster::{ErasureStage, RecoveryChange, TieringChange, TieringFolder, TieringState};
-use common::date::Date;
+use common_cluster::{ErasureStage, RecoveryChange, TieringChange, TieringFolder, TieringState};
+use common_model::date::Date;
 use futures::future::BoxFuture;
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, Write as _};
 use std::path::Path;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use vtstorage_object_storage::{BucketStore, WriterIdentity};
 
 /// File in the data directory with the name of a standalone store. It is not part of snapshots, so a restored store
 /// gets a new identity.

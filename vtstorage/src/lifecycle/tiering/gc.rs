@@ -10,12 +10,12 @@
 use super::folder::OwnedFolder;
 use super::marker::{FolderMarker, JobId};
 use super::{TieringError, TieringService, runs_of_all_variants, visible_runs};
-use crate::engine::store::Failpoint;
-use crate::object_storage::{BucketStore, RunDescriptor, WriterIdentity};
-use common::cluster::{ErasureRecord, FolderOwnership, RecoveryChange, TieringState};
+use common_cluster::{ErasureRecord, FolderOwnership, RecoveryChange, TieringState};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::time::Instant;
+use vtstorage_engine::store::Failpoint;
+use vtstorage_object_storage::{BucketStore, RunDescriptor, WriterIdentity};
 
 /// This node's garbage collection progress.
 #[derive(Default)]

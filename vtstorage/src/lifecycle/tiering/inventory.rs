@@ -3,15 +3,15 @@
 
 use super::metadata::TieringSnapshot;
 use super::{TieringError, TieringService, runs_of_all_variants, visible_runs};
-use crate::engine::store::Engine;
 use crate::lifecycle::metadata_store::owned_extent;
-use crate::object_storage::{BucketStore, RunDescriptor};
-use common::cluster::{DailyUsage, UsageByDay};
-use common::ids::TenantId;
+use common_cluster::{DailyUsage, UsageByDay};
+use common_model::ids::TenantId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use vtstorage_engine::store::Engine;
+use vtstorage_object_storage::{BucketStore, RunDescriptor};
 
 /// Interval at which missing indexes and newly assigned slots are detected.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(30);

@@ -8,14 +8,14 @@ use super::gc::ObjectGcState;
 use super::lease::{LeaseStatus, LeaseWatch};
 use super::metadata::TieringSnapshot;
 use super::{TieringError, TieringLoopState, TieringService};
-use crate::engine::store::Failpoint;
-use crate::object_storage::BucketStore;
-use common::backoff::Backoff;
-use common::cluster::{FeatureLevel, TieringChange, TieringFolder, TieringState};
-use common::date::Date;
+use common_base::backoff::Backoff;
+use common_cluster::{FeatureLevel, TieringChange, TieringFolder, TieringState};
+use common_model::date::Date;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
+use vtstorage_engine::store::Failpoint;
+use vtstorage_object_storage::BucketStore;
 
 /// Backoff after a failed move. Each attempt uploads the whole partition again.
 const MOVE_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(3_600));

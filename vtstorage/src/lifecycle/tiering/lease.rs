@@ -9,12 +9,12 @@ use super::folder::random_u64;
 use super::marker::{FolderLease, FolderMarker, JobId, StoredMarker};
 use super::metadata::TieringSnapshot;
 use super::{TieringError, TieringService};
-use crate::object_storage::BucketStore;
 use parking_lot::Mutex;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::Duration;
 use tokio::time::Instant;
+use vtstorage_object_storage::BucketStore;
 use xxhash_rust::xxh3::xxh3_64;
 
 const RENEWALS_PER_PERIOD: u32 = 3;

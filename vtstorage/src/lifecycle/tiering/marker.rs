@@ -2,10 +2,10 @@
 //! folder's lease, and is only replaced by conditional writes.
 
 use super::TieringError;
-use crate::object_storage::{BucketError, BucketStore, VersionedObject};
-use common::cluster::TieringState;
+use common_cluster::TieringState;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
+use vtstorage_object_storage::{BucketError, BucketStore, VersionedObject};
 
 /// Identifies a tiering job.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]

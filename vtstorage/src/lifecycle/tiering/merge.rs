@@ -7,9 +7,9 @@
 use super::adopt::{PendingAdoption, partition_version};
 use super::rewrite::RewriteJob;
 use super::{TieringError, to_cold_run, to_stored_run};
-use crate::object_storage::RunDescriptor;
-use common::cluster::{ColdPartition, ColdRun, MergedPartition, PartitionAdoption, PartitionSampling, RecoveryChange};
-use common::date::Date;
+use common_cluster::{ColdPartition, ColdRun, MergedPartition, PartitionAdoption, PartitionSampling, RecoveryChange};
+use common_model::date::Date;
+use vtstorage_object_storage::RunDescriptor;
 
 /// One of the two versions of a partition.
 struct PartitionContents {

@@ -2,7 +2,7 @@
 
 use super::TieringError;
 use crate::lifecycle::metadata_store::MetadataStore;
-use common::cluster::{
+use common_cluster::{
     ClusterCommand, ClusterState, DownsamplingChange, ErasureRegistry, Extent, NodeId, PartitionReopening, SlotSet,
     TieringChange, TieringContext, TieringState, plan_whole_trace_reads,
 };
@@ -15,7 +15,7 @@ pub(super) struct TieringSnapshot {
     pub(super) tiering: Arc<TieringState>,
     pub(super) context: TieringContext,
     pub(super) erasures: Arc<ErasureRegistry>,
-    /// Identifies this store in the same way as [`common::cluster::TieringFolder::store`].
+    /// Identifies this store in the same way as [`common_cluster::TieringFolder::store`].
     pub(super) store: String,
 }
 

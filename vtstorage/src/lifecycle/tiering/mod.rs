@@ -1,5 +1,5 @@
 //! Tiered storage on a node: moves old partitions to object storage and manages them there. The list of cold partitions
-//! is replicated metadata ([`common::cluster::TieringState`]); [`crate::object_storage`] writes and reads the objects.
+//! is replicated metadata ([`common_cluster::TieringState`]); [`vtstorage_object_storage`] writes and reads the objects.
 //!
 //! | Module | Purpose |
 //! |---|---|
@@ -44,18 +44,15 @@ pub(crate) use report::TieringApiDoc;
 
 use super::closing_gate::ClosingGate;
 use super::metadata_store::{MetadataError, MetadataStore};
-use crate::engine::error::StorageError;
-use crate::engine::store::Engine;
 use crate::job::{BackgroundJob, JobRunner};
-use crate::object_storage::{BucketError, BucketStore, RunDescriptor};
 use async_trait::async_trait;
 use axum::extract::rejection::JsonRejection;
-use common::backoff::Backoff;
-use common::cluster::{
+use common_base::backoff::Backoff;
+use common_cluster::{
     ColdRun, DownsamplingState, NodeId, PredecessorFolder, SlotSet, TieringChange, TieringFolder, TieringState,
 };
-use common::contract::WriteError;
-use common::date::Date;
+use common_model::date::Date;
+use common_plan::contract::WriteError;
 use config::TieringPolicy;
 use lease::LeaseHolder;
 use metadata::{TieringMetadata, TieringSnapshot};
@@ -65,6 +62,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
+use vtstorage_disk::error::StorageError;
+use vtstorage_engine::store::Engine;
+use vtstorage_object_storage::{BucketError, BucketStore, RunDescriptor};
 
 /// Interval between two checks for pending work.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);

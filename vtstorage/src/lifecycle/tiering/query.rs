@@ -3,20 +3,20 @@
 //! complete, and select nodes need not know about object storage.
 
 use super::{TieringService, runs_of_all_variants, visible_runs};
-use crate::leaf::Leaf;
-use crate::object_storage::{self, BucketQuery, BucketStore, RunDescriptor};
 use async_trait::async_trait;
-use common::cluster::DEFAULT_SLOT_COUNT;
-use common::cluster::{
+use common_cluster::DEFAULT_SLOT_COUNT;
+use common_cluster::{
     ClusterState, Extent, ExtentRange, NodeResponsePart, NodeResponseStream, Slot, SlotSet, TieringState,
 };
-use common::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
-use common::ids::Epoch;
-use common::query::{QueryPlan, QueryShape};
-use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::ids::Epoch;
+use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
+use common_plan::query::{QueryPlan, QueryShape};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use std::sync::Arc;
 use std::time::Duration;
+use vtstorage_engine::leaf::Leaf;
+use vtstorage_object_storage::{BucketQuery, BucketStore, RunDescriptor};
 
 /// Maximum number of attempts of a query while partitions are being released from disk or rewritten.
 const MAX_QUERY_ATTEMPTS: usize = 3;
@@ -48,7 +48,7 @@ impl TieredQuery {
         let requested_slots = self
             .extent
             .as_ref()
-            .map(|extent| extent.slots_at(object_storage::COLD_EPOCH));
+            .map(|extent| extent.slots_at(vtstorage_object_storage::COLD_EPOCH));
         let QueryShape::TracesById(ids) = &self.plan.shape else {
             return requested_slots;
         };
@@ -390,7 +390,7 @@ fn has_all_epochs(state: &ClusterState, extent: &Extent) -> bool {
                 .first()
                 .map_or(Epoch(0), |entry| entry.from)
         };
-        range.epochs.1 == object_storage::COLD_EPOCH
+        range.epochs.1 == vtstorage_object_storage::COLD_EPOCH
             && range.slots.iter().all(|slot| range.epochs.0 <= first_epoch(slot))
     };
     extent.ranges.iter().all(is_complete)

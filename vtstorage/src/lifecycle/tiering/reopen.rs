@@ -8,11 +8,11 @@ use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
 use axum::http::StatusCode;
 use axum::response::Response;
-use common::api::admin::{AdminEffectResponse, AdminErrorResponse};
-use common::api::tiering::ReopenRequest;
-use common::audit::AuditContext;
-use common::cluster::{PartitionReopening, ReopenError};
-use common::date::{Date, DateError};
+use common_cluster::{PartitionReopening, ReopenError};
+use common_model::date::{Date, DateError};
+use common_server::api::admin::{AdminEffectResponse, AdminErrorResponse};
+use common_server::api::tiering::ReopenRequest;
+use common_server::audit::AuditContext;
 use std::sync::Arc;
 
 /// Closing resumes when tomorrow ends, which leaves at least 24 hours.

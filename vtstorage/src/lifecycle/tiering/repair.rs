@@ -9,20 +9,20 @@ use super::marker::{FolderMarker, JobId};
 use super::metadata::TieringSnapshot;
 use super::{TieringError, TieringService, visible_runs};
 use crate::admin_response::{effect_response, error_response};
-use crate::object_storage::{BucketStore, RunDescriptor};
 use axum::Json;
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
 use axum::http::StatusCode;
 use axum::response::Response;
-use common::api::admin::{AdminEffectResponse, AdminErrorResponse};
-use common::api::tiering::{BucketActionRequest, BucketDiscardRequest};
-use common::audit::AuditContext;
-use common::cluster::{RecoveryChange, TieringChange};
-use common::date::Date;
+use common_cluster::{RecoveryChange, TieringChange};
+use common_model::date::Date;
+use common_server::api::admin::{AdminEffectResponse, AdminErrorResponse};
+use common_server::api::tiering::{BucketActionRequest, BucketDiscardRequest};
+use common_server::audit::AuditContext;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use vtstorage_object_storage::{BucketStore, RunDescriptor};
 
 /// The partitions whose lost data a request may discard.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -4,24 +4,26 @@ use super::lease::LeaseStatus;
 use super::metadata::TieringSnapshot;
 use super::{POLL_INTERVAL, TieringError, TieringService, reopen, repair, take_over};
 use crate::admin_response::json_response;
-use crate::object_storage::BucketStore;
 use axum::Router;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::middleware::from_fn;
 use axum::response::Response;
 use axum::routing::{get, post};
-use common::api::tiering::{BucketStatusResponse, ColdPartitionInfo, PredecessorFolderInfo, PredecessorFolderState};
-use common::cluster::{
+use common_cluster::{
     ColdPartition, ColdPartitionSize, FeatureLevel, FolderOwnership, PredecessorFolder, TieringReport,
 };
-use common::date::Date;
-use common::http::count_requests;
+use common_model::date::Date;
+use common_server::api::tiering::{
+    BucketStatusResponse, ColdPartitionInfo, PredecessorFolderInfo, PredecessorFolderState,
+};
+use common_server::http::count_requests;
 use metrics::{describe_gauge, gauge};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::time::sleep;
 use utoipa::OpenApi;
+use vtstorage_object_storage::BucketStore;
 
 /// The retention must exceed `--bucket.after` by more than this many days for tiering to be useful. A partition moves
 /// on the day after `--bucket.after` has passed, and is kept one day longer than the retention.

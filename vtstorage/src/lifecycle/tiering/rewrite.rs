@@ -9,12 +9,12 @@ use super::inventory::ColdInventory;
 use super::marker::JobId;
 use super::metadata::TieringSnapshot;
 use super::{TieringError, TieringService, to_cold_run, to_stored_run};
-use crate::engine::store::Failpoint;
-use crate::object_storage::{BucketStore, RemovalSpec, WriterIdentity};
-use common::cluster::{ColdPartition, ColdRun, DownsamplingStage, ErasureRecord, TieringChange};
-use common::date::Date;
-use common::erasure::{ErasureList, sha256};
+use common_cluster::{ColdPartition, ColdRun, DownsamplingStage, ErasureRecord, TieringChange};
+use common_model::date::Date;
+use common_model::erasure::{ErasureList, sha256};
 use std::sync::Arc;
+use vtstorage_engine::store::Failpoint;
+use vtstorage_object_storage::{BucketStore, RemovalSpec, WriterIdentity};
 
 impl TieringService {
     pub(super) async fn rewrite_if_due(

@@ -5,21 +5,21 @@ use super::adopt::read_folder_records;
 use super::marker::{FolderMarker, JobId, StoredMarker};
 use super::metadata::TieringSnapshot;
 use super::{POLL_INTERVAL, TieringError, TieringService};
-use crate::object_storage::BucketStore;
 use axum::Json;
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
 use axum::response::Response;
-use common::api::admin::{AdminEffectResponse, AdminErrorResponse};
-use common::api::tiering::BucketActionRequest;
-use common::audit::AuditContext;
-use common::cluster::{FolderOwnership, RecoveryChange};
-use common::date::Date;
+use common_cluster::{FolderOwnership, RecoveryChange};
+use common_model::date::Date;
+use common_server::api::admin::{AdminEffectResponse, AdminErrorResponse};
+use common_server::api::tiering::BucketActionRequest;
+use common_server::audit::AuditContext;
 use futures::future::try_join_all;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use vtstorage_object_storage::BucketStore;
 
 /// Number of times that a predecessor's marker is read per lease period, so that a takeover is rejected early if the
 /// lease is renewed.

@@ -4,13 +4,13 @@
 use super::folder::OwnedFolder;
 use super::gc::ObjectGcState;
 use super::{TieringError, TieringService, to_cold_run};
-use crate::engine::store::Failpoint;
-use crate::leaf::Leaf;
 use crate::lifecycle::metadata_store::owned_extent;
-use crate::object_storage::{BucketStore, MAX_RUN_SPANS};
-use common::cluster::{Extent, Slot, SlotDigest, SlotSet, TieringChange, TieringState, UploadReport};
-use common::date::Date;
+use common_cluster::{Extent, Slot, SlotDigest, SlotSet, TieringChange, TieringState, UploadReport};
+use common_model::date::Date;
 use std::collections::BTreeMap;
+use vtstorage_engine::leaf::Leaf;
+use vtstorage_engine::store::Failpoint;
+use vtstorage_object_storage::{BucketStore, MAX_RUN_SPANS};
 
 type SlotDigestMap = BTreeMap<Slot, SlotDigest>;
 

@@ -4,20 +4,20 @@ use super::*;
 use async_trait::async_trait;
 use axum::Router;
 use bytes::Bytes;
-use common::cluster::{
+use common_base::config::ByteSize;
+use common_cluster::{
     ClusterId, ClusterSettings, ClusterState, ClusterView as _, Extent, HintCount, Incarnation, NewMember, NodeId,
     NodeQuery, NodeResponsePart, NodeResponseStream, PeerNode, PullItem, PullItemStream, PullScope, ReplicaWrite,
     RequestPart, Slot, SlotDigest, SlotSet, SpanPullRequest, StorageNode,
 };
-use common::config::ByteSize;
-use common::contract::{QueryContext, QueryError, WriteError};
-use common::http::{ConnectionLimits, HttpApp, ServerLifecycle, ServerPhase, serve};
-use common::ids::{Epoch, RequestId, TenantId};
-use common::query::{CatalogQuery, QueryPlan, QueryResult};
-use common::rpc::{
+use common_model::ids::{Epoch, RequestId, TenantId};
+use common_plan::contract::{QueryContext, QueryError, WriteError};
+use common_plan::query::{CatalogQuery, QueryPlan, QueryResult};
+use common_plan::wire::WireSchema;
+use common_server::http::{ConnectionLimits, HttpApp, ServerLifecycle, ServerPhase, serve};
+use common_server::rpc::{
     NodeCredentials, NodeHandshake, PROTOCOL_VERSION, RemoteClusterView, SharedSecret, StorageNodeClient,
 };
-use common::wire::WireSchema;
 use futures::stream::{self, StreamExt as _};
 use parking_lot::Mutex;
 use std::net::SocketAddr;
@@ -366,7 +366,7 @@ async fn pulled_data_arrives_intact_with_its_end_marker() {
 async fn writes_beyond_the_memory_budget_cause_backpressure() {
     let fake = FakeStorageNode::new();
     let config = ServerConfig {
-        storage_max_write_bytes_in_flight: common::config::ByteSize::mib(1),
+        storage_max_write_bytes_in_flight: common_base::config::ByteSize::mib(1),
         ..ServerConfig::default()
     };
     let server = TestStorageServer::start_with(&fake, NodeCredentials::default(), &config).await;
@@ -387,7 +387,7 @@ async fn large_results_arrive_intact() {
         NodeResponsePart::Part(services_result(3)),
         NodeResponsePart::End { in_sync: false },
     ];
-    let encoded = common::rpc::result_frames::frames(parts[0].clone(), WireSchema::V1).unwrap();
+    let encoded = common_server::rpc::result_frames::frames(parts[0].clone(), WireSchema::V1).unwrap();
     assert!(encoded.iter().map(|frame| frame.data.len()).sum::<usize>() > 4 << 20);
     assert!(encoded[0].length > 20 << 20);
     let fake = FakeStorageNode::with_results(parts.iter().cloned().map(Ok).collect());

@@ -81,18 +81,22 @@ async fn protocol_mismatch_is_rejected_on_both_sides() {
     // A caller from a future release.
     let fake = FakeStorageNode::new();
     let server = TestStorageServer::start(&fake, NodeCredentials::default()).await;
-    let channel =
-        common::rpc::connect_lazily(&server.addr.to_string(), None, common::rpc::IdleKeepalive::Enabled).unwrap();
-    let mut client = common::rpc::proto::storage_client::StorageClient::with_interceptor(channel, future_caller);
+    let channel = common_server::rpc::connect_lazily(
+        &server.addr.to_string(),
+        None,
+        common_server::rpc::IdleKeepalive::Enabled,
+    )
+    .unwrap();
+    let mut client = common_server::rpc::proto::storage_client::StorageClient::with_interceptor(channel, future_caller);
     let error = client
-        .mark(common::rpc::proto::MarkRequest { node: 1 })
+        .mark(common_server::rpc::proto::MarkRequest { node: 1 })
         .await
         .unwrap_err();
     assert_eq!(error.code(), Code::FailedPrecondition);
     assert!(error.message().contains("uses protocol version 7"), "{error}");
     assert!(
         client
-            .hello(common::rpc::proto::HelloRequest { protocol: 7 })
+            .hello(common_server::rpc::proto::HelloRequest { protocol: 7 })
             .await
             .is_ok()
     );
@@ -104,7 +108,7 @@ async fn protocol_mismatch_is_rejected_on_both_sides() {
         ServerLifecycle::new(),
         &ServerConfig::default(),
     );
-    let bare = Routes::new(common::rpc::proto::storage_server::StorageServer::new(service)).into_axum_router();
+    let bare = Routes::new(common_server::rpc::proto::storage_server::StorageServer::new(service)).into_axum_router();
     let server = TestStorageServer::serve(bare, ServerLifecycle::new()).await;
     let error = server
         .node(NodeCredentials::default())
@@ -140,8 +144,12 @@ async fn unreachable_node_is_unavailable() {
 async fn health_check_needs_no_credentials() {
     let fake = FakeStorageNode::new();
     let server = TestStorageServer::start(&fake, secret("right")).await;
-    let channel =
-        common::rpc::connect_lazily(&server.addr.to_string(), None, common::rpc::IdleKeepalive::Enabled).unwrap();
+    let channel = common_server::rpc::connect_lazily(
+        &server.addr.to_string(),
+        None,
+        common_server::rpc::IdleKeepalive::Enabled,
+    )
+    .unwrap();
     let mut client = tonic_health::pb::health_client::HealthClient::new(channel);
     let request = tonic_health::pb::HealthCheckRequest {
         service: "vt.v1.Storage".to_owned(),

@@ -100,7 +100,7 @@ async fn nodes_of_different_clusters_are_distinguished() {
     }
     let credentials = secret("s");
     credentials.bind(ClusterId(1));
-    let clusters = common::rpc::group_by_cluster(&addrs, &credentials).await;
+    let clusters = common_server::rpc::group_by_cluster(&addrs, &credentials).await;
     let expected = [(1, vec![&addrs[0], &addrs[2]]), (2, vec![&addrs[1]])];
     let found = clusters
         .iter()

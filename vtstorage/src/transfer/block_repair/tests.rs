@@ -1,20 +1,20 @@
 //! Tests block repair against a mock replica, which may be unable to supply the data.
 
 use super::*;
-use crate::cluster::testing::{new_member, single_node_cluster};
-use crate::engine::error::StorageError;
-use crate::engine::store::testing::{TODAY, assert_contains_exactly, message, open, spans, trace_id, write};
 use crate::hints::ByteRateLimiter;
 use crate::transfer::metrics::TransferMetrics;
 use crate::transfer::throttle::TransferThrottle;
 use async_trait::async_trait;
-use common::cluster::{
+use common_cluster::{
     ClusterCommand, HintCount, NodeQuery, NodeResponseStream, PeerNode, PullItem, PullItemStream, ReplicaWrite,
     RequestPart, Slot, StorageNode,
 };
-use common::contract::{QueryContext, QueryError};
-use common::ids::{RequestId, TenantId};
+use common_model::ids::{RequestId, TenantId};
+use common_plan::contract::{QueryContext, QueryError};
 use futures::StreamExt as _;
+use vtstorage_disk::error::StorageError;
+use vtstorage_engine::store::testing::{TODAY, assert_contains_exactly, message, open, spans, trace_id, write};
+use vtstorage_raft::testing::{new_member, single_node_cluster};
 
 const OTHER: NodeId = NodeId(2);
 

@@ -3,7 +3,7 @@
 use crate::tiering::*;
 use crate::{node_join, under_load};
 use tests::cluster::ClusterLayout;
-use vtstorage::engine::store::Failpoint;
+use vtstorage_engine::store::Failpoint;
 
 /// Starts a cluster with all partitions on disk.
 pub(super) fn start_cluster_with_spans(

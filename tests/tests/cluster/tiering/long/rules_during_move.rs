@@ -4,7 +4,7 @@
 use crate::tiering::*;
 use crate::{node_join, under_load};
 use tests::vtctl::vtctl;
-use vtstorage::engine::store::Failpoint;
+use vtstorage_engine::store::Failpoint;
 
 const OLD_AGE: u32 = 9;
 /// A trace that does not cross midnight.

@@ -4,7 +4,7 @@ use crate::node_join;
 use crate::tiering::*;
 use tests::cluster::ClusterLayout;
 use tests::process::ServerOptions;
-use vtstorage::engine::store::Failpoint;
+use vtstorage_engine::store::Failpoint;
 
 /// A server that starts with all partitions on disk and no bucket configured.
 struct StandaloneHarness {

@@ -1,8 +1,8 @@
 //! Tests values that the latest Jaeger UI rejects, warnings on traces, and pretty-printing.
 
 use super::*;
-use common::span::SpanLink;
-use common::value::AttrValue;
+use common_model::span::SpanLink;
+use common_model::value::AttrValue;
 
 /// Values that OTLP allows but the Jaeger UI's schema does not.
 fn unusual_values() -> Vec<Attribute> {

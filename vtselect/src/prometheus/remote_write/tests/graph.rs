@@ -1,8 +1,8 @@
 //! Tests remote write for messages whose consumers link to their producers: the service graph edge and its exemplars.
 
 use super::*;
-use common::span::{Resource, SERVICE_NAME, SpanKind, SpanLink};
-use common::value::Attribute;
+use common_model::span::{Resource, SERVICE_NAME, SpanKind, SpanLink};
+use common_model::value::Attribute;
 
 fn span(trace: u8, service: &str, kind: SpanKind, millis: u64) -> Span {
     let start = START.cast_unsigned() + u64::from(trace);

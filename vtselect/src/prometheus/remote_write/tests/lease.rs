@@ -3,11 +3,11 @@
 use super::*;
 use crate::prometheus::remote_write::lease::RemoteWriteLeaseClient;
 use async_trait::async_trait;
-use common::cluster::{
+use common_cluster::{
     ClusterCommand, ClusterId, ClusterMember, ClusterSettings, ClusterState, ClusterView, Incarnation, NewMember,
     NodeId, NodeQuery, NodeResponseStream, RemoteWriteLease, ReplicaWrite, StorageNode, apply,
 };
-use common::contract::{QueryContext, QueryError, WriteError};
+use common_plan::contract::{QueryContext, QueryError, WriteError};
 use std::collections::BTreeMap;
 use tokio::task::JoinHandle;
 use tokio::time::Instant as VirtualInstant;

@@ -1,9 +1,9 @@
 //! Tests of `compare()`: the fields that it covers, with span-level and trace-level conditions.
 
 use super::{SECOND, START, get_bytes, parse_series, query_range, query_range_json, router, shop_spans, span};
-use common::ids::{SpanId, TraceId};
-use common::span::{Resource, Span, SpanEvent, SpanLink, StatusCode};
-use common::value::Attribute;
+use common_model::ids::{SpanId, TraceId};
+use common_model::span::{Resource, Span, SpanEvent, SpanLink, StatusCode};
+use common_model::value::Attribute;
 use serde_json::{Value, json};
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! Tests of extrapolation from sampled spans.
 
 use super::{parse_series, query_range_json, router, span};
-use common::span::Span;
+use common_model::span::Span;
 
 /// Spans named `a` were sampled at one in four. All spans named `b` were kept.
 fn sampled_spans() -> Vec<Span> {

@@ -1,12 +1,12 @@
 //! Tests of faults and concurrent operations during downsampling.
 
 use super::*;
-use crate::engine::store::DiskSpace;
-use crate::engine::store::testing::quarantine_one_block;
 use crate::snapshots::{RestoreMode, SnapshotManager, restore};
-use common::cluster::{ClusterCommand, ErasureId, ErasureRequest};
-use common::cluster::{TieringJob, TieringTask, UploadAttempt};
-use common::erasure::{ErasureList, ErasureTarget, ListedSpan, sha256};
+use common_cluster::{ClusterCommand, ErasureId, ErasureRequest};
+use common_cluster::{TieringJob, TieringTask, UploadAttempt};
+use common_model::erasure::{ErasureList, ErasureTarget, ListedSpan, sha256};
+use vtstorage_engine::store::DiskSpace;
+use vtstorage_engine::store::testing::quarantine_one_block;
 
 const DUE_DAYS: [u32; 2] = [DAY - 1, DAY];
 

@@ -1,7 +1,7 @@
 //! Tests of how tiering interacts with quotas and disk limits.
 
 use super::*;
-use common::value::Attribute;
+use common_model::value::Attribute;
 use xxhash_rust::xxh3::xxh3_64;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,8 +1,8 @@
 //! Tests of downsampling partitions that were moved to object storage in full.
 
 use super::*;
-use crate::engine::store::Failpoint;
-use common::cluster::{TenantChange, TenantPolicy};
+use common_cluster::{TenantChange, TenantPolicy};
+use vtstorage_engine::store::Failpoint;
 
 /// Returns two traces of the first day: one that is only in the full variant, and one that is in both.
 fn traces_to_erase() -> [u64; 2] {
@@ -174,7 +174,7 @@ async fn no_span_is_lost_or_duplicated_at_any_failpoint() {
         if outcome == (true, false) {
             // Earlier releases recorded the runs and their activation separately, and could crash in between.
             let deactivate =
-                |state: &mut common::cluster::ClusterState| Arc::make_mut(&mut state.downsampling).days.clear();
+                |state: &mut common_cluster::ClusterState| Arc::make_mut(&mut state.downsampling).days.clear();
             store.engine.edit_standalone_state(deactivate).await.unwrap();
         }
         assert_eq!(

@@ -9,28 +9,25 @@ mod restores;
 mod unreadable;
 
 use super::{ConfiguredBucket, TieringConfig, TieringError, TieringLoopState, TieringService};
-use crate::engine::store::testing::{TODAY, all_spans_query, environment, open_with, trace_id};
-use crate::engine::store::{Engine, FailpointConfig, StoreEnvironment};
 use crate::lifecycle::{DownsamplingService, ErasureService, LocalMetadataStore};
-use crate::object_storage::BucketConfig;
 use crate::snapshots::SnapshotManager;
-use common::cluster::{
+use common_cluster::{
     DownsamplingAdmin as _, DownsamplingRequest, DownsamplingStage, ErasureAdmin as _, ErasureId, ErasureRequest,
     ErasureStep, PredecessorFolder, RetentionRule, RetentionRules, RuleTenants,
 };
-use common::contract::{BatchWrite, QueryContext, QueryError, SpanSink as _, SpanSource as _};
-use common::date::Date;
-use common::erasure::{ErasureList, ErasureTarget, sha256};
-use common::ids::{RequestId, SpanId, TenantId, TraceId};
-use common::otlp::encode::protobuf;
-use common::query::traces::{SpanSetAggregate, SpanSetScalar, SpanSetStage, SummariesQuery};
-use common::query::{
+use common_model::date::Date;
+use common_model::erasure::{ErasureList, ErasureTarget, sha256};
+use common_model::ids::{RequestId, SpanId, TenantId, TraceId};
+use common_model::otlp::encode::protobuf;
+use common_model::span::Span;
+use common_model::span::weight::is_in_sample;
+use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::value::AttrValue;
+use common_plan::contract::{BatchWrite, QueryContext, QueryError, SpanSink as _, SpanSource as _};
+use common_plan::query::traces::{SpanSetAggregate, SpanSetScalar, SpanSetStage, SummariesQuery};
+use common_plan::query::{
     Column, CompareOp, QueryPlan, QueryResult, QueryShape, ResultRowBatch, SpanField, SpanFilter, TraceOrder,
 };
-use common::span::Span;
-use common::span::weight::is_in_sample;
-use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
-use common::value::AttrValue;
 use futures::TryStreamExt as _;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -38,6 +35,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
+use vtstorage_engine::store::testing::{TODAY, all_spans_query, environment, open_with, trace_id};
+use vtstorage_engine::store::{Engine, FailpointConfig, StoreEnvironment};
+use vtstorage_object_storage::BucketConfig;
 
 /// Spans start on five consecutive days from this one. With `--bucket.after=2d`, four of them move, and the last of
 /// these also stays on disk.

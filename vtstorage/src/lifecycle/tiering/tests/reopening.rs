@@ -1,7 +1,7 @@
 //! Tests that empty partitions are not made read-only for tiering, and can be reopened if they were.
 
 use super::*;
-use common::cluster::PartitionReopening;
+use common_cluster::PartitionReopening;
 
 async fn open_store(root: &Path) -> TieringFixture {
     TieringFixture::open(root, "store", "0s", FailpointConfig::default()).await

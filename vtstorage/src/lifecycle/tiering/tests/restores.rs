@@ -2,7 +2,7 @@
 //! folder is in the bucket.
 
 use super::*;
-use common::cluster::FolderOwnership;
+use common_cluster::FolderOwnership;
 
 /// Copies the data directory of a closed store.
 fn clone_volume(root: &Path, from: &str, to: &str) {

@@ -1,7 +1,7 @@
 //! Tests of queries while an object is missing or corrupt.
 
 use super::*;
-use common::contract::collect;
+use common_plan::contract::collect;
 
 /// Returns the traces that a search finds, and the reason if its result is partial.
 async fn search(store: &TieringFixture) -> (BTreeSet<TraceId>, Option<String>) {

@@ -1,0 +1,289 @@
+//! Read planning: decides which node is queried for which data. Pure. One replica is chosen for each slot and each
+//! epoch range of its history, so that every span is read exactly once.
+
+use super::reader_choice::{self, ReadUnit};
+use crate::{ClusterState, Extent, ExtentRange, NodeId, Placement, PlacementEntry, Slot, SlotSet};
+use common_model::ids::Epoch;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// An assignment of the requested data to the nodes that read it.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct ReadPlan {
+    /// Disjoint extents, one per queried node. Together with `missing`, they cover all requested data.
+    pub nodes: BTreeMap<NodeId, Extent>,
+    /// The data that no usable node holds.
+    pub missing: Extent,
+}
+
+impl ReadPlan {
+    /// Restricts the plan to `slots`. Each slot is still read from the same nodes.
+    #[must_use]
+    pub fn within(&self, slots: &SlotSet) -> Self {
+        let nodes = self.nodes.iter().map(|(id, extent)| (*id, extent.within(slots)));
+        Self {
+            nodes: nodes.filter(|(_, extent)| !extent.is_empty()).collect(),
+            missing: self.missing.within(slots),
+        }
+    }
+}
+
+impl Extent {
+    /// Returns the extent with all epochs of the `selected` slots, in a cluster with `slots` slots.
+    pub fn for_slots(slots: u16, selected: SlotSet) -> Self {
+        let epochs = (Epoch(0), Epoch(u32::MAX));
+        let ranges = vec![ExtentRange {
+            epochs,
+            slots: selected,
+        }];
+        Self { slots, ranges }
+    }
+
+    /// Returns the extent with all epochs of all slots.
+    pub fn all(slots: u16) -> Self {
+        Self::for_slots(slots, SlotSet::all(slots))
+    }
+
+    /// Returns the slots if the extent covers all of their epochs.
+    pub fn whole_slots(&self) -> Option<&SlotSet> {
+        match self.ranges.as_slice() {
+            [range] if range.epochs == (Epoch(0), Epoch(u32::MAX)) => Some(&range.slots),
+            _ => None,
+        }
+    }
+
+    /// Restricts the extent to `slots`.
+    #[must_use]
+    pub fn within(&self, slots: &SlotSet) -> Self {
+        let ranges = self.ranges.iter().map(|range| ExtentRange {
+            epochs: range.epochs,
+            slots: range.slots.intersection(slots),
+        });
+        Self {
+            slots: self.slots,
+            ranges: ranges.filter(|range| !range.slots.is_empty()).collect(),
+        }
+    }
+
+    /// Removes every slot that occurs in `other`, with all its epochs.
+    #[must_use]
+    pub fn without(&self, other: &Self) -> Self {
+        self.within(&self.slot_set().without(&other.slot_set()))
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.ranges.iter().all(|range| range.slots.is_empty())
+    }
+
+    /// Returns the slots that the extent contains at `epoch`.
+    pub fn slots_at(&self, epoch: Epoch) -> SlotSet {
+        let ranges = self.ranges.iter();
+        let epoch = epoch.placement_epoch();
+        let held = ranges.filter(|range| range.epochs.0 <= epoch && epoch <= range.epochs.1);
+        held.fold(SlotSet::new(), |mut all, range| {
+            all.extend(&range.slots);
+            all
+        })
+    }
+
+    /// Returns the slots that the extent contains at any epoch.
+    pub fn slot_set(&self) -> SlotSet {
+        self.ranges.iter().fold(SlotSet::new(), |mut all, range| {
+            all.extend(&range.slots);
+            all
+        })
+    }
+}
+
+/// For each slot and epoch in `requested`, chooses one node that holds it and is `usable` (in sync and believed to be
+/// alive), so that the nodes get about equal amounts to read. Also used to replan after a node has failed; `requested`
+/// is then that node's extent.
+///
+/// Epochs before the start of a slot's history hold no data and appear in no extent.
+pub fn plan_reads(state: &ClusterState, requested: &Extent, usable: impl Fn(NodeId) -> bool) -> ReadPlan {
+    plan_runs(&slot_runs(state, requested), requested, usable)
+}
+
+/// Like [`plan_reads`], but each slot is read from a single node that holds all its requested epochs. Used for queries
+/// that need complete traces. Slots that no usable node holds completely are missing.
+pub fn plan_whole_trace_reads(state: &ClusterState, requested: &Extent, usable: impl Fn(NodeId) -> bool) -> ReadPlan {
+    let runs: Vec<SlotRun<'_>> = slot_runs(state, requested)
+        .into_iter()
+        .map(SlotRun::into_single_range)
+        .collect();
+    plan_runs(&runs, requested, usable)
+}
+
+fn plan_runs(runs: &[SlotRun<'_>], requested: &Extent, usable: impl Fn(NodeId) -> bool) -> ReadPlan {
+    let units = runs.iter().flat_map(|run| run.read_units(&usable));
+    let mut readers = reader_choice::choose_readers(&units.collect::<Vec<_>>()).into_iter();
+    let mut nodes: BTreeMap<NodeId, ExtentBuilder> = BTreeMap::new();
+    let mut missing = ExtentBuilder::default();
+    for run in runs {
+        let readers: Vec<Option<NodeId>> = readers.by_ref().take(run.epoch_ranges.len()).collect();
+        for slot in &run.slots {
+            for ((epochs, _), reader) in run.epoch_ranges.iter().zip(&readers) {
+                let ranges = match reader {
+                    Some(node) => nodes.entry(*node).or_default(),
+                    None => &mut missing,
+                };
+                ranges.add(*slot, *epochs);
+            }
+        }
+    }
+    let slots = requested.slots;
+    ReadPlan {
+        nodes: nodes
+            .into_iter()
+            .map(|(id, ranges)| (id, ranges.into_extent(slots)))
+            .collect(),
+        missing: missing.into_extent(slots),
+    }
+}
+
+/// Consecutive slots that are read from the same nodes.
+struct SlotRun<'s> {
+    slots: Vec<Slot>,
+    /// The requested part of their placement history.
+    epoch_ranges: Vec<(Epochs, Cow<'s, [NodeId]>)>,
+}
+
+impl SlotRun<'_> {
+    /// Merges all epoch ranges into one, held by the nodes that hold all of them.
+    fn into_single_range(mut self) -> Self {
+        if let ([(first, replicas), rest @ ..], Some((last, _))) =
+            (self.epoch_ranges.as_slice(), self.epoch_ranges.last())
+        {
+            let holds_rest = |id: &&NodeId| rest.iter().all(|(_, replicas)| replicas.contains(id));
+            let holders = replicas.iter().filter(holds_rest).copied().collect();
+            self.epoch_ranges = vec![((first.0, last.1), Cow::Owned(holders))];
+        }
+        self
+    }
+
+    /// Returns one unit per epoch range, with the usable nodes that hold it.
+    fn read_units(&self, usable: &impl Fn(NodeId) -> bool) -> Vec<ReadUnit> {
+        let unit = |(_, replicas): &(Epochs, Cow<'_, [NodeId]>)| ReadUnit {
+            slots: self.slots.len(),
+            holders: replicas.iter().copied().filter(|id| usable(*id)).collect(),
+        };
+        self.epoch_ranges.iter().map(unit).collect()
+    }
+}
+
+/// Splits the requested extent into runs of consecutive slots with the same placement history.
+fn slot_runs<'s>(state: &'s ClusterState, requested: &Extent) -> Vec<SlotRun<'s>> {
+    let max_length = run_length(requested.slots, state.members.len());
+    let placement = &state.placement;
+    let mut runs: Vec<SlotRun<'s>> = Vec::new();
+    for range in &requested.ranges {
+        let mut first = None;
+        for slot in range.slots.iter() {
+            let extends_run = first.is_some_and(|first: Slot| {
+                first.0 / max_length == slot.0 / max_length
+                    && is_same_history(placement.history(first), placement.history(slot))
+            });
+            match runs.last_mut().filter(|_| extends_run) {
+                Some(run) => run.slots.push(slot),
+                None => {
+                    first = Some(slot);
+                    let ranges = replicas_between(placement, slot, range.epochs);
+                    let ranges = ranges.map(|(epochs, replicas)| (epochs, replicas.into())).collect();
+                    let slots = vec![slot];
+                    runs.push(SlotRun {
+                        slots,
+                        epoch_ranges: ranges,
+                    });
+                }
+            }
+        }
+    }
+    runs
+}
+
+/// Returns the number of consecutive slots that are read from the same node. The nodes' shares differ by about this
+/// much, so each node should get several runs.
+pub(super) fn run_length(slots: u16, nodes: usize) -> u16 {
+    let run = usize::from(slots) / (RUNS_PER_NODE * nodes.max(1));
+    run.checked_ilog2().map_or(1, |bits| 1 << bits)
+}
+
+/// Target number of runs per node. One node's share may exceed another's by about one run.
+const RUNS_PER_NODE: usize = 16;
+
+/// True if two slots have always been on the same nodes.
+fn is_same_history(history: &[PlacementEntry], other: &[PlacementEntry]) -> bool {
+    history.len() == other.len()
+        && history
+            .iter()
+            .zip(other)
+            .all(|(a, b)| a.from == b.from && a.replicas == b.replicas)
+}
+
+impl ClusterState {
+    /// Returns all nodes that hold part of the extent in this state.
+    pub fn holders(&self, extent: &Extent) -> BTreeSet<NodeId> {
+        let runs = slot_runs(self, extent);
+        let ranges = runs.iter().flat_map(|run| &run.epoch_ranges);
+        ranges.flat_map(|(_, replicas)| replicas.iter().copied()).collect()
+    }
+
+    /// True if the node holds the whole extent in this state. If not, the extent was computed from an older or newer
+    /// state, and a result could be incomplete.
+    pub fn holds(&self, node: NodeId, extent: &Extent) -> bool {
+        let mut slots = extent
+            .ranges
+            .iter()
+            .flat_map(|range| range.slots.iter().map(|slot| (slot, range.epochs)));
+        slots.all(|(slot, epochs)| {
+            let mut ranges = replicas_between(&self.placement, slot, epochs);
+            ranges.all(|(_, replicas)| replicas.contains(&node))
+        })
+    }
+}
+
+/// First and last epoch, inclusive.
+type Epochs = (Epoch, Epoch);
+
+/// Returns the replicas of a slot for each epoch range within the given bounds, oldest first.
+fn replicas_between(
+    placement: &Placement,
+    slot: Slot,
+    (first, last): Epochs,
+) -> impl Iterator<Item = (Epochs, &[NodeId])> {
+    placement.epoch_ranges(slot).filter_map(move |((from, end), entry)| {
+        let epochs = (from.max(first), end.min(last));
+        (epochs.0 <= epochs.1).then_some((epochs, entry.replicas.as_slice()))
+    })
+}
+
+/// Builds an extent by collecting slots per epoch range.
+#[derive(Default)]
+struct ExtentBuilder {
+    by_epochs: BTreeMap<Epochs, SlotSet>,
+    /// The most recently added slot and range.
+    last: Option<(Slot, Epochs)>,
+}
+
+impl ExtentBuilder {
+    /// Adds an epoch range of a slot. The ranges of one slot must be added in order, with no other slot in between.
+    fn add(&mut self, slot: Slot, mut epochs: Epochs) {
+        if let Some((_, before)) = self
+            .last
+            .filter(|(s, before)| *s == slot && before.1.0.checked_add(1) == Some(epochs.0.0))
+        {
+            if let Some(slots) = self.by_epochs.get_mut(&before) {
+                slots.remove(slot);
+            }
+            epochs.0 = before.0;
+        }
+        self.by_epochs.entry(epochs).or_default().insert(slot);
+        self.last = Some((slot, epochs));
+    }
+
+    fn into_extent(self, slots: u16) -> Extent {
+        let filled = self.by_epochs.into_iter().filter(|(_, slots)| !slots.is_empty());
+        let ranges = filled.map(|(epochs, slots)| ExtentRange { epochs, slots }).collect();
+        Extent { slots, ranges }
+    }
+}

@@ -1,0 +1,302 @@
+//! Commands of the replicated state machine. Every state change is exactly one command.
+
+use crate::{
+    ClusterId, ClusterSettings, CountdownTick, DiskLimit, DownsamplingChange, ErasureChange, ExplicitFlags,
+    FeatureLevel, LifecycleFlags, MembersKey, NewMember, NodeId, PartitionReopening, PendingDiskLimit,
+    RemoteWriteLease, ResolvedFlags, SlotOwners, SlotSet, SplitBrainBranch, TenantChange, TieringChange, TransferSpec,
+};
+use common_model::ids::Epoch;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// A change to the cluster state. Any input that depends on a clock, a disk or a hash library is part of the command,
+/// so every node that applies it reaches the same state.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum ClusterCommand {
+    /// Creates the cluster, at version 1 and epoch 1.
+    Init {
+        cluster: ClusterId,
+        settings: ClusterSettings,
+        members: Vec<NewMember>,
+        /// The owners of each slot, as computed by [`crate::compute_placement`] from an empty placement.
+        owners: SlotOwners,
+        /// The member that previously ran standalone. It holds all data written under epoch 0.
+        standalone: Option<NodeId>,
+        /// The latest day that any span written so far can belong to. Only meaningful with `standalone`.
+        last_day: u32,
+    },
+    /// Adds a member, in sync and without slots.
+    AddMember(NewMember),
+    /// Updates a member's details after a start or an address change. A new incarnation means that its data is gone:
+    /// the member is removed from the placement history, its slots start a new epoch, and it is marked as stale.
+    UpdateMember {
+        member: NewMember,
+        /// The latest day that any span written so far can belong to.
+        last_day: u32,
+    },
+    /// Marks a node as stale because it missed a write that is being acknowledged.
+    #[serde(rename = "Mark")]
+    MarkStale { node: NodeId },
+    /// Registers a node that is about to store hints for `target` under this stale marker. Must precede the first hint,
+    /// because only registered holders are checked for remaining hints.
+    #[serde(rename = "KeepHints")]
+    RegisterHintHolder {
+        holder: NodeId,
+        target: NodeId,
+        generation: u64,
+    },
+    /// Stops waiting for the hints on a node that is down. Their targets fetch the missed spans from other replicas
+    /// instead.
+    #[serde(rename = "ForsakeHints")]
+    AbandonHints {
+        holder: NodeId,
+        /// The latest day that any span written so far can belong to.
+        last_day: u32,
+    },
+    /// Records that a node's disk was rolled back: the node lacks spans that it once had, and has not detected this
+    /// itself.
+    #[serde(rename = "Outdate")]
+    MarkRolledBack {
+        node: NodeId,
+        /// The latest day that any span written so far can belong to.
+        last_day: u32,
+    },
+    /// Like [`Self::MarkRolledBack`], for a rollback that the node detected itself. The hints that it stored are lost
+    /// too.
+    #[serde(rename = "SetBack")]
+    ReportRollback {
+        node: NodeId,
+        /// Number of rollbacks that the node has detected. Repeating the same count has no effect.
+        #[serde(rename = "life")]
+        rollback_count: u64,
+        /// The latest day that any span written so far can belong to.
+        last_day: u32,
+    },
+    /// Records that insert or select nodes know a later cluster state than any storage node, so all storage disks were
+    /// rolled back. Any slot may be missing spans, and it is unknown which.
+    #[serde(rename = "AdmitLoss")]
+    ReportStateLoss {
+        /// The state version that the insert or select nodes know.
+        version: u64,
+        /// The latest day that any span written so far can belong to.
+        last_day: u32,
+    },
+    /// Merges a split-brain branch back into the cluster, with the spans that it accepted in the meantime.
+    #[serde(rename = "Reunite")]
+    RejoinBranch {
+        #[serde(rename = "part")]
+        branch: SplitBrainBranch,
+        /// The latest day that any span written so far can belong to.
+        last_day: u32,
+    },
+    /// First step of clearing a stale marker: no more hints are accepted for it.
+    #[serde(rename = "BeginClose")]
+    BeginClearStale { node: NodeId, generation: u64 },
+    /// Second step of clearing a stale marker, once no node holds hints for it.
+    #[serde(rename = "Lift")]
+    ClearStale { node: NodeId, generation: u64 },
+    /// Sets whether the node's disk is nearly full.
+    SetFull { node: NodeId, full: bool },
+    /// Sets whether the node is under disk pressure. If so, its slots go to the other nodes; otherwise it gets its
+    /// share back.
+    #[serde(rename = "SetCrowded")]
+    SetDiskPressure {
+        node: NodeId,
+        #[serde(rename = "crowded")]
+        disk_pressure: bool,
+    },
+    /// Records that the node has released its read lease and is about to stop, or that it is running again.
+    SetStopped { node: NodeId, stopped: bool },
+    /// Changes the settings. A new replication factor takes effect with the next [`Self::Place`].
+    SetSettings(ClusterSettings),
+    /// Sets the retention period at an operator's request.
+    SetRetention { seconds: u64 },
+    /// The form of [`Self::ReportExplicitFlags`] sent by members of an earlier release, which do not distinguish
+    /// defaults from explicit flags. While such a member exists, every changed value applies to the whole cluster.
+    ReportFlags {
+        node: NodeId,
+        flags: ResolvedFlags,
+        /// True if the node was already a member when its process started, so a differing value is not a mistake made
+        /// while adding a node.
+        restarted: bool,
+    },
+    /// Reports the flags that a member was started with. A higher replication factor or a longer retention applies to
+    /// the whole cluster immediately; a lower value needs an operator's confirmation.
+    #[serde(rename = "TellFlags")]
+    ReportExplicitFlags {
+        node: NodeId,
+        given: ExplicitFlags,
+        /// As in [`Self::ReportFlags`].
+        restarted: bool,
+    },
+    /// A member reports the flags from which the trash period and the tiering schedule are derived.
+    ReportLifecycle { node: NodeId, flags: LifecycleFlags },
+    /// An administrator makes read-only partitions writable again, and pauses the closing of partitions.
+    ReopenPartitions(PartitionReopening),
+    /// Sets or clears a pending disk limit: a new limit in a member's flags that its disk already exceeds, and that
+    /// needs an operator's confirmation.
+    #[serde(rename = "AskLimit")]
+    SetPendingDiskLimit {
+        node: NodeId,
+        #[serde(rename = "asked")]
+        pending: Option<PendingDiskLimit>,
+    },
+    /// An operator confirms that partitions may be deleted to meet this limit, on all nodes where it is pending.
+    #[serde(rename = "AcceptLimit")]
+    ConfirmDiskLimit(DiskLimit),
+    /// A disk has no space for the days before this one, so all nodes drop them. The first release also uses this
+    /// command for age-based retention.
+    SetOldestDay(u32),
+    /// Restores days that were dropped for lack of disk space, from this day on, unless they are past their retention.
+    #[serde(rename = "KeepAgainFrom")]
+    RestoreDaysFrom(u32),
+    /// Advances the trash countdowns and deletes the days whose countdown has ended.
+    #[serde(rename = "AgeBin")]
+    AgeTrash(CountdownTick),
+    /// Deletes the days before `before` from every trash early, because a disk needs the space or an operator requested
+    /// it.
+    #[serde(rename = "EmptyBin")]
+    EmptyTrash { before: u32 },
+    /// Sets the day that the age of partitions is measured from.
+    SetToday {
+        day: u32,
+        /// True if the day does not directly follow the previous one. Spans of that day were found, or an operator
+        /// confirmed it.
+        is_jump: bool,
+    },
+    /// Assigns slots to new owners under the next epoch.
+    Place {
+        /// The epoch that `owners` was computed from.
+        epoch: Epoch,
+        /// The new owners of each slot.
+        owners: SlotOwners,
+        /// The latest day that any span written so far can belong to.
+        last_day: u32,
+    },
+    /// Starts moving all data off the node.
+    Drain { node: NodeId },
+    /// Removes a node that holds no data from the cluster.
+    Remove { node: NodeId },
+    /// Makes a draining or down member active again.
+    Rejoin { node: NodeId },
+    /// Declares a member down because it has been unreachable for a long time.
+    #[serde(rename = "SetAway")]
+    SetDown { node: NodeId },
+    /// Replaces a member whose disk is lost with an empty node that has started at the same address.
+    Supersede {
+        old: NodeId,
+        member: NewMember,
+        /// The latest day that any span written so far can belong to.
+        last_day: u32,
+    },
+    /// Rejects all further writes under this and earlier epochs.
+    Seal { epoch: Epoch },
+    /// Schedules transfers atomically: either all are accepted or none.
+    #[serde(rename = "PlanMoves")]
+    PlanTransfers(Vec<TransferSpec>),
+    /// The target of a transfer starts or restarts it.
+    BeginTransfer { id: u64 },
+    /// The target of a transfer has fetched all data from its source.
+    CompleteTransfer { id: u64, attempt: u64 },
+    /// Cancels a transfer.
+    CancelTransfer { id: u64 },
+    /// A former owner of the slots drops its replica of these epochs. The current owners already have the data.
+    Release {
+        slots: SlotSet,
+        epochs: (Epoch, Epoch),
+        node: NodeId,
+    },
+    /// Pauses or resumes rebalancing.
+    PauseTransfers { paused: bool },
+    /// Accepts the loss of data that no node holds, so that it is no longer reported as missing.
+    AcceptLoss,
+    /// Starts the next epoch with the same placement, so that the current epoch can be sealed.
+    NextEpoch { epoch: Epoch },
+    /// Acquires or renews the remote write lease for a process outside the storage nodes, provided that `beat` is
+    /// current.
+    #[serde(rename = "TakeDuty")]
+    AcquireRemoteWriteLease(RemoteWriteLease),
+    /// Submits an erasure request or advances one.
+    Erase(ErasureChange),
+    /// Sets a tenant's retention or quota, or records the result of a quota check.
+    Tenant(TenantChange),
+    /// Sets retention rules, undoes downsampling, or advances a partition to read-only, downsampled or final.
+    #[serde(rename = "Keep")]
+    Downsampling(DownsamplingChange),
+    /// Advances the upload of a partition to object storage, or its rewrite or removal there.
+    #[serde(rename = "Bucket")]
+    Tiering(TieringChange),
+    /// A no-op. Its response carries the state version after all preceding commands.
+    Barrier,
+    /// Allows commands up to this feature level. `members` must be the complete membership, and all of them support the
+    /// level.
+    RaiseLevel {
+        level: FeatureLevel,
+        members: BTreeSet<NodeId>,
+    },
+    /// Distributes the members' shared key, or starts requiring it between members.
+    ShareKey {
+        key: MembersKey,
+        #[serde(rename = "demanded")]
+        enforced: bool,
+    },
+}
+
+impl ClusterCommand {
+    /// Returns the feature level that the cluster must have reached before this command may be proposed. A new command
+    /// gets the next level. So does a new field of a command, because an earlier release would ignore it and reach a
+    /// different state.
+    pub fn level(&self) -> FeatureLevel {
+        match self {
+            // The leader proposes this once all members have reported support for the level.
+            Self::RaiseLevel { level, .. } => *level,
+            Self::RegisterHintHolder { .. } | Self::AbandonHints { .. } => FeatureLevel::HINT_HOLDERS,
+            Self::SetRetention { .. }
+            | Self::ReportFlags { .. }
+            | Self::RestoreDaysFrom(_)
+            | Self::SetToday { .. }
+            | Self::AcquireRemoteWriteLease(_) => FeatureLevel(2),
+            Self::MarkRolledBack { .. } => FeatureLevel(3),
+            Self::ReportRollback { .. }
+            | Self::ShareKey { .. }
+            | Self::ReportStateLoss { .. }
+            | Self::RejoinBranch { .. }
+            | Self::ReportExplicitFlags { .. }
+            | Self::SetPendingDiskLimit { .. }
+            | Self::ConfirmDiskLimit(_)
+            | Self::SetDiskPressure { .. } => FeatureLevel::GUARDED,
+            Self::AgeTrash(_) | Self::EmptyTrash { .. } => FeatureLevel::TRASH,
+            Self::Erase(_) => FeatureLevel::ERASURE,
+            Self::Tenant(_) => FeatureLevel::TENANTS,
+            Self::Downsampling(_) => FeatureLevel::DOWNSAMPLING,
+            Self::Tiering(change) => change.level(),
+            Self::ReportLifecycle { .. } | Self::ReopenPartitions(_) => FeatureLevel::RECOVERY,
+            Self::Init { .. }
+            | Self::AddMember(_)
+            | Self::UpdateMember { .. }
+            | Self::MarkStale { .. }
+            | Self::BeginClearStale { .. }
+            | Self::ClearStale { .. }
+            | Self::SetFull { .. }
+            | Self::SetStopped { .. }
+            | Self::SetSettings(_)
+            | Self::SetOldestDay(_)
+            | Self::Place { .. }
+            | Self::Drain { .. }
+            | Self::Remove { .. }
+            | Self::Rejoin { .. }
+            | Self::SetDown { .. }
+            | Self::Supersede { .. }
+            | Self::Seal { .. }
+            | Self::PlanTransfers(_)
+            | Self::BeginTransfer { .. }
+            | Self::CompleteTransfer { .. }
+            | Self::CancelTransfer { .. }
+            | Self::Release { .. }
+            | Self::PauseTransfers { .. }
+            | Self::AcceptLoss
+            | Self::NextEpoch { .. }
+            | Self::Barrier => FeatureLevel::FIRST,
+        }
+    }
+}

@@ -1,0 +1,267 @@
+//! Reference evaluation of a query plan over a list of spans.
+
+use super::{aggregate, differences, graph, rows, usage};
+use common_model::ids::TraceId;
+use common_model::span::{Span, SpanKind, Trace};
+use common_plan::contract::{QueryContext, QueryError};
+use common_plan::query::eval::{self, CompiledFilter};
+use common_plan::query::traces::{CompiledSpanGroupsQuery, CompiledTraceQuery, SummariesQuery};
+use common_plan::query::{
+    AttrLevel, CallEdge, CatalogQuery, QueryPlan, QueryResult, QueryShape, RankedTrace, ScanStats, ServiceOperation,
+    TraceOrder, present_columns,
+};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+/// Evaluates `plan` over all spans of its tenant. The spans must be deduplicated, as in a store
+/// ([`common_model::span::dedup`]).
+///
+/// When spans are counted, a span with a [weight](common_model::span::weight) counts that many times. It counts once in
+/// traces, rows, groups within a single trace, and storage usage.
+///
+/// Catalog queries ignore the time range and the filter. Spans whose resource has no service name belong to the empty
+/// service name.
+pub fn evaluate_plan(plan: &QueryPlan, spans: &[Span], context: &QueryContext) -> Result<QueryResult, QueryError> {
+    plan.check()?;
+    let mut result = match &plan.shape {
+        QueryShape::TracesById(ids) => traces_by_id(ids, spans),
+        QueryShape::Search { order, .. } => search(plan, *order, spans, context)?,
+        QueryShape::Ranking { order, .. } => without_spans(search(plan, *order, spans, context)?),
+        QueryShape::Catalog(query) => catalog(query, spans),
+        QueryShape::Calls => calls(plan, spans, context)?,
+        QueryShape::Rows(query) => QueryResult::Rows {
+            parts: rows::rows(query, matching(plan, spans)?),
+            stats: scan_stats(spans),
+        },
+        QueryShape::Aggregate(query) if query.groups_by_trace() => QueryResult::Groups {
+            groups: aggregate::groups(query, &matching(plan, spans)?, context)?,
+            stats: scan_stats(spans),
+        },
+        QueryShape::Aggregate(query) => QueryResult::Groups {
+            groups: aggregate::groups(query, &matching_weighted(plan, spans, context)?, context)?,
+            stats: scan_stats(spans),
+        },
+        QueryShape::Differences(query) => QueryResult::Groups {
+            groups: differences::groups(query, None, &matching_weighted(plan, spans, context)?)?,
+            stats: scan_stats(spans),
+        },
+        QueryShape::DifferencesOf(query, only) => QueryResult::Groups {
+            groups: differences::groups(query, Some(only), &matching_weighted(plan, spans, context)?)?,
+            stats: scan_stats(spans),
+        },
+        QueryShape::DifferencesOverTime(query, max_values) => QueryResult::Groups {
+            groups: differences::over_time(query, *max_values, &matching_weighted(plan, spans, context)?)?,
+            stats: scan_stats(spans),
+        },
+        QueryShape::ServiceGraph(query) => service_graph(plan, query, spans, context)?,
+        QueryShape::Usage(query) => QueryResult::Groups {
+            groups: usage::groups(query, &matching(plan, spans)?),
+            stats: scan_stats(spans),
+        },
+        QueryShape::Columns => columns(&matching_weighted(plan, spans, context)?, spans),
+        QueryShape::SpanGroups(query) => {
+            let grouping = CompiledSpanGroupsQuery::new(&plan.filter, query)?;
+            let mut groups = query.empty_groups();
+            for trace in by_trace(spans).into_values() {
+                context.check()?;
+                grouping.add_trace(&trace, plan.range, &mut groups, context.downsampled());
+            }
+            let stats = scan_stats(spans);
+            QueryResult::Groups { groups, stats }
+        }
+        QueryShape::Summaries(query) => summaries(plan, query, spans, context)?,
+    };
+    result.finish(plan);
+    Ok(result)
+}
+
+fn by_trace(spans: &[Span]) -> BTreeMap<TraceId, Trace> {
+    let mut lists: BTreeMap<TraceId, Vec<Span>> = BTreeMap::new();
+    for span in spans {
+        lists.entry(span.trace_id).or_default().push(span.clone());
+    }
+    lists
+        .into_iter()
+        .map(|(id, spans)| (id, Trace::new(id, spans)))
+        .collect()
+}
+
+fn traces_by_id(ids: &[TraceId], spans: &[Span]) -> QueryResult {
+    let requested: BTreeSet<_> = ids.iter().collect();
+    let traces = by_trace(spans)
+        .into_values()
+        .filter(|trace| requested.contains(&trace.trace_id));
+    QueryResult::Traces {
+        found: traces.map(|trace| RankedTrace { rank: 0, trace }).collect(),
+        stats: ScanStats::default(),
+    }
+}
+
+/// Returns the spans that match the plan.
+fn matching<'s>(plan: &QueryPlan, spans: &'s [Span]) -> Result<Vec<&'s Span>, QueryError> {
+    let filter = plan.filter.compile()?;
+    Ok(spans.iter().filter(|span| matches_plan(plan, &filter, span)).collect())
+}
+
+/// Like `matching`, but repeats each span according to its weight.
+fn matching_weighted<'s>(
+    plan: &QueryPlan,
+    spans: &'s [Span],
+    context: &QueryContext,
+) -> Result<Vec<&'s Span>, QueryError> {
+    let mut weighted = Vec::new();
+    for span in matching(plan, spans)? {
+        context.downsampled().set_if(span.weight() > 1);
+        weighted.extend(std::iter::repeat_n(span, span.weight() as usize));
+    }
+    Ok(weighted)
+}
+
+fn matches_plan(plan: &QueryPlan, filter: &CompiledFilter, span: &Span) -> bool {
+    plan.range.contains(span.start) && eval::matches(filter, span)
+}
+
+fn columns(matching: &[&Span], spans: &[Span]) -> QueryResult {
+    let mut counts = BTreeMap::new();
+    for span in matching {
+        present_columns(span, &mut |column| *counts.entry(column).or_default() += 1);
+    }
+    QueryResult::Columns {
+        spans: counts,
+        stats: scan_stats(spans),
+    }
+}
+
+fn search(
+    plan: &QueryPlan,
+    order: TraceOrder,
+    spans: &[Span],
+    context: &QueryContext,
+) -> Result<QueryResult, QueryError> {
+    let filter = plan.filter.compile()?;
+    let mut found = Vec::new();
+    for trace in by_trace(spans).into_values() {
+        context.check()?;
+        let matching = trace.spans.iter().filter(|span| matches_plan(plan, &filter, span));
+        let rank = matching
+            .map(|span| match order {
+                TraceOrder::Newest => span.start.0,
+                TraceOrder::Slowest => span.duration_nanos(),
+            })
+            .max();
+        if let Some(rank) = rank {
+            found.push(RankedTrace { rank, trace });
+        }
+    }
+    Ok(QueryResult::Traces {
+        found,
+        stats: scan_stats(spans),
+    })
+}
+
+fn summaries(
+    plan: &QueryPlan,
+    query: &SummariesQuery,
+    spans: &[Span],
+    context: &QueryContext,
+) -> Result<QueryResult, QueryError> {
+    let program = CompiledTraceQuery::with_summaries(&plan.filter, query)?;
+    let mut found = Vec::new();
+    for trace in by_trace(spans).into_values() {
+        context.check()?;
+        found.extend(program.summarize_trace(&trace, plan.range));
+    }
+    Ok(QueryResult::Summaries {
+        found,
+        stats: scan_stats(spans),
+    })
+}
+
+fn service_graph(
+    plan: &QueryPlan,
+    query: &common_plan::query::graph::ServiceGraphQuery,
+    spans: &[Span],
+    context: &QueryContext,
+) -> Result<QueryResult, QueryError> {
+    let filter = plan.filter.compile()?;
+    let is_match = |span: &Span| matches_plan(plan, &filter, span);
+    let mut groups = query.empty_groups();
+    for trace in by_trace(spans).into_values() {
+        graph::add_calls(query, &trace, &is_match, &mut groups, context)?;
+    }
+    Ok(QueryResult::Groups {
+        groups,
+        stats: scan_stats(spans),
+    })
+}
+
+fn without_spans(mut result: QueryResult) -> QueryResult {
+    if let QueryResult::Traces { found, .. } = &mut result {
+        found.iter_mut().for_each(|found| found.trace.spans.clear());
+    }
+    result
+}
+
+fn scan_stats(spans: &[Span]) -> ScanStats {
+    ScanStats {
+        rows_scanned: spans.len() as u64,
+        ..ScanStats::default()
+    }
+}
+
+fn catalog(query: &CatalogQuery, spans: &[Span]) -> QueryResult {
+    match query {
+        CatalogQuery::Services => {
+            QueryResult::Services(spans.iter().map(|span| Arc::from(&*span.service_name())).collect())
+        }
+        CatalogQuery::Operations { service, kind } => QueryResult::Operations(operations(service, *kind, spans)),
+        CatalogQuery::AttributeNames => {
+            let mut names = BTreeSet::new();
+            for span in spans {
+                for level in AttrLevel::ALL {
+                    names.extend(eval::attributes(level, span).iter().map(|a| (level, a.key.clone())));
+                }
+            }
+            QueryResult::AttributeNames(names)
+        }
+    }
+}
+
+fn operations(service: &str, kind: Option<SpanKind>, spans: &[Span]) -> BTreeSet<ServiceOperation> {
+    let service_spans = spans.iter().filter(|span| span.service_name() == service);
+    let kind_spans = service_spans.filter(|span| kind.is_none_or(|kind| span.kind == kind));
+    kind_spans
+        .map(|span| ServiceOperation {
+            name: span.name.clone(),
+            kind: span.kind,
+        })
+        .collect()
+}
+
+/// Counts the calls between services. If several spans of a trace have the same id, a parent id refers to the first of
+/// them.
+fn calls(plan: &QueryPlan, spans: &[Span], context: &QueryContext) -> Result<QueryResult, QueryError> {
+    let filter = plan.filter.compile()?;
+    let mut edges = BTreeMap::new();
+    for trace in by_trace(spans).into_values() {
+        context.check()?;
+        let mut services = HashMap::new();
+        for span in &trace.spans {
+            services.entry(span.span_id).or_insert_with(|| span.service_name());
+        }
+        for span in trace.spans.iter().filter(|span| matches_plan(plan, &filter, span)) {
+            let Some(parent) = span.parent_span_id.and_then(|id| services.get(&id)) else {
+                continue;
+            };
+            let edge = CallEdge {
+                parent: (**parent).into(),
+                child: (*span.service_name()).into(),
+            };
+            *edges.entry(edge).or_default() += 1;
+        }
+    }
+    Ok(QueryResult::Calls {
+        edges,
+        stats: scan_stats(spans),
+    })
+}

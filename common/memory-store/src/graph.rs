@@ -1,0 +1,192 @@
+//! Reference implementation of the service graph, which finds the calls between services trace by trace.
+
+use common_model::ids::SpanId;
+use common_model::span::{Span, SpanKind, StatusCode, Trace};
+use common_plan::contract::{QueryContext, QueryError};
+use common_plan::query::eval::first_value;
+use common_plan::query::graph::{
+    CallMatcher, CallMeasurement, CallSide, ConnectionType, DATABASE_KEYS, DB_NAMESPACE_KEY, GraphSpan,
+    PEER_ADDRESS_KEY, PEER_PORT_KEY, PEER_SERVICE_KEYS, PairedCall, ParentRef, SERVER_ADDRESS_KEY, ServiceGraphQuery,
+    UNKNOWN_CALLER, message_links, message_wait_nanos, separate_shared_ids,
+};
+use common_plan::query::{AggregateGroups, Column, GroupKey, GroupKeyValue};
+
+/// Adds the calls of a trace whose representative span satisfies `is_match`. Each call counts as many times as that
+/// span's weight.
+pub(super) fn add_calls(
+    query: &ServiceGraphQuery,
+    trace: &Trace,
+    is_match: &dyn Fn(&Span) -> bool,
+    groups: &mut AggregateGroups,
+    context: &QueryContext,
+) -> Result<(), QueryError> {
+    context.check()?;
+    let mut names = ServiceNameInterner(vec![Vec::new()]);
+    let mut nodes: Vec<GraphSpan> = trace
+        .spans
+        .iter()
+        .map(|span| node(query, span, trace, &mut names))
+        .collect();
+    let ids: Vec<SpanId> = trace.spans.iter().map(|span| span.span_id).collect();
+    separate_shared_ids(&mut nodes, &ids);
+    CallMatcher::default().for_each_call(&nodes, |call| {
+        if let Some(span) = trace
+            .spans
+            .get(call.span_index() as usize)
+            .filter(|span| is_match(span))
+        {
+            context.downsampled().set_if(span.weight() > 1);
+            (0..span.weight()).for_each(|_| add_call(query, &call, trace, &nodes, &names, groups));
+        }
+    });
+    Ok(())
+}
+
+/// Interns encoded service and peer names as numbers. Number 0 means no name.
+struct ServiceNameInterner(Vec<Vec<u8>>);
+
+impl ServiceNameInterner {
+    fn intern(&mut self, key: Vec<u8>) -> u32 {
+        let existing = self.0.iter().position(|existing| *existing == key);
+        let number = existing.unwrap_or_else(|| {
+            self.0.push(key);
+            self.0.len() - 1
+        });
+        number as u32
+    }
+}
+
+fn node(query: &ServiceGraphQuery, span: &Span, trace: &Trace, names: &mut ServiceNameInterner) -> GraphSpan {
+    let service = GroupKey {
+        column: Column::service(),
+        bucket: None,
+    };
+    let mut key = Vec::new();
+    service.write_for_span(span, &mut key);
+    let (peer, is_database) = peer(span);
+    let may_have_address = query.includes_address_peers() && span.kind == SpanKind::CLIENT && peer.is_none();
+    let address = non_empty_value(&Column::span(SERVER_ADDRESS_KEY), span).filter(|_| may_have_address);
+    let is_by_address = address.is_some();
+    let peer = peer.or(address.map(|(key, _)| key));
+    let parent = span
+        .parent_span_id
+        .map(|id| trace.spans.iter().position(|s| s.span_id == id));
+    GraphSpan {
+        parent: match parent {
+            None => ParentRef::None,
+            Some(None) => ParentRef::Missing,
+            Some(Some(index)) => ParentRef::At(index as u32),
+        },
+        kind: span.kind,
+        service: names.intern(key),
+        peer: peer.map_or(0, |peer| names.intern(peer)),
+        is_database,
+        peer_is_address: is_by_address,
+        links: u16::try_from(message_links(span).count()).unwrap_or(u16::MAX),
+    }
+}
+
+/// Returns the value of a column as an encoded key part and as a string, unless it is missing or empty.
+fn non_empty_value(column: &Column, span: &Span) -> Option<(Vec<u8>, String)> {
+    let value = first_value(column, span)?.to_value();
+    let mut text = String::new();
+    let value = GroupKeyValue::from_value(column, &value, &mut text);
+    let mut key = Vec::new();
+    value.write(&mut key);
+    (!matches!(value, GroupKeyValue::Missing | GroupKeyValue::Text(""))).then_some((key, value.text().into_owned()))
+}
+
+/// Returns the encoded name of the peer that the span calls or is called by, and whether that peer is a database.
+fn peer(span: &Span) -> (Option<Vec<u8>>, bool) {
+    let span_attribute = |key: &str| non_empty_value(&Column::span(key), span);
+    let database = |keys: &[&str]| {
+        let mut keys = keys.iter();
+        keys.find_map(|key| non_empty_value(&Column::resource(*key), span).or_else(|| span_attribute(key)))
+    };
+    let address = || {
+        let (key, address) = span_attribute(PEER_ADDRESS_KEY)?;
+        let Some((_, port)) = span_attribute(PEER_PORT_KEY) else {
+            return Some(key);
+        };
+        let mut key = Vec::new();
+        GroupKeyValue::Text(&format!("{address}:{port}")).write(&mut key);
+        Some(key)
+    };
+    let key = |(key, _): (Vec<u8>, String)| key;
+    let peer = PEER_SERVICE_KEYS.into_iter().find_map(span_attribute).map(key);
+    match span.kind {
+        SpanKind::CLIENT | SpanKind::PRODUCER => match database(&DATABASE_KEYS) {
+            Some(database) => {
+                let name = peer
+                    .or_else(|| span_attribute(SERVER_ADDRESS_KEY).map(key))
+                    .or_else(address);
+                (name.or(Some(database.0)), true)
+            }
+            None => (peer, false),
+        },
+        SpanKind::SERVER | SpanKind::CONSUMER if span.parent_span_id.is_none() => {
+            let others: Vec<&str> = DATABASE_KEYS
+                .into_iter()
+                .filter(|key| *key != DB_NAMESPACE_KEY)
+                .collect();
+            (peer.or_else(|| database(&others).map(key)), false)
+        }
+        _ => (None, false),
+    }
+}
+
+fn add_call(
+    query: &ServiceGraphQuery,
+    call: &PairedCall,
+    trace: &Trace,
+    nodes: &[GraphSpan],
+    names: &ServiceNameInterner,
+    groups: &mut AggregateGroups,
+) {
+    let span = |index: Option<u32>| index.and_then(|index| trace.spans.get(index as usize));
+    let node = |index: Option<u32>| index.and_then(|index| nodes.get(index as usize));
+    let client = span(call.client);
+    let server = span(call.server);
+    let name = |number: u32| names.0.get(number as usize).map_or(&[][..], Vec::as_slice);
+    let mut key = Vec::new();
+    match (node(call.client), node(call.server)) {
+        (Some(client), _) => key.extend_from_slice(name(client.service)),
+        (None, Some(GraphSpan { peer: 0, .. })) => GroupKeyValue::Text(UNKNOWN_CALLER).write(&mut key),
+        (None, server) => key.extend_from_slice(name(server.map_or(0, |server| server.peer))),
+    }
+    match (node(call.server), node(call.client)) {
+        (Some(server), _) => key.extend_from_slice(name(server.service)),
+        (None, client) => key.extend_from_slice(name(client.map_or(0, |client| client.peer))),
+    }
+    call.connection.key().write(&mut key);
+    for by in &query.by {
+        let side_span = match by.side {
+            CallSide::Client => client,
+            CallSide::Server => server,
+            CallSide::Call => server.or(client),
+        };
+        match side_span {
+            Some(span) => by.key.write_for_span(span, &mut key),
+            None => by.key.write(GroupKeyValue::Missing, &mut key),
+        }
+    }
+    let group = groups.get_or_insert(&key, &query.new_states());
+    query.add_call(groups, group, measure_call(call, client, server), 1);
+}
+
+fn measure_call(call: &PairedCall, client: Option<&Span>, server: Option<&Span>) -> CallMeasurement {
+    let duration = |span: &Span| i64::try_from(span.duration_nanos()).unwrap_or(i64::MAX);
+    let server_time = server.or(client).map(duration).unwrap_or_default();
+    let timed = client.filter(|_| call.has_client_timing);
+    let message = client
+        .zip(server)
+        .filter(|_| call.connection == ConnectionType::Messaging);
+    let mut spans = [timed, server].into_iter().flatten();
+    CallMeasurement {
+        failed: spans.any(|span| span.status_code == StatusCode::ERROR),
+        client_time: timed.map_or(server_time, duration),
+        server_time,
+        wait: message.map(|(sender, consumer)| message_wait_nanos(sender.start, duration(sender), consumer.start)),
+        has_server_span: server.is_some(),
+    }
+}

@@ -1,0 +1,242 @@
+//! Derives calls from the spans of a trace.
+//!
+//! - A **callee** is a server or consumer span, or any span whose parent belongs to another service.
+//! - Its **caller** is the nearest client or producer ancestor within the service of its parent, so an internal span
+//!   around
+//!   a request is not an endpoint of the call. If that service recorded no such span, the parent is the caller.
+//! - Descendants of a callee in the same service are part of that call, not separate calls. So are its siblings: a
+//!   server
+//!   that shares its client's span id may export its child spans before the server span.
+//! - A client or producer span that names a **database** is a call on its own.
+//! - A root span that is a callee was called **from outside**. A client or producer span that names its peer and has no
+//!   callee in the trace is a call **to outside**. Libraries wrap each other, and each records the address. So a span
+//!   that
+//!   names its peer only by address is not a call if its child is also a client or producer, or its parent calls a
+//!   database.
+//! - Each message **link** is reported unresolved. A root consumer span is not called from outside if its service has
+//!   such
+//!   links in the trace: it may be a poll, with a child span for each message.
+
+use super::ConnectionType;
+use common_model::span::SpanKind;
+use hashbrown::HashSet;
+
+/// Maximum number of ancestors that are searched for the caller of a span.
+const MAX_CALLER_SEARCH_DEPTH: usize = 64;
+
+/// The location of a span's parent within its trace.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
+pub enum ParentRef {
+    /// The span is a root.
+    #[default]
+    None,
+    /// The parent is not among the spans of the trace.
+    Missing,
+    /// The parent is at this index.
+    At(u32),
+}
+
+/// The properties of a span that are needed to derive calls.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct GraphSpan {
+    pub parent: ParentRef,
+    pub kind: SpanKind,
+    /// Interned id of the service name.
+    pub service: u32,
+    /// Interned id of the name of the callee or, for a called root span, of the caller (see [`super::peer`]). 0 if the
+    /// span names none.
+    pub peer: u32,
+    /// True for a client or producer span that names a database.
+    pub is_database: bool,
+    /// True if the peer is known only by its address.
+    pub peer_is_address: bool,
+    /// Number of message links ([`super::message_links`]).
+    pub links: u16,
+}
+
+/// A call, given by the indexes of its spans in the trace.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct PairedCall {
+    pub client: Option<u32>,
+    pub server: Option<u32>,
+    /// True if the client span covers exactly the call, so that its duration is the call's.
+    pub has_client_timing: bool,
+    pub connection: ConnectionType,
+}
+
+impl PairedCall {
+    /// Returns the index of the span that represents the call.
+    pub fn span_index(&self) -> u32 {
+        self.server.or(self.client).unwrap_or_default()
+    }
+}
+
+impl GraphSpan {
+    /// True for a client or producer span.
+    pub fn is_outgoing(&self) -> bool {
+        matches!(self.kind, SpanKind::CLIENT | SpanKind::PRODUCER)
+    }
+
+    /// True for a server or consumer span.
+    pub fn is_incoming(&self) -> bool {
+        matches!(self.kind, SpanKind::SERVER | SpanKind::CONSUMER)
+    }
+}
+
+/// Finds the calls in traces, one trace at a time.
+#[derive(Debug, Default)]
+pub struct CallMatcher {
+    /// For each span index, true if the span's call is already accounted for by another span.
+    paired: Vec<bool>,
+}
+
+impl CallMatcher {
+    /// Calls `emit` for each call in the trace.
+    pub fn for_each_call(&mut self, trace: &[GraphSpan], mut emit: impl FnMut(PairedCall)) {
+        self.paired.clear();
+        self.paired.resize(trace.len(), false);
+        let mut has_named_peers = false;
+        let mut implied = Vec::new();
+        let linking_services = trace.iter().filter(|node| node.links > 0);
+        let linking_services: HashSet<u32> = linking_services.map(|node| node.service).collect();
+        for (index, node) in (0..).zip(trace) {
+            if node.is_outgoing() && node.is_database {
+                emit(one_sided_call(ConnectionType::Database, index));
+            }
+            has_named_peers |= node.is_outgoing() && node.peer != 0 && !node.is_database;
+            (0..node.links).for_each(|_| emit(one_sided_call(ConnectionType::Linked, index)));
+            match node.parent {
+                ParentRef::None if node.kind == SpanKind::CONSUMER && linking_services.contains(&node.service) => {}
+                ParentRef::None if node.is_incoming() => emit(one_sided_call(ConnectionType::FromOutside, index)),
+                ParentRef::At(_) if node.is_incoming() => {
+                    if let Some(call) = self.pair_with_caller(trace, index, node) {
+                        emit(call);
+                    }
+                }
+                ParentRef::At(parent) if parent_is_in_other_service(trace, parent, node) => implied.push((index, node)),
+                _ => {}
+            }
+        }
+        if !implied.is_empty() {
+            self.emit_implied_calls(trace, implied, &mut emit);
+        }
+        if !has_named_peers {
+            return;
+        }
+        self.exclude_wrapper_spans(trace);
+        for ((index, node), paired) in (0..).zip(trace).zip(&self.paired) {
+            if node.is_outgoing() && node.peer != 0 && !node.is_database && !paired {
+                emit(one_sided_call(ConnectionType::ToOutside, index));
+            }
+        }
+    }
+
+    /// Marks spans whose peer is only an address as paired if another span represents their call.
+    fn exclude_wrapper_spans(&mut self, trace: &[GraphSpan]) {
+        for (index, node) in trace.iter().enumerate().filter(|(_, node)| node.is_outgoing()) {
+            let ParentRef::At(parent_index) = node.parent else {
+                continue;
+            };
+            let excluded = match trace.get(parent_index as usize) {
+                Some(parent) if parent.is_database && node.peer_is_address => index,
+                Some(parent) if parent.peer_is_address => parent_index as usize,
+                _ => continue,
+            };
+            if let Some(paired) = self.paired.get_mut(excluded) {
+                *paired = true;
+            }
+        }
+    }
+
+    /// Emits the calls that are implied by a parent in another service, although the callee is not a server or consumer
+    /// span. If that parent also has a server or consumer child in the callee's service, that child represents the call
+    /// instead.
+    fn emit_implied_calls(
+        &mut self,
+        trace: &[GraphSpan],
+        mut implied: Vec<(u32, &GraphSpan)>,
+        emit: &mut impl FnMut(PairedCall),
+    ) {
+        let declared = trace.iter().filter(|node| node.is_incoming());
+        let declared: HashSet<(ParentRef, u32)> = declared.map(|node| (node.parent, node.service)).collect();
+        implied.retain(|(_, node)| !declared.contains(&(node.parent, node.service)));
+        for (index, node) in implied {
+            if let Some(call) = self.pair_with_caller(trace, index, node) {
+                emit(call);
+            }
+        }
+    }
+
+    fn pair_with_caller(&mut self, trace: &[GraphSpan], index: u32, callee: &GraphSpan) -> Option<PairedCall> {
+        let (caller, has_client_timing) = find_caller(trace, callee)?;
+        let client = trace.get(caller as usize)?;
+        if has_client_timing && let Some(paired) = self.paired.get_mut(caller as usize) {
+            *paired = true;
+        }
+        let is_message = callee.kind == SpanKind::CONSUMER || client.kind == SpanKind::PRODUCER;
+        Some(PairedCall {
+            client: Some(caller),
+            server: Some(index),
+            has_client_timing,
+            connection: if is_message {
+                ConnectionType::Messaging
+            } else {
+                ConnectionType::Direct
+            },
+        })
+    }
+}
+
+fn one_sided_call(connection: ConnectionType, index: u32) -> PairedCall {
+    let is_server = matches!(connection, ConnectionType::FromOutside | ConnectionType::Linked);
+    PairedCall {
+        client: (!is_server).then_some(index),
+        server: is_server.then_some(index),
+        has_client_timing: !is_server,
+        connection,
+    }
+}
+
+fn parent_is_in_other_service(trace: &[GraphSpan], parent: u32, node: &GraphSpan) -> bool {
+    let parent = trace.get(parent as usize);
+    parent.is_some_and(|parent| parent.service != node.service)
+}
+
+/// True if the span is a callee, regardless of who its caller is.
+fn is_callee(trace: &[GraphSpan], node: &GraphSpan) -> bool {
+    node.is_incoming()
+        || matches!(node.parent, ParentRef::At(parent) if parent_is_in_other_service(trace, parent, node))
+}
+
+/// Returns the index of the caller, and whether the caller's span covers exactly the call.
+fn find_caller(trace: &[GraphSpan], callee: &GraphSpan) -> Option<(u32, bool)> {
+    let ParentRef::At(parent_index) = callee.parent else {
+        return None;
+    };
+    let parent = trace.get(parent_index as usize)?;
+    let crosses_services = parent.service != callee.service;
+    let mut index = parent_index;
+    for _ in 0..MAX_CALLER_SEARCH_DEPTH {
+        let node = trace.get(index as usize)?;
+        if node.service != parent.service {
+            break;
+        }
+        if node.links > 0 && !crosses_services {
+            // This span received the messages that its descendants process.
+            return None;
+        }
+        if node.is_outgoing() {
+            // A database call is reported separately.
+            return (!node.is_database).then_some((index, true));
+        }
+        if crosses_services && node.is_incoming() {
+            break;
+        }
+        if !crosses_services && is_callee(trace, node) {
+            return None;
+        }
+        let ParentRef::At(ancestor) = node.parent else { break };
+        index = ancestor;
+    }
+    crosses_services.then_some((parent_index, false))
+}

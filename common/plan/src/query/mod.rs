@@ -1,0 +1,59 @@
+//! The query plan that every query API translates to, and its results. Plans are plain data: they are sent between
+//! nodes and executed where the spans are stored. This module is independent of any query language.
+//!
+//! | Topic | Where |
+//! |---|---|
+//! | queries | [`QueryPlan`]: a [`SpanFilter`] over [`Column`]s or a [`SpanExpr`], and the [`QueryShape`] of the result |
+//! | columns that are not stored | [`ComputedColumn`] |
+//! | results | [`QueryResult`], and [`AggregateGroups`] of spans with the [`states`] of their functions |
+//! | trace-level conditions | [`traces`] |
+//! | storage and CPU usage | [`usage`] |
+//! | string matching | [`text_filter`], [`regexp`], [`TextMatch`] |
+//! | parsing and ordering of numbers, times and similar values in strings | [`scalar`], [`natural_order`] |
+//! | reference semantics of filters | [`eval`] |
+
+mod aggregate;
+pub mod chars;
+mod column;
+mod compare;
+mod compute;
+mod computed_column;
+mod differences;
+pub mod eval;
+mod expr;
+pub mod field_text;
+mod filter;
+pub mod graph;
+mod groups;
+pub mod natural_order;
+mod plan;
+mod present;
+pub mod regexp;
+mod result;
+mod rows;
+pub mod scalar;
+pub mod states;
+mod text;
+pub mod text_filter;
+pub mod traces;
+pub mod usage;
+mod visit;
+
+pub use aggregate::{AggregateFunction, AggregateQuery, FunctionKind, GroupKey};
+pub use column::{AttrLevel, Column, EventField, LinkField, SpanField};
+pub use compare::{is_like, is_unlike};
+pub use compute::{ColumnAccess, any_expr_value, first_expr_value};
+pub use computed_column::ComputedColumn;
+pub use differences::{DifferenceCategory, DifferenceCount, DifferencesQuery, TrackedFieldValues};
+pub use expr::{ArithmeticOp, CompareOp, PatternCase, SpanExpr, TraceField};
+pub use field_text::{EMPTY as EMPTY_TEXT, attribute_text, displays_zero_values, double_text, field_text};
+pub use filter::{Predicate, SpanFilter};
+pub use groups::{AggregateGroups, GroupKeyValue, KeyList, KeyTable, exceeds_soft_limit, soft_memory_limit};
+pub use plan::{CatalogQuery, QueryPlan, QueryShape, TraceOrder};
+pub use present::{
+    EVENT_FIELDS, LINK_FIELDS, SPAN_FIELDS, collect_nested_keys, has_text, present_columns, present_keys,
+    span_event_and_link_attributes,
+};
+pub use result::{CallEdge, QueryResult, RankedTrace, ScanStats, ServiceOperation};
+pub use rows::{ColumnRows, ResultRowBatch, RowOrder, RowProjection, RowValues, RowsQuery};
+pub use text::{TextMatch, TextMatcher};

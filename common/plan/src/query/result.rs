@@ -1,0 +1,225 @@
+//! Query results. Partial results can be merged across the blocks of a node and across nodes.
+
+use super::traces::TraceSummary;
+use super::{AggregateGroups, AttrLevel, CatalogQuery, Column, QueryPlan, QueryShape, ResultRowBatch};
+use crate::contract::QueryContext;
+use common_model::span::{SpanKind, Trace};
+use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+/// An operation of a service: a span name and its span kind.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub struct ServiceOperation {
+    pub name: Arc<str>,
+    pub kind: SpanKind,
+}
+
+/// Calls from the service of a parent span to the service of its child.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub struct CallEdge {
+    pub parent: Arc<str>,
+    pub child: Arc<str>,
+}
+
+/// The work done to execute a query, summed over partial results.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
+pub struct ScanStats {
+    /// Number of blocks in the partitions of the time range.
+    pub blocks_considered: u64,
+    /// Number of blocks whose columns were read.
+    pub blocks_scanned: u64,
+    /// Number of rows in the scanned blocks and heads.
+    pub rows_scanned: u64,
+    /// Bytes of column data read.
+    pub bytes_read: u64,
+}
+
+impl ScanStats {
+    pub fn add(&mut self, other: &Self) {
+        self.blocks_considered += other.blocks_considered;
+        self.blocks_scanned += other.blocks_scanned;
+        self.rows_scanned += other.rows_scanned;
+        self.bytes_read += other.bytes_read;
+    }
+}
+
+/// A matching trace and its sort key: the start of the latest matching span, or the duration of the longest one.
+#[derive(Clone, PartialEq, Debug)]
+pub struct RankedTrace {
+    pub rank: u64,
+    pub trace: Trace,
+}
+
+/// The result of a query plan. The variant depends on the plan's shape.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub enum QueryResult {
+    /// For [`QueryShape::TracesById`], [`QueryShape::Search`] and [`QueryShape::Ranking`]. In the plan's sort order
+    /// after [`QueryResult::finish`].
+    Traces {
+        #[serde(with = "crate::wire::traces")]
+        found: Vec<RankedTrace>,
+        stats: ScanStats,
+    },
+    Services(BTreeSet<Arc<str>>),
+    Operations(BTreeSet<ServiceOperation>),
+    AttributeNames(BTreeSet<(AttrLevel, Arc<str>)>),
+    /// Number of calls for each edge.
+    Calls {
+        edges: BTreeMap<CallEdge, u64>,
+        stats: ScanStats,
+    },
+    /// For [`QueryShape::Rows`]. Unordered.
+    Rows {
+        parts: Vec<ResultRowBatch>,
+        stats: ScanStats,
+    },
+    /// For [`QueryShape::Aggregate`], [`QueryShape::Differences`] and [`QueryShape::SpanGroups`].
+    Groups {
+        groups: AggregateGroups,
+        stats: ScanStats,
+    },
+    /// For [`QueryShape::Columns`]: the number of spans per column. Event and link columns always have an index.
+    Columns {
+        spans: BTreeMap<Column, u64>,
+        stats: ScanStats,
+    },
+    /// For [`QueryShape::Summaries`]. In the plan's sort order after [`QueryResult::finish`].
+    Summaries {
+        found: Vec<TraceSummary>,
+        stats: ScanStats,
+    },
+}
+
+impl QueryResult {
+    /// Returns the result that an empty store would give.
+    pub fn empty_for(plan: &QueryPlan) -> Self {
+        let stats = ScanStats::default();
+        let from_groups = |groups| Self::Groups { groups, stats };
+        match &plan.shape {
+            QueryShape::TracesById(_) | QueryShape::Search { .. } | QueryShape::Ranking { .. } => Self::Traces {
+                found: Vec::new(),
+                stats,
+            },
+            QueryShape::Catalog(CatalogQuery::Services) => Self::Services(BTreeSet::new()),
+            QueryShape::Catalog(CatalogQuery::Operations { .. }) => Self::Operations(BTreeSet::new()),
+            QueryShape::Catalog(CatalogQuery::AttributeNames) => Self::AttributeNames(BTreeSet::new()),
+            QueryShape::Calls => Self::Calls {
+                edges: BTreeMap::new(),
+                stats,
+            },
+            QueryShape::Rows(_) => Self::Rows {
+                parts: Vec::new(),
+                stats,
+            },
+            QueryShape::Aggregate(query) => from_groups(query.empty_groups()),
+            QueryShape::SpanGroups(query) => from_groups(query.empty_groups()),
+            QueryShape::Differences(query)
+            | QueryShape::DifferencesOf(query, _)
+            | QueryShape::DifferencesOverTime(query, _) => from_groups(query.empty_groups()),
+            QueryShape::ServiceGraph(query) => from_groups(query.empty_groups()),
+            QueryShape::Usage(query) => from_groups(query.empty_groups()),
+            QueryShape::Columns => Self::Columns {
+                spans: BTreeMap::new(),
+                stats,
+            },
+            QueryShape::Summaries(_) => Self::Summaries {
+                found: Vec::new(),
+                stats,
+            },
+        }
+    }
+
+    /// Merges another partial result of the same query into this one.
+    pub fn merge(&mut self, part: Self) {
+        match (self, part) {
+            (Self::Traces { found, stats }, Self::Traces { found: more, stats: s }) => {
+                found.extend(more);
+                stats.add(&s);
+            }
+            (Self::Services(all), Self::Services(more)) => all.extend(more),
+            (Self::Operations(all), Self::Operations(more)) => all.extend(more),
+            (Self::AttributeNames(all), Self::AttributeNames(more)) => all.extend(more),
+            (Self::Calls { edges, stats }, Self::Calls { edges: more, stats: s }) => {
+                for (edge, calls) in more {
+                    *edges.entry(edge).or_default() += calls;
+                }
+                stats.add(&s);
+            }
+            (Self::Rows { parts, stats }, Self::Rows { parts: more, stats: s }) => {
+                parts.extend(more);
+                stats.add(&s);
+            }
+            (Self::Groups { groups, stats }, Self::Groups { groups: more, stats: s }) => {
+                let merged = groups.merge(more);
+                debug_assert!(merged.is_ok(), "parts of one answer have the same functions");
+                stats.add(&s);
+            }
+            (Self::Columns { spans, stats }, Self::Columns { spans: more, stats: s }) => {
+                for (column, count) in more {
+                    *spans.entry(column).or_default() += count;
+                }
+                stats.add(&s);
+            }
+            (Self::Summaries { found, stats }, Self::Summaries { found: more, stats: s }) => {
+                found.extend(more);
+                stats.add(&s);
+            }
+            _ => debug_assert!(false, "parts of one answer have one shape"),
+        }
+    }
+
+    /// See [`AggregateGroups::compact_if_needed`]. Does nothing for other results.
+    pub fn compact_if_needed(&mut self, context: &QueryContext) {
+        if let Self::Groups { groups, .. } = self {
+            groups.compact_if_needed(context);
+        }
+    }
+
+    /// Joins trace fragments, sorts and applies the limit. Call it once, after the last merge. Rows are neither sorted
+    /// nor truncated.
+    pub fn finish(&mut self, plan: &QueryPlan) {
+        if let (Self::Summaries { found, .. }, QueryShape::Summaries(query)) = (&mut *self, &plan.shape) {
+            found.sort_by_key(|found| (Reverse(found.rank), found.trace_id));
+            found.truncate(query.limit);
+        }
+        let Self::Traces { found, .. } = self else { return };
+        join_trace_fragments(found);
+        match &plan.shape {
+            QueryShape::TracesById(ids) => {
+                let position_by_id: HashMap<_, _> = ids.iter().enumerate().map(|(i, id)| (*id, i)).collect();
+                found.sort_by_key(|f| position_by_id.get(&f.trace.trace_id).copied().unwrap_or(usize::MAX));
+            }
+            QueryShape::Search { limit, .. } | QueryShape::Ranking { limit, .. } => {
+                found.sort_by_key(|found| (Reverse(found.rank), found.trace.trace_id));
+                found.truncate(*limit);
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Combines all entries of the same trace into one.
+fn join_trace_fragments(found: &mut Vec<RankedTrace>) {
+    let mut by_id: BTreeMap<_, RankedTrace> = BTreeMap::new();
+    for part in found.drain(..) {
+        match by_id.entry(part.trace.trace_id) {
+            Entry::Vacant(entry) => {
+                entry.insert(part);
+            }
+            Entry::Occupied(mut entry) => {
+                let joined = entry.get_mut();
+                joined.rank = joined.rank.max(part.rank);
+                if part.trace.spans.is_empty() {
+                    continue;
+                }
+                let mut spans = std::mem::take(&mut joined.trace.spans);
+                spans.extend(part.trace.spans);
+                joined.trace = Trace::new(part.trace.trace_id, spans);
+            }
+        }
+    }
+    found.extend(by_id.into_values());
+}

@@ -1,0 +1,83 @@
+//! Encodes complete plans and results with postcard. Their serde forms are those of the newest [`WireSchema`]. If a
+//! schema changed a type, the old form is kept for earlier schemas and selected here.
+
+use super::WireSchema;
+use super::error::WireError;
+use super::groups_v1::{self, GROUPS_VARIANT};
+use super::span_lists::TraceTable;
+use super::span_table::TRACES_VARIANT;
+use crate::query::{QueryPlan, QueryResult, ScanStats};
+use common_model::otlp::ResourceCache;
+use serde::{Deserialize, Serialize};
+
+/// Encodes a plan for a node that supports `schema`.
+pub fn encode_plan(plan: &QueryPlan, schema: WireSchema) -> Result<Vec<u8>, WireError> {
+    match schema {
+        WireSchema::V1 | WireSchema::V2 | WireSchema::V3 => encode(plan),
+    }
+}
+
+/// The inverse of [`encode_plan`].
+///
+/// # Errors
+/// Fails if the bytes are not a valid plan, which includes regular expressions that do not compile.
+pub fn decode_plan(bytes: &[u8], schema: WireSchema) -> Result<QueryPlan, WireError> {
+    match schema {
+        WireSchema::V1 | WireSchema::V2 | WireSchema::V3 => decode(bytes),
+    }
+}
+
+/// Encodes one part of a result in the schema of its request. Resources, scopes and strings that repeat across its
+/// spans are written once.
+pub fn encode_result(result: &QueryResult, schema: WireSchema) -> Result<Vec<u8>, WireError> {
+    match (schema, result) {
+        (WireSchema::V1, QueryResult::Groups { groups, stats }) => encode(&groups_v1::to_v1(groups, stats)),
+        (WireSchema::V1 | WireSchema::V2 | WireSchema::V3, result) => encode(result),
+    }
+}
+
+/// The inverse of [`encode_result`].
+///
+/// # Errors
+/// Fails if the bytes are not a valid result.
+pub fn decode_result(bytes: &[u8], schema: WireSchema) -> Result<QueryResult, WireError> {
+    match (schema, bytes.split_first()) {
+        (WireSchema::V1, Some((&GROUPS_VARIANT, fields))) => groups_v1::from_v1(decode(fields)?),
+        (WireSchema::V1 | WireSchema::V2 | WireSchema::V3, _) => decode(bytes),
+    }
+}
+
+/// Like [`decode_result`], but the spans of traces share resources with other results through the `resources` cache.
+///
+/// # Errors
+/// Fails if the bytes are not a valid result.
+pub fn decode_result_with_cache(
+    bytes: &[u8],
+    resources: &ResourceCache,
+    schema: WireSchema,
+) -> Result<QueryResult, WireError> {
+    // Traces have the same encoding in all schemas; see [`super::SpanTableWriter`].
+    let Some((&TRACES_VARIANT, fields)) = bytes.split_first() else {
+        return decode_result(bytes, schema);
+    };
+    let (table, stats): (TraceTable<'_>, ScanStats) = decode(fields)?;
+    let found = table.read(Some(resources));
+    let found = found.map_err(|error| WireError::Decode(error.to_string()))?;
+    Ok(QueryResult::Traces { found, stats })
+}
+
+fn encode(value: &impl Serialize) -> Result<Vec<u8>, WireError> {
+    postcard::to_extend(value, Vec::with_capacity(INITIAL_BUFFER_BYTES))
+        .map_err(|error| WireError::Encode(error.to_string()))
+}
+
+/// Initial capacity of the output buffer.
+const INITIAL_BUFFER_BYTES: usize = 1 << 10;
+
+fn decode<'b, T: Deserialize<'b>>(bytes: &'b [u8]) -> Result<T, WireError> {
+    match postcard::take_from_bytes(bytes) {
+        Ok((value, [])) => Ok(value),
+        Ok((_, rest)) => Err(WireError::TrailingBytes(rest.len())),
+        Err(error) => Err(WireError::Decode(error.to_string())),
+    }
+}

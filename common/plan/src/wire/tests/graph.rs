@@ -1,0 +1,54 @@
+//! Round-trip tests for service graph queries.
+
+use super::*;
+use crate::query::graph::{CallFunction, CallKey, CallSide, ServiceGraphQuery};
+use common_testing::golden;
+
+#[test]
+fn service_graph_plans_round_trip() {
+    let key = |side| CallKey {
+        side,
+        key: GroupKey {
+            column: Column::span("k"),
+            bucket: None,
+        },
+    };
+    let query = ServiceGraphQuery {
+        by: [CallSide::Client, CallSide::Server, CallSide::Call].map(key).to_vec(),
+        functions: vec![
+            CallFunction::Calls,
+            CallFunction::Failed,
+            CallFunction::Time(CallSide::Client),
+            CallFunction::Times(CallSide::Server),
+            CallFunction::Within {
+                side: CallSide::Call,
+                nanos: 300,
+            },
+        ],
+    };
+    let plan = QueryPlan {
+        shape: QueryShape::ServiceGraph(query),
+        ..QueryPlan::traces_by_id(TenantId::new(3, 4), Vec::new())
+    };
+    let bytes = encode_plan(&plan, WireSchema::V2).unwrap();
+    golden::assert_bytes_match("plans-v2.txt", "service graph", &bytes);
+    assert_eq!(decode_plan(&bytes, WireSchema::V2).unwrap(), plan);
+    assert_eq!(WireSchema::for_plan(&plan, &[1]), None);
+}
+
+#[test]
+fn wait_times_and_addresses_require_schema_v3() {
+    let plan = |query| QueryPlan {
+        shape: QueryShape::ServiceGraph(query),
+        ..QueryPlan::traces_by_id(TenantId::new(3, 4), Vec::new())
+    };
+    let details = plan(ServiceGraphQuery::details());
+    let bytes = encode_plan(&details, WireSchema::V3).unwrap();
+    golden::assert_bytes_match("plans-v3.txt", "service graph with waits and addresses", &bytes);
+    assert_eq!(decode_plan(&bytes, WireSchema::V3).unwrap(), details);
+    assert_eq!(WireSchema::for_plan(&details, &[1, 2]), None);
+    assert_eq!(
+        WireSchema::for_plan(&plan(ServiceGraphQuery::summary()), &[1, 2]),
+        Some(WireSchema::V2)
+    );
+}

@@ -1,0 +1,117 @@
+//! The access control flags and the `AccessControl` built from them.
+
+use super::cluster_secrets::ClusterSecrets;
+use super::file;
+use super::file_error::UsersFileError;
+use super::gate::AuthGate;
+use super::hosts::HostName;
+use super::permissions::RoutePermissions;
+use super::providers::RemoteProviderRegistry;
+use super::users::UserRegistry;
+use crate::tenancy::TenantRegistry;
+use clap::Args;
+use common_base::reload::HotReloaded;
+use ring::rand::{SecureRandom as _, SystemRandom};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// Access control flags.
+#[derive(Args, Clone, Debug, Default)]
+pub struct AccessConfig {
+    /// TOML file with users, their permissions and their tenants. Without it, anyone can send and query spans, and
+    /// admin requests that change or delete something require the admin token. The file is reloaded when it changes
+    #[arg(long = "auth.config", value_name = "FILE")]
+    pub auth_config: Option<PathBuf>,
+    /// Without --auth.config: also accept admin requests that have no admin token. Anyone who can reach the port can
+    /// then delete spans. Use it only until your scripts send the token
+    #[arg(long = "auth.operatorTokenOptional")]
+    pub operator_token_optional: bool,
+    /// Host names that browsers use to reach this server without TLS and without a proxy, such as traces.example.com or
+    /// *.example.com. IP addresses, names without a dot, and names in this host's own domain need not be listed.
+    /// Without --auth.config, browser requests for other names are rejected to prevent DNS rebinding
+    #[arg(long = "http.hostNames", value_delimiter = ',', value_name = "NAMES")]
+    pub http_host_names: Vec<HostName>,
+}
+
+/// The reason why the users could not be loaded.
+#[derive(Debug, thiserror::Error)]
+pub enum AccessError {
+    #[error("cannot read the users file {path:?}: {error}")]
+    Unreadable { path: PathBuf, error: io::Error },
+    #[error("invalid users file {path:?}: {reason}")]
+    Invalid { path: PathBuf, reason: UsersFileError },
+    #[error("cannot generate the session signing key: the system's random number generator failed")]
+    NoRandomness,
+}
+
+/// The users of a process, if authentication is enabled. Cheap to clone.
+#[derive(Clone, Default)]
+pub struct AccessControl(Option<HotReloaded<UserRegistry>>);
+
+impl AccessConfig {
+    /// Loads the users file. Browser session keys are derived from the cluster's `secrets`, if there are any. Must be
+    /// called within a Tokio runtime.
+    ///
+    /// # Errors
+    /// Fails if the file is unreadable or invalid.
+    pub fn load(&self, secrets: ClusterSecrets) -> Result<AccessControl, AccessError> {
+        let Some(path) = self.auth_config.clone() else {
+            return Ok(AccessControl(None));
+        };
+        let files = vec![path.clone()];
+        // Sessions signed with this key survive a reload of the file, but not a restart.
+        let mut process_key = [0; 32];
+        SystemRandom::new()
+            .fill(&mut process_key)
+            .map_err(|_| AccessError::NoRandomness)?;
+        let remotes = RemoteProviderRegistry::default();
+        HotReloaded::watch("users", files, move || {
+            load_users(&path, &secrets, &process_key, &remotes)
+        })
+        .map(|users| AccessControl(Some(users)))
+    }
+}
+
+impl AccessControl {
+    /// Returns the auth middleware for a listener, or `None` if there are neither users nor tenant names.
+    pub fn gate(
+        &self,
+        permissions: RoutePermissions,
+        tenants: Option<HotReloaded<TenantRegistry>>,
+    ) -> Option<AuthGate> {
+        AuthGate::new(permissions, self.0.clone(), tenants)
+    }
+
+    /// True if clients must authenticate.
+    pub fn has_users(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// Returns the users from the most recent load of the file.
+    pub(super) fn users(&self) -> Option<Arc<UserRegistry>> {
+        self.0.as_ref().map(HotReloaded::load_full)
+    }
+}
+
+fn load_users(
+    path: &Path,
+    secrets: &ClusterSecrets,
+    process_key: &[u8],
+    remotes: &RemoteProviderRegistry,
+) -> Result<UserRegistry, AccessError> {
+    let text = common_model::text::read(path).map_err(|error| AccessError::Unreadable {
+        path: path.to_owned(),
+        error,
+    })?;
+    let users = file::parse(&text, secrets, process_key, remotes).map_err(|reason| AccessError::Invalid {
+        path: path.to_owned(),
+        reason,
+    })?;
+    tracing::info!(
+        users = users.len(),
+        providers = users.providers.len(),
+        "authentication is enabled"
+    );
+    Ok(users)
+}

@@ -1,0 +1,262 @@
+//! The auth middleware, which every request passes before it is routed.
+
+use super::cross_site::is_cross_site;
+use super::permissions::{AccessRequirement, Permission, RoutePermissions};
+use super::providers::{GROUPS_TRUNCATED_MESSAGE, ProviderError};
+use super::rejection::AuthRejection;
+use super::sessions::{self, SessionCookie};
+use super::user::{AuthUser, Principal, UserName};
+use super::users::{AuthFailure, UserRegistry};
+use crate::audit::AuditContext;
+use crate::tenancy::{self, OtherTenants, TenantError, TenantRegistry};
+use axum::extract::Request;
+use axum::http::{HeaderMap, HeaderValue};
+use axum::response::Response;
+use common_base::reload::HotReloaded;
+use common_base::rpc_status::BodyFormat;
+use common_model::ids::TenantId;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+/// Admits or rejects the requests of one listener. In an admitted request, only the `AccountID` and `ProjectID` headers
+/// identify the tenant, and the user is authorized for that tenant.
+pub struct AuthGate {
+    permissions: RoutePermissions,
+    /// `None` if authentication is disabled, in which case the gate grants every permission.
+    users: Option<HotReloaded<UserRegistry>>,
+    /// `None` if tenants have only numeric ids.
+    tenants: Option<HotReloaded<TenantRegistry>>,
+}
+
+/// The tenants and the user of an admitted request.
+struct AdmittedRequest {
+    /// The tenants that the request targets; usually one.
+    tenants: Vec<TenantId>,
+    /// `None` if the request did not require authentication.
+    user: Option<Arc<AuthUser>>,
+}
+
+impl AuthGate {
+    /// Returns `None` if there is neither a user to authenticate nor a tenant name to resolve.
+    pub(super) fn new(
+        permissions: RoutePermissions,
+        users: Option<HotReloaded<UserRegistry>>,
+        tenants: Option<HotReloaded<TenantRegistry>>,
+    ) -> Option<Self> {
+        (users.is_some() || tenants.is_some()).then_some(Self {
+            permissions,
+            users,
+            tenants,
+        })
+    }
+
+    /// Authenticates and authorizes `request`, and records its user and tenant in it. `peer` is the remote address of
+    /// the connection.
+    ///
+    /// # Errors
+    /// Returns the response for a rejected request.
+    pub async fn admit(&self, request: &mut Request, peer: Option<IpAddr>) -> Result<(), Box<Response>> {
+        let requirement = self.permissions.for_path(request.uri().path());
+        // Browsers attach cookies to every same-site request, even if a page of a different origin triggers it.
+        let session = sessions::parse_cookie(request.headers()).filter(|_| !is_cross_site(request));
+        let audit = AuditContext::from_extensions(request.extensions());
+        let admitted = self.decide(requirement, request.headers(), session, peer, &audit).await;
+        match admitted {
+            Ok(AdmittedRequest { tenants, user }) => {
+                if let Some((first, others)) = tenants.split_first() {
+                    set_tenant_headers(request.headers_mut(), *first);
+                    if !others.is_empty() {
+                        request.extensions_mut().insert(OtherTenants(others.to_vec()));
+                    }
+                }
+                if let Some(user) = user {
+                    request.extensions_mut().insert(UserName(user.name.clone()));
+                    request.extensions_mut().insert(Principal {
+                        user,
+                        requested_tenants: tenants,
+                    });
+                }
+                Ok(())
+            }
+            Err(refusal) => {
+                let reason = match &refusal {
+                    AuthRejection::Unauthenticated(_) => "unauthenticated",
+                    AuthRejection::Forbidden(_) => "forbidden",
+                    AuthRejection::Invalid(_) => "bad tenant",
+                    AuthRejection::Busy(_) => "busy",
+                    AuthRejection::MissingAdminToken(_) => "no operator",
+                };
+                metrics::counter!("vt_requests_refused_total", "reason" => reason).increment(1);
+                tracing::debug!(path = request.uri().path(), ?refusal, "request rejected");
+                Err(Box::new(refusal.respond(request.headers())))
+            }
+        }
+    }
+
+    /// Decides whether to admit a request, and determines its user and tenants.
+    async fn decide(
+        &self,
+        requirement: AccessRequirement,
+        headers: &HeaderMap,
+        session: Option<SessionCookie>,
+        peer: Option<IpAddr>,
+        audit: &AuditContext,
+    ) -> Result<AdmittedRequest, AuthRejection> {
+        let user = match self.users.as_ref().map(HotReloaded::load_full) {
+            Some(users) if !is_public(requirement, &users) => {
+                let authenticated = users.authenticate(headers, session, peer).await;
+                let is_streaming = requirement == AccessRequirement::MultiTenantSelect
+                    && BodyFormat::from_headers(headers) == BodyFormat::Grpc;
+                Some(
+                    authenticated
+                        .map_err(|error| to_rejection(error, is_streaming && !users.providers.is_empty(), audit))?,
+                )
+            }
+            _ => None,
+        };
+        if let Some(user) = &user {
+            audit.set_user(&user.name);
+        }
+        let tenants = self.authorize(requirement, headers, user.as_deref(), audit)?;
+        Ok(AdmittedRequest { tenants, user })
+    }
+
+    /// Returns the tenants that the request targets, provided that the user has the required permission in each of
+    /// them.
+    fn authorize(
+        &self,
+        requirement: AccessRequirement,
+        headers: &HeaderMap,
+        user: Option<&AuthUser>,
+        audit: &AuditContext,
+    ) -> Result<Vec<TenantId>, AuthRejection> {
+        let permission = match requirement {
+            AccessRequirement::Permission(permission) => permission,
+            AccessRequirement::MultiTenantSelect => Permission::Select,
+            AccessRequirement::Maintenance | AccessRequirement::AdminBroadcast => Permission::Admin,
+            AccessRequirement::Health | AccessRequirement::Public | AccessRequirement::InternalRpc => {
+                return Ok(Vec::new());
+            }
+        };
+        if let Some(user) = user.filter(|user| !user.has_permission(permission)) {
+            return Err(forbidden(
+                user,
+                format!("the user has no permission to {}", verb(permission)),
+            ));
+        }
+        if !permission.is_tenant_scoped() {
+            return Ok(Vec::new());
+        }
+        let default_tenant = user.map(|user| user.default_tenant(permission)).unwrap_or_default();
+        let tenants = self.resolve_tenants(
+            headers,
+            default_tenant,
+            requirement == AccessRequirement::MultiTenantSelect,
+        )?;
+        if let Some(user) = user
+            && let Some(denied) = tenants
+                .iter()
+                .find(|tenant| !user.has_permission_in(permission, **tenant))
+        {
+            audit.add_detail("tenant", denied.to_string());
+            let reason = if user.has_permission_in(Permission::Select, *denied) {
+                format!("the user has no permission to {} in this tenant", verb(permission))
+            } else {
+                "the user has no access to this tenant".to_owned()
+            };
+            return Err(forbidden(user, reason));
+        }
+        Ok(tenants)
+    }
+
+    /// Returns the tenants that the request targets: exactly one unless `allow_multiple` is set, and `default_tenant`
+    /// if it specifies none.
+    fn resolve_tenants(
+        &self,
+        headers: &HeaderMap,
+        default_tenant: TenantId,
+        allow_multiple: bool,
+    ) -> Result<Vec<TenantId>, AuthRejection> {
+        let known = self.tenants.as_ref().map(HotReloaded::load_full);
+        let invalid = |error: TenantError| AuthRejection::Invalid(error.to_string());
+        let multiple = match &known {
+            Some(known) if allow_multiple => tenancy::parse_multi_tenant(headers, known).map_err(invalid)?,
+            _ => None,
+        };
+        match multiple {
+            Some(tenants) => Ok(tenants),
+            None => Ok(vec![
+                tenancy::resolve_tenant(headers, known.as_deref())
+                    .map_err(invalid)?
+                    .unwrap_or(default_tenant),
+            ]),
+        }
+    }
+}
+
+/// True if the requirement is met without credentials.
+fn is_public(requirement: AccessRequirement, users: &UserRegistry) -> bool {
+    match requirement {
+        AccessRequirement::Public | AccessRequirement::InternalRpc => true,
+        AccessRequirement::Health => users.health_is_public,
+        AccessRequirement::Permission(Permission::Metrics) => users.metrics_are_public,
+        AccessRequirement::Permission(_)
+        | AccessRequirement::MultiTenantSelect
+        | AccessRequirement::Maintenance
+        | AccessRequirement::AdminBroadcast => false,
+    }
+}
+
+fn verb(permission: Permission) -> &'static str {
+    match permission {
+        Permission::Insert => "insert",
+        Permission::Select => "select",
+        Permission::Metrics => "read metrics",
+        Permission::Admin => "administer",
+        Permission::Erase => "erase",
+    }
+}
+
+fn forbidden(user: &AuthUser, reason: String) -> AuthRejection {
+    AuthRejection::Forbidden(if user.groups_truncated() {
+        format!("{reason}; {GROUPS_TRUNCATED_MESSAGE}")
+    } else {
+        reason
+    })
+}
+
+/// Converts an authentication failure into a rejection. With `may_be_grafana`, the client may wrongly expect that a
+/// user's token was forwarded.
+fn to_rejection(failure: AuthFailure, may_be_grafana: bool, audit: &AuditContext) -> AuthRejection {
+    match failure {
+        AuthFailure::MissingCredentials if may_be_grafana => AuthRejection::Unauthenticated(
+            "credentials are required; Grafana does not forward the user's token when streaming: turn streaming off \
+             in the data source, or give the data source its own credentials"
+                .to_owned(),
+        ),
+        AuthFailure::MissingCredentials => AuthRejection::Unauthenticated("credentials are required".to_owned()),
+        AuthFailure::InvalidCredentials => AuthRejection::Unauthenticated("invalid credentials".to_owned()),
+        AuthFailure::TooManyChecks => AuthRejection::Busy("too many password checks are in progress".to_owned()),
+        AuthFailure::Token(error) => {
+            audit.record_rejection(&error.reason());
+            match &error {
+                ProviderError::Rejected { .. } => AuthRejection::Unauthenticated(error.to_string()),
+                ProviderError::NoGrant { user, .. } => {
+                    audit.set_user(user);
+                    AuthRejection::Forbidden(error.to_string())
+                }
+                // Exporters drop their spans on 401, but retry on 503.
+                ProviderError::Unavailable => AuthRejection::Busy(error.to_string()),
+            }
+        }
+    }
+}
+
+/// Replaces all tenant headers with the ids of `tenant`.
+fn set_tenant_headers(headers: &mut HeaderMap, tenant: TenantId) {
+    for header in tenancy::TENANT_HEADERS {
+        headers.remove(header);
+    }
+    headers.insert(tenancy::ACCOUNT_HEADER, HeaderValue::from(tenant.account()));
+    headers.insert(tenancy::PROJECT_HEADER, HeaderValue::from(tenant.project()));
+}

@@ -1,0 +1,306 @@
+//! The `[[provider]]` and `[[grant]]` sections of the users file: their TOML schema, and their validation and
+//! conversion into [`IdentityProviders`].
+
+use super::super::user::PermissionGrant;
+use super::super::{Permission, UsersFileError};
+use super::IdentityProviders;
+use super::client::{TrustSettings, read_ca_certificates};
+use super::login::{ClientRegistration, ClientSecret, CodeExchangeLimiter};
+use super::provider::IdentityProvider;
+use super::remote::{KeySource, ProviderOrigin, RemoteProviderRegistry};
+use super::rules::GrantRules;
+use crate::tenancy::TenantPattern;
+use axum::http::HeaderName;
+use axum::http::header::{AUTHORIZATION, COOKIE};
+use common_base::config::Period;
+use common_base::telemetry::LogThrottle;
+use serde::Deserialize;
+use std::path::PathBuf;
+use std::time::Duration;
+use url::Url;
+
+const DEFAULT_SESSION_TTL: Duration = Duration::from_secs(12 * 3600);
+/// Sessions cannot be revoked, so a user who has left the organization keeps access until the session expires.
+const MAX_SESSION_TTL: Duration = Duration::from_secs(31 * 24 * 3600);
+const DEFAULT_SCOPES: [&str; 3] = ["openid", "profile", "email"];
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(in crate::access) struct ProviderEntry {
+    name: String,
+    issuer: String,
+    audiences: Option<Vec<String>>,
+    header: Option<String>,
+    name_claim: Option<String>,
+    client_id: Option<String>,
+    client_secret: Option<String>,
+    client_secret_file: Option<PathBuf>,
+    label: Option<String>,
+    scopes: Option<Vec<String>>,
+    session: Option<Period>,
+    end_session: Option<bool>,
+    jwks_url: Option<String>,
+    jwks_token_file: Option<PathBuf>,
+    jwks_file: Option<PathBuf>,
+    alb_keys_url: Option<String>,
+    alb_arn: Option<String>,
+    ca_file: Option<PathBuf>,
+    #[serde(default)]
+    allow_http: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(in crate::access) struct GrantEntry {
+    provider: String,
+    claim: String,
+    value: ClaimValues,
+    rights: Vec<Permission>,
+    #[serde(default)]
+    tenants: Vec<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "value must be a quoted string or a list of strings")]
+enum ClaimValues {
+    One(String),
+    Any(Vec<String>),
+}
+
+/// Builds the providers of a users file, each with its grants. Errors never contain secrets.
+pub(in crate::access) fn build_providers(
+    public_url: Option<&str>,
+    entries: Vec<ProviderEntry>,
+    grants: Vec<GrantEntry>,
+    remotes: &RemoteProviderRegistry,
+) -> Result<IdentityProviders, UsersFileError> {
+    let public_url = public_url.map(parse_public_url).transpose()?;
+    let mut providers: Vec<IdentityProvider> = Vec::new();
+    for entry in entries {
+        let with_context = |error: UsersFileError| error.in_provider(&entry.name);
+        let provider = entry
+            .to_provider(public_url.as_deref(), remotes)
+            .map_err(with_context)?;
+        providers
+            .iter()
+            .try_for_each(|other| check_distinct(&provider, other))
+            .map_err(with_context)?;
+        providers.push(provider);
+    }
+    for (number, entry) in (1..).zip(grants) {
+        let added = entry.add_to(&mut providers);
+        added.map_err(|error| UsersFileError::InGrant {
+            number,
+            error: Box::new(error),
+        })?;
+    }
+    match providers.iter().find(|provider| provider.rules.is_empty()) {
+        Some(unused) => Err(UsersFileError::NoGrant.in_provider(&unused.name)),
+        None => Ok(IdentityProviders::new(providers)),
+    }
+}
+
+fn parse_public_url(text: &str) -> Result<String, UsersFileError> {
+    let is_plain = |url: &Url| url.query().is_none() && url.fragment().is_none() && url.username().is_empty();
+    match Url::parse(text) {
+        Ok(url) if matches!(url.scheme(), "http" | "https") && is_plain(&url) => {
+            Ok(url.as_str().trim_end_matches('/').to_owned())
+        }
+        _ => Err(UsersFileError::InvalidSetting(
+            "public_url must be the server's address as browsers see it, such as \"https://traces.example\"",
+        )),
+    }
+}
+
+/// Checks that no token can match both providers, because the grants of the second would then never apply.
+fn check_distinct(one: &IdentityProvider, other: &IdentityProvider) -> Result<(), UsersFileError> {
+    if one.name == other.name {
+        return Err(UsersFileError::DuplicateProvider);
+    }
+    let accepts_any = one.audiences.is_empty() || other.audiences.is_empty();
+    let audiences_overlap = accepts_any || one.audiences.iter().any(|audience| other.audiences.contains(audience));
+    if audiences_overlap && one.issuer() == other.issuer() && one.load_balancer_arn == other.load_balancer_arn {
+        return Err(UsersFileError::OverlappingProvider(other.name.to_string()));
+    }
+    Ok(())
+}
+
+impl ProviderEntry {
+    fn to_provider(
+        &self,
+        public_url: Option<&str>,
+        remotes: &RemoteProviderRegistry,
+    ) -> Result<IdentityProvider, UsersFileError> {
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+        if !(1..=40).contains(&self.name.len()) || !self.name.chars().all(is_plain) {
+            return Err(UsersFileError::InvalidSetting(
+                "name must have 1 to 40 letters, digits, - and _; use label for the text on the sign-in button",
+            ));
+        }
+        let audiences = self
+            .audiences
+            .clone()
+            .unwrap_or_else(|| self.client_id.iter().cloned().collect());
+        if (audiences.is_empty() && self.alb_arn.is_none()) || audiences.iter().any(String::is_empty) {
+            return Err(UsersFileError::MissingSetting(
+                "client_id or audiences is required; otherwise tokens issued for any application would be accepted",
+            ));
+        }
+        Ok(IdentityProvider {
+            name: self.name.as_str().into(),
+            audiences,
+            header: self.header.as_deref().map(parse_header_name).transpose()?,
+            load_balancer_arn: self.alb_arn.clone(),
+            name_claim: self.name_claim.clone(),
+            rules: GrantRules::default(),
+            registration: self.registration(public_url)?,
+            remote: remotes.get_or_create(self.origin()?)?,
+            log_throttle: LogThrottle::default(),
+        })
+    }
+
+    fn origin(&self) -> Result<ProviderOrigin, UsersFileError> {
+        let trust = TrustSettings {
+            ca_file: self.ca_file.clone(),
+            allow_http: self.allow_http,
+        };
+        self.ca_file.as_deref().map(read_ca_certificates).transpose()?;
+        if self.jwks_token_file.is_some() && self.jwks_url.is_none() {
+            return Err(UsersFileError::MissingSetting(
+                "jwks_token_file requires jwks_url, the only address that the token is sent to",
+            ));
+        }
+        if self.alb_keys_url.is_some() != self.alb_arn.is_some() {
+            return Err(UsersFileError::MissingSetting(
+                "alb_keys_url and alb_arn must be set together",
+            ));
+        }
+        let keys = match (&self.jwks_url, &self.jwks_file, &self.alb_keys_url) {
+            (None, None, None) => KeySource::Discovery,
+            (Some(url), None, None) => KeySource::Url(trust.parse_url(url)?, self.jwks_token_file.clone()),
+            (None, Some(path), None) => KeySource::File(path.clone()),
+            (None, None, Some(url)) if self.client_id.is_none() => KeySource::Balancer(trust.parse_url(url)?),
+            (None, None, Some(_)) => {
+                return Err(UsersFileError::ConflictingSettings(
+                    "the load balancer handles sign-in itself: remove client_id",
+                ));
+            }
+            _ => {
+                return Err(UsersFileError::ConflictingSettings(
+                    "only one of jwks_url, jwks_file and alb_keys_url can be set",
+                ));
+            }
+        };
+        if self.issuer.is_empty() || self.issuer.contains("/.well-known/") {
+            return Err(UsersFileError::InvalidSetting(
+                "issuer must equal the iss claim of the tokens: not empty, and without /.well-known/…",
+            ));
+        }
+        // Otherwise the issuer is only a name and need not be a URL, as with Pomerium.
+        if keys == KeySource::Discovery || self.client_id.is_some() {
+            trust.parse_url(&self.issuer).map_err(UsersFileError::InvalidIssuer)?;
+        }
+        let issuer = self.issuer.clone();
+        Ok(ProviderOrigin { issuer, keys, trust })
+    }
+
+    fn registration(&self, public_url: Option<&str>) -> Result<Option<ClientRegistration>, UsersFileError> {
+        let Some(client_id) = self.client_id.clone() else {
+            return self.check_no_client_settings().map(|()| None);
+        };
+        let public_url = public_url.ok_or(UsersFileError::MissingSetting(
+            "client_id requires public_url at the top of the file: the provider redirects users back to it",
+        ))?;
+        let session = self.session.map_or(DEFAULT_SESSION_TTL, Period::as_duration);
+        if session.as_secs() == 0 || session > MAX_SESSION_TTL {
+            return Err(UsersFileError::InvalidSetting("session must be between 1s and 31d"));
+        }
+        let secret = match (&self.client_secret, &self.client_secret_file) {
+            (Some(_), Some(_)) => {
+                return Err(UsersFileError::ConflictingSettings(
+                    "only one of client_secret and client_secret_file can be set",
+                ));
+            }
+            (Some(text), None) if text.is_empty() => {
+                return Err(UsersFileError::InvalidSetting("client_secret is empty"));
+            }
+            (Some(text), None) => Some(ClientSecret::Inline(text.clone())),
+            (None, path) => path.clone().map(ClientSecret::File),
+        };
+        let mut scopes = self
+            .scopes
+            .clone()
+            .unwrap_or_else(|| DEFAULT_SCOPES.map(str::to_owned).to_vec());
+        if !scopes.iter().any(|scope| scope == "openid") {
+            scopes.insert(0, "openid".to_owned());
+        }
+        Ok(Some(ClientRegistration {
+            label: self.label.clone().unwrap_or_else(|| self.name.clone()),
+            client_id,
+            secret,
+            scopes,
+            public_url: public_url.to_owned(),
+            session_ttl: session,
+            end_session: self.end_session.unwrap_or_default(),
+            exchange_limiter: CodeExchangeLimiter::default(),
+        }))
+    }
+
+    /// Rejects settings that have no effect without `client_id`.
+    fn check_no_client_settings(&self) -> Result<(), UsersFileError> {
+        let given = [
+            ("client_secret", self.client_secret.is_some()),
+            ("client_secret_file", self.client_secret_file.is_some()),
+            ("label", self.label.is_some()),
+            ("scopes", self.scopes.is_some()),
+            ("session", self.session.is_some()),
+            ("end_session", self.end_session.is_some()),
+        ];
+        match given.into_iter().find(|(_, is_given)| *is_given) {
+            Some((name, _)) => Err(UsersFileError::RequiresClientId(name)),
+            None => Ok(()),
+        }
+    }
+}
+
+fn parse_header_name(name: &str) -> Result<HeaderName, UsersFileError> {
+    match name.parse() {
+        Ok(name) if name == AUTHORIZATION => Err(UsersFileError::InvalidSetting(
+            "the authorization header is always read: remove the header setting",
+        )),
+        Ok(name) if name != COOKIE => Ok(name),
+        _ => Err(UsersFileError::InvalidHeader(name.to_owned())),
+    }
+}
+
+impl GrantEntry {
+    fn add_to(self, providers: &mut [IdentityProvider]) -> Result<(), UsersFileError> {
+        let provider = providers.iter_mut().find(|provider| *provider.name == *self.provider);
+        let provider = provider.ok_or_else(|| UsersFileError::UnknownProvider(self.provider.clone()))?;
+        let values = match self.value {
+            ClaimValues::One(value) => vec![value],
+            ClaimValues::Any(values) => values,
+        };
+        if self.claim.is_empty() || values.is_empty() || values.iter().any(String::is_empty) {
+            return Err(UsersFileError::InvalidSetting("claim and value must not be empty"));
+        }
+        if values.iter().any(|value| value == "*") {
+            return Err(UsersFileError::InvalidSetting(
+                "value does not support wildcards; to match all users of a provider, use the claim iss with the provider's issuer",
+            ));
+        }
+        let grant = PermissionGrant::new(&self.rights, &self.tenants)?;
+        if self.rights.contains(&Permission::Admin)
+            && !self.tenants.is_empty()
+            && !grant.tenants.contains(&TenantPattern::All)
+        {
+            tracing::warn!(
+                claim = self.claim,
+                ?values,
+                "a grant lists tenants, but its admin permission applies to the whole process"
+            );
+        }
+        provider.rules.add(self.claim, values, grant);
+        Ok(())
+    }
+}

@@ -1,0 +1,127 @@
+//! A single identity provider: recognizes its tokens and maps their claims to a user.
+
+use super::super::user::{AuthSource, AuthUser};
+use super::claims::JwtClaims;
+use super::error::ProviderError;
+use super::jwt::ParsedJwt;
+use super::login::ClientRegistration;
+use super::remote::{RemoteProvider, TokenSource};
+use super::rules::{ClaimHash, GrantRules};
+use axum::http::HeaderName;
+use common_base::telemetry::LogThrottle;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// Google's tokens give the issuer with or without the scheme.
+const GOOGLE_ISSUERS: (&str, &str) = ("https://accounts.google.com", "accounts.google.com");
+
+/// The message used wherever a user may lack a grant because the group list was truncated.
+pub(in crate::access) const GROUPS_TRUNCATED_MESSAGE: &str = "the provider did not send all groups because the user is in too \
+    many; configure it to send only this application's groups, or roles";
+
+pub(super) struct IdentityProvider {
+    pub(super) name: Arc<str>,
+    pub(super) remote: Arc<RemoteProvider>,
+    /// Accepted audiences of API tokens. May be empty only if `load_balancer_arn` is set.
+    pub(super) audiences: Vec<String>,
+    /// A header that carries this provider's tokens, in addition to `authorization`.
+    pub(super) header: Option<HeaderName>,
+    /// The ARN of the load balancer that signs the tokens. It must be checked, because AWS signs for all its customers
+    /// with keys from the same source.
+    pub(super) load_balancer_arn: Option<String>,
+    pub(super) name_claim: Option<String>,
+    pub(super) rules: GrantRules,
+    /// Set if the provider supports browser login.
+    pub(super) registration: Option<ClientRegistration>,
+    pub(super) log_throttle: LogThrottle,
+}
+
+/// The information retained from the claims of a user who has at least one grant.
+pub(super) struct SsoIdentity {
+    /// The username, prefixed with the provider's name.
+    pub(super) name: Arc<str>,
+    pub(super) claim_hashes: BTreeSet<ClaimHash>,
+    pub(super) groups_truncated: bool,
+}
+
+impl IdentityProvider {
+    pub(super) fn issuer(&self) -> &str {
+        &self.remote.origin.issuer
+    }
+
+    pub(super) fn is_issuer_of(&self, token: &ParsedJwt<'_>) -> bool {
+        let issuer = token.claims.string("iss").unwrap_or_default();
+        issuer == self.issuer() || (self.issuer(), issuer) == GOOGLE_ISSUERS
+    }
+
+    /// True if the token is intended for the APIs.
+    pub(super) fn is_audience_of(&self, token: &ParsedJwt<'_>) -> bool {
+        let has_audience = || {
+            token
+                .claims
+                .values("aud")
+                .iter()
+                .any(|audience| self.audiences.contains(audience))
+        };
+        token.header.signer == self.load_balancer_arn && (self.audiences.is_empty() || has_audience())
+    }
+
+    /// Verifies a token and returns its remaining lifetime. The timestamps are checked first, so that expired tokens do
+    /// not trigger a search for old keys.
+    pub(super) async fn verify(&self, token: &ParsedJwt<'_>, source: TokenSource) -> Result<Duration, ProviderError> {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let remaining = token.seconds_left(now.as_secs_f64())?;
+        self.remote.check_signature(token, source).await?;
+        Ok(Duration::try_from_secs_f64(remaining).unwrap_or(Duration::MAX))
+    }
+
+    /// Derives the identity from verified claims.
+    pub(super) fn identify(&self, claims: &JwtClaims) -> Result<SsoIdentity, ProviderError> {
+        let name: Arc<str> = format!("{}:{}", self.name, claims.name(self.name_claim.as_deref())).into();
+        let claim_hashes = self.rules.matching_hashes(claims);
+        let groups_truncated = self.rules.has_truncated_claims(claims);
+        if groups_truncated && self.log_throttle.should_log(&name) {
+            tracing::warn!(user = &*name, "{GROUPS_TRUNCATED_MESSAGE}");
+        }
+        if claim_hashes.is_empty() {
+            let reason = if groups_truncated {
+                format!("no grant matches {name}: {GROUPS_TRUNCATED_MESSAGE}")
+            } else {
+                format!("no grant matches {name}: {}", self.rules.describe_claims(claims))
+            };
+            return Err(ProviderError::NoGrant { user: name, reason });
+        }
+        Ok(SsoIdentity {
+            name,
+            claim_hashes,
+            groups_truncated,
+        })
+    }
+
+    /// Builds the user, with the grants that the users file currently gives to this identity.
+    pub(super) fn user(&self, identity: SsoIdentity) -> AuthUser {
+        let auth_source = AuthSource::Provider {
+            name: self.name.clone(),
+            groups_truncated: identity.groups_truncated,
+        };
+        AuthUser::new(identity.name, self.rules.grants(&identity.claim_hashes), auth_source)
+    }
+}
+
+pub(super) fn wrong_issuer(token: &ParsedJwt<'_>) -> ProviderError {
+    ProviderError::rejected_with(
+        "the token is from a different issuer",
+        token.claims.string("iss").unwrap_or_default(),
+    )
+}
+
+pub(super) fn wrong_audience(token: &ParsedJwt<'_>) -> ProviderError {
+    match &token.header.signer {
+        Some(signer) => ProviderError::rejected_with("the token is from a different load balancer or client", signer),
+        None => ProviderError::rejected_with(
+            "the token is for a different audience",
+            &token.claims.values("aud").join(", "),
+        ),
+    }
+}

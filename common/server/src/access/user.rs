@@ -1,0 +1,201 @@
+//! A user: permissions per tenant, and the means of authentication.
+
+use super::file_error::UsersFileError;
+use super::permissions::Permission;
+use crate::tenancy::TenantPattern;
+use common_model::ids::TenantId;
+use ring::digest::{SHA256, digest};
+use std::fmt;
+use std::sync::Arc;
+
+/// The SHA-256 digest of a token.
+pub(super) type TokenDigest = [u8; 32];
+
+pub(super) fn token_digest(token: &[u8]) -> TokenDigest {
+    let hash = digest(&SHA256, token);
+    hash.as_ref().first_chunk().copied().unwrap_or_default()
+}
+
+/// A user from the users file, or one authenticated by a provider.
+pub(super) struct AuthUser {
+    pub(super) name: Arc<str>,
+    /// Grants do not combine: a permission from one grant does not apply to the tenants of another.
+    grants: Vec<PermissionGrant>,
+    /// The tenants of the grants that include the select permission.
+    selectable: Vec<TenantPattern>,
+    auth_source: AuthSource,
+}
+
+/// The way in which a user is authenticated.
+pub(super) enum AuthSource {
+    File {
+        /// A bcrypt hash.
+        password: Option<String>,
+        token: Option<TokenDigest>,
+    },
+    Provider {
+        name: Arc<str>,
+        /// True if the provider omitted groups, so that grants may be missing.
+        groups_truncated: bool,
+    },
+}
+
+/// A set of permissions in a set of tenants. Process-wide permissions apply regardless of the tenants.
+#[derive(Clone, Debug)]
+pub(super) struct PermissionGrant {
+    permissions: Vec<Permission>,
+    pub(super) tenants: Vec<TenantPattern>,
+}
+
+impl PermissionGrant {
+    /// Validates the values from the users file.
+    pub(super) fn new(permissions: &[Permission], tenants: &[String]) -> Result<Self, UsersFileError> {
+        if permissions.is_empty() {
+            return Err(UsersFileError::MissingSetting(
+                "rights must list at least one of insert, select, metrics, admin, erase",
+            ));
+        }
+        if tenants.is_empty() && permissions.iter().any(|permission| permission.is_tenant_scoped()) {
+            return Err(UsersFileError::MissingSetting(
+                "tenants is required, such as [\"0:0\"], or [\"*\"] for all",
+            ));
+        }
+        let tenants: Result<Vec<TenantPattern>, _> = tenants.iter().map(|text| text.parse()).collect();
+        Ok(Self {
+            permissions: permissions.to_vec(),
+            tenants: tenants?,
+        })
+    }
+}
+
+/// Returns the tenants in which `grants` give a permission.
+fn tenants_with(grants: &[PermissionGrant], permission: Permission) -> impl Iterator<Item = &TenantPattern> {
+    let matching = grants
+        .iter()
+        .filter(move |grant| grant.permissions.contains(&permission));
+    matching.flat_map(|grant| &grant.tenants)
+}
+
+impl AuthUser {
+    pub(super) fn new(name: Arc<str>, grants: Vec<PermissionGrant>, auth_source: AuthSource) -> Self {
+        Self {
+            name,
+            selectable: tenants_with(&grants, Permission::Select).copied().collect(),
+            grants,
+            auth_source,
+        }
+    }
+
+    pub(super) fn password(&self) -> Option<&str> {
+        match &self.auth_source {
+            AuthSource::File { password, .. } => password.as_deref(),
+            AuthSource::Provider { .. } => None,
+        }
+    }
+
+    pub(super) fn token(&self) -> Option<&TokenDigest> {
+        match &self.auth_source {
+            AuthSource::File { token, .. } => token.as_ref(),
+            AuthSource::Provider { .. } => None,
+        }
+    }
+
+    pub(super) fn provider(&self) -> Option<&str> {
+        match &self.auth_source {
+            AuthSource::File { .. } => None,
+            AuthSource::Provider { name, .. } => Some(name),
+        }
+    }
+
+    pub(super) fn groups_truncated(&self) -> bool {
+        matches!(self.auth_source, AuthSource::Provider { groups_truncated, .. } if groups_truncated)
+    }
+
+    /// A session may outlive all the grants that it started with.
+    pub(super) fn has_grants(&self) -> bool {
+        !self.grants.is_empty()
+    }
+
+    /// True if the user has the permission in any tenant.
+    pub(super) fn has_permission(&self, permission: Permission) -> bool {
+        self.grants.iter().any(|grant| grant.permissions.contains(&permission))
+    }
+
+    pub(super) fn has_permission_in(&self, permission: Permission, tenant: TenantId) -> bool {
+        if permission.is_tenant_scoped() {
+            tenants_with(&self.grants, permission).any(|pattern| pattern.matches(tenant))
+        } else {
+            self.has_permission(permission)
+        }
+    }
+
+    /// Returns the tenant for requests that specify none: the first one in which the user has the permission, or 0:0 if
+    /// that entry is a wildcard.
+    pub(super) fn default_tenant(&self, permission: Permission) -> TenantId {
+        // A user who queries spans and then erases them, both times without specifying a tenant, means the same tenant.
+        let permission = match permission {
+            Permission::Erase if self.has_permission(Permission::Select) => Permission::Select,
+            other => other,
+        };
+        match tenants_with(&self.grants, permission).next() {
+            Some(TenantPattern::One(tenant)) => *tenant,
+            // The web UI specifies no tenant at first, and must be admitted so that it can offer the other tenants.
+            Some(TenantPattern::Account(account)) if permission == Permission::Select && self.provider().is_some() => {
+                TenantId::new(*account, 0)
+            }
+            _ => TenantId::default(),
+        }
+    }
+}
+
+/// Omits secrets.
+impl fmt::Debug for AuthUser {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("AuthUser")
+            .field("name", &self.name)
+            .finish_non_exhaustive()
+    }
+}
+
+/// The name of the authenticated user. The auth middleware adds it to the request extensions.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct UserName(pub Arc<str>);
+
+/// The authenticated user of a request and that user's permissions. The auth middleware adds it to the request
+/// extensions.
+#[derive(Clone, Debug)]
+pub struct Principal {
+    pub(super) user: Arc<AuthUser>,
+    /// The tenants that the request targets.
+    pub(super) requested_tenants: Vec<TenantId>,
+}
+
+impl Principal {
+    pub fn name(&self) -> &str {
+        &self.user.name
+    }
+
+    /// True if the provider omitted groups, so that the user may lack permissions or tenants.
+    pub fn groups_truncated(&self) -> bool {
+        self.user.groups_truncated()
+    }
+
+    /// True if the user has the permission in all tenants that the request targets, or in any tenant if it targets
+    /// none.
+    pub fn has_permission(&self, permission: Permission) -> bool {
+        self.user.has_permission(permission)
+            && self
+                .requested_tenants
+                .iter()
+                .all(|tenant| self.has_permission_in(permission, *tenant))
+    }
+
+    pub fn has_permission_in(&self, permission: Permission, tenant: TenantId) -> bool {
+        self.user.has_permission_in(permission, tenant)
+    }
+
+    /// Returns the tenants that the user may query. This implies nothing about other permissions in them.
+    pub fn tenants(&self) -> &[TenantPattern] {
+        &self.user.selectable
+    }
+}

@@ -1,0 +1,200 @@
+//! Combines all routes of a server into one service.
+
+use super::PeerAddr;
+use super::cors::CorsPolicy;
+use super::path::{NormalizedUri, OriginalRequestUri, PathPrefix, redirect_into_directory};
+use super::rejections::RejectedRequestLog;
+use crate::access::{AllowedHosts, AuthGate, RoutePermissions, reject_cross_site};
+use crate::audit::{AuditContext, AuditLog};
+use axum::Router;
+use axum::extract::Request;
+use axum::http::{HeaderMap, Method, StatusCode, Uri};
+use axum::response::{IntoResponse as _, Response};
+use common_base::rpc_status::{BodyFormat, RequestRejection};
+use std::convert::Infallible;
+use std::net::IpAddr;
+use std::sync::Arc;
+use tonic::Code;
+use tower::{Layer as _, Service as _, ServiceExt as _, service_fn};
+
+/// A server's routes and middleware. Paths are normalized before routing. Cheap to clone.
+#[derive(Clone)]
+pub struct HttpApp {
+    router: Router,
+    prefix: Arc<PathPrefix>,
+    gate: Option<Arc<AuthGate>>,
+    audit: Option<AuditLog>,
+    /// If set, cross-site requests to admin routes are rejected.
+    permissions: Option<Arc<RoutePermissions>>,
+    /// The host names that browsers may use, if they are restricted.
+    allowed_hosts: Option<Arc<AllowedHosts>>,
+    cors: Arc<CorsPolicy>,
+    rejection_log: Arc<RejectedRequestLog>,
+    /// The redirect target for the root path.
+    home: Option<&'static str>,
+}
+
+impl HttpApp {
+    /// Serves `routes` under `prefix`. An unknown route gets an error in the client's protocol. For gRPC that is status
+    /// 12 (unimplemented), which load balancers treat as healthy.
+    pub fn new(routes: Router, prefix: PathPrefix) -> Self {
+        let rejection_log = Arc::<RejectedRequestLog>::default();
+        let fallback = {
+            let rejection_log = rejection_log.clone();
+            async move |request: Request| not_found(&rejection_log, &request)
+        };
+        let router = routes
+            .fallback(fallback)
+            .method_not_allowed_fallback(method_not_allowed);
+        Self {
+            router,
+            prefix: Arc::new(prefix),
+            gate: None,
+            audit: None,
+            permissions: None,
+            allowed_hosts: None,
+            cors: Arc::default(),
+            rejection_log,
+            home: None,
+        }
+    }
+
+    /// Serves `routes` unchanged, with their own fallbacks. For protocols such as gRPC that have their own error
+    /// format.
+    pub fn bare(routes: Router) -> Self {
+        Self {
+            router: routes,
+            prefix: Arc::default(),
+            gate: None,
+            audit: None,
+            permissions: None,
+            allowed_hosts: None,
+            cors: Arc::default(),
+            rejection_log: Arc::default(),
+            home: None,
+        }
+    }
+
+    /// Redirects GET and HEAD requests for the root path to `home`, if given. Clients can still send spans to the root
+    /// path.
+    pub fn with_home(self, home: Option<&'static str>) -> Self {
+        Self { home, ..self }
+    }
+
+    /// Puts `gate`, if given, in front of the routes.
+    pub fn with_auth(self, gate: Option<AuthGate>) -> Self {
+        Self {
+            gate: gate.map(Arc::new),
+            ..self
+        }
+    }
+
+    /// Reports requests to `audit`, if given.
+    pub fn with_audit_log(self, audit: Option<AuditLog>) -> Self {
+        Self { audit, ..self }
+    }
+
+    /// Rejects cross-site requests that would change something on the paths that `permissions` marks as admin routes.
+    pub fn with_csrf_protection(self, permissions: RoutePermissions) -> Self {
+        Self {
+            permissions: Some(Arc::new(permissions)),
+            ..self
+        }
+    }
+
+    /// Serves no data to browsers that use a host name outside `allowed_hosts`, if given.
+    pub fn with_allowed_hosts(self, allowed_hosts: Option<Arc<AllowedHosts>>) -> Self {
+        Self { allowed_hosts, ..self }
+    }
+
+    /// Allows the cross-origin requests that `cors` permits.
+    pub fn with_cors(self, cors: CorsPolicy) -> Self {
+        Self {
+            cors: Arc::new(cors),
+            ..self
+        }
+    }
+
+    /// Handles one request.
+    pub async fn handle(self, mut request: Request) -> Result<Response, Infallible> {
+        match self.prefix.normalize(request.uri()) {
+            NormalizedUri::Unchanged => {}
+            NormalizedUri::Rewritten(uri) => {
+                let original = std::mem::replace(request.uri_mut(), uri);
+                request.extensions_mut().insert(OriginalRequestUri(original));
+            }
+            // gRPC clients are configured with a host and a port, and cannot add a path prefix.
+            NormalizedUri::OutsidePrefix if BodyFormat::from_headers(request.headers()) == BodyFormat::Grpc => {}
+            NormalizedUri::OutsidePrefix => return Ok(not_found(&self.rejection_log, &request)),
+        }
+        if let Some(home) = self.home
+            && request.uri().path() == "/"
+            && matches!(*request.method(), Method::GET | Method::HEAD)
+        {
+            return Ok(redirect_into_directory(&request, home));
+        }
+        let cors = self.cors.clone();
+        match cors.for_path(request.uri().path()) {
+            None => self.handle_audited(request).await,
+            Some(rules) => {
+                let inner = service_fn(|request| self.clone().handle_audited(request));
+                rules.layer(inner).oneshot(request).await
+            }
+        }
+    }
+
+    /// Handles a request with a normalized path, and tracks it for the audit log.
+    async fn handle_audited(self, mut request: Request) -> Result<Response, Infallible> {
+        let peer = PeerAddr::from_extensions(request.extensions()).map(|peer| peer.ip());
+        let tracked = self
+            .audit
+            .as_ref()
+            .map(|audit| Box::new(audit.track(&mut request, peer)));
+        let response = self.authorize_and_route(request, peer).await?;
+        Ok(match tracked {
+            Some(tracked) => Box::pin(tracked.finish(response)).await,
+            None => response,
+        })
+    }
+
+    /// Routes the request if it passes access control. `peer` is the remote address of the connection.
+    async fn authorize_and_route(self, mut request: Request, peer: Option<IpAddr>) -> Result<Response, Infallible> {
+        if let Some(permissions) = &self.permissions
+            && let Err(rejection) = reject_cross_site(permissions, &request)
+        {
+            AuditContext::from_extensions(request.extensions())
+                .record_rejection("cross-site admin request from a browser");
+            return Ok(rejection.into_response());
+        }
+        if let (Some(permissions), Some(allowed_hosts)) = (&self.permissions, &self.allowed_hosts)
+            && let Err(rejection) = allowed_hosts.check(permissions, &request)
+        {
+            AuditContext::from_extensions(request.extensions())
+                .record_rejection("browser request for a host name that is not in --http.hostNames");
+            return Ok(rejection.into_response());
+        }
+        if let Some(gate) = &self.gate
+            && let Err(rejection) = Box::pin(gate.admit(&mut request, peer)).await
+        {
+            self.rejection_log
+                .record(&request, self.permissions.as_deref(), &rejection);
+            return Ok(*rejection);
+        }
+        let mut router = self.router;
+        router.call(request).await
+    }
+}
+
+fn not_found(rejection_log: &RejectedRequestLog, request: &Request) -> Response {
+    let message = format!("unsupported path: {}", request.uri().path());
+    let rejection = RequestRejection::new(StatusCode::NOT_FOUND, Code::Unimplemented, message);
+    let response = rejection.to_response(BodyFormat::from_headers(request.headers()));
+    rejection_log.record(request, None, &response);
+    response
+}
+
+async fn method_not_allowed(method: Method, uri: Uri, headers: HeaderMap) -> Response {
+    let message = format!("method {method} is not allowed for {}", uri.path());
+    RequestRejection::new(StatusCode::METHOD_NOT_ALLOWED, Code::Unimplemented, message)
+        .to_response(BodyFormat::from_headers(&headers))
+}

@@ -1,0 +1,49 @@
+//! The HTTP server code shared by all binaries: operational endpoints, path normalization, request metrics, and
+//! graceful shutdown.
+//!
+//! A binary binds its sockets ([`bind`]), merges the routers of its components into one [`HttpApp`], and starts a
+//! server for each socket ([`ServerGroup`]). HTTP/1 and HTTP/2 with prior knowledge (and therefore gRPC) are detected
+//! per connection. This module knows nothing about API paths or spans.
+
+mod admin_guard;
+mod app;
+mod audit_layer;
+mod body;
+mod config;
+mod cors;
+mod count;
+mod flow_control;
+mod grpc;
+mod lifecycle;
+mod limits;
+mod listen;
+mod openapi;
+mod operational;
+mod path;
+mod peer;
+mod rejections;
+mod request_target;
+pub mod serve;
+mod servers;
+mod stream;
+#[cfg(test)]
+mod tests;
+mod unread_body;
+
+pub use admin_guard::guard_admin_requests;
+pub use app::HttpApp;
+pub(crate) use audit_layer::audit_admin_requests;
+pub use body::BodyError;
+pub use config::{ConnectionAgeConfig, HttpConfig};
+pub use cors::{CorsPolicy, OriginPattern, OriginPatternError};
+pub use count::count_requests;
+pub use grpc::GrpcServices;
+pub use lifecycle::{ServerLifecycle, ServerPhase};
+pub use limits::{ConnectionLimits, RequestBodyLimits};
+pub use listen::bind;
+pub(crate) use openapi::openapi_router;
+pub use operational::{OPERATIONAL_REQUIRED_PERMISSIONS, OperationalState, health_router, operational_router};
+pub use path::{PathPrefix, PathPrefixError, redirect_into_directory};
+pub use peer::{DisplayPeer, PeerAddr};
+pub use serve::{HttpListener, serve};
+pub use servers::ServerGroup;

@@ -1,0 +1,177 @@
+//! The operational endpoints of a process: health, metrics and flags.
+
+use super::{ServerLifecycle, ServerPhase};
+use crate::access::{AccessRequirement, Permission};
+use axum::Router;
+use axum::extract::{RawQuery, State};
+use axum::http::{StatusCode, header};
+use axum::middleware::from_fn;
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use common_base::config::EffectiveFlags;
+use common_base::telemetry::MetricsRegistry;
+use std::sync::Arc;
+use utoipa::OpenApi;
+
+/// The state that the operational endpoints report.
+#[derive(Clone)]
+pub struct OperationalState {
+    pub lifecycle: ServerLifecycle,
+    pub metrics: MetricsRegistry,
+    pub flags: Arc<EffectiveFlags>,
+}
+
+/// The access required by the operational endpoints and the gRPC health service.
+pub const OPERATIONAL_REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[
+    ("/health", AccessRequirement::Health),
+    ("/-/healthy", AccessRequirement::Health),
+    ("/-/ready", AccessRequirement::Health),
+    ("/ping", AccessRequirement::Health),
+    ("/grpc.health.v1.Health", AccessRequirement::Health),
+    // The default gRPC health check of AWS load balancers. The service does not exist, and that response is all they
+    // expect.
+    ("/AWS.ALB", AccessRequirement::Health),
+    ("/metrics", AccessRequirement::Permission(Permission::Metrics)),
+    ("/flags", AccessRequirement::Permission(Permission::Admin)),
+    ("/openapi.json", AccessRequirement::Permission(Permission::Admin)),
+    ("/robots.txt", AccessRequirement::Public),
+];
+
+#[derive(OpenApi)]
+#[openapi(paths(health, healthy, ready, ping, metrics, flags))]
+pub(super) struct OperationalApiDoc;
+
+/// Routes for `/health`, `/-/healthy`, `/-/ready` and `/ping`. Every listener serves them, because probes may be
+/// pointed at any port.
+pub fn health_router(operational: OperationalState) -> Router {
+    Router::new()
+        .route("/health", get(health))
+        .route("/-/healthy", get(healthy))
+        .route("/-/ready", get(ready))
+        .route("/ping", get(ping).head(ping))
+        .layer(from_fn(super::count_requests))
+        .with_state(operational)
+}
+
+/// The health routes plus `/metrics`, `/flags` and `/robots.txt`.
+pub fn operational_router(operational: OperationalState) -> Router {
+    Router::new()
+        .route("/metrics", get(metrics))
+        .route("/flags", get(flags))
+        .route("/robots.txt", get("User-agent: *\nDisallow: /\n"))
+        .layer(from_fn(super::count_requests))
+        .with_state(operational.clone())
+        .merge(health_router(operational))
+}
+
+/// Health check.
+///
+/// Returns 503 during startup and as soon as shutdown begins, although requests are still served.
+#[utoipa::path(
+    get,
+    path = "/health",
+    operation_id = "get_health",
+    tag = "process",
+    responses(
+        (status = 200, description = "The process is serving", body = String),
+        (status = 503, description = "The process is starting or shutting down", body = String),
+    )
+)]
+async fn health(State(operational): State<OperationalState>) -> Response {
+    match operational.lifecycle.phase() {
+        ServerPhase::Starting => (StatusCode::SERVICE_UNAVAILABLE, "starting\n").into_response(),
+        ServerPhase::Serving => "OK".into_response(),
+        ServerPhase::Leaving | ServerPhase::Draining => {
+            (StatusCode::SERVICE_UNAVAILABLE, "shutting down\n").into_response()
+        }
+    }
+}
+
+/// Liveness check.
+#[utoipa::path(
+    get,
+    path = "/-/healthy",
+    operation_id = "get_liveness",
+    tag = "process",
+    responses(
+        (status = 200, description = "The process is running", body = String),
+    )
+)]
+async fn healthy() -> &'static str {
+    "OK"
+}
+
+/// Readiness check.
+///
+/// Like `/health`, but also returns 503 while a serving process is not ready, such as a storage node that is catching
+/// up on missed spans.
+#[utoipa::path(
+    get,
+    path = "/-/ready",
+    operation_id = "get_readiness",
+    tag = "process",
+    responses(
+        (status = 200, description = "The process is ready", body = String),
+        (status = 503, description = "The reason why the process is not ready", body = String),
+    )
+)]
+async fn ready(operational: State<OperationalState>) -> Response {
+    match operational.lifecycle.not_ready_reason() {
+        Some(reason) if operational.lifecycle.phase() == ServerPhase::Serving => {
+            (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {reason}\n")).into_response()
+        }
+        _ => health(operational).await,
+    }
+}
+
+/// Liveness check for clients of InfluxDB's `/ping`.
+#[utoipa::path(
+    get,
+    path = "/ping",
+    operation_id = "ping",
+    tag = "process",
+    params(
+        ("verbose" = Option<bool>, Query, description = "Respond with 200 instead of 204"),
+    ),
+    responses(
+        (status = 200, description = "The process is running, and `verbose` is set"),
+        (status = 204, description = "The process is running"),
+    )
+)]
+async fn ping(RawQuery(query): RawQuery) -> StatusCode {
+    match query.as_deref() {
+        Some(query) if query.split('&').any(|pair| pair == "verbose=true") => StatusCode::OK,
+        _ => StatusCode::NO_CONTENT,
+    }
+}
+
+/// Returns the metrics of the process.
+#[utoipa::path(
+    get,
+    path = "/metrics",
+    operation_id = "get_metrics",
+    tag = "process",
+    responses(
+        (status = 200, description = "Metrics in the Prometheus text format", body = String),
+    )
+)]
+async fn metrics(State(operational): State<OperationalState>) -> impl IntoResponse {
+    (
+        [(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")],
+        operational.metrics.render(),
+    )
+}
+
+/// Lists all flag values and their sources.
+#[utoipa::path(
+    get,
+    path = "/flags",
+    operation_id = "get_flags",
+    tag = "process",
+    responses(
+        (status = 200, description = "One flag per line, with secrets redacted", body = String),
+    )
+)]
+async fn flags(State(operational): State<OperationalState>) -> String {
+    operational.flags.render()
+}

@@ -1,0 +1,65 @@
+//! Stateless nodes, which store no spans themselves and access them in a cluster of storage nodes.
+
+use super::{ServerProcess, SetupError};
+use crate::access::AdminRequestGuard;
+use crate::http::{HttpConfig, ServerLifecycle, ServerPhase};
+use crate::rpc::{RemoteClusterView, SecretConfig, StorageNodesConfig};
+use common_base::config::EffectiveFlags;
+use common_base::telemetry::MetricsRegistry;
+use std::sync::Arc;
+
+/// A stateless node in front of a cluster. It becomes healthy once it has received the cluster state.
+pub struct FrontendNode {
+    pub service: ServerProcess,
+    view: Arc<RemoteClusterView>,
+}
+
+impl FrontendNode {
+    /// Starts watching the cluster. Must be called within a Tokio runtime.
+    ///
+    /// # Errors
+    /// Fails if no storage node is configured, or if the secret or a TLS file cannot be read.
+    pub fn start(
+        storage: StorageNodesConfig,
+        secret: &SecretConfig,
+        http: &HttpConfig,
+        flags: EffectiveFlags,
+        metrics: MetricsRegistry,
+    ) -> Result<Self, SetupError> {
+        let credentials = secret.credentials()?.with_tls(storage.tls.client()?);
+        let tls = http.tls.server(None)?;
+        let secrets = credentials.cluster_secrets();
+        let mut service = ServerProcess::new(http, tls, secrets.clone(), ServerLifecycle::starting(), flags, metrics)?;
+        if storage.storage_node.is_empty() {
+            return Err(SetupError::NoStorageNode);
+        }
+        if !service.access().has_users() {
+            let optional = http.access.operator_token_optional;
+            service.set_admin_guard(AdminRequestGuard::start_stateless(optional, secrets)?);
+        }
+        let view = RemoteClusterView::start(storage.storage_node, credentials);
+        Ok(Self { service, view })
+    }
+
+    /// Returns this node's view of the cluster.
+    pub fn view(&self) -> Arc<RemoteClusterView> {
+        self.view.clone()
+    }
+
+    /// Runs until SIGTERM or SIGINT, and then finishes the requests in flight. Call this after starting the servers.
+    pub async fn run(mut self) {
+        let become_ready = serve_after_first_state(self.view.clone(), self.service.lifecycle().clone());
+        let ready = tokio::spawn(become_ready);
+        self.service.wait_for_signal().await;
+        self.service.shutdown().await;
+        ready.abort();
+        tracing::info!("stopped");
+    }
+}
+
+async fn serve_after_first_state(view: Arc<RemoteClusterView>, lifecycle: ServerLifecycle) {
+    if let Some(state) = view.wait_for_state().await {
+        lifecycle.enter(ServerPhase::Serving);
+        tracing::info!(cluster = %state.cluster, nodes = state.members.len(), "ready to serve");
+    }
+}

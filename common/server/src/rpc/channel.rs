@@ -1,0 +1,67 @@
+//! Connections to storage nodes.
+
+use axum::http::Uri;
+use common_base::tls::ClientTls;
+use hyper_util::rt::TokioIo;
+use std::io;
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio_rustls::client::TlsStream;
+use tonic::transport::{Channel, Endpoint, Error};
+use tower::service_fn;
+
+/// The port used for addresses that have none.
+const DEFAULT_HTTPS_PORT: u16 = 443;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often a silent node is pinged, so that a network partition is detected even if no call fails.
+const PING_INTERVAL: Duration = Duration::from_secs(1);
+/// Long enough for a busy machine, and short enough that callers do not wait long for a dead one.
+const PING_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum number of unread bytes per call: two frames of a query result.
+const STREAM_WINDOW_BYTES: u32 = 4 << 20;
+const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
+
+/// Selects whether keepalive pings are sent while no call is in progress.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum IdleKeepalive {
+    /// Send pings, so that a dead connection is detected before the next call.
+    Enabled,
+    /// Send no pings. Used for the connections from each node to all others, which are so numerous that pings would be
+    /// a large share of an idle node's work.
+    Disabled,
+}
+
+/// Creates a channel to `host:port`, over `tls` if given. It connects on first use, and reconnects when the connection
+/// is lost.
+///
+/// # Errors
+/// Fails if `addr` is not a valid address.
+pub fn connect_lazily(addr: &str, tls: Option<&ClientTls>, keepalive: IdleKeepalive) -> Result<Channel, Error> {
+    let endpoint = Endpoint::from_shared(format!("http://{addr}"))?
+        .connect_timeout(CONNECT_TIMEOUT)
+        .tcp_nodelay(true)
+        .http2_keep_alive_interval(PING_INTERVAL)
+        .keep_alive_timeout(PING_TIMEOUT)
+        .keep_alive_while_idle(keepalive == IdleKeepalive::Enabled)
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
+    match tls {
+        None => Ok(endpoint.connect_lazy()),
+        Some(tls) => {
+            let tls = tls.clone();
+            let connect = move |uri: Uri| connect_over_tls(tls.clone(), uri);
+            Ok(endpoint.connect_with_connector_lazy(service_fn(connect)))
+        }
+    }
+}
+
+/// Opens a TLS connection. The gRPC client treats it as a plaintext connection, so it does not have to deal with
+/// certificates.
+async fn connect_over_tls(tls: ClientTls, uri: Uri) -> io::Result<TokioIo<TlsStream<TcpStream>>> {
+    let host = uri.host().unwrap_or_default();
+    // The URI includes the brackets around an IPv6 address.
+    let host = host.trim_start_matches('[').trim_end_matches(']');
+    let port = uri.port_u16().unwrap_or(DEFAULT_HTTPS_PORT);
+    tls.connect(host, port).await.map(TokioIo::new)
+}

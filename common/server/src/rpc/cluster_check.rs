@@ -1,0 +1,61 @@
+//! Checks that all configured storage nodes belong to the same cluster. Nodes that were started without knowing each
+//! other form separate clusters, and a process configured with all of them would otherwise silently use only one.
+
+use super::channel::IdleKeepalive;
+use super::credentials::NodeCredentials;
+use super::node::StorageNodeClient;
+use common_cluster::ClusterId;
+use futures::future::join_all;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// Timeout for one node to report its cluster.
+const HELLO_TIMEOUT: Duration = Duration::from_secs(1);
+/// Delay between checks while some nodes have not reported their cluster.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// Delay between repeated warnings about the same problem.
+const WARNING_INTERVAL: Duration = Duration::from_secs(600);
+
+/// Groups the given addresses by the cluster of their node. Nodes that do not respond or have no cluster yet are
+/// omitted.
+pub async fn group_by_cluster(addresses: &[String], credentials: &NodeCredentials) -> BTreeMap<ClusterId, Vec<String>> {
+    // Send no cluster id, because nodes of other clusters would reject the call.
+    let probe_credentials = credentials.without_membership();
+    let probe = |addr: &String| {
+        let addr = addr.clone();
+        let probe_credentials = probe_credentials.clone();
+        async move {
+            let node = StorageNodeClient::connect(&addr, probe_credentials, IdleKeepalive::Disabled).ok()?;
+            let handshake = timeout(HELLO_TIMEOUT, node.hello()).await.ok()?.ok()?;
+            Some((handshake.cluster?, addr))
+        }
+    };
+    let mut clusters: BTreeMap<ClusterId, Vec<String>> = BTreeMap::new();
+    for (cluster, addr) in join_all(addresses.iter().map(probe)).await.into_iter().flatten() {
+        clusters.entry(cluster).or_default().push(addr);
+    }
+    clusters
+}
+
+/// Logs warnings as long as the nodes belong to several clusters. Returns once all of them report the same cluster.
+pub(super) async fn warn_until_single_cluster(addresses: &[String], credentials: &NodeCredentials) {
+    loop {
+        let clusters = group_by_cluster(addresses, credentials).await;
+        let pause = match clusters.len() {
+            0 | 1 if clusters.values().map(Vec::len).sum::<usize>() == addresses.len() => return,
+            0 | 1 => RETRY_INTERVAL,
+            _ => {
+                let used = credentials.cluster().map(|cluster| cluster.to_string());
+                tracing::warn!(
+                    ?clusters,
+                    used,
+                    "the addresses in --storageNode belong to several clusters, and only one is used; to form one \
+                     cluster, start all storage nodes with the same --cluster.peers"
+                );
+                WARNING_INTERVAL
+            }
+        };
+        sleep(pause).await;
+    }
+}

@@ -1,0 +1,136 @@
+//! Conversion of queries and ids to and from protobuf messages.
+
+use super::proto::{self, QueryRequest};
+use bytes::Bytes;
+use common_cluster::{Extent, ExtentRange, NodeQuery, SlotSet};
+use common_model::ids::Epoch;
+use common_plan::contract::{QueryContext, QueryError, QueryMemoryPool};
+use common_plan::wire::{WireSchema, decode_plan, encode_plan};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Maximum size of an encoded plan.
+const MAX_PLAN_BYTES: usize = 3 << 20;
+
+/// Encodes a query together with the remaining limits of its context. The target node must support `schema`.
+///
+/// # Errors
+/// [`QueryError::Invalid`] if the plan is too large.
+pub fn query_to_proto(
+    query: &NodeQuery,
+    schema: WireSchema,
+    context: &QueryContext,
+) -> Result<QueryRequest, QueryError> {
+    let plan = encode_plan(&query.plan, schema).map_err(|error| QueryError::Invalid(error.to_string()))?;
+    if plan.len() > MAX_PLAN_BYTES {
+        return Err(QueryError::Invalid(format!(
+            "the query is larger than {MAX_PLAN_BYTES} bytes"
+        )));
+    }
+    Ok(QueryRequest {
+        schema: schema.number(),
+        plan: plan.into(),
+        version: query.version,
+        scope: Some(extent_to_proto(&query.extent)),
+        timeout_micros: u64::try_from(context.remaining().as_micros()).unwrap_or(u64::MAX),
+        memory_limit: context.memory_limit() as u64,
+        last_resort: query.last_resort,
+        for_erasure: context.is_for_erasure(),
+        counts_rows: context.counts_rows(),
+        first_version: context.first_version().unwrap_or_default(),
+        partial_allowed: context.is_partial_allowed(),
+        names_only: context.is_names_only(),
+        enough_groups: context.enough_groups().unwrap_or_default() as u64,
+    })
+}
+
+/// The inverse of [`query_to_proto`]. Returns the query, the wire schema for its result, and a context with its limits.
+/// The memory limit is capped at the per-query limit of `memory`.
+///
+/// # Errors
+/// [`QueryError::Invalid`] if the request is malformed. [`QueryError::Unavailable`] if it uses the schema of another
+/// release, so that the caller repeats the handshake with this node.
+pub fn query_from_proto(
+    request: &QueryRequest,
+    memory: &Arc<QueryMemoryPool>,
+) -> Result<(NodeQuery, WireSchema, QueryContext), QueryError> {
+    let schema = WireSchema::from_number(request.schema).ok_or_else(|| {
+        QueryError::Unavailable(format!(
+            "this storage node supports the query schemas {:?}, not {}: it runs a different release",
+            WireSchema::offered(),
+            request.schema
+        ))
+    })?;
+    let plan = decode_plan(&request.plan, schema).map_err(|error| QueryError::Invalid(format!("plan: {error}")))?;
+    let requested_limit = usize::try_from(request.memory_limit).unwrap_or(usize::MAX);
+    let context = QueryContext::with_memory_pool(
+        Duration::from_micros(request.timeout_micros),
+        requested_limit,
+        memory.clone(),
+    );
+    context.init_first_version(request.first_version);
+    context.allow_partial(request.partial_allowed);
+    if request.for_erasure {
+        context.set_for_erasure();
+    }
+    if request.counts_rows {
+        context.set_counts_rows();
+    }
+    if request.names_only {
+        context.set_names_only();
+    }
+    context.set_enough_groups(usize::try_from(request.enough_groups).unwrap_or(usize::MAX));
+    if schema < WireSchema::V3 {
+        context.forbid_weights();
+    }
+    let query = NodeQuery {
+        plan,
+        version: request.version,
+        extent: extent_from_proto(request.scope.as_ref()).ok_or_else(|| QueryError::Invalid("no scope".to_owned()))?,
+        last_resort: request.last_resort,
+    };
+    Ok((query, schema, context))
+}
+
+/// Converts an extent to its message, which the protobuf files call `Scope`.
+pub(super) fn extent_to_proto(extent: &Extent) -> proto::Scope {
+    let range = |range: &ExtentRange| proto::ScopeRange {
+        first_epoch: range.epochs.0.0,
+        last_epoch: range.epochs.1.0,
+        slots: range.slots.to_bytes().into(),
+    };
+    proto::Scope {
+        slots: extent.slots.into(),
+        ranges: extent.ranges.iter().map(range).collect(),
+    }
+}
+
+/// The inverse of [`extent_to_proto`].
+pub(super) fn extent_from_proto(scope: Option<&proto::Scope>) -> Option<Extent> {
+    let scope = scope?;
+    let range = |range: &proto::ScopeRange| {
+        Some(ExtentRange {
+            epochs: (Epoch(range.first_epoch), Epoch(range.last_epoch)),
+            slots: slots_from_bytes(&range.slots)?,
+        })
+    };
+    Some(Extent {
+        slots: u16::try_from(scope.slots).ok()?,
+        ranges: scope.ranges.iter().map(range).collect::<Option<_>>()?,
+    })
+}
+
+/// Decodes a set of slots from its bitmap.
+pub(super) fn slots_from_bytes(bytes: &[u8]) -> Option<SlotSet> {
+    SlotSet::from_bytes(bytes)
+}
+
+/// Encodes a 128-bit id as big-endian bytes.
+pub fn id_to_bytes(id: u128) -> Bytes {
+    Bytes::copy_from_slice(&id.to_be_bytes())
+}
+
+/// The inverse of [`id_to_bytes`].
+pub fn id_from_bytes(bytes: &[u8]) -> Option<u128> {
+    bytes.try_into().ok().map(u128::from_be_bytes)
+}

@@ -1,0 +1,442 @@
+//! The RPC client for one storage node.
+
+use super::channel::{IdleKeepalive, connect_lazily};
+use super::credentials::{CredentialsInterceptor, NodeCredentials, PROTOCOL_VERSION, check_response};
+use super::port_probe::is_connection_refused;
+use super::proto::storage_client::StorageClient;
+use super::proto::{
+    AnswerFrame, ConfirmNoHintsRequest, EraseFrame, HelloRequest, HelloResponse, HintsForRequest, KeepMessage,
+    MarkRequest, PullFrame, SnapshotRequest, StateFrame,
+};
+use super::pull_frames::{self, PullAssembler};
+use super::result_frames::{ReceivedResultItem, ResultAssembler};
+use super::state::{lease_from_proto, lease_to_proto};
+use super::tenant_messages::tenant_usage_from_proto;
+use super::{MAX_MESSAGE_BYTES, MAX_STATE_MESSAGE_BYTES, messages, proto, status, write_frames};
+use async_trait::async_trait;
+use common_cluster::{
+    ClusterId, ClusterState, DownsamplingAdmin, ErasureAdmin, HintCount, Incarnation, InsertNodeNotice, NodeId,
+    NodeQuery, NodeResponsePart, NodeResponseStream, NodeTenantUsage, PeerNode, PullItem, PullItemStream,
+    RemoteWriteLease, ReplicaWrite, SpanPullRequest, StorageNode, StoreStats, TrashStats,
+};
+use common_model::ids::TenantId;
+use common_model::otlp::ResourceCache;
+use common_plan::contract::{QueryContext, QueryError, WriteError};
+use common_plan::query::QueryPlan;
+use common_plan::wire::WireSchema;
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::time::Duration;
+use tonic::service::interceptor::InterceptedService;
+use tonic::transport::Channel;
+use tonic::{Response, Status, Streaming};
+
+/// How often a waiting query checks whether it was cancelled.
+const CANCEL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Number of parts of one result that are decoded concurrently. A node's last parts arrive together.
+const MAX_CONCURRENT_DECODES: usize = 4;
+
+/// Stale marker generations start at 1. A hint with this generation is a write to relay immediately; earlier releases
+/// reject it.
+pub const RELAY_GENERATION: u64 = 0;
+
+type StorageGrpcClient = StorageClient<InterceptedService<Channel, CredentialsInterceptor>>;
+
+/// A client for a remote storage node. Cheap to clone. Clones share the connection, which is opened on first use and
+/// reopened when it is lost.
+///
+/// A call to an unreachable node fails within about a second. Writes have no deadline of their own: the caller sets
+/// one, and dropping the future cancels the call.
+#[derive(Clone)]
+pub struct StorageNodeClient {
+    addr: String,
+    channel: Channel,
+    client: StorageGrpcClient,
+    resources: Arc<ResourceCache>,
+    /// The wire schemas that the node supports. Empty before the handshake and after a failed query, because the node
+    /// may come back running another release.
+    schemas: Arc<Mutex<Vec<u32>>>,
+}
+
+/// The identity that a node reports in the handshake.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct NodeHandshake {
+    pub protocol: u32,
+    /// Version of its binary.
+    pub release: String,
+    pub node: NodeId,
+    pub zone: String,
+    pub incarnation: Incarnation,
+    /// `None` until the node belongs to a cluster.
+    pub cluster: Option<ClusterId>,
+    /// Version of the cluster state that it has applied.
+    pub version: u64,
+    /// Numbers of the wire schemas that it supports for plans and results.
+    pub schemas: Vec<u32>,
+    /// The nodes that it can see while it has no cluster, including itself.
+    pub seen: Vec<NodeId>,
+}
+
+impl StorageNodeClient {
+    /// Creates a client for the node at `host:port`, without connecting yet.
+    ///
+    /// # Errors
+    /// Fails if `addr` is not a valid address.
+    pub fn new(addr: &str, credentials: NodeCredentials) -> Result<Self, tonic::transport::Error> {
+        Self::connect(addr, credentials, IdleKeepalive::Enabled)
+    }
+
+    /// Like [`Self::new`], with an explicit keepalive setting for idle connections.
+    ///
+    /// # Errors
+    /// Fails if `addr` is not a valid address.
+    pub fn connect(
+        addr: &str,
+        credentials: NodeCredentials,
+        keepalive: IdleKeepalive,
+    ) -> Result<Self, tonic::transport::Error> {
+        let channel = connect_lazily(addr, credentials.tls(), keepalive)?;
+        let client = StorageClient::with_interceptor(channel.clone(), CredentialsInterceptor(credentials))
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES);
+        Ok(Self {
+            addr: addr.to_owned(),
+            channel,
+            client,
+            resources: Arc::default(),
+            schemas: Arc::default(),
+        })
+    }
+
+    /// Makes the client decode results with a resource cache that other clients share.
+    pub fn with_resource_cache(self, resources: Arc<ResourceCache>) -> Self {
+        Self { resources, ..self }
+    }
+
+    /// The node's `host:port`.
+    pub fn addr(&self) -> &str {
+        &self.addr
+    }
+
+    /// The connection, for use with other services of the same node.
+    pub fn channel(&self) -> Channel {
+        self.channel.clone()
+    }
+
+    /// Requests the node's identity. Works with any protocol version.
+    ///
+    /// # Errors
+    /// Fails if the node is unreachable or rejects the credentials.
+    pub async fn hello(&self) -> Result<NodeHandshake, Status> {
+        let request = HelloRequest {
+            protocol: PROTOCOL_VERSION,
+        };
+        handshake_from_proto(self.client.clone().hello(request).await?.into_inner())
+    }
+
+    /// Requests the node's identity and its store statistics. The statistics are `None` if its release does not report
+    /// them.
+    ///
+    /// # Errors
+    /// Same as [`Self::hello`].
+    pub async fn fetch_status(&self) -> Result<(NodeHandshake, Option<StoreStats>), Status> {
+        let request = HelloRequest {
+            protocol: PROTOCOL_VERSION,
+        };
+        let mut hello = self.client.clone().hello(request).await?.into_inner();
+        let store = hello.store.take().map(|store| StoreStats {
+            disk_bytes: store.disk_bytes,
+            free_bytes: store.free_bytes,
+            data_bytes: store.data_bytes,
+            spans: store.spans,
+            days: store.days,
+            damaged: store.damaged,
+            is_read_only: store.read_only,
+            bin: store.bin.map(|trash| TrashStats {
+                first_day: trash.first_day,
+                last_day: trash.last_day,
+                spans: trash.spans,
+                bytes: trash.bytes,
+                until: trash.until,
+            }),
+        });
+        Ok((handshake_from_proto(hello)?, store))
+    }
+
+    /// Makes a call for [`super::erase_frames`].
+    pub(super) async fn erase(&self, frames: Vec<EraseFrame>) -> Result<Streaming<EraseFrame>, Status> {
+        checked_body(self.client.clone().erase(stream::iter(frames)).await?)
+    }
+
+    /// Requests a report for [`super::downsampling_calls`].
+    pub(super) async fn fetch_downsampling_report(&self) -> Result<KeepMessage, Status> {
+        Ok(self.client.clone().kept(KeepMessage::default()).await?.into_inner())
+    }
+
+    /// Sends an admin request for [`super::downsampling_calls`].
+    pub(super) async fn send_downsampling_request(&self, call: KeepMessage) -> Result<KeepMessage, Status> {
+        Ok(self.client.clone().keep(call).await?.into_inner())
+    }
+
+    /// Returns the newest wire schema that both sides support.
+    async fn negotiate_schema(&self, plan: &QueryPlan) -> Result<WireSchema, QueryError> {
+        if let Some(schema) = WireSchema::for_plan(plan, &self.schemas.lock()) {
+            return Ok(schema);
+        }
+        let handshake = self.hello().await.map_err(|status| status::to_query_error(&status))?;
+        let schema = WireSchema::for_plan(plan, &handshake.schemas);
+        *self.schemas.lock() = handshake.schemas;
+        schema.ok_or_else(|| {
+            QueryError::Invalid(format!(
+                "the storage node at {} runs release {}, which does not support this query: upgrade storage nodes \
+                 before select nodes",
+                self.addr, handshake.release
+            ))
+        })
+    }
+
+    /// Fetches the node's cluster state if it is newer than `version` (0 if the caller has none).
+    ///
+    /// # Errors
+    /// Fails if the node is unreachable, rejects the call, or sends an invalid state.
+    pub async fn snapshot(&self, version: u64) -> Result<Option<ClusterState>, Status> {
+        let mut client = self.client.clone().max_decoding_message_size(MAX_STATE_MESSAGE_BYTES);
+        let frame = checked_body(client.snapshot(SnapshotRequest { version }).await?)?;
+        Ok(super::state_from_frame(frame)?)
+    }
+
+    /// Streams the node's cluster state if it is newer than `version`, and then every newer state. Frames without a
+    /// state are heartbeats.
+    ///
+    /// # Errors
+    /// Fails if the node is unreachable or rejects the call.
+    pub async fn watch(&self, version: u64) -> Result<Streaming<StateFrame>, Status> {
+        let mut client = self.client.clone().max_decoding_message_size(MAX_STATE_MESSAGE_BYTES);
+        checked_body(client.watch(SnapshotRequest { version }).await?)
+    }
+}
+
+/// Returns the body of a response after checking the node's protocol version.
+fn checked_body<T>(response: Response<T>) -> Result<T, Status> {
+    check_response(response.metadata())?;
+    Ok(response.into_inner())
+}
+
+fn handshake_from_proto(hello: HelloResponse) -> Result<NodeHandshake, Status> {
+    let id = |bytes: &[u8]| messages::id_from_bytes(bytes).ok_or_else(|| Status::data_loss("an id must have 16 bytes"));
+    Ok(NodeHandshake {
+        protocol: hello.protocol,
+        release: hello.release,
+        node: NodeId(hello.node),
+        zone: hello.zone,
+        incarnation: Incarnation(id(&hello.incarnation)?),
+        cluster: if hello.cluster.is_empty() {
+            None
+        } else {
+            Some(ClusterId(id(&hello.cluster)?))
+        },
+        version: hello.version,
+        schemas: hello.schemas,
+        seen: hello.seen.into_iter().map(NodeId).collect(),
+    })
+}
+
+#[async_trait]
+impl StorageNode for StorageNodeClient {
+    async fn write(&self, write: ReplicaWrite) -> Result<(), WriteError> {
+        let frames = stream::iter(write_frames::frames(write, None)?);
+        to_unit_result(self.client.clone().write(frames).await)
+    }
+
+    async fn hint(&self, target: NodeId, generation: u64, write: ReplicaWrite) -> Result<(), WriteError> {
+        let frames = stream::iter(write_frames::frames(write, Some((target, generation)))?);
+        to_unit_result(self.client.clone().hint(frames).await)
+    }
+
+    async fn relay(&self, target: NodeId, write: ReplicaWrite) -> Result<(), WriteError> {
+        self.hint(target, RELAY_GENERATION, write).await
+    }
+
+    async fn mark_stale(&self, target: NodeId) -> Result<u64, WriteError> {
+        let request = MarkRequest { node: target.0 };
+        let response = to_write_result(self.client.clone().mark(request).await)?;
+        Ok(response.generation)
+    }
+
+    async fn acquire_remote_write_lease(&self, lease: RemoteWriteLease) -> Result<RemoteWriteLease, WriteError> {
+        let response = self.client.clone().take_duty(lease_to_proto(lease)).await;
+        to_write_result(response).map(lease_from_proto)
+    }
+
+    async fn exchange_notices(
+        &self,
+        InsertNodeNotice { sender, payload: text }: InsertNodeNotice,
+    ) -> Result<Vec<InsertNodeNotice>, WriteError> {
+        let notice = proto::Notice { sender, text };
+        let others = to_write_result(self.client.clone().exchange(notice).await)?;
+        let others = others.map_ok(|proto::Notice { sender, text }| InsertNodeNotice { sender, payload: text });
+        others
+            .try_collect()
+            .await
+            .map_err(|status| status::to_write_error(&status))
+    }
+
+    async fn query(&self, query: NodeQuery, context: QueryContext) -> Result<NodeResponseStream, QueryError> {
+        context.check()?;
+        let schema = run_until_cancelled(&context, self.negotiate_schema(&query.plan)).await??;
+        let request = messages::query_to_proto(&query, schema, &context)?;
+        let mut client = self.client.clone();
+        let response = run_until_cancelled(&context, client.query(request)).await?;
+        let frames = response.and_then(checked_body).map_err(|status| {
+            self.schemas.lock().clear();
+            status::to_query_error(&status)
+        })?;
+        let assembler = ResultAssembler::new(context.clone(), self.resources.clone(), schema);
+        Ok(result_stream(frames, assembler, context).boxed())
+    }
+
+    fn erasure_admin(&self) -> Option<Arc<dyn ErasureAdmin>> {
+        Some(Arc::new(self.clone()))
+    }
+
+    fn downsampling_admin(&self) -> Option<Arc<dyn DownsamplingAdmin>> {
+        Some(Arc::new(self.clone()))
+    }
+
+    async fn has_exited(&self) -> bool {
+        is_connection_refused(&self.addr).await
+    }
+}
+
+#[async_trait]
+impl PeerNode for StorageNodeClient {
+    async fn deliver_hint(&self, write: ReplicaWrite) -> Result<(), WriteError> {
+        let frames = stream::iter(write_frames::frames(write, None)?);
+        to_unit_result(self.client.clone().deliver(frames).await)
+    }
+
+    async fn hints_for(&self, target: NodeId) -> Result<HintCount, WriteError> {
+        let request = HintsForRequest { node: target.0 };
+        let count = to_write_result(self.client.clone().hints_for(request).await)?;
+        Ok(HintCount {
+            hints: count.hints,
+            bytes: count.bytes,
+        })
+    }
+
+    async fn confirm_no_hints(&self, target: NodeId, generation: u64, version: u64) -> Result<bool, WriteError> {
+        let request = ConfirmNoHintsRequest {
+            node: target.0,
+            generation,
+            version,
+        };
+        let confirmed = to_write_result(self.client.clone().confirm_no_hints(request).await)?;
+        Ok(confirmed.none)
+    }
+
+    async fn pull(&self, pull: SpanPullRequest) -> Result<PullItemStream, WriteError> {
+        let request = pull_frames::request_to_proto(&pull);
+        let frames = to_write_result(self.client.clone().pull(request).await)?;
+        Ok(pull_stream(frames).boxed())
+    }
+
+    async fn tenant_usage(&self, tenants: Vec<TenantId>) -> Result<NodeTenantUsage, WriteError> {
+        let tenants = tenants.into_iter().map(|tenant| tenant.0).collect();
+        to_write_result(self.client.clone().stored(proto::StoredRequest { tenants }).await).map(tenant_usage_from_proto)
+    }
+}
+
+fn pull_stream(frames: Streaming<PullFrame>) -> impl futures::Stream<Item = Result<PullItem, WriteError>> + Send {
+    let incoming = Some((frames, PullAssembler::default()));
+    stream::unfold(incoming, |incoming| async move {
+        let (mut frames, mut assembler) = incoming?;
+        loop {
+            let added = match frames.message().await {
+                Ok(Some(frame)) => assembler.add(frame),
+                Ok(None) => return None,
+                Err(status) => Err(status::to_write_error(&status)),
+            };
+            match added {
+                Ok(None) => {}
+                Ok(Some(pulled)) => return Some((Ok(pulled), Some((frames, assembler)))),
+                Err(error) => return Some((Err(error), None)),
+            }
+        }
+    })
+}
+
+fn to_write_result<T>(response: Result<Response<T>, Status>) -> Result<T, WriteError> {
+    response
+        .and_then(checked_body)
+        .map_err(|status| status::to_write_error(&status))
+}
+
+fn to_unit_result<T>(response: Result<Response<T>, Status>) -> Result<(), WriteError> {
+    to_write_result(response).map(|_| ())
+}
+
+/// Awaits `work`, and fails if the query times out or is cancelled first.
+async fn run_until_cancelled<T>(context: &QueryContext, work: impl Future<Output = T>) -> Result<T, QueryError> {
+    tokio::pin!(work);
+    loop {
+        let pause = CANCEL_CHECK_INTERVAL.min(context.remaining() + Duration::from_millis(1));
+        match tokio::time::timeout(pause, &mut work).await {
+            Ok(outcome) => return Ok(outcome),
+            Err(_) => context.check()?,
+        }
+    }
+}
+
+/// A query result that is being received. Dropping it resets the stream, which stops the query on the node.
+struct IncomingResult {
+    frames: Streaming<AnswerFrame>,
+    assembler: ResultAssembler,
+    context: QueryContext,
+    ended: bool,
+}
+
+fn result_stream(
+    frames: Streaming<AnswerFrame>,
+    assembler: ResultAssembler,
+    context: QueryContext,
+) -> impl futures::Stream<Item = NodeResultItem> + Send {
+    let incoming = IncomingResult {
+        frames,
+        assembler,
+        context,
+        ended: false,
+    };
+    let received = stream::unfold(incoming, |mut incoming| async move {
+        if incoming.ended {
+            return None;
+        }
+        let received = incoming.next().await;
+        incoming.ended = !matches!(received, Ok(ReceivedResultItem::Part(_)));
+        Some((received, incoming))
+    });
+    received.map(decode_item).buffered(MAX_CONCURRENT_DECODES)
+}
+
+async fn decode_item(received: Result<ReceivedResultItem, QueryError>) -> NodeResultItem {
+    match received? {
+        ReceivedResultItem::Part(part) => part.decode().await.map(NodeResponsePart::Part),
+        ReceivedResultItem::End { in_sync } => Ok(NodeResponsePart::End { in_sync }),
+    }
+}
+
+type NodeResultItem = Result<NodeResponsePart, QueryError>;
+
+impl IncomingResult {
+    async fn next(&mut self) -> Result<ReceivedResultItem, QueryError> {
+        loop {
+            let frame = run_until_cancelled(&self.context, self.frames.message()).await?;
+            let frame = frame.map_err(|status| status::to_query_error(&status))?;
+            let frame = frame.ok_or_else(|| QueryError::Unavailable("the response ended unexpectedly".to_owned()))?;
+            if let Some(received) = self.assembler.add(frame)? {
+                return Ok(received);
+            }
+        }
+    }
+}

@@ -1,0 +1,273 @@
+//! Splits a node's query result into the frames of a stream, and reassembles it.
+
+use super::MAX_FRAME_PAYLOAD_BYTES;
+use super::proto::{AnswerEnd, AnswerFrame};
+use bytes::{Bytes, BytesMut};
+use common_cluster::NodeResponsePart;
+use common_model::otlp::ResourceCache;
+use common_plan::contract::{ObjectStorageCost, QueryContext, QueryError};
+use common_plan::query::QueryResult;
+use common_plan::wire::{WireSchema, decode_result_with_cache, encode_result};
+use std::sync::Arc;
+
+/// Parts of at least this size are compressed. Smaller parts are faster to send as they are.
+const MIN_COMPRESSED_PART_BYTES: usize = 1 << 20;
+/// A fast level, because networks between nodes are fast.
+const ZSTD_LEVEL: i32 = 1;
+/// Maximum size of one result part.
+const MAX_PART_BYTES: u64 = 4 << 30;
+/// Parts of at least this size are decoded on a blocking thread instead of on the async runtime.
+const MIN_BLOCKING_DECODE_BYTES: usize = 64 << 10;
+
+/// The activity that out-of-memory errors report for frame buffers.
+const RECEIVE_ACTIVITY: &str = "receiving a response";
+
+/// Encodes one item of a node's result as frames, in the wire schema of the request. Takes milliseconds of CPU time for
+/// a large part.
+///
+/// # Errors
+/// [`QueryError::Storage`] if the part cannot be encoded.
+pub fn frames(part: NodeResponsePart, schema: WireSchema) -> Result<Vec<AnswerFrame>, QueryError> {
+    match part {
+        NodeResponsePart::Part(result) => {
+            let encoded = encode_result(&result, schema).map_err(|error| QueryError::Storage(error.to_string()))?;
+            split_into_frames(encoded)
+        }
+        NodeResponsePart::Encoded(part) => split_into_frames(part),
+        NodeResponsePart::End { in_sync } => Ok(vec![AnswerFrame {
+            end: Some(AnswerEnd {
+                in_sync,
+                ..AnswerEnd::default()
+            }),
+            ..AnswerFrame::default()
+        }]),
+    }
+}
+
+/// True if framing a part of `encoded_len` bytes is slow, because it is compressed.
+pub fn is_slow_to_frame(encoded_len: usize) -> bool {
+    encoded_len >= MIN_COMPRESSED_PART_BYTES
+}
+
+fn split_into_frames(encoded: Vec<u8>) -> Result<Vec<AnswerFrame>, QueryError> {
+    let length = encoded.len() as u64;
+    let compressed = if encoded.len() >= MIN_COMPRESSED_PART_BYTES {
+        Some(zstd::bulk::compress(&encoded, ZSTD_LEVEL).map_err(|error| QueryError::Storage(error.to_string()))?)
+    } else {
+        None
+    };
+    let is_compressed = compressed.is_some();
+    let mut data = Bytes::from(compressed.unwrap_or(encoded));
+    let data_length = data.len() as u64;
+    let first = data.split_to(data.len().min(MAX_FRAME_PAYLOAD_BYTES));
+    let mut frames = vec![AnswerFrame {
+        data: first,
+        more: !data.is_empty(),
+        compressed: is_compressed,
+        data_length,
+        length,
+        end: None,
+    }];
+    while !data.is_empty() {
+        let piece = data.split_to(data.len().min(MAX_FRAME_PAYLOAD_BYTES));
+        frames.push(AnswerFrame {
+            data: piece,
+            more: !data.is_empty(),
+            ..AnswerFrame::default()
+        });
+    }
+    Ok(frames)
+}
+
+/// An item that was reassembled from frames.
+pub enum ReceivedResultItem {
+    /// One part of the result, still encoded.
+    Part(EncodedResultPart),
+    /// The end of the result.
+    End { in_sync: bool },
+}
+
+/// Reassembles frames into result parts. The buffered bytes count against the query's memory budget.
+pub struct ResultAssembler {
+    context: QueryContext,
+    resources: Arc<ResourceCache>,
+    schema: WireSchema,
+    part: Option<EncodedResultPart>,
+}
+
+impl ResultAssembler {
+    /// The decoded parts share `resources`. `schema` is the wire schema of the request.
+    pub fn new(context: QueryContext, resources: Arc<ResourceCache>, schema: WireSchema) -> Self {
+        Self {
+            context,
+            resources,
+            schema,
+            part: None,
+        }
+    }
+
+    /// Adds the next frame. Returns `None` while the current part is incomplete.
+    ///
+    /// # Errors
+    /// [`QueryError::OverBudget`], or [`QueryError::Unavailable`] if the frames are malformed.
+    pub fn add(&mut self, frame: AnswerFrame) -> Result<Option<ReceivedResultItem>, QueryError> {
+        if let Some(end) = frame.end {
+            self.context.downsampled().set_if(end.thinned);
+            self.context.partial().add_cause(&end.partial_cause);
+            let requests = end.bucket_requests;
+            let price = end.bucket_price;
+            self.context.cost().add(ObjectStorageCost { requests, price });
+            return match self.part {
+                None => Ok(Some(ReceivedResultItem::End { in_sync: end.in_sync })),
+                Some(_) => Err(invalid_response("the stream ends in the middle of a part")),
+            };
+        }
+        let more = frame.more;
+        let part = match self.part.take() {
+            Some(mut part) => {
+                part.extend(&frame.data)?;
+                part
+            }
+            None => EncodedResultPart::begin(frame, self)?,
+        };
+        if more {
+            self.part = Some(part);
+            return Ok(None);
+        }
+        if part.data.len() as u64 == part.data_length {
+            Ok(Some(ReceivedResultItem::Part(part)))
+        } else {
+            Err(invalid_response("a part is truncated"))
+        }
+    }
+}
+
+/// A complete result part that has not been decoded yet.
+pub struct EncodedResultPart {
+    data: ResultPartBuffer,
+    data_length: u64,
+    length: usize,
+    compressed: bool,
+    resources: Arc<ResourceCache>,
+    schema: WireSchema,
+    memory: FrameMemoryReservation,
+}
+
+/// The bytes of a part. A single chunk is kept without copying, and several chunks are concatenated.
+enum ResultPartBuffer {
+    One(Bytes),
+    Many(BytesMut),
+}
+
+impl ResultPartBuffer {
+    fn len(&self) -> usize {
+        self.bytes().len()
+    }
+
+    fn bytes(&self) -> &[u8] {
+        match self {
+            Self::One(data) => data,
+            Self::Many(data) => data,
+        }
+    }
+}
+
+impl EncodedResultPart {
+    fn begin(frame: AnswerFrame, assembler: &ResultAssembler) -> Result<Self, QueryError> {
+        let AnswerFrame {
+            data,
+            data_length,
+            length,
+            compressed,
+            ..
+        } = frame;
+        if length > MAX_PART_BYTES || data_length > MAX_PART_BYTES || !compressed && length != data_length {
+            return Err(invalid_response("a part has an invalid length"));
+        }
+        let mut part = Self {
+            data: ResultPartBuffer::One(Bytes::new()),
+            data_length,
+            length: usize::try_from(length).map_err(|_| invalid_response("a part has an invalid length"))?,
+            compressed,
+            resources: assembler.resources.clone(),
+            schema: assembler.schema,
+            memory: FrameMemoryReservation::new(&assembler.context),
+        };
+        part.reserve(data.len())?;
+        part.data = ResultPartBuffer::One(data);
+        Ok(part)
+    }
+
+    fn extend(&mut self, data: &[u8]) -> Result<(), QueryError> {
+        self.reserve(data.len())?;
+        if let ResultPartBuffer::One(first) = &self.data {
+            self.data = ResultPartBuffer::Many(BytesMut::from(&**first));
+        }
+        if let ResultPartBuffer::Many(all) = &mut self.data {
+            all.extend_from_slice(data);
+        }
+        Ok(())
+    }
+
+    fn reserve(&mut self, additional: usize) -> Result<(), QueryError> {
+        if (self.data.len() + additional) as u64 > self.data_length {
+            return Err(invalid_response("a part is longer than its declared length"));
+        }
+        self.memory.grow(additional)
+    }
+
+    /// Decodes the part. A large part is decoded on a blocking thread, so that it does not stall the runtime.
+    ///
+    /// # Errors
+    /// [`QueryError::Unavailable`] if the part is malformed, or [`QueryError::OverBudget`].
+    pub async fn decode(self) -> Result<QueryResult, QueryError> {
+        if self.length < MIN_BLOCKING_DECODE_BYTES {
+            return self.decode_blocking();
+        }
+        let decoded = tokio::task::spawn_blocking(|| self.decode_blocking()).await;
+        decoded.unwrap_or_else(|error| Err(QueryError::Storage(error.to_string())))
+    }
+
+    fn decode_blocking(mut self) -> Result<QueryResult, QueryError> {
+        let decoded = if self.compressed {
+            self.memory.grow(self.length)?;
+            let bytes = zstd::bulk::decompress(self.data.bytes(), self.length)
+                .map_err(|error| invalid_response(&error.to_string()))?;
+            decode_result_with_cache(&bytes, &self.resources, self.schema)
+        } else {
+            decode_result_with_cache(self.data.bytes(), &self.resources, self.schema)
+        };
+        decoded.map_err(|error| invalid_response(&error.to_string()))
+    }
+}
+
+/// A reservation of query memory that is released on drop.
+struct FrameMemoryReservation {
+    context: QueryContext,
+    bytes: usize,
+}
+
+impl FrameMemoryReservation {
+    fn new(context: &QueryContext) -> Self {
+        Self {
+            context: context.clone(),
+            bytes: 0,
+        }
+    }
+
+    fn grow(&mut self, bytes: usize) -> Result<(), QueryError> {
+        // A rejected reservation is accounted too, so it must also be released.
+        self.bytes += bytes;
+        self.context.reserve(bytes, RECEIVE_ACTIVITY)
+    }
+}
+
+impl Drop for FrameMemoryReservation {
+    fn drop(&mut self) {
+        self.context.release(self.bytes);
+    }
+}
+
+fn invalid_response(reason: &str) -> QueryError {
+    QueryError::Unavailable(format!("invalid response between nodes: {reason}"))
+}

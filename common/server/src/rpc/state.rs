@@ -1,0 +1,255 @@
+//! Conversion of the cluster state to and from protobuf messages.
+
+use super::messages::{id_from_bytes, id_to_bytes};
+use super::proto::{self, StateFrame};
+use super::tenant_messages::{tenants_from_proto, tenants_to_proto};
+use common_cluster::{
+    ClusterId, ClusterMember, ClusterSettings, ClusterState, DownsamplingState, FeatureLevel, Incarnation, MemberState,
+    NodeId, Placement, PlacementEntry, RemoteWriteLease, StaleMarker, TieringState,
+};
+use common_model::ids::Epoch;
+use tonic::Status;
+
+/// Encodes the state for a receiver that already has `known_version` (0 for none). The state is omitted unless it is
+/// newer.
+pub fn state_frame(state: Option<&ClusterState>, known_version: u64) -> StateFrame {
+    StateFrame {
+        version: state.map_or(0, |state| state.version),
+        state: state.filter(|state| state.version > known_version).map(state_to_proto),
+    }
+}
+
+/// The reason why a received cluster state is invalid.
+#[derive(Debug, thiserror::Error)]
+pub enum StateFrameError {
+    #[error("the cluster state has no settings")]
+    NoSettings,
+    #[error("a cluster id must have 16 bytes")]
+    InvalidClusterId,
+    #[error("an incarnation must have 16 bytes")]
+    InvalidIncarnation,
+    #[error("too many slots")]
+    TooManySlots,
+    #[error("too many replicas")]
+    TooManyReplicas,
+    #[error("the number of slots is not a power of two")]
+    SlotsNotPowerOfTwo,
+}
+
+impl From<StateFrameError> for Status {
+    fn from(error: StateFrameError) -> Self {
+        Self::data_loss(error.to_string())
+    }
+}
+
+/// The inverse of [`state_frame`]. Returns `None` if the frame has no state.
+///
+/// # Errors
+/// Fails if the state is invalid.
+pub fn state_from_frame(frame: StateFrame) -> Result<Option<ClusterState>, StateFrameError> {
+    frame.state.map(state_from_proto).transpose()
+}
+
+fn state_to_proto(state: &ClusterState) -> proto::ClusterState {
+    let ClusterState {
+        cluster,
+        version,
+        epoch,
+        settings,
+        members,
+        placement,
+        oldest_day,
+        trash: _,
+        sealed,
+        placed_at,
+        transfers: _,
+        level,
+        settled_flags: _,
+        today,
+        oldest_day_by_space: _,
+        remote_write_lease: lease,
+        recovery_epoch: _,
+        rejoined_branches: _,
+        // Never sent, because anyone can request the state if no secret is configured.
+        members_key: _,
+        erasures: _,
+        tenants,
+        downsampling,
+        tiering: bucket,
+    } = state;
+    let ClusterSettings {
+        replication_factor,
+        slots,
+        retention_seconds,
+    } = settings;
+    proto::ClusterState {
+        cluster: id_to_bytes(cluster.0),
+        version: *version,
+        epoch: epoch.0,
+        settings: Some(proto::Settings {
+            replication_factor: (*replication_factor).into(),
+            slots: (*slots).into(),
+            retention_seconds: *retention_seconds,
+        }),
+        members: members.values().map(member_to_proto).collect(),
+        placement: placement
+            .slots
+            .iter()
+            .map(|history| history_to_proto(history))
+            .collect(),
+        oldest_day: *oldest_day,
+        sealed: sealed.0,
+        placed_at: *placed_at,
+        today: today.unwrap_or(0),
+        duty: Some(lease_to_proto(*lease)),
+        level: if *level > FeatureLevel::FIRST { level.0 } else { 0 },
+        tenants: tenants_to_proto(tenants),
+        closed_before: downsampling.closed_before(),
+        // Correcting a clock may have lowered `read_before` since the loss.
+        bucket_only_before: bucket.bucket_only_before.min(bucket.read_before),
+    }
+}
+
+fn member_to_proto(member: &ClusterMember) -> proto::Member {
+    let ClusterMember {
+        id,
+        addr,
+        zone,
+        incarnation,
+        state,
+        stale_marker: mark,
+        generation,
+        full,
+        disk_pressure: _,
+        stopped,
+        flags: _,
+        explicit_flags: _,
+        pending: _,
+        hint_holders: _,
+        rollback_count: _,
+        lifecycle: _,
+    } = member;
+    proto::Member {
+        id: id.0,
+        addr: addr.clone(),
+        zone: zone.clone(),
+        incarnation: id_to_bytes(incarnation.0),
+        draining: *state == MemberState::Draining,
+        away: *state == MemberState::Down,
+        mark: mark.map(|StaleMarker { generation, closing }| proto::Mark { generation, closing }),
+        generation: *generation,
+        full: *full,
+        stopped: *stopped,
+    }
+}
+
+fn history_to_proto(history: &[PlacementEntry]) -> proto::SlotHistory {
+    let entry = |entry: &PlacementEntry| proto::PlacementEntry {
+        from: entry.from.0,
+        after_day: entry.after_day,
+        replicas: entry.replicas.iter().map(|node| node.0).collect(),
+    };
+    proto::SlotHistory {
+        entries: history.iter().map(entry).collect(),
+    }
+}
+
+fn state_from_proto(state: proto::ClusterState) -> Result<ClusterState, StateFrameError> {
+    let settings = state.settings.ok_or(StateFrameError::NoSettings)?;
+    let members = state
+        .members
+        .into_iter()
+        .map(member_from_proto)
+        .collect::<Result<Vec<_>, _>>()?;
+    Ok(ClusterState {
+        cluster: ClusterId(id_from_bytes(&state.cluster).ok_or(StateFrameError::InvalidClusterId)?),
+        version: state.version,
+        epoch: Epoch(state.epoch),
+        settings: settings_from_proto(&settings)?,
+        members: members.into_iter().map(|member| (member.id, member)).collect(),
+        placement: Placement {
+            slots: state.placement.into_iter().map(history_from_proto).collect(),
+        },
+        oldest_day: state.oldest_day,
+        trash: Default::default(),
+        sealed: Epoch(state.sealed),
+        placed_at: state.placed_at,
+        transfers: Default::default(),
+        level: FeatureLevel(state.level).max(FeatureLevel::FIRST),
+        settled_flags: Default::default(),
+        today: Some(state.today).filter(|today| *today > 0),
+        oldest_day_by_space: 0,
+        remote_write_lease: state.duty.map(lease_from_proto).unwrap_or_default(),
+        recovery_epoch: Epoch(0),
+        rejoined_branches: Default::default(),
+        members_key: None,
+        erasures: Default::default(),
+        tenants: tenants_from_proto(&state.tenants).into(),
+        tiering: TieringState {
+            bucket_only_before: state.bucket_only_before,
+            ..TieringState::default()
+        }
+        .into(),
+        downsampling: DownsamplingState::with_closed_before(state.closed_before).into(),
+    })
+}
+
+/// Converts a `RemoteWriteLease` to its message.
+pub fn lease_to_proto(RemoteWriteLease { holder, beat, until }: RemoteWriteLease) -> proto::Duty {
+    proto::Duty { holder, beat, until }
+}
+
+/// The inverse of [`lease_to_proto`].
+pub fn lease_from_proto(proto::Duty { holder, beat, until }: proto::Duty) -> RemoteWriteLease {
+    RemoteWriteLease { holder, beat, until }
+}
+
+fn settings_from_proto(settings: &proto::Settings) -> Result<ClusterSettings, StateFrameError> {
+    let slots = u16::try_from(settings.slots).map_err(|_| StateFrameError::TooManySlots)?;
+    if !slots.is_power_of_two() {
+        return Err(StateFrameError::SlotsNotPowerOfTwo);
+    }
+    Ok(ClusterSettings {
+        replication_factor: u8::try_from(settings.replication_factor).map_err(|_| StateFrameError::TooManyReplicas)?,
+        slots,
+        retention_seconds: settings.retention_seconds,
+    })
+}
+
+fn member_from_proto(member: proto::Member) -> Result<ClusterMember, StateFrameError> {
+    Ok(ClusterMember {
+        id: NodeId(member.id),
+        addr: member.addr,
+        zone: member.zone,
+        incarnation: Incarnation(id_from_bytes(&member.incarnation).ok_or(StateFrameError::InvalidIncarnation)?),
+        state: match (member.draining, member.away) {
+            (true, _) => MemberState::Draining,
+            (false, true) => MemberState::Down,
+            (false, false) => MemberState::Active,
+        },
+        stale_marker: member.mark.map(|mark| StaleMarker {
+            generation: mark.generation,
+            closing: mark.closing,
+        }),
+        generation: member.generation,
+        full: member.full,
+        disk_pressure: false,
+        stopped: member.stopped,
+        flags: None,
+        explicit_flags: None,
+        pending: Default::default(),
+        hint_holders: None,
+        rollback_count: 0,
+        lifecycle: None,
+    })
+}
+
+fn history_from_proto(history: proto::SlotHistory) -> Vec<PlacementEntry> {
+    let entry = |entry: proto::PlacementEntry| PlacementEntry {
+        from: Epoch(entry.from),
+        after_day: entry.after_day,
+        replicas: entry.replicas.into_iter().map(NodeId).collect(),
+        lost: 0,
+    };
+    history.entries.into_iter().map(entry).collect()
+}

@@ -1,0 +1,222 @@
+//! Resolves the tenant from request headers: by number in `AccountID` and `ProjectID`, as in VictoriaTraces, or by name
+//! in `X-Scope-OrgID` and `x-tenant`. gRPC metadata is treated the same way.
+
+use super::TenantRegistry;
+use axum::http::HeaderMap;
+use common_model::ids::TenantId;
+
+pub const ACCOUNT_HEADER: &str = "accountid";
+pub const PROJECT_HEADER: &str = "projectid";
+const NAME_HEADERS: [&str; 2] = ["x-scope-orgid", "x-tenant"];
+/// The same headers in their conventional spelling, for error messages.
+const NAME_HEADER_LABELS: [&str; 2] = ["X-Scope-OrgID", "x-tenant"];
+
+/// All headers that select a tenant.
+pub const TENANT_HEADERS: [&str; 4] = [ACCOUNT_HEADER, PROJECT_HEADER, NAME_HEADERS[0], NAME_HEADERS[1]];
+
+/// The reason why the tenant of a request cannot be determined.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum TenantError {
+    #[error("header {0} must be an unsigned 32-bit number")]
+    NotANumber(&'static str),
+    #[error("header {0} names an unknown tenant")]
+    UnknownName(&'static str),
+    #[error("the headers name different tenants")]
+    Conflicting,
+}
+
+/// A request extension: the tenants that a request queries in addition to the one in its numeric headers.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct OtherTenants(pub Vec<TenantId>);
+
+/// Returns the distinct tenants of a multi-tenant header such as `X-Scope-OrgID: a|b`; `None` if there is no such
+/// header.
+///
+/// # Errors
+/// If a name is unknown, or if another header also selects a tenant.
+pub fn parse_multi_tenant(headers: &HeaderMap, tenants: &TenantRegistry) -> Result<Option<Vec<TenantId>>, TenantError> {
+    let multi_value = |header: &str| headers.get(header).filter(|value| value.as_bytes().contains(&b'|'));
+    let mut candidates = NAME_HEADERS
+        .iter()
+        .zip(NAME_HEADER_LABELS)
+        .map(|(header, label)| (multi_value(header), label));
+    let Some((Some(value), label)) = candidates.find(|(value, _)| value.is_some()) else {
+        return Ok(None);
+    };
+    if TENANT_HEADERS
+        .iter()
+        .flat_map(|header| headers.get_all(*header))
+        .count()
+        > 1
+    {
+        return Err(TenantError::Conflicting);
+    }
+    let unknown = TenantError::UnknownName(label);
+    let names = std::str::from_utf8(value.as_bytes()).map_err(|_| unknown.clone())?;
+    let mut found = Vec::new();
+    for name in names.split('|') {
+        let tenant = tenants.by_name(name.trim()).ok_or_else(|| unknown.clone())?;
+        if !found.contains(&tenant) {
+            found.push(tenant);
+        }
+    }
+    Ok(Some(found))
+}
+
+/// Returns the tenant in the numeric headers. A missing or empty number defaults to 0.
+///
+/// # Errors
+/// If one of the headers is not a number.
+pub fn tenant_from_headers(headers: &HeaderMap) -> Result<TenantId, TenantError> {
+    Ok(parse_numeric_headers(headers)?.unwrap_or_default())
+}
+
+/// Returns the tenant that the headers select, by number or by a name in `tenants`; `None` if they select none. Without
+/// `tenants`, names are ignored.
+///
+/// # Errors
+/// If a number is invalid, a name is unknown, or the headers conflict.
+pub fn resolve_tenant(headers: &HeaderMap, tenants: Option<&TenantRegistry>) -> Result<Option<TenantId>, TenantError> {
+    for header in TENANT_HEADERS {
+        let mut values = headers.get_all(header).iter();
+        let first = values.next();
+        if values.any(|other| Some(other) != first) {
+            return Err(TenantError::Conflicting);
+        }
+    }
+    let mut resolved = parse_numeric_headers(headers)?;
+    let Some(tenants) = tenants else { return Ok(resolved) };
+    for (header, label) in NAME_HEADERS.into_iter().zip(NAME_HEADER_LABELS) {
+        let Some(value) = headers.get(header).filter(|value| !value.is_empty()) else {
+            continue;
+        };
+        // `to_str` would reject non-ASCII names.
+        let name = std::str::from_utf8(value.as_bytes()).map_err(|_| TenantError::UnknownName(label))?;
+        let tenant = tenants.by_name(name.trim()).ok_or(TenantError::UnknownName(label))?;
+        if resolved.is_some_and(|other| other != tenant) {
+            return Err(TenantError::Conflicting);
+        }
+        resolved = Some(tenant);
+    }
+    Ok(resolved)
+}
+
+fn parse_numeric_headers(headers: &HeaderMap) -> Result<Option<TenantId>, TenantError> {
+    let part = |header: &str, label| match headers.get(header).map(|value| value.to_str().map(str::trim)) {
+        None | Some(Ok("")) => Ok(None),
+        Some(Ok(text)) => text.parse().map(Some).map_err(|_| TenantError::NotANumber(label)),
+        Some(Err(_)) => Err(TenantError::NotANumber(label)),
+    };
+    Ok(
+        match (part(ACCOUNT_HEADER, "AccountID")?, part(PROJECT_HEADER, "ProjectID")?) {
+            (None, None) => None,
+            (account, project) => Some(TenantId::new(account.unwrap_or(0), project.unwrap_or(0))),
+        },
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use axum::http::{HeaderName, HeaderValue};
+
+    fn headers(pairs: &[(&'static str, &'static str)]) -> HeaderMap {
+        let mut headers = HeaderMap::new();
+        for (name, value) in pairs {
+            headers.append(HeaderName::from_static(name), HeaderValue::from_static(value));
+        }
+        headers
+    }
+
+    #[test]
+    fn each_number_defaults_to_zero() {
+        for (pairs, tenant) in [
+            (&[][..], TenantId::default()),
+            (&[(ACCOUNT_HEADER, "7"), (PROJECT_HEADER, " 9 ")], TenantId::new(7, 9)),
+            (
+                &[(PROJECT_HEADER, "4294967295"), (ACCOUNT_HEADER, "")],
+                TenantId::new(0, u32::MAX),
+            ),
+        ] {
+            assert_eq!(tenant_from_headers(&headers(pairs)), Ok(tenant), "{pairs:?}");
+        }
+        for bad in ["-1", "4294967296", "a", "1:2"] {
+            assert_eq!(
+                tenant_from_headers(&headers(&[(ACCOUNT_HEADER, bad)])),
+                Err(TenantError::NotANumber("AccountID"))
+            );
+        }
+        let error = tenant_from_headers(&headers(&[(PROJECT_HEADER, "-1")])).unwrap_err();
+        assert_eq!(error.to_string(), "header ProjectID must be an unsigned 32-bit number");
+    }
+
+    #[test]
+    fn several_tenants_are_named_in_one_header() {
+        let file = "[[tenant]]\nid = \"1:0\"\nnames = [\"a\", \"z\"]\n[[tenant]]\nid = \"2:0\"\nnames = [\"b\"]";
+        let tenants: TenantRegistry = file.parse().unwrap();
+        let parse = |pairs: &[(&'static str, &'static str)]| parse_multi_tenant(&headers(pairs), &tenants);
+        let both = vec![TenantId::new(1, 0), TenantId::new(2, 0)];
+        assert_eq!(parse(&[("x-scope-orgid", "a|b|z")]), Ok(Some(both)));
+        assert_eq!(parse(&[("x-scope-orgid", "a")]), Ok(None));
+        let unknown = Err(TenantError::UnknownName("x-tenant"));
+        assert_eq!(parse(&[("x-tenant", "a|c")]), unknown);
+        assert_eq!(parse(&[("x-tenant", "a|")]), unknown);
+        let different = [("x-tenant", "a|b"), ("x-scope-orgid", "a")];
+        assert_eq!(parse(&different), Err(TenantError::Conflicting));
+    }
+
+    #[test]
+    fn names_are_resolved_from_the_file() {
+        let tenants: TenantRegistry = "[[tenant]]\nid = \"3:4\"\nnames = [\"shop\"]".parse().unwrap();
+        let resolve = |pairs: &[(&'static str, &'static str)]| resolve_tenant(&headers(pairs), Some(&tenants));
+        let shop = Ok(Some(TenantId::new(3, 4)));
+        assert_eq!(resolve(&[]), Ok(None));
+        assert_eq!(resolve(&[("x-scope-orgid", "shop")]), shop);
+        assert_eq!(
+            resolve(&[("x-tenant", "shop"), (ACCOUNT_HEADER, "3"), (PROJECT_HEADER, "4")]),
+            shop
+        );
+        assert_eq!(resolve(&[("x-tenant", "")]), Ok(None));
+        assert_eq!(
+            resolve(&[("x-scope-orgid", "shop|bank")]),
+            Err(TenantError::UnknownName("X-Scope-OrgID"))
+        );
+        assert_eq!(
+            resolve(&[("x-tenant", "shop"), (ACCOUNT_HEADER, "3")]),
+            Err(TenantError::Conflicting)
+        );
+        assert_eq!(
+            resolve(&[(ACCOUNT_HEADER, "1"), (ACCOUNT_HEADER, "2")]),
+            Err(TenantError::Conflicting)
+        );
+    }
+
+    #[test]
+    fn names_may_contain_non_ascii_characters() {
+        let file = "[[tenant]]\nid = \"1\"\nnames = [\"münchen\"]\n[[tenant]]\nid = \"2\"\nnames = [\"東京\"]";
+        let tenants: TenantRegistry = file.parse().unwrap();
+        let tenant_header = |names: &[u8]| {
+            HeaderMap::from_iter([(
+                HeaderName::from_static("x-tenant"),
+                HeaderValue::from_bytes(names).unwrap(),
+            )])
+        };
+        let one = TenantId::new(1, 0);
+        let other = TenantId::new(2, 0);
+        assert_eq!(
+            resolve_tenant(&tenant_header("münchen".as_bytes()), Some(&tenants)),
+            Ok(Some(one))
+        );
+        assert_eq!(
+            parse_multi_tenant(&tenant_header("münchen|東京".as_bytes()), &tenants),
+            Ok(Some(vec![one, other]))
+        );
+        let latin = resolve_tenant(&tenant_header(b"m\xfcnchen"), Some(&tenants));
+        assert_eq!(latin, Err(TenantError::UnknownName("x-tenant")));
+    }
+
+    #[test]
+    fn names_are_ignored_without_a_file() {
+        assert_eq!(resolve_tenant(&headers(&[("x-scope-orgid", "shop")]), None), Ok(None));
+    }
+}

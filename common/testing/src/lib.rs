@@ -1,0 +1,13 @@
+//! Support for the tests of all crates. No server links it.
+
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    reason = "only tests use it"
+)]
+
+pub mod golden;
+pub mod long_run;
+pub mod skip;
+pub mod small_disk;

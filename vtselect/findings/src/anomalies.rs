@@ -1,0 +1,346 @@
+//! Entry point of anomaly detection. Runs the individual checks in order, cheap scans first.
+
+use super::call_counts::{CallsByParent, select_growing_operations};
+use super::change_point::is_sufficient_baseline;
+use super::correlations::find_correlations;
+use super::detector::{AnomalyCandidate, AnomalyDetector, affected_quantile, required_evidence_for};
+use super::operation_scan::scan_operations;
+use super::queue_waits::{late_consumer_filter, read_queue_waits};
+use super::reader::{AnalysisReader, between, failed, field_function, id_filter};
+use super::root_cause::{ExampleTraces, find_root_causes};
+use super::subgroups::read_subgroup_series;
+use super::time_series::OperationSeries;
+use super::time_steps::TimeSteps;
+use super::{AnomalyFinding, AnomalySymptom};
+use common_model::ids::TraceId;
+use common_model::span::SpanKind;
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::contract::QueryError;
+use common_plan::query::states::State;
+use common_plan::query::{AggregateFunction, FunctionKind, SpanField, SpanFilter, TraceOrder};
+use common_plan::schedule::maybe_yield;
+use std::collections::BTreeSet;
+
+/// Maximum number of candidates of one check that are followed up. Those with the highest impact are kept.
+const MAX_CANDIDATES_PER_CHECK: usize = 40;
+/// Maximum number of reported findings, and how many of them get correlated values.
+const MAX_REPORTED_FINDINGS: usize = 12;
+const MAX_CORRELATED_FINDINGS: usize = 6;
+/// Limits on loading example traces: traces per candidate, spans per trace, and spans in total.
+const TRACES_PER_CANDIDATE: usize = 10;
+const MAX_SPANS_PER_TRACE: u64 = 5_000;
+const MAX_LOADED_SPANS: usize = 50_000;
+/// Maximum number of examples for a candidate whose affected spans cannot be selected by a filter.
+const MAX_EXAMPLES: usize = 200;
+
+/// Accepted probability that chance adds an unconfirmed anomaly next to a confirmed one.
+const COINCIDENT_FALSE_ALARM_RATE: f64 = 0.5;
+
+const PER_SPAN_SYMPTOMS: [AnomalySymptom; 2] = [AnomalySymptom::Failing, AnomalySymptom::Slower];
+
+/// How thorough anomaly detection is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum DetectionDepth {
+    /// Durations and failures of whole operations in the last three hours. Needs one scan
+    Quick,
+    /// The same checks over the whole range, if that is longer
+    Operations,
+    /// Also queue waits, repeated calls, subgroups, and the values that correlate with each finding
+    Full,
+}
+
+/// The detected anomalies, and the coverage of the search.
+#[derive(Clone, PartialEq, Debug)]
+pub struct AnomalyReport {
+    /// Root causes, highest impact first
+    pub findings: Vec<AnomalyFinding>,
+    /// Number of further root causes that are not listed
+    pub omitted: usize,
+    /// Start of the data that spans were compared with
+    pub baseline_start: UnixNanos,
+    /// Number of operations with spans in the range that were evaluated
+    pub evaluated_operations: usize,
+    /// Number of operations with too little data for a baseline
+    pub skipped_operations: usize,
+    /// True if there are consumers, but storage could not report their queue waits
+    pub waits_unavailable: bool,
+}
+
+/// Finds operations that are worse in `report_range` than their baseline. The range must not end in the future.
+///
+/// # Errors
+/// Returns an error if a storage query fails.
+pub fn detect_anomalies(
+    reader: &AnalysisReader<'_>,
+    report_range: TimeRange,
+    depth: DetectionDepth,
+) -> Result<AnomalyReport, QueryError> {
+    let mut search = AnomalySearch {
+        reader,
+        report_range,
+        candidates: Vec::new(),
+        traces_to_load: BTreeSet::new(),
+        omitted: 0,
+        weights: [1.0; 2],
+    };
+    let mut all_series = search.scan(TimeSteps::recent(report_range))?;
+    search.detect_confirmed(&all_series, &PER_SPAN_SYMPTOMS, 1)?;
+    let waits_unavailable = depth == DetectionDepth::Full && !search.check_queue_waits(&all_series)?;
+    search.detect_coincident(&all_series, &PER_SPAN_SYMPTOMS)?;
+    if depth == DetectionDepth::Full {
+        search.check_subgroups_and_call_counts(&all_series)?;
+    }
+    if let Some(steps) = TimeSteps::for_long_range(report_range).filter(|_| depth != DetectionDepth::Quick) {
+        all_series = search.scan(steps)?;
+        search.detect_confirmed(&all_series, &PER_SPAN_SYMPTOMS, 1)?;
+    }
+    let (evaluated_operations, skipped_operations) = count_coverage(&all_series, report_range);
+    let first = |series: &OperationSeries| series.cells.iter().map(|cell| series.steps.start(cell.step)).min();
+    let (findings, omitted) = search.into_findings(depth)?;
+    Ok(AnomalyReport {
+        findings,
+        omitted,
+        baseline_start: all_series.iter().filter_map(first).min().unwrap_or(report_range.start),
+        evaluated_operations,
+        skipped_operations,
+        waits_unavailable,
+    })
+}
+
+/// Computes [`AnomalyReport::evaluated_operations`] and [`AnomalyReport::skipped_operations`].
+fn count_coverage(all_series: &[OperationSeries], report_range: TimeRange) -> (usize, usize) {
+    let is_in_range = |series: &&OperationSeries| {
+        series
+            .cells
+            .iter()
+            .any(|c| c.step >= series.steps.index_of(report_range.start))
+    };
+    let has_baseline = |series: &&OperationSeries| {
+        let proportions = series.proportions(|_| 0.0);
+        // A change needs at least two steps, so the baseline must come before those.
+        let mut with_spans = proportions.iter().enumerate().filter(|(_, step)| step.total > 0.0);
+        let earlier = with_spans.nth_back(1).and_then(|(step, _)| proportions.get(..step));
+        earlier.is_some_and(is_sufficient_baseline)
+    };
+    let in_range = all_series.iter().filter(is_in_range);
+    let evaluated_operations = in_range.clone().filter(has_baseline).count();
+    (evaluated_operations, in_range.count() - evaluated_operations)
+}
+
+/// State of one anomaly detection run.
+struct AnomalySearch<'a> {
+    reader: &'a AnalysisReader<'a>,
+    report_range: TimeRange,
+    candidates: Vec<AnomalyCandidate>,
+    traces_to_load: BTreeSet<TraceId>,
+    /// Number of candidates that were not followed up
+    omitted: usize,
+    /// [`AnomalyDetector::weights`] for the time range of the last scan
+    weights: [f64; 2],
+}
+
+impl AnomalySearch<'_> {
+    fn scan(&mut self, steps: TimeSteps) -> Result<Vec<OperationSeries>, QueryError> {
+        let all_series = scan_operations(self.reader, steps, &SpanFilter::All)?;
+        self.weights = self
+            .reader
+            .mean_weights(steps.full_range(), &SpanFilter::All, &failed())?;
+        Ok(all_series)
+    }
+
+    fn detect_all(
+        &mut self,
+        all_series: &[OperationSeries],
+        symptom: AnomalySymptom,
+        selection_factor: usize,
+    ) -> Result<(), QueryError> {
+        self.detect_confirmed(all_series, &[symptom], selection_factor)?;
+        self.detect_coincident(all_series, &[symptom])
+    }
+
+    /// Returns the onset of the ongoing confirmed anomaly with the most evidence.
+    fn strongest_onset(&self) -> Option<UnixNanos> {
+        let confirmed = self
+            .candidates
+            .iter()
+            .filter(|s| s.finding.is_confirmed && !s.change.has_ended);
+        let strongest = confirmed.max_by(|a, b| a.change.evidence().total_cmp(&b.change.evidence()));
+        strongest.map(|strongest| strongest.finding.since)
+    }
+
+    /// Detects changes that began together with a confirmed anomaly. Less evidence is required, because the onset is
+    /// given and such a change never raises an alarm on its own.
+    fn detect_coincident(
+        &mut self,
+        all_series: &[OperationSeries],
+        symptoms: &[AnomalySymptom],
+    ) -> Result<(), QueryError> {
+        let Some(since) = self.strongest_onset() else {
+            return Ok(());
+        };
+        let detector = AnomalyDetector {
+            required_evidence: (all_series.len().max(10) as f64 / COINCIDENT_FALSE_ALARM_RATE).ln(),
+            report_from: self.report_range.start,
+            fixed_onset: Some(since),
+            weights: self.weights,
+        };
+        self.run_detector(detector, all_series, symptoms)
+    }
+
+    /// Detects anomalies that are significant on their own. The series were picked from `selection_factor` times as
+    /// many, which raises the required evidence.
+    fn detect_confirmed(
+        &mut self,
+        all_series: &[OperationSeries],
+        symptoms: &[AnomalySymptom],
+        selection_factor: usize,
+    ) -> Result<(), QueryError> {
+        let test_count: usize = all_series
+            .iter()
+            .map(|series| series.threshold_powers().len() + 1)
+            .sum();
+        let detector = AnomalyDetector {
+            required_evidence: required_evidence_for(test_count.saturating_mul(selection_factor)),
+            report_from: self.report_range.start,
+            fixed_onset: None,
+            weights: self.weights,
+        };
+        self.run_detector(detector, all_series, symptoms)
+    }
+
+    fn run_detector(
+        &mut self,
+        detector: AnomalyDetector,
+        all_series: &[OperationSeries],
+        symptoms: &[AnomalySymptom],
+    ) -> Result<(), QueryError> {
+        let mut found = Vec::new();
+        for series in all_series {
+            maybe_yield()?;
+            found.extend(symptoms.iter().filter_map(|symptom| detector.detect(series, *symptom)));
+        }
+        found.retain(|candidate| self.is_new(candidate));
+        found.sort_by(|a, b| b.impact.total_cmp(&a.impact));
+        if detector.fixed_onset.is_none() {
+            self.omitted += found.len().saturating_sub(MAX_CANDIDATES_PER_CHECK);
+        }
+        for mut candidate in found.into_iter().take(MAX_CANDIDATES_PER_CHECK) {
+            if self.is_new(&candidate) && self.find_examples(&mut candidate)? {
+                self.candidates.push(candidate);
+            }
+        }
+        Ok(())
+    }
+
+    fn is_new(&self, candidate: &AnomalyCandidate) -> bool {
+        !self.candidates.iter().any(|known| known.is_duplicate_of(candidate))
+    }
+
+    /// Finds example spans for a candidate. Returns false if the affected spans turn out to come from too few traces.
+    fn find_examples(&mut self, candidate: &mut AnomalyCandidate) -> Result<bool, QueryError> {
+        let (affected, limit) = match (candidate.affected_filter(), candidate.finding.symptom) {
+            (Some(affected), _) => (affected, TRACES_PER_CANDIDATE),
+            (None, AnomalySymptom::Waiting) => (late_consumer_filter(candidate), MAX_EXAMPLES),
+            (None, _) => return Ok(true),
+        };
+        let filter = candidate.population.clone().and(affected);
+        let found = self
+            .reader
+            .search(candidate.during, filter, TraceOrder::Newest, limit)?;
+        let are_few = candidate.affected_filter().is_some() && found.len() < limit;
+        if are_few && candidate.change.evidence_for_events(found.len() as f64) < candidate.required_evidence {
+            return Ok(false);
+        }
+        let small = found.iter().filter(|found| found.span_count <= MAX_SPANS_PER_TRACE);
+        self.traces_to_load
+            .extend(small.take(TRACES_PER_CANDIDATE).map(|found| found.example.trace));
+        candidate.examples = found.into_iter().map(|found| found.example).collect();
+        Ok(true)
+    }
+
+    /// Checks queue waits. Returns false if there are consumers but storage cannot report their waits.
+    fn check_queue_waits(&mut self, all_series: &[OperationSeries]) -> Result<bool, QueryError> {
+        let Some(consumer) = all_series.iter().find(|c| c.operation.kind == SpanKind::CONSUMER) else {
+            return Ok(true);
+        };
+        let Some(waits) = read_queue_waits(self.reader, consumer.steps)? else {
+            return Ok(false);
+        };
+        self.detect_all(
+            &waits,
+            AnomalySymptom::Waiting,
+            all_series.len().div_ceil(waits.len().max(1)),
+        )?;
+        Ok(true)
+    }
+
+    /// Checks subgroups and repeated calls.
+    fn check_subgroups_and_call_counts(&mut self, all_series: &[OperationSeries]) -> Result<(), QueryError> {
+        let (subgroups, tested_values) = read_subgroup_series(self.reader, all_series, &self.candidates)?;
+        self.detect_confirmed(&subgroups, &PER_SPAN_SYMPTOMS, tested_values)?;
+        for series in select_growing_operations(all_series, &self.candidates, self.strongest_onset()) {
+            let callers = CallsByParent::read(self.reader, series)?;
+            let known_count = self.candidates.len();
+            self.detect_all(
+                std::slice::from_ref(&callers.series),
+                AnomalySymptom::Repeated,
+                all_series.len(),
+            )?;
+            for candidate in self.candidates.iter_mut().skip(known_count) {
+                callers.complete_candidate(candidate, MAX_EXAMPLES);
+                self.traces_to_load
+                    .extend(candidate.examples.iter().take(3).map(|example| example.trace));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the root causes to report, and the number of omitted ones.
+    fn into_findings(self, depth: DetectionDepth) -> Result<(Vec<AnomalyFinding>, usize), QueryError> {
+        if self.candidates.is_empty() {
+            return Ok((Vec::new(), self.omitted));
+        }
+        let unfiltered = self.reader.unfiltered();
+        let traces = id_filter(SpanField::TraceId, &self.traces_to_load);
+        let spans = unfiltered.spans(TimeRange::ALL, traces, MAX_LOADED_SPANS)?;
+        let causes = find_root_causes(self.candidates, &ExampleTraces::new(&spans))?;
+        let omitted = self.omitted + causes.len().saturating_sub(MAX_REPORTED_FINDINGS);
+        let mut findings = Vec::new();
+        for mut cause in causes.into_iter().take(MAX_REPORTED_FINDINGS) {
+            if cause.finding.symptom == AnomalySymptom::Slower {
+                measure_durations(self.reader, &mut cause)?;
+            }
+            if depth == DetectionDepth::Full && findings.len() < MAX_CORRELATED_FINDINGS {
+                // The caller that repeats the calls need not match the query's filter.
+                let reader = if cause.caller.is_some() {
+                    &unfiltered
+                } else {
+                    self.reader
+                };
+                cause.finding.correlations = find_correlations(reader, &cause, MAX_EXAMPLES)?;
+            }
+            findings.push(cause.finding);
+        }
+        Ok((findings, omitted))
+    }
+}
+
+/// Replaces the durations estimated from histogram buckets with measured ones.
+fn measure_durations(reader: &AnalysisReader<'_>, cause: &mut AnomalyCandidate) -> Result<(), QueryError> {
+    let rank = affected_quantile(&cause.change);
+    let quantile_in = |range: TimeRange| AggregateFunction {
+        condition: Some(between(SpanField::Start, range.start.0, range.end.0)),
+        ..field_function(FunctionKind::Quantile { at: vec![rank] }, SpanField::Duration)
+    };
+    let both = TimeRange::new(cause.before.start, cause.during.end);
+    let functions = vec![quantile_in(cause.during), quantile_in(cause.before)];
+    let groups = reader.aggregate(both, cause.population.clone(), Vec::new(), functions)?;
+    if let [State::Quantile(current), State::Quantile(baseline)] = groups.group_states(0).as_slice()
+        && let (Ok(current), Ok(baseline)) = (current.text(rank).parse::<f64>(), baseline.text(rank).parse::<f64>())
+        // An earlier incident is part of the preceding time range, but was excluded from the estimate.
+        && baseline < 2.0 * cause.finding.baseline
+    {
+        (cause.finding.current, cause.finding.baseline) = (current, baseline);
+    }
+    Ok(())
+}

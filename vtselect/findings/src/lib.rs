@@ -1,0 +1,61 @@
+//! Anomaly detection and trace analysis: which operations got worse and since when, how sets of spans differ, where
+//! time is spent, and what is unusual in a trace. Results are plain data for the web UI and other consumers. This
+//! module does not depend on HTTP or on any query language.
+//!
+//! | Analysis | Modules |
+//! |---|---|
+//! | Anomalies and their onset | `anomalies` drives the search. `operation_scan`, `queue_waits`, `call_counts` and `subgroups` read the `time_series` of each operation, `detector` finds a `change_point` in it, `root_cause` separates root causes from impacted callers, and `correlations` finds attribute values that explain them |
+//! | New versions and new errors | `versions`, `errors` |
+//! | How the traces of selected spans differ from others, and where their time is spent | `trace_comparison`, `time_breakdown`; `trace_sample` finds the traces to compare with |
+//! | Slow spans and how they differ from others; calls around a service | `span_comparison`, `neighborhood` |
+//! | Limiting the analysis when there are thousands of fields | `frequent_fields` |
+//! | Analysis of a single trace | [`trace`] |
+
+mod anomalies;
+mod call_counts;
+mod change_point;
+mod correlations;
+mod detector;
+mod errors;
+mod finding;
+mod frequent_fields;
+mod neighborhood;
+mod operation;
+mod operation_scan;
+mod queue_waits;
+mod reader;
+mod root_cause;
+mod span_comparison;
+mod subgroups;
+#[cfg(any(test, feature = "testing"))]
+#[allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    reason = "only tests use it"
+)]
+pub mod testing;
+#[cfg(test)]
+mod tests;
+mod time_breakdown;
+mod time_series;
+mod time_steps;
+pub mod trace;
+mod trace_comparison;
+mod trace_sample;
+mod versions;
+
+pub use anomalies::{AnomalyReport, DetectionDepth, detect_anomalies};
+pub use change_point::Proportion;
+pub use errors::{ErrorGroup, ErrorSummary, ErrorSummaryQuery, summarize_errors};
+pub use finding::{AnomalyFinding, AnomalySymptom, CallCountIncrease, CorrelatedValues, FieldValuePair};
+pub use neighborhood::calls_near;
+pub use operation::SpanOperation;
+pub use reader::{AnalysisReader, ExampleSpan};
+pub use span_comparison::{
+    OperationDurations, OverrepresentedValue, SelectionPreset, SpanDifferences, count_each, find_example, newest_start,
+    operation_durations, span_differences,
+};
+pub use time_breakdown::{OperationTime, PerTraceAverages, TimeBreakdown, TimeBreakdownQuery, break_down_time};
+pub use trace_comparison::{TraceDifferences, TraceValueDifference, trace_differences};
+pub use versions::{NewVersion, new_versions};

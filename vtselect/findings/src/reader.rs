@@ -1,0 +1,255 @@
+//! Storage queries for the analyses, restricted to the spans of one tenant that match a filter.
+
+use common_model::ids::{SpanId, TenantId, TraceId};
+use common_model::span::{Span, StatusCode, weight};
+use common_model::time::{TimeRange, UnixNanos};
+use common_model::value::AttrValue;
+use common_plan::contract::{DownsampledFlag, QueryError};
+use common_plan::query::states::StateList;
+use common_plan::query::traces::SummariesQuery;
+use common_plan::query::{
+    AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKey, GroupKeyValue, Predicate,
+    QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanField, SpanFilter,
+    TextMatch, TraceOrder,
+};
+use std::sync::Arc;
+use vtselect_runner::query::trailing_zero_bits_regex;
+
+use super::SpanOperation;
+
+/// Reads the spans under analysis. Its methods block, so they must run on the query thread pool.
+pub struct AnalysisReader<'a> {
+    /// Executes a plan and returns its complete result
+    pub execute: &'a dyn Fn(QueryPlan) -> Result<QueryResult, QueryError>,
+    /// Set once any result so far has come from downsampled data
+    pub downsampled: &'a DownsampledFlag,
+    pub tenant: TenantId,
+    pub filter: SpanFilter,
+}
+
+/// A span that serves as an example and identifies its trace.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ExampleSpan {
+    pub trace: TraceId,
+    pub span: SpanId,
+    pub start: UnixNanos,
+}
+
+/// A trace found by a search.
+pub(super) struct TraceSearchHit {
+    pub(super) example: ExampleSpan,
+    pub(super) operation: SpanOperation,
+    /// Number of spans in the whole trace
+    pub(super) span_count: u64,
+    /// True if the trace has a root and no span's parent is missing
+    pub(super) is_complete: bool,
+}
+
+impl AnalysisReader<'_> {
+    /// Returns a copy without the filter, for reading the context of a span whether or not it matches.
+    pub(super) fn unfiltered(&self) -> Self {
+        let filter = SpanFilter::All;
+        Self { filter, ..*self }
+    }
+
+    pub(super) fn query(
+        &self,
+        range: TimeRange,
+        filter: SpanFilter,
+        shape: QueryShape,
+    ) -> Result<QueryResult, QueryError> {
+        (self.execute)(QueryPlan {
+            tenant: self.tenant,
+            range,
+            filter: self.filter.clone().and(filter),
+            shape,
+        })
+    }
+
+    pub(super) fn query_groups(
+        &self,
+        range: TimeRange,
+        filter: SpanFilter,
+        shape: QueryShape,
+    ) -> Result<AggregateGroups, QueryError> {
+        match self.query(range, filter, shape)? {
+            QueryResult::Groups { groups, .. } => Ok(groups),
+            _ => Err(QueryError::unexpected()),
+        }
+    }
+
+    pub(super) fn aggregate(
+        &self,
+        range: TimeRange,
+        filter: SpanFilter,
+        by: Vec<GroupKey>,
+        functions: Vec<AggregateFunction>,
+    ) -> Result<AggregateGroups, QueryError> {
+        self.query_groups(range, filter, QueryShape::Aggregate(AggregateQuery { by, functions }))
+    }
+
+    /// Returns the mean weight of the matching spans, which is the factor by which downsampling inflates the variance
+    /// of their count. Evidence uses the count divided by this weight, because a span that represents twenty is still
+    /// one observation. Must be called after counting.
+    ///
+    /// # Errors
+    /// Returns an error if a storage query fails.
+    pub fn mean_weight(&self, range: TimeRange, filter: SpanFilter) -> Result<f64, QueryError> {
+        if !self.downsampled.is_set() {
+            return Ok(1.0);
+        }
+        let groups = self.aggregate(range, filter, vec![group_by(Column::weight())], vec![count(None)])?;
+        let mut weights = 0.0;
+        let mut spans = 0.0;
+        for group in 0..groups.len() {
+            let weight = match groups.key(group).next() {
+                Some(GroupKeyValue::Int(value)) => weight::from_int(value),
+                _ => 1,
+            };
+            weights += f64::from(weight) * group_number(&groups, 0, group);
+            spans += group_number(&groups, 0, group);
+        }
+        Ok(if spans > 0.0 { weights / spans } else { 1.0 })
+    }
+
+    /// Returns the [`Self::mean_weight`] of the selected spans in `population`, and that of the other spans.
+    pub(super) fn mean_weights(
+        &self,
+        range: TimeRange,
+        population: &SpanFilter,
+        selection: &SpanFilter,
+    ) -> Result<[f64; 2], QueryError> {
+        let weight_of = |side: SpanFilter| self.mean_weight(range, population.clone().and(side));
+        Ok([weight_of(selection.clone())?, weight_of(!selection.clone())?])
+    }
+
+    /// Returns the first `limit` traces that have a matching span.
+    pub(super) fn search(
+        &self,
+        range: TimeRange,
+        filter: SpanFilter,
+        order: TraceOrder,
+        limit: usize,
+    ) -> Result<Vec<TraceSearchHit>, QueryError> {
+        let columns = vec![Column::service().into(), Column::Field(SpanField::Kind).into()];
+        let shape = QueryShape::Summaries(SummariesQuery::new(limit, order, 1, columns));
+        let QueryResult::Summaries { found, .. } = self.query(range, filter, shape)? else {
+            return Err(QueryError::unexpected());
+        };
+        let found = found.iter().filter_map(|summary| {
+            let span = summary.sets.first()?.spans.first()?;
+            let text = |index: usize| span.values.get(index)?.as_ref().map(AttrValue::to_text);
+            let service = text(0).unwrap_or_default();
+            let kind = text(1).unwrap_or_default();
+            Some(TraceSearchHit {
+                example: ExampleSpan {
+                    trace: summary.trace_id,
+                    span: span.span_id,
+                    start: span.start,
+                },
+                operation: SpanOperation::from_strings(&service, Some(&span.name), &kind),
+                span_count: summary.counts().spans,
+                is_complete: summary.root.is_some() && summary.orphans == 0,
+            })
+        });
+        Ok(found.collect())
+    }
+
+    /// Returns up to about `limit` matching spans, in any order.
+    pub(super) fn spans(&self, range: TimeRange, filter: SpanFilter, limit: usize) -> Result<Vec<Span>, QueryError> {
+        let shape = QueryShape::Rows(RowsQuery {
+            projection: RowProjection::Spans,
+            order: RowOrder::Any,
+            limit: Some(limit),
+        });
+        let QueryResult::Rows { parts, .. } = self.query(range, filter, shape)? else {
+            return Err(QueryError::unexpected());
+        };
+        let spans = parts.into_iter().flat_map(|part| match part {
+            ResultRowBatch::Spans(spans) => spans,
+            ResultRowBatch::Columns(_) => Vec::new(),
+        });
+        Ok(spans.collect())
+    }
+}
+
+pub(super) fn group_by(column: Column) -> GroupKey {
+    GroupKey { column, bucket: None }
+}
+
+/// Counts the spans that match `condition`, or all spans if there is none.
+pub(super) fn count(condition: Option<SpanFilter>) -> AggregateFunction {
+    AggregateFunction {
+        kind: FunctionKind::Count,
+        columns: Vec::new(),
+        condition,
+    }
+}
+
+pub(super) fn field_function(kind: FunctionKind, field: SpanField) -> AggregateFunction {
+    AggregateFunction {
+        kind,
+        columns: vec![Column::Field(field)],
+        condition: None,
+    }
+}
+
+/// Returns the count or sum that a function computed for a group.
+pub(super) fn group_number(groups: &AggregateGroups, function: usize, group: usize) -> f64 {
+    let number = match groups.states(function) {
+        Some(StateList::Count(counts)) => counts.get(group).map(|count| count.get() as f64),
+        Some(StateList::Sum(sums)) => sums.get(group).map(common_plan::query::states::Sum::sum),
+        _ => None,
+    };
+    number.filter(|number| number.is_finite()).unwrap_or_default()
+}
+
+/// Returns the minimum or maximum start time that a function computed for a group.
+pub(super) fn group_timestamp(groups: &AggregateGroups, function: usize, group: usize) -> Option<UnixNanos> {
+    match groups.states(function)? {
+        StateList::Extreme(extremes) => extremes.get(group)?.text().parse().ok().map(UnixNanos),
+        _ => None,
+    }
+}
+
+/// Matches spans whose `field` is within both bounds, inclusive.
+pub(super) fn between(field: SpanField, min: u64, max: u64) -> SpanFilter {
+    let min = min.into();
+    let max = max.into();
+    SpanFilter::Test(Column::Field(field), Predicate::Int { min, max })
+}
+
+pub(super) fn failed() -> SpanFilter {
+    let error = StatusCode::ERROR.0.unsigned_abs().into();
+    between(SpanField::StatusCode, error, error)
+}
+
+pub(super) fn longer_than(nanos: u64) -> SpanFilter {
+    between(SpanField::Duration, nanos.saturating_add(1), u64::MAX)
+}
+
+/// Matches spans whose `column` equals `text`. The empty string matches spans without a value.
+pub(super) fn string_filter(column: Column, text: &str) -> SpanFilter {
+    match text {
+        "" => !SpanFilter::Test(column, Predicate::Text(TextMatch::Regex("(?s).".into()))),
+        text => SpanFilter::text_equals(column, text),
+    }
+}
+
+/// Matches spans with one of these ids.
+pub(super) fn id_filter(field: SpanField, ids: impl IntoIterator<Item = impl ToString>) -> SpanFilter {
+    let ids: Vec<Arc<str>> = ids.into_iter().map(|id| id.to_string().into()).collect();
+    SpanFilter::Test(Column::Field(field), Predicate::Text(TextMatch::In(ids)))
+}
+
+/// Returns a filter that samples traces by id, so that between half of `max_spans` and about `max_spans` of
+/// `total_spans` remain. Also returns how many spans each sampled span represents.
+pub(super) fn trace_sampling_filter(total_spans: f64, max_spans: usize) -> (SpanFilter, f64) {
+    let bits = (total_spans / max_spans as f64).log2().ceil().clamp(0.0, 32.0) as u32;
+    if bits == 0 {
+        return (SpanFilter::All, 1.0);
+    }
+    let suffix_match = Predicate::Text(TextMatch::Regex(trailing_zero_bits_regex(bits).into()));
+    let filter = SpanFilter::Test(Column::Field(SpanField::TraceId), suffix_match);
+    (filter, f64::from(bits).exp2())
+}

@@ -1,0 +1,189 @@
+//! Finds anomalies that are confined to one version, host, customer or region. Such a subgroup is too small to show in
+//! the time series of its operation.
+//!
+//! One scan counts, for each value of each field, the spans that fail or are slow for their operation. The few values
+//! whose counts changed most are then scanned separately.
+
+use super::change_point::{Proportion, find_changes};
+use super::detector::AnomalyCandidate;
+use super::finding::may_be_cause;
+use super::frequent_fields::count_values;
+use super::operation_scan::scan_operations;
+use super::reader::{AnalysisReader, failed, longer_than};
+use super::time_series::OperationSeries;
+use super::time_steps::{NANOS_PER_MINUTE, TimeSteps};
+use super::{FieldValuePair, SpanOperation};
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::contract::QueryError;
+use common_plan::query::{
+    AggregateGroups, AttrLevel, Column, DifferenceCategory, DifferencesQuery, GroupKeyValue, SpanFilter,
+};
+use common_plan::schedule::maybe_yield;
+use std::collections::BTreeMap;
+use vtselect_runner::query::differences::to_attr_value;
+
+/// Reading all fields is slow, so the scan covers about this many spans, within the minimum and maximum time window
+/// below.
+const MAX_SCANNED_SPANS: f64 = 3e6;
+const MIN_WINDOW_NANOS: u64 = 30 * NANOS_PER_MINUTE;
+const MAX_WINDOW_NANOS: u64 = 120 * NANOS_PER_MINUTE;
+/// Number of time steps. Storage drops a field if its number of values times steps is too large.
+const STEP_COUNT: u64 = 30;
+/// Only this many of the most frequent operations are used, because each adds a condition that is evaluated for spans.
+const MAX_OPERATIONS: usize = 300;
+/// A span is slow if it exceeds this multiple of its operation's median, rounded up to a power of two. A high
+/// percentile would hide anomalies that are lost in a long tail.
+const SLOW_MEDIAN_FACTOR: f64 = 1.5;
+/// Maximum number of values that are scanned separately.
+const MAX_EXAMINED_VALUES: usize = 3;
+const MIN_EVIDENCE: f64 = 4.0;
+
+/// Returns the time series of the most anomalous subgroups, and the number of values that were tested. Spans of
+/// operations that already appear in `candidates` are not counted as failed or slow.
+pub(super) fn read_subgroup_series(
+    reader: &AnalysisReader<'_>,
+    all_series: &[OperationSeries],
+    candidates: &[AnomalyCandidate],
+) -> Result<(Vec<OperationSeries>, usize), QueryError> {
+    let Some(recent) = all_series.first().map(|series| series.steps) else {
+        return Ok((Vec::new(), 0));
+    };
+    let steps = TimeSteps::in_whole_minutes(scan_window(all_series, recent), STEP_COUNT);
+    let query = DifferencesQuery {
+        selection: failed_or_slow_filter(all_series, candidates),
+        time: Some(steps.bucket()),
+    };
+    let groups = count_values(reader, steps.full_range(), SpanFilter::All, query)?;
+    let (values, tested_values) = most_changed_values(&groups, steps)?;
+    let mut subgroups = Vec::new();
+    for value in values {
+        for mut subgroup in scan_operations(reader, recent, &value.filter())? {
+            if is_sender_field(&value.column) {
+                backfill_baseline(&mut subgroup, all_series);
+            }
+            subgroup.subgroup = Some(value.clone());
+            subgroups.push(subgroup);
+        }
+    }
+    Ok((subgroups, tested_values))
+}
+
+fn scan_window(all_series: &[OperationSeries], steps: TimeSteps) -> TimeRange {
+    let mut counts = vec![0.0; steps.count()];
+    for cell in all_series.iter().flat_map(|series| &series.cells) {
+        if let Some(count) = counts.get_mut(cell.step) {
+            *count += cell.count;
+        }
+    }
+    let mut remaining = MAX_SCANNED_SPANS;
+    let too_early = counts.iter().rposition(|count| {
+        remaining -= count;
+        remaining < 0.0
+    });
+    let end = steps.full_range().end;
+    let length = end.0.saturating_sub(steps.start(too_early.unwrap_or_default()).0);
+    TimeRange::new(
+        UnixNanos(end.0.saturating_sub(length.clamp(MIN_WINDOW_NANOS, MAX_WINDOW_NANOS))),
+        end,
+    )
+}
+
+/// Returns a filter for spans that fail or are slow for their operation. Operations that are anomalous as a whole are
+/// excluded.
+fn failed_or_slow_filter(all_series: &[OperationSeries], candidates: &[AnomalyCandidate]) -> SpanFilter {
+    let anomalous: Vec<&SpanOperation> = candidates
+        .iter()
+        .map(|candidate| &candidate.finding.operation)
+        .collect();
+    let others = all_series
+        .iter()
+        .filter(|series| !anomalous.contains(&&series.operation));
+    let mut others: Vec<(f64, &OperationSeries)> = others.map(|series| (series.span_count(), series)).collect();
+    others.sort_by(|a, b| b.0.total_cmp(&a.0));
+    let mut by_threshold: BTreeMap<u64, Vec<SpanFilter>> = BTreeMap::new();
+    for (_, series) in others.into_iter().take(MAX_OPERATIONS) {
+        let threshold =
+            ((SLOW_MEDIAN_FACTOR * series.estimate_quantile(|_| true, 0.5)) as u64).checked_next_power_of_two();
+        let operation_filters = by_threshold.entry(threshold.unwrap_or(u64::MAX)).or_default();
+        operation_filters.push(series.operation.filter());
+    }
+    let slow = by_threshold.into_iter();
+    let slow = slow.map(|(threshold, operations)| longer_than(threshold).and(SpanFilter::any(operations)));
+    let failing = failed().and(!SpanFilter::any(
+        anomalous.into_iter().map(SpanOperation::filter).collect(),
+    ));
+    SpanFilter::any(slow.chain([failing]).collect())
+}
+
+/// Returns the values with the most evidence of a change, and the total number of values.
+fn most_changed_values(groups: &AggregateGroups, steps: TimeSteps) -> Result<(Vec<FieldValuePair>, usize), QueryError> {
+    let empty = vec![Proportion::default(); steps.count()];
+    let mut all = empty.clone();
+    let mut by_value = BTreeMap::new();
+    for entry in DifferencesQuery::decode_counts(groups) {
+        maybe_yield()?;
+        let series = match entry.category {
+            DifferenceCategory::All => &mut all,
+            DifferenceCategory::Value(column, value) if may_be_cause(&column) => {
+                let mut bytes = Vec::new();
+                value.write(&mut bytes);
+                &mut by_value.entry((column, bytes)).or_insert((value, empty.clone())).1
+            }
+            _ => continue,
+        };
+        if let Some(step) = series.get_mut(steps.index_of_key(entry.time.map(GroupKeyValue::Int))) {
+            step.total += entry.spans as f64;
+            step.hits += if entry.is_selected { entry.spans as f64 } else { 0.0 };
+        }
+    }
+    let tested_values = by_value.len();
+    let mut found = Vec::new();
+    for ((column, _), (value, mut series)) in by_value {
+        maybe_yield()?;
+        if is_sender_field(&column) {
+            let before_first_span = series
+                .iter_mut()
+                .zip(&all)
+                .take_while(|(value_step, _)| value_step.total <= 0.0);
+            before_first_span.for_each(|(value_step, all)| *value_step = *all);
+        }
+        let max_evidence = find_changes(&series).map(|change| change.evidence()).reduce(f64::max);
+        let value = to_attr_value(value);
+        found.extend(
+            max_evidence
+                .filter(|max_evidence| *max_evidence >= MIN_EVIDENCE)
+                .map(|max_evidence| (max_evidence, FieldValuePair { column, value })),
+        );
+    }
+    found.sort_by(|a, b| b.0.total_cmp(&a.0));
+    let top = found.into_iter().take(MAX_EXAMINED_VALUES);
+    Ok((top.map(|(_, value)| value).collect(), tested_values))
+}
+
+/// True if the field describes the sender rather than the request. A new version or host should behave like the earlier
+/// ones. A new customer need not, because its requests may simply be heavier.
+fn is_sender_field(column: &Column) -> bool {
+    !matches!(
+        column,
+        Column::Attr {
+            level: AttrLevel::Span,
+            ..
+        }
+    )
+}
+
+/// Fills in the time before a subgroup's first span from the series of its whole operation.
+fn backfill_baseline(subgroup: &mut OperationSeries, all_series: &[OperationSeries]) {
+    let first = subgroup.cells.iter().map(|cell| cell.step).min().unwrap_or_default();
+    let whole = all_series.iter().find(|series| series.operation == subgroup.operation);
+    let earlier = whole
+        .iter()
+        .flat_map(|series| &series.cells)
+        .filter(|cell| cell.step < first);
+    let original_len = subgroup.cells.len();
+    subgroup.cells.extend(earlier);
+    subgroup.whole_operation = whole
+        .filter(|_| subgroup.cells.len() > original_len)
+        .cloned()
+        .map(Box::new);
+}

@@ -1,0 +1,318 @@
+//! Baselines from the hour before a trace: how long operations take, how often they repeat a call, and how long their
+//! messages wait.
+
+use super::analysis::AnalyzedTrace;
+use super::causes::{self, TraceBaseline, TraceCause};
+use super::outline::clamp_nanos;
+use super::queue_waits::{self, QueueWait};
+use super::read::{TraceReader, id_filter, operation_filter, strings_filter};
+use common_model::span::Span;
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::contract::QueryError;
+use common_plan::query::states::State;
+use common_plan::query::{
+    AggregateFunction, AggregateGroups, Column, FunctionKind, GroupKeyValue, Predicate, RowOrder, SpanField, SpanFilter,
+};
+use futures::future::try_join_all;
+use hashbrown::HashMap;
+use std::cmp::Reverse;
+use std::sync::Arc;
+use std::time::Duration;
+
+const HOUR: Duration = Duration::from_secs(3_600);
+/// Minimum number of calls for a baseline.
+const MIN_BASELINE_CALLS: usize = 20;
+/// Maximum number of operations that get a baseline. Those with the longest calls on the critical path are chosen.
+const MAX_OPERATIONS: usize = 200;
+/// Maximum number of consumers that get a baseline wait. Those with the longest waits are chosen.
+const MAX_CONSUMERS: usize = 3;
+/// A sample is drawn from this many intervals of the hour, so that it does not consist only of the last minutes, which
+/// may be the incident.
+const SAMPLE_INTERVALS: u32 = 4;
+
+const NAME: Column = Column::Field(SpanField::Name);
+pub(super) const DURATION: Column = Column::Field(SpanField::Duration);
+
+/// A trace evaluated against the baseline of the preceding hour.
+#[derive(Debug)]
+pub struct TraceDiagnosis {
+    pub trace: Arc<AnalyzedTrace>,
+    /// At most three, the most severe first
+    pub causes: Vec<TraceCause>,
+    /// Queue waits found through parents and through links, longest first
+    pub waits: Vec<QueueWait>,
+    /// Median duration by [`super::OutlineSpan::operation`], for operations on the critical path that had enough calls
+    pub medians: HashMap<(u32, u32), i64>,
+}
+
+/// How a call's duration ranks among the calls of its operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DurationRank {
+    pub calls: u64,
+    /// Number of those calls that were faster, and that were slower
+    pub faster: u64,
+    pub slower: u64,
+    /// In nanoseconds
+    pub median: i64,
+}
+
+/// Returns the hour before `origin`. It excludes `origin`, and thus the trace itself.
+pub(super) fn hour_before(origin: UnixNanos) -> TimeRange {
+    TimeRange::new(
+        origin.saturating_sub(HOUR),
+        origin.saturating_sub(Duration::from_nanos(1)),
+    )
+}
+
+impl TraceReader<'_> {
+    /// Determines which spans are to blame, using the hour before the trace as the baseline.
+    pub async fn diagnose(self, trace: AnalyzedTrace) -> Result<TraceDiagnosis, QueryError> {
+        let origin = trace.outline.origin;
+        self.diagnose_with_baseline_before(Arc::new(trace), origin).await
+    }
+
+    /// Like `diagnose`, with the hour before another time as the baseline. Otherwise an incident that has lasted half
+    /// an hour would itself be the baseline.
+    pub async fn diagnose_with_baseline_before(
+        self,
+        trace: Arc<AnalyzedTrace>,
+        before: UnixNanos,
+    ) -> Result<TraceDiagnosis, QueryError> {
+        let shared = trace.clone();
+        let select_targets = move |_: &_| Ok::<_, QueryError>((longest_calls(&shared), causes::find_loops(&shared)));
+        let (operations, loops) = self.session.run_on_pool(select_targets).await?;
+        let calls = try_join_all(
+            loops
+                .iter()
+                .map(|group_index| self.baseline_call_count(&trace, *group_index, before)),
+        );
+        let (durations, calls, waits) = futures::try_join!(
+            self.median_durations(&trace, &operations, before),
+            calls,
+            self.waits_with_baseline(&trace, before)
+        )?;
+        let calls = loops.into_iter().zip(calls);
+        let calls = calls
+            .filter_map(|(group_index, baseline)| Some((group_index, baseline?)))
+            .collect();
+        let baseline = TraceBaseline { durations, calls };
+        let build_diagnosis = move |_: &_| {
+            Ok(TraceDiagnosis {
+                causes: causes::find_causes(&trace, &waits, &baseline),
+                trace,
+                waits,
+                medians: baseline.durations,
+            })
+        };
+        self.session.run_on_pool(build_diagnosis).await
+    }
+
+    /// Ranks a call that took `duration` among the calls in the hour before `origin`. `None` if there are too few of
+    /// them.
+    pub async fn duration_rank(
+        self,
+        (service, name): (&Arc<str>, &Arc<str>),
+        duration: u64,
+        origin: UnixNanos,
+    ) -> Result<Option<DurationRank>, QueryError> {
+        let duration_between = |min, max| Some(SpanFilter::Test(DURATION, Predicate::Int { min, max }));
+        let faster = duration_between(i64::MIN.into(), i128::from(duration) - 1);
+        let slower = duration_between(i128::from(duration) + 1, i128::from(u64::MAX) + 1);
+        let functions = vec![count(None), median_duration(), count(faster), count(slower)];
+        let filter = operation_filter(service, name);
+        let groups = self.groups(hour_before(origin), filter, Vec::new(), functions).await?;
+        let rank = |group| {
+            let number = |function| function_result(&groups, group, function).unwrap_or_default();
+            Some(DurationRank {
+                median: reliable_median(&groups, group)?,
+                calls: number(0),
+                faster: number(2),
+                slower: number(3),
+            })
+        };
+        Ok((0..groups.len()).find_map(rank))
+    }
+
+    async fn median_durations(
+        self,
+        trace: &AnalyzedTrace,
+        calls: &[usize],
+        before: UnixNanos,
+    ) -> Result<HashMap<(u32, u32), i64>, QueryError> {
+        let outline = &trace.outline;
+        let services = strings_filter(
+            Column::service(),
+            calls.iter().map(|span| outline.service(*span).clone()),
+        );
+        let filter = services.and(strings_filter(
+            NAME,
+            calls.iter().map(|span| outline.name(*span).clone()),
+        ));
+        let by = vec![Column::service(), NAME];
+        let functions = vec![count(None), median_duration()];
+        let groups = self.groups(hour_before(before), filter, by, functions).await?;
+        let named = |span: &usize| {
+            let names = (&**outline.service(*span), &**outline.name(*span));
+            (names, outline.spans[*span].operation())
+        };
+        let operations: HashMap<_, _> = calls.iter().map(named).collect();
+        let median = |group| {
+            let mut key = groups.key(group).map(key_str);
+            let operation = operations.get(&(key.next()?, key.next()?))?;
+            Some((*operation, reliable_median(&groups, group)?))
+        };
+        Ok((0..groups.len()).filter_map(median).collect())
+    }
+
+    /// Returns the median number of such calls that the parent operation of a call group makes in the baseline.
+    async fn baseline_call_count(
+        self,
+        trace: &AnalyzedTrace,
+        group_index: usize,
+        before: UnixNanos,
+    ) -> Result<Option<u64>, QueryError> {
+        let outline = &trace.outline;
+        let call_group = &trace.call_groups[group_index];
+        let Some(parent) = outline.spans[call_group.members[0]].parent.index() else {
+            return Ok(None);
+        };
+        let kind = Predicate::Is(i64::from(outline.spans[parent].kind.0).into());
+        let mut filter = operation_filter(outline.service(parent), outline.name(parent));
+        // The client and server spans of a call within one service may have the same name.
+        if outline.spans[parent].kind.0 != 0 {
+            filter = filter.and(SpanFilter::Test(Column::Field(SpanField::Kind), kind));
+        }
+        let parents = self.sample(filter, before).await?;
+        if parents.len() < MIN_BASELINE_CALLS {
+            return Ok(None);
+        }
+        let filter = id_filter(SpanField::TraceId, parents.iter().map(|span| span.trace_id)).and(id_filter(
+            SpanField::ParentSpanId,
+            parents.iter().map(|span| span.span_id),
+        ));
+        let ids = [SpanField::TraceId, SpanField::ParentSpanId].map(Column::Field);
+        let by = ids.into_iter().chain([Column::service(), NAME]).collect();
+        let groups = self.groups(TimeRange::ALL, filter, by, vec![count(None)]).await?;
+        let mut calls: HashMap<_, u64> = parents.iter().map(|span| ((span.trace_id, span.span_id), 0)).collect();
+        for group in 0..groups.len() {
+            if let [
+                GroupKeyValue::TraceId(trace),
+                GroupKeyValue::SpanId(parent),
+                service,
+                name,
+            ] = groups.key(group).collect::<Vec<_>>()[..]
+                && call_group.matches(key_str(service), key_str(name))
+                && let Some(calls) = calls.get_mut(&(trace, parent))
+            {
+                *calls += function_result(&groups, group, 0).unwrap_or_default();
+            }
+        }
+        Ok(upper_median(calls.into_values().collect()))
+    }
+
+    /// Returns all queue waits of a trace. The longest ones get a baseline.
+    async fn waits_with_baseline(self, trace: &AnalyzedTrace, before: UnixNanos) -> Result<Vec<QueueWait>, QueryError> {
+        let linked = self.waits_by_links(&trace.outline).await?;
+        let mut waits = queue_waits::longest_waits(trace.waits.iter().cloned().chain(linked).collect());
+        let mut consumers = Vec::new();
+        for wait in &waits {
+            if consumers.len() < MAX_CONSUMERS && !consumers.contains(&wait.consumer) {
+                consumers.push(wait.consumer.clone());
+            }
+        }
+        for consumer in consumers {
+            let filter = operation_filter(&consumer.0, &consumer.1);
+            let messages = self.consumed_messages(&self.sample(filter, before).await?).await?;
+            let waited: Vec<i64> = messages.iter().flatten().map(|message| message.waited).collect();
+            let baseline = Some(waited)
+                .filter(|waited| waited.len() >= MIN_BASELINE_CALLS)
+                .and_then(upper_median);
+            for wait in waits.iter_mut().filter(|wait| wait.consumer == consumer) {
+                wait.baseline = baseline;
+            }
+        }
+        Ok(waits)
+    }
+
+    /// Returns the first spans of each interval of the hour before `origin`.
+    async fn sample(self, filter: SpanFilter, origin: UnixNanos) -> Result<Vec<Span>, QueryError> {
+        let order = RowOrder::ByNumber {
+            column: Column::Field(SpanField::Start),
+            descending: false,
+        };
+        let intervals = (0..SAMPLE_INTERVALS).map(|interval| {
+            let end = origin.saturating_sub(HOUR / SAMPLE_INTERVALS * interval);
+            let range = TimeRange::new(end.saturating_sub(HOUR / SAMPLE_INTERVALS), hour_before(end).end);
+            self.spans(range, filter.clone(), Some((MIN_BASELINE_CALLS, order.clone())))
+        });
+        let mut sample = Vec::new();
+        for mut spans in try_join_all(intervals).await? {
+            spans.sort_by_key(|span| span.start);
+            sample.extend(spans.into_iter().take(MIN_BASELINE_CALLS));
+        }
+        Ok(sample)
+    }
+}
+
+/// Returns the longest call of each operation on the critical path, longest first.
+fn longest_calls(trace: &AnalyzedTrace) -> Vec<usize> {
+    let spans = &trace.outline.spans;
+    let mut longest: HashMap<(u32, u32), usize> = HashMap::new();
+    for index in (0..spans.len()).filter(|index| trace.path.on_path[*index]) {
+        let known = longest.entry(spans[index].operation()).or_insert(index);
+        if spans[index].duration > spans[*known].duration {
+            *known = index;
+        }
+    }
+    let mut calls: Vec<usize> = longest.into_values().collect();
+    calls.sort_unstable_by_key(|index| (Reverse(spans[*index].duration), *index));
+    calls.truncate(MAX_OPERATIONS);
+    calls
+}
+
+fn count(condition: Option<SpanFilter>) -> AggregateFunction {
+    AggregateFunction {
+        kind: FunctionKind::Count,
+        columns: Vec::new(),
+        condition,
+    }
+}
+
+pub(super) fn median_duration() -> AggregateFunction {
+    AggregateFunction {
+        kind: FunctionKind::Quantile { at: vec![0.5] },
+        columns: vec![DURATION],
+        condition: None,
+    }
+}
+
+/// Returns the result of a [`count`] or [`median_duration`] function for a group.
+pub(super) fn function_result(groups: &AggregateGroups, group: usize, function: usize) -> Option<u64> {
+    match groups.group_states(group).get(function)? {
+        State::Count(count) => Some(count.get()),
+        // For many values the median is an estimate, which may be fractional.
+        State::Quantile(all) => all.text(0.5).parse::<f64>().ok().map(|median| median.round() as u64),
+        _ => None,
+    }
+}
+
+/// Returns the median of a group whose first two functions are a count and the median. `None` if it has too few calls.
+fn reliable_median(groups: &AggregateGroups, group: usize) -> Option<i64> {
+    let has_enough_calls = function_result(groups, group, 0)? >= MIN_BASELINE_CALLS as u64;
+    function_result(groups, group, 1)
+        .filter(|_| has_enough_calls)
+        .map(clamp_nanos)
+}
+
+fn key_str(key: GroupKeyValue<'_>) -> &str {
+    match key {
+        GroupKeyValue::Text(text) | GroupKeyValue::Formatted(text) => text,
+        _ => "",
+    }
+}
+
+/// Returns the median. For an even number of values, the upper of the two middle ones.
+pub(super) fn upper_median<T: Ord + Copy>(mut values: Vec<T>) -> Option<T> {
+    values.sort_unstable();
+    values.get(values.len() / 2).copied()
+}

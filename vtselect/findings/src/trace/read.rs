@@ -1,0 +1,275 @@
+//! Storage queries for trace outlines, and for the spans and statistics that they are compared with.
+
+use super::analysis::AnalyzedTrace;
+use super::outline::{OutlineStrings, TraceOutline};
+use super::records::OutlineRecord;
+use common_model::ids::{SpanId, TenantId, TraceId};
+use common_model::span::{Span, Trace};
+use common_model::time::TimeRange;
+use common_model::value::AttrValue;
+use common_plan::contract::QueryError;
+use common_plan::query::{
+    AggregateFunction, AggregateGroups, AggregateQuery, Column, GroupKey, Predicate, QueryPlan, QueryResult,
+    QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanField, SpanFilter, TextMatch,
+};
+use common_plan::schedule::{maybe_yield, reserve_memory};
+use hashbrown::HashMap;
+use std::sync::Arc;
+use vtselect_runner::query::QuerySession;
+
+/// Memory needed per span while it is read and analyzed.
+const BYTES_PER_SPAN: usize = 256;
+
+/// The fields read for each span, in the order that [`OutlineCollector::parse_record`] expects.
+const OUTLINE_FIELDS: [SpanField; 7] = [
+    SpanField::SpanId,
+    SpanField::ParentSpanId,
+    SpanField::Start,
+    SpanField::Duration,
+    SpanField::Kind,
+    SpanField::StatusCode,
+    SpanField::Name,
+];
+
+/// Reads traces within the limits of one request. All its errors come from executing query plans.
+#[derive(Clone, Copy)]
+pub struct TraceReader<'a> {
+    pub session: &'a QuerySession,
+    pub tenant: TenantId,
+}
+
+impl TraceReader<'_> {
+    /// Returns the outlines in the order of `ids`, omitting unknown traces. Each span gets the first of `attributes`
+    /// for which it has a value.
+    pub async fn outlines(self, ids: &[TraceId], attributes: Vec<Column>) -> Result<Vec<TraceOutline>, QueryError> {
+        if ids.is_empty() {
+            return Ok(Vec::new());
+        }
+        // For a single trace, skip the trace id column: it is the same for all spans, and there may be many.
+        let mut columns = Vec::from_iter((ids.len() > 1).then_some(Column::Field(SpanField::TraceId)));
+        columns.extend(OUTLINE_FIELDS.map(Column::Field));
+        columns.push(Column::service());
+        columns.extend(attributes);
+        let filter = id_filter(SpanField::TraceId, ids);
+        let parts = self
+            .rows(TimeRange::ALL, filter, all_rows(RowProjection::Columns(columns)))
+            .await?;
+        let ids = ids.to_vec();
+        self.session.run_on_pool(move |_| build_outlines(&ids, &parts)).await
+    }
+
+    /// Like `outlines`, but also analyzes each trace.
+    pub async fn analyzed_traces(
+        self,
+        ids: &[TraceId],
+        attributes: Vec<Column>,
+    ) -> Result<Vec<AnalyzedTrace>, QueryError> {
+        let outlines = self.outlines(ids, attributes).await?;
+        let analyze = move |_: &_| outlines.into_iter().map(AnalyzedTrace::new).collect();
+        self.session.run_on_pool(analyze).await
+    }
+
+    /// Returns the given spans of a trace with all their data, sorted by start time.
+    pub async fn spans_by_id(self, trace: TraceId, ids: &[SpanId]) -> Result<Vec<Span>, QueryError> {
+        let filter = id_filter(SpanField::TraceId, [trace]).and(id_filter(SpanField::SpanId, ids));
+        // The client and server spans of a call may share an id, and a faulty sender may use one id for all spans.
+        let spans = self.spans(TimeRange::ALL, filter, Some((4 * ids.len().max(1), RowOrder::Any)));
+        Ok(Trace::new(trace, spans.await?).spans)
+    }
+
+    /// True if the trace has at least one stored span.
+    pub async fn is_stored(self, trace: TraceId) -> Result<bool, QueryError> {
+        let filter = id_filter(SpanField::TraceId, [trace]);
+        Ok(!self
+            .spans(TimeRange::ALL, filter, Some((1, RowOrder::Any)))
+            .await?
+            .is_empty())
+    }
+
+    async fn query(self, range: TimeRange, filter: SpanFilter, shape: QueryShape) -> Result<QueryResult, QueryError> {
+        let plan = QueryPlan {
+            tenant: self.tenant,
+            range,
+            filter,
+            shape,
+        };
+        self.session.execute(plan).await
+    }
+
+    async fn rows(
+        self,
+        range: TimeRange,
+        filter: SpanFilter,
+        query: RowsQuery,
+    ) -> Result<Vec<ResultRowBatch>, QueryError> {
+        match self.query(range, filter, QueryShape::Rows(query)).await? {
+            QueryResult::Rows { parts, .. } => Ok(parts),
+            _ => Err(QueryError::Storage("the storage response has no rows".to_owned())),
+        }
+    }
+
+    /// Returns full spans, in any order. A limit applies to each storage node separately.
+    pub(super) async fn spans(
+        self,
+        range: TimeRange,
+        filter: SpanFilter,
+        limit_and_order: Option<(usize, RowOrder)>,
+    ) -> Result<Vec<Span>, QueryError> {
+        let query = limit_and_order.map_or(all_rows(RowProjection::Spans), |(limit, order)| RowsQuery {
+            projection: RowProjection::Spans,
+            order,
+            limit: Some(limit),
+        });
+        let spans = |part| match part {
+            ResultRowBatch::Spans(spans) => spans,
+            ResultRowBatch::Columns(_) => Vec::new(),
+        };
+        let parts = self.rows(range, filter, query).await?;
+        Ok(parts.into_iter().flat_map(spans).collect())
+    }
+
+    pub(super) async fn groups(
+        self,
+        range: TimeRange,
+        filter: SpanFilter,
+        by: Vec<Column>,
+        functions: Vec<AggregateFunction>,
+    ) -> Result<AggregateGroups, QueryError> {
+        let by = by.into_iter().map(|column| GroupKey { column, bucket: None }).collect();
+        match (self.query(range, filter, QueryShape::Aggregate(AggregateQuery { by, functions }))).await? {
+            QueryResult::Groups { groups, .. } => Ok(groups),
+            _ => Err(QueryError::Storage("the storage response has no groups".to_owned())),
+        }
+    }
+}
+
+fn all_rows(projection: RowProjection) -> RowsQuery {
+    RowsQuery {
+        projection,
+        order: RowOrder::Any,
+        limit: None,
+    }
+}
+
+/// Matches spans with one of these ids.
+pub(super) fn id_filter(field: SpanField, ids: impl IntoIterator<Item = impl ToString>) -> SpanFilter {
+    strings_filter(Column::Field(field), ids.into_iter().map(|id| id.to_string().into()))
+}
+
+/// Matches spans with one of these values. The empty string also matches spans without a value.
+pub(super) fn strings_filter(column: Column, values: impl IntoIterator<Item = Arc<str>>) -> SpanFilter {
+    let mut values: Vec<Arc<str>> = values.into_iter().collect();
+    values.sort_unstable();
+    values.dedup();
+    let empty_value = values.first().filter(|text| text.is_empty());
+    let mut alternatives = Vec::from_iter(empty_value.map(|_| !SpanFilter::Test(column.clone(), Predicate::Exists)));
+    alternatives.push(SpanFilter::Test(column, Predicate::Text(TextMatch::In(values))));
+    SpanFilter::any(alternatives)
+}
+
+/// Matches the spans of an operation.
+pub(super) fn operation_filter(service: &Arc<str>, name: &Arc<str>) -> SpanFilter {
+    strings_filter(Column::service(), [service.clone()])
+        .and(strings_filter(Column::Field(SpanField::Name), [name.clone()]))
+}
+
+fn build_outlines(ids: &[TraceId], parts: &[ResultRowBatch]) -> Result<Vec<TraceOutline>, QueryError> {
+    let mut collector = OutlineCollector::default();
+    let single_trace = ids.first().copied().filter(|_| ids.len() == 1);
+    for part in parts {
+        let ResultRowBatch::Columns(rows) = part else { continue };
+        reserve_memory(rows.len * BYTES_PER_SPAN, "the outline of a trace")?;
+        for row in 0..rows.len {
+            if row % 256 == 0 {
+                maybe_yield()?;
+            }
+            let mut values = rows.columns.iter().map(|column| column.get(row));
+            let trace = single_trace.or_else(|| values.next()??.as_str()?.parse().ok());
+            if let (Some(trace), Some(record)) = (trace, collector.parse_record(values)) {
+                collector.traces.entry(trace).or_default().push(record);
+            }
+        }
+    }
+    let strings = Arc::new(OutlineStrings {
+        names: collector.names.list,
+        services: collector.services.list,
+        attributes: collector.attributes.list,
+    });
+    let outline = |id: &TraceId| TraceOutline::from_records(*id, collector.traces.remove(id)?, strings.clone());
+    Ok(ids.iter().filter_map(outline).collect())
+}
+
+/// Interns strings and assigns them consecutive codes.
+#[derive(Default)]
+struct OutlineStringInterner {
+    codes: HashMap<Arc<str>, u32>,
+    list: Vec<Arc<str>>,
+}
+
+impl OutlineStringInterner {
+    fn intern(&mut self, text: Arc<str>) -> u32 {
+        let next = self.list.len() as u32;
+        *self.codes.entry(text).or_insert_with_key(|text| {
+            self.list.push(text.clone());
+            next
+        })
+    }
+}
+
+/// Collects the spans of traces from result rows.
+#[derive(Default)]
+struct OutlineCollector {
+    traces: HashMap<TraceId, Vec<OutlineRecord>>,
+    names: OutlineStringInterner,
+    services: OutlineStringInterner,
+    attributes: OutlineStringInterner,
+}
+
+impl OutlineCollector {
+    /// Parses a span from the values that follow the trace id.
+    fn parse_record(&mut self, mut values: impl Iterator<Item = Option<AttrValue>>) -> Option<OutlineRecord> {
+        let mut next = || values.next().flatten();
+        let id = next()?.as_str()?.parse().ok()?;
+        let parent = next().and_then(|parent| parent.as_str()?.parse().ok());
+        let start = to_u64(next());
+        let duration = to_u64(next());
+        // Values that OTLP does not define are treated as unset.
+        let defined = |value, max: u8| u8::try_from(to_u64(value)).ok().filter(|code| *code <= max);
+        let kind = defined(next(), 5);
+        let status = defined(next(), 2);
+        let name = to_shared_str(next());
+        let service = to_shared_str(next());
+        let attribute = values
+            .flatten()
+            .map(|value| to_shared_str(Some(value)))
+            .find(|text| !text.is_empty());
+        Some(OutlineRecord {
+            start,
+            id,
+            kind: kind.unwrap_or_default(),
+            name: self.names.intern(name),
+            parent,
+            duration,
+            status: status.unwrap_or_default(),
+            service: self.services.intern(service),
+            attribute: attribute.map(|text| self.attributes.intern(text)),
+        })
+    }
+}
+
+/// Converts a value to an unsigned integer. Large numbers arrive as strings.
+fn to_u64(value: Option<AttrValue>) -> u64 {
+    match value {
+        Some(AttrValue::Int(number)) => u64::try_from(number).unwrap_or_default(),
+        Some(AttrValue::Str(text)) => text.parse().unwrap_or_default(),
+        _ => 0,
+    }
+}
+
+fn to_shared_str(value: Option<AttrValue>) -> Arc<str> {
+    match value {
+        None => Arc::default(),
+        Some(AttrValue::Str(text)) => text,
+        Some(value) => value.to_text().into(),
+    }
+}

@@ -1,0 +1,149 @@
+//! `collapse_nums`: replaces numbers with placeholders, so that strings that differ only in numbers become equal.
+
+use std::borrow::Cow;
+
+use super::super::super::ast::pipes;
+use super::super::super::is_word_char;
+use super::super::RowBlock;
+use super::per_block::update_column;
+use super::{BlockTransform, PipeCondition};
+
+pub(super) struct CollapseNumsExec {
+    args: pipes::CollapseNumsPipe,
+    condition: PipeCondition,
+}
+
+impl CollapseNumsExec {
+    pub(super) fn new(args: &pipes::CollapseNumsPipe, condition: PipeCondition) -> Self {
+        let args = args.clone();
+        Self { args, condition }
+    }
+}
+
+impl BlockTransform for CollapseNumsExec {
+    fn apply(&mut self, rows: &mut RowBlock) {
+        let prettify = self.args.prettify;
+        update_column(
+            rows,
+            &self.args.field,
+            &self.condition.mask(rows),
+            |value| match collapse_numbers(value) {
+                Cow::Owned(text) if prettify => Cow::Owned(prettify_placeholders(text)),
+                text if prettify && text.contains(NUMBER_PLACEHOLDER) => {
+                    Cow::Owned(prettify_placeholders(text.into_owned()))
+                }
+                text => text,
+            },
+        );
+    }
+}
+
+const NUMBER_PLACEHOLDER: &str = "<N>";
+
+/// Replaces decimal and hexadecimal numbers with `<N>`.
+pub fn collapse_numbers(text: &str) -> Cow<'_, str> {
+    let mut out = String::new();
+    let mut copied = 0;
+    let mut offset = 0;
+    while let Some(start) = number_start(text, offset) {
+        let digits = text.get(start..).unwrap_or("");
+        let length = digits
+            .bytes()
+            .position(|b| !b.is_ascii_hexdigit())
+            .unwrap_or(digits.len());
+        offset = start + length;
+        let head = text.get(..start).unwrap_or("");
+        let tail = text.get(offset..).unwrap_or("");
+        if is_number(head, digits.get(..length).unwrap_or(""), tail) {
+            out.push_str(text.get(copied..start).unwrap_or(""));
+            out.push_str(NUMBER_PLACEHOLDER);
+            copied = offset;
+        }
+    }
+    if copied == 0 {
+        return Cow::Borrowed(text);
+    }
+    out.push_str(text.get(copied..).unwrap_or(""));
+    Cow::Owned(out)
+}
+
+/// Finds the next hex digit at or after `from` that starts a word or follows a letter that often precedes numbers.
+fn number_start(text: &str, from: usize) -> Option<usize> {
+    let mut before = text.get(..from)?.bytes().next_back();
+    for (offset, byte) in text.bytes().enumerate().skip(from) {
+        let starts = before.is_none_or(|b| !is_word_byte(b) || b"_TXxvshm".contains(&b));
+        if byte.is_ascii_hexdigit() && starts {
+            return Some(offset);
+        }
+        before = Some(byte);
+    }
+    None
+}
+
+/// True if `digits`, found between `head` and `tail`, is a number. The letters `a` to `f` also occur in words such as
+/// `dead`, `exceeded` and `sha256`, so digit runs that contain them must meet stricter conditions.
+fn is_number(head: &str, digits: &str, tail: &str) -> bool {
+    let after = tail.bytes().next();
+    if digits.bytes().all(|b| b.is_ascii_digit()) {
+        return after.is_none_or(|b| !is_word_byte(b) || b"_TZsmhun".contains(&b));
+    }
+    if digits.len() < MIN_HEX_LEN || !digits.len().is_multiple_of(2) || after.is_some_and(|b| b.is_ascii_alphabetic()) {
+        return false;
+    }
+    if head.ends_with("0x") || head.ends_with("0X") {
+        return true;
+    }
+    if head.ends_with(|c: char| c.is_ascii_alphabetic()) {
+        return digits.starts_with(|c: char| c.is_ascii_digit());
+    }
+    digits.len() >= MIN_LETTERS_ONLY_HEX_LEN
+        || digits.bytes().any(|b| b.is_ascii_digit())
+        || is_between_numbers(head, tail)
+}
+
+/// Minimum length of a hexadecimal number. It excludes `be`, `add` and `a1`.
+const MIN_HEX_LEN: usize = 4;
+/// From this length on, hex letters alone count as a number. The longest such words are `decade` and `defaced`.
+const MIN_LETTERS_ONLY_HEX_LEN: usize = 8;
+
+/// True if there are hexadecimal groups on both sides, joined by dashes as in a UUID. About one in 25 UUIDs has a group
+/// of letters only.
+fn is_between_numbers(head: &str, tail: &str) -> bool {
+    let is_hex = |part: Option<&str>| {
+        part.is_some_and(|part| part.len() >= MIN_HEX_LEN && part.bytes().all(|b| b.is_ascii_hexdigit()))
+    };
+    let is_separator = |c: char| !c.is_ascii_alphanumeric();
+    is_hex(head.strip_suffix('-').and_then(|head| head.rsplit(is_separator).next()))
+        && is_hex(tail.strip_prefix('-').and_then(|tail| tail.split(is_separator).next()))
+}
+
+/// Bytes of non-ASCII characters do not count as word characters here.
+fn is_word_byte(byte: u8) -> bool {
+    byte.is_ascii() && is_word_char(char::from(byte))
+}
+
+/// Merges placeholder sequences that form an id, address, time or date into a single placeholder.
+pub(super) fn prettify_placeholders(text: String) -> String {
+    let text = text
+        .replace("<N>-<N>-<N>-<N>-<N>", "<UUID>")
+        .replace("<N>.<N>.<N>.<N>", "<IP4>");
+    let text = replace_with_tail(&text, "<N>:<N>:<N>", "<TIME>", &[".<N>", ",<N>"])
+        .replace("<N>-<N>-<N>", "<DATE>")
+        .replace("<N>/<N>/<N>", "<DATE>");
+    let zones = ["Z", "-<N>:<N>", "+<N>:<N>"];
+    let text = replace_with_tail(&text, "<DATE>T<TIME>", "<DATETIME>", &zones);
+    replace_with_tail(&text, "<DATE> <TIME>", "<DATETIME>", &zones)
+}
+
+/// Replaces `old` with `new`, and also removes one of `tails` if it follows directly.
+fn replace_with_tail(text: &str, old: &str, new: &str, tails: &[&str]) -> String {
+    let mut out = String::with_capacity(text.len());
+    let mut rest = text;
+    while let Some((before, after)) = rest.split_once(old) {
+        out.push_str(before);
+        out.push_str(new);
+        let tail = tails.iter().find_map(|tail| after.strip_prefix(tail));
+        rest = tail.unwrap_or(after);
+    }
+    out + rest
+}

@@ -1,0 +1,157 @@
+//! Pipe executors, one per file, and the mapping from AST nodes to executors.
+//!
+//! To add a pipe, add a file and a line in [`build`]. Most pipes process one block at a time ([`PerBlockExec`]). The
+//! others buffer rows, groups or counts and track the memory for them.
+
+mod blocks_count;
+mod coalesce;
+mod collapse_nums;
+mod condition;
+mod decolorize;
+mod delete;
+mod drop_empty_fields;
+mod extract;
+mod extract_regexp;
+mod facets;
+mod field_names;
+mod field_values;
+mod fields;
+mod filter;
+mod format;
+mod generate_sequence;
+mod hash;
+mod join;
+mod json_array_concat;
+mod json_array_len;
+mod len;
+mod limit;
+mod mapping;
+mod math;
+mod number;
+mod offset;
+mod overwrite;
+mod pack;
+mod per_block;
+mod random;
+mod replace;
+mod running_stats;
+mod sample;
+mod sort;
+mod split;
+mod stats;
+#[cfg(test)]
+mod tests;
+mod time_add;
+mod top;
+mod union_pipe;
+mod uniq;
+mod unix_time;
+mod unpack;
+mod unpack_words;
+mod unroll;
+
+pub use collapse_nums::collapse_numbers;
+pub use condition::distinct_subquery_values;
+pub use facets::FacetsBuilder;
+
+use super::super::ast::Pipe as PipeNode;
+use super::{ExecContext, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink};
+use condition::PipeCondition;
+use per_block::{BlockTransform, PerBlockExec};
+
+/// Distinct value tuples whose rows have already been counted.
+pub trait CountedTuples {
+    /// Number of rows for each tuple.
+    fn counts(&self) -> &[u64];
+    /// Returns the values of the tuples with the given indexes.
+    fn rows(&mut self, tuples: &[usize]) -> RowBlock;
+}
+
+/// Produces the output of a counting pipe (`uniq`, `top`, `field_values`) from precomputed counts. Fails for any other
+/// pipe.
+pub fn emit_from_counts(
+    node: &PipeNode,
+    counted: &mut dyn CountedTuples,
+    context: &ExecContext,
+    out: &mut RowBlockSink<'_>,
+) -> Result<(), ExecError> {
+    let memory = MemoryReservation::new(&context.query, node.name());
+    match node {
+        PipeNode::Top(args) => top::emit_from_counts(args, counted, memory, out),
+        PipeNode::Uniq(args) => uniq::emit_from_counts(args.hits.as_deref(), args.limit, counted, out),
+        PipeNode::FieldValues(args) => {
+            uniq::emit_from_counts(Some(field_values::hits_field(args)), args.limit, counted, out)
+        }
+        other => Err(ExecError::Unsupported(format!("pipe `{}` over counts", other.name()))),
+    }
+}
+
+/// Builds the executor for a pipe. Fails for a pipe that is parsed but cannot be executed.
+pub(super) fn build(node: &PipeNode, context: &ExecContext) -> Result<Box<dyn PipeExec>, ExecError> {
+    let memory = || MemoryReservation::new(&context.query, node.name());
+    let condition = |filter| PipeCondition::new(filter, context);
+    Ok(match node {
+        PipeNode::BlocksCount(args) => Box::new(blocks_count::BlocksCountExec::new(args)),
+        PipeNode::Coalesce(args) => block(coalesce::CoalesceExec::new(args)),
+        PipeNode::CollapseNums(args) => block(collapse_nums::CollapseNumsExec::new(args, condition(&args.condition)?)),
+        PipeNode::Copy(args) => block(mapping::CopyExec::new(args)),
+        PipeNode::Decolorize(args) => block(decolorize::DecolorizeExec::new(args)),
+        PipeNode::Delete(args) => block(delete::DeleteExec::new(args)),
+        PipeNode::DropEmptyFields(_) => block(drop_empty_fields::DropEmptyFieldsExec),
+        PipeNode::Extract(args) => block(extract::ExtractExec::new(args, condition(&args.condition)?)),
+        PipeNode::ExtractRegexp(args) => block(extract_regexp::ExtractRegexpExec::new(
+            args,
+            condition(&args.condition)?,
+        )),
+        PipeNode::Facets(args) => Box::new(facets::FacetsExec::new(args, memory())),
+        PipeNode::FieldNames(args) => Box::new(field_names::FieldNamesExec::new(args, memory())),
+        PipeNode::FieldValues(args) => Box::new(field_values::new(args, memory())),
+        PipeNode::Fields(args) => block(fields::KeepFieldsExec::new(args)),
+        PipeNode::Filter(args) => Box::new(filter::FilterExec::new(args, context)?),
+        PipeNode::First(args) => sort::new(&args.to_first_sort(), memory()),
+        PipeNode::Format(args) => block(format::FormatExec::new(args, condition(&args.condition)?)),
+        PipeNode::GenerateSequence(args) => Box::new(generate_sequence::GenerateSequenceExec::new(args)),
+        PipeNode::Hash(args) => block(hash::HashExec::new(args)),
+        PipeNode::Join(args) => Box::new(join::JoinExec::new(args, context, memory())),
+        PipeNode::JsonArrayConcat(args) => block(json_array_concat::JsonArrayConcatExec::new(args)),
+        PipeNode::JsonArrayLen(args) => block(json_array_len::JsonArrayLenExec::new(args)),
+        PipeNode::Last(args) => sort::new(&args.to_last_sort(), memory()),
+        PipeNode::Len(args) => block(len::LenExec::new(args)),
+        PipeNode::Limit(args) => Box::new(limit::LimitExec::new(args)),
+        PipeNode::Math(args) => block(math::MathExec::new(args, context.now)),
+        PipeNode::Offset(args) => Box::new(offset::OffsetExec::new(args)),
+        PipeNode::PackJson(args) => block(pack::PackExec::json(args)),
+        PipeNode::PackLogfmt(args) => block(pack::PackExec::logfmt(args)),
+        PipeNode::Rename(args) => block(mapping::RenameExec::new(args)),
+        PipeNode::Replace(args) => block(replace::ReplaceExec::new(args, condition(&args.condition)?)),
+        PipeNode::ReplaceRegexp(args) => block(replace::ReplaceRegexpExec::new(args, condition(&args.condition)?)),
+        PipeNode::RunningStats(args) => Box::new(running_stats::RunningStatsExec::running(args, memory())),
+        PipeNode::Sample(args) => block(sample::SampleExec::new(args)),
+        PipeNode::Sort(args) => sort::new(args, memory()),
+        PipeNode::Split(args) => block(split::SplitExec::new(args)),
+        PipeNode::Stats(args) => Box::new(stats::StatsExec::new(args, context, memory())?),
+        PipeNode::TimeAdd(args) => block(time_add::TimeAddExec::new(args)),
+        PipeNode::Top(args) => Box::new(top::TopExec::new(args, memory())),
+        PipeNode::TotalStats(args) => Box::new(running_stats::RunningStatsExec::total(args, memory())),
+        PipeNode::Union(args) => Box::new(union_pipe::UnionExec::new(args, context)),
+        PipeNode::Uniq(args) => Box::new(uniq::UniqExec::new(args, memory())),
+        PipeNode::UnpackJson(args) => block(unpack::UnpackExec::json(args, condition(&args.condition)?)),
+        PipeNode::UnpackLogfmt(args) => block(unpack::UnpackExec::logfmt(args, condition(&args.condition)?)),
+        PipeNode::UnpackSyslog(args) => {
+            let condition = condition(&args.condition)?;
+            block(unpack::UnpackExec::syslog(args, condition, context.now))
+        }
+        PipeNode::UnpackWords(args) => block(unpack_words::UnpackWordsExec::new(args)),
+        PipeNode::Unroll(args) => Box::new(unroll::UnrollExec::new(args, condition(&args.condition)?)),
+        PipeNode::BlockStats(_)
+        | PipeNode::QueryStats(_)
+        | PipeNode::SetStreamFields(_)
+        | PipeNode::StatsRemote(_)
+        | PipeNode::StreamContext(_) => return Err(ExecError::unsupported_pipe(node.name())),
+    })
+}
+
+/// Wraps a per-block transform in a pipe executor.
+fn block<T: BlockTransform + 'static>(transform: T) -> Box<dyn PipeExec> {
+    Box::new(PerBlockExec(transform))
+}

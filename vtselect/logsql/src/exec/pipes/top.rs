@@ -1,0 +1,162 @@
+//! `top`: returns the most frequent values of the given fields.
+
+use std::cmp::{Ordering, Reverse};
+use std::collections::BinaryHeap;
+
+use super::super::super::ast::pipes;
+use super::super::groups::{ColumnSlice, GroupKeyTable, is_trace_id_field};
+use super::super::{ArcStr, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
+use super::CountedTuples;
+use common_plan::query::natural_order::{OrderKey, compare_values};
+
+pub(super) struct TopExec {
+    args: pipes::TopPipe,
+    groups: GroupKeyTable,
+    counts: Vec<u64>,
+    memory: MemoryReservation,
+}
+
+impl TopExec {
+    pub(super) fn new(args: &pipes::TopPipe, memory: MemoryReservation) -> Self {
+        Self {
+            groups: GroupKeyTable::new(args.by.len()),
+            args: args.clone(),
+            counts: Vec::new(),
+            memory,
+        }
+    }
+
+    fn hits(&self, group: usize) -> u64 {
+        self.counts.get(group).copied().unwrap_or(0)
+    }
+
+    /// Orders by descending row count, then by value.
+    fn compare(&self, a: usize, b: usize) -> Ordering {
+        let a_key = self.groups.key(a);
+        let b_key = self.groups.key(b);
+        let values = || {
+            let pairs = a_key.iter().zip(b_key);
+            pairs.map(|(a, b)| compare_values(a, b)).find(|order| order.is_ne())
+        };
+        let by_values = || values().unwrap_or(Ordering::Equal).then_with(|| a_key.cmp(b_key));
+        self.hits(b).cmp(&self.hits(a)).then_with(by_values)
+    }
+
+    fn top_groups(&self) -> Vec<usize> {
+        let limit = usize::try_from(self.args.limit).unwrap_or(usize::MAX);
+        let mut groups: Vec<usize> = (0..self.groups.len()).collect();
+        if limit < groups.len() {
+            groups.select_nth_unstable_by(limit, |a, b| self.compare(*a, *b));
+            groups.truncate(limit);
+        }
+        groups.sort_unstable_by(|a, b| self.compare(*a, *b));
+        groups
+    }
+}
+
+/// A tuple that may be among the most frequent. More frequent tuples sort first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct TopTupleCandidate {
+    hits: Reverse<u64>,
+    sort_keys: Vec<OrderKey>,
+    values: Vec<ArcStr>,
+}
+
+/// Number of tuples that are materialized at a time.
+const TUPLES_PER_BATCH: usize = 1_024;
+
+/// Emits the most frequent tuples from precomputed counts. Only tuples that are frequent enough are materialized.
+pub(super) fn emit_from_counts(
+    args: &pipes::TopPipe,
+    counted: &mut dyn CountedTuples,
+    mut memory: MemoryReservation,
+    out: &mut RowBlockSink<'_>,
+) -> Result<(), ExecError> {
+    let limit = usize::try_from(args.limit).unwrap_or(usize::MAX);
+    let mut best: BinaryHeap<TopTupleCandidate> = BinaryHeap::new();
+    for block in most_frequent_with_ties(counted.counts(), limit).chunks(TUPLES_PER_BATCH) {
+        memory.check_and_yield()?;
+        let rows = counted.rows(block);
+        let columns = ColumnSlice::for_fields(&rows, &args.by);
+        for (row, tuple) in block.iter().enumerate() {
+            let values: Vec<ArcStr> = columns.iter().map(|column| column.get_cloned(row)).collect();
+            let candidate = TopTupleCandidate {
+                hits: Reverse(counted.counts().get(*tuple).copied().unwrap_or_default()),
+                sort_keys: values.iter().map(OrderKey::new).collect(),
+                values,
+            };
+            if best.len() < limit {
+                let value_bytes: usize = candidate.values.iter().map(|value| value.len()).sum();
+                memory.grow(
+                    size_of::<TopTupleCandidate>() + value_bytes + args.by.len() * CANDIDATE_VALUE_OVERHEAD_BYTES,
+                )?;
+                best.push(candidate);
+            } else if let Some(mut last) = best.peek_mut().filter(|last| candidate < **last) {
+                *last = candidate;
+            }
+        }
+    }
+    let best = best.into_sorted_vec();
+    let mut rows = RowBlock::new(best.len());
+    for (i, name) in args.by.iter().enumerate() {
+        let values = best
+            .iter()
+            .map(|tuple| tuple.values.get(i).cloned().unwrap_or_default());
+        rows.set(name, values.collect());
+    }
+    set_hits(args, &mut rows, best.iter().map(|tuple| tuple.hits.0));
+    out(rows).map(drop)
+}
+
+/// Approximate memory overhead per candidate value, excluding the string's bytes.
+const CANDIDATE_VALUE_OVERHEAD_BYTES: usize = size_of::<OrderKey>() + size_of::<ArcStr>() + 16;
+
+/// Returns the `limit` most frequent tuples, plus any that tie with the last of them.
+fn most_frequent_with_ties(counts: &[u64], limit: usize) -> Vec<usize> {
+    let min_count = match limit.checked_sub(1) {
+        None => return Vec::new(),
+        Some(last) if last < counts.len() => *counts.to_vec().select_nth_unstable_by(last, |a, b| b.cmp(a)).1,
+        Some(_) => 0,
+    };
+    let counts = counts.iter().enumerate();
+    counts
+        .filter(|(_, count)| **count >= min_count)
+        .map(|(tuple, _)| tuple)
+        .collect()
+}
+
+/// Sets the row count column and, if requested, the rank column.
+fn set_hits(args: &pipes::TopPipe, rows: &mut RowBlock, hits: impl Iterator<Item = u64>) {
+    rows.set(&args.hits, hits.map(|hits| ArcStr::from(hits.to_string())).collect());
+    if let Some(rank) = &args.rank {
+        let ranks = 1..=rows.len();
+        rows.set(rank, ranks.map(|rank| ArcStr::from(rank.to_string())).collect());
+    }
+}
+
+impl PipeExec for TopExec {
+    fn push(&mut self, mut rows: RowBlock, _: &mut RowBlockSink<'_>) -> Result<RowDemand, ExecError> {
+        if self.args.by.iter().any(|field| is_trace_id_field(field)) {
+            rows.set_weights(Vec::new());
+        }
+        let columns = ColumnSlice::for_fields(&rows, &self.args.by);
+        for row in 0..rows.len() {
+            let (group, bytes) = self.groups.add(&columns, row);
+            let weight = u64::from(rows.weight(row));
+            if let Some(count) = self.counts.get_mut(group) {
+                *count += weight;
+            } else {
+                self.counts.push(weight);
+                self.memory.grow(bytes + size_of::<u64>())?;
+            }
+        }
+        Ok(RowDemand::More)
+    }
+
+    fn finish(&mut self, out: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
+        let groups = self.top_groups();
+        let mut rows = self.groups.to_rows(&self.args.by, &groups);
+        set_hits(&self.args, &mut rows, groups.iter().map(|group| self.hits(*group)));
+        out(rows).map(drop)
+    }
+}

@@ -1,0 +1,53 @@
+//! Maps LogsQL field names to span columns, or to values derived from columns.
+//!
+//! | Field | Source |
+//! |---|---|
+//! | `resource_attr:K`, `scope_attr:K`, `span_attr:K` | attribute `K` at that level |
+//! | `event:event_attr:K:I`, `event:event_name:I`, `event:event_time_unix_nano:I`, … | the event at index `I` |
+//! | `link:link_attr:K:I`, `link:link_trace_id:I`, … | the link at index `I` |
+//! | the same without `:I` | any event or link; allowed only in filters |
+//! | `trace_id`, `name`, `duration`, … | an intrinsic field of the span |
+//! | `genai:model`, `genai:cost`, … | a computed column: see [`vtselect_genai::GenAiField`] |
+//! | `_time` | the start of the span |
+//! | `_stream`, `_stream_id` | the service and the name of the span |
+//! | `_msg` | always `-` |
+//!
+//! This module is independent of queries: it takes names and returns columns and strings.
+
+mod field;
+mod flatten;
+mod genai;
+mod name_table;
+mod names;
+mod span_lines;
+pub mod span_rows;
+mod stream;
+mod suggest;
+#[cfg(test)]
+mod tests;
+mod typed;
+mod values;
+
+pub use field::LogsqlField;
+pub use genai::{add_genai_fields, unknown_genai_field_error};
+pub use names::{column_name, column_rank};
+pub use span_lines::SpanLineWriter;
+pub use span_rows::span_rows;
+pub use stream::{StreamLabels, StreamNameCache};
+pub use suggest::{guess_attribute_field, suggest_field};
+pub use typed::{
+    SPAN_STATUS_HINT, expected_value_hint, is_http_status_mixup, is_numeric, stored_values_by_name, to_stored_prefix,
+    to_stored_value,
+};
+pub use values::{column_strings, format_time_field};
+
+/// The start time of a span, formatted as RFC 3339.
+pub const TIME: &str = "_time";
+/// The labels of the stream that a span belongs to.
+pub const STREAM: &str = "_stream";
+/// The id of the stream that a span belongs to.
+pub const STREAM_ID: &str = "_stream_id";
+/// The message of a log line. Spans have none.
+pub const MESSAGE: &str = "_msg";
+/// The placeholder that spans have as their message.
+pub const NO_MESSAGE: &str = "-";

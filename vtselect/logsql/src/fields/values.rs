@@ -1,0 +1,59 @@
+//! Converts the typed values that storage returns to LogsQL strings.
+
+use common_model::value::AttrValue;
+use common_plan::query::{Column, ColumnRows, EMPTY_TEXT, RowValues, displays_zero_values, field_text};
+
+use super::super::exec::ArcStr;
+use super::super::value::format_rfc3339;
+
+/// Returns the column at `index` as one string per row. Missing values are empty.
+pub fn column_strings(column: &Column, rows: &ColumnRows, index: usize) -> Vec<ArcStr> {
+    let empty = ArcStr::default();
+    match rows.columns.get(index) {
+        None => vec![empty; rows.len],
+        Some(RowValues::Dict { values, codes }) => {
+            let empty_placeholder: ArcStr = if displays_zero_values(column) {
+                EMPTY_TEXT.into()
+            } else {
+                empty.clone()
+            };
+            let dictionary: Vec<ArcStr> = values
+                .iter()
+                .map(|value| {
+                    if value.is_empty() {
+                        empty_placeholder.clone()
+                    } else {
+                        value.clone()
+                    }
+                })
+                .collect();
+            let text = |code: &Option<u32>| {
+                let text = code.and_then(|code| dictionary.get(code as usize));
+                text.unwrap_or(&empty).clone()
+            };
+            codes.iter().map(text).collect()
+        }
+        Some(RowValues::Values(values)) => {
+            let text = |value: &Option<AttrValue>| match value {
+                None => empty.clone(),
+                Some(value) => value_text(column, value),
+            };
+            values.iter().map(text).collect()
+        }
+    }
+}
+
+/// Converts a value to a string. A string that needs no conversion is shared, not copied.
+pub(super) fn value_text(column: &Column, value: &AttrValue) -> ArcStr {
+    match value {
+        AttrValue::Str(text) if !text.is_empty() => text.clone(),
+        value => field_text(column, value).into(),
+    }
+}
+
+/// Formats a timestamp, given in decimal nanoseconds, as a `_time` value.
+pub fn format_time_field(nanos: &str) -> ArcStr {
+    let nanos = nanos.parse::<i128>().unwrap_or_default();
+    let saturated = if nanos < 0 { i64::MIN } else { i64::MAX };
+    format_rfc3339(i64::try_from(nanos).unwrap_or(saturated)).into()
+}

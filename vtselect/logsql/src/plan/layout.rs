@@ -1,0 +1,128 @@
+//! Converts the row results of storage to LogsQL rows of strings.
+
+use common_model::span::{Span, weight};
+use common_plan::query::{Column, ColumnRows, ResultRowBatch, RowProjection, RowValues};
+
+use super::super::exec::{ArcStr, ExecError, RowBlock};
+use super::super::fields::{LogsqlField, StreamNameCache, column_strings, format_time_field, span_rows};
+use super::NeededFields;
+
+/// The columns to request from storage, and how to derive fields from them.
+#[derive(Debug, Clone, PartialEq)]
+pub struct RowLayout {
+    columns: Vec<Column>,
+    /// Each field with its name and the index of its first column. `None` if whole spans are requested.
+    fields: Option<Vec<(ArcStr, LogsqlField, usize)>>,
+    /// True if the last column holds the sampling weights, which are attached to the rows.
+    has_weights: bool,
+}
+
+impl RowLayout {
+    /// Creates the layout for rows with the needed fields. Fails if a field can have several values in one row.
+    pub fn new(needed: &NeededFields) -> Result<Self, ExecError> {
+        let mut layout = Self {
+            columns: Vec::new(),
+            fields: None,
+            has_weights: false,
+        };
+        let NeededFields::Fields(names) = needed else {
+            return Ok(layout);
+        };
+        let mut fields = Vec::with_capacity(names.len());
+        for name in names {
+            let field = resolve_single_valued(name)?;
+            fields.push((ArcStr::from(name.as_str()), field.clone(), layout.columns.len()));
+            layout.columns.extend(field.columns());
+        }
+        layout.fields = Some(fields);
+        Ok(layout)
+    }
+
+    /// Also requests the sampling weight of each row.
+    pub(super) fn add_weights(&mut self) {
+        self.columns.push(Column::weight());
+        self.has_weights = true;
+    }
+
+    /// Returns the number of spans that each row of `part` represents. Empty if all weights are 1, or if weights were
+    /// not requested.
+    pub fn weights(&self, part: &ResultRowBatch) -> Vec<u32> {
+        let weights: Vec<u32> = match part {
+            _ if !self.has_weights => Vec::new(),
+            ResultRowBatch::Spans(spans) => spans.iter().map(Span::weight).collect(),
+            ResultRowBatch::Columns(part) => match part.columns.last() {
+                Some(RowValues::Values(values)) => {
+                    values.iter().map(|value| weight::from_value(value.as_ref())).collect()
+                }
+                _ => Vec::new(),
+            },
+        };
+        if weights.iter().any(|weight| *weight > 1) {
+            weights
+        } else {
+            Vec::new()
+        }
+    }
+
+    /// Returns the projection to request from storage.
+    pub fn projection(&self) -> RowProjection {
+        match self.fields {
+            None => RowProjection::Spans,
+            Some(_) => RowProjection::Columns(self.columns.clone()),
+        }
+    }
+
+    /// Converts one batch of the result to rows.
+    pub fn to_rows(&self, part: ResultRowBatch, streams: &mut StreamNameCache) -> RowBlock {
+        match (part, &self.fields) {
+            (ResultRowBatch::Columns(part), Some(fields)) => self.rows_from_columns(&part, fields, streams),
+            (ResultRowBatch::Spans(spans), _) => span_rows(&spans, streams),
+            (ResultRowBatch::Columns(part), None) => RowBlock::new(part.len),
+        }
+    }
+
+    fn rows_from_columns(
+        &self,
+        part: &ColumnRows,
+        fields: &[(ArcStr, LogsqlField, usize)],
+        streams: &mut StreamNameCache,
+    ) -> RowBlock {
+        let mut rows = RowBlock::new(part.len);
+        let strings = |index: usize| match self.columns.get(index) {
+            Some(column) => column_strings(column, part, index),
+            None => vec![ArcStr::default(); part.len],
+        };
+        for (name, field, first) in fields {
+            let values = match field {
+                LogsqlField::Column(_) => strings(*first),
+                LogsqlField::Time => strings(*first).iter().map(|nanos| format_time_field(nanos)).collect(),
+                LogsqlField::Stream | LogsqlField::StreamId => {
+                    let services = strings(*first);
+                    let names = strings(first + 1);
+                    let pairs = services.iter().zip(&names);
+                    let name_and_id = |(service, name)| streams.name_and_id(service, name);
+                    match field {
+                        LogsqlField::Stream => pairs.map(name_and_id).map(|(stream, _)| stream).collect(),
+                        _ => pairs.map(name_and_id).map(|(_, id)| id).collect(),
+                    }
+                }
+                LogsqlField::Message | LogsqlField::Absent | LogsqlField::AnyOf(_) => {
+                    vec![ArcStr::from(field.constant().unwrap_or_default()); part.len]
+                }
+            };
+            rows.set(name, values);
+        }
+        rows
+    }
+}
+
+/// Resolves a field name. Fails if the field can have several values in one row.
+pub(super) fn resolve_single_valued(name: &str) -> Result<LogsqlField, ExecError> {
+    match LogsqlField::resolve(name) {
+        LogsqlField::AnyOf(_) => Err(ExecError::Invalid(format!(
+            "a span can have several values of {name:?}; only filters can match any of them, so add an index here, such as {:?}",
+            format!("{name}:0")
+        ))),
+        field => Ok(field),
+    }
+}

@@ -1,0 +1,97 @@
+//! Admission control: limits the number of concurrent queries. A long-running query moves to a separate pool of permits
+//! if that has capacity, which frees its original permit for other queries.
+
+use common_plan::contract::{QueryContext, QueryError, QueryWaitReason};
+use common_server::tenancy::TenantQueryPermit;
+use metrics::{counter, gauge};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task::AbortHandle;
+use tokio::time::Instant;
+
+/// Queries that run longer than this count against the limit for long queries.
+const LONG_QUERY_THRESHOLD: Duration = Duration::from_secs(2);
+
+/// Two equally sized pools of concurrency permits: one for new queries and one for long-running queries.
+pub(super) struct QueryAdmission {
+    permits: Arc<Semaphore>,
+    long_query_permits: Arc<Semaphore>,
+    max_wait: Duration,
+}
+
+impl QueryAdmission {
+    /// Each pool has `max_concurrent` permits. A query waits at most `max_wait` for one.
+    pub(super) fn new(max_concurrent: usize, max_wait: Duration) -> Self {
+        let max_concurrent = max_concurrent.min(Semaphore::MAX_PERMITS);
+        gauge!("vt_concurrent_select_capacity").set(max_concurrent as f64);
+        Self {
+            permits: Arc::new(Semaphore::new(max_concurrent)),
+            long_query_permits: Arc::new(Semaphore::new(max_concurrent)),
+            max_wait,
+        }
+    }
+
+    /// Returns how long a query may wait for a permit.
+    pub(super) fn queue_timeout(&self, context: &QueryContext) -> Duration {
+        self.max_wait.min(context.remaining())
+    }
+
+    /// Waits for a permit until `deadline`. `tenant_permit` is the query's permit under its tenant's concurrency limit.
+    pub(super) async fn acquire(
+        &self,
+        context: &QueryContext,
+        tenant_permit: Option<TenantQueryPermit>,
+        deadline: Instant,
+    ) -> Result<AdmissionPermit, QueryError> {
+        let permit = match self.permits.clone().try_acquire_owned() {
+            Ok(permit) => permit,
+            Err(_) => self.wait(context, deadline).await?,
+        };
+        gauge!("vt_concurrent_select_current").increment(1.0);
+        let long_query_permits = self.long_query_permits.clone();
+        let holder = tokio::spawn(async move {
+            tokio::time::sleep(LONG_QUERY_THRESHOLD).await;
+            // If the pool for long queries is full, keep the original permit, so that new queries wait.
+            if let Ok(_long_query_permit) = long_query_permits.acquire_owned().await {
+                drop(permit);
+                std::future::pending::<()>().await;
+            }
+        });
+        Ok(AdmissionPermit {
+            holder_task: holder.abort_handle(),
+            _tenant_permit: tenant_permit,
+        })
+    }
+
+    async fn wait(&self, context: &QueryContext, deadline: Instant) -> Result<OwnedSemaphorePermit, QueryError> {
+        counter!("vt_concurrent_select_limit_reached_total").increment(1);
+        let started = Instant::now();
+        let permit = tokio::time::timeout_at(deadline, self.permits.clone().acquire_owned()).await;
+        context.usage().add_wait(QueryWaitReason::Admission, started.elapsed());
+        match permit {
+            Ok(Ok(permit)) => Ok(permit),
+            _ => {
+                counter!("vt_concurrent_select_limit_timeout_total").increment(1);
+                let waited = self.max_wait.min(context.timeout());
+                Err(QueryError::Overloaded(format!(
+                    "the query timed out after {waited:?} in the queue; see --search.maxConcurrentRequests and --search.maxQueueDuration"
+                )))
+            }
+        }
+    }
+}
+
+/// Permission for one query to run. Dropping it releases the concurrency permits.
+pub struct AdmissionPermit {
+    /// The task that holds the semaphore permit.
+    holder_task: AbortHandle,
+    _tenant_permit: Option<TenantQueryPermit>,
+}
+
+impl Drop for AdmissionPermit {
+    fn drop(&mut self) {
+        self.holder_task.abort();
+        gauge!("vt_concurrent_select_current").decrement(1.0);
+    }
+}

@@ -1,0 +1,172 @@
+//! A single attempt to read one extent from one storage node.
+
+use super::health::NodeHealthTracker;
+use super::response_buffer::{NodeResponseBuffer, ResultSender};
+use super::sent_rows::DeliveredRows;
+use common_cluster::{Extent, NodeId, NodeQuery, NodeResponsePart, NodeResponseStream, Slot, StorageNode};
+use common_plan::contract::QueryError;
+use common_plan::query::{QueryPlan, QueryResult, QueryShape};
+use common_plan::wire::{WireSchema, decode_result};
+use futures::StreamExt as _;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// A node that does not start responding within this time is considered down.
+const RESPONSE_START_TIMEOUT: Duration = Duration::from_secs(1);
+/// A node that sends nothing for this long is probed to check that it is still alive.
+const IDLE_PROBE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A request to one node for one extent.
+pub(super) struct NodeReadAttempt {
+    pub id: NodeId,
+    pub node: Option<Arc<dyn StorageNode>>,
+    pub extent: Extent,
+    /// Version of the cluster state from which the extent was computed.
+    pub version: u64,
+    /// True if the response is accepted even though it may be incomplete.
+    pub last_resort: bool,
+    /// Rows of the extent that earlier attempts have already forwarded.
+    pub delivered: DeliveredRows,
+}
+
+/// The outcome of a read attempt.
+#[derive(Debug)]
+pub(super) enum NodeReadOutcome {
+    /// All of the node's data in the extent was forwarded.
+    Complete,
+    /// The node is down or cannot read its data, so other replicas should be tried.
+    NodeFailed(QueryError),
+    /// The node cannot confirm that it has all data, or it has a different cluster state.
+    NotInSync,
+    /// The node is overloaded. Other replicas may not be.
+    Overloaded(QueryError),
+    /// The whole query fails.
+    QueryFailed(QueryError),
+}
+
+/// Why a response was not read to the end.
+enum NodeReadError {
+    /// The node or its connection failed.
+    Node(QueryError),
+    /// This process has no memory for the response, or the consumer is gone. Another node would not help.
+    Query(QueryError),
+}
+
+impl From<QueryError> for NodeReadError {
+    fn from(error: QueryError) -> Self {
+        Self::Node(error)
+    }
+}
+
+impl NodeReadAttempt {
+    pub(super) async fn run(
+        &self,
+        plan: &QueryPlan,
+        output: ResultSender,
+        health: &NodeHealthTracker,
+    ) -> NodeReadOutcome {
+        let Some(node) = &self.node else {
+            return NodeReadOutcome::NodeFailed(QueryError::Unavailable(format!("node {} is unknown", self.id)));
+        };
+        let query = NodeQuery {
+            plan: restrict_to_extent(plan, &self.extent),
+            version: self.version,
+            extent: self.extent.clone(),
+            last_resort: self.last_resort,
+        };
+        let mut buffer = NodeResponseBuffer::new(output.clone(), self.delivered.clone());
+        let end = match timeout(RESPONSE_START_TIMEOUT, node.query(query, output.context.child())).await {
+            Ok(Ok(mut responses)) => self.receive_response(&mut responses, &mut buffer, health).await,
+            Ok(Err(error)) => Err(error.into()),
+            Err(_) => Err(self.not_responding_error().into()),
+        };
+        let error = match end {
+            Ok(in_sync) if in_sync || self.last_resort => {
+                return buffer
+                    .complete()
+                    .await
+                    .map_or_else(NodeReadOutcome::QueryFailed, |()| NodeReadOutcome::Complete);
+            }
+            Ok(_) => None,
+            Err(NodeReadError::Query(error)) => return NodeReadOutcome::QueryFailed(error),
+            Err(NodeReadError::Node(error)) => Some(error),
+        };
+        let can_fail_over = buffer.abandon();
+        match error {
+            None if can_fail_over => NodeReadOutcome::NotInSync,
+            None => NodeReadOutcome::QueryFailed(too_many_rows_error(self.id)),
+            Some(QueryError::Unavailable(_) | QueryError::Storage(_) | QueryError::Overloaded(_)) if !can_fail_over => {
+                NodeReadOutcome::QueryFailed(too_many_rows_error(self.id))
+            }
+            Some(error) => classify_error(error, &output),
+        }
+    }
+
+    /// Reads the response to its end. Returns true if the node is in sync.
+    async fn receive_response(
+        &self,
+        responses: &mut NodeResponseStream,
+        buffer: &mut NodeResponseBuffer,
+        health: &NodeHealthTracker,
+    ) -> Result<bool, NodeReadError> {
+        loop {
+            let part = match timeout(IDLE_PROBE_INTERVAL, responses.next()).await {
+                Ok(Some(part)) => part?,
+                Ok(None) => {
+                    return Err(
+                        QueryError::Unavailable(format!("the response of node {} was interrupted", self.id)).into(),
+                    );
+                }
+                Err(_) if health.is_responsive(self.id).await => continue,
+                Err(_) => return Err(self.not_responding_error().into()),
+            };
+            let result = match part {
+                NodeResponsePart::Part(result) => result,
+                // Only an in-process node yields encoded parts here; network connections decode them.
+                NodeResponsePart::Encoded(part) => decode_part(&part)?,
+                NodeResponsePart::End { in_sync } => return Ok(in_sync),
+            };
+            buffer.add(result).await.map_err(NodeReadError::Query)?;
+        }
+    }
+
+    fn not_responding_error(&self) -> QueryError {
+        QueryError::Unavailable(format!("node {} is not responding", self.id))
+    }
+}
+
+fn decode_part(part: &[u8]) -> Result<QueryResult, QueryError> {
+    decode_result(part, WireSchema::V1)
+        .map_err(|error| QueryError::Unavailable(format!("invalid response from a storage node: {error}")))
+}
+
+fn too_many_rows_error(id: NodeId) -> QueryError {
+    QueryError::Unavailable(format!(
+        "node {id} failed in the middle of a response that is too large to retry automatically: retry the query"
+    ))
+}
+
+/// Classifies an error. Errors specific to the node allow failover; any other error would recur on other nodes.
+fn classify_error(error: QueryError, output: &ResultSender) -> NodeReadOutcome {
+    match (output.context.check(), error) {
+        (Err(query_error), _) => NodeReadOutcome::QueryFailed(query_error),
+        // The node canceled the query, although it is still running here.
+        (Ok(()), QueryError::Cancelled) => {
+            NodeReadOutcome::NodeFailed(QueryError::Unavailable("a node stopped the query".into()))
+        }
+        (Ok(()), error @ (QueryError::Unavailable(_) | QueryError::Storage(_))) => NodeReadOutcome::NodeFailed(error),
+        (Ok(()), error @ QueryError::Overloaded(_)) => NodeReadOutcome::Overloaded(error),
+        (Ok(()), error) => NodeReadOutcome::QueryFailed(error),
+    }
+}
+
+/// Returns the plan without the trace ids that are outside the slots of the extent.
+fn restrict_to_extent(plan: &QueryPlan, extent: &Extent) -> QueryPlan {
+    let mut plan = plan.clone();
+    if let QueryShape::TracesById(ids) = &mut plan.shape {
+        let slots = extent.slot_set();
+        ids.retain(|id| slots.contains(Slot::for_trace(*id, extent.slots)));
+    }
+    plan
+}

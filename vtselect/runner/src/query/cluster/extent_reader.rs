@@ -1,0 +1,404 @@
+//! Runs one plan to completion, with failover. Every slot and epoch of its extent is read from exactly one node, even
+//! if nodes fail in the meantime. If that is not possible, the result is flagged as partial or the query fails.
+
+use super::attempt::{NodeReadAttempt, NodeReadOutcome};
+use super::health::{NodeHealthTracker, NodeLiveness};
+use super::plans::ReadPlanCache;
+use super::response_buffer::ResultSender;
+use super::sent_rows::DeliveredRows;
+use super::unavailable::{NodeProblem, partial_cause, unavailable_error};
+use common_base::backoff::Backoff;
+use common_cluster::{ClusterState, ClusterView, Extent, NodeId, ReadPlan, plan_reads, plan_whole_trace_reads};
+use common_plan::contract::QueryError;
+use common_plan::query::{QueryPlan, QueryShape};
+use metrics::counter;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+/// How long a query waits for a node that is out of sync or has just failed before it returns a partial result. This is
+/// long enough to elect a new leader.
+const WAIT_BEFORE_PARTIAL: Duration = Duration::from_millis(2_500);
+/// How long a query that does not allow partial results waits before it fails.
+const WAIT_BEFORE_FAILURE: Duration = Duration::from_secs(10);
+/// How long a query waits if other queries have already timed out waiting for the same nodes. It is not zero because
+/// this process may have an outdated cluster state: in a rolling restart, the next node stops as soon as the previous
+/// node's stale marker is cleared.
+const WAIT_AFTER_EARLIER_TIMEOUT: Duration = Duration::from_secs(1);
+/// Backoff before a node is retried, because its work is wasted while it is out of sync. Only the deadline limits it.
+const RETRY_BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::MAX);
+/// Interval between two checks for the first cluster state.
+const STATE_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// State shared by all extent readers of one query.
+#[derive(Clone)]
+pub(super) struct FanoutContext {
+    pub view: Arc<dyn ClusterView>,
+    pub health: Arc<NodeHealthTracker>,
+    pub plans: Arc<ReadPlanCache>,
+    pub output: ResultSender,
+}
+
+/// A part of the extent that is still to be read, with the history of failed attempts.
+struct PendingExtent {
+    extent: Extent,
+    /// Nodes that did not respond.
+    unreachable: BTreeSet<NodeId>,
+    /// Nodes that cannot read their data or are overloaded.
+    failed: BTreeSet<NodeId>,
+    /// Nodes that could not confirm that they have all data.
+    out_of_sync: BTreeSet<NodeId>,
+    delivered: DeliveredRows,
+    /// The deadline for waiting for a node, and the backoff between retries.
+    backoff: Option<(Instant, Backoff)>,
+    /// The last error of an unreachable node.
+    error: Option<(NodeId, QueryError)>,
+    /// The most recent read error of a node in `failed`, such as a missing object in object storage.
+    read_error: Option<String>,
+    /// The error of an overloaded node.
+    overload: Option<QueryError>,
+}
+
+impl PendingExtent {
+    fn new(extent: Extent) -> Self {
+        Self {
+            extent,
+            unreachable: BTreeSet::new(),
+            failed: BTreeSet::new(),
+            out_of_sync: BTreeSet::new(),
+            delivered: DeliveredRows::default(),
+            backoff: None,
+            error: None,
+            read_error: None,
+            overload: None,
+        }
+    }
+
+    fn failed_on(&self, id: NodeId) -> bool {
+        [&self.unreachable, &self.failed, &self.out_of_sync]
+            .iter()
+            .any(|nodes| nodes.contains(&id))
+    }
+
+    /// Returns a copy of this state for a smaller extent.
+    fn with_extent(&self, extent: Extent) -> Self {
+        Self {
+            extent,
+            unreachable: self.unreachable.clone(),
+            failed: self.failed.clone(),
+            out_of_sync: self.out_of_sync.clone(),
+            delivered: self.delivered.clone(),
+            backoff: self.backoff,
+            error: self.error.clone(),
+            read_error: self.read_error.clone(),
+            overload: self.overload.clone(),
+        }
+    }
+}
+
+/// True if a node's response is accepted even though it may be incomplete, because no node that is known to be in sync
+/// is left.
+#[derive(Clone, Copy)]
+struct LastResort(bool);
+
+/// The result of one of the reader's tasks.
+enum ExtentReadEvent {
+    AttemptFinished(NodeReadAttempt, PendingExtent, NodeReadOutcome),
+    Retry(PendingExtent),
+}
+
+/// Executes one plan over an extent, failing over between replicas.
+pub(super) struct ExtentReader {
+    fanout: FanoutContext,
+    plan: Arc<QueryPlan>,
+    tasks: JoinSet<ExtentReadEvent>,
+}
+
+impl ExtentReader {
+    /// Reads `extent` and forwards the accepted results.
+    ///
+    /// # Errors
+    /// Any error of the plan, or [`QueryError::Unavailable`] if some data is unreachable and the query does not allow a
+    /// partial result.
+    pub(super) async fn run(fanout: FanoutContext, plan: Arc<QueryPlan>, extent: Extent) -> Result<(), QueryError> {
+        let mut reader = Self {
+            fanout,
+            plan,
+            tasks: JoinSet::new(),
+        };
+        reader.dispatch(PendingExtent::new(extent))?;
+        while let Some(event) = reader.tasks.join_next().await {
+            match event {
+                Ok(ExtentReadEvent::AttemptFinished(attempt, pending, outcome)) => {
+                    reader.handle_outcome(attempt, pending, outcome)?
+                }
+                Ok(ExtentReadEvent::Retry(pending)) => reader.dispatch(pending)?,
+                Err(error) => return Err(QueryError::Storage(error.to_string())),
+            }
+        }
+        Ok(())
+    }
+
+    /// Assigns the pending extent to nodes and starts an attempt on each.
+    fn dispatch(&mut self, pending: PendingExtent) -> Result<(), QueryError> {
+        let state = self.fanout.state()?;
+        let usable = |id| !pending.failed_on(id) && self.fanout.is_usable(&state, id);
+        let mut plan = if self.requires_whole_traces() || self.prefers_whole_traces() {
+            plan_whole_trace_reads(&state, &pending.extent, usable)
+        } else {
+            self.fanout.plans.plan_for_extent(&state, &pending.extent, usable)
+        };
+        let mut split_reads = ReadPlan::default();
+        if self.prefers_whole_traces() && !plan.missing.is_empty() {
+            // During rebalancing, calls between spans that are stored on different nodes are not detected.
+            split_reads = plan_reads(&state, &plan.missing, usable);
+            plan.missing = std::mem::take(&mut split_reads.missing);
+        }
+        for (id, extent) in plan.nodes.into_iter().chain(split_reads.nodes) {
+            self.spawn_attempt(&state, id, pending.with_extent(extent), LastResort(false));
+        }
+        if plan.missing.is_empty() {
+            Ok(())
+        } else {
+            self.handle_missing(&state, pending.with_extent(plan.missing))
+        }
+    }
+
+    fn spawn_attempt(
+        &mut self,
+        state: &ClusterState,
+        id: NodeId,
+        pending: PendingExtent,
+        LastResort(last_resort): LastResort,
+    ) {
+        let attempt = NodeReadAttempt {
+            id,
+            node: self.fanout.view.node(id),
+            extent: pending.extent.clone(),
+            version: state.version,
+            last_resort,
+            delivered: pending.delivered.clone(),
+        };
+        let fanout = self.fanout.clone();
+        let plan = self.plan.clone();
+        self.tasks.spawn(async move {
+            let outcome = attempt.run(&plan, fanout.output, &fanout.health).await;
+            ExtentReadEvent::AttemptFinished(attempt, pending, outcome)
+        });
+    }
+
+    fn handle_outcome(
+        &mut self,
+        attempt: NodeReadAttempt,
+        mut pending: PendingExtent,
+        outcome: NodeReadOutcome,
+    ) -> Result<(), QueryError> {
+        match outcome {
+            NodeReadOutcome::Complete => Ok(()),
+            NodeReadOutcome::QueryFailed(error) => Err(error),
+            NodeReadOutcome::NodeFailed(error) => {
+                counter!("vt_select_failovers_total", "node" => attempt.id.to_string()).increment(1);
+                tracing::warn!(node = %attempt.id, %error, "a query failed on a storage node");
+                if let QueryError::Storage(cause) = error {
+                    // The node responded, so other queries may still use it. This query does not wait for it, because
+                    // it would fail the same way.
+                    pending.failed.insert(attempt.id);
+                    pending.read_error = Some(cause);
+                } else {
+                    // The requested data may have moved to another node.
+                    self.fanout.view.refresh(attempt.version);
+                    self.fanout.health.report_failure(attempt.id);
+                    pending.unreachable.insert(attempt.id);
+                    pending.error = Some((attempt.id, error));
+                }
+                self.dispatch(pending)
+            }
+            NodeReadOutcome::Overloaded(error) => {
+                // Another replica may be less busy. Keep the error in case none is left.
+                pending.failed.insert(attempt.id);
+                pending.overload = Some(error);
+                self.dispatch(pending)
+            }
+            NodeReadOutcome::NotInSync => {
+                // The extent may have been computed from an outdated cluster state.
+                self.fanout.view.refresh(attempt.version);
+                self.fanout.health.report_out_of_sync(attempt.id);
+                pending.out_of_sync.insert(attempt.id);
+                self.dispatch(pending)
+            }
+        }
+    }
+
+    /// Handles an extent that no live, in-sync node holds. Waits for a node that may recover soon. Otherwise reads what
+    /// the other nodes have, if the query allows a partial result.
+    fn handle_missing(&mut self, state: &ClusterState, mut pending: PendingExtent) -> Result<(), QueryError> {
+        if let Some(overload) = pending.overload {
+            // The client backs off and retries.
+            return Err(overload);
+        }
+        let context = &self.fanout.output.context;
+        let stale_nodes = state
+            .holders(&pending.extent)
+            .into_iter()
+            .filter(|id| !state.in_sync(*id));
+        stale_nodes.for_each(|id| self.fanout.health.report_out_of_sync(id));
+        if let Some(max_wait) = self.max_recovery_wait(state, &pending) {
+            self.fanout.view.refresh(state.version);
+            // Leave half of the remaining time for reading from whichever nodes are available then.
+            let wait = max_wait.min(context.remaining() / 2);
+            let now = Instant::now();
+            let (deadline, mut backoff) = pending.backoff.unwrap_or((now + wait, RETRY_BACKOFF));
+            if now < deadline {
+                // These nodes may be back after the delay. Nodes with read errors stay excluded, because waiting does
+                // not fix them.
+                pending.out_of_sync.clear();
+                pending.unreachable.clear();
+                let delay = backoff.next_delay();
+                pending.backoff = Some((deadline, backoff));
+                self.tasks.spawn(async move {
+                    tokio::time::sleep_until(deadline.min(now + delay)).await;
+                    ExtentReadEvent::Retry(pending)
+                });
+                return Ok(());
+            }
+        }
+        let problem = |id| self.diagnose(state, &pending, id);
+        let read_error = pending.read_error.as_deref();
+        if !context.is_partial_allowed() {
+            return Err(unavailable_error(
+                state,
+                &pending.extent,
+                problem,
+                read_error,
+                pending.error.as_ref(),
+            ));
+        }
+        let is_explained = !context.partial().recorded_causes().is_empty();
+        let cause = partial_cause(state, &pending.extent, problem, read_error, is_explained);
+        // Set the flag before any data from these nodes is forwarded, because streaming APIs report it in the response
+        // headers.
+        context.partial().set_with_cause(&cause);
+        let non_stale_reads = self.plan_non_stale_reads(state, &pending);
+        let stale_reads = self.plan_node_reads(state, &non_stale_reads.missing, |id| self.can_query(&pending, id));
+        for (id, extent) in non_stale_reads.nodes.into_iter().chain(stale_reads.nodes) {
+            self.spawn_attempt(state, id, pending.with_extent(extent), LastResort(true));
+        }
+        Ok(())
+    }
+
+    /// Returns how long it is worth waiting for an in-sync node, or `None` if waiting cannot help.
+    fn max_recovery_wait(&self, state: &ClusterState, pending: &PendingExtent) -> Option<Duration> {
+        let context = &self.fanout.output.context;
+        if context.is_partial() && self.plan_non_stale_reads(state, pending).missing.is_empty() {
+            // The result is already partial, and a read lease would not add to the data that these nodes have.
+            return None;
+        }
+        let max_wait = if context.is_partial_allowed() {
+            WAIT_BEFORE_PARTIAL
+        } else {
+            WAIT_BEFORE_FAILURE
+        };
+        if self.may_recover_soon(state, pending, max_wait) {
+            Some(max_wait)
+        } else {
+            self.may_recover_soon(state, pending, Duration::MAX)
+                .then_some(WAIT_AFTER_EARLIER_TIMEOUT)
+        }
+    }
+
+    /// Plans last-resort reads on nodes that are not marked as stale. They are preferred because they may have all data
+    /// and only lack a leader to confirm it.
+    fn plan_non_stale_reads(&self, state: &ClusterState, pending: &PendingExtent) -> ReadPlan {
+        self.plan_node_reads(state, &pending.extent, |id| {
+            self.can_query(pending, id) && state.in_sync(id)
+        })
+    }
+
+    /// True if the node can be queried at all, whether or not it is in sync.
+    fn can_query(&self, pending: &PendingExtent, id: NodeId) -> bool {
+        let has_failed = pending.unreachable.contains(&id) || pending.failed.contains(&id);
+        !has_failed && self.fanout.health.liveness(id) != NodeLiveness::Dead
+    }
+
+    /// True if a node that holds part of the extent may be usable soon: it is only suspected, or it failed this read
+    /// but responds to others again, or it is catching up and has been out of sync for less than `max_wait`.
+    fn may_recover_soon(&self, state: &ClusterState, pending: &PendingExtent, max_wait: Duration) -> bool {
+        let health = &self.fanout.health;
+        let may_recover = |id| {
+            health.liveness(id) != NodeLiveness::Dead
+                && !pending.failed.contains(&id)
+                && health.out_of_sync_for(id) < max_wait
+        };
+        !self
+            .plan_node_reads(state, &pending.extent, may_recover)
+            .nodes
+            .is_empty()
+    }
+
+    fn plan_node_reads(&self, state: &ClusterState, extent: &Extent, usable: impl Fn(NodeId) -> bool) -> ReadPlan {
+        if self.requires_whole_traces() {
+            plan_whole_trace_reads(state, extent, usable)
+        } else {
+            plan_reads(state, extent, usable)
+        }
+    }
+
+    /// True if a node needs all spans of a trace to evaluate the plan for it.
+    fn requires_whole_traces(&self) -> bool {
+        matches!(self.plan.shape, QueryShape::Summaries(_) | QueryShape::SpanGroups(_))
+    }
+
+    /// True if the plan works best on whole traces, but can use parts of a trace if no node has all of it.
+    fn prefers_whole_traces(&self) -> bool {
+        matches!(self.plan.shape, QueryShape::ServiceGraph(_))
+    }
+
+    /// Returns the reason why a node that holds part of the extent is not being read.
+    fn diagnose(&self, state: &ClusterState, pending: &PendingExtent, id: NodeId) -> NodeProblem {
+        if pending.failed.contains(&id) {
+            NodeProblem::ReadFailed
+        } else if pending.unreachable.contains(&id) || !self.fanout.health.is_alive(id) {
+            NodeProblem::Unreachable
+        } else if !state.in_sync(id) {
+            NodeProblem::Stale
+        } else {
+            NodeProblem::NoLease
+        }
+    }
+}
+
+impl FanoutContext {
+    /// Like [`Self::state`], but waits briefly in case this process has just started and has not received the cluster
+    /// state yet.
+    pub(super) async fn wait_for_state(&self) -> Result<Arc<ClusterState>, QueryError> {
+        let deadline = Instant::now() + self.output.context.remaining().min(WAIT_BEFORE_PARTIAL);
+        while self.view.state().is_none() && Instant::now() < deadline {
+            self.output.context.check()?;
+            tokio::time::sleep(STATE_POLL_INTERVAL).await;
+        }
+        self.state()
+    }
+
+    fn is_usable(&self, state: &ClusterState, id: NodeId) -> bool {
+        state.in_sync(id) && self.health.is_alive(id)
+    }
+
+    /// Returns the slots of `extent` that no single node holds completely, as can happen during rebalancing, or `None`
+    /// if there are none.
+    pub(super) fn split_slots(&self, extent: &Extent) -> Result<Option<Extent>, QueryError> {
+        let missing = plan_whole_trace_reads(&*self.state()?, extent, |_| true).missing;
+        Ok((!missing.is_empty()).then(|| Extent::for_slots(extent.slots, missing.slot_set())))
+    }
+
+    fn state(&self) -> Result<Arc<ClusterState>, QueryError> {
+        let unknown = || {
+            QueryError::Unavailable(
+                "this process has not received the cluster state from any storage node yet: see its log for the cause"
+                    .into(),
+            )
+        };
+        self.view.state().ok_or_else(unknown)
+    }
+}

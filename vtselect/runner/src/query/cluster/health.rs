@@ -1,0 +1,147 @@
+//! Tracks which storage nodes are worth querying and waiting for. A node that fails is excluded from further queries
+//! until it responds to a probe, so that no query waits for a node that is known to be down. A node that cannot confirm
+//! that it is in sync is probed too, so that only the first queries wait for it to catch up.
+
+use common_cluster::{ClusterView, Extent, NodeId, NodeQuery, NodeResponsePart, NodeResponseStream, StorageNode};
+use common_model::ids::TenantId;
+use common_plan::contract::{QueryContext, QueryError};
+use common_plan::query::{CatalogQuery, QueryPlan};
+use futures::StreamExt as _;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+/// Interval between probes, which is also the timeout of each probe.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// This process's view of whether a node is up.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum NodeLiveness {
+    Alive,
+    /// The node failed, and a probe is in flight.
+    Suspect,
+    /// The node did not respond to a probe.
+    Dead,
+}
+
+/// Tracks the nodes that have failed or may be missing data. All other nodes are assumed to be alive and in sync.
+pub(super) struct NodeHealthTracker {
+    view: Arc<dyn ClusterView>,
+    failed: Mutex<BTreeMap<NodeId, NodeLiveness>>,
+    /// Since when each node has been reporting that it may be missing data.
+    out_of_sync: Mutex<BTreeMap<NodeId, Instant>>,
+}
+
+impl NodeHealthTracker {
+    pub(super) fn new(view: Arc<dyn ClusterView>) -> Arc<Self> {
+        Arc::new(Self {
+            view,
+            failed: Mutex::default(),
+            out_of_sync: Mutex::default(),
+        })
+    }
+
+    pub(super) fn liveness(&self, id: NodeId) -> NodeLiveness {
+        self.failed.lock().get(&id).copied().unwrap_or(NodeLiveness::Alive)
+    }
+
+    pub(super) fn is_alive(&self, id: NodeId) -> bool {
+        self.liveness(id) == NodeLiveness::Alive
+    }
+
+    /// Records that a node failed. It is probed in the background until it responds or leaves the cluster.
+    pub(super) fn report_failure(self: &Arc<Self>, id: NodeId) {
+        if let Entry::Vacant(entry) = self.failed.lock().entry(id) {
+            entry.insert(NodeLiveness::Suspect);
+            tokio::spawn(watch_failed(Arc::downgrade(self), id));
+        }
+    }
+
+    /// Returns how long the node has been reporting that it may be missing data, as observed by queries.
+    pub(super) fn out_of_sync_for(&self, id: NodeId) -> Duration {
+        self.out_of_sync
+            .lock()
+            .get(&id)
+            .map_or(Duration::ZERO, Instant::elapsed)
+    }
+
+    /// Records that a node may be missing data. It is probed in the background until it is in sync or leaves the
+    /// cluster.
+    pub(super) fn report_out_of_sync(self: &Arc<Self>, id: NodeId) {
+        if let Entry::Vacant(entry) = self.out_of_sync.lock().entry(id) {
+            entry.insert(Instant::now());
+            tokio::spawn(watch_out_of_sync(Arc::downgrade(self), id));
+        }
+    }
+
+    /// True if the node sends any response within the probe timeout.
+    pub(super) async fn is_responsive(&self, id: NodeId) -> bool {
+        let Some(node) = self.view.node(id) else { return false };
+        let first = async {
+            let first = probe(&*node).await?.next().await;
+            first.unwrap_or_else(|| Err(QueryError::Unavailable("the response is truncated".into())))
+        };
+        match timeout(PROBE_INTERVAL, first).await {
+            Ok(Ok(_)) => true,
+            Ok(Err(error)) => !matches!(error, QueryError::Unavailable(_)),
+            Err(_) => false,
+        }
+    }
+
+    /// Returns whether the node reports that it is in sync, or `None` if it does not respond.
+    async fn is_in_sync(&self, id: NodeId) -> Option<bool> {
+        let node = self.view.node(id)?;
+        let last = async { probe(&*node).await.ok()?.collect::<Vec<_>>().await.pop()?.ok() };
+        match timeout(PROBE_INTERVAL, last).await.ok()?? {
+            NodeResponsePart::End { in_sync } => Some(in_sync),
+            _ => None,
+        }
+    }
+
+    fn has_left_cluster(&self, id: NodeId) -> bool {
+        self.view.state().is_some_and(|state| state.member(id).is_none())
+    }
+}
+
+/// Sends the cheapest possible query, one with an empty extent.
+async fn probe(node: &dyn StorageNode) -> Result<NodeResponseStream, QueryError> {
+    let query = NodeQuery {
+        plan: QueryPlan::catalog(TenantId::default(), CatalogQuery::Services),
+        version: 0,
+        extent: Extent::default(),
+        last_resort: false,
+    };
+    node.query(query, QueryContext::new(PROBE_INTERVAL, 1 << 20)).await
+}
+
+async fn watch_failed(health: Weak<NodeHealthTracker>, id: NodeId) {
+    loop {
+        let Some(health) = health.upgrade() else { return };
+        if health.has_left_cluster(id) || health.is_responsive(id).await {
+            health.failed.lock().remove(&id);
+            return;
+        }
+        health.failed.lock().insert(id, NodeLiveness::Dead);
+        drop(health);
+        sleep(PROBE_INTERVAL).await;
+    }
+}
+
+async fn watch_out_of_sync(health: Weak<NodeHealthTracker>, id: NodeId) {
+    loop {
+        sleep(PROBE_INTERVAL).await;
+        let Some(health) = health.upgrade() else { return };
+        let is_in_sync = health.is_in_sync(id).await;
+        if health.has_left_cluster(id) || is_in_sync == Some(true) {
+            health.out_of_sync.lock().remove(&id);
+            return;
+        }
+        if is_in_sync.is_none() {
+            // The node is down. Restart the timer, because it may get in sync soon after it returns.
+            health.out_of_sync.lock().insert(id, Instant::now());
+        }
+    }
+}

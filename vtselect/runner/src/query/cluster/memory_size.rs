@@ -1,0 +1,80 @@
+//! Estimates the memory that query results use.
+
+use common_model::span::Span;
+use common_model::value::{AttrValue, Attribute};
+use common_plan::query::traces::TraceSummary;
+use common_plan::query::{Column, EventField, LinkField, QueryResult, ResultRowBatch, RowValues};
+
+/// Returns the approximate size of a result part in bytes, excluding data that its spans share.
+pub(super) fn result_bytes(result: &QueryResult) -> usize {
+    match result {
+        QueryResult::Traces { found, .. } => {
+            let spans = found.iter().flat_map(|found| &found.trace.spans);
+            size_of_val(found.as_slice()) + spans.map(span_bytes).sum::<usize>()
+        }
+        QueryResult::Rows { parts, .. } => parts.iter().map(rows_bytes).sum(),
+        QueryResult::Services(names) => names.iter().map(|name| 64 + name.len()).sum(),
+        QueryResult::Operations(operations) => operations.iter().map(|operation| 64 + operation.name.len()).sum(),
+        QueryResult::AttributeNames(names) => names.iter().map(|(_, name)| 64 + name.len()).sum(),
+        QueryResult::Calls { edges, .. } => edges
+            .keys()
+            .map(|edge| 128 + edge.parent.len() + edge.child.len())
+            .sum(),
+        QueryResult::Summaries { found, .. } => found.iter().map(TraceSummary::memory_bytes).sum(),
+        QueryResult::Columns { spans, .. } => spans.keys().map(column_name_bytes).sum(),
+        QueryResult::Groups { groups, .. } => groups.memory_bytes(),
+    }
+}
+
+fn column_name_bytes(column: &Column) -> usize {
+    match column {
+        Column::Attr { key, .. }
+        | Column::Event {
+            field: EventField::Attr(key),
+            ..
+        }
+        | Column::Link {
+            field: LinkField::Attr(key),
+            ..
+        } => 80 + key.len(),
+        Column::Field(_) | Column::Event { .. } | Column::Link { .. } | Column::Computed(_) => 64,
+    }
+}
+
+fn rows_bytes(part: &ResultRowBatch) -> usize {
+    match part {
+        ResultRowBatch::Spans(spans) => spans.iter().map(span_bytes).sum(),
+        ResultRowBatch::Columns(rows) => rows.columns.iter().map(column_bytes).sum(),
+    }
+}
+
+fn column_bytes(column: &RowValues) -> usize {
+    match column {
+        RowValues::Dict { values, codes } => {
+            let dictionary_bytes: usize = values.iter().map(|value| 32 + value.len()).sum();
+            dictionary_bytes + codes.len() * size_of::<Option<u32>>()
+        }
+        RowValues::Values(values) => values
+            .iter()
+            .map(|value| value.as_ref().map_or(24, AttrValue::memory_bytes))
+            .sum(),
+    }
+}
+
+fn span_bytes(span: &Span) -> usize {
+    let events: usize = span
+        .events
+        .iter()
+        .map(|event| 80 + attributes_bytes(&event.attributes))
+        .sum();
+    let links: usize = span
+        .links
+        .iter()
+        .map(|link| 80 + attributes_bytes(&link.attributes))
+        .sum();
+    size_of::<Span>() + span.name.len() + attributes_bytes(&span.attributes) + events + links
+}
+
+fn attributes_bytes(attributes: &[Attribute]) -> usize {
+    attributes.iter().map(Attribute::memory_bytes).sum()
+}

@@ -1,0 +1,39 @@
+//! Query fan-out to a cluster of storage nodes: selects the nodes to query, decides which responses to accept, and
+//! fails over when a node fails mid-response. It does not manage connections; nodes come from a
+//! [`ClusterView`](common_cluster::ClusterView).
+//!
+//! | File | Purpose |
+//! |---|---|
+//! | `source` | Entry point |
+//! | `search` | Ranks matching traces, then fetches the spans of the best ones |
+//! | `summaries`, `span_groups` | Evaluate conditions on whole traces |
+//! | `candidates` | Reads traces in batches from slots that no single node holds completely |
+//! | `extent_reader` | Runs one plan until its whole extent has been read exactly once |
+//! | `attempt` | Queries one node |
+//! | `usage` | Queries every node for its storage usage |
+//! | `response_buffer` | Buffers a node's response until it is accepted |
+//! | `sent_rows` | Tracks rows that were forwarded early, so that another node can take over |
+//! | `memory_size` | Estimates the memory that a result uses |
+//! | `health`, `plans` | Track node health and cache the assignment of slots to nodes |
+//! | `tiered` | Skips lost replicas of partitions that are in object storage |
+//! | `unavailable` | Explains why data cannot be read |
+
+mod attempt;
+mod candidates;
+mod extent_reader;
+mod health;
+mod memory_size;
+mod plans;
+mod response_buffer;
+mod search;
+mod sent_rows;
+mod source;
+mod span_groups;
+mod summaries;
+#[cfg(test)]
+mod tests;
+mod tiered;
+mod unavailable;
+mod usage;
+
+pub use source::ClusterSource;

@@ -1,0 +1,112 @@
+//! Two-phase trace search: nodes rank their matches, then the best traces are fetched in full.
+
+use super::extent_reader::{ExtentReader, FanoutContext};
+use super::response_buffer::{RESULT_CHANNEL_CAPACITY, ResultChunk, ResultReservation};
+use common_cluster::{Extent, Slot, SlotSet};
+use common_model::ids::TraceId;
+use common_plan::contract::QueryError;
+use common_plan::query::{QueryPlan, QueryResult, QueryShape, ScanStats, TraceOrder};
+use std::collections::HashMap;
+use std::sync::Arc;
+use tokio::sync::mpsc;
+
+/// Ranks the matching traces first and then fetches the spans of the best ones. Each node returns up to `limit`
+/// matches, and most of them are not among the global best. Each trace is read in full, from all nodes that hold one of
+/// its epochs.
+pub(super) async fn search(
+    fanout: FanoutContext,
+    plan: QueryPlan,
+    limit: usize,
+    order: TraceOrder,
+    extent: Extent,
+) -> Result<(), QueryError> {
+    let tenant = plan.tenant;
+    let slots = extent.slots;
+    let (ranks, stats, _reservations) = rank_traces(&fanout, plan, limit, order, extent.clone()).await?;
+    let found = Vec::new();
+    fanout
+        .output
+        .send(Ok(QueryResult::Traces { found, stats }), None)
+        .await?;
+    let ids: Vec<TraceId> = ranks.keys().copied().collect();
+    for ids in ids.chunks(TRACES_PER_FETCH) {
+        let extent = extent.within(&slots_of_traces(ids, slots));
+        let plan = Arc::new(QueryPlan::traces_by_id(tenant, ids.to_vec()));
+        let (inner, chunks) = fanout.subquery();
+        let forward = async {
+            let mut chunks = chunks;
+            while let Some(mut chunk) = chunks.recv().await {
+                if let Ok(QueryResult::Traces { found, .. }) = &mut chunk.result {
+                    let rank = |id| ranks.get(&id).copied().unwrap_or_default();
+                    found
+                        .iter_mut()
+                        .for_each(|found| found.rank = rank(found.trace.trace_id));
+                }
+                fanout.output.send_chunk(chunk).await?;
+            }
+            Ok(())
+        };
+        let (read, forwarded) = tokio::join!(ExtentReader::run(inner, plan, extent), forward);
+        forwarded.and(read)?;
+    }
+    Ok(())
+}
+
+/// Returns the `limit` best matching traces with their ranks, the scan statistics, and the memory reserved for the
+/// result.
+pub(super) async fn rank_traces(
+    fanout: &FanoutContext,
+    plan: QueryPlan,
+    limit: usize,
+    order: TraceOrder,
+    extent: Extent,
+) -> Result<(HashMap<TraceId, u64>, ScanStats, Vec<ResultReservation>), QueryError> {
+    let shape = QueryShape::Ranking { limit, order };
+    let plan = Arc::new(QueryPlan { shape, ..plan });
+    let (inner, chunks) = fanout.subquery();
+    let (read, merged) = tokio::join!(
+        ExtentReader::run(inner, plan.clone(), extent),
+        merge_chunks(&plan, chunks)
+    );
+    let (result, reservations) = merged?;
+    read?;
+    let QueryResult::Traces { found, stats } = result else {
+        return Ok(Default::default());
+    };
+    let ranks = found.iter().map(|found| (found.trace.trace_id, found.rank));
+    Ok((ranks.collect(), stats, reservations))
+}
+
+/// Merges all parts into one result and returns it with its memory reservations. On an error, `chunks` is dropped, so
+/// that no sender blocks on the remaining parts.
+pub(super) async fn merge_chunks(
+    plan: &QueryPlan,
+    mut chunks: mpsc::Receiver<ResultChunk>,
+) -> Result<(QueryResult, Vec<ResultReservation>), QueryError> {
+    let mut result = QueryResult::empty_for(plan);
+    let mut reservations = Vec::new();
+    while let Some(chunk) = chunks.recv().await {
+        result.merge(chunk.result?);
+        reservations.extend(chunk.reservation);
+    }
+    result.finish(plan);
+    Ok((result, reservations))
+}
+
+/// Maximum number of traces fetched at a time, to keep the request small.
+const TRACES_PER_FETCH: usize = 4_096;
+
+pub(super) fn slots_of_traces(ids: &[TraceId], slots: u16) -> SlotSet {
+    ids.iter().map(|id| Slot::for_trace(*id, slots)).collect()
+}
+
+impl FanoutContext {
+    /// Creates the context for a subquery, whose results go to the returned receiver instead of the consumer of the
+    /// query.
+    pub(super) fn subquery(&self) -> (Self, mpsc::Receiver<ResultChunk>) {
+        let (sender, receiver) = mpsc::channel(RESULT_CHANNEL_CAPACITY);
+        let mut inner = self.clone();
+        inner.output.sender = sender;
+        (inner, receiver)
+    }
+}

@@ -1,0 +1,118 @@
+//! The entry point of cluster queries: a [`SpanSource`] backed by the storage nodes.
+
+use super::extent_reader::{ExtentReader, FanoutContext};
+use super::health::NodeHealthTracker;
+use super::plans::ReadPlanCache;
+use super::response_buffer::{MAX_BUFFERED_ROW_BYTES, RESULT_CHANNEL_CAPACITY, ResultChunk, ResultSender};
+use super::search::{search, slots_of_traces};
+use super::span_groups;
+use super::summaries;
+use super::usage;
+use async_trait::async_trait;
+use common_cluster::{ClusterView, Extent};
+use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
+use common_plan::query::{QueryPlan, QueryResult, QueryShape};
+use futures::stream;
+use std::sync::Arc;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+/// Runs queries by fanning out to the storage nodes of a cluster. Each span is read from exactly one node. If some data
+/// cannot be read, the result is [partial](QueryContext::is_partial) if that is allowed, and otherwise the query fails
+/// as [unavailable](QueryError::Unavailable).
+pub struct ClusterSource {
+    view: Arc<dyn ClusterView>,
+    health: Arc<NodeHealthTracker>,
+    plans: Arc<ReadPlanCache>,
+    pub(super) max_buffered_row_bytes: usize,
+}
+
+impl ClusterSource {
+    pub fn new(view: Arc<dyn ClusterView>) -> Self {
+        metrics::describe_counter!(
+            "vt_select_failovers_total",
+            "query failures on storage nodes whose part of the query was retried on other replicas"
+        );
+        let health = NodeHealthTracker::new(view.clone());
+        Self {
+            view,
+            health,
+            plans: Arc::default(),
+            max_buffered_row_bytes: MAX_BUFFERED_ROW_BYTES,
+        }
+    }
+}
+
+#[async_trait]
+impl SpanSource for ClusterSource {
+    async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
+        context.check()?;
+        plan.check()?;
+        let (sender, receiver) = mpsc::channel(RESULT_CHANNEL_CAPACITY);
+        let fanout = FanoutContext {
+            view: self.view.clone(),
+            health: self.health.clone(),
+            plans: self.plans.clone(),
+            output: ResultSender {
+                sender,
+                context,
+                max_buffered_row_bytes: self.max_buffered_row_bytes,
+            },
+        };
+        let state = fanout.wait_for_state().await?;
+        fanout.output.context.init_first_version(state.version);
+        let extent = extent_for_plan(&plan, state.settings.slots);
+        let extent = super::tiered::skip_lost_epochs(&state, &plan, &fanout.output.context, extent);
+        let mut task = JoinSet::new();
+        task.spawn(async move {
+            let output = fanout.output.clone();
+            if let Err(error) = execute(fanout, plan, extent).await {
+                // The receiver may already be gone.
+                let _ = output.send(Err(error), None).await;
+            }
+        });
+        Ok(Box::pin(stream::unfold((receiver, task), next_part)))
+    }
+}
+
+/// Returns the next result part. The stream owns the task, so dropping the stream cancels the query.
+async fn next_part<T>(
+    (mut receiver, task): ResultStreamState<T>,
+) -> Option<(Result<QueryResult, QueryError>, ResultStreamState<T>)> {
+    let ResultChunk {
+        result,
+        reservation: reserved,
+    } = receiver.recv().await?;
+    drop(reserved);
+    Some((result, (receiver, task)))
+}
+
+type ResultStreamState<T> = (mpsc::Receiver<ResultChunk>, T);
+
+/// Returns the extent that can contain results for the plan.
+fn extent_for_plan(plan: &QueryPlan, slots: u16) -> Extent {
+    match &plan.shape {
+        QueryShape::TracesById(ids) => Extent::for_slots(slots, slots_of_traces(ids, slots)),
+        _ => Extent::all(slots),
+    }
+}
+
+async fn execute(fanout: FanoutContext, plan: QueryPlan, extent: Extent) -> Result<(), QueryError> {
+    match &plan.shape {
+        QueryShape::Search { limit, order } => {
+            let limit = *limit;
+            let order = *order;
+            search(fanout, plan, limit, order, extent).await
+        }
+        QueryShape::Summaries(query) => {
+            let query = query.clone();
+            summaries::execute(fanout, plan, query, extent).await
+        }
+        QueryShape::SpanGroups(query) => {
+            let query = query.clone();
+            span_groups::execute(fanout, plan, query, extent).await
+        }
+        QueryShape::Usage(_) => usage::execute(fanout, plan).await,
+        _ => ExtentReader::run(fanout, Arc::new(plan), extent).await,
+    }
+}

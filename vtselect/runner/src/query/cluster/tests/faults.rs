@@ -1,0 +1,155 @@
+//! Tests node failures: queries fail over to other replicas, or the result is flagged as partial.
+
+use super::*;
+use common_cluster::{ClusterView as _, NodeId};
+
+#[tokio::test(start_paused = true)]
+async fn queries_fail_over_on_every_kind_of_node_fault() {
+    for fault in [
+        FakeNodeFault::ConnectionRefused,
+        FakeNodeFault::Hangs,
+        FakeNodeFault::FailsAfter(0),
+        FakeNodeFault::FailsAfter(9),
+        FakeNodeFault::FailsAfter(1_000),
+        FakeNodeFault::HangsAfter(9),
+        FakeNodeFault::NotInSync,
+        FakeNodeFault::DiskError,
+        FakeNodeFault::Overloaded,
+        FakeNodeFault::TraceLookupFails,
+    ] {
+        let fixture = FanoutFixture::simple();
+        fixture.cluster.set_fault(2, fault);
+        fixture.assert_complete().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn query_is_rejected_when_all_replicas_of_a_slot_are_overloaded() {
+    let fixture = FanoutFixture::simple();
+    [1, 2]
+        .into_iter()
+        .for_each(|id| fixture.cluster.set_fault(id, FakeNodeFault::Overloaded));
+    for allow_partial in [false, true] {
+        let rejected = fixture.query(&rows(), allow_partial).await.map(|_| ());
+        assert!(matches!(rejected, Err(QueryError::Overloaded(_))), "{rejected:?}");
+    }
+    fixture.cluster.set_fault(1, None);
+    fixture.assert_complete().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn dead_node_is_skipped_until_it_responds_again() {
+    let fixture = FanoutFixture::simple();
+    fixture.cluster.set_fault(2, FakeNodeFault::Hangs);
+    fixture.query(&rows(), false).await.unwrap();
+    let query_count = fixture.cluster.query_count(2);
+    let started = tokio::time::Instant::now();
+    for _ in 0..20 {
+        fixture.query(&rows(), false).await.unwrap();
+    }
+    assert_eq!(fixture.cluster.query_count(2), query_count);
+    assert!(started.elapsed() < Duration::from_millis(100));
+    fixture.cluster.set_fault(2, None);
+    tokio::time::sleep(Duration::from_millis(2_100)).await;
+    fixture.query(&rows(), false).await.unwrap();
+    assert_eq!(fixture.cluster.query_count(2), query_count + 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn unreachable_data_causes_an_error_or_a_partial_result() {
+    let fixture = FanoutFixture::simple();
+    fixture.cluster.set_fault(1, FakeNodeFault::ConnectionRefused);
+    fixture.cluster.set_fault(2, FakeNodeFault::FailsAfter(0));
+    for plan in [rows(), search(1_000), counts()] {
+        let rejected = fixture.query(&plan, false).await.map(|_| ());
+        assert!(matches!(rejected, Err(QueryError::Unavailable(_))), "{rejected:?}");
+        let (_, partial) = fixture.query(&plan, true).await.unwrap();
+        assert!(partial);
+    }
+    let (result, _) = fixture.query(&rows(), true).await.unwrap();
+    let found = span_occurrences(&result);
+    let all = span_occurrences(&fixture.expected(&rows()));
+    assert!(found.len() > 50 && found.len() < all.len());
+    assert!(found.values().all(|count| *count == 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn stale_node_is_queried_only_as_a_last_resort() {
+    let mut fixture = FanoutFixture::new(FakeQueryCluster::new(2, 1, |_, _| vec![1, 2]));
+    fixture.fill(1);
+    fixture.cluster.mark_stale(2);
+    fixture.assert_complete().await;
+    assert_eq!(fixture.cluster.query_count(2), 0);
+    fixture.cluster.set_fault(1, FakeNodeFault::ConnectionRefused);
+    assert!(fixture.query(&rows(), false).await.is_err());
+    let (result, partial) = fixture.query(&rows(), true).await.unwrap();
+    assert!(partial);
+    assert_eq!(span_occurrences(&result), span_occurrences(&fixture.expected(&rows())));
+}
+
+#[tokio::test(start_paused = true)]
+async fn query_waits_for_a_new_leader_and_refreshes_the_cluster_state() {
+    let fixture = FanoutFixture::simple();
+    (1..=3).for_each(|id| fixture.cluster.set_fault(id, FakeNodeFault::NotInSync));
+    let cluster = fixture.cluster.clone();
+    tokio::spawn(async move {
+        tokio::time::sleep(Duration::from_millis(900)).await;
+        (1..=3).for_each(|id| cluster.set_fault(id, None));
+    });
+    fixture.assert_complete().await;
+    assert!(
+        fixture
+            .cluster
+            .refreshed
+            .lock()
+            .contains(&fixture.cluster.state().unwrap().version)
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn query_waits_for_a_stale_marker_to_be_cleared() {
+    let mut fixture = FanoutFixture::new(FakeQueryCluster::new(2, 1, |_, _| vec![1, 2]));
+    fixture.fill(1);
+    fixture.cluster.mark_stale(2);
+    fixture.cluster.set_fault(1, FakeNodeFault::ConnectionRefused);
+    let cluster = fixture.cluster.clone();
+    tokio::spawn(async move {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        assert!(cluster.refreshed.lock().contains(&7));
+        cluster.clear_stale(2);
+    });
+    fixture.assert_complete().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn nodes_with_transient_failures_are_retried() {
+    let fixture = FanoutFixture::simple();
+    (1..=3).for_each(|id| fixture.cluster.set_fault(id, FakeNodeFault::FailsAfter(1)));
+    let cluster = fixture.cluster.clone();
+    tokio::spawn(async move {
+        tokio::time::sleep(Duration::from_millis(700)).await;
+        (1..=3).for_each(|id| cluster.set_fault(id, None));
+    });
+    fixture.assert_complete().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn result_without_read_leases_is_partial() {
+    let fixture = FanoutFixture::simple();
+    (1..=3).for_each(|id| fixture.cluster.set_fault(id, FakeNodeFault::NotInSync));
+    assert!(matches!(
+        fixture.query(&rows(), false).await,
+        Err(QueryError::Unavailable(_))
+    ));
+    let (result, partial) = fixture.query(&rows(), true).await.unwrap();
+    assert!(partial);
+    assert_eq!(span_occurrences(&result), span_occurrences(&fixture.expected(&rows())));
+}
+
+#[tokio::test(start_paused = true)]
+async fn node_missing_from_the_view_counts_as_unavailable() {
+    let fixture = FanoutFixture::new(FakeQueryCluster::new(2, 1, |_, _| vec![9]));
+    assert!(fixture.query(&rows(), false).await.is_err());
+    assert!(fixture.query(&rows(), true).await.unwrap().1);
+    assert!(!fixture.cluster.nodes.contains_key(&NodeId(9)));
+}

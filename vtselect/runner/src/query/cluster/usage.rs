@@ -1,0 +1,92 @@
+//! Storage usage queries. Every node reports all data that it holds, because every replica uses disk space.
+
+use super::attempt::{NodeReadAttempt, NodeReadOutcome};
+use super::extent_reader::FanoutContext;
+use super::response_buffer::{RESULT_CHANNEL_CAPACITY, ResultSender};
+use super::sent_rows::DeliveredRows;
+use common_cluster::{ClusterMember, ClusterState, Extent, MemberState};
+use common_plan::contract::QueryError;
+use common_plan::query::usage::UsageTotals;
+use common_plan::query::{QueryPlan, QueryResult};
+use futures::future::try_join_all;
+use tokio::sync::mpsc;
+
+/// Executes a usage plan. No node can substitute for another, so if one fails, the result is partial or the query
+/// fails.
+pub(super) async fn execute(fanout: FanoutContext, plan: QueryPlan) -> Result<(), QueryError> {
+    let state = fanout.wait_for_state().await?;
+    // The data of nodes that are down has been, or is being, re-replicated to the others.
+    let members = state
+        .members
+        .values()
+        .filter(|member| member.state != MemberState::Down);
+    let parts = try_join_all(members.map(|member| query_member(&fanout, &state, member, &plan))).await?;
+    let replicas = u64::from(state.settings.replication_factor).min(parts.len() as u64);
+    let mut merged = QueryResult::empty_for(&plan);
+    parts.into_iter().for_each(|part| merged.merge(part));
+    if let QueryResult::Groups { groups, .. } = &mut merged {
+        UsageTotals::count_spans_once(groups, replicas);
+    }
+    fanout.output.send(Ok(merged), None).await
+}
+
+async fn query_member(
+    fanout: &FanoutContext,
+    state: &ClusterState,
+    member: &ClusterMember,
+    plan: &QueryPlan,
+) -> Result<QueryResult, QueryError> {
+    let attempt = NodeReadAttempt {
+        id: member.id,
+        node: fanout.view.node(member.id),
+        extent: Extent {
+            slots: state.settings.slots,
+            ranges: Vec::new(),
+        },
+        version: state.version,
+        // The node's data uses disk space whether or not it is complete.
+        last_resort: true,
+        delivered: DeliveredRows::default(),
+    };
+    let (mut outcome, mut result) = run_attempt(fanout, &attempt, plan).await?;
+    // Retry once if the node was only briefly slow, because there is no other node to fail over to.
+    if matches!(outcome, NodeReadOutcome::NodeFailed(_)) && fanout.health.is_responsive(member.id).await {
+        (outcome, result) = run_attempt(fanout, &attempt, plan).await?;
+    }
+    let context = &fanout.output.context;
+    match outcome {
+        NodeReadOutcome::Complete | NodeReadOutcome::NotInSync => {}
+        NodeReadOutcome::QueryFailed(error) | NodeReadOutcome::Overloaded(error) => return Err(error),
+        NodeReadOutcome::NodeFailed(_) if context.is_partial_allowed() => {
+            let cause = format!("no response from storage node {}", member.addr);
+            context.partial().set_with_cause(&cause);
+        }
+        NodeReadOutcome::NodeFailed(error) => {
+            let reason = format!("cannot get the usage of storage node {}: {error}", member.addr);
+            return Err(QueryError::Unavailable(reason));
+        }
+    }
+    Ok(result)
+}
+
+/// Runs an attempt and returns its outcome and result. The result is empty unless the attempt completed.
+async fn run_attempt(
+    fanout: &FanoutContext,
+    attempt: &NodeReadAttempt,
+    plan: &QueryPlan,
+) -> Result<(NodeReadOutcome, QueryResult), QueryError> {
+    let (sender, mut receiver) = mpsc::channel(RESULT_CHANNEL_CAPACITY);
+    let output = ResultSender {
+        sender,
+        ..fanout.output.clone()
+    };
+    let receive = async {
+        let mut result = QueryResult::empty_for(plan);
+        while let Some(chunk) = receiver.recv().await {
+            result.merge(chunk.result?);
+        }
+        Ok::<_, QueryError>(result)
+    };
+    let (outcome, result) = tokio::join!(attempt.run(plan, output, &fanout.health), receive);
+    Ok((outcome, result?))
+}

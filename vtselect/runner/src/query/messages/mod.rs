@@ -1,0 +1,200 @@
+//! Adds messaging edges to the service graph for consumers that link to their producers. The two spans are in different
+//! traces and therefore on different nodes, so stores only report which services have such links. This module reads the
+//! consumer spans and then the spans that they link to.
+//!
+//! Every API gets its service graph through this module, so all of them show the same graph.
+
+mod receipts;
+mod sample;
+#[cfg(test)]
+mod tests;
+
+use async_trait::async_trait;
+use common_model::span::Span;
+use common_model::time::TimeRange;
+use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource, collect};
+use common_plan::query::graph::{CallFunction, CallGroup, ConnectionType, ServiceGraphQuery, message_link_filter};
+use common_plan::query::states::State;
+use common_plan::query::{
+    AggregateGroups, QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, ScanStats,
+    SpanFilter,
+};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use receipts::{MessageReceiptSet, MessageSenders, trace_id_filter};
+use sample::LinkSample;
+pub use sample::trailing_zero_bits_regex;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Maximum number of messages whose producers are looked up by one plan. Each adds about 50 bytes to the plan.
+const LOOKUP_BATCH_SIZE: usize = 1 << 14;
+
+/// The spans that receive and process a message count as one call if they start at most this far apart.
+const MAX_RECEIVE_TO_PROCESS_GAP: Duration = Duration::from_secs(600);
+
+/// Wraps a source and replaces the [`ConnectionType::Linked`] edges of its service graphs with messaging edges.
+pub(super) struct MessageLinkSource {
+    source: Arc<dyn SpanSource>,
+    max_links: u64,
+}
+
+impl MessageLinkSource {
+    pub(super) fn new(source: Arc<dyn SpanSource>, max_links: u64) -> Self {
+        Self { source, max_links }
+    }
+}
+
+#[async_trait]
+impl SpanSource for MessageLinkSource {
+    async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
+        let QueryShape::ServiceGraph(graph_query) = &plan.shape else {
+            return self.source.query(plan, context).await;
+        };
+        let graph_query = graph_query.clone();
+        let max_links = self.max_links;
+        let resolver = MessageLinkResolver {
+            source: self.source.clone(),
+            plan,
+            context,
+            stats: ScanStats::default(),
+        };
+        Ok(stream::once(resolver.resolve(graph_query, max_links)).boxed())
+    }
+}
+
+/// Runs the plans that are needed for one service graph.
+struct MessageLinkResolver {
+    source: Arc<dyn SpanSource>,
+    plan: QueryPlan,
+    context: QueryContext,
+    stats: ScanStats,
+}
+
+impl MessageLinkResolver {
+    async fn resolve(mut self, graph_query: ServiceGraphQuery, max_links: u64) -> Result<QueryResult, QueryError> {
+        let mut groups = self.query_graph(graph_query.clone()).await?;
+        let calls = CallGroup::all(&groups).filter(|edge| edge.connection != ConnectionType::Linked);
+        let calls: Vec<usize> = calls.map(|edge| edge.group).collect();
+        if calls.len() < groups.len() {
+            groups = groups.select(&calls);
+            let sample = LinkSample::new(self.links_by_service().await?, max_links);
+            if !sample.includes_all() {
+                self.context.mark_estimated();
+            }
+            self.add_messages(&graph_query, &sample, &mut groups).await?;
+        }
+        let stats = self.stats;
+        Ok(QueryResult::Groups { groups, stats })
+    }
+
+    /// Returns the graph as the stores compute it, with links unresolved.
+    async fn query_graph(&mut self, graph_query: ServiceGraphQuery) -> Result<AggregateGroups, QueryError> {
+        let plan = QueryPlan {
+            shape: QueryShape::ServiceGraph(graph_query),
+            ..self.plan.clone()
+        };
+        let QueryResult::Groups { groups, stats } = collect(&*self.source, plan, self.context.child()).await? else {
+            return Err(QueryError::Storage("the storage response has no calls".to_owned()));
+        };
+        self.stats.add(&stats);
+        Ok(groups)
+    }
+
+    async fn links_by_service(&mut self) -> Result<BTreeMap<String, u64>, QueryError> {
+        let count_query = ServiceGraphQuery {
+            by: Vec::new(),
+            functions: vec![CallFunction::Calls],
+        };
+        let groups = self.query_graph(count_query).await?;
+        let mut links = BTreeMap::new();
+        for edge in CallGroup::all(&groups).filter(|edge| edge.connection == ConnectionType::Linked) {
+            if let [State::Count(count)] = groups.group_states(edge.group).as_slice() {
+                *links.entry(edge.server.into_owned()).or_default() += count.get();
+            }
+        }
+        Ok(links)
+    }
+
+    async fn add_messages(
+        &mut self,
+        graph_query: &ServiceGraphQuery,
+        sample: &LinkSample,
+        groups: &mut AggregateGroups,
+    ) -> Result<(), QueryError> {
+        let mut receipts = MessageReceiptSet::new(graph_query, self.context.clone());
+        let consumers = self.plan.filter.clone().and(sample.filter()).and(message_link_filter());
+        self.for_each_span(self.plan.range, consumers, |span| {
+            receipts.add(span, sample.weight(span))
+        })
+        .await?;
+        self.exclude_later_calls(&mut receipts).await?;
+        // Messages consumed at about the same time were also sent at about the same time, so each plan reads few
+        // blocks.
+        for receipts in receipts.take_sorted_by_time().chunks(LOOKUP_BATCH_SIZE) {
+            let mut senders = MessageSenders::new(graph_query, receipts);
+            // A message may wait in its queue for days.
+            self.for_each_span(TimeRange::ALL, senders.filter(), |span| {
+                senders.add(span);
+                Ok(())
+            })
+            .await?;
+            senders.add_calls(groups, self.context.downsampled());
+        }
+        Ok(())
+    }
+
+    /// Removes messages that are received before the end of the time range but processed after it. They count as calls
+    /// of the next range, so that adjacent ranges add up.
+    async fn exclude_later_calls(&mut self, receipts: &mut MessageReceiptSet<'_>) -> Result<(), QueryError> {
+        let end = self.plan.range.end;
+        let later = TimeRange::new(
+            end.saturating_add(Duration::from_nanos(1)),
+            end.saturating_add(MAX_RECEIVE_TO_PROCESS_GAP),
+        );
+        for traces in receipts
+            .traces_since(end.saturating_sub(MAX_RECEIVE_TO_PROCESS_GAP))
+            .chunks(LOOKUP_BATCH_SIZE)
+        {
+            let consumers = trace_id_filter(traces.iter().copied()).and(message_link_filter());
+            self.for_each_span(later, consumers, |span| {
+                receipts.remove_consumed_by(span);
+                Ok(())
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
+    async fn for_each_span(
+        &mut self,
+        range: TimeRange,
+        filter: SpanFilter,
+        mut visit: impl FnMut(&Span) -> Result<(), QueryError> + Send,
+    ) -> Result<(), QueryError> {
+        let plan = QueryPlan {
+            tenant: self.plan.tenant,
+            range,
+            filter,
+            shape: QueryShape::Rows(RowsQuery {
+                projection: RowProjection::Spans,
+                order: RowOrder::Any,
+                limit: None,
+            }),
+        };
+        let mut results = self.source.query(plan, self.context.child()).await?;
+        while let Some(result) = results.try_next().await? {
+            self.context.check()?;
+            let QueryResult::Rows { parts, stats } = result else {
+                return Err(QueryError::Storage("the storage response has no rows".to_owned()));
+            };
+            self.stats.add(&stats);
+            for part in &parts {
+                if let ResultRowBatch::Spans(spans) = part {
+                    spans.iter().try_for_each(&mut visit)?;
+                }
+            }
+        }
+        Ok(())
+    }
+}

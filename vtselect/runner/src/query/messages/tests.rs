@@ -1,0 +1,79 @@
+//! Tests service graphs with more links than the limit. Which links count as calls is tested by the contract suite,
+//! which every store implementation must pass.
+
+use super::*;
+use common_memory_store::MemoryStore;
+use common_model::ids::{RequestId, SpanId, TenantId, TraceId};
+use common_model::otlp::encode::protobuf;
+use common_model::span::{Resource, SERVICE_NAME, SpanKind, SpanLink};
+use common_model::value::Attribute;
+use common_plan::contract::{BatchWrite, SpanSink as _};
+use common_plan::query::graph::ServiceEdge;
+use std::time::Duration;
+use xxhash_rust::xxh3::xxh3_128;
+
+/// Returns the spans of a message from `shop` to the service `to`, each in its own trace.
+fn message(to: &str, number: u64) -> [Span; 2] {
+    let span = |service: &str, kind| Span {
+        trace_id: TraceId(xxh3_128(format!("{service} {to} {number}").as_bytes()).to_be_bytes()),
+        span_id: SpanId((number + 1).to_be_bytes()),
+        kind,
+        resource: Arc::new(Resource {
+            attributes: vec![Attribute::new(SERVICE_NAME, service)],
+            ..Resource::default()
+        }),
+        ..Span::default()
+    };
+    let producer = span("shop", SpanKind::PRODUCER);
+    let mut consumer = span(to, SpanKind::CONSUMER);
+    consumer.links.push(SpanLink {
+        trace_id: producer.trace_id,
+        span_id: producer.span_id,
+        ..SpanLink::default()
+    });
+    [producer, consumer]
+}
+
+/// Returns the call counts of a service with 20,000 messages and of one with three.
+async fn call_counts(max_links: u64, context: QueryContext) -> Result<Vec<u64>, QueryError> {
+    let frequent = (0..20_000).flat_map(|number| message("mailer", number));
+    let spans: Vec<Span> = frequent
+        .chain((0..3).flat_map(|number| message("refunds", number)))
+        .collect();
+    let store = MemoryStore::new();
+    let tenant = TenantId::default();
+    let otlp = protobuf(&spans);
+    let write = BatchWrite {
+        tenant,
+        request_id: RequestId::from_body(tenant, &otlp),
+        otlp: otlp.into(),
+    };
+    store.write(write).await.unwrap();
+    let plan = QueryPlan {
+        shape: QueryShape::ServiceGraph(ServiceGraphQuery::summary()),
+        ..QueryPlan::traces_by_id(tenant, Vec::new())
+    };
+    let source = MessageLinkSource::new(Arc::new(store), max_links);
+    let QueryResult::Groups { groups, .. } = collect(&source, plan, context).await? else {
+        panic!("no graph")
+    };
+    Ok(ServiceEdge::all(&groups).iter().map(|edge| edge.calls).collect())
+}
+
+#[tokio::test]
+async fn links_are_followed_up_to_the_limit_and_estimated_beyond_it() {
+    let context = QueryContext::unlimited();
+    assert_eq!(call_counts(20_003, context.clone()).await.unwrap(), [20_000, 3]);
+    assert_eq!((context.memory_used(), context.is_estimated()), (0, false));
+    let small = || QueryContext::new(Duration::from_secs(600), 1 << 20);
+    let rejected = call_counts(20_003, small()).await;
+    assert!(matches!(rejected, Err(QueryError::OverBudget { .. })), "{rejected:?}");
+    // One in 32 links is followed: about 625, with a standard deviation of 25.
+    let context = small();
+    let estimated = call_counts(1_000, context.clone()).await.unwrap();
+    assert!(context.is_estimated());
+    assert!(
+        estimated[0].abs_diff(20_000) < 4 * 25 * 32 && estimated[1] == 3,
+        "{estimated:?}"
+    );
+}

@@ -1,0 +1,28 @@
+//! Runs query plans for all query APIs. It provides admission control, deadlines, memory budgets, cancellation when the
+//! client disconnects, and fan-out to a cluster. It does not depend on the storage engine or on
+//! any query language; `language` only guesses the language of a rejected query.
+
+mod admission;
+pub mod cluster;
+pub mod differences;
+mod downsampling_client;
+mod language;
+mod messages;
+mod param_error;
+mod partial;
+mod price;
+mod ranked;
+mod runner;
+mod session;
+pub mod windows;
+
+pub use admission::AdmissionPermit;
+pub use downsampling_client::{DownsamplingClient, StoreDownsamplingReport};
+pub use language::QueryLanguage;
+pub use messages::trailing_zero_bits_regex;
+pub use param_error::ParamError;
+use partial::parse_allow_partial;
+pub use partial::{AllowPartial, ResultKind};
+pub use price::{GigabytePrice, InvalidPrice, PRICE_FLAG};
+pub use runner::{QueryRequest, QueryRunOutput, QueryRunner, QueryRunnerOptions};
+pub use session::QuerySession;

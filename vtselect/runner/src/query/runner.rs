@@ -1,0 +1,569 @@
+//! The entry point for all queries: applies admission control and sets the limits of each request.
+
+use super::admission::{AdmissionPermit, QueryAdmission};
+use super::downsampling_client::DownsamplingClient;
+use super::messages::MessageLinkSource;
+use super::{AllowPartial, GigabytePrice, ParamError, QuerySession, ResultKind, parse_allow_partial};
+use crate::http::{UrlParams, track_cost, track_estimated, track_partial};
+use common_base::available_memory::{available_memory_excluding, is_memory_nearly_full};
+use common_base::reload::HotReloaded;
+use common_model::ids::{TenantId, TraceId};
+use common_plan::contract::{
+    PartialResultFlag, QueryContext, QueryError, QueryMemoryPool, QueryWaitReason, SpanSource,
+};
+use common_plan::query::{QueryPlan, QueryResult};
+use common_plan::schedule::QueryThreadPool;
+use common_server::running_queries::{QueryCaller, RunningQueries};
+use common_server::tenancy::TenantLimiter;
+use metrics::{counter, describe_counter, describe_gauge, gauge};
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+use vtselect_genai::ModelPrices;
+
+/// Runs plans on a source within the configured limits. Shared by all query APIs.
+pub struct QueryRunner {
+    source: Arc<dyn SpanSource>,
+    pool: Arc<QueryThreadPool>,
+    queries: Arc<RunningQueries>,
+    admission: QueryAdmission,
+    memory: Arc<QueryMemoryPool>,
+    body_memory: Arc<QueryMemoryPool>,
+    max_duration: Duration,
+    slow_query_threshold: Duration,
+    allow_partial: AllowPartial,
+    gigabyte_price: Option<GigabytePrice>,
+    quotas: Option<Arc<TenantLimiter>>,
+    prices: OnceLock<HotReloaded<ModelPrices>>,
+    downsampling_client: OnceLock<Arc<DownsamplingClient>>,
+}
+
+/// The limits and policies of a [`QueryRunner`]. The `--search.*` flags describe them.
+#[derive(Clone, Copy, Debug)]
+pub struct QueryRunnerOptions {
+    pub max_concurrent: usize,
+    pub max_queue_duration: Duration,
+    pub max_duration: Duration,
+    pub slow_query_threshold: Duration,
+    /// Bytes for all queries together. 0 derives the limit from the available memory.
+    pub max_memory: usize,
+    pub max_memory_per_query: usize,
+    /// Bytes that other parts of the process may use.
+    pub non_query_memory: u64,
+    pub max_links: u64,
+    pub allow_partial: AllowPartial,
+    pub gigabyte_price: Option<GigabytePrice>,
+}
+
+/// Describes a client's request: the caller, the query string and the policy for partial results.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct QueryRequest {
+    pub caller: QueryCaller,
+    /// The query as shown in logs and in the list of running queries.
+    pub text: String,
+    pub kind: ResultKind,
+    /// The request's `allow_partial_response` override, if any.
+    pub allow_partial: Option<bool>,
+}
+
+impl QueryRequest {
+    /// Creates a request, reading `allow_partial_response` and `redact_query` from `params`.
+    pub fn new(caller: &QueryCaller, text: &str, kind: ResultKind, params: &UrlParams) -> Result<Self, ParamError> {
+        Ok(Self {
+            caller: caller.clone(),
+            text: loggable_text(text, params)?,
+            kind,
+            allow_partial: parse_allow_partial(params)?,
+        })
+    }
+}
+
+/// Returns the query string for logs and the list of running queries. `redact_query=1` hides it, because a search for a
+/// person's data must not leave that data in a log.
+fn loggable_text(text: &str, params: &UrlParams) -> Result<String, ParamError> {
+    match params.get("redact_query") {
+        None | Some("0" | "false") => Ok(text.to_owned()),
+        Some("1" | "true") => Ok("(redacted)".to_owned()),
+        Some(other) => Err(ParamError::unexpected("redact_query", "1 or 0", other)),
+    }
+}
+
+/// The result of a plan, with its partial-result flag.
+#[derive(Clone, Debug)]
+pub struct QueryRunOutput {
+    pub result: QueryResult,
+    /// Set if some data could not be read and is omitted.
+    pub partial: PartialResultFlag,
+}
+
+impl QueryRunner {
+    /// Creates a runner that queries `source`. CPU-intensive work runs on `pool`.
+    pub fn new(options: QueryRunnerOptions, source: Arc<dyn SpanSource>, pool: Arc<QueryThreadPool>) -> Self {
+        describe_metrics();
+        let available_memory = available_memory_excluding(options.non_query_memory);
+        let memory = QueryMemoryPool::new(
+            options.max_memory,
+            options.max_memory_per_query,
+            options.max_concurrent,
+            "--search.maxMemory",
+            available_memory,
+        )
+        .with_process_full_check(is_memory_nearly_full);
+        tracing::info!(
+            all = memory.limit(),
+            each = memory.per_query(),
+            "memory limit for all queries, in bytes"
+        );
+        Self {
+            source: Arc::new(MessageLinkSource::new(source, options.max_links)),
+            pool,
+            queries: RunningQueries::new(),
+            admission: QueryAdmission::new(options.max_concurrent, options.max_queue_duration),
+            body_memory: Arc::new(new_body_memory(&memory)),
+            memory: Arc::new(memory),
+            max_duration: options.max_duration,
+            slow_query_threshold: options.slow_query_threshold,
+            allow_partial: options.allow_partial,
+            gigabyte_price: options.gigabyte_price,
+            quotas: None,
+            prices: OnceLock::new(),
+            downsampling_client: OnceLock::new(),
+        }
+    }
+
+    /// Sets the per-tenant limits, if any.
+    pub fn with_quotas(self, quotas: Option<Arc<TenantLimiter>>) -> Self {
+        Self { quotas, ..self }
+    }
+
+    /// Sets the model prices that all later queries use to compute costs. Only the first call has an effect.
+    pub fn set_prices(&self, prices: HotReloaded<ModelPrices>) {
+        self.prices.get_or_init(|| prices);
+    }
+
+    /// Returns the current model prices.
+    pub fn prices(&self) -> Arc<ModelPrices> {
+        self.prices.get().map_or_else(Arc::default, HotReloaded::load_full)
+    }
+
+    /// Sets the client that is used to explain missing traces. Only the first call has an effect.
+    pub fn set_downsampling_client(&self, downsampling_client: Arc<DownsamplingClient>) {
+        let _ = self.downsampling_client.set(downsampling_client);
+    }
+
+    /// See [`DownsamplingClient::explain_missing_trace`].
+    pub async fn explain_missing_trace(&self, trace: TraceId) -> Option<String> {
+        self.downsampling_client.get()?.explain_missing_trace(trace).await
+    }
+
+    /// Returns the client for downsampling and tiering reports, if it was set.
+    pub fn downsampling_client(&self) -> Option<&DownsamplingClient> {
+        self.downsampling_client.get().map(Arc::as_ref)
+    }
+
+    /// Returns the per-tenant limits, if any.
+    pub fn quotas(&self) -> Option<&Arc<TenantLimiter>> {
+        self.quotas.as_ref()
+    }
+
+    /// Returns the storage price, if it is configured.
+    pub fn gigabyte_price(&self) -> Option<GigabytePrice> {
+        self.gigabyte_price
+    }
+
+    /// Returns the thread pool for CPU-intensive work.
+    pub fn pool(&self) -> &Arc<QueryThreadPool> {
+        &self.pool
+    }
+
+    /// Returns the memory budget for request bodies, which are read before a query starts.
+    pub fn body_memory(&self) -> &Arc<QueryMemoryPool> {
+        &self.body_memory
+    }
+
+    /// Returns the registry of running queries.
+    pub fn queries(&self) -> &Arc<RunningQueries> {
+        &self.queries
+    }
+
+    /// Runs `plan` and returns its merged result. Dropping the future cancels the query.
+    pub async fn run(&self, plan: QueryPlan, request: QueryRequest) -> Result<QueryRunOutput, QueryError> {
+        self.run_with_hint(plan, request, |_| {}).await
+    }
+
+    /// Like [`Self::run`]. `hint` tells stores what they may omit, for example with [`QueryContext::set_names_only`].
+    pub async fn run_with_hint(
+        &self,
+        plan: QueryPlan,
+        request: QueryRequest,
+        hint: impl FnOnce(&QueryContext) + Send,
+    ) -> Result<QueryRunOutput, QueryError> {
+        let session = self.begin(plan.tenant, None, request).await?;
+        hint(session.context());
+        let result = session.execute(plan).await?;
+        session.mark_completed();
+        Ok(QueryRunOutput {
+            result,
+            partial: session.partial().clone(),
+        })
+    }
+
+    /// Waits for admission and returns a session for the plans of one request. They share its permit, limits and
+    /// deadline. The deadline is `timeout` from now, or the configured maximum if that is shorter.
+    pub async fn begin(
+        &self,
+        tenant: TenantId,
+        timeout: Option<Duration>,
+        request: QueryRequest,
+    ) -> Result<QuerySession, QueryError> {
+        let timeout = timeout.map_or(self.max_duration, |timeout| timeout.min(self.max_duration));
+        let mut session = self.new_session(tenant, timeout, request);
+        session.permit = Some(self.admit(tenant, &session.context).await?);
+        Ok(session)
+    }
+
+    /// Like [`Self::begin`], but without a deadline or permit, for requests that last as long as the client stays
+    /// connected. Each polling round needs its own permit ([`Self::acquire_permit`]), so that a request that waits for
+    /// new data does not block others.
+    pub fn begin_unbounded(&self, tenant: TenantId, request: QueryRequest) -> QuerySession {
+        self.new_session(tenant, NO_TIMEOUT, request)
+    }
+
+    /// Waits for a permit, which is released on drop.
+    ///
+    /// # Errors
+    /// [`QueryError::Overloaded`] if no permit becomes available in time.
+    pub async fn acquire_permit(&self, tenant: TenantId) -> Result<AdmissionPermit, QueryError> {
+        let context = QueryContext::new(self.max_duration, 0);
+        self.admit(tenant, &context).await
+    }
+
+    /// Creates a session without a permit and registers it as a running query. Its timeout starts now.
+    fn new_session(&self, tenant: TenantId, timeout: Duration, request: QueryRequest) -> QuerySession {
+        let context = QueryContext::with_memory_pool(timeout, usize::MAX, self.memory.clone());
+        context.allow_partial(self.allow_partial.allows(request.kind, request.allow_partial));
+        if request.allow_partial == Some(true) {
+            context.partial().set_requested();
+        }
+        track_partial(context.partial());
+        track_estimated(context.downsampled());
+        track_cost(context.cost());
+        let QueryRequest { caller, text, .. } = request;
+        QuerySession {
+            source: self.source.clone(),
+            pool: self.pool.clone(),
+            tenant,
+            hides_scan_stats: caller.is_tenant_restricted,
+            running: Arc::new(
+                self.queries
+                    .register(tenant, caller, Box::new(move || text.clone()), &context),
+            ),
+            context,
+            slow_query_threshold: self.slow_query_threshold,
+            prices: self.prices(),
+            downsampling_client: self.downsampling_client.get().cloned(),
+            permit: None,
+            is_completed: AtomicBool::new(false),
+        }
+    }
+
+    /// Waits for admission, first under the tenant's concurrency limit and then under the global one.
+    async fn admit(&self, tenant: TenantId, context: &QueryContext) -> Result<AdmissionPermit, QueryError> {
+        let queue_timeout = self.admission.queue_timeout(context);
+        let deadline = tokio::time::Instant::now() + queue_timeout;
+        let tenant_permit = match &self.quotas {
+            Some(quotas) => {
+                let started = Instant::now();
+                let permit = quotas.acquire_query_permit(tenant, queue_timeout).await;
+                context.usage().add_wait(QueryWaitReason::Admission, started.elapsed());
+                permit.map_err(|error| QueryError::Overloaded(error.to_string()))?
+            }
+            None => None,
+        };
+        tokio::select! {
+            permit = self.admission.acquire(context, tenant_permit, deadline) => permit,
+            error = context.ended() => Err(error),
+        }
+    }
+}
+
+/// Creates the memory budget for request bodies: one eighth of the query memory. All connections can hold a small form
+/// at the same time.
+fn new_body_memory(queries: &QueryMemoryPool) -> QueryMemoryPool {
+    const MAX_CONNECTIONS: usize = 10_000;
+    let bytes = (queries.limit() / 8).max(1);
+    QueryMemoryPool::new(bytes, bytes, MAX_CONNECTIONS, "--search.maxMemory", None)
+}
+
+/// Timeout for requests that have no deadline.
+const NO_TIMEOUT: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
+
+/// Registers the metric descriptions and initializes the metrics, so that they are exported from startup.
+fn describe_metrics() {
+    describe_gauge!("vt_concurrent_select_capacity", "maximum number of concurrent queries");
+    describe_gauge!("vt_concurrent_select_current", "queries currently running");
+    describe_counter!(
+        "vt_concurrent_select_limit_reached_total",
+        "queries that had to wait in the queue"
+    );
+    describe_counter!(
+        "vt_concurrent_select_limit_timeout_total",
+        "queries rejected because they timed out in the queue"
+    );
+    describe_counter!(
+        "vt_partial_responses_total",
+        "partial responses, returned while some data was unavailable"
+    );
+    describe_counter!(
+        "vt_slow_queries_total",
+        "queries slower than --search.logSlowQueryDuration"
+    );
+    for name in [
+        "vt_concurrent_select_limit_reached_total",
+        "vt_concurrent_select_limit_timeout_total",
+        "vt_partial_responses_total",
+        "vt_slow_queries_total",
+    ] {
+        counter!(name).increment(0);
+    }
+    gauge!("vt_concurrent_select_current").increment(0.0);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use async_trait::async_trait;
+    use common_plan::contract::QueryResultStream;
+    use common_plan::query::CatalogQuery;
+    use common_server::tenancy::TenantRegistry;
+    use futures::StreamExt;
+    use tokio::sync::mpsc;
+
+    #[test]
+    fn redact_query_hides_the_query_from_logs() {
+        let text = |query| {
+            let params = UrlParams::parse(Some(query));
+            QueryRequest::new(&QueryCaller::default(), "ann@example.com", ResultKind::Numbers, &params)
+                .map(|request| request.text)
+        };
+        assert_eq!(text("").unwrap(), "ann@example.com");
+        assert_eq!(text("redact_query=1").unwrap(), "(redacted)");
+        assert!(text("redact_query=yes").is_err());
+    }
+
+    /// A source that never returns results. It reports the context of each query.
+    struct HangingSource(mpsc::Sender<QueryContext>);
+
+    #[async_trait]
+    impl SpanSource for HangingSource {
+        async fn query(&self, _: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
+            self.0
+                .send(context)
+                .await
+                .map_err(|e| QueryError::Storage(e.to_string()))?;
+            Ok(futures::stream::pending().boxed())
+        }
+    }
+
+    fn plan() -> QueryPlan {
+        QueryPlan::catalog(TenantId::default(), CatalogQuery::Services)
+    }
+
+    fn request() -> QueryRequest {
+        QueryRequest {
+            caller: QueryCaller::default(),
+            text: "services".to_owned(),
+            kind: ResultKind::Traces,
+            allow_partial: None,
+        }
+    }
+
+    const OPTIONS: QueryRunnerOptions = QueryRunnerOptions {
+        max_concurrent: 512,
+        max_queue_duration: Duration::from_secs(10),
+        max_duration: Duration::from_secs(30),
+        slow_query_threshold: Duration::from_secs(5),
+        max_memory: 0,
+        max_memory_per_query: 512 << 20,
+        non_query_memory: 0,
+        max_links: 200_000,
+        allow_partial: AllowPartial::Traces,
+        gigabyte_price: None,
+    };
+
+    fn hanging_runner(options: QueryRunnerOptions) -> (Arc<QueryRunner>, mpsc::Receiver<QueryContext>) {
+        let (send, receive) = mpsc::channel(4);
+        let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
+        (
+            Arc::new(QueryRunner::new(options, Arc::new(HangingSource(send)), pool)),
+            receive,
+        )
+    }
+
+    #[tokio::test]
+    async fn dropped_query_is_canceled_and_releases_its_permit() {
+        let (runner, mut contexts) = hanging_runner(QueryRunnerOptions {
+            max_concurrent: 1,
+            ..OPTIONS
+        });
+        for _ in 0..2 {
+            let running = tokio::spawn({
+                let runner = runner.clone();
+                async move { runner.run(plan(), request()).await }
+            });
+            let context = contexts.recv().await.unwrap();
+            assert!(context.check().is_ok());
+            running.abort();
+            assert!(running.await.unwrap_err().is_cancelled());
+            assert!(matches!(context.check(), Err(QueryError::Cancelled)));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_query_ends_at_its_deadline() {
+        let (runner, mut contexts) = hanging_runner(OPTIONS);
+        let error = runner.run(plan(), request()).await.unwrap_err();
+        assert!(
+            matches!(error, QueryError::DeadlineExceeded(limit) if limit == Duration::from_secs(30)),
+            "{error}"
+        );
+        assert!(matches!(
+            contexts.recv().await.unwrap().check(),
+            Err(QueryError::Cancelled)
+        ));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn polling_rounds_share_permits_with_queries() {
+        let (runner, _contexts) = hanging_runner(QueryRunnerOptions {
+            max_concurrent: 1,
+            max_queue_duration: Duration::from_secs(1),
+            ..OPTIONS
+        });
+        let _unbounded = runner.begin_unbounded(TenantId::default(), request());
+        let permit = runner.acquire_permit(TenantId::default()).await.unwrap();
+        let rejected = runner.begin(TenantId::default(), None, request()).await;
+        assert!(matches!(rejected, Err(QueryError::Overloaded(_))));
+        drop(permit);
+        let session = runner.begin(TenantId::default(), None, request()).await.unwrap();
+        let rejected = runner.acquire_permit(TenantId::default()).await;
+        assert!(matches!(rejected, Err(QueryError::Overloaded(_))));
+        drop(session);
+        assert!(runner.acquire_permit(TenantId::default()).await.is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn query_without_a_permit_is_rejected() {
+        let (runner, mut contexts) = hanging_runner(QueryRunnerOptions {
+            max_concurrent: 1,
+            max_queue_duration: Duration::from_secs(1),
+            ..OPTIONS
+        });
+        let running = tokio::spawn({
+            let runner = runner.clone();
+            async move { runner.run(plan(), request()).await }
+        });
+        contexts.recv().await.unwrap();
+        assert!(matches!(
+            runner.run(plan(), request()).await,
+            Err(QueryError::Overloaded(_))
+        ));
+        running.abort();
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn tenant_and_global_permits_share_one_queue_timeout() {
+        let (runner, _contexts) = hanging_runner(QueryRunnerOptions {
+            max_concurrent: 1,
+            max_queue_duration: Duration::from_secs(10),
+            ..OPTIONS
+        });
+        let tenants: TenantRegistry = "[limits]\nconcurrent_queries = 1".parse().unwrap();
+        let quotas = TenantLimiter::new(HotReloaded::from(tenants));
+        let runner = Arc::into_inner(runner).unwrap().with_quotas(Some(quotas));
+        // Two long queries: the second one cannot move to the pool for long queries, so it blocks new ones.
+        let _long = runner.acquire_permit(TenantId(1)).await.unwrap();
+        let _longer = runner.acquire_permit(TenantId(2)).await.unwrap();
+        let rejected = async || {
+            let started = tokio::time::Instant::now();
+            let rejected = runner.acquire_permit(TenantId(3)).await;
+            assert!(matches!(rejected, Err(QueryError::Overloaded(_))));
+            started.elapsed()
+        };
+        let later = async {
+            tokio::time::sleep(Duration::from_secs(5)).await;
+            rejected().await
+        };
+        // The later query gets the tenant's permit when the first one times out.
+        let (_, waited) = tokio::join!(rejected(), later);
+        assert!(waited < Duration::from_secs(11), "{waited:?}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn long_queries_free_their_permits_for_new_ones() {
+        let (runner, mut contexts) = hanging_runner(QueryRunnerOptions {
+            max_concurrent: 1,
+            ..OPTIONS
+        });
+        let mut running = Vec::new();
+        for _ in 0..2 {
+            let runner = runner.clone();
+            running.push(tokio::spawn(async move { runner.run(plan(), request()).await }));
+            contexts.recv().await.unwrap();
+        }
+        let rejected = runner.run(plan(), request()).await;
+        assert!(matches!(rejected, Err(QueryError::Overloaded(_))), "one may take long");
+        running.iter().for_each(|running| running.abort());
+    }
+
+    #[tokio::test]
+    async fn queue_time_counts_toward_the_query_timeout() {
+        let (runner, _contexts) = hanging_runner(QueryRunnerOptions {
+            max_concurrent: 1,
+            ..OPTIONS
+        });
+        let permit = runner.acquire_permit(TenantId::default()).await.unwrap();
+        let waiting = tokio::spawn({
+            let runner = runner.clone();
+            async move { runner.begin(TenantId::default(), None, request()).await }
+        });
+        while runner.queries().list().is_empty() {
+            tokio::task::yield_now().await;
+        }
+        let released_at = Instant::now();
+        drop(permit);
+        let session = waiting.await.unwrap().unwrap();
+        assert!(session.context().started() <= released_at);
+    }
+
+    #[tokio::test]
+    async fn guaranteed_memory_per_query_shrinks_with_the_concurrency_limit() {
+        let (runner, _contexts) = hanging_runner(QueryRunnerOptions {
+            max_concurrent: 64,
+            max_memory: 64 << 20,
+            ..OPTIONS
+        });
+        let begin = || runner.begin(TenantId::default(), None, request());
+        let large = begin().await.unwrap();
+        let next = begin().await.unwrap();
+        large.context().reserve(64 << 20, "a test").unwrap();
+        next.context().reserve(1 << 20, "a test").unwrap();
+        let rejected = next.context().reserve(1 << 20, "a test");
+        assert!(matches!(rejected, Err(QueryError::Overloaded(_))), "{rejected:?}");
+    }
+
+    #[tokio::test]
+    async fn running_queries_can_be_listed_and_canceled() {
+        let (runner, mut contexts) = hanging_runner(OPTIONS);
+        let running = tokio::spawn({
+            let runner = runner.clone();
+            async move { runner.run(plan(), request()).await }
+        });
+        contexts.recv().await.unwrap();
+        let listed = runner.queries().list();
+        assert_eq!(listed[0].query, "services");
+        assert!(runner.queries().cancel(listed[0].id));
+        assert!(matches!(running.await.unwrap(), Err(QueryError::Cancelled)));
+        assert!(runner.queries().list().is_empty());
+    }
+}

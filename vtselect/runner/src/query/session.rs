@@ -1,0 +1,161 @@
+//! The lifetime of one query API request, from admission to completion. When the session is dropped, its plans are
+//! canceled unless the request completed, and it is logged if it was slow.
+
+use super::admission::AdmissionPermit;
+use super::downsampling_client::DownsamplingClient;
+use common_model::ids::{TenantId, TraceId};
+use common_plan::contract::{
+    CancelOnDrop, PartialResultFlag, QueryContext, QueryError, QueryResultStream, SpanSource, collect,
+};
+use common_plan::query::{QueryPlan, QueryResult, ScanStats};
+use common_plan::schedule::QueryThreadPool;
+use common_server::running_queries::RunningQueryGuard;
+use futures::TryStreamExt as _;
+use metrics::counter;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use vtselect_genai::ModelPrices;
+
+/// Runs the plans of one request, which share its permit, deadline and memory budget. Keep the session until the
+/// response is written, then call [`Self::mark_completed`]. Dropping it without that call means that the request failed
+/// or the client disconnected.
+pub struct QuerySession {
+    pub(super) source: Arc<dyn SpanSource>,
+    pub(super) pool: Arc<QueryThreadPool>,
+    pub(super) tenant: TenantId,
+    pub(super) hides_scan_stats: bool,
+    pub(super) context: QueryContext,
+    pub(super) running: Arc<RunningQueryGuard>,
+    /// The query is logged if it takes longer than this. Zero disables the log.
+    pub(super) slow_query_threshold: Duration,
+    pub(super) prices: Arc<ModelPrices>,
+    pub(super) downsampling_client: Option<Arc<DownsamplingClient>>,
+    pub(super) permit: Option<AdmissionPermit>,
+    pub(super) is_completed: AtomicBool,
+}
+
+impl Drop for QuerySession {
+    fn drop(&mut self) {
+        let failed = !*self.is_completed.get_mut();
+        if failed {
+            self.context.cancel();
+        }
+        if self.is_partial() {
+            counter!("vt_partial_responses_total").increment(1);
+        }
+        // A session without a permit was either rejected, which is counted separately, or is unbounded and therefore
+        // expected to run long.
+        if self.permit.is_some()
+            && !self.slow_query_threshold.is_zero()
+            && self.context.elapsed() > self.slow_query_threshold
+        {
+            counter!("vt_slow_queries_total").increment(1);
+            self.running.log_as_slow(failed);
+        }
+    }
+}
+
+/// Clears the scan statistics of a result if they must be hidden.
+fn redact_scan_stats(mut result: QueryResult, hides_scan_stats: bool) -> QueryResult {
+    match &mut result {
+        _ if !hides_scan_stats => {}
+        QueryResult::Traces { stats, .. }
+        | QueryResult::Calls { stats, .. }
+        | QueryResult::Rows { stats, .. }
+        | QueryResult::Groups { stats, .. }
+        | QueryResult::Columns { stats, .. }
+        | QueryResult::Summaries { stats, .. } => *stats = ScanStats::default(),
+        QueryResult::Services(_) | QueryResult::Operations(_) | QueryResult::AttributeNames(_) => {}
+    }
+    result
+}
+
+impl QuerySession {
+    /// True if results are returned without their [`ScanStats`]. Tenants share blocks, so the fact that a filter did
+    /// not skip a block would reveal to a restricted user that another tenant has the value.
+    pub fn hides_scan_stats(&self) -> bool {
+        self.hides_scan_stats
+    }
+
+    /// Returns the context with the limits that all plans of the request share.
+    pub fn context(&self) -> &QueryContext {
+        &self.context
+    }
+
+    /// Returns the model prices at the start of the request, which all of its plans use.
+    pub fn prices(&self) -> Arc<ModelPrices> {
+        self.prices.clone()
+    }
+
+    /// See [`DownsamplingClient::explain_missing_trace`].
+    pub async fn explain_missing_trace(&self, trace: TraceId) -> Option<String> {
+        self.downsampling_client.as_ref()?.explain_missing_trace(trace).await
+    }
+
+    /// True if the results so far omit data that could not be read.
+    pub fn is_partial(&self) -> bool {
+        self.context.is_partial()
+    }
+
+    /// Returns the flag that records whether the result is partial so far, and why.
+    pub fn partial(&self) -> &PartialResultFlag {
+        self.context.partial()
+    }
+
+    /// Runs a plan and streams its result parts. Dropping the stream cancels only this plan.
+    pub async fn stream(&self, mut plan: QueryPlan) -> Result<QueryResultStream, QueryError> {
+        self.prices.apply(&mut plan);
+        let parts = self.source.query(plan, self.context.child()).await;
+        let parts = parts.inspect_err(|error| self.running.log_failure(error))?;
+        let running = self.running.clone();
+        let hides_scan_stats = self.hides_scan_stats;
+        let parts = parts.map_ok(move |part| redact_scan_stats(part, hides_scan_stats));
+        Ok(Box::pin(parts.inspect_err(move |error| running.log_failure(error))))
+    }
+
+    /// Runs a plan and returns its merged result.
+    pub async fn execute(&self, mut plan: QueryPlan) -> Result<QueryResult, QueryError> {
+        self.prices.apply(&mut plan);
+        let result = tokio::select! {
+            result = collect(&*self.source, plan, self.context.child()) => result,
+            error = self.context.ended() => Err(error),
+        };
+        let result = result.map(|result| redact_scan_stats(result, self.hides_scan_stats));
+        result.inspect_err(|error| self.running.log_failure(error))
+    }
+
+    /// Runs CPU-intensive work, such as processing a result, on the shared query thread pool. See [`common_plan::schedule`]
+    /// for how such work must be written.
+    ///
+    /// # Errors
+    /// Returns the error of `work`, or an error as soon as the request is canceled or times out.
+    pub async fn run_on_pool<T, E>(
+        &self,
+        work: impl FnOnce(&QueryContext) -> Result<T, E> + Send + 'static,
+    ) -> Result<T, E>
+    where
+        T: Send + 'static,
+        E: From<QueryError> + Send + 'static,
+    {
+        let context = self.context.clone();
+        let task = self.pool.execute(self.tenant, &self.context, move || work(&context));
+        tokio::select! {
+            biased;
+            result = task => result?,
+            // Return immediately, without waiting for the work to notice the cancellation.
+            error = self.context.ended() => Err(error.into()),
+        }
+    }
+
+    /// Records that the request completed successfully.
+    pub fn mark_completed(&self) {
+        self.is_completed.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns a guard that cancels the query on drop. Use it when the session is moved to a thread that would outlive
+    /// a client disconnect: the future that serves the client holds the guard instead.
+    pub fn cancel_guard(&self) -> CancelOnDrop {
+        self.context.cancel_on_drop()
+    }
+}

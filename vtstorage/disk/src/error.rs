@@ -1,0 +1,174 @@
+//! The error type of the storage engine.
+
+use common_model::otlp::wire::ProtobufError;
+use common_plan::contract::{QueryError, WriteError};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// An error of the storage engine.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum StorageError {
+    /// RocksDB failed with an I/O error that does not indicate corruption.
+    #[error("rocksdb: {0}")]
+    RocksDb(String),
+    /// The disk is full or a quota is exceeded. RocksDB resumes writes by itself once there is free space. After a
+    /// quota error, it must be reopened.
+    #[error("the disk is full: {0}")]
+    DiskFull(String),
+    /// RocksDB found a checksum mismatch, or the disk failed to return stored data.
+    #[error("rocksdb: {0}")]
+    RocksDbCorruption(String),
+    /// Stored bytes cannot be decoded.
+    #[error("corrupt {subject}: {reason}")]
+    Corrupt { subject: &'static str, reason: String },
+    /// A chunk that the block header refers to does not exist.
+    #[error("missing chunk {chunk} of block {block}")]
+    MissingChunk { block: u64, chunk: String },
+    /// The data was written by a newer release.
+    #[error(
+        "{subject} has format version {found}, but this binary supports only versions up to {supported}: run a newer release"
+    )]
+    NewerFormat {
+        subject: &'static str,
+        found: u32,
+        supported: u32,
+    },
+    /// The data directory cannot be used.
+    #[error("data directory: {0}")]
+    Directory(String),
+    #[error("configuration: {0}")]
+    Config(#[from] ConfigError),
+    /// A record or message cannot be serialized or compressed.
+    #[error("cannot encode {subject}: {reason}")]
+    Encode { subject: &'static str, reason: String },
+    #[error("cannot start a thread: {0}")]
+    ThreadSpawn(Arc<std::io::Error>),
+    /// A merge temporarily needs extra disk space.
+    #[error("no merges while the disk is nearly full")]
+    NoSpaceToMerge,
+    #[error("RocksDB detected corruption, and rewrites no files until the damaged data has been located")]
+    CompactionSuspended,
+    /// Replaced blocks were not released in time, so their chunks cannot be deleted yet.
+    #[error("a query or a transfer is still reading replaced blocks")]
+    BlocksStillRead,
+    #[error("RocksDB has not deleted the files that it has rewritten")]
+    FilesNotDeleted,
+    /// The usage record is derived data, so this does not count as corruption of the block.
+    #[error("the recorded size breakdown does not match the block")]
+    UsageRecordMismatch,
+    /// A test stopped the store at this failpoint.
+    #[error("failpoint {0}")]
+    Failpoint(&'static str),
+    /// The store is shutting down.
+    #[error("shutting down")]
+    Closed,
+    /// The partition became read-only while the request was in flight. A retry stores the request's other spans.
+    #[error("partition {0} has just become read-only and accepts no more spans")]
+    PartitionReadOnly(common_model::date::Date),
+    /// An OTLP message cannot be decoded.
+    #[error("otlp: {0}")]
+    Otlp(#[from] ProtobufError),
+    /// The query was stopped by its deadline, its memory limit or cancellation.
+    #[error(transparent)]
+    Query(#[from] QueryError),
+}
+
+/// An invalid flag or setting of the store.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ConfigError {
+    #[error("--retentionPeriod={period} is less than the minimum of one day")]
+    RetentionTooShort { period: String },
+    #[error("--retention.maxDiskSpaceUsageBytes and --retention.maxDiskUsagePercent are mutually exclusive")]
+    ConflictingDiskLimits,
+    #[error("--storage.maxRecentSpans must be at most {max}, which uses 7 GB of memory")]
+    TooManyRecentSpans { max: usize },
+    #[error("expected a number, got {0:?}")]
+    NotANumber(String),
+    #[error("expected 1 to {max}, got {found}")]
+    OutOfRange { found: usize, max: usize },
+    #[error("expected a number of hits, got {0:?}")]
+    InvalidFailpointHits(String),
+    #[error("unknown failpoint {name:?}; expected one of: {}", .known.join(", "))]
+    UnknownFailpoint { name: String, known: Box<[&'static str]> },
+}
+
+impl StorageError {
+    pub fn corrupt(subject: &'static str, reason: impl Into<String>) -> Self {
+        Self::Corrupt {
+            subject,
+            reason: reason.into(),
+        }
+    }
+
+    pub fn encode(subject: &'static str, reason: impl std::fmt::Display) -> Self {
+        Self::Encode {
+            subject,
+            reason: reason.to_string(),
+        }
+    }
+
+    /// Creates the error for data with format version `found`, when this binary supports versions up to `supported`.
+    pub fn newer_format(subject: &'static str, found: impl Into<u32>, supported: impl Into<u32>) -> Self {
+        Self::NewerFormat {
+            subject,
+            found: found.into(),
+            supported: supported.into(),
+        }
+    }
+
+    /// True if stored data is corrupt or currently unreadable.
+    pub fn is_unreadable_data(&self) -> bool {
+        self.is_corruption() || matches!(self, Self::RocksDb(_))
+    }
+
+    /// True if stored data is missing or corrupt, so that retrying the read cannot help.
+    pub fn is_corruption(&self) -> bool {
+        matches!(
+            self,
+            Self::RocksDbCorruption(_) | Self::Corrupt { .. } | Self::MissingChunk { .. } | Self::Otlp(_)
+        )
+    }
+}
+
+impl From<rocksdb::Error> for StorageError {
+    fn from(e: rocksdb::Error) -> Self {
+        let message = e.to_string();
+        let message_contains = |patterns: &[&str]| patterns.iter().any(|patterns| message.contains(patterns));
+        match e.kind() {
+            rocksdb::ErrorKind::Corruption => Self::RocksDbCorruption(message),
+            // The disk cannot return stored data. Other read errors, such as too many open files, may be transient.
+            rocksdb::ErrorKind::IOError if message_contains(&["Input/output error", "No such file"]) => {
+                Self::RocksDbCorruption(message)
+            }
+            rocksdb::ErrorKind::IOError if message_contains(&["No space left on device", "Disk quota exceeded"]) => {
+                Self::DiskFull(message)
+            }
+            _ => Self::RocksDb(message),
+        }
+    }
+}
+
+impl From<StorageError> for QueryError {
+    fn from(e: StorageError) -> Self {
+        match e {
+            StorageError::Query(e) => e,
+            e => Self::Storage(e.to_string()),
+        }
+    }
+}
+
+/// Retry delay for a writer that was rejected for lack of disk space, which takes longer to free than memory.
+pub const RETRY_AFTER_READ_ONLY: Duration = Duration::from_secs(30);
+
+impl From<StorageError> for WriteError {
+    fn from(e: StorageError) -> Self {
+        match e {
+            StorageError::Closed | StorageError::PartitionReadOnly(_) => Self::Unavailable(e.to_string()),
+            StorageError::DiskFull(reason) => Self::ReadOnly {
+                reason,
+                retry_after: RETRY_AFTER_READ_ONLY,
+            },
+            e => Self::Storage(e.to_string()),
+        }
+    }
+}

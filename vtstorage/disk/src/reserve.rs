@@ -1,0 +1,118 @@
+//! Disk space that is reserved for when the disk is full. RocksDB writes while it opens, and Raft must write to elect a
+//! leader, so without some free space a node on a full disk could not even serve queries. The reserve file is then
+//! released in steps, and is refilled when there is free space again.
+
+use parking_lot::Mutex;
+use rustix::fs::{FallocateFlags, fallocate};
+use rustix::io::Errno;
+use std::fs::{File, OpenOptions};
+use std::io;
+use std::path::Path;
+
+/// Size of the reserve, and the amount released at a time. Opening both stores takes about a megabyte.
+const RESERVE_BYTES: u64 = 32 << 20;
+const RELEASE_STEP_BYTES: u64 = 4 << 20;
+/// The reserve is filled only if much more than its size is free.
+const MIN_FREE_BYTES_TO_FILL: u64 = 4 * RESERVE_BYTES;
+/// With more free space than this, one step is enough: the disk cannot fill up between two checks, but it may while the
+/// node is stopped. So a small store on a large disk takes little more space than its spans.
+const AMPLE_FREE_BYTES: u64 = 16 << 30;
+
+/// A file whose only purpose is to reserve disk space.
+#[derive(Debug)]
+pub struct DiskReserve(Mutex<File>);
+
+impl DiskReserve {
+    /// Opens the file, or creates an empty one.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be created.
+    pub fn open(path: &Path) -> io::Result<Self> {
+        let file = OpenOptions::new().create(true).truncate(false).write(true).open(path)?;
+        Ok(Self(Mutex::new(file)))
+    }
+
+    /// Releases one step of the reserve to the file system. Returns false if nothing is left.
+    pub fn release_step(&self) -> bool {
+        let file = self.0.lock();
+        let length = file.metadata().map_or(0, |file| file.len());
+        if length == 0 {
+            return false;
+        }
+        let remaining = length.saturating_sub(RELEASE_STEP_BYTES);
+        tracing::warn!(
+            left_bytes = remaining,
+            "the disk is full: releasing part of the reserved space"
+        );
+        file.set_len(remaining).is_ok()
+    }
+
+    /// Tests whether `bytes` more can be allocated. The free space that a file system reports does not account for
+    /// quotas.
+    pub fn can_allocate(&self, bytes: u64) -> bool {
+        let file = self.0.lock();
+        let Ok(length) = file.metadata().map(|file| file.len()) else {
+            return true;
+        };
+        let grown = fallocate(&*file, FallocateFlags::empty(), length, bytes);
+        // Release the probe. A failed attempt may also have allocated some space.
+        if let Err(error) = file.set_len(length) {
+            tracing::warn!(%error, "cannot release the disk space allocated by a free space probe");
+        }
+        !matches!(grown, Err(Errno::NOSPC | Errno::DQUOT))
+    }
+
+    /// Grows the reserve to the size that `free` bytes on the file system call for, if there is enough space.
+    pub fn fill(&self, free: u64) {
+        let size = if free < AMPLE_FREE_BYTES {
+            RESERVE_BYTES
+        } else {
+            RELEASE_STEP_BYTES
+        };
+        let file = self.0.lock();
+        let is_filled = file.metadata().is_ok_and(|file| file.len() >= size);
+        if free < MIN_FREE_BYTES_TO_FILL || is_filled {
+            return;
+        }
+        // Not all file systems support `fallocate`. There is no reserve on those.
+        if let Err(error) = fallocate(&*file, FallocateFlags::empty(), 0, size) {
+            tracing::debug!(%error, "no disk space can be reserved");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use common_testing::small_disk::SmallDisk;
+
+    #[test]
+    fn probe_detects_whether_space_can_be_allocated() {
+        let Some(disk) = SmallDisk::new(8) else { return };
+        let reserve = DiskReserve::open(&disk.path().join("reserve")).unwrap();
+        assert!(reserve.can_allocate(4 << 20) && !reserve.can_allocate(16 << 20));
+        assert!(reserve.can_allocate(4 << 20), "nothing is left of the attempt");
+        disk.fill();
+        assert!(!reserve.can_allocate(1 << 20));
+    }
+
+    #[test]
+    fn reserve_is_released_in_steps_and_refilled() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("reserve");
+        let reserve = DiskReserve::open(&path).unwrap();
+        let length = || std::fs::metadata(&path).unwrap().len();
+        reserve.fill(MIN_FREE_BYTES_TO_FILL - 1);
+        assert!(length() == 0 && !reserve.release_step());
+        reserve.fill(AMPLE_FREE_BYTES);
+        if length() == 0 {
+            common_testing::skip::skip_test("needs a file system with fallocate");
+            return;
+        }
+        assert_eq!(length(), RELEASE_STEP_BYTES);
+        reserve.fill(AMPLE_FREE_BYTES - 1);
+        assert!(length() == RESERVE_BYTES && reserve.release_step() && length() == RESERVE_BYTES - RELEASE_STEP_BYTES);
+        reserve.fill(MIN_FREE_BYTES_TO_FILL);
+        assert_eq!(length(), RESERVE_BYTES);
+    }
+}

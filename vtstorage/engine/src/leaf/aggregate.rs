@@ -1,0 +1,276 @@
+//! Computes aggregates over groups of spans. Each thread adds one source after another to the states of the groups it
+//! has seen, and the threads' results are merged at the end. Within a source, groups are identified by small integers:
+//! each distinct string is examined once, and numbers are never converted to strings. Counts are taken from block
+//! headers where the rows do not have to be read.
+//!
+//! | Term | Meaning in this module |
+//! |---|---|
+//! | Source | A block, or a batch of a head |
+//! | Matched row | A row of a source that matches the filter and is within the time range and the extent |
+//! | Position | The index of a matched row among all matched rows of its source. Per-row data is stored in vectors indexed by position |
+//! | Code | An integer that identifies a value within one source. The groups of a source are identified by codes too |
+//! | State | The partial result of an aggregate function for one group |
+
+mod accumulator;
+mod coded;
+mod columns;
+pub(super) mod differences;
+mod graph;
+mod grouping;
+mod headers;
+mod matched_rows;
+pub(super) mod merged;
+mod numbers;
+mod pick_span;
+mod prepared;
+pub(super) mod rooted;
+#[cfg(test)]
+pub(super) mod tests;
+mod uniq;
+mod update;
+pub(super) mod usage;
+
+use super::fanout;
+use super::filter::ColumnReuse;
+use super::query::LeafQuery;
+use super::rows::SourceReader;
+use super::weights;
+use crate::store::HeadBatch;
+use accumulator::GroupAccumulator;
+use columns::AggregateColumns;
+use common_plan::query::{AggregateGroups, exceeds_soft_limit, soft_memory_limit};
+use common_plan::schedule::with_memory_scope;
+pub(super) use graph::service_graph;
+use grouping::RowGrouping;
+use headers::HeaderCounts;
+use matched_rows::MatchedRows;
+use parking_lot::Mutex;
+pub(super) use prepared::PreparedAggregation;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::block::{CachePolicy, StoredBlock};
+use vtstorage_format::rows::RowSet;
+
+/// Groups the spans that match the plan. Returns the groups and the number of bytes reserved for them.
+pub(super) fn aggregate(
+    query: &Arc<LeafQuery>,
+    aggregation: Arc<PreparedAggregation>,
+) -> Result<(AggregateGroups, usize), StorageError> {
+    let mut initial = GroupAccumulator::new(&aggregation);
+    let mut blocks = query.candidate_blocks()?;
+    if query.context.enough_groups().is_some() {
+        blocks.sort_by_key(|block| block.summary.max_start);
+    }
+    if let Some(header_counts) = HeaderCounts::new(query, &aggregation) {
+        let mut blocks_to_scan = Vec::with_capacity(blocks.len());
+        for block in blocks {
+            if !header_counts.try_add_block(&mut initial, &block)? {
+                blocks_to_scan.push(block);
+            }
+        }
+        blocks = blocks_to_scan;
+    }
+    let work = Arc::new(RunningAggregation {
+        query: query.clone(),
+        cache_admission: PageCacheAdmission::new(&blocks, aggregation.columns.len() + 1),
+        aggregation,
+        blocks,
+        heads: query.candidate_heads().cloned().collect(),
+        idle: Mutex::new(vec![initial]),
+        merged: Mutex::default(),
+    });
+    let shared = work.clone();
+    let task_count = work.blocks.len() + work.heads.len().div_ceil(HEADS_PER_TASK);
+    fanout::for_each(&query.pool, query.pool.threads(), task_count, move |task| {
+        shared.run_task(task)
+    })?;
+    let merged = work.merged.lock().take();
+    let mut accumulators = merged.into_iter().chain(std::mem::take(&mut *work.idle.lock()));
+    let mut total = accumulators
+        .next()
+        .unwrap_or_else(|| GroupAccumulator::new(&work.aggregation));
+    for other in accumulators {
+        total.merge(other)?;
+    }
+    total.update_reservation(&query.context)?;
+    Ok(total.into_groups())
+}
+
+/// Decides which blocks keep their decoded columns in the page cache: the newest ones, as many as fit. Caching more
+/// would only evict pages that other queries use, and a repeat of this query would still get no cache hits.
+struct PageCacheAdmission {
+    first_cached: usize,
+}
+
+impl PageCacheAdmission {
+    /// Creates the policy for a query that reads `column_count` columns of `blocks`, which are ordered oldest first.
+    fn new(blocks: &[Arc<StoredBlock>], column_count: usize) -> Self {
+        let cache = blocks.first().and_then(|block| block.chunks().page_cache());
+        let mut free_bytes = cache.map_or(0, |cache| cache.capacity() / 4 * 3);
+        let does_not_fit = |block: &Arc<StoredBlock>| {
+            let bytes = u64::from(block.summary.rows) * column_count as u64 * BYTES_PER_VALUE;
+            match free_bytes.checked_sub(bytes) {
+                Some(remaining) => free_bytes = remaining,
+                None => return true,
+            }
+            false
+        };
+        let first_cached = blocks.iter().rposition(does_not_fit).map_or(0, |last| last + 1);
+        Self { first_cached }
+    }
+
+    /// Returns the cache policy for the block with this index.
+    fn policy_for(&self, block_index: usize) -> CachePolicy {
+        if block_index < self.first_cached {
+            CachePolicy::NoFill
+        } else {
+            CachePolicy::Fill
+        }
+    }
+}
+
+/// Approximate size of one value of a decoded column, in bytes.
+const BYTES_PER_VALUE: u64 = 2;
+
+/// Number of head batches per task. Head batches are small, so several are processed together.
+const HEADS_PER_TASK: usize = 8;
+
+/// The state that all threads of a running aggregation share.
+struct RunningAggregation {
+    query: Arc<LeafQuery>,
+    aggregation: Arc<PreparedAggregation>,
+    blocks: Vec<Arc<StoredBlock>>,
+    cache_admission: PageCacheAdmission,
+    heads: Vec<HeadBatch>,
+    /// Accumulators that no thread is using. There are as many accumulators as the peak number of concurrent threads.
+    idle: Mutex<Vec<GroupAccumulator>>,
+    /// The groups that threads have merged early because memory was low.
+    merged: Mutex<Option<GroupAccumulator>>,
+}
+
+impl RunningAggregation {
+    fn run_task(&self, mut task: usize) -> Result<ControlFlow<()>, StorageError> {
+        let idle = self.idle.lock().pop();
+        let mut accumulator = idle.unwrap_or_else(|| GroupAccumulator::new(&self.aggregation));
+        if let Some(enough_groups) = self.query.context.enough_groups() {
+            if accumulator.groups().len() > enough_groups {
+                self.idle.lock().push(accumulator);
+                return Ok(ControlFlow::Break(()));
+            }
+            // In reverse order the newest spans come first: the heads, then the blocks.
+            task = self.blocks.len() + self.heads.len().div_ceil(HEADS_PER_TASK) - 1 - task;
+        }
+        match self.blocks.get(task) {
+            Some(block) => self
+                .query
+                .read_block_with(block, self.cache_admission.policy_for(task), |rows| {
+                    if self.add_source(&mut accumulator, &mut SourceReader::Block(rows))? {
+                        self.query.record_block_scanned();
+                    }
+                    Ok(())
+                })?,
+            None => {
+                let first = (task - self.blocks.len()) * HEADS_PER_TASK;
+                for head in self.heads.iter().skip(first).take(HEADS_PER_TASK) {
+                    let rows = self.query.head_rows(head)?;
+                    with_memory_scope(|| self.add_source(&mut accumulator, &mut SourceReader::Head(head, rows)))?;
+                    // The next batch may have to wait for memory, so first account for what this one has added.
+                    accumulator.update_reservation(&self.query.context)?;
+                }
+            }
+        }
+        accumulator.update_reservation(&self.query.context)?;
+        if self.exceeds_thread_share(&accumulator) {
+            self.merge_early(accumulator)?;
+        } else {
+            self.idle.lock().push(accumulator);
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+
+    /// True if memory is low and the accumulator holds more than one thread's share. Over a long time range every
+    /// thread sees every group, so memory would otherwise grow with the number of threads.
+    fn exceeds_thread_share(&self, accumulator: &GroupAccumulator) -> bool {
+        let context = &self.query.context;
+        let threads = self.query.pool.threads();
+        threads > 1
+            && exceeds_soft_limit(context, 0)
+            && accumulator.memory_bytes() > soft_memory_limit(context) / threads
+    }
+
+    /// Merges a thread's groups into those that all threads share.
+    fn merge_early(&self, mut accumulator: GroupAccumulator) -> Result<(), StorageError> {
+        loop {
+            // Merging yields to other queries, so it must not hold the lock. Another thread may fill the slot in the
+            // meantime.
+            let mut slot = self.merged.lock();
+            let Some(other) = slot.take() else {
+                *slot = Some(accumulator);
+                return Ok(());
+            };
+            drop(slot);
+            accumulator.merge(other)?;
+            accumulator.update_reservation(&self.query.context)?;
+        }
+    }
+
+    /// Adds the matching rows of a source. Returns false if its statistics ruled it out.
+    fn add_source(
+        &self,
+        accumulator: &mut GroupAccumulator,
+        reader: &mut SourceReader<'_, '_>,
+    ) -> Result<bool, StorageError> {
+        let source = reader.source();
+        let query = &self.query;
+        let aggregation = &*self.aggregation;
+        let mut reusable_columns = ColumnReuse::new(&aggregation.columns);
+        let found = query.filter.select_with_reuse(
+            source,
+            query.tenant(),
+            &[query.start_time_bound()],
+            &mut reusable_columns,
+        )?;
+        let Some(matching) = found else { return Ok(false) };
+        query.record_rows_scanned(source);
+        for (weight, rows) in weights::split_for_grouping(query, source, matching)? {
+            let reusable_columns = std::mem::replace(&mut reusable_columns, ColumnReuse::new(&aggregation.columns));
+            accumulator.add_scaled(weight, |accumulator| {
+                self.add_rows(accumulator, reader, &rows, reusable_columns)
+            })?;
+        }
+        Ok(true)
+    }
+
+    /// Adds each row once, ignoring weights. `reusable_columns` holds the columns that the filter has already loaded.
+    fn add_rows(
+        &self,
+        accumulator: &mut GroupAccumulator,
+        reader: &mut SourceReader<'_, '_>,
+        matching: &RowSet,
+        reusable_columns: ColumnReuse<'_>,
+    ) -> Result<(), StorageError> {
+        let query = &self.query;
+        let aggregation = &*self.aggregation;
+        let matched = MatchedRows::new(matching);
+        let mut columns = AggregateColumns::new(&aggregation.columns, reusable_columns, &matched);
+        let grouping = RowGrouping::new(aggregation, &mut columns, reader.source())?;
+        let group_indexes = accumulator.get_or_insert_groups(&grouping);
+        for (function_index, function) in aggregation.functions.iter().enumerate() {
+            let source = reader.source();
+            let condition = match &function.condition {
+                Some(condition) => Some(condition.filter_candidates(source, query.tenant(), matching.clone())?),
+                None => None,
+            };
+            function
+                .columns
+                .iter()
+                .try_for_each(|column| columns.load(source, *column))?;
+            let mut states = accumulator.states(function_index, &group_indexes);
+            let candidates = update::update(function, &columns, &grouping, condition.as_ref(), &mut states);
+            pick_span::read_candidates(candidates, reader, matching, &mut states, &query.context)?;
+        }
+        accumulator.record_added_spans(matched.len);
+        Ok(())
+    }
+}

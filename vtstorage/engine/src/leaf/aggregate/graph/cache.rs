@@ -1,0 +1,88 @@
+//! Builds the keys under which results are cached with a block. Blocks are immutable and their ids are never reused, so
+//! a key that covers all other inputs needs no invalidation: a stale entry is never looked up again.
+
+use super::partners::PartnerGraph;
+use crate::leaf::query::LeafQuery;
+use common_plan::query::AggregateGroups;
+use common_plan::query::graph::ServiceGraphQuery;
+use std::hash::Hash;
+use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::block::StoredBlock;
+use xxhash_rust::xxh3::{Xxh3Default, xxh3_128};
+
+/// Larger results are not cached, because they would evict data that other queries read.
+const MAX_CACHED_BYTES: usize = 256 << 10;
+
+/// The kinds of values that are cached with a block.
+#[derive(Hash)]
+pub(super) enum CachedValueKind {
+    Directory,
+    Neighbors,
+    Calls,
+}
+
+/// Returns the cache key of a value that depends on `inputs` and on the query's tenant.
+pub(super) fn key(query: &LeafQuery, kind: CachedValueKind, inputs: impl Hash) -> u128 {
+    digest((kind, query.tenant().0, inputs))
+}
+
+/// Identifies the rows of a block that a query sees. The fingerprint of a set of blocks is the wrapping sum of theirs.
+pub(super) fn fingerprint(query: &LeafQuery, block: &StoredBlock) -> u128 {
+    // The set of superseded rows only grows, so the row count identifies it.
+    let current_rows = query.view.current_rows_of_block(block).map(|rows| rows.count());
+    digest((block.day, block.id, current_rows, query.slots_at(block.epoch())))
+}
+
+fn digest(value: impl Hash) -> u128 {
+    let mut hasher = Xxh3Default::new();
+    value.hash(&mut hasher);
+    hasher.digest128()
+}
+
+/// Builds the cache keys for the calls of one query.
+pub(super) struct CallCacheKeys {
+    /// A hash of the filter and the functions in their wire format. Unlike their debug output, the wire format
+    /// distinguishes all conditions.
+    plan_hash: u128,
+}
+
+impl CallCacheKeys {
+    pub(super) fn new(query: &LeafQuery, graph_query: &ServiceGraphQuery) -> Result<Self, StorageError> {
+        let encoded = postcard::to_stdvec(&(&query.plan.filter, graph_query))
+            .map_err(|error| StorageError::corrupt("question", error.to_string()))?;
+        Ok(Self {
+            plan_hash: xxh3_128(&encoded),
+        })
+    }
+
+    /// Returns the key of a block's calls, or `None` if they depend on the heads, which change with every write.
+    pub(super) fn key_for_block(
+        &self,
+        query: &LeafQuery,
+        block: &StoredBlock,
+        partners: &PartnerGraph,
+    ) -> Option<u128> {
+        let mut sources = fingerprint(query, block);
+        for partner in partners
+            .source_id(block)
+            .map_or(&[][..], |source| partners.partners_of(source))
+        {
+            sources = sources.wrapping_add(fingerprint(query, partners.block(*partner)?));
+        }
+        let first = query.plan.range.start.0.max(block.summary.min_start);
+        let last = query.plan.range.end.0.min(block.summary.max_start);
+        Some(key(
+            query,
+            CachedValueKind::Calls,
+            (self.plan_hash, first, last, sources),
+        ))
+    }
+}
+
+pub(super) fn store_calls(block: &StoredBlock, key: u128, groups: &AggregateGroups) {
+    let bytes = groups.memory_bytes();
+    if bytes <= MAX_CACHED_BYTES {
+        block.cache(key, Arc::new(groups.clone()), bytes);
+    }
+}

@@ -1,0 +1,226 @@
+//! Groups calls by key and adds them to the aggregate states of their groups.
+
+use super::spans::{GraphSpanList, SpanCallStats};
+use super::values::{MISSING_CODE, UNKNOWN_CALLER_CODE, ValueInterner};
+use crate::leaf::aggregate::accumulator::GroupAccumulator;
+use crate::leaf::aggregate::grouping::RowGrouping;
+use common_plan::query::KeyList;
+use common_plan::query::graph::{
+    CallFunction, CallMeasurement, CallSide, ConnectionType, PairedCall, ServiceGraphQuery, message_wait_nanos,
+};
+use common_plan::query::states::StateMut;
+use hashbrown::HashMap;
+
+/// Collects the calls between a set of spans.
+pub(super) struct CallCollector<'s> {
+    graph_query: &'s ServiceGraphQuery,
+    /// The values that the codes in the spans refer to.
+    values: &'s ValueInterner,
+    /// Maps the codes of a key's components to the group number.
+    groups: HashMap<Box<[u32]>, u32>,
+    keys: KeyList,
+    calls: Vec<GroupedCall>,
+    /// The calls that have a sampling weight above 1, with their weights.
+    weighted: Vec<(GroupedCall, u32)>,
+    /// Scratch buffer for the current key.
+    key_buffer: Vec<u32>,
+}
+
+struct GroupedCall {
+    group: u32,
+    measurement: CallMeasurement,
+}
+
+impl<'s> CallCollector<'s> {
+    pub(super) fn new(graph_query: &'s ServiceGraphQuery, values: &'s ValueInterner) -> Self {
+        Self {
+            graph_query,
+            values,
+            groups: HashMap::new(),
+            keys: KeyList::default(),
+            calls: Vec::new(),
+            weighted: Vec::new(),
+            key_buffer: Vec::new(),
+        }
+    }
+
+    /// Adds a call if the span that represents it matches the query. `locate` maps a position in the trace to a span
+    /// list and an index into it.
+    pub(super) fn add<'l>(&mut self, call: &PairedCall, locate: impl Fn(u32) -> Option<(&'l GraphSpanList, usize)>) {
+        let client = call.client.and_then(&locate);
+        let server = call.server.and_then(&locate);
+        let span_stats =
+            |span: Option<(&GraphSpanList, usize)>| span.and_then(|(spans, span)| spans.stats.get(span).copied());
+        let client_stats = span_stats(client);
+        let server_stats = span_stats(server);
+        let Some(call_stats) = server_stats.or(client_stats).filter(|stats| stats.is_matching) else {
+            return;
+        };
+        let node = |span: Option<(&'l GraphSpanList, usize)>| span.and_then(|(spans, span)| spans.nodes.get(span));
+        let names = match (node(client), node(server)) {
+            (Some(client), Some(server)) => [client.service, server.service],
+            (Some(client), None) => [client.service, client.peer],
+            (None, Some(server)) if server.peer == MISSING_CODE => [UNKNOWN_CALLER_CODE, server.service],
+            (None, Some(server)) => [server.peer, server.service],
+            (None, None) => return,
+        };
+        self.key_buffer.clear();
+        self.key_buffer.extend(names);
+        self.key_buffer.push(call.connection as u32);
+        for (key_index, by) in self.graph_query.by.iter().enumerate() {
+            let span = match by.side {
+                CallSide::Client => client,
+                CallSide::Server => server,
+                CallSide::Call => server.or(client),
+            };
+            self.key_buffer
+                .push(span.map_or(MISSING_CODE, |(spans, span)| spans.key_code(key_index, span)));
+        }
+        let group = self.get_or_insert_group(call);
+        let server_time = call_stats.duration;
+        let timed_client = client_stats.filter(|_| call.has_client_timing);
+        let failed = |stats: Option<SpanCallStats>| stats.is_some_and(|stats| stats.failed);
+        let message = client_stats
+            .zip(server_stats)
+            .filter(|_| call.connection == ConnectionType::Messaging);
+        let grouped = GroupedCall {
+            group,
+            measurement: CallMeasurement {
+                failed: failed(timed_client) || failed(server_stats),
+                client_time: timed_client.map_or(server_time, |client| client.duration),
+                server_time,
+                wait: message
+                    .map(|(sender, consumer)| message_wait_nanos(sender.start, sender.duration, consumer.start)),
+                has_server_span: server_stats.is_some(),
+            },
+        };
+        match call_stats.weight {
+            None => self.calls.push(grouped),
+            Some(weight) => self.weighted.push((grouped, weight.get())),
+        }
+    }
+
+    /// Returns the number of the group whose key is in `key_buffer`, and inserts the group if it is new.
+    fn get_or_insert_group(&mut self, call: &PairedCall) -> u32 {
+        if let Some(group) = self.groups.get(self.key_buffer.as_slice()) {
+            return *group;
+        }
+        let group = self.keys.len() as u32;
+        self.groups.insert(self.key_buffer.as_slice().into(), group);
+        let values = self.values;
+        self.keys.push_with(|bytes| {
+            for (component, code) in self.key_buffer.iter().enumerate() {
+                match component {
+                    CONNECTION_KEY_INDEX => call.connection.key().write(bytes),
+                    _ => bytes.extend_from_slice(values.bytes(*code)),
+                }
+            }
+        });
+        group
+    }
+
+    /// Adds the calls to the states of their groups. Returns true if any call had a sampling weight.
+    pub(super) fn add_to(self, accumulator: &mut GroupAccumulator) -> bool {
+        let has_weights = !self.weighted.is_empty();
+        for (call, weight) in &self.weighted {
+            let group_index = accumulator.get_or_insert_group(self.keys.get(call.group as usize));
+            self.graph_query.add_call(
+                accumulator.groups_mut(),
+                group_index,
+                call.measurement,
+                u64::from(*weight),
+            );
+        }
+        accumulator.record_added_spans(self.weighted.len());
+        self.add_unweighted_calls(accumulator);
+        has_weights
+    }
+
+    fn add_unweighted_calls(self, accumulator: &mut GroupAccumulator) {
+        let mut counts = vec![0; self.keys.len()];
+        for call in &self.calls {
+            if let Some(count) = counts.get_mut(call.group as usize) {
+                *count += 1;
+            }
+        }
+        let grouping = RowGrouping {
+            row_groups: None,
+            counts,
+            keys: self.keys,
+        };
+        let group_indexes = accumulator.get_or_insert_groups(&grouping);
+        for (function_index, function) in self.graph_query.functions.iter().enumerate() {
+            let mut states = accumulator.states(function_index, &group_indexes);
+            let times = match function {
+                CallFunction::Times(side) => Some(times_by_group(&self.calls, group_indexes.len(), |call| {
+                    Some(call.time(*side))
+                })),
+                CallFunction::Waits => Some(times_by_group(&self.calls, group_indexes.len(), |call| call.wait)),
+                _ => None,
+            };
+            if let Some(times) = times {
+                for (group, times) in times.iter().enumerate() {
+                    if let Some(StateMut::Quantile(state)) = states.get(group) {
+                        state.update_i64s(times);
+                    }
+                }
+                continue;
+            }
+            let totals = totals_by_group(&self.calls, *function, &grouping.counts)
+                .into_iter()
+                .enumerate();
+            for ((group, total), calls) in totals.zip(&grouping.counts) {
+                match states.get(group) {
+                    Some(StateMut::Count(count)) => count.add(total as u64),
+                    Some(StateMut::Sum(sum)) => sum.update_total(total, *calls),
+                    _ => {}
+                }
+            }
+        }
+        accumulator.record_added_spans(self.calls.len());
+    }
+}
+
+/// Returns each group's total for a count or sum function. The function is matched once, outside the loop over the many
+/// calls.
+fn totals_by_group(calls: &[GroupedCall], function: CallFunction, counts: &[u64]) -> Vec<i128> {
+    let group_count = counts.len();
+    match function {
+        CallFunction::Calls => counts.iter().map(|count| i128::from(*count)).collect(),
+        CallFunction::Failed => sum_by_group(calls, group_count, |call| call.failed.into()),
+        CallFunction::Within { side, nanos } => sum_by_group(calls, group_count, |call| {
+            (call.time(side).cast_unsigned() <= nanos).into()
+        }),
+        CallFunction::ClientOnly => sum_by_group(calls, group_count, |call| (!call.has_server_span).into()),
+        CallFunction::Time(side) => sum_by_group(calls, group_count, |call| call.time(side).into()),
+        CallFunction::Times(_) | CallFunction::Waits => Vec::new(),
+    }
+}
+
+/// Collects each group's durations, skipping calls that have none.
+fn times_by_group(
+    calls: &[GroupedCall],
+    group_count: usize,
+    time: impl Fn(&CallMeasurement) -> Option<i64>,
+) -> Vec<Vec<i64>> {
+    let mut times = vec![Vec::new(); group_count];
+    for call in calls {
+        if let Some(times) = times.get_mut(call.group as usize) {
+            times.extend(time(&call.measurement));
+        }
+    }
+    times
+}
+
+fn sum_by_group(calls: &[GroupedCall], group_count: usize, value: impl Fn(&CallMeasurement) -> i128) -> Vec<i128> {
+    let mut totals = vec![0; group_count];
+    for call in calls {
+        if let Some(total) = totals.get_mut(call.group as usize) {
+            *total += value(&call.measurement);
+        }
+    }
+    totals
+}
+
+/// Index of the connection type among the components of a key.
+const CONNECTION_KEY_INDEX: usize = 2;

@@ -1,0 +1,102 @@
+//! Finds the calls of traces that are complete within one block. There each row stores the row of its parent, so no
+//! span ids are read.
+
+use super::calls::CallCollector;
+use super::spans::GraphSpanList;
+use super::{MEMORY_PURPOSE, RunningGraphQuery, SourceCalls, TRACES_PER_YIELD, shared_ids};
+use crate::leaf::query::LeafQuery;
+use common_plan::query::graph::{CallMatcher, ParentRef};
+use common_plan::schedule::maybe_yield;
+use std::ops::Range;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::block::{BlockParentIndex, BlockRows};
+use vtstorage_format::rows::{RowSet, RowSource as _};
+
+/// Returns the rows of a block that match the filter and the time range, or `None` if there are none.
+pub(super) fn matching_rows(query: &LeafQuery, rows: &mut BlockRows<'_>) -> Result<Option<RowSet>, StorageError> {
+    let matching = query.filter.select(rows, query.tenant(), &[query.start_time_bound()])?;
+    let matching = matching.filter(|matching| !matching.is_empty());
+    if matching.is_some() {
+        query.record_block_scanned();
+        query.record_rows_scanned(rows);
+    }
+    Ok(matching)
+}
+
+/// Adds the calls that the `matching` rows represent. Their traces must have no spans in other sources.
+pub(super) fn add_calls(
+    graph: &RunningGraphQuery,
+    rows: &mut BlockRows<'_>,
+    matching: &RowSet,
+    source_calls: &mut SourceCalls,
+) -> Result<(), StorageError> {
+    let parents = rows.parent_index()?;
+    let traces = traces_with(&parents, matching);
+    let mut rows_to_load = RowSet::empty(rows.row_count());
+    traces.iter().for_each(|trace| rows_to_load.insert_range(trace.clone()));
+    let memory = graph.query.context.scoped();
+    memory.reserve(
+        rows_to_load.count() as usize * GraphSpanList::bytes_per_span(&graph.graph_query),
+        MEMORY_PURPOSE,
+    )?;
+
+    let parent_refs = resolve_parents(&parents, rows, &traces)?;
+    let mut spans = GraphSpanList::new(&graph.graph_query);
+    let link_rows = rows.non_parent_link_rows()?;
+    spans.add(rows, &rows_to_load, &parent_refs, &link_rows)?;
+    shared_ids::separate_in_block(&mut spans.nodes, rows, &traces)?;
+    spans.mark_matching(0, &rows_to_load, matching);
+
+    let mut matcher = CallMatcher::default();
+    let mut calls = CallCollector::new(&graph.graph_query, &spans.values);
+    let mut first = 0;
+    for (index, trace) in traces.iter().enumerate() {
+        if index % TRACES_PER_YIELD == 0 {
+            maybe_yield()?;
+        }
+        let nodes = spans.nodes.get(first..first + trace.len()).unwrap_or_default();
+        matcher.for_each_call(nodes, |call| {
+            calls.add(&call, |position| Some((&spans, first + position as usize)));
+        });
+        first += trace.len();
+    }
+    source_calls.has_weights |= calls.add_to(&mut source_calls.groups);
+    Ok(())
+}
+
+/// Returns the row range of each trace that has a matching row.
+fn traces_with(parents: &BlockParentIndex, matching: &RowSet) -> Vec<Range<u32>> {
+    let mut traces = Vec::new();
+    let mut start = 0;
+    let mut matching = matching.iter();
+    let mut next = matching.next();
+    for end in parents.trace_ends.iter() {
+        let end = end as u32;
+        if next.is_some_and(|row| row < end) {
+            traces.push(start..end);
+            while next.is_some_and(|row| row < end) {
+                next = matching.next();
+            }
+        }
+        if next.is_none() {
+            break;
+        }
+        start = end;
+    }
+    traces
+}
+
+/// Returns the parent reference of every span of `traces`.
+fn resolve_parents(
+    parents: &BlockParentIndex,
+    rows: &mut BlockRows<'_>,
+    traces: &[Range<u32>],
+) -> Result<Vec<ParentRef>, StorageError> {
+    let outer = rows.rows_with_external_parent()?;
+    let parent_ref = |row: u32| match parents.parent_offsets.get(row as usize) {
+        Some(offset @ 1..) => ParentRef::At(offset as u32 - 1),
+        _ if outer.as_ref().is_some_and(|outer| outer.rows().contains(row)) => ParentRef::Missing,
+        _ => ParentRef::None,
+    };
+    Ok(traces.iter().cloned().flatten().map(parent_ref).collect())
+}

@@ -1,0 +1,205 @@
+//! Computes the service graph of the stored spans.
+//!
+//! A call belongs to the source (a block, or all heads together) that holds the span that represents the call. The
+//! calls of a block therefore depend only on the block and on its *partners*, the sources that hold other *fragments*
+//! of its traces. They are cached under a key that covers the partners, so a late span, a merge or an erasure
+//! invalidates only the blocks whose traces it touches.
+//!
+//! | Module | Purpose |
+//! |---|---|
+//! | `directory` | Lists the traces of a source by hash |
+//! | `neighbors`, `partners` | Find the partners of each source: first among the blocks that are close in time, then in the trace index |
+//! | `local` | Finds the calls of traces that are complete within a block |
+//! | `batch`, `fragments`, `join` | Join the split traces of a few blocks at a time, within a memory budget |
+//! | `cache` | Builds the keys of cached results |
+//! | `spans`, `peers`, `links`, `shared_ids`, `values`, `calls` | Read the columns that calls depend on, and group the calls |
+
+mod batch;
+mod cache;
+mod calls;
+mod directory;
+mod fragments;
+mod join;
+mod links;
+mod local;
+mod neighbors;
+mod partners;
+mod peers;
+mod shared_ids;
+mod spans;
+#[cfg(test)]
+mod tests;
+mod values;
+
+use super::PageCacheAdmission;
+use super::accumulator::GroupAccumulator;
+use crate::leaf::fanout;
+use crate::leaf::query::LeafQuery;
+use cache::CallCacheKeys;
+use common_plan::query::AggregateGroups;
+use common_plan::query::graph::ServiceGraphQuery;
+use directory::TraceDirectory;
+use parking_lot::Mutex;
+use partners::{PartnerGraph, SourceId};
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::block::{CachePolicy, StoredBlock};
+
+/// Number of traces processed between two yields to other queries.
+const TRACES_PER_YIELD: usize = 1 << 12;
+
+/// Approximate amount of column data read per row, as a multiple of one small column.
+const ESTIMATED_COLUMN_COUNT: usize = 8;
+
+/// Describes this work in memory limit errors.
+const MEMORY_PURPOSE: &str = "finding calls between services";
+
+/// Groups the calls that match the plan. Returns the groups and the number of bytes reserved for them.
+pub(in crate::leaf) fn service_graph(
+    query: &Arc<LeafQuery>,
+    graph_query: &ServiceGraphQuery,
+) -> Result<(AggregateGroups, usize), StorageError> {
+    let blocks = query.candidate_blocks()?;
+    let heads = Arc::new(TraceDirectory::from_heads(query));
+    let graph = Arc::new(RunningGraphQuery {
+        query: query.clone(),
+        graph_query: graph_query.clone(),
+        cache_keys: CallCacheKeys::new(query, graph_query)?,
+        partners: PartnerGraph::find(query, &heads)?,
+        heads,
+        idle: Mutex::default(),
+    });
+
+    let cache_admission = PageCacheAdmission::new(&blocks, ESTIMATED_COLUMN_COUNT + graph_query.by.len());
+    let shared = graph.clone();
+    let indexed_blocks = blocks.into_iter().enumerate().collect();
+    let pending = map_in_parallel(query, indexed_blocks, move |(index, block)| {
+        shared.add_without_join(&block, cache_admission.policy_for(index))
+    })?;
+    let mut pending: Vec<SourceId> = pending.into_iter().flatten().collect();
+    // Blocks that are close in time share most of their partners.
+    pending.sort_by_key(|source| graph.partners.block(*source).map(|block| block.summary.max_start));
+    if query.candidate_heads().next().is_some() {
+        pending.push(SourceId::HEADS);
+    }
+    batch::add_calls(&graph, &pending)?;
+
+    let mut accumulators = std::mem::take(&mut *graph.idle.lock()).into_iter();
+    let mut total = accumulators.next().unwrap_or_else(|| graph.new_accumulator());
+    for other in accumulators {
+        total.merge(other)?;
+    }
+    total.update_reservation(&query.context)?;
+    Ok(total.into_groups())
+}
+
+/// The state that all threads of one query share.
+struct RunningGraphQuery {
+    query: Arc<LeafQuery>,
+    graph_query: ServiceGraphQuery,
+    cache_keys: CallCacheKeys,
+    partners: PartnerGraph,
+    heads: Arc<TraceDirectory>,
+    /// Partial totals that no thread is using.
+    idle: Mutex<Vec<GroupAccumulator>>,
+}
+
+/// The calls that belong to one source.
+struct SourceCalls {
+    groups: GroupAccumulator,
+    /// True if any call has a sampling weight above 1.
+    has_weights: bool,
+    /// False if a block that the calls depend on could not be read.
+    is_complete: bool,
+}
+
+impl RunningGraphQuery {
+    /// Adds the calls of a block if they are cached or if it has no partners. Otherwise returns the block, which needs
+    /// a join.
+    fn add_without_join(
+        &self,
+        block: &StoredBlock,
+        cache_policy: CachePolicy,
+    ) -> Result<Option<SourceId>, StorageError> {
+        let key = self.cache_keys.key_for_block(&self.query, block, &self.partners);
+        if let Some(groups) = key.and_then(|key| block.cached::<AggregateGroups>(key)) {
+            self.add_to_total(GroupAccumulator::with_groups(
+                AggregateGroups::clone(&groups),
+                self.graph_query.new_states(),
+            ))?;
+            return Ok(None);
+        }
+        if let Some(source) = self.partners.source_id(block) {
+            return Ok(Some(source));
+        }
+        let mut calls = self.new_source_calls();
+        calls.is_complete = self.query.read_block_with(block, cache_policy, |rows| {
+            if let Some(matching) = local::matching_rows(&self.query, rows)? {
+                local::add_calls(self, rows, &matching, &mut calls)?;
+            }
+            Ok(true)
+        })?;
+        self.finish_source(Some(block), calls)?;
+        Ok(None)
+    }
+
+    /// Adds the calls of a source to the total, and caches them if possible. `block` is `None` for the heads.
+    fn finish_source(&self, block: Option<&StoredBlock>, calls: SourceCalls) -> Result<(), StorageError> {
+        self.query.context.downsampled().set_if(calls.has_weights);
+        // Weighted calls are not cached: a cache hit would not be flagged as an estimate, and a downsampled block is
+        // fast to read.
+        if calls.is_complete
+            && !calls.has_weights
+            && let Some(block) = block
+            && let Some(key) = self.cache_keys.key_for_block(&self.query, block, &self.partners)
+        {
+            cache::store_calls(block, key, calls.groups.groups());
+        }
+        self.add_to_total(calls.groups)
+    }
+
+    fn add_to_total(&self, calls: GroupAccumulator) -> Result<(), StorageError> {
+        let idle = self.idle.lock().pop();
+        let mut total = idle.unwrap_or_else(|| self.new_accumulator());
+        total.merge(calls)?;
+        total.update_reservation(&self.query.context)?;
+        self.idle.lock().push(total);
+        Ok(())
+    }
+
+    fn new_accumulator(&self) -> GroupAccumulator {
+        GroupAccumulator::with_groups(self.graph_query.empty_groups(), self.graph_query.new_states())
+    }
+
+    fn new_source_calls(&self) -> SourceCalls {
+        SourceCalls {
+            groups: self.new_accumulator(),
+            has_weights: false,
+            is_complete: true,
+        }
+    }
+}
+
+/// Applies `work` to all items on the threads of the query's pool. The results are in the order of the items.
+fn map_in_parallel<I: Send + 'static, T: Send + 'static>(
+    query: &LeafQuery,
+    items: Vec<I>,
+    work: impl Fn(I) -> Result<T, StorageError> + Send + Sync + 'static,
+) -> Result<Vec<T>, StorageError> {
+    let count = items.len();
+    let queue = Mutex::new(items.into_iter().enumerate());
+    let results = Arc::new(Mutex::new(Vec::with_capacity(count)));
+    let shared = results.clone();
+    fanout::for_each(&query.pool, query.pool.threads(), count, move |_| {
+        let next = queue.lock().next();
+        if let Some((index, item)) = next {
+            let result = work(item)?;
+            shared.lock().push((index, result));
+        }
+        Ok(ControlFlow::Continue(()))
+    })?;
+    let mut results = std::mem::take(&mut *results.lock());
+    results.sort_unstable_by_key(|(index, _)| *index);
+    Ok(results.into_iter().map(|(_, result)| result).collect())
+}

@@ -1,0 +1,376 @@
+//! Tests for traces that are split over blocks: results are exact, and reads and memory usage are bounded.
+
+use crate::leaf::aggregate::tests::{comparable, groups};
+use crate::leaf::execute;
+use crate::leaf::query::{CorruptionFlag, LeafQuery, TraceIndex};
+use crate::leaf::testing::{NOON, batch, blocks};
+use crate::leaf::tests::{POOL, plan};
+use crate::store::{HeadBatch, PartitionCatalog, StoreView};
+use common_cluster::{Extent, ExtentRange, Slot, SlotSet};
+use common_model::ids::{Epoch, SpanId, TenantId, TraceId};
+use common_model::span::{Resource, Span, SpanKind, StatusCode};
+use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::value::Attribute;
+use common_plan::contract::QueryContext;
+use common_plan::query::graph::{CallFunction, PEER_SERVICE_KEYS, ServiceGraphQuery};
+use common_plan::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
+use futures::StreamExt as _;
+use futures::executor::block_on;
+use std::collections::HashMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::batch::SpanBatch;
+use vtstorage_format::block::StoredBlock;
+use vtstorage_format::rows::DedupRevision;
+
+const SECOND: u64 = 1_000_000_000;
+const HOUR: u64 = 3_600 * SECOND;
+const MIDNIGHT: u64 = NOON + NANOS_PER_DAY / 2;
+const SLOTS: u16 = 4;
+
+/// Blocks and heads in memory, with the spans that queries should see in them.
+#[derive(Default)]
+struct FakeStore {
+    blocks: Vec<(Arc<StoredBlock>, Vec<Span>)>,
+    head: Vec<Span>,
+    next_block: u64,
+}
+
+/// An exact index that counts its lookups.
+#[derive(Default)]
+struct CountingIndex {
+    blocks: HashMap<u64, Vec<Arc<StoredBlock>>>,
+    lookups: AtomicUsize,
+}
+
+impl TraceIndex for CountingIndex {
+    fn blocks_of_traces(
+        &self,
+        _: &StoreView,
+        _: TenantId,
+        hashes: &[u64],
+    ) -> Result<Vec<Vec<Arc<StoredBlock>>>, StorageError> {
+        self.lookups.fetch_add(hashes.len(), Ordering::Relaxed);
+        let blocks = |hash| self.blocks.get(hash).cloned().unwrap_or_default();
+        Ok(hashes.iter().map(blocks).collect())
+    }
+
+    fn lookups_per_block_scan(&self) -> usize {
+        1
+    }
+}
+
+#[derive(PartialEq, Eq, Debug)]
+struct QueryCost {
+    blocks_scanned: u64,
+    index_lookups: usize,
+}
+
+impl FakeStore {
+    /// Stores spans of one day as a block.
+    fn flush(&mut self, spans: Vec<Span>) {
+        self.flush_under(Epoch(0), spans);
+    }
+
+    fn flush_under(&mut self, epoch: Epoch, spans: Vec<Span>) {
+        let batch = Arc::new(SpanBatch {
+            epoch,
+            ..batch(&spans, 1_024)
+        });
+        let (mut blocks, _) = blocks(&[batch], 1_024, self.next_block);
+        assert_eq!(blocks.len(), 1);
+        self.next_block += 1;
+        self.blocks.push((blocks.remove(0), spans));
+    }
+
+    /// Creates one block for each 6 s of traffic. The three services of a trace deliver their spans to three
+    /// consecutive blocks.
+    fn with_split_traces(block_count: u64, traces_per_block: u64) -> Self {
+        let mut arrivals = vec![Vec::new(); block_count as usize];
+        for number in 0..(block_count - 2) * traces_per_block {
+            let block = number / traces_per_block;
+            for (service, part) in (0..).zip(trace(number, NOON + number * 6 * SECOND / traces_per_block, 1)) {
+                arrivals[(block + (number + service) % 3) as usize].extend(part);
+            }
+        }
+        let mut store = Self::default();
+        arrivals.into_iter().for_each(|spans| store.flush(spans));
+        store
+    }
+
+    fn check(&self, range: TimeRange) -> QueryCost {
+        self.check_with(range, QueryContext::unlimited(), None)
+    }
+
+    /// Asserts that the graph equals that of the reference implementation, and returns the cost of the query.
+    fn check_with(&self, range: TimeRange, context: QueryContext, slots: Option<SlotSet>) -> QueryCost {
+        let plan = plan(
+            QueryShape::ServiceGraph(ServiceGraphQuery::summary()),
+            SpanFilter::All,
+            range,
+        );
+        let stored = self.blocks.iter().flat_map(|(_, spans)| spans).chain(&self.head);
+        let is_requested = |span: &&Span| {
+            let slot = Slot::for_trace(span.trace_id, SLOTS);
+            slots.as_ref().is_none_or(|slots| slots.contains(slot))
+        };
+        let spans = common_model::span::dedup::deduplicate(stored.filter(is_requested).cloned().collect());
+        let expected = groups(common_memory_store::evaluate_plan(&plan, &spans, &QueryContext::unlimited()).unwrap());
+        assert!(!expected.is_empty());
+
+        let index = Arc::new(self.index());
+        let result = self.run_query(&plan, context, slots, index.clone());
+        let QueryResult::Groups { groups, stats } = result else {
+            panic!("{result:?}")
+        };
+        assert_eq!(comparable(groups), comparable(expected));
+        QueryCost {
+            blocks_scanned: stats.blocks_scanned,
+            index_lookups: index.lookups.load(Ordering::Relaxed),
+        }
+    }
+
+    fn index(&self) -> CountingIndex {
+        let mut index = CountingIndex::default();
+        for (block, spans) in &self.blocks {
+            for span in spans {
+                let blocks = index.blocks.entry(span.trace_id.hash()).or_default();
+                if blocks.last().is_none_or(|last| last.id != block.id) {
+                    blocks.push(block.clone());
+                }
+            }
+        }
+        index
+    }
+
+    fn run_query(
+        &self,
+        plan: &QueryPlan,
+        context: QueryContext,
+        slots: Option<SlotSet>,
+        index: Arc<CountingIndex>,
+    ) -> QueryResult {
+        let heads = vec![HeadBatch::new(batch(&self.head, 1_024))];
+        let blocks = self.blocks.iter().map(|(block, _)| block.clone()).collect();
+        let view = StoreView::from_parts(heads, blocks, PartitionCatalog::new(0).into());
+        let mut query = LeafQuery::new(plan.clone(), context, view, index, POOL.clone()).unwrap();
+        if let Some(slots) = slots {
+            let epochs = (Epoch(0), Epoch(1));
+            let ranges = vec![ExtentRange { epochs, slots }];
+            query = query.restrict(Extent { slots: SLOTS, ranges }, CorruptionFlag::default());
+        }
+        let mut result = QueryResult::empty_for(plan);
+        for part in block_on(execute::start_local(query).unwrap().collect::<Vec<_>>()) {
+            result.merge(part.unwrap());
+        }
+        result.finish(plan);
+        result
+    }
+}
+
+/// Returns the spans of three services that call each other in a chain, grouped by service. Each span starts `gap`
+/// nanoseconds after its parent.
+fn trace(number: u64, start: u64, gap: u64) -> [Vec<Span>; 3] {
+    let span = |depth: u64, service: &str, kind: SpanKind| Span {
+        trace_id: TraceId(u128::from(number + 1).to_be_bytes()),
+        span_id: SpanId((depth + 1).to_be_bytes()),
+        parent_span_id: (depth > 0).then(|| SpanId(depth.to_be_bytes())),
+        kind,
+        start: UnixNanos(start + depth * gap),
+        end: UnixNanos(start + depth * gap + 100 + number % 7),
+        // If the query misses the child of a client span, it reports a call to this peer.
+        attributes: Vec::from_iter(
+            (kind == SpanKind::CLIENT).then(|| Attribute::new(PEER_SERVICE_KEYS[0], "unanswered")),
+        ),
+        resource: Arc::new(Resource {
+            attributes: vec![Attribute::new("service.name", service)],
+            ..Resource::default()
+        }),
+        ..Span::default()
+    };
+    [
+        vec![span(0, "shop", SpanKind::SERVER), span(1, "shop", SpanKind::CLIENT)],
+        vec![span(2, "cart", SpanKind::SERVER), span(3, "cart", SpanKind::CLIENT)],
+        vec![span(4, "stock", SpanKind::SERVER)],
+    ]
+}
+
+/// Returns the spans of several such traces, grouped by service.
+fn traces(numbers: Range<u64>, start: u64, gap: u64) -> [Vec<Span>; 3] {
+    let mut services = [const { Vec::new() }; 3];
+    for number in numbers {
+        for (spans, part) in services.iter_mut().zip(trace(number, start, gap)) {
+            spans.extend(part);
+        }
+    }
+    services
+}
+
+fn between(start: u64, end: u64) -> TimeRange {
+    TimeRange::new(UnixNanos(start), UnixNanos(end))
+}
+
+#[test]
+fn split_traces_are_joined_once_and_without_the_index() {
+    let store = FakeStore::with_split_traces(8, 20);
+    let cost = |blocks_scanned| QueryCost {
+        blocks_scanned,
+        index_lookups: 0,
+    };
+    assert_eq!(store.check(TimeRange::ALL), cost(8));
+    assert_eq!(store.check(TimeRange::ALL), cost(0));
+    // The range ends between a client span and its child.
+    store.check(between(NOON + 6 * SECOND + 2, NOON + 18 * SECOND + 1));
+}
+
+#[test]
+fn memory_does_not_grow_with_the_range() {
+    // The ids of the 11,400 spans alone exceed the limit.
+    let store = FakeStore::with_split_traces(40, 60);
+    let context = QueryContext::new(Duration::from_secs(60), 160 << 10);
+    let counts = ServiceGraphQuery {
+        by: Vec::new(),
+        functions: vec![CallFunction::Calls],
+    };
+    let plan = plan(QueryShape::ServiceGraph(counts), SpanFilter::All, TimeRange::ALL);
+    let found = groups(store.run_query(&plan, context.clone(), None, Arc::new(store.index())));
+    let calls: Vec<_> = comparable(found).into_iter().map(|(_, states)| states).collect();
+    assert_eq!(calls, vec![vec![(38 * 60).to_string()]; 3]);
+    assert_eq!(context.memory_used(), 0);
+}
+
+#[test]
+fn a_late_fragment_invalidates_only_the_blocks_of_its_traces() {
+    let mut store = FakeStore::with_split_traces(8, 20);
+    let [shop, cart, stock] = traces(1_000..1_005, NOON + SECOND, 1);
+    store.flush([shop, stock].concat());
+    store.check(TimeRange::ALL);
+
+    store.head = cart;
+    assert_eq!(store.check(TimeRange::ALL).blocks_scanned, 1);
+    let cart = std::mem::take(&mut store.head);
+    store.flush(cart);
+    assert_eq!(store.check(TimeRange::ALL).blocks_scanned, 2);
+    assert_eq!(store.check(TimeRange::ALL).blocks_scanned, 0);
+
+    // Simulates an erasure of these spans.
+    store.blocks.pop();
+    store.check(TimeRange::ALL);
+}
+
+#[test]
+fn a_merge_leaves_the_calls_unchanged() {
+    let mut store = FakeStore::with_split_traces(8, 20);
+    store.check(TimeRange::ALL);
+    let merged: Vec<Span> = store.blocks.drain(..2).flat_map(|(_, spans)| spans).collect();
+    store.flush(merged);
+    // Only the merged block and the two blocks that share traces with it are scanned.
+    assert_eq!(store.check(TimeRange::ALL).blocks_scanned, 3);
+}
+
+#[test]
+fn superseded_rows_invalidate_the_calls_of_their_children() {
+    let mut store = FakeStore::default();
+    traces(0..5, NOON, 1).into_iter().for_each(|spans| store.flush(spans));
+    store.check(TimeRange::ALL);
+
+    // Rows are ordered by trace and start, so this hides the client span of each trace in the first block.
+    let (shop, spans) = &mut store.blocks[0];
+    shop.superseded.add(DedupRevision::FIRST, [1, 3, 5, 7, 9]);
+    let mut clients: Vec<Span> = spans.extract_if(.., |span| span.kind == SpanKind::CLIENT).collect();
+    store.check(TimeRange::ALL);
+
+    for client in &mut clients {
+        client.status_code = StatusCode::ERROR;
+    }
+    store.flush(clients);
+    store.check(TimeRange::ALL);
+}
+
+#[test]
+fn calls_cross_midnight_and_gaps_of_hours() {
+    for (gap, uses_index) in [(SECOND, false), (3 * HOUR, true)] {
+        let mut store = FakeStore::default();
+        let start = MIDNIGHT - gap - gap / 2;
+        traces(0..5, start, gap)
+            .into_iter()
+            .for_each(|spans| store.flush(spans));
+        assert_eq!(store.check(TimeRange::ALL).index_lookups > 0, uses_index);
+        store.check(between(MIDNIGHT, MIDNIGHT + NANOS_PER_DAY));
+        store.check(between(start + 4 * gap, start + 4 * gap));
+    }
+}
+
+#[test]
+fn a_child_shortly_after_the_range_is_paired_with_its_client() {
+    let mut store = FakeStore::default();
+    let gap = 300 * SECOND;
+    traces(0..5, NOON, gap).into_iter().for_each(|spans| store.flush(spans));
+    store.check(between(NOON, NOON + gap));
+}
+
+#[test]
+fn cached_calls_belong_to_one_extent() {
+    let store = FakeStore::with_split_traces(6, 40);
+    for slots in [0..2, 2..4, 0..4] {
+        let slots = slots.map(Slot).collect();
+        store.check_with(TimeRange::ALL, QueryContext::unlimited(), Some(slots));
+    }
+}
+
+#[test]
+fn a_span_stored_under_two_epochs_is_one_call() {
+    let mut store = FakeStore::default();
+    let [shop, cart, stock] = traces(0..5, NOON, 1);
+    store.flush_under(Epoch(1), [cart.clone(), stock].concat());
+    store.flush_under(Epoch(0), [shop, cart].concat());
+    store.check(TimeRange::ALL);
+    store.check(TimeRange::ALL);
+}
+
+#[test]
+fn a_late_parent_in_the_heads_is_found_long_before_the_range() {
+    let mut store = FakeStore::default();
+    let gap = HOUR;
+    let [shop, cart, stock] = traces(0..100, NOON, gap);
+    let (clients, roots) = shop.into_iter().partition(|span| span.kind == SpanKind::CLIENT);
+    store.flush([roots, cart, stock].concat());
+    store.head = clients;
+    store.check(between(NOON + 2 * gap, NOON + 2 * gap));
+}
+
+#[test]
+fn a_trace_that_never_ends_does_not_link_all_of_its_blocks() {
+    let [shop, cart, _] = trace(0, 0, 1);
+    let iteration = |number: u64| {
+        let id = |depth: u64| SpanId((10 * number + depth).to_be_bytes());
+        let start = UnixNanos(NOON + number * 130 * SECOND);
+        let client = Span {
+            span_id: id(1),
+            start,
+            end: start,
+            ..shop[1].clone()
+        };
+        let server = Span {
+            span_id: id(2),
+            parent_span_id: Some(id(1)),
+            start,
+            end: start,
+            ..cart[0].clone()
+        };
+        vec![client, server]
+    };
+    let mut store = FakeStore::default();
+    let [mut first, ..] = trace(0, NOON, 1);
+    first.truncate(1);
+    store.flush(first);
+    (1..300).for_each(|number| store.flush(iteration(number)));
+    store.head = iteration(300);
+
+    assert_eq!(store.check(TimeRange::ALL).blocks_scanned, 300);
+    // Only the block with the root shares the trace with the heads.
+    assert_eq!(store.check(TimeRange::ALL).blocks_scanned, 1);
+}

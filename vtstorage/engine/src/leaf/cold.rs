@@ -1,0 +1,95 @@
+//! Adds cold partitions, which are in object storage, to a query's view.
+
+use super::query::{LeafQuery, TraceIndex};
+use crate::store::StoreView;
+use common_model::ids::TenantId;
+use common_model::otlp::ResourceCache;
+use common_model::time::TimeRange;
+use common_plan::schedule::QueryThreadPool;
+use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::block::StoredBlock;
+
+/// The partitions before `first_local_day`, which a query reads from object storage instead of the local store.
+pub struct ColdPartitions {
+    pub first_local_day: u32,
+    /// Sorted by id. A lookup by trace id needs only the blocks that `index` returns.
+    pub blocks: Vec<Arc<StoredBlock>>,
+    pub index: Arc<dyn TraceIndex>,
+    /// The pool that runs the query, if not the store's own.
+    pub pool: Option<Arc<QueryThreadPool>>,
+}
+
+impl ColdPartitions {
+    pub(super) fn add_to(self, query: &mut LeafQuery) {
+        query.view.retain_from(self.first_local_day);
+        query.index = Arc::new(TieredTraceIndex {
+            first_local_day: self.first_local_day,
+            local_view: query.view.clone(),
+            local: query.index.clone(),
+            cold: self.index,
+        });
+        query.view.add_earlier_days(self.blocks);
+        if let Some(pool) = self.pool {
+            query.pool = pool;
+        }
+    }
+}
+
+/// Combines the local trace index with the index of the cold partitions.
+struct TieredTraceIndex {
+    first_local_day: u32,
+    local_view: StoreView,
+    local: Arc<dyn TraceIndex>,
+    cold: Arc<dyn TraceIndex>,
+}
+
+impl TraceIndex for TieredTraceIndex {
+    fn blocks_of_traces(
+        &self,
+        view: &StoreView,
+        tenant: TenantId,
+        hashes: &[u64],
+    ) -> Result<Vec<Vec<Arc<StoredBlock>>>, StorageError> {
+        let mut found = self.local.blocks_of_traces(&self.local_view, tenant, hashes)?;
+        for (blocks, cold) in found.iter_mut().zip(self.cold.blocks_of_traces(view, tenant, hashes)?) {
+            blocks.extend(cold);
+        }
+        Ok(found)
+    }
+
+    fn blocks_of_traces_within(
+        &self,
+        view: &StoreView,
+        tenant: TenantId,
+        hashes: &[u64],
+        window: TimeRange,
+    ) -> Result<Vec<Vec<Arc<StoredBlock>>>, StorageError> {
+        let mut found = self
+            .local
+            .blocks_of_traces_within(&self.local_view, tenant, hashes, window)?;
+        if window.start.day() < self.first_local_day {
+            let cold = self.cold.blocks_of_traces_within(view, tenant, hashes, window)?;
+            for (blocks, cold) in found.iter_mut().zip(cold) {
+                blocks.extend(cold);
+            }
+        }
+        Ok(found)
+    }
+
+    fn lookups_per_block_scan(&self) -> usize {
+        self.local
+            .lookups_per_block_scan()
+            .max(self.cold.lookups_per_block_scan())
+    }
+
+    fn resources(&self) -> Arc<ResourceCache> {
+        self.local.resources()
+    }
+
+    fn report_unreadable(&self, block: &StoredBlock, error: &StorageError) {
+        if block.day >= self.first_local_day {
+            self.local.report_unreadable(block, error);
+        }
+    }
+}

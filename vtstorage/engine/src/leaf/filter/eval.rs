@@ -1,0 +1,108 @@
+//! Evaluates a filter over one source. Each predicate is applied only to the rows that are still candidates.
+
+use super::predicate::ColumnPredicate;
+use super::value::ValuePredicate;
+use super::{ColumnReuse, RowFilterNode, select};
+use common_model::ids::{TenantId, TraceId};
+use common_plan::query::{Column, SpanField};
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::rows::{RowSet, RowSource};
+
+/// State of one filter evaluation over one source.
+pub(super) struct RowFilterEvaluator<'a, 'c> {
+    pub(super) source: &'a mut dyn RowSource,
+    pub(super) tenant: TenantId,
+    pub(super) reuse: &'a mut ColumnReuse<'c>,
+}
+
+impl RowFilterEvaluator<'_, '_> {
+    /// Returns the `candidates` that match `node`.
+    pub(super) fn eval_node(&mut self, node: &RowFilterNode, candidates: RowSet) -> Result<RowSet, StorageError> {
+        if candidates.is_empty() {
+            return Ok(candidates);
+        }
+        match node {
+            RowFilterNode::All => Ok(candidates),
+            RowFilterNode::None => Ok(RowSet::empty(candidates.row_count())),
+            RowFilterNode::And(nodes) => nodes
+                .iter()
+                .try_fold(candidates, |remaining, node| self.eval_node(node, remaining)),
+            RowFilterNode::Or(nodes) => self.eval_or(nodes, candidates),
+            RowFilterNode::Not(inner) => {
+                let mut remaining = candidates.clone();
+                if inner.may_match(self.source)? {
+                    remaining.subtract(&self.eval_node(inner, candidates)?);
+                }
+                Ok(remaining)
+            }
+            RowFilterNode::Predicate(predicate) => self.eval_predicate(predicate, candidates),
+            RowFilterNode::Computed(computed) => computed.select(self.source, &candidates),
+        }
+    }
+
+    fn eval_or(&mut self, nodes: &[RowFilterNode], mut candidates: RowSet) -> Result<RowSet, StorageError> {
+        let mut matched = RowSet::empty(candidates.row_count());
+        for node in nodes {
+            if node.may_match(self.source)? {
+                let found = self.eval_node(node, candidates.clone())?;
+                candidates.subtract(&found);
+                matched.union(&found);
+            }
+        }
+        Ok(matched)
+    }
+
+    /// Returns the `candidates` that match `predicate`.
+    pub(super) fn eval_predicate(
+        &mut self,
+        predicate: &ColumnPredicate,
+        mut candidates: RowSet,
+    ) -> Result<RowSet, StorageError> {
+        if candidates.is_empty() || predicate.matches_all_rows(self.source) {
+            return Ok(candidates);
+        }
+        if let Some(traces) = predicate.traces.as_ref().filter(|traces| !traces.is_large()) {
+            return self.eval_trace_ids(traces.list(), candidates);
+        }
+        if let (Column::Field(SpanField::ParentSpanId), ValuePredicate::Exists) = (&predicate.column, &predicate.value)
+        {
+            candidates.subtract(&self.source.root_rows(&candidates)?);
+            return Ok(candidates);
+        }
+        let loaded = self.source.load(&predicate.column, &candidates)?;
+        let loaded_for = self.reuse.is_requested(&predicate.column).then(|| candidates.clone());
+        match &loaded {
+            None if predicate.if_absent => {}
+            None => candidates = RowSet::empty(candidates.row_count()),
+            Some(loaded) => {
+                let trace_matches = predicate
+                    .traces
+                    .as_ref()
+                    .and_then(|traces| traces.select(loaded, &candidates));
+                let mut found = trace_matches.unwrap_or_else(|| select::select(loaded, &predicate.value, &candidates));
+                if predicate.if_absent {
+                    let mut absent = candidates.clone();
+                    absent.subtract(&select::rows_with_value(loaded, candidates.row_count()));
+                    found.union(&absent);
+                }
+                candidates.intersect(&found);
+            }
+        }
+        if let Some(rows) = loaded_for {
+            self.reuse.save(&predicate.column, rows, loaded);
+        }
+        Ok(candidates)
+    }
+
+    fn eval_trace_ids(&mut self, traces: &[TraceId], mut candidates: RowSet) -> Result<RowSet, StorageError> {
+        let mut found = RowSet::empty(candidates.row_count());
+        for trace in traces {
+            self.source
+                .trace_rows(self.tenant, *trace)?
+                .iter()
+                .for_each(|row| found.insert(*row));
+        }
+        candidates.intersect(&found);
+        Ok(candidates)
+    }
+}

@@ -1,0 +1,53 @@
+//! Leaf query execution: runs a query plan over the blocks and heads of one node. Independent of any query language.
+//!
+//! `filter` evaluates a plan's filter to the set of matching rows of a *source*, which is a block or a head batch. One
+//! module per query shape then processes those rows: `search`, `traces`, `calls`, `catalog`, `columns`,
+//! `attribute_keys`, `rows`, `aggregate`, `summaries`.
+//!
+//! `weights` applies sampling weights, and `extent` restricts rows to the requested slots and epochs. `execute` runs a
+//! plan on the query pool, `fanout` parallelizes it over the pool's threads, and `stream` returns the result to the
+//! caller. `replication` compares and exchanges spans with other replicas. `cold` adds partitions in object storage to
+//! a query.
+
+mod aggregate;
+mod attribute_keys;
+mod calls;
+mod catalog;
+mod cold;
+mod columns;
+mod execute;
+mod extent;
+mod fanout;
+pub mod filter;
+mod query;
+mod replication;
+mod rows;
+mod scan;
+mod search;
+mod span_source;
+mod stream;
+mod summaries;
+#[cfg(test)]
+mod testing;
+#[cfg(test)]
+mod tests;
+mod top;
+mod traces;
+mod weights;
+
+use crate::store::Engine;
+
+pub use cold::ColdPartitions;
+pub use query::{CorruptionFlag, TraceIndex};
+pub use replication::{
+    DigestBuilder, DownsampleRequest, ExportStream, KnownSpans, TenantTraceSet, WalRepairState, downsample_block,
+    identity_hashes, traces_in_block,
+};
+
+/// Approximate memory size of owned spans, as a multiple of the size of the batch rows they are built from.
+const OWNED_SPAN_SIZE_FACTOR: usize = 3;
+
+/// Reads an engine on behalf of other nodes, and restores missing spans from their replicas. For queries that are not
+/// restricted to an extent, the engine itself is a [`SpanSource`](common_plan::contract::SpanSource).
+#[derive(Clone, Copy, Debug)]
+pub struct Leaf<'a>(pub &'a Engine);

@@ -1,0 +1,429 @@
+//! The state of one running query: its plan, its view of the store and its limits.
+
+use super::extent::ExtentFilter;
+use super::filter::{FieldBound, RowFilter};
+use crate::store::{HeadBatch, StoreView, UsageMeter};
+use common_cluster::{Extent, SlotSet};
+use common_model::date::Date;
+use common_model::ids::{Epoch, TenantId};
+use common_model::otlp::ResourceCache;
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::contract::{QueryContext, QueryError};
+use common_plan::query::{QueryPlan, ScanStats, SpanField};
+use common_plan::schedule::{QueryThreadPool, maybe_yield, with_memory_scope};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::batch::BatchRows;
+use vtstorage_format::block::{BlockRows, CachePolicy, SlotRowSelection, StoredBlock};
+use vtstorage_format::compact_ints::CompactInts;
+use vtstorage_format::rows::{RowSet, RowSource};
+
+/// Finds the blocks that contain a trace, and provides the resource cache for their spans.
+pub trait TraceIndex: Send + Sync + 'static {
+    /// Returns, for each trace id hash of `tenant`, the blocks of `view` that may contain spans of that trace.
+    fn blocks_of_traces(
+        &self,
+        view: &StoreView,
+        tenant: TenantId,
+        hashes: &[u64],
+    ) -> Result<Vec<Vec<Arc<StoredBlock>>>, StorageError>;
+
+    /// Like [`Self::blocks_of_traces`], but may skip the partitions that do not overlap `window`.
+    fn blocks_of_traces_within(
+        &self,
+        view: &StoreView,
+        tenant: TenantId,
+        hashes: &[u64],
+        window: TimeRange,
+    ) -> Result<Vec<Vec<Arc<StoredBlock>>>, StorageError> {
+        self.blocks_of_traces(&view.blocks_in_range(window), tenant, hashes)
+    }
+
+    /// Returns the number of index lookups that cost as much as reading all trace ids of one block.
+    fn lookups_per_block_scan(&self) -> usize {
+        64
+    }
+
+    /// Returns the cache of resources decoded by earlier queries.
+    fn resources(&self) -> Arc<ResourceCache> {
+        Arc::default()
+    }
+
+    /// Reports that a block could not be read.
+    fn report_unreadable(&self, _block: &StoredBlock, _error: &StorageError) {}
+}
+
+/// A query running over the stored spans of this node, shared by the threads that execute it.
+pub(super) struct LeafQuery {
+    pub(super) plan: QueryPlan,
+    /// Selects the rows relevant to the plan: the compiled [`QueryPlan::candidate_filter`].
+    pub(super) filter: RowFilter,
+    pub(super) context: QueryContext,
+    pub(super) view: StoreView,
+    pub(super) index: Arc<dyn TraceIndex>,
+    pub(super) pool: Arc<QueryThreadPool>,
+    /// `None` if the view does not belong to a store.
+    pub(super) meter: Option<UsageMeter>,
+    /// How far before and after a matching span to search for the other spans of its trace. `None` searches all
+    /// partitions.
+    pub(super) max_trace_duration: Option<Duration>,
+    /// The slots and epochs that this node is queried for. `None` on a standalone node, which serves all of them.
+    extent: Option<ExtentFilter>,
+    corruption_policy: CorruptionPolicy,
+    counters: ScanCounters,
+}
+
+/// How a query handles blocks that cannot be read.
+enum CorruptionPolicy {
+    Fail,
+    /// Skips them and sets the flag.
+    SkipAndFlag(CorruptionFlag),
+    /// Skips them and marks the result as partial, or fails if partial results are not allowed.
+    Partial,
+}
+
+/// Set if a query skipped data that it could not read. The value is final once the result stream has ended.
+#[derive(Clone, Debug, Default)]
+pub struct CorruptionFlag(Arc<AtomicBool>);
+
+impl CorruptionFlag {
+    pub fn is_set(&self) -> bool {
+        self.0.load(Ordering::Acquire)
+    }
+
+    pub(super) fn set(&self) {
+        self.0.store(true, Ordering::Release);
+    }
+}
+
+/// Marks the result as partial because it omits unreadable spans.
+///
+/// # Errors
+/// Fails if partial results are not allowed.
+pub(super) fn mark_partial_or_fail(context: &QueryContext) -> Result<(), QueryError> {
+    if !context.is_partial_allowed() {
+        return Err(QueryError::Unavailable(
+            "some of the stored spans are damaged and cannot be read, and partial responses are not allowed".into(),
+        ));
+    }
+    context.partial().set_with_cause("some of the stored spans are damaged");
+    Ok(())
+}
+
+#[derive(Default)]
+struct ScanCounters {
+    blocks_considered: AtomicU64,
+    blocks_scanned: AtomicU64,
+    rows_scanned: AtomicU64,
+    bytes_read: AtomicU64,
+}
+
+impl LeafQuery {
+    /// Fails if the filter cannot be compiled.
+    pub(super) fn new(
+        plan: QueryPlan,
+        context: QueryContext,
+        view: StoreView,
+        index: Arc<dyn TraceIndex>,
+        pool: Arc<QueryThreadPool>,
+    ) -> Result<Self, QueryError> {
+        let filter = RowFilter::compile(&plan.candidate_filter())?;
+        Ok(Self {
+            plan,
+            filter,
+            context,
+            view,
+            index,
+            pool,
+            meter: None,
+            max_trace_duration: None,
+            extent: None,
+            corruption_policy: CorruptionPolicy::Fail,
+            counters: ScanCounters::default(),
+        })
+    }
+
+    /// Restricts the query to an extent. Unreadable blocks no longer fail it: they are skipped, and `corruption` is
+    /// set.
+    pub(super) fn restrict(self, extent: Extent, corruption: CorruptionFlag) -> Self {
+        Self {
+            extent: Some(ExtentFilter::new(extent)),
+            corruption_policy: CorruptionPolicy::SkipAndFlag(corruption),
+            ..self
+        }
+    }
+
+    /// Makes the query skip unreadable blocks instead of failing, if partial results are allowed.
+    pub(super) fn with_partial_results(self) -> Self {
+        Self {
+            corruption_policy: CorruptionPolicy::Partial,
+            ..self
+        }
+    }
+
+    /// True if this is a cluster query, restricted to an extent.
+    pub(super) fn is_restricted(&self) -> bool {
+        self.extent.is_some()
+    }
+
+    /// True if the extent includes spans with this trace id hash that were written under `epoch`.
+    pub(super) fn is_in_extent(&self, epoch: Epoch, hash: u64) -> bool {
+        self.extent.as_ref().is_none_or(|extent| extent.contains(epoch, hash))
+    }
+
+    /// Returns the slots of an epoch that are in the extent, or `None` if the query is unrestricted.
+    pub(super) fn slots_at(&self, epoch: Epoch) -> Option<SlotSet> {
+        self.extent.as_ref().map(|extent| extent.slots_at(epoch))
+    }
+
+    fn has_epoch(&self, epoch: Epoch) -> bool {
+        self.extent.as_ref().is_none_or(|extent| extent.has_epoch(epoch))
+    }
+
+    pub(super) fn tenant(&self) -> TenantId {
+        self.plan.tenant
+    }
+
+    /// Returns the plan's time range as a bound on the start time.
+    pub(super) fn start_time_bound(&self) -> FieldBound {
+        FieldBound {
+            field: SpanField::Start,
+            min: self.plan.range.start.0,
+            max: self.plan.range.end.0,
+        }
+    }
+
+    /// Returns the batches of the plan's tenant that have not been flushed to blocks yet.
+    pub(super) fn heads(&self) -> impl Iterator<Item = &HeadBatch> {
+        self.view
+            .batches()
+            .filter(|head| head.batch.tenant == self.plan.tenant && !head.batch.rows.is_empty())
+    }
+
+    /// Returns the head batches that may have spans in the time range and the extent.
+    pub(super) fn candidate_heads(&self) -> impl Iterator<Item = &HeadBatch> {
+        let range = self.plan.range;
+        self.heads()
+            .filter(|head| self.has_epoch(head.batch.epoch))
+            .filter(move |head| range.overlaps(UnixNanos(head.min_start), UnixNanos(head.max_start)))
+    }
+
+    /// Returns the blocks that may contain matching spans of the plan's tenant in its time range and the extent.
+    pub(super) fn candidate_blocks(&self) -> Result<Vec<Arc<StoredBlock>>, StorageError> {
+        let tenant = self.plan.tenant;
+        let range = self.plan.range;
+        let mut blocks = match self.filter.required_traces() {
+            Some(traces) => {
+                let hashes: Vec<u64> = traces.iter().map(|trace| trace.hash()).collect();
+                let mut blocks = self.index.blocks_of_traces(&self.view, tenant, &hashes)?.concat();
+                blocks.sort_by_key(|block| (block.day, block.id));
+                blocks.dedup_by_key(|block| (block.day, block.id));
+                blocks
+            }
+            None => self
+                .view
+                .partitions_within(range)
+                .flat_map(|partition| &partition.blocks)
+                .cloned()
+                .collect(),
+        };
+        self.counters
+            .blocks_considered
+            .fetch_add(blocks.len() as u64, Ordering::Relaxed);
+        blocks.retain(|block| {
+            let block = &block.summary;
+            range.overlaps(UnixNanos(block.min_start), UnixNanos(block.max_start))
+                && block.tenants.binary_search(&tenant).is_ok()
+                && self.has_epoch(block.epoch)
+        });
+        Ok(blocks)
+    }
+
+    /// Returns the blocks with spans of the plan's tenant in the extent that start in its time range, or up to
+    /// `distance` before or after it.
+    pub(super) fn blocks_near(&self, distance: Duration) -> Vec<Arc<StoredBlock>> {
+        let TimeRange { start, end } = self.plan.range;
+        let range = TimeRange::new(start.saturating_sub(distance), end.saturating_add(distance));
+        let blocks = self
+            .view
+            .partitions_within(range)
+            .flat_map(|partition| &partition.blocks);
+        let is_near = |block: &&Arc<StoredBlock>| {
+            let summary = &block.summary;
+            range.overlaps(UnixNanos(summary.min_start), UnixNanos(summary.max_start))
+                && summary.tenants.binary_search(&self.plan.tenant).is_ok()
+                && self.has_epoch(summary.epoch)
+        };
+        blocks.filter(is_near).cloned().collect()
+    }
+
+    /// Returns the rows of a head batch that are in the extent and not superseded.
+    pub(super) fn head_rows<'a>(&self, head: &'a HeadBatch) -> Result<BatchRows<'a>, StorageError> {
+        let mut rows = self.unrestricted_head_rows(head)?;
+        if let Some(extent) = &self.extent {
+            match extent.select_batch_rows(&head.batch) {
+                SlotRowSelection::All => {}
+                SlotRowSelection::Some(kept) => rows.restrict(kept),
+                SlotRowSelection::Nothing => rows.restrict(RowSet::empty(rows.row_count())),
+            }
+        }
+        Ok(rows)
+    }
+
+    /// Like [`Self::head_rows`], but ignores the extent. Used for spans that are looked up by trace id.
+    pub(super) fn unrestricted_head_rows<'a>(&self, head: &'a HeadBatch) -> Result<BatchRows<'a>, StorageError> {
+        maybe_yield()?;
+        let mut rows = BatchRows::with_start_range(&head.batch, (head.min_start, head.max_start));
+        if let Some(current) = self.view.current_rows_of_head(head) {
+            rows.restrict(current);
+        }
+        Ok(rows)
+    }
+
+    /// Calls `read` with the rows of a block that are in the extent and not superseded. Returns the default value if no
+    /// row is in the extent. Superseded rows are individual rows of a trace and may be the parents of other rows; their
+    /// spans are in another source.
+    pub(super) fn read_block<T: Default>(
+        &self,
+        block: &StoredBlock,
+        read: impl FnOnce(&mut BlockRows<'_>) -> Result<T, StorageError>,
+    ) -> Result<T, StorageError> {
+        self.read_block_with(block, CachePolicy::Fill, read)
+    }
+
+    pub(super) fn read_block_with<T: Default>(
+        &self,
+        block: &StoredBlock,
+        caching: CachePolicy,
+        read: impl FnOnce(&mut BlockRows<'_>) -> Result<T, StorageError>,
+    ) -> Result<T, StorageError> {
+        self.read_unrestricted_block_with(block, caching, |rows| {
+            match self.rows_in_extent(block, rows)? {
+                SlotRowSelection::All => {}
+                SlotRowSelection::Some(kept) => rows.restrict(kept),
+                SlotRowSelection::Nothing => return Ok(T::default()),
+            }
+            read(rows)
+        })
+    }
+
+    /// Like [`Self::read_block`], but ignores the extent. Used for spans that are looked up by trace id.
+    pub(super) fn read_unrestricted_block<T: Default>(
+        &self,
+        block: &StoredBlock,
+        read: impl FnOnce(&mut BlockRows<'_>) -> Result<T, StorageError>,
+    ) -> Result<T, StorageError> {
+        self.read_unrestricted_block_with(block, CachePolicy::Fill, read)
+    }
+
+    pub(super) fn read_unrestricted_block_with<T: Default>(
+        &self,
+        block: &StoredBlock,
+        caching: CachePolicy,
+        read: impl FnOnce(&mut BlockRows<'_>) -> Result<T, StorageError>,
+    ) -> Result<T, StorageError> {
+        maybe_yield()?;
+        let outcome = block.open().and_then(|open| {
+            let mut rows = open.rows(caching);
+            if let Some(current) = self.view.current_rows_of_block(block) {
+                rows.restrict(current);
+            }
+            let outcome = with_memory_scope(|| read(&mut rows));
+            self.counters.bytes_read.fetch_add(rows.bytes_read(), Ordering::Relaxed);
+            outcome
+        });
+        outcome.or_else(|e| self.skip_unreadable(block, e))
+    }
+
+    fn skip_unreadable<T: Default>(&self, block: &StoredBlock, error: StorageError) -> Result<T, StorageError> {
+        if !error.is_unreadable_data() {
+            return Err(error);
+        }
+        self.index.report_unreadable(block, &error);
+        match &self.corruption_policy {
+            CorruptionPolicy::Fail => return Err(error),
+            CorruptionPolicy::SkipAndFlag(corruption) => corruption.set(),
+            CorruptionPolicy::Partial => mark_partial_or_fail(&self.context)?,
+        }
+        metrics::counter!("vt_unreadable_blocks_total").increment(1);
+        tracing::error!(
+            error = %error,
+            day = %Date(block.day),
+            block = block.id.0,
+            "cannot read a block; the query result omits its spans"
+        );
+        Ok(T::default())
+    }
+
+    fn rows_in_extent(&self, block: &StoredBlock, rows: &mut BlockRows<'_>) -> Result<SlotRowSelection, StorageError> {
+        match &self.extent {
+            Some(extent) => extent.select_block_rows(block.epoch(), self.plan.tenant, rows),
+            None => Ok(SlotRowSelection::All),
+        }
+    }
+
+    /// Returns the number of the tenant's spans in a block that are in the extent, or `None` if the block cannot be
+    /// read or has rows with sampling weights.
+    pub(super) fn block_span_count(&self, block: &StoredBlock) -> Result<Option<u64>, StorageError> {
+        self.read_unrestricted_block(block, |rows| {
+            if rows.has_weights() {
+                return Ok(None);
+            }
+            let all = rows.tenant_rows(self.tenant());
+            let mut kept = match self.rows_in_extent(block, rows)? {
+                SlotRowSelection::All if rows.visible_rows().is_none() => return Ok(Some(all.len() as u64)),
+                SlotRowSelection::All => RowSet::from_range(rows.row_count(), all),
+                SlotRowSelection::Some(kept) => kept,
+                SlotRowSelection::Nothing => return Ok(Some(0)),
+            };
+            rows.retain_visible(&mut kept);
+            Ok(Some(kept.count().into()))
+        })
+    }
+
+    /// Counts the tenant's spans in a block and the extent by the minute of the day in which they start. Returns `None`
+    /// if that requires reading the spans.
+    pub(super) fn block_minute_counts(&self, block: &StoredBlock) -> Result<Option<Vec<(u16, u32)>>, StorageError> {
+        self.read_unrestricted_block(block, |rows| match &self.extent {
+            // The counts in the header include superseded rows and ignore weights.
+            _ if rows.visible_rows().is_some() || rows.has_weights() => Ok(None),
+            Some(extent) => extent.block_minute_counts(block.epoch(), self.tenant(), rows),
+            None => Ok(rows.tenant_minute_counts(self.tenant()).map(<[_]>::to_vec)),
+        })
+    }
+
+    /// Returns the minute of each span counted by [`Self::block_minute_counts`] that starts exactly on a minute
+    /// boundary. Returns `None` if that requires reading the spans.
+    pub(super) fn minute_boundary_starts(&self, block: &StoredBlock) -> Result<Option<CompactInts>, StorageError> {
+        let minutes =
+            self.read_unrestricted_block(block, |rows| rows.minute_boundary_starts(self.tenant()).map(Some))?;
+        // The block does not record which of these spans are in the extent.
+        Ok(minutes.filter(|minutes| self.extent.is_none() || minutes.is_empty()))
+    }
+
+    /// Adds the rows of a source whose columns were read to the scan statistics.
+    pub(super) fn record_rows_scanned(&self, rows: &dyn RowSource) {
+        let rows = match rows.visible_rows() {
+            Some(within) => u64::from(within.count()),
+            None => rows.tenant_rows(self.plan.tenant).len() as u64,
+        };
+        self.counters.rows_scanned.fetch_add(rows, Ordering::Relaxed);
+    }
+
+    pub(super) fn record_block_scanned(&self) {
+        self.counters.blocks_scanned.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Returns the scan statistics since the last call, and resets them.
+    pub(super) fn take_stats(&self) -> ScanStats {
+        let take = |counter: &AtomicU64| counter.swap(0, Ordering::Relaxed);
+        ScanStats {
+            blocks_considered: take(&self.counters.blocks_considered),
+            blocks_scanned: take(&self.counters.blocks_scanned),
+            rows_scanned: take(&self.counters.rows_scanned),
+            bytes_read: take(&self.counters.bytes_read),
+        }
+    }
+}

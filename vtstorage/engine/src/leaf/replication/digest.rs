@@ -1,0 +1,175 @@
+//! Slot digests: a span count and a checksum that summarize which spans are stored in a slot.
+
+use super::export::time_range_of_day;
+use super::identity::{SpanIdentityVisitor, UnreadableBlockCallback};
+use crate::leaf::Leaf;
+use crate::leaf::extent::ExtentFilter;
+use crate::store::{HeadBatch, StoreView, VariantSelector, background};
+use common_cluster::{Extent, ExtentRange, Slot, SlotDigest, SlotSet};
+use common_model::erasure::TombstoneSet;
+use common_model::ids::TraceId;
+use common_model::time::{TimeRange, UnixNanos};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::batch::SpanBatch;
+use xxhash_rust::xxh3::xxh3_64;
+
+#[cfg(test)]
+mod tests;
+
+/// Target number of span hashes in memory at a time. A single larger slot exceeds it.
+const MAX_HASHES_PER_PASS: u64 = 4 << 20;
+
+impl Leaf<'_> {
+    /// Computes the digest of each non-empty slot in the extent, over heads and blocks. Traces on an erasure list are
+    /// excluded, because nodes do not all erase them at the same moment.
+    ///
+    /// # Errors
+    /// Fails if any of the data cannot be read.
+    pub async fn digest(self, extent: Extent) -> Result<BTreeMap<Slot, SlotDigest>, StorageError> {
+        let (view, is_incomplete) = self.0.checked_stored_view(TimeRange::ALL, Some(&extent));
+        if is_incomplete {
+            return Err(StorageError::corrupt("store", "some data is damaged"));
+        }
+        let finder = self.0.block_finder();
+        let tombstones = self.0.tombstones();
+        background::run(move || {
+            digest_with_distinct_variants(&view, &extent, &tombstones, &|block, error| {
+                finder.report_unreadable(block, error)
+            })
+        })
+        .await
+    }
+
+    /// Like `digest`, for one read-only, final partition (`day` counts UTC days since 1970-01-01). Excludes the traces
+    /// that `tombstones` may list.
+    ///
+    /// # Errors
+    /// Fails if any of the data cannot be read.
+    pub async fn partition_digest(
+        self,
+        extent: Extent,
+        day: u32,
+        tombstones: Arc<TombstoneSet>,
+    ) -> Result<BTreeMap<Slot, SlotDigest>, StorageError> {
+        let starts_by_day = |head: &HeadBatch| UnixNanos(head.min_start).day() <= day;
+        if self.0.stored_view().batches().any(starts_by_day) {
+            self.0.force_flush().await?;
+        }
+        let (view, is_incomplete) = self
+            .0
+            .view_for(VariantSelector::Visible, time_range_of_day(day), Some(&extent));
+        if is_incomplete {
+            return Err(StorageError::corrupt("store", "part of the partition is damaged"));
+        }
+        let view = view.blocks_in_range(time_range_of_day(day));
+        let finder = self.0.block_finder();
+        let work = move || {
+            compute_digests(&view, &extent, &tombstones, false, &|block, error| {
+                finder.report_unreadable(block, error)
+            })
+        };
+        background::run(work).await
+    }
+}
+
+/// Computes digests in which a span counts twice if it is in both variants of its partition.
+pub(super) fn digest_with_distinct_variants(
+    view: &StoreView,
+    extent: &Extent,
+    tombstones: &TombstoneSet,
+    on_unreadable: &UnreadableBlockCallback<'_>,
+) -> Result<BTreeMap<Slot, SlotDigest>, StorageError> {
+    compute_digests(view, extent, tombstones, true, on_unreadable)
+}
+
+/// Processes the slots in several passes to bound memory usage.
+fn compute_digests(
+    view: &StoreView,
+    extent: &Extent,
+    tombstones: &TombstoneSet,
+    distinguish_variants: bool,
+    on_unreadable: &UnreadableBlockCallback<'_>,
+) -> Result<BTreeMap<Slot, SlotDigest>, StorageError> {
+    let head_rows = view.batches().map(|head| head.batch.rows.len() as u64).sum::<u64>();
+    let rows = head_rows + view.blocks().map(|block| u64::from(block.summary.rows)).sum::<u64>();
+    let passes = (rows / MAX_HASHES_PER_PASS + 1).min(u64::from(extent.slots.max(1)));
+    let mut digests = BTreeMap::new();
+    for pass in 0..passes {
+        let pass_slots = (0..extent.slots).map(Slot);
+        let pass_slots: SlotSet = pass_slots.filter(|slot| u64::from(slot.0) % passes == pass).collect();
+        let mut hashes = HashesBySlot::new();
+        let mut identities = SpanIdentityVisitor::new(None, |trace, identity: &[u8], _| {
+            let hash = TraceId::hash(&trace);
+            if !tombstones.may_contain(hash) {
+                let slot = Slot::for_hash(hash, extent.slots);
+                hashes.entry(slot).or_default().push(xxh3_64(identity));
+            }
+        });
+        if distinguish_variants {
+            identities = identities.with_distinct_variants();
+        }
+        identities.visit_view(
+            view,
+            &ExtentFilter::new(restrict_to_slots(extent, &pass_slots)),
+            on_unreadable,
+        )?;
+        digests.extend(into_digests(hashes));
+    }
+    Ok(digests)
+}
+
+fn restrict_to_slots(extent: &Extent, slots: &SlotSet) -> Extent {
+    let range = |range: &ExtentRange| ExtentRange {
+        epochs: range.epochs,
+        slots: range.slots.intersection(slots),
+    };
+    Extent {
+        slots: extent.slots,
+        ranges: extent.ranges.iter().map(range).collect(),
+    }
+}
+
+/// Computes slot digests over batches that are not in the local store.
+pub struct DigestBuilder {
+    slots: u16,
+    hashes: HashesBySlot,
+}
+
+impl DigestBuilder {
+    pub fn new(slots: u16) -> Self {
+        let hashes = HashesBySlot::new();
+        Self { slots, hashes }
+    }
+
+    pub fn add(&mut self, batch: &SpanBatch, tombstones: &TombstoneSet) {
+        let mut identities = SpanIdentityVisitor::new(None, |trace, identity: &[u8], _| {
+            let hash = TraceId::hash(&trace);
+            if !tombstones.may_contain(hash) {
+                let slot = Slot::for_hash(hash, self.slots);
+                self.hashes.entry(slot).or_default().push(xxh3_64(identity));
+            }
+        });
+        (0..batch.rows.len()).for_each(|row| identities.visit_row(batch, row));
+    }
+
+    pub fn finish(self) -> BTreeMap<Slot, SlotDigest> {
+        into_digests(self.hashes).collect()
+    }
+}
+
+/// Span identity hashes, grouped by slot.
+pub(super) type HashesBySlot = BTreeMap<Slot, Vec<u64>>;
+
+pub(super) fn into_digests(hashes: HashesBySlot) -> impl Iterator<Item = (Slot, SlotDigest)> {
+    hashes.into_iter().map(|(slot, mut hashes)| {
+        hashes.sort_unstable();
+        hashes.dedup();
+        let digest = SlotDigest {
+            spans: hashes.len() as u64,
+            sum: hashes.iter().fold(0, |sum: u64, hash| sum.wrapping_add(*hash)),
+        };
+        (slot, digest)
+    })
+}

@@ -1,0 +1,244 @@
+//! Exports the spans of an extent as writes that another node can store, for transfers. Unreadable data fails the
+//! export and is never skipped.
+
+use crate::leaf::Leaf;
+use crate::leaf::extent::ExtentFilter;
+use crate::store::{BlockFinder, StoreView, background};
+use common_cluster::{Extent, ReplicaWrite, RequestPart, Slot, SlotSet};
+use common_model::ids::{RequestId, TenantId};
+use common_model::otlp::write::MessageWriter;
+use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use futures::stream::BoxStream;
+use std::ops::Range;
+use tokio::sync::mpsc;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::batch::SpanBatch;
+use vtstorage_format::block::{Block, CachePolicy, SlotRowSelection, StoredBlock};
+use vtstorage_format::rows::{RowSet, RowSource};
+
+#[cfg(test)]
+mod tests;
+
+/// Number of rows read at a time.
+const ROWS_PER_READ: usize = 1_024;
+/// Approximate size of a message before compression.
+const TARGET_MESSAGE_BYTES: usize = 1 << 20;
+/// Maximum number of messages waiting for the consumer.
+const MAX_QUEUED_MESSAGES: usize = 2;
+/// A fast level, because a message is read once and then stored in another encoding.
+const ZSTD_LEVEL: i32 = 1;
+
+/// A stream of exported writes. An error ends it.
+pub type ExportStream = BoxStream<'static, Result<ReplicaWrite, StorageError>>;
+
+impl Leaf<'_> {
+    /// Exports every span in the extent once. Each write has one tenant, one epoch and a single part without a request
+    /// id. Spans stored during the export may be missing. Dropping the stream stops the export.
+    pub fn export(self, extent: Extent) -> ExportStream {
+        self.export_day(extent, None)
+    }
+
+    /// Like [`Self::export`], restricted to one partition if `day` (UTC days since 1970-01-01) is given.
+    pub fn export_day(self, extent: Extent, day: Option<u32>) -> ExportStream {
+        let (view, is_incomplete) = self
+            .0
+            .checked_stored_view(day.map_or(TimeRange::ALL, time_range_of_day), Some(&extent));
+        self.start_export(extent, view, day, is_incomplete)
+    }
+
+    /// Like [`Self::export`], but only guarantees the spans that arrived since `since`, for a replica that lost them
+    /// from its WAL. Data that this store has lost itself does not fail the export: after a power failure, each replica
+    /// gives the others whatever it has.
+    pub fn export_since(self, extent: Extent, since: UnixNanos) -> ExportStream {
+        let mut view = self.0.stored_view();
+        view.retain_blocks_from(self.0.first_block_since(since));
+        self.start_export(extent, view, None, false)
+    }
+
+    fn start_export(self, extent: Extent, view: StoreView, day: Option<u32>, is_incomplete: bool) -> ExportStream {
+        let (sender, receiver) = mpsc::channel(MAX_QUEUED_MESSAGES);
+        let finder = self.0.block_finder();
+        let spawn_error_sender = sender.clone();
+        let spawned = background::spawn(move || {
+            let export = SpanExporter {
+                slots: extent.slots,
+                day,
+                finder,
+                extent: ExtentFilter::new(extent),
+                sender: sender.clone(),
+            };
+            let outcome = if is_incomplete {
+                Err(ExportAbort::Failed(StorageError::corrupt(
+                    "store",
+                    "some data cannot be read",
+                )))
+            } else {
+                export.export_view(&view)
+            };
+            if let Err(ExportAbort::Failed(error)) = outcome {
+                // The receiver may be gone.
+                let _ = sender.blocking_send(Err(error));
+            }
+        });
+        if let Err(error) = spawned {
+            let _ = spawn_error_sender.try_send(Err(error));
+        }
+        drop(spawn_error_sender);
+        Box::pin(futures::stream::unfold(receiver, |mut receiver| async move {
+            let next = receiver.recv().await?;
+            Some((next, receiver))
+        }))
+    }
+}
+
+pub(super) fn time_range_of_day(day: u32) -> TimeRange {
+    let first = u64::from(day) * NANOS_PER_DAY;
+    TimeRange::new(UnixNanos(first), UnixNanos(first + (NANOS_PER_DAY - 1)))
+}
+
+/// The reason an export ends early.
+enum ExportAbort {
+    Failed(StorageError),
+    /// The consumer dropped the stream.
+    ReceiverDropped,
+}
+
+impl From<StorageError> for ExportAbort {
+    fn from(error: StorageError) -> Self {
+        Self::Failed(error)
+    }
+}
+
+struct SpanExporter {
+    slots: u16,
+    day: Option<u32>,
+    finder: BlockFinder,
+    extent: ExtentFilter,
+    sender: mpsc::Sender<Result<ReplicaWrite, StorageError>>,
+}
+
+impl SpanExporter {
+    fn export_view(&self, view: &StoreView) -> Result<(), ExportAbort> {
+        let is_requested_day = |day| self.day.is_none_or(|is_requested_day| is_requested_day == day);
+        let blocks = view
+            .blocks()
+            .filter(|block| is_requested_day(block.day) && self.extent.has_epoch(block.epoch()));
+        for block in blocks {
+            self.export_block(view, block).inspect_err(|stop| {
+                if let ExportAbort::Failed(error) = stop {
+                    self.finder.report_unreadable(block, error);
+                }
+            })?;
+        }
+        for head in view.batches() {
+            let rows = head.batch.rows.len() as u32;
+            let mut kept = match self.extent.select_batch_rows(&head.batch) {
+                SlotRowSelection::Nothing => continue,
+                SlotRowSelection::All => RowSet::from_range(rows, 0..rows),
+                SlotRowSelection::Some(kept) => kept,
+            };
+            if let Some(current) = view.current_rows_of_head(head) {
+                kept.intersect(&current);
+            }
+            let start = |row: &usize| head.batch.rows.get(*row).map_or(0, |row| row.start);
+            let kept = kept.iter().map(|row| row as usize);
+            let kept: Vec<usize> = kept
+                .filter(|row| is_requested_day(UnixNanos(start(row)).day()))
+                .collect();
+            self.export_batch(&head.batch, &kept)?;
+        }
+        Ok(())
+    }
+
+    fn export_block(&self, view: &StoreView, block: &StoredBlock) -> Result<(), ExportAbort> {
+        let current = view.current_rows_of_block(block);
+        let block = block.open()?;
+        let tenants = block.header.tenants.iter().map(|entry| TenantId(entry.tenant));
+        let mut kept = tenants.filter(|tenant| view.retains(*tenant, block.day));
+        kept.try_for_each(|tenant| self.export_tenant_rows(&block, tenant, current.as_ref()))
+    }
+
+    fn export_tenant_rows(&self, block: &Block, tenant: TenantId, current: Option<&RowSet>) -> Result<(), ExportAbort> {
+        let mut rows = block.rows(CachePolicy::NoFill);
+        let mut kept = match self.extent.select_block_rows(block.epoch(), tenant, &mut rows)? {
+            SlotRowSelection::Nothing => return Ok(()),
+            SlotRowSelection::All => RowSet::from_range(block.header.rows, rows.tenant_rows(tenant)),
+            SlotRowSelection::Some(kept) => kept,
+        };
+        if let Some(current) = current {
+            kept.intersect(current);
+        }
+        for ranges in chunk_ranges(&kept.ranges(), ROWS_PER_READ) {
+            let batch = rows.read_rows(&ranges)?;
+            let all: Vec<usize> = (0..batch.rows.len()).collect();
+            self.export_batch(&batch, &all)?;
+        }
+        Ok(())
+    }
+
+    fn export_batch(&self, batch: &SpanBatch, rows: &[usize]) -> Result<(), ExportAbort> {
+        let bytes_per_row = batch.memory_bytes() / batch.rows.len().max(1);
+        for rows in rows.chunks((TARGET_MESSAGE_BYTES / bytes_per_row.max(1)).max(1)) {
+            let write = encode_write(batch, rows, self.slots)?;
+            self.sender
+                .blocking_send(Ok(write))
+                .map_err(|_| ExportAbort::ReceiverDropped)?;
+        }
+        Ok(())
+    }
+}
+
+/// Encodes some rows of a batch as a write with a single part and no request id. `slots` is the number of slots in the
+/// cluster.
+pub(super) fn encode_write(batch: &SpanBatch, rows: &[usize], slots: u16) -> Result<ReplicaWrite, StorageError> {
+    let mut out = MessageWriter::with_capacity(TARGET_MESSAGE_BYTES);
+    batch.write_otlp(rows.to_vec(), &mut out)?;
+    write_from_otlp(batch, rows, slots, &out.finish())
+}
+
+/// Like `encode_write`, for rows that are already encoded as `otlp`.
+pub(super) fn write_from_otlp(
+    batch: &SpanBatch,
+    rows: &[usize],
+    slots: u16,
+    otlp: &[u8],
+) -> Result<ReplicaWrite, StorageError> {
+    let length = u32::try_from(otlp.len()).map_err(|_| StorageError::corrupt("spans", "more than 4 GiB at once"))?;
+    let hashes = rows.iter().filter_map(|row| batch.rows.get(*row)).map(|row| row.hash);
+    let slots: SlotSet = hashes.map(|hash| Slot::for_hash(hash, slots)).collect();
+    let payload = zstd::bulk::compress(otlp, ZSTD_LEVEL).map_err(|e| StorageError::Directory(e.to_string()))?;
+    Ok(ReplicaWrite {
+        tenant: batch.tenant,
+        epoch: batch.epoch,
+        parts: vec![RequestPart {
+            id: RequestId::default(),
+            slots,
+            bytes: length,
+        }],
+        length,
+        payload: payload.into(),
+        compressed: true,
+    })
+}
+
+/// Splits row ranges into chunks of at most `max_rows` rows.
+pub(super) fn chunk_ranges(ranges: &[Range<u32>], max_rows: usize) -> Vec<Vec<Range<u32>>> {
+    let mut chunks = Vec::new();
+    let mut chunk = Vec::new();
+    let mut chunk_rows = 0;
+    for range in ranges {
+        let mut range = range.clone();
+        while !range.is_empty() {
+            let count = range.len().min(max_rows - chunk_rows);
+            let end = range.start + count as u32;
+            chunk.push(range.start..end);
+            (range.start, chunk_rows) = (end, chunk_rows + count);
+            if chunk_rows == max_rows {
+                chunks.push(std::mem::take(&mut chunk));
+                chunk_rows = 0;
+            }
+        }
+    }
+    chunks.extend(Some(chunk).filter(|chunk| !chunk.is_empty()));
+    chunks
+}

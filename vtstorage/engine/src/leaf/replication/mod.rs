@@ -1,0 +1,19 @@
+//! Keeps the replicas of a slot consistent: digests compare them, exports send spans to other nodes, and repairs store
+//! the spans that are missing locally. Also builds the downsampled variant of a partition, which each replica does
+//! independently.
+
+mod digest;
+mod downsample;
+mod export;
+mod identity;
+mod repair;
+#[cfg(test)]
+mod tests;
+mod wal_repair;
+
+pub use digest::DigestBuilder;
+pub use downsample::{DownsampleRequest, TenantTraceSet, downsample_block, traces_in_block};
+pub use export::ExportStream;
+pub use identity::identity_hashes;
+pub use repair::KnownSpans;
+pub use wal_repair::WalRepairState;

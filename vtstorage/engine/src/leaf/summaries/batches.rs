@@ -1,0 +1,260 @@
+//! Processes whole traces in batches that fit into memory, in parallel on the query thread pool.
+
+use super::PreparedTraceQuery;
+use super::load::{TraceRowRuns, load_spans};
+use super::locate::{BlockTraceParts, NumberedTraces};
+use super::slices::SourceSlice;
+use super::window::TraceWindow;
+use crate::leaf::fanout;
+use crate::leaf::query::LeafQuery;
+use crate::leaf::search::BYTES_PER_TRACE;
+use crate::store::HeadBatch;
+use common_model::ids::TraceId;
+use common_plan::query::traces::{CompiledTraceQuery, TraceSpanTable, TraceSpans};
+use common_plan::schedule::maybe_yield;
+use hashbrown::HashMap;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::block::StoredBlock;
+
+/// Bounds on the number of traces loaded together. A batch opens every block that holds part of its traces, so small
+/// batches are expensive.
+const MIN_TRACES_PER_BATCH: usize = 1 << 10;
+const MAX_TRACES_PER_BATCH: usize = 1 << 13;
+
+/// Within these bounds each thread gets this many batches, so that only a fraction of all spans is in memory at a time.
+const BATCHES_PER_THREAD: usize = 4;
+
+/// Batches with more spans are split, down to single traces if necessary.
+const MAX_SPANS_PER_BATCH: usize = 1 << 18;
+
+/// Describes this work in memory limit errors.
+const MEMORY_PURPOSE: &str = "evaluating conditions on whole traces";
+
+/// Determines which spans of the traces are loaded.
+#[derive(Clone)]
+pub(super) enum SpanLoadScope {
+    Window(TraceWindow),
+    /// The spans in the window of a slice. Groups count only the spans of the slice itself.
+    Slice(Arc<SourceSlice>),
+}
+
+impl SpanLoadScope {
+    fn window(&self, query: &LeafQuery) -> TraceWindow {
+        match self {
+            Self::Window(window) => *window,
+            Self::Slice(slice) => slice.window(query),
+        }
+    }
+
+    fn counts_heads(&self) -> bool {
+        match self {
+            Self::Window(_) => true,
+            Self::Slice(slice) => slice.has_heads,
+        }
+    }
+
+    fn counts_block(&self, block: &StoredBlock) -> bool {
+        match self {
+            Self::Window(_) => true,
+            Self::Slice(slice) => slice.contains(block),
+        }
+    }
+}
+
+/// Calls `visit` once for each distinct trace, and returns the results in any order.
+pub(super) fn filter_map_traces<T: Send + 'static>(
+    query: &Arc<LeafQuery>,
+    trace_query: &Arc<PreparedTraceQuery>,
+    traces: &[TraceId],
+    scope: SpanLoadScope,
+    visit: impl Fn(&CompiledTraceQuery, TraceId, &TraceSpans<'_>) -> Result<Option<T>, StorageError> + Send + Sync + 'static,
+) -> Result<Vec<T>, StorageError> {
+    if traces.is_empty() {
+        return Ok(Vec::new());
+    }
+    let memory = query.context.scoped();
+    memory.reserve(traces.len() * BYTES_PER_TRACE, MEMORY_PURPOSE)?;
+    let traces = Arc::new(NumberedTraces::new(traces));
+    let head_rows = find_head_rows(query, &traces)?;
+    let blocks = Arc::new(BlockTraceParts::find(query, scope.window(query), &traces)?);
+
+    let numbers = 0..traces.ids.len() as u32;
+    let mut is_kept = vec![true; traces.ids.len()];
+    if let Some(prefilter) = &trace_query.prefilter {
+        let is_in_heads: Vec<bool> = numbers.clone().map(|trace| head_rows.contains_key(&trace)).collect();
+        is_kept = prefilter.survivors(query, &blocks, &is_in_heads)?;
+    }
+    let kept: Vec<u32> = numbers
+        .zip(&is_kept)
+        .filter_map(|(trace, is_kept)| is_kept.then_some(trace))
+        .collect();
+
+    // Memory per span grows with the number of loaded columns.
+    let target_batches = BATCHES_PER_THREAD * query.pool.threads().max(1) * (1 + trace_query.compiled.columns().len());
+    let batch_size = (kept.len() / target_batches).clamp(MIN_TRACES_PER_BATCH, MAX_TRACES_PER_BATCH);
+    let batch_count = kept.len().div_ceil(batch_size);
+    let runner = Arc::new(TraceBatchRunner {
+        query: query.clone(),
+        trace_query: trace_query.clone(),
+        scope,
+        heads: query.heads().cloned().collect(),
+        head_rows,
+        traces,
+        is_kept,
+        blocks,
+        visit,
+        results: Mutex::default(),
+    });
+    let shared = runner.clone();
+    fanout::for_each(&query.pool, query.pool.threads(), batch_count, move |batch_index| {
+        shared.run_batch(kept.chunks(batch_size).nth(batch_index).unwrap_or_default())?;
+        Ok(ControlFlow::Continue(()))
+    })?;
+    let found = std::mem::take(&mut *runner.results.lock());
+    Ok(found)
+}
+
+/// Maps a trace number to its rows in the heads, as pairs of head index and row.
+type HeadRowsByTrace = HashMap<u32, Vec<(usize, u32)>>;
+
+/// The state shared by the threads that process the batches.
+struct TraceBatchRunner<T, L> {
+    query: Arc<LeafQuery>,
+    trace_query: Arc<PreparedTraceQuery>,
+    scope: SpanLoadScope,
+    heads: Vec<HeadBatch>,
+    head_rows: HeadRowsByTrace,
+    traces: Arc<NumberedTraces>,
+    /// For each trace, whether it passed the prefilter.
+    is_kept: Vec<bool>,
+    blocks: Arc<Vec<BlockTraceParts>>,
+    visit: L,
+    results: Mutex<Vec<T>>,
+}
+
+/// The rows of a batch of traces in blocks and heads.
+#[derive(Default)]
+struct TraceBatchRows {
+    blocks: Vec<(Arc<StoredBlock>, TraceRowRuns)>,
+    heads: BTreeMap<usize, TraceRowRuns>,
+}
+
+impl TraceBatchRows {
+    fn span_count(&self) -> usize {
+        let blocks = self.blocks.iter().map(|(_, runs)| runs);
+        let runs = blocks.chain(self.heads.values()).flatten();
+        runs.map(|(rows, _)| rows.len()).sum()
+    }
+}
+
+impl<T, L: Fn(&CompiledTraceQuery, TraceId, &TraceSpans<'_>) -> Result<Option<T>, StorageError>>
+    TraceBatchRunner<T, L>
+{
+    /// Loads and visits one batch. `traces` holds the numbers of consecutive traces that passed the prefilter.
+    fn run_batch(&self, traces: &[u32]) -> Result<(), StorageError> {
+        let located = self.locate(traces);
+        let span_count = located.span_count();
+        if span_count > MAX_SPANS_PER_BATCH && traces.len() > 1 {
+            let (first, second) = traces.split_at(traces.len() / 2);
+            self.run_batch(first)?;
+            return self.run_batch(second);
+        }
+        let memory = self.query.context.scoped();
+        // Each span also needs an index in the sort order.
+        memory.reserve(
+            span_count * (TraceSpanTable::SPAN_BYTES + size_of::<u32>()),
+            MEMORY_PURPOSE,
+        )?;
+        let mut table = TraceSpanTable::new(self.trace_query.compiled.columns().len());
+        self.load_rows(located, &mut table)?;
+        memory.reserve(table.cell_bytes(), MEMORY_PURPOSE)?;
+        self.visit_traces(&table)
+    }
+
+    fn visit_traces(&self, table: &TraceSpanTable) -> Result<(), StorageError> {
+        let mut found = Vec::new();
+        table.for_each_trace(|trace, spans| {
+            maybe_yield()?;
+            if let Some(id) = self.traces.ids.get(trace as usize) {
+                found.extend((self.visit)(&self.trace_query.compiled, *id, &spans)?);
+            }
+            Ok::<_, StorageError>(())
+        })?;
+        self.results.lock().extend(found);
+        Ok(())
+    }
+
+    /// Finds the rows of a batch of consecutive traces that passed the prefilter.
+    fn locate(&self, traces: &[u32]) -> TraceBatchRows {
+        let mut located = TraceBatchRows::default();
+        let (Some(first), Some(last)) = (traces.first(), traces.last()) else {
+            return located;
+        };
+        for block in self.blocks.iter() {
+            let parts = block.parts_for(*first..last + 1).iter();
+            let kept = parts.filter(|part| self.is_kept.get(part.trace as usize) == Some(&true));
+            let runs: TraceRowRuns = kept.map(|part| (part.rows.clone(), part.trace)).collect();
+            if !runs.is_empty() {
+                located.blocks.push((block.block.clone(), runs));
+            }
+        }
+        for trace in traces {
+            for (head, row) in self.head_rows.get(trace).into_iter().flatten() {
+                located.heads.entry(*head).or_default().push((*row..row + 1, *trace));
+            }
+        }
+        for runs in located.heads.values_mut() {
+            runs.sort_unstable_by_key(|(rows, _)| rows.start);
+        }
+        located
+    }
+
+    fn load_rows(&self, located: TraceBatchRows, table: &mut TraceSpanTable) -> Result<(), StorageError> {
+        let query = &self.query;
+        for (head, runs) in &located.heads {
+            if let Some(head) = self.heads.get(*head) {
+                load_spans(
+                    query,
+                    &self.trace_query,
+                    &mut query.unrestricted_head_rows(head)?,
+                    runs,
+                    table,
+                )?;
+            }
+        }
+        if !self.scope.counts_heads() {
+            table.exclude_from_groups(0..table.len());
+        }
+        for (block, runs) in &located.blocks {
+            let first = table.len();
+            query.read_unrestricted_block(block, |rows| {
+                query.record_block_scanned();
+                load_spans(query, &self.trace_query, rows, runs, table)
+            })?;
+            if !self.scope.counts_block(block) {
+                table.exclude_from_groups(first..table.len());
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Finds the rows of `traces` in the heads, within the query's extent.
+fn find_head_rows(query: &LeafQuery, traces: &NumberedTraces) -> Result<HeadRowsByTrace, StorageError> {
+    let mut found = HeadRowsByTrace::new();
+    for (head_index, head) in query.heads().enumerate() {
+        maybe_yield()?;
+        for (row_index, row) in (0..).zip(&head.batch.rows) {
+            if let Some(trace) = traces.number(&row.trace_id)
+                && query.is_in_extent(head.batch.epoch, row.hash)
+            {
+                found.entry(trace).or_default().push((head_index, row_index));
+            }
+        }
+    }
+    Ok(found)
+}

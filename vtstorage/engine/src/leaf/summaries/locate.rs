@@ -1,0 +1,122 @@
+//! Locates the parts of many traces in blocks. Each block is read once for all of them.
+
+use super::window::{BlockWithTraces, TraceWindow};
+use crate::leaf::fanout;
+use crate::leaf::query::LeafQuery;
+use common_model::ids::TraceId;
+use hashbrown::HashMap;
+use parking_lot::Mutex;
+use std::ops::{ControlFlow, Range};
+use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::block::{BlockRows, StoredBlock};
+use vtstorage_format::rows::RowSource as _;
+
+/// Distinct traces, numbered in the order of their hashes, which is the order of rows in a block.
+pub(super) struct NumberedTraces {
+    pub(super) ids: Vec<TraceId>,
+    numbers: HashMap<TraceId, u32>,
+}
+
+impl NumberedTraces {
+    /// `traces` may contain duplicates.
+    pub(super) fn new(traces: &[TraceId]) -> Self {
+        let mut hashed: Vec<(u64, TraceId)> = traces.iter().map(|id| (id.hash(), *id)).collect();
+        hashed.sort_unstable();
+        hashed.dedup();
+        let ids: Vec<TraceId> = hashed.into_iter().map(|(_, id)| id).collect();
+        let mut numbers = HashMap::with_capacity(ids.len());
+        numbers.extend(ids.iter().copied().zip(0..));
+        Self { ids, numbers }
+    }
+
+    pub(super) fn number(&self, id: &TraceId) -> Option<u32> {
+        self.numbers.get(id).copied()
+    }
+}
+
+/// The rows of one trace in one block.
+#[derive(Clone, Debug)]
+pub(super) struct TracePart {
+    /// The trace's number in its [`NumberedTraces`].
+    pub(super) trace: u32,
+    pub(super) rows: Range<u32>,
+}
+
+/// The parts of a set of traces in one block.
+pub(super) struct BlockTraceParts {
+    pub(super) block: Arc<StoredBlock>,
+    /// Ordered by trace, and therefore by row.
+    pub(super) parts: Vec<TracePart>,
+}
+
+impl BlockTraceParts {
+    /// Finds the parts of `traces` within the window and the query's extent, ordered by block day and id.
+    pub(super) fn find(
+        query: &Arc<LeafQuery>,
+        window: TraceWindow,
+        traces: &Arc<NumberedTraces>,
+    ) -> Result<Vec<Self>, StorageError> {
+        let blocks = window.blocks_with(query, &traces.ids)?;
+        let found: Arc<Mutex<Vec<Self>>> = Arc::default();
+        let shared_query = query.clone();
+        let shared_found = found.clone();
+        let traces = traces.clone();
+        fanout::for_each(&query.pool, query.pool.threads(), blocks.len(), move |index| {
+            if let Some(candidate) = blocks.get(index) {
+                let parts = shared_query.read_unrestricted_block(&candidate.block, |rows| {
+                    find_parts_in_block(&shared_query, rows, candidate, &traces)
+                })?;
+                if !parts.is_empty() {
+                    let block = candidate.block.clone();
+                    shared_found.lock().push(Self { block, parts });
+                }
+            }
+            Ok(ControlFlow::Continue(()))
+        })?;
+        let mut found = std::mem::take(&mut *found.lock());
+        // Of two equal records of a span, the one loaded first is used. The order must be fixed so that every slice
+        // uses the same one.
+        found.sort_by_key(|found| (found.block.day, found.block.id));
+        Ok(found)
+    }
+
+    /// Returns the parts of the traces with these numbers.
+    pub(super) fn parts_for(&self, traces: Range<u32>) -> &[TracePart] {
+        let first = self.parts.partition_point(|part| part.trace < traces.start);
+        let end = self.parts.partition_point(|part| part.trace < traces.end);
+        self.parts.get(first..end).unwrap_or_default()
+    }
+}
+
+fn find_parts_in_block(
+    query: &LeafQuery,
+    rows: &mut BlockRows<'_>,
+    candidate: &BlockWithTraces,
+    traces: &NumberedTraces,
+) -> Result<Vec<TracePart>, StorageError> {
+    let is_in_extent = |id: &TraceId| query.is_in_extent(candidate.block.epoch(), id.hash());
+    let mut parts = Vec::new();
+    let Some(indexed) = &candidate.traces else {
+        for (id, rows) in rows.traces(query.tenant())? {
+            if let Some(trace) = traces.number(&id).filter(|_| is_in_extent(&id)) {
+                parts.push(TracePart { trace, rows });
+            }
+        }
+        return Ok(parts);
+    };
+    let mut indexed = indexed.clone();
+    indexed.sort_unstable();
+    indexed.dedup();
+    for trace in indexed {
+        let Some(id) = traces.ids.get(trace as usize).filter(|id| is_in_extent(id)) else {
+            continue;
+        };
+        let found = rows.trace_rows(query.tenant(), *id)?;
+        if let (Some(first), Some(last)) = (found.first(), found.last()) {
+            let rows = *first..last + 1;
+            parts.push(TracePart { trace, rows });
+        }
+    }
+    Ok(parts)
+}

@@ -1,0 +1,306 @@
+//! Finds and summarizes the traces that satisfy whole-trace conditions.
+//!
+//! A trace is evaluated with all of its spans, which may be in several blocks and heads. First, candidates are found in
+//! rank order, using a single-span condition that lets block statistics rule out blocks. Then the candidates are
+//! evaluated until no other trace can enter the result, and the resulting traces are summarized. If the best few
+//! thousand candidates are not enough, the rest of the time range is processed in `slices`, so that memory usage does
+//! not grow with the range.
+//!
+//! `window` determines on which days to search for the other spans of a candidate, and `locate` finds them there.
+//! `prefilter` and `structural` rule out most traces block by block. `batches` splits the remaining traces into batches
+//! that fit into memory, and `load` reads the columns that the conditions need. If few traces have the requested root,
+//! `required` finds them directly.
+
+mod batches;
+mod groups;
+mod load;
+mod locate;
+mod prefilter;
+mod required;
+mod slices;
+mod structural;
+#[cfg(test)]
+mod tests;
+mod window;
+
+pub(super) use groups::PreparedSpanGroups;
+
+use self::batches::SpanLoadScope;
+use self::prefilter::TracePrefilter;
+use self::required::{RequiredSpan, RequiredTraces, estimate_trace_count};
+use self::slices::SourceSlice;
+use self::window::TraceWindow;
+use super::filter::RowFilter;
+use super::query::LeafQuery;
+use super::search::{self, SearchCandidates, TraceSearchSpec};
+use super::stream::LeafResultSender;
+use super::top::TopTraces;
+use common_model::ids::TraceId;
+use common_plan::contract::QueryError;
+use common_plan::query::traces::{CompiledTraceQuery, SummariesQuery, TraceSummary};
+use common_plan::query::{QueryPlan, QueryResult, SpanFilter, TraceOrder};
+use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
+
+/// Number of traces evaluated before the first check whether more are needed. Later rounds are larger, because each
+/// round reads the blocks again.
+const FIRST_ROUND_TRACES: usize = 1 << 10;
+
+/// Number of summaries per partial result.
+const SUMMARIES_PER_PART: usize = 1_024;
+
+/// The initial number of candidates to search for, and the factor by which it grows whenever they were too few.
+const INITIAL_CANDIDATES: usize = 256;
+const CANDIDATE_GROWTH_FACTOR: usize = 16;
+
+/// Maximum number of candidates that are ranked and held at once. Further candidates are evaluated slice by slice.
+const MAX_RANKED_CANDIDATES: usize = 1 << 12;
+
+/// The first slice is small, because a search for the newest traces may end after it.
+const FIRST_SLICE_TRACES: usize = 1 << 14;
+
+/// Finding this many traces by their roots costs about as much as evaluating one candidate.
+const ROOTS_PER_CANDIDATE: usize = 64;
+
+/// Maximum number of traces found by their roots before any candidate is evaluated. If there are more, the first few
+/// blocks usually show it.
+const MAX_INITIAL_ROOTS: usize = 1 << 12;
+
+/// A summaries query compiled for execution.
+pub(super) struct PreparedSummaries {
+    query: SummariesQuery,
+    match_query: Arc<PreparedTraceQuery>,
+    summary_query: Arc<PreparedTraceQuery>,
+    required_root: Option<RequiredSpan>,
+    /// True if every candidate matches, so that none has to be evaluated.
+    all_candidates_match: bool,
+}
+
+/// The state of the incremental search for candidates.
+struct CandidateSearch {
+    params: TraceSearchSpec,
+    /// Number of leading candidates that were already evaluated.
+    evaluated_count: usize,
+}
+
+impl CandidateSearch {
+    fn new(limit: usize, order: TraceOrder, allowed_traces: Option<SearchCandidates>) -> Self {
+        let params = TraceSearchSpec {
+            limit,
+            order,
+            candidates: allowed_traces,
+        };
+        Self {
+            params,
+            evaluated_count: 0,
+        }
+    }
+}
+
+/// True if a candidate with this rank cannot enter `top`. Evaluation never raises a trace's rank, because it can only
+/// remove spans.
+fn is_below_threshold(rank: u64, top: &TopTraces) -> bool {
+    top.threshold().is_some_and(|threshold| rank < threshold)
+}
+
+/// A compiled whole-trace query, with its filters compiled for the rows of blocks and heads.
+struct PreparedTraceQuery {
+    compiled: CompiledTraceQuery,
+    filters: Vec<RowFilter>,
+    /// Rules out traces that cannot match.
+    prefilter: Option<Arc<TracePrefilter>>,
+}
+
+impl PreparedTraceQuery {
+    fn new(compiled: CompiledTraceQuery, prefilter: Option<TracePrefilter>) -> Result<Arc<Self>, QueryError> {
+        let filters = compiled
+            .filters()
+            .iter()
+            .map(RowFilter::compile)
+            .collect::<Result<_, _>>()?;
+        let prefilter = prefilter.map(Arc::new);
+        Ok(Self {
+            compiled,
+            filters,
+            prefilter,
+        }
+        .into())
+    }
+}
+
+impl PreparedSummaries {
+    /// Fails on an invalid regular expression.
+    pub(super) fn new(plan: &QueryPlan, query: &SummariesQuery) -> Result<Self, QueryError> {
+        let filter: &SpanFilter = &plan.filter;
+        Ok(Self {
+            match_query: PreparedTraceQuery::new(
+                CompiledTraceQuery::new(filter, query)?,
+                TracePrefilter::new(filter, &query.stages)?,
+            )?,
+            summary_query: PreparedTraceQuery::new(CompiledTraceQuery::with_summaries(filter, query)?, None)?,
+            required_root: RequiredSpan::new(filter, &query.stages)?,
+            all_candidates_match: query.stages.is_empty() && !filter.needs_trace(),
+            query: query.clone(),
+        })
+    }
+
+    /// Sends the summaries of the matching traces. Always sends at least one partial result.
+    pub(super) fn send(&self, query: &Arc<LeafQuery>, parts: &LeafResultSender) -> Result<(), StorageError> {
+        let traces = self.find_best_traces(query)?;
+        for traces in traces.chunks(SUMMARIES_PER_PART) {
+            let found = self.summarize(query, traces)?;
+            let bytes = found.iter().map(TraceSummary::memory_bytes).sum();
+            query.context.reserve(bytes, "summarising traces")?;
+            let stats = query.take_stats();
+            parts.send(QueryResult::Summaries { found, stats }, bytes)?;
+        }
+        if traces.is_empty() {
+            let found = Vec::new();
+            let stats = query.take_stats();
+            parts.send(QueryResult::Summaries { found, stats }, 0)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the summaries of `traces`, in any order.
+    fn summarize(&self, query: &Arc<LeafQuery>, traces: &[TraceId]) -> Result<Vec<TraceSummary>, StorageError> {
+        let range = query.plan.range;
+        let summaries_in = |window: TraceWindow, traces: &[TraceId]| {
+            let scope = SpanLoadScope::Window(window);
+            batches::filter_map_traces(query, &self.summary_query, traces, scope, move |compiled, id, spans| {
+                Ok(compiled.summarize(id, spans, range))
+            })
+        };
+        let window = TraceWindow::around(query, range);
+        let mut found = summaries_in(window, traces)?;
+        if window != TraceWindow::UNLIMITED {
+            // Few traces are summarized, so it is affordable to search all days for those that visibly continue outside
+            // the window.
+            let continues = |summary: &mut TraceSummary| summary.orphans > 0 || summary.end > window.end();
+            let incomplete: Vec<TraceId> = found
+                .extract_if(.., continues)
+                .map(|summary| summary.trace_id)
+                .collect();
+            found.extend(summaries_in(TraceWindow::UNLIMITED, &incomplete)?);
+        }
+        Ok(found)
+    }
+
+    /// Returns the best matching traces, up to the query's limit.
+    fn find_best_traces(&self, query: &Arc<LeafQuery>) -> Result<Vec<TraceId>, StorageError> {
+        let SummariesQuery { limit, order, .. } = self.query;
+        let ids = |ranked: Vec<(u64, TraceId)>| ranked.into_iter().map(|(_, id)| id).collect();
+        if self.all_candidates_match || limit == 0 {
+            return Ok(ids(search::search(query, limit, order)?));
+        }
+        let mut top = TopTraces::new(limit);
+        let mut candidates = CandidateSearch::new(limit.saturating_mul(2).max(INITIAL_CANDIDATES), order, None);
+        let mut required: Option<RequiredTraces> = None;
+        let window = TraceWindow::around(query, query.plan.range);
+        let max_traces = SourceSlice::max_traces(query);
+        loop {
+            // The more candidates were evaluated without filling the result, the more roots are worth searching for.
+            if let (Some(span), None) = (&self.required_root, &required) {
+                let max_roots = candidates.evaluated_count.saturating_mul(ROOTS_PER_CANDIDATE);
+                let max_roots = max_roots.max(MAX_INITIAL_ROOTS).min(max_traces);
+                required = span.find_traces(query, window, estimate_trace_count(query), max_roots)?;
+                let traces = required.as_ref().map(|required| required.traces.clone());
+                match traces {
+                    Some(ids_with_root) if ids_with_root.len() <= limit.saturating_mul(2) => {
+                        let ids_with_root: Vec<TraceId> = ids_with_root.iter().copied().collect();
+                        top.add(self.evaluate(query, &ids_with_root, window)?);
+                        break;
+                    }
+                    Some(_) => candidates = CandidateSearch::new(limit.saturating_mul(2), order, traces),
+                    None => {}
+                }
+            }
+            if candidates.params.limit > MAX_RANKED_CANDIDATES.min(max_traces) {
+                self.evaluate_slices(query, candidates.params.candidates.as_ref(), &mut top)?;
+                break;
+            }
+            if self.evaluate_more(query, &mut candidates, &mut top)? {
+                break;
+            }
+        }
+        Ok(ids(top.into_sorted()))
+    }
+
+    /// Searches for more candidates and evaluates them. Returns true if no other trace can enter the result.
+    fn evaluate_more(
+        &self,
+        query: &Arc<LeafQuery>,
+        candidates: &mut CandidateSearch,
+        top: &mut TopTraces,
+    ) -> Result<bool, StorageError> {
+        // The search returns the candidates of earlier rounds again, at the start.
+        let found = search::search_with(query, &candidates.params)?;
+        let memory = query.context.scoped();
+        memory.reserve(found.len() * search::BYTES_PER_TRACE, "looking for traces")?;
+        let is_done = self.evaluate_ranked(query, found.get(candidates.evaluated_count..).unwrap_or_default(), top)?;
+        let is_exhausted = found.len() < candidates.params.limit;
+        // Candidates that have not been found yet rank no higher than the last one.
+        let rest_ranks_too_low = found.last().is_some_and(|(rank, _)| is_below_threshold(*rank, top));
+        candidates.evaluated_count = found.len();
+        candidates.params.limit = candidates.params.limit.saturating_mul(CANDIDATE_GROWTH_FACTOR);
+        Ok(is_done || is_exhausted || rest_ranks_too_low)
+    }
+
+    /// Evaluates candidates in rank order. Stops and returns true as soon as no other trace can enter the result.
+    fn evaluate_ranked(
+        &self,
+        query: &Arc<LeafQuery>,
+        mut remaining: &[(u64, TraceId)],
+        top: &mut TopTraces,
+    ) -> Result<bool, StorageError> {
+        let window = TraceWindow::around(query, query.plan.range);
+        let mut round_size = FIRST_ROUND_TRACES;
+        while let Some((best_rank, _)) = remaining.first() {
+            if is_below_threshold(*best_rank, top) {
+                return Ok(true);
+            }
+            let (round, rest) = remaining.split_at(round_size.min(remaining.len()));
+            let traces: Vec<TraceId> = round.iter().map(|(_, id)| *id).collect();
+            top.add(self.evaluate(query, &traces, window)?);
+            (remaining, round_size) = (rest, 4 * round_size);
+        }
+        Ok(false)
+    }
+
+    /// Evaluates all candidates that can still enter `top`, slice by slice. Evaluating a trace twice is harmless.
+    fn evaluate_slices(
+        &self,
+        query: &Arc<LeafQuery>,
+        allowed_traces: Option<&SearchCandidates>,
+        top: &mut TopTraces,
+    ) -> Result<(), StorageError> {
+        let order = self.query.order;
+        let memory = query.context.scoped();
+        let mut reserved_traces = 0;
+        for slice in SourceSlice::split_sources(query, FIRST_SLICE_TRACES)? {
+            if order == TraceOrder::Newest && is_below_threshold(slice.range.end.0, top) {
+                break;
+            }
+            let candidates = slice.candidates(query, allowed_traces.cloned(), order, top.threshold())?;
+            top.add(self.evaluate(query, &candidates.traces, slice.window(query))?);
+            let added_traces = top.len().saturating_sub(reserved_traces);
+            memory.reserve(added_traces * search::BYTES_PER_TRACE, "looking for traces")?;
+            reserved_traces += added_traces;
+        }
+        Ok(())
+    }
+
+    /// Evaluates candidates, and returns the matching ones with their ranks.
+    fn evaluate(
+        &self,
+        query: &Arc<LeafQuery>,
+        traces: &[TraceId],
+        window: TraceWindow,
+    ) -> Result<Vec<(TraceId, u64)>, StorageError> {
+        let range = query.plan.range;
+        let scope = SpanLoadScope::Window(window);
+        batches::filter_map_traces(query, &self.match_query, traces, scope, move |compiled, id, spans| {
+            Ok(compiled.evaluate(spans, range).map(|rank| (id, rank)))
+        })
+    }
+}

@@ -1,0 +1,171 @@
+//! Splits the heads and blocks of a query into slices, so that the candidate traces of each slice fit into memory.
+//!
+//! A slice is a set of sources and not a time range, so its size is bounded even if all blocks cover the same time. A
+//! trace with parts in several slices may be a candidate in each of them.
+
+use super::window::TraceWindow;
+use crate::leaf::query::LeafQuery;
+use crate::leaf::rows::ScanSource;
+use crate::leaf::scan;
+use crate::leaf::search::{self, BYTES_PER_ID, BYTES_PER_TRACE, SearchCandidates};
+use common_model::ids::TraceId;
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::contract::QueryContext;
+use common_plan::query::TraceOrder;
+use parking_lot::Mutex;
+use std::cmp::Reverse;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::block::StoredBlock;
+
+/// A slice uses about the query's memory limit divided by this number, because one request may run several plans
+/// concurrently.
+const SLICES_PER_MEMORY_LIMIT: usize = 5;
+
+/// Maximum number of traces per slice. Each slice scans the trace ids of its whole window, which favors large slices,
+/// but little is gained beyond this size.
+const MAX_TRACES_PER_SLICE: usize = 1 << 20;
+
+/// Each slice may be this many times as large as the previous one.
+const SLICE_GROWTH_FACTOR: usize = 4;
+
+/// Estimated number of spans per trace, for sources such as heads that do not count their traces.
+pub(super) const SPANS_PER_TRACE: usize = 8;
+
+/// A subset of the sources in a query's time range.
+pub(super) struct SourceSlice {
+    /// All heads belong to the first slice, because the store bounds their size.
+    pub(super) has_heads: bool,
+    /// Ordered by day and id.
+    blocks: Vec<Arc<StoredBlock>>,
+    /// Contains the start time of each of the slice's spans that is in the query's time range.
+    pub(super) range: TimeRange,
+    /// Approximate number of traces in the slice.
+    pub(super) trace_count: usize,
+}
+
+/// The traces of a slice that have a matching span. The list may contain duplicates.
+pub(super) struct SliceCandidates {
+    pub(super) traces: Vec<TraceId>,
+    /// Releases the memory of `traces` when it is dropped.
+    _memory: QueryContext,
+}
+
+impl SourceSlice {
+    /// Returns the maximum number of candidates that a query may hold at a time.
+    pub(super) fn max_traces(query: &LeafQuery) -> usize {
+        let fitting = query.context.memory_limit() / SLICES_PER_MEMORY_LIMIT / (BYTES_PER_ID + BYTES_PER_TRACE);
+        fitting.min(MAX_TRACES_PER_SLICE)
+    }
+
+    /// Splits the sources of a query into slices, newest first. The first slice has up to `first_traces` traces, and
+    /// later ones grow as far as the memory limit allows. Each slice has at least one block, if any is left.
+    pub(super) fn split_sources(query: &LeafQuery, first_traces: usize) -> Result<Vec<Arc<Self>>, StorageError> {
+        let max_traces = Self::max_traces(query);
+        let mut capacity = first_traces.min(max_traces);
+        let mut blocks = query.candidate_blocks()?;
+        blocks.sort_by_key(|block| Reverse(block.summary.max_start));
+
+        let mut slices = Vec::new();
+        let mut slice = Self::empty();
+        for head in query.candidate_heads() {
+            slice.has_heads = true;
+            slice.trace_count += head.batch.rows.len().div_ceil(SPANS_PER_TRACE);
+            slice.extend_range(query, head.min_start, head.max_start);
+        }
+        for block in blocks {
+            let traces = block.summary.traces as usize;
+            if !slice.blocks.is_empty() && slice.trace_count + traces > capacity {
+                slices.push(std::mem::replace(&mut slice, Self::empty()).finish());
+                capacity = max_traces.min(capacity * SLICE_GROWTH_FACTOR);
+            }
+            slice.trace_count += traces;
+            slice.extend_range(query, block.summary.min_start, block.summary.max_start);
+            slice.blocks.push(block);
+        }
+        if slice.has_heads || !slice.blocks.is_empty() {
+            slices.push(slice.finish());
+        }
+        Ok(slices)
+    }
+
+    fn empty() -> Self {
+        Self {
+            has_heads: false,
+            blocks: Vec::new(),
+            range: TimeRange::new(UnixNanos::MAX, UnixNanos(0)),
+            trace_count: 0,
+        }
+    }
+
+    /// Extends the slice's range by that of a source, clamped to the query's time range.
+    fn extend_range(&mut self, query: &LeafQuery, min_start: u64, max_start: u64) {
+        let queried = query.plan.range;
+        self.range.start = self.range.start.min(queried.start.max(UnixNanos(min_start)));
+        self.range.end = self.range.end.max(queried.end.min(UnixNanos(max_start)));
+    }
+
+    fn finish(mut self) -> Arc<Self> {
+        self.blocks.sort_by_key(|block| (block.day, block.id));
+        Arc::new(self)
+    }
+
+    pub(super) fn contains(&self, block: &StoredBlock) -> bool {
+        self.blocks
+            .binary_search_by_key(&(block.day, block.id), |entry| (entry.day, entry.id))
+            .is_ok()
+    }
+
+    pub(super) fn window(&self, query: &LeafQuery) -> TraceWindow {
+        TraceWindow::around(query, self.range)
+    }
+
+    pub(super) fn sources(&self, query: &LeafQuery) -> Vec<ScanSource> {
+        let heads = query.candidate_heads().filter(|_| self.has_heads);
+        let blocks = self.blocks.iter().cloned().map(ScanSource::Block);
+        heads.cloned().map(ScanSource::Head).chain(blocks).collect()
+    }
+
+    /// Returns the traces with a matching span whose rank by `order` is at least `threshold`, restricted to
+    /// `allowed_traces` if given.
+    pub(super) fn candidates(
+        &self,
+        query: &Arc<LeafQuery>,
+        allowed_traces: Option<SearchCandidates>,
+        order: TraceOrder,
+        threshold: Option<u64>,
+    ) -> Result<SliceCandidates, StorageError> {
+        let memory = query.context.scoped();
+        let candidates: Arc<Mutex<Vec<TraceId>>> = Arc::default();
+        if allowed_traces
+            .as_ref()
+            .is_none_or(|allowed_traces| !allowed_traces.is_empty())
+        {
+            let shared_memory = memory.clone();
+            let shared_candidates = candidates.clone();
+            scan::for_each(query, self.sources(query), move |query, reader| {
+                let Some(matching) = search::rows_reaching_threshold(query, reader.source(), order, threshold)? else {
+                    return Ok(ControlFlow::Continue(()));
+                };
+                reader.record_scanned(query);
+                let traces = reader.source().trace_runs(query.tenant(), &matching)?;
+                let mut found: Vec<TraceId> = traces.into_iter().map(|(trace, _)| trace).collect();
+                found.dedup();
+                found.retain(|trace| {
+                    allowed_traces
+                        .as_ref()
+                        .is_none_or(|allowed_traces| allowed_traces.contains(trace))
+                });
+                shared_memory.reserve(found.len() * BYTES_PER_ID, "looking for traces")?;
+                shared_candidates.lock().extend(found);
+                Ok(ControlFlow::Continue(()))
+            })?;
+        }
+        let traces = std::mem::take(&mut *candidates.lock());
+        Ok(SliceCandidates {
+            traces,
+            _memory: memory,
+        })
+    }
+}

@@ -1,0 +1,135 @@
+//! The time window that is searched for the other spans of a candidate trace.
+//!
+//! Any stored day could hold another span of a trace, but searching all of them would make the cost of a query grow
+//! with the retention. The window is therefore the time range of the candidates, widened on both sides by
+//! [`LeafQuery::max_trace_duration`].
+
+use crate::leaf::fanout;
+use crate::leaf::query::LeafQuery;
+use common_model::ids::TraceId;
+use common_model::time::{TimeRange, UnixNanos};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::block::{BlockId, StoredBlock};
+
+/// A store with at most this many blocks is searched completely, because a window would save almost nothing.
+pub(super) const SMALL_STORE_BLOCKS: usize = 32;
+
+/// Number of traces that one thread looks up in the index at a time.
+const TRACES_PER_LOOKUP: usize = 1 << 12;
+
+/// Finding one trace in a block costs about as much as scanning this many of its trace ids.
+const IDS_PER_SEEK: usize = 32;
+
+/// Up to this many traces are looked up individually, regardless of the block's size.
+const MIN_SEEKS: usize = 4;
+
+/// The range of span start times that is searched for the parts of traces.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct TraceWindow(TimeRange);
+
+/// A block that may hold spans of some traces.
+pub(super) struct BlockWithTraces {
+    pub(super) block: Arc<StoredBlock>,
+    /// The indexes of these traces, or `None` if it is cheaper to scan all trace ids of the block.
+    pub(super) traces: Option<Vec<u32>>,
+}
+
+impl BlockWithTraces {
+    fn add(&mut self, trace: u32) {
+        let Some(traces) = &mut self.traces else { return };
+        traces.push(trace);
+        if traces.len() > MIN_SEEKS.max(self.block.summary.traces as usize / IDS_PER_SEEK) {
+            self.traces = None;
+        }
+    }
+}
+
+impl TraceWindow {
+    pub(super) const UNLIMITED: Self = Self(TimeRange::ALL);
+
+    /// Returns the window for traces that have a span in `range`.
+    pub(super) fn around(query: &LeafQuery, range: TimeRange) -> Self {
+        let is_small_store = query.view.blocks().nth(SMALL_STORE_BLOCKS).is_none();
+        match query.max_trace_duration {
+            Some(margin) if !is_small_store => Self(TimeRange::new(
+                range.start.saturating_sub(margin),
+                range.end.saturating_add(margin),
+            )),
+            _ => Self::UNLIMITED,
+        }
+    }
+
+    pub(super) fn end(self) -> UnixNanos {
+        self.0.end
+    }
+
+    fn overlaps(self, block: &StoredBlock) -> bool {
+        let summary = &block.summary;
+        self.0
+            .overlaps(UnixNanos(summary.min_start), UnixNanos(summary.max_start))
+    }
+
+    /// Returns the blocks in the window that have spans of the plan's tenant, ordered by day and id.
+    pub(super) fn blocks(self, query: &LeafQuery) -> Vec<Arc<StoredBlock>> {
+        let has_tenant = |block: &StoredBlock| block.summary.tenants.binary_search(&query.tenant()).is_ok();
+        let partitions = query.view.partitions_within(self.0);
+        partitions
+            .flat_map(|partition| &partition.blocks)
+            .filter(|block| self.overlaps(block) && has_tenant(block))
+            .cloned()
+            .collect()
+    }
+
+    /// Returns the blocks in the window that may hold spans of `traces`, ordered by day and id. These are all blocks of
+    /// the window, unless it is cheaper to look up each trace in the index.
+    pub(super) fn blocks_with(
+        self,
+        query: &Arc<LeafQuery>,
+        traces: &[TraceId],
+    ) -> Result<Vec<BlockWithTraces>, StorageError> {
+        let blocks = self.blocks(query);
+        // Each partition has its own index, in which each trace has to be looked up.
+        let lookups = traces.len() * blocks.chunk_by(|a, b| a.day == b.day).count();
+        if lookups < blocks.len() * query.index.lookups_per_block_scan() {
+            return self.look_up(query, traces);
+        }
+        let scanned = |block| BlockWithTraces { block, traces: None };
+        Ok(blocks.into_iter().map(scanned).collect())
+    }
+
+    fn look_up(self, query: &Arc<LeafQuery>, traces: &[TraceId]) -> Result<Vec<BlockWithTraces>, StorageError> {
+        // Sort in index order, so that each thread reads one contiguous range of the index.
+        let mut sorted: Vec<(u64, u32)> = traces.iter().map(TraceId::hash).zip(0..).collect();
+        sorted.sort_unstable();
+        let lookups = sorted.len().div_ceil(TRACES_PER_LOOKUP);
+        let found: Arc<Mutex<BTreeMap<(u32, BlockId), BlockWithTraces>>> = Arc::default();
+        let shared_query = query.clone();
+        let shared_found = found.clone();
+        fanout::for_each(&query.pool, query.pool.threads(), lookups, move |lookup| {
+            let query = &shared_query;
+            let chunk = sorted.chunks(TRACES_PER_LOOKUP).nth(lookup).unwrap_or_default();
+            let hashes: Vec<u64> = chunk.iter().map(|(hash, _)| *hash).collect();
+            let indexed = query
+                .index
+                .blocks_of_traces_within(&query.view, query.tenant(), &hashes, self.0)?;
+            let mut found = shared_found.lock();
+            for ((_, trace), blocks) in chunk.iter().zip(indexed) {
+                for block in blocks.into_iter().filter(|block| self.overlaps(block)) {
+                    let key = (block.day, block.id);
+                    let traces = Some(Vec::new());
+                    found
+                        .entry(key)
+                        .or_insert(BlockWithTraces { block, traces })
+                        .add(*trace);
+                }
+            }
+            Ok(ControlFlow::Continue(()))
+        })?;
+        let found = std::mem::take(&mut *found.lock());
+        Ok(found.into_values().collect())
+    }
+}

@@ -1,0 +1,139 @@
+//! The interface to the store in which a node keeps its replicas of spans.
+
+use crate::leaf::{ExportStream, Leaf};
+use crate::store::Engine;
+use async_trait::async_trait;
+use common_cluster::{
+    ClusterState, Extent, NodeResponseStream, Placement, PullScope, ReplicaWrite, Slot, SlotDigest, StoreStats,
+    UsageByDay,
+};
+use common_model::ids::{Epoch, TenantId};
+use common_model::time::UnixNanos;
+use common_plan::contract::{QueryContext, QueryError, WriteError};
+use common_plan::query::QueryPlan;
+use std::collections::{BTreeMap, BTreeSet};
+use vtstorage_disk::error::StorageError;
+
+/// Stores this node's replicas of spans. [`Engine`] stores them on disk, and simulations in memory.
+#[async_trait]
+pub trait ReplicaStore: Send + Sync + 'static {
+    /// Stores spans durably. A retried request is deduplicated per slot, as long as the slot's owners have not changed.
+    /// `slots` is the cluster's number of slots.
+    ///
+    /// # Errors
+    /// The same as [`common_cluster::StorageNode::write`], except that the epoch is never rejected.
+    async fn write(&self, write: ReplicaWrite, slots: u16, placement: &Placement) -> Result<(), WriteError>;
+
+    /// Stores spans that another node has exported, unchanged. The write's request ids are never used by client
+    /// requests.
+    ///
+    /// # Errors
+    /// The same as [`Self::write`].
+    async fn write_copy(&self, write: ReplicaWrite, slots: u16) -> Result<(), WriteError> {
+        self.write(write, slots, &Placement::default()).await
+    }
+
+    /// Runs a query over the spans in the extent. The last item of the stream reports whether the store could read all
+    /// of them.
+    ///
+    /// # Errors
+    /// Fails on errors of the plan or of the disk.
+    fn query(&self, plan: QueryPlan, extent: Extent, context: QueryContext) -> Result<NodeResponseStream, QueryError>;
+
+    /// Exports the spans of an extent within `scope`, as writes that each have a single part without a request id.
+    /// Yields an error if some of them cannot be read.
+    fn export(&self, extent: Extent, scope: PullScope) -> ExportStream;
+
+    /// Returns the digest of each non-empty slot in the extent.
+    ///
+    /// # Errors
+    /// Fails if some of the data cannot be read.
+    async fn digest(&self, extent: Extent) -> Result<BTreeMap<Slot, SlotDigest>, StorageError>;
+
+    /// Durably drops the spans in the extent, and returns their number. Running queries still see them.
+    ///
+    /// # Errors
+    /// Fails on a disk error.
+    async fn discard(&self, extent: Extent) -> Result<u64, StorageError>;
+
+    /// Makes all earlier writes survive a power failure.
+    ///
+    /// # Errors
+    /// Fails on a disk error.
+    async fn sync(&self) -> Result<(), StorageError>;
+
+    /// Returns the epochs under which any spans are stored.
+    fn epochs(&self) -> BTreeSet<Epoch>;
+
+    /// Applies the placement and the read-only and downsampled partitions of a cluster state, unless a later state has
+    /// been applied.
+    fn apply_state(&self, _state: &ClusterState) {}
+
+    /// Returns the store's usage statistics, if the implementation has any.
+    fn store_stats(&self) -> Option<StoreStats> {
+        None
+    }
+
+    /// Returns the usage of these tenants by day, if the implementation tracks it.
+    ///
+    /// # Errors
+    /// Fails if some of the data cannot be read.
+    async fn usage_by_tenant(&self, _tenants: Vec<TenantId>) -> Result<BTreeMap<TenantId, UsageByDay>, StorageError> {
+        Ok(BTreeMap::new())
+    }
+}
+
+#[async_trait]
+impl ReplicaStore for Engine {
+    fn apply_state(&self, state: &ClusterState) {
+        self.follow_downsampling(state.version, &state.downsampling);
+        self.follow_placement(state);
+    }
+
+    fn store_stats(&self) -> Option<StoreStats> {
+        Some(Self::summary(self))
+    }
+
+    async fn usage_by_tenant(&self, tenants: Vec<TenantId>) -> Result<BTreeMap<TenantId, UsageByDay>, StorageError> {
+        Self::tenant_usage(self, tenants).await
+    }
+
+    async fn write(&self, write: ReplicaWrite, slots: u16, placement: &Placement) -> Result<(), WriteError> {
+        self.write_replica(write, slots, placement).await
+    }
+
+    async fn write_copy(&self, write: ReplicaWrite, slots: u16) -> Result<(), WriteError> {
+        Self::write_copy(self, write, slots).await
+    }
+
+    fn query(&self, plan: QueryPlan, extent: Extent, context: QueryContext) -> Result<NodeResponseStream, QueryError> {
+        Leaf(self).query_within(plan, extent, context)
+    }
+
+    fn export(&self, extent: Extent, scope: PullScope) -> ExportStream {
+        match scope {
+            PullScope::All => Leaf(self).export_day(extent, None),
+            PullScope::Day(day) => Leaf(self).export_day(extent, Some(day)),
+            PullScope::ReceivedWithin(age) => Leaf(self).export_since(extent, UnixNanos::now().saturating_sub(age)),
+        }
+    }
+
+    async fn digest(&self, extent: Extent) -> Result<BTreeMap<Slot, SlotDigest>, StorageError> {
+        Leaf(self).digest(extent).await
+    }
+
+    async fn discard(&self, extent: Extent) -> Result<u64, StorageError> {
+        Self::discard(self, extent).await
+    }
+
+    async fn sync(&self) -> Result<(), StorageError> {
+        Self::sync(self).await
+    }
+
+    fn epochs(&self) -> BTreeSet<Epoch> {
+        let view = self.stored_view();
+        let in_heads = view.batches().map(|head| head.batch.epoch);
+        let all = in_heads.chain(view.blocks().map(|block| block.epoch()));
+        all.map(Epoch::placement_epoch).collect()
+    }
+}

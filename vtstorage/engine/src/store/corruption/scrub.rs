@@ -1,0 +1,280 @@
+//! The scrubber detects corruption before a query hits it. It slowly reads all stored data, one item at a time, so that
+//! RocksDB verifies the checksums. Blocks for which a read failed are checked immediately.
+
+use crate::store::blocks::BlockSet;
+use crate::store::control::background;
+use crate::store::control::context::StoreContext;
+use crate::store::disk::keys;
+use crate::store::disk::partition::Partition;
+use common_model::date::Date;
+use rocksdb::{IteratorMode, ReadOptions};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::block::{BlockId, StoredBlock};
+
+/// Minimum time between two passes.
+const PASS_INTERVAL: Duration = Duration::from_secs(3_600);
+/// Read-ahead size for files.
+const READAHEAD_BYTES: usize = 256 << 10;
+
+/// Number of index bytes to read between two pauses.
+const BYTES_BETWEEN_PAUSES: u64 = 1 << 20;
+
+/// The items that a pass has yet to read.
+#[derive(Debug, Default)]
+struct ScrubPass {
+    remaining: VecDeque<ScrubItem>,
+    total_items: usize,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum ScrubItem {
+    Block(u32, BlockId),
+    Index(u32),
+}
+
+/// Verifies stored data, and quarantines what is corrupt.
+#[derive(Debug)]
+pub(crate) struct Scrubber {
+    context: Arc<StoreContext>,
+    blocks: Arc<BlockSet>,
+}
+
+impl Scrubber {
+    pub(crate) fn new(context: Arc<StoreContext>, blocks: Arc<BlockSet>) -> Self {
+        Self { context, blocks }
+    }
+
+    /// Main loop of the scrubber thread.
+    pub(crate) fn run(&self) {
+        background::lower_thread_priority();
+        let mut pass = self.next_pass();
+        let mut pause = Duration::ZERO;
+        while self.blocks.corruption().signal.wait(pause) {
+            self.check_suspects();
+            let rate = self.scrub_rate();
+            let item = rate.and_then(|_| pass.remaining.pop_front());
+            pause = match (item, rate) {
+                (Some(item), Some(rate)) => {
+                    let bytes = self.scrub(item);
+                    self.context.counters.scrubbed_bytes.add(bytes);
+                    if pass.remaining.is_empty() {
+                        self.end_pass(&pass);
+                        pass = self.next_pass();
+                        PASS_INTERVAL
+                    } else {
+                        let done = 1.0 - pass.remaining.len() as f64 / pass.total_items.max(1) as f64;
+                        metrics::gauge!("vt_scrub_progress_ratio").set(done);
+                        Duration::from_secs_f64(bytes as f64 / rate)
+                    }
+                }
+                (_, rate) => {
+                    if rate.is_some() {
+                        self.end_pass(&pass);
+                    }
+                    pass = self.next_pass();
+                    PASS_INTERVAL
+                }
+            };
+        }
+    }
+
+    /// Returns the scrub rate in bytes per second, or `None` if scrubbing is disabled. The rate is unlimited while
+    /// searching for a file that stopped RocksDB.
+    fn scrub_rate(&self) -> Option<f64> {
+        let bytes = self.context.config.storage_scrub_bytes_per_second.bytes();
+        if self.blocks.corruption().is_suspect() {
+            Some(f64::INFINITY)
+        } else {
+            Some(bytes as f64).filter(|bytes| *bytes > 0.0)
+        }
+    }
+
+    fn next_pass(&self) -> ScrubPass {
+        let partitions = self.blocks.partitions();
+        let partition_items = |day: u32, blocks: &[Arc<StoredBlock>]| {
+            let blocks = blocks.iter().map(|block| ScrubItem::Block(day, block.id));
+            blocks.chain([ScrubItem::Index(day)]).collect::<Vec<_>>()
+        };
+        let remaining: VecDeque<ScrubItem> = partitions
+            .values()
+            .flat_map(|view| partition_items(view.day, &view.blocks))
+            .collect();
+        ScrubPass {
+            total_items: remaining.len(),
+            remaining,
+        }
+    }
+
+    fn end_pass(&self, pass: &ScrubPass) {
+        self.context.counters.scrubs.increment();
+        metrics::gauge!("vt_scrub_progress_ratio").set(1.0);
+        tracing::debug!(parts = pass.total_items, "finished scrubbing all stored data");
+        if self.blocks.corruption().is_suspect() {
+            self.blocks.corruption().set_suspect(false);
+            if self.blocks.corruption().was_suspect {
+                self.resume_compactions();
+            }
+        }
+    }
+
+    /// Re-enables the compactions that were disabled for all partitions while it was unknown which one has the corrupt
+    /// file.
+    fn resume_compactions(&self) {
+        let days: Vec<u32> = self.blocks.partitions().keys().rev().copied().collect();
+        for day in days {
+            if self.blocks.corruption().is_compaction_blocked(day) {
+                continue;
+            }
+            // The pass has read the whole index, but only the chunks of live blocks. A compaction would also fail on
+            // corruption in other chunks.
+            let read = self.read_family(&Partition::new(day).chunks, None, Some(f64::INFINITY));
+            if self.blocks.corruption().signal.is_stopped() {
+                return;
+            }
+            if read.is_err_and(|error| error.is_corruption()) {
+                self.blocks.corruption().block_compaction(day);
+                continue;
+            }
+            self.context.rocks.resume_compactions(day);
+            // A query may have found corruption in the meantime. It records the corruption before it disables
+            // compactions, so either that thread or this one disables them last.
+            if self.blocks.corruption().is_compaction_blocked(day) {
+                self.context.rocks.stop_compactions(day);
+            }
+        }
+    }
+
+    /// Reads one item and returns its size in bytes.
+    fn scrub(&self, item: ScrubItem) -> u64 {
+        match item {
+            ScrubItem::Block(day, id) => {
+                let Some(block) = self.current_block(day, id) else {
+                    return 0;
+                };
+                let size = self.chunk_bytes(day, id);
+                if let Err(error) = self.verify_stored(&block) {
+                    self.handle_read_error(&block, &error);
+                }
+                u64::from(size)
+            }
+            ScrubItem::Index(day) => {
+                let name = Partition::new(day).index;
+                match self.read_family(&name, None, self.scrub_rate()) {
+                    Ok(bytes) => bytes,
+                    Err(error) if error.is_corruption() && self.context.rocks.has_family(&name) => {
+                        self.blocks.record_index_corruption(day, &error);
+                        0
+                    }
+                    Err(_) => 0,
+                }
+            }
+        }
+    }
+
+    /// Checks the blocks for which a read failed. Must be called after each wait on the signal, which is raised only
+    /// once for them.
+    fn check_suspects(&self) {
+        for (day, id) in self.blocks.corruption().take_suspects() {
+            self.check_block(day, id);
+        }
+    }
+
+    /// Reads and decodes a whole block for which a read failed, and quarantines it if it is corrupt.
+    pub(crate) fn check_block(&self, day: u32, id: BlockId) {
+        let Some(block) = self.current_block(day, id) else {
+            return;
+        };
+        let decoded = || block.open()?.to_batches().map(drop);
+        match self.verify_stored(&block).and_then(|()| decoded()) {
+            Ok(()) => tracing::warn!(day = %Date(day), block = id.0, "a previously unreadable block is readable again"),
+            Err(error) => self.handle_read_error(&block, &error),
+        }
+    }
+
+    fn handle_read_error(&self, block: &Arc<StoredBlock>, error: &StorageError) {
+        if error.is_corruption() {
+            self.blocks.quarantine_block(block, error)
+        } else {
+            // A transient error, such as too many open files.
+            tracing::error!(error = %error, ?block, "a block is currently unreadable")
+        }
+    }
+
+    fn current_block(&self, day: u32, id: BlockId) -> Option<Arc<StoredBlock>> {
+        self.blocks.partitions().get(&day)?.block(id).cloned()
+    }
+
+    fn chunk_bytes(&self, day: u32, id: BlockId) -> u32 {
+        let partitions = self.blocks.partitions();
+        let known = partitions.get(&day).and_then(|view| view.chunk_bytes.get(&id).copied());
+        known.unwrap_or_default()
+    }
+
+    /// Reads the header and all chunks of a block, bypassing the caches.
+    fn verify_stored(&self, block: &StoredBlock) -> Result<(), StorageError> {
+        let day = block.day;
+        let id = block.id;
+        let expected = self.chunk_bytes(day, id);
+        let found = self.blocks.chunks().read_header(day, id).and_then(|_| {
+            let (from, to) = keys::chunk_range(id);
+            self.read_family(&Partition::new(day).chunks, Some((&from, &to)), None)
+        });
+        let found = match found {
+            // The block was merged away in the meantime.
+            _ if self.current_block(day, id).is_none() => return Ok(()),
+            found => found?,
+        };
+        let complete = expected == u32::MAX || found >= u64::from(expected);
+        complete.then_some(()).ok_or_else(|| StorageError::MissingChunk {
+            block: id.0,
+            chunk: format!("data (found {found} of {expected} bytes)"),
+        })
+    }
+
+    /// Reads the entries of a column family between two keys or, without bounds, all entries including deleted ones
+    /// that are still in its files. `rate` is in bytes per second. Returns the bytes read, excluding those already
+    /// counted and throttled here.
+    #[expect(
+        deprecated,
+        reason = "RocksDB would rather have no range deletions ignored, but a compaction reads behind them"
+    )]
+    fn read_family(&self, name: &str, bounds: Option<(&[u8], &[u8])>, rate: Option<f64>) -> Result<u64, StorageError> {
+        let rocks = &self.context.rocks;
+        let mut options = ReadOptions::default();
+        options.set_total_order_seek(true);
+        options.fill_cache(false);
+        options.set_readahead_size(READAHEAD_BYTES);
+        match bounds {
+            Some((from, to)) => {
+                options.set_iterate_lower_bound(from);
+                options.set_iterate_upper_bound(to);
+            }
+            None => options.set_ignore_range_deletions(true),
+        }
+        let family = rocks.family(name)?;
+        let mut bytes = 0;
+        let mut keys = 0;
+        for entry in rocks.db().iterator_cf_opt(&family, options, IteratorMode::Start) {
+            let (key, value) = entry?;
+            (bytes, keys) = (bytes + value.len() as u64, keys + key.len() as u64);
+            let Some(rate) = rate else { continue };
+            if bytes + keys > BYTES_BETWEEN_PAUSES {
+                self.context.counters.scrubbed_bytes.add(bytes);
+                (bytes, keys) = (0, 0);
+                if !self
+                    .blocks
+                    .corruption()
+                    .signal
+                    .wait(Duration::from_secs_f64(BYTES_BETWEEN_PAUSES as f64 / rate))
+                {
+                    break;
+                }
+                self.check_suspects();
+            }
+        }
+        Ok(bytes)
+    }
+}

@@ -1,0 +1,185 @@
+//! The source from which blocks read their headers and chunks: a cache for each on top of RocksDB, plus the cache of
+//! decoded pages. It treats chunks as opaque bytes.
+
+use super::keys;
+use super::partition::Partition;
+use super::rocks::RocksStore;
+use crate::store::policy::cache_budget::CacheBudget;
+use bytes::Bytes;
+use quick_cache::Weighter;
+use quick_cache::sync::Cache;
+use rocksdb::ReadOptions;
+use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::block::{BlockHeader, BlockId, CachePolicy, ChunkId, ChunkSource, PageCache};
+
+#[derive(Clone)]
+struct ChunkWeighter;
+
+impl Weighter<(BlockId, ChunkId), Bytes> for ChunkWeighter {
+    fn weight(&self, _key: &(BlockId, ChunkId), chunk: &Bytes) -> u64 {
+        chunk.len() as u64 + ENTRY_OVERHEAD_BYTES
+    }
+}
+
+#[derive(Clone)]
+struct HeaderWeighter;
+
+impl Weighter<BlockId, Arc<BlockHeader>> for HeaderWeighter {
+    fn weight(&self, _key: &BlockId, header: &Arc<BlockHeader>) -> u64 {
+        header.memory_bytes() as u64 + ENTRY_OVERHEAD_BYTES
+    }
+}
+
+/// Approximate memory overhead of a cache entry, in bytes.
+const ENTRY_OVERHEAD_BYTES: u64 = 100;
+/// Approximate size of a chunk, used to size the cache's table initially.
+const TYPICAL_CHUNK_BYTES: u64 = 32 << 10;
+
+/// Approximate size of a header.
+const TYPICAL_HEADER_BYTES: u64 = 16 << 10;
+
+/// Chunks and headers of all blocks.
+pub(crate) struct ChunkStore {
+    rocks: Arc<RocksStore>,
+    cache: Cache<(BlockId, ChunkId), Bytes, ChunkWeighter>,
+    pages: PageCache,
+    headers: Cache<BlockId, Arc<BlockHeader>, HeaderWeighter>,
+}
+
+impl std::fmt::Debug for ChunkStore {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ChunkStore")
+            .field("cached", &self.cache.len())
+            .finish_non_exhaustive()
+    }
+}
+
+impl ChunkStore {
+    /// Creates a store whose caches are limited to `sizes`.
+    pub(crate) fn new(rocks: Arc<RocksStore>, sizes: CacheBudget) -> Self {
+        let items = |bytes: u64, typical| usize::try_from(bytes / typical).unwrap_or(usize::MAX).max(16);
+        Self {
+            rocks,
+            cache: Cache::with_weighter(items(sizes.chunks, TYPICAL_CHUNK_BYTES), sizes.chunks, ChunkWeighter),
+            pages: PageCache::new(sizes.pages),
+            headers: Cache::with_weighter(
+                items(sizes.headers, TYPICAL_HEADER_BYTES),
+                sizes.headers,
+                HeaderWeighter,
+            ),
+        }
+    }
+
+    /// Returns the size of the cached headers.
+    pub(crate) fn header_bytes(&self) -> usize {
+        usize::try_from(self.headers.weight()).unwrap_or(usize::MAX)
+    }
+
+    /// Adds the header of a block to the cache.
+    pub(crate) fn cache_header(&self, block: BlockId, header: Arc<BlockHeader>) {
+        self.headers.insert(block, header);
+    }
+
+    /// Reads the header of a block, bypassing the cache.
+    pub(crate) fn read_header(&self, day: u32, block: BlockId) -> Result<Arc<BlockHeader>, StorageError> {
+        let missing = || StorageError::MissingChunk {
+            block: block.0,
+            chunk: "header".into(),
+        };
+        let db = self.rocks.db();
+        let family = db.cf_handle(&Partition::new(day).index).ok_or_else(missing)?;
+        let value = db.get_pinned_cf(&family, keys::header(block)?)?.ok_or_else(missing)?;
+        let (_, header) = keys::parse_header_value(&value)?;
+        BlockHeader::from_bytes(header).map(Arc::new)
+    }
+
+    /// Returns the combined size of the chunk cache and the page cache.
+    pub(crate) fn cached_bytes(&self) -> u64 {
+        self.cache.weight() + self.pages.bytes()
+    }
+
+    /// Reads chunks of a block, bypassing the cache.
+    fn read(&self, day: u32, block: BlockId, chunks: &[ChunkId]) -> Result<Vec<Bytes>, StorageError> {
+        let missing = |chunk: &ChunkId| StorageError::MissingChunk {
+            block: block.0,
+            chunk: chunk.to_string(),
+        };
+        let Some(family) = self.rocks.db().cf_handle(&Partition::new(day).chunks) else {
+            return chunks.iter().map(|chunk| Err(missing(chunk))).collect();
+        };
+        let mut options = ReadOptions::default();
+        options.fill_cache(false);
+        let db = self.rocks.db();
+        let values = match chunks {
+            [chunk] => vec![db.get_pinned_cf_opt(&family, keys::chunk(block, *chunk), &options)],
+            chunks => {
+                let keys = chunks
+                    .iter()
+                    .map(|chunk| keys::chunk(block, *chunk))
+                    .collect::<Vec<_>>();
+                db.batched_multi_get_cf_opt(&family, &keys, true, &options)
+            }
+        };
+        let values = chunks.iter().zip(values);
+        values
+            .map(|(chunk, value)| {
+                value?
+                    .map(|value| Bytes::copy_from_slice(&value))
+                    .ok_or_else(|| missing(chunk))
+            })
+            .collect()
+    }
+}
+
+impl ChunkSource for ChunkStore {
+    fn chunk(&self, day: u32, block: BlockId, chunk: ChunkId, caching: CachePolicy) -> Result<Bytes, StorageError> {
+        let read = self.chunks(day, block, &[chunk], caching)?.pop();
+        read.ok_or_else(|| StorageError::MissingChunk {
+            block: block.0,
+            chunk: chunk.to_string(),
+        })
+    }
+
+    fn chunks(
+        &self,
+        day: u32,
+        block: BlockId,
+        chunk_ids: &[ChunkId],
+        caching: CachePolicy,
+    ) -> Result<Vec<Bytes>, StorageError> {
+        let cached = |chunk: &ChunkId| self.cache.get(&(block, *chunk));
+        let mut found = chunk_ids.iter().map(cached).collect::<Vec<_>>();
+        let absent = chunk_ids.iter().zip(&found).filter(|(_, found)| found.is_none());
+        let absent = absent.map(|(chunk, _)| *chunk).collect::<Vec<_>>();
+        if !absent.is_empty() {
+            let mut read = self.read(day, block, &absent)?.into_iter();
+            for (chunk, entry) in chunk_ids.iter().zip(&mut found).filter(|(_, entry)| entry.is_none()) {
+                *entry = read.next();
+                if let (Some(bytes), CachePolicy::Fill) = (&entry, caching) {
+                    self.cache.insert((block, *chunk), bytes.clone());
+                }
+            }
+        }
+        Ok(found.into_iter().flatten().collect())
+    }
+
+    fn header(&self, day: u32, block: BlockId) -> Result<Arc<BlockHeader>, StorageError> {
+        if let Some(header) = self.headers.get(&block) {
+            return Ok(header);
+        }
+        let header = self.read_header(day, block)?;
+        self.headers.insert(block, header.clone());
+        Ok(header)
+    }
+
+    fn usage_record(&self, day: u32, block: BlockId) -> Option<Vec<u8>> {
+        let db = self.rocks.db();
+        let family = db.cf_handle(&Partition::new(day).index)?;
+        db.get_cf(&family, keys::block_usage(block).ok()?).ok()?
+    }
+
+    fn page_cache(&self) -> Option<&PageCache> {
+        Some(&self.pages)
+    }
+}

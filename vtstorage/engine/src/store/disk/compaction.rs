@@ -1,0 +1,125 @@
+//! Physically removes deleted data from RocksDB's files. It stays in SST files until they are compacted, and in
+//! RocksDB's own log until all column families are flushed.
+
+use super::directory::file_error;
+use super::rocks::RocksStore;
+use super::{families, keys};
+use rocksdb::WriteBatch;
+use std::collections::BTreeSet;
+use vtstorage_disk::error::StorageError;
+
+/// Why a partition is in the compaction list. A partition has one entry per reason, because each is removed by its own
+/// pass: an erasure is complete only after the catalog and RocksDB's log have been cleaned as well.
+///
+/// The value is the first byte of the entry's key.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[repr(u8)]
+pub(crate) enum CompactionReason {
+    /// The files may contain erased data.
+    Erasure = keys::COMPACT_AFTER_ERASURE,
+    /// The files may contain spans that are past their tenant's retention, or an obsolete variant.
+    Expiry = keys::COMPACT_AFTER_EXPIRY,
+}
+
+impl RocksStore {
+    /// Adds partitions to the compaction list, which names those whose files may still contain deleted data.
+    pub(crate) fn request_compaction(&self, reason: CompactionReason, days: &[u32]) -> Result<(), StorageError> {
+        let meta = self.family(families::META)?;
+        let mut batch = WriteBatch::default();
+        for day in days {
+            batch.put_cf(&meta, keys::compaction_request(reason as u8, *day), []);
+        }
+        self.write(batch)
+    }
+
+    /// Removes partitions from the compaction list.
+    pub(crate) fn finish_compaction(&self, reason: CompactionReason, days: &[u32]) -> Result<(), StorageError> {
+        let meta = self.family(families::META)?;
+        let mut batch = WriteBatch::default();
+        for day in days {
+            batch.delete_cf(&meta, keys::compaction_request(reason as u8, *day));
+        }
+        self.write(batch)
+    }
+
+    /// Returns the partitions that are in the compaction list for this reason, oldest first.
+    pub(crate) fn days_to_compact(&self, reason: CompactionReason) -> Result<Vec<u32>, StorageError> {
+        let mut days = Vec::new();
+        self.scan(families::META, &[reason as u8], |key, _| {
+            days.extend(keys::parse_compaction_request(key));
+            Ok(())
+        })?;
+        Ok(days)
+    }
+
+    /// Compacts a column family, if it exists, into a single level, so that no deleted data remains below a tombstone.
+    pub(crate) fn compact_family(&self, name: &str) -> Result<(), StorageError> {
+        let Some(family) = self.db().cf_handle(name) else {
+            return Ok(());
+        };
+        // The call does not report failures, the most likely of which is a full disk.
+        let failures = self.health().background_errors;
+        self.db().compact_range_cf(&family, None::<&[u8]>, None::<&[u8]>);
+        self.write_noop()?;
+        if self.health().background_errors == failures {
+            Ok(())
+        } else {
+            Err(StorageError::RocksDb(format!(
+                "the files of {name} could not be rewritten"
+            )))
+        }
+    }
+
+    /// Flushes all memtables, so that RocksDB's current log is no longer needed.
+    pub(crate) fn rotate_log(&self) -> Result<(), StorageError> {
+        // If all memtables were empty, RocksDB would keep using the same log.
+        self.write_noop()?;
+        self.flush_all()
+    }
+
+    /// Issues a write without effect, which fails if RocksDB rejects writes.
+    fn write_noop(&self) -> Result<(), StorageError> {
+        let mut batch = WriteBatch::default();
+        batch.delete_cf(&self.family(families::META)?, keys::WRITE_PROBE);
+        self.write(batch)
+    }
+
+    /// Returns the names of RocksDB's log files.
+    pub(crate) fn log_files(&self) -> Result<BTreeSet<String>, StorageError> {
+        self.files_with_suffix(".log")
+    }
+
+    /// Returns the names of the SST files that are no longer, or not yet, part of the database.
+    pub(crate) fn unused_sst_files(&self) -> Result<BTreeSet<String>, StorageError> {
+        let mut tables = self.files_with_suffix(".sst")?;
+        for live in self.db().live_files()? {
+            tables.remove(live.name.trim_start_matches('/'));
+        }
+        Ok(tables)
+    }
+
+    fn files_with_suffix(&self, suffix: &str) -> Result<BTreeSet<String>, StorageError> {
+        let path = &self.directory().data;
+        let entries = std::fs::read_dir(path).map_err(|e| file_error(path, &e))?;
+        let names = entries
+            .flatten()
+            .filter_map(|entry| entry.file_name().into_string().ok());
+        Ok(names.filter(|name| name.ends_with(suffix)).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn entries_have_the_keys_that_earlier_releases_wrote() {
+        for (reason, key) in [
+            (CompactionReason::Erasure, b"w\0\0\x01\x02"),
+            (CompactionReason::Expiry, b"x\0\0\x01\x02"),
+        ] {
+            assert_eq!(keys::compaction_request(reason as u8, 258), key);
+            assert_eq!(keys::parse_compaction_request(key), Some(258));
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! Creates and drops the column families of a partition. Its state is recorded before and after each operation, so that
+//! recovery can finish an interrupted one: a partition recorded as `Creating` or `Dropping` is dropped.
+
+use super::partition::{Partition, PartitionState};
+use super::rocks::RocksStore;
+use super::{families, keys};
+use crate::store::setup::failpoint::{Failpoint, FailpointConfig};
+use rocksdb::WriteBatch;
+use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
+
+/// Durably records the state of a partition.
+pub(crate) fn put_state(rocks: &RocksStore, day: u32, state: PartitionState) -> Result<(), StorageError> {
+    let mut batch = WriteBatch::default();
+    batch.put_cf(&rocks.family(families::META)?, keys::partition(day), state.to_bytes());
+    rocks.write_synced(batch)
+}
+
+/// Creates the column families of a partition.
+pub(crate) fn create(
+    rocks: &RocksStore,
+    failpoints: &FailpointConfig,
+    day: u32,
+) -> Result<Arc<Partition>, StorageError> {
+    let partition = Partition::new(day);
+    put_state(rocks, day, PartitionState::Creating)?;
+    failpoints.hit(Failpoint::PartitionRecorded)?;
+    rocks.create_family(&partition.chunks)?;
+    failpoints.hit(Failpoint::PartitionHalfMade)?;
+    rocks.create_family(&partition.index)?;
+    failpoints.hit(Failpoint::PartitionMade)?;
+    put_state(rocks, day, PartitionState::Live)?;
+    Ok(Arc::new(partition))
+}
+
+/// Drops the existing column families of a partition, and its record. The index is dropped first, so that a crash in
+/// between leaves no block without its chunks, whatever state is recorded.
+pub(crate) fn destroy(rocks: &RocksStore, failpoints: &FailpointConfig, day: u32) -> Result<(), StorageError> {
+    let partition = Partition::new(day);
+    rocks.drop_family(&partition.index)?;
+    failpoints.hit(Failpoint::PartitionHalfDropped)?;
+    rocks.drop_family(&partition.chunks)?;
+    let mut batch = WriteBatch::default();
+    batch.delete_cf(&rocks.family(families::META)?, keys::partition(day));
+    rocks.write_synced(batch)
+}

@@ -1,0 +1,74 @@
+//! Engine methods for corrupt data, used by query execution and repair.
+
+use super::Engine;
+use crate::store::control::background::blocking;
+use crate::store::disk::corruption_record::CorruptPart;
+use crate::store::memory::view::StoreView;
+use crate::store::policy::variants::VariantSelector;
+use common_cluster::Extent;
+use common_model::ids::TenantId;
+use common_model::time::TimeRange;
+use vtstorage_disk::error::StorageError;
+
+impl Engine {
+    /// Returns the parts that are unreadable and excluded from queries.
+    pub fn corrupt_parts(&self) -> Vec<CorruptPart> {
+        self.inner.blocks.corruption().parts()
+    }
+
+    /// Returns the number of unreadable parts.
+    pub fn corrupt_part_count(&self) -> u32 {
+        u32::try_from(self.corrupt_parts().len()).unwrap_or(u32::MAX)
+    }
+
+    /// True if spans that start in `range` and belong to the extent may be missing because of corruption.
+    pub fn has_corruption_in(&self, range: TimeRange, extent: Option<&Extent>) -> bool {
+        self.inner.blocks.corruption().affects(range, extent)
+    }
+
+    /// Returns the current view of a tenant, and whether requested data is missing from it. Corruption in the trash
+    /// does not count.
+    pub fn tenant_view(&self, tenant: TenantId, range: TimeRange, extent: Option<&Extent>) -> (StoreView, bool) {
+        let (mut view, is_incomplete) =
+            self.view_for(VariantSelector::Visible, self.visible_range(tenant, range), extent);
+        view.retain_from(self.tenant_first_day(tenant));
+        (view, is_incomplete)
+    }
+
+    /// Like `tenant_view`, but includes the trash, and both variants of a partition whose downsampling can still be
+    /// undone.
+    pub fn checked_stored_view(&self, range: TimeRange, extent: Option<&Extent>) -> (StoreView, bool) {
+        self.view_for(VariantSelector::Replicated, range, extent)
+    }
+
+    /// Accepts a WAL loss as permanent because no other replica exists. It is logged once, and no longer reported as
+    /// missing.
+    pub fn accept_wal_loss(&self) {
+        self.inner.blocks.corruption().accept_wal_loss();
+    }
+
+    /// Drops a whole partition, including its readable data, so that it can be fetched again without its corrupt files.
+    ///
+    /// # Errors
+    /// On a disk error.
+    pub async fn drop_partition_for_repair(&self, day: u32) -> Result<(), StorageError> {
+        let inner = self.inner.clone();
+        blocking(move || {
+            {
+                let _commit = inner.blocks.lock_commit();
+                inner.blocks.retire_partition(day)?;
+            }
+            inner.blocks.purge()
+        })
+        .await
+    }
+
+    /// Deletes corrupt parts whose spans have been repaired, and stops reporting them as missing.
+    ///
+    /// # Errors
+    /// On a disk error. The parts then remain unchanged.
+    pub async fn mark_repaired(&self, parts: Vec<CorruptPart>) -> Result<(), StorageError> {
+        let inner = self.inner.clone();
+        blocking(move || inner.blocks.delete_repaired(&parts)).await
+    }
+}

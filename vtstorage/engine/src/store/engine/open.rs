@@ -1,0 +1,163 @@
+//! Opens the store: first the data directory, then RocksDB and its log, then recovery of their contents.
+
+use crate::store::control::context::StoreContext;
+use crate::store::control::corruption::CorruptionTracker;
+use crate::store::disk::chunks::ChunkStore;
+use crate::store::disk::directory::{DataDirectory, file_error};
+use crate::store::disk::families::READ_AT_START;
+use crate::store::disk::rocks::RocksStore;
+use crate::store::disk::wal_open::WalIntegrity;
+use crate::store::inner::StoreInner;
+use crate::store::policy::cache_budget::CacheBudget;
+use crate::store::recovery::{self, WalReplay};
+use crate::store::setup::config::StorageConfig;
+use crate::store::setup::environment::StoreEnvironment;
+use crate::store::wal::sync_markers::{SyncMarkerWriter, possible_loss_since};
+use common_base::available_memory::available_memory;
+use common_base::config::ByteSize;
+use common_plan::query::scalar::format_rfc3339;
+use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
+use vtstorage_disk::sync_marker_file::SyncMarkerFile;
+
+/// Opens the directory and recovers all acknowledged writes. No background thread runs yet.
+pub(super) fn open(config: &StorageConfig, environment: &StoreEnvironment) -> Result<Arc<StoreInner>, StorageError> {
+    loop {
+        let directory = DataDirectory::open(&config.storage_data_path)?;
+        let reserve = directory.reserve.clone();
+        match open_directory(directory, config.clone(), environment.clone()) {
+            // Queries must work even if the disk is too full to store anything.
+            Err(StorageError::DiskFull(_)) if reserve.release_step() => {}
+            opened => return opened,
+        }
+    }
+}
+
+fn open_directory(
+    directory: DataDirectory,
+    config: StorageConfig,
+    environment: StoreEnvironment,
+) -> Result<Arc<StoreInner>, StorageError> {
+    let corruption = Arc::new(CorruptionTracker::open(
+        directory.data.join(DataDirectory::CORRUPTION_FILE),
+    )?);
+    let caches = CacheBudget::new(&config, available_memory());
+    tracing::info!(
+        pages = %ByteSize::new(caches.pages),
+        headers = %ByteSize::new(caches.headers),
+        chunks = %ByteSize::new(caches.chunks),
+        blocks = %ByteSize::new(caches.blocks),
+        "memory limits of the storage caches"
+    );
+    let opened =
+        open_database(directory, &config, caches, &environment, &corruption).map_err(explain_fatal_corruption)?;
+    let rocks = Arc::new(opened.rocks);
+    let chunks = Arc::new(ChunkStore::new(rocks.clone(), caches));
+    let recovered = recovery::load(
+        &rocks,
+        &chunks,
+        &corruption,
+        &config,
+        &environment,
+        opened.wal_integrity,
+    )
+    .map_err(explain_fatal_corruption)?;
+    let flushed = recovered.flushed;
+    let context = Arc::new(StoreContext::new(config, environment, rocks));
+    let inner = StoreInner::new(context, opened.sync_markers, chunks, corruption.clone(), recovered);
+    inner.writer.deduplicator().recover_epoch_groups();
+    let replay = WalReplay::new(&inner.context, &inner.heads, &corruption, &inner.writer, flushed);
+    let is_wal_corrupt = replay.run().map_err(explain_fatal_corruption)?;
+    let may_lack_spans = opened.may_have_lost_writes || is_wal_corrupt;
+    inner.context.counters.log_losses.add(u64::from(may_lack_spans));
+    inner.eraser.load_erasures()?;
+    inner.load_variants()?;
+    inner.load_limits()?;
+    inner.load_standalone_state()?;
+    if is_wal_corrupt {
+        inner.flusher.recreate_wal()?;
+    }
+    let events = inner.writer.events();
+    events.restore_pending_events(&inner.erasures.lock_tombstones())?;
+    if corruption.is_suspect() {
+        // Their compactions were disabled until they had been read.
+        READ_AT_START
+            .iter()
+            .for_each(|name| inner.rocks.set_compactions(name, true));
+    }
+    inner.disk.check_space()?;
+    inner.merges.plan_all(&inner.heads);
+    inner.publish_metrics();
+    Ok(Arc::new(inner))
+}
+
+/// An open RocksDB, and the state in which its log was found.
+struct OpenedDatabase {
+    rocks: RocksStore,
+    wal_integrity: WalIntegrity,
+    sync_markers: SyncMarkerWriter,
+    /// True if acknowledged writes may be missing from the WAL.
+    may_have_lost_writes: bool,
+}
+
+/// Opens RocksDB and records any WAL loss.
+fn open_database(
+    directory: DataDirectory,
+    config: &StorageConfig,
+    sizes: CacheBudget,
+    environment: &StoreEnvironment,
+    corruption: &CorruptionTracker,
+) -> Result<OpenedDatabase, StorageError> {
+    let marker_path = directory.data.join(DataDirectory::SYNC_MARKER_FILE);
+    let (marker_file, marker_record) = SyncMarkerFile::open(&marker_path).map_err(|e| file_error(&marker_path, &e))?;
+    let cache_bytes = usize::try_from(sizes.blocks).unwrap_or(usize::MAX);
+    let synced_marker = marker_record.as_ref().map(|marker_record| marker_record.mark);
+    // RocksDB stops if a compaction reads a corrupt file.
+    let is_compaction_blocked =
+        |day: Option<u32>| day.map_or_else(|| corruption.is_suspect(), |day| corruption.is_compaction_blocked(day));
+    let (rocks, wal_integrity) = RocksStore::open(directory, cache_bytes, is_compaction_blocked, synced_marker)?;
+    let since = possible_loss_since(
+        wal_integrity,
+        rocks.last_sync_marker()?,
+        marker_record.as_ref(),
+        &environment.boot_id,
+    );
+    if let Some(since) = since {
+        // A lost commit also loses spans that arrived some time before it.
+        let since = match wal_integrity {
+            WalIntegrity::Intact => since,
+            WalIntegrity::Corrupt { .. } => since.saturating_sub(config.storage_flush_interval.as_duration()),
+        };
+        let text = format_rfc3339(since.0.cast_signed());
+        tracing::error!(
+            since = text,
+            "acknowledged spans received after this time may be missing from the WAL"
+        );
+        // Must be persisted before the sync marker file is overwritten.
+        corruption.record_wal_loss(since, (environment.now)())?;
+    }
+    Ok(OpenedDatabase {
+        sync_markers: SyncMarkerWriter::start(
+            &rocks,
+            (marker_file, synced_marker),
+            config.storage_wal_sync,
+            environment,
+        )?,
+        rocks,
+        wal_integrity,
+        may_have_lost_writes: since.is_some(),
+    })
+}
+
+/// Adds recovery instructions to a corruption error that prevents opening the directory, as opposed to one in a single
+/// block.
+fn explain_fatal_corruption(error: StorageError) -> StorageError {
+    if error.is_corruption() {
+        StorageError::Directory(format!(
+            "damaged and cannot be opened: {error}. If other nodes have replicas, empty the directory and restart: the \
+             node copies its data from them. Otherwise restore a backup. See docs/operate/disaster-recovery.md"
+        ))
+    } else {
+        error
+    }
+}

@@ -1,0 +1,112 @@
+//! Engine methods that only cluster nodes use.
+
+use super::Engine;
+use crate::store::control::background::{self, blocking};
+use crate::store::hints::{HintPin, HintStore};
+use crate::store::rewrite::{heads_overlap_extent, rows_within};
+use common_cluster::{ClusterState, Extent, Placement, ReplicaWrite, TenantOverrides, TrashState};
+use common_model::ids::TenantId;
+use common_model::span::dedup::DedupMode;
+use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_plan::contract::WriteError;
+use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::batch::SpanBatch;
+use vtstorage_format::block::BlockId;
+
+impl Engine {
+    /// Stores this node's part of client requests under its placement epoch. The caller must check that the epoch is
+    /// still open. `slots` is the cluster's number of slots. Each slot of a request is stored once, however the request
+    /// is split into messages. Expired spans are dropped.
+    pub async fn write_replica(
+        &self,
+        write: ReplicaWrite,
+        slots: u16,
+        placement: &Placement,
+    ) -> Result<(), WriteError> {
+        self.inner
+            .writer
+            .write_replica(write, slots, placement, DedupMode::WithPartialRecords)
+            .await
+    }
+
+    /// Like [`Self::write_replica`], for spans copied from another node. They keep their identities, which the nodes
+    /// compare afterward. No client sends requests with the ids of this write.
+    pub async fn write_copy(&self, write: ReplicaWrite, slots: u16) -> Result<(), WriteError> {
+        let placement = Placement::default();
+        self.inner
+            .writer
+            .write_replica(write, slots, &placement, DedupMode::Identical)
+            .await
+    }
+
+    /// Tells the store across which epochs it may join duplicate spans. A state older than the last one is ignored.
+    pub fn follow_placement(&self, state: &ClusterState) {
+        self.inner.writer.deduplicator().follow_placement(state);
+    }
+
+    /// Returns the store of hints for other nodes, limited to `max_bytes` in total.
+    pub fn hints(&self, max_bytes: u64) -> HintStore {
+        HintStore::new(self.inner.hints.clone(), max_bytes)
+    }
+
+    /// Keeps delivered hints on the disk until the result is dropped.
+    pub fn pin_hints(&self) -> HintPin {
+        self.inner.hints.pin()
+    }
+
+    /// Decodes the spans of a write.
+    pub(crate) fn decode_write(&self, write: &ReplicaWrite) -> Result<SpanBatch, WriteError> {
+        self.inner.writer.decode_without_erased(write)
+    }
+
+    /// Returns the first block that can hold spans received at or after `since`.
+    pub(crate) fn first_block_since(&self, since: UnixNanos) -> BlockId {
+        self.inner.flusher.arrivals().first_block(since)
+    }
+
+    /// Durably drops the rows of an extent: none of them is in a view taken after this returns, or reappears after a
+    /// restart. The extent must not be written concurrently. Returns the number of dropped rows.
+    ///
+    /// # Errors
+    /// On a disk error, or if a block with such rows is unreadable. Rows dropped before the error stay dropped.
+    pub async fn discard(&self, extent: Extent) -> Result<u64, StorageError> {
+        if heads_overlap_extent(&self.inner.heads.view(), &extent) {
+            self.flush().await?;
+        }
+        let rewriter = self.inner.rewriter.clone();
+        background::run(move || rewriter.discard(&extent)).await
+    }
+
+    /// Counts the rows in an extent.
+    ///
+    /// # Errors
+    /// If a block is unreadable.
+    pub async fn rows_within(&self, extent: Extent) -> Result<u64, StorageError> {
+        let view = self.stored_view();
+        blocking(move || rows_within(&view, &extent)).await
+    }
+
+    /// Like [`Self::follow_retention`], with an empty trash and the same first day for all tenants.
+    pub fn retain_from(&self, day: u32, today: Option<u32>) {
+        self.follow_retention(day, TrashState::default(), Arc::default(), today);
+    }
+
+    /// Applies the cluster's retention: days from `day` on are visible, and `today` is the reference date, if the
+    /// cluster has agreed on one. Earlier days are hidden immediately, and deleted soon unless they are in the trash.
+    /// The tenants in `tenants` have their own first day.
+    pub fn follow_retention(&self, day: u32, trash: TrashState, tenants: Arc<TenantOverrides>, today: Option<u32>) {
+        self.inner.retention_floor.set_from_cluster(day, trash, tenants, today);
+    }
+
+    /// Returns the first day that fits within this cluster node's disk usage limits; 0 if all days fit.
+    pub fn first_day_with_space(&self) -> u32 {
+        self.inner.retention_floor.first_day_with_space()
+    }
+
+    /// Returns the part of a time range that is visible to a tenant.
+    pub fn visible_range(&self, tenant: TenantId, range: TimeRange) -> TimeRange {
+        let start = u64::from(self.tenant_first_day(tenant)) * NANOS_PER_DAY;
+        TimeRange::new(range.start.max(UnixNanos(start)), range.end)
+    }
+}

@@ -1,0 +1,60 @@
+//! Engine methods for tenants that have their own retention or quota.
+
+use super::Engine;
+use crate::store::control::background::{self, blocking};
+use crate::store::policy::variants::VariantSelector;
+use common_cluster::{DailyUsage, TenantOverrides, UsageByDay};
+use common_model::ids::TenantId;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
+
+impl Engine {
+    /// Returns the tenants that do not use the default retention settings.
+    pub fn tenant_overrides(&self) -> Arc<TenantOverrides> {
+        self.inner.retention_floor.tenants()
+    }
+
+    /// Returns the first day that is visible to a tenant.
+    pub fn tenant_first_day(&self, tenant: TenantId) -> u32 {
+        self.inner.retention_floor.visible_from().for_tenant(tenant)
+    }
+
+    /// Returns the first day that is visible to tenants without their own settings.
+    pub fn default_first_day(&self) -> u32 {
+        self.inner.retention_floor.visible_from().default_day()
+    }
+
+    /// Returns the storage usage of these tenants by day, including days in their trash and days that are being
+    /// deleted.
+    ///
+    /// # Errors
+    /// If blocks are unreadable.
+    pub async fn tenant_usage(&self, tenants: Vec<TenantId>) -> Result<BTreeMap<TenantId, UsageByDay>, StorageError> {
+        let inner = self.inner.clone();
+        blocking(move || {
+            let mut by_tenant: BTreeMap<_, _> = tenants.into_iter().map(|tenant| (tenant, UsageByDay::new())).collect();
+            let spans = inner.spans_by_tenant_and_day(&(0..u32::MAX), |tenant| by_tenant.contains_key(&tenant));
+            let bytes = inner
+                .usage
+                .stored_bytes(&inner.view_for(VariantSelector::MostComplete))?;
+            for ((tenant, day), spans) in spans {
+                if let Some(days) = by_tenant.get_mut(&tenant) {
+                    let bytes = bytes.get(&(tenant, day)).copied().unwrap_or_default();
+                    days.insert(day, DailyUsage { spans, bytes });
+                }
+            }
+            Ok(by_tenant)
+        })
+        .await
+    }
+
+    /// Deletes spans that are past their tenant's retention now, instead of waiting for the expiry thread.
+    ///
+    /// # Errors
+    /// On a disk error, or if a block with such spans is unreadable.
+    pub async fn expire(&self) -> Result<(), StorageError> {
+        let inner = self.inner.clone();
+        background::run(move || inner.expiry.expire()).await
+    }
+}

@@ -1,0 +1,94 @@
+//! Deletes obsolete partition variants. A block belongs to one variant, so it is deleted whole. The remaining work is
+//! derived from the blocks, so a crash at any step is harmless.
+
+use super::ExpiryWorker;
+use crate::store::control::variants::has_variants;
+use crate::store::disk::keys;
+use crate::store::rewrite::BlockEdit;
+use crate::store::setup::failpoint::Failpoint;
+use common_model::date::Date;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::block::StoredBlock;
+
+impl ExpiryWorker {
+    /// Returns the blocks that are obsolete according to the current variants. Skips partitions that have left the
+    /// trash, which are dropped whole.
+    pub(crate) fn obsolete_blocks(&self) -> Vec<Arc<StoredBlock>> {
+        let variants = self.variants.get();
+        if !has_variants(&variants, &self.context.rocks) {
+            return Vec::new();
+        }
+        let partitions = self.heads.partitions();
+        let retained = partitions.range(self.retention_floor.first_stored_day()..);
+        let obsolete = retained.flat_map(|(day, view)| {
+            let visibility = variants.for_day(*day);
+            view.blocks
+                .iter()
+                .filter(move |block| visibility.is_obsolete(block.epoch()))
+        });
+        obsolete.cloned().collect()
+    }
+
+    /// Deletes those of `blocks` that are still obsolete. The known variants must date from after the blocks were
+    /// created.
+    pub(crate) fn delete_obsolete(&self, blocks: Vec<Arc<StoredBlock>>) -> Result<(), StorageError> {
+        // Holding the lock ensures that files are compacted once, after all blocks, and not on every pass of the
+        // `expiry` thread.
+        let _pass_guard = self.lock_pass();
+        let mut days = BTreeSet::new();
+        let mut spans = 0;
+        let is_obsolete = |block: &Arc<StoredBlock>| self.variants.get().for_day(block.day).is_obsolete(block.epoch());
+        for block in blocks.into_iter().filter(is_obsolete) {
+            if !block.epoch().is_downsampled() {
+                self.mark_permanently_downsampled(block.day)?;
+            }
+            days.insert(block.day);
+            spans += self.rewrite(block, |_| Ok(BlockEdit::RemoveAll))?;
+            self.context.hit_failpoint(Failpoint::VariantBlockDeleted)?;
+        }
+        for day in days {
+            let view = self.heads.partitions().get(&day).cloned();
+            let tenants = view.map(|view| view.catalog.tenants()).unwrap_or_default();
+            (tenants.into_iter()).try_for_each(|tenant| self.blocks.remove_unused_names(day, tenant))?;
+            tracing::info!(day = %Date(day), "deleted the inactive copy (full or downsampled) of a partition");
+        }
+        self.context.counters.surplus_rows.add(spans);
+        Ok(())
+    }
+
+    /// Deletes the blocks of a downsampled variant that an earlier attempt left behind. No head may contain rows of it.
+    pub(crate) fn delete_downsampled_blocks(&self, day: u32) -> Result<(), StorageError> {
+        if self.variants.get().permanently_downsampled.contains(&day) {
+            let reason =
+                "this node has deleted the full copy of the partition, but the cluster state has no record of that";
+            return Err(StorageError::corrupt("record of downsampled partitions", reason));
+        }
+        let _pass_guard = self.lock_pass();
+        // One block at a time, because a concurrent merge may produce another one.
+        let next = || {
+            let view = self.heads.partitions().get(&day).cloned()?;
+            view.blocks.iter().find(|block| block.epoch().is_downsampled()).cloned()
+        };
+        while let Some(block) = next() {
+            self.rewrite(block, |_| Ok(BlockEdit::RemoveAll))?;
+        }
+        Ok(())
+    }
+
+    fn mark_permanently_downsampled(&self, day: u32) -> Result<(), StorageError> {
+        let _write_guard = self.variants.write_lock.lock();
+        let mut days = self.variants.get().permanently_downsampled.clone();
+        if !days.insert(day) {
+            return Ok(());
+        }
+        let partitions = self.heads.partitions();
+        days.retain(|day| partitions.contains_key(day));
+        self.context
+            .rocks
+            .write_json_synced(keys::PERMANENTLY_DOWNSAMPLED, &days)?;
+        self.variants.set_permanently_downsampled(days);
+        self.context.hit_failpoint(Failpoint::VariantFinal)
+    }
+}

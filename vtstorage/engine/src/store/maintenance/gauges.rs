@@ -1,0 +1,224 @@
+//! The store's statistics and gauge metrics. Names match those of VictoriaTraces where it has an equivalent metric.
+
+use crate::store::inner::StoreInner;
+use crate::store::setup::disk_space::DiskSpace;
+
+/// Registers the descriptions of the gauges.
+pub(crate) fn describe() {
+    describe_gauges();
+    describe_trash_gauges();
+    metrics::describe_gauge!(
+        "vt_genai_events_waiting_bytes",
+        "Size of the gen_ai.* events that wait for their span"
+    );
+    metrics::describe_gauge!(
+        "vt_rocksdb_background_errors",
+        "Failed RocksDB flushes and compactions since the process started"
+    );
+    metrics::describe_gauge!(
+        "vt_rocksdb_writes_stopped",
+        "1 while RocksDB stalls writes until its flushes or compactions catch up"
+    );
+    metrics::describe_gauge!(
+        "vt_rocksdb_delayed_write_bytes_per_second",
+        "Rate to which RocksDB throttles writes because compactions are behind; 0 when it does not throttle"
+    );
+    metrics::describe_gauge!(
+        "vt_clock_ahead_seconds",
+        "How far this machine's clock is ahead of the reference date for retention, in steps of whole days; negative if behind"
+    );
+    metrics::describe_gauge!(
+        "vt_retention_blocked",
+        "1 while disk usage exceeds the --retention flags and dropping old partitions would free no space"
+    );
+    metrics::gauge!("vt_retention_blocked").set(0.0);
+    metrics::describe_gauge!(
+        "vt_retention_disk_limit_used_ratio",
+        "Disk usage as a fraction of the --retention.maxDisk limit: above 1, the oldest partitions are deleted. 0 \
+         without a limit"
+    );
+    metrics::describe_gauge!(
+        "vt_retention_limit_waiting",
+        "1 while a new --retention.maxDisk limit is already exceeded and needs confirmation before it deletes partitions"
+    );
+    // Initial values until retention first runs.
+    metrics::gauge!("vt_retention_disk_limit_used_ratio").set(0.0);
+    metrics::gauge!("vt_retention_limit_waiting").set(0.0);
+}
+
+fn describe_trash_gauges() {
+    metrics::describe_gauge!(
+        "vt_bin_spans",
+        "Spans in the trash: queries do not return them, but a longer retention would restore them"
+    );
+    metrics::describe_gauge!("vt_bin_bytes", "Size on disk of the partitions in the trash");
+    metrics::describe_gauge!(
+        "vt_bin_deadline_timestamp_seconds",
+        "Time when the first spans in the trash will be deleted, unless their disk space is needed earlier; 0 if the \
+         trash is empty"
+    );
+}
+
+/// Statistics of the store at one moment.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct EngineStats {
+    pub partitions: usize,
+    pub blocks: usize,
+    /// Spans in blocks
+    pub rows: u64,
+    /// Approximate memory of the cached block headers and the block summaries.
+    pub header_bytes: usize,
+    /// Spans not in blocks yet
+    pub head_rows: usize,
+    /// Memory of those spans.
+    pub head_bytes: usize,
+    /// Size of their WAL records.
+    pub wal_bytes: u64,
+    /// Size of the chunk files. `index_bytes` covers the files of headers, index and catalog.
+    pub chunk_bytes: u64,
+    pub index_bytes: u64,
+    /// Memory of RocksDB's memtables
+    pub memtable_bytes: u64,
+    pub cached_bytes: u64,
+    pub seen_requests: usize,
+    pub active_merges: usize,
+    pub pending_merges: usize,
+    pub merges: u64,
+    pub disk: DiskSpace,
+    pub read_only: bool,
+}
+
+impl StoreInner {
+    pub(crate) fn stats(&self) -> EngineStats {
+        let partitions = self.heads.partitions();
+        let heads = self.heads.head_stats();
+        let blocks = || partitions.values().flat_map(|view| &view.blocks);
+        let (active_merges, pending_merges) = self.merges.counts();
+        let size = |name: &str| self.rocks.family_size(name);
+        EngineStats {
+            partitions: partitions.len(),
+            blocks: blocks().count(),
+            rows: blocks()
+                .map(|block| u64::from(block.summary.rows) - block.superseded.len() as u64)
+                .sum(),
+            head_rows: heads.rows,
+            head_bytes: heads.bytes,
+            wal_bytes: heads.wal_bytes,
+            chunk_bytes: partitions.values().map(|view| size(&view.partition.chunks)).sum(),
+            index_bytes: partitions.values().map(|view| size(&view.partition.index)).sum(),
+            memtable_bytes: self.rocks.memtable_size(),
+            cached_bytes: self.blocks.chunks().cached_bytes(),
+            seen_requests: self.writer.seen_requests(),
+            header_bytes: self.blocks.chunks().header_bytes()
+                + blocks().map(|block| block.summary.memory_bytes()).sum::<usize>(),
+            active_merges,
+            pending_merges,
+            merges: self.context.counters.merges.get(),
+            disk: self.disk.space(),
+            read_only: self.disk.is_read_only(),
+        }
+    }
+
+    /// Sets the gauges.
+    pub(crate) fn publish_metrics(&self) {
+        let stats = self.stats();
+        let gauge = |name: &'static str, value: f64| metrics::gauge!(name).set(value);
+        gauge("vt_partitions", stats.partitions as f64);
+        gauge("vt_storage_blocks", stats.blocks as f64);
+        gauge("vt_storage_rows", stats.rows as f64);
+        gauge("vt_head_spans", stats.head_rows as f64);
+        gauge("vt_head_bytes", stats.head_bytes as f64);
+        gauge(
+            "vt_genai_events_waiting_bytes",
+            self.writer.events().pending_bytes() as f64,
+        );
+        gauge("vt_wal_bytes", stats.wal_bytes as f64);
+        gauge("vt_header_bytes", stats.header_bytes as f64);
+        gauge("vt_memtable_bytes", stats.memtable_bytes as f64);
+        gauge("vt_cache_bytes", stats.cached_bytes as f64);
+        gauge("vt_seen_requests", stats.seen_requests as f64);
+        gauge("vt_damaged_blocks", self.blocks.corruption().count() as f64);
+        let trash = self.trash_stats().unwrap_or_default();
+        gauge("vt_bin_spans", trash.spans as f64);
+        gauge("vt_bin_bytes", trash.bytes as f64);
+        gauge("vt_bin_deadline_timestamp_seconds", trash.until as f64);
+        self.hints.publish_metrics();
+        let rocks = self.rocks.health();
+        gauge("vt_rocksdb_background_errors", rocks.background_errors as f64);
+        gauge("vt_rocksdb_writes_stopped", f64::from(u8::from(rocks.writes_stopped)));
+        gauge(
+            "vt_rocksdb_delayed_write_bytes_per_second",
+            rocks.delayed_write_rate as f64,
+        );
+        gauge("vt_free_disk_space_bytes", stats.disk.free as f64);
+        gauge("vt_total_disk_space_bytes", stats.disk.total as f64);
+        gauge("vt_storage_is_read_only", f64::from(u8::from(stats.read_only)));
+        metrics::gauge!("vt_data_size_bytes", "type" => "storage").set(stats.chunk_bytes as f64);
+        metrics::gauge!("vt_data_size_bytes", "type" => "indexdb").set(stats.index_bytes as f64);
+    }
+}
+
+/// Describes the gauges that [`StoreInner::publish_metrics`] sets.
+fn describe_gauges() {
+    for (name, help) in [
+        (
+            "vt_partitions",
+            "Daily partitions on this node, including those in the trash",
+        ),
+        ("vt_storage_blocks", "Blocks on disk; merges reduce their number"),
+        ("vt_storage_rows", "Spans on disk, in blocks"),
+        (
+            "vt_head_spans",
+            "Spans in memory and in the write-ahead log that are not in a block yet",
+        ),
+        ("vt_head_bytes", "Memory used by spans that are not in a block yet"),
+        (
+            "vt_wal_bytes",
+            "Size of the write-ahead log of spans that are not in a block yet",
+        ),
+        (
+            "vt_header_bytes",
+            "Memory used by block metadata, such as time ranges and tenants",
+        ),
+        ("vt_memtable_bytes", "Memory of RocksDB's write buffers"),
+        ("vt_cache_bytes", "Memory of cached parts of blocks"),
+        (
+            "vt_seen_requests",
+            "Requests of the last hour that are remembered, so that a client's retry is not stored twice",
+        ),
+        (
+            "vt_damaged_blocks",
+            "Unreadable parts of the stored data; queries omit them until they are repaired from replicas",
+        ),
+        (
+            "vt_free_disk_space_bytes",
+            "Free space on the disk of --storageDataPath",
+        ),
+        ("vt_total_disk_space_bytes", "Size of the disk of --storageDataPath"),
+        (
+            "vt_storage_is_read_only",
+            "1 while writes are rejected because the disk is nearly full (--storage.minFreeDiskSpaceBytes)",
+        ),
+        (
+            "vt_data_size_bytes",
+            "Size on disk: type storage is the spans, type indexdb is their indexes",
+        ),
+        (
+            "vt_hints",
+            "Hints (writes stored here for a node that was unreachable), by target node",
+        ),
+        ("vt_hint_bytes", "Size of the hints stored here, by target node"),
+        (
+            "vt_hint_age_seconds",
+            "Age of the oldest hint stored here, by target node",
+        ),
+        ("vt_active_merges", "Block merges in progress"),
+        ("vt_pending_merges", "Queued block merges"),
+        (
+            "vt_scrub_progress_ratio",
+            "Progress of the current scrub (corruption check), from 0 to 1",
+        ),
+    ] {
+        metrics::describe_gauge!(name, help);
+    }
+}

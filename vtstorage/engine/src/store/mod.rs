@@ -1,0 +1,90 @@
+//! The store: keeps spans in RocksDB from their arrival until their partition is dropped.
+//!
+//! The submodules are layered, lowest first. Each may use only those listed before it:
+//!
+//! | Module | Contents |
+//! |---|---|
+//! | `setup` | Flags, the host's clock and disk, failpoints for tests |
+//! | `policy` | Pure decisions: what to merge, what to retain, cache sizes |
+//! | `disk` | On-disk layout: data directory, RocksDB, keys, blocks, partitions |
+//! | `wal` | Write-ahead log (WAL) records, sync markers, request deduplication |
+//! | `memory` | The in-memory state that queries read: heads and the list of blocks |
+//! | `control` | Small pieces of shared state through which threads coordinate |
+//! | `span_codec` | Converts between messages, batches and WAL records |
+//! | `wal_sync` | Syncs the WAL |
+//! | `disk_monitor` | Free space, read-only mode and fatal RocksDB errors |
+//! | `blocks` | The set of blocks and partitions, its commit lock, and the trace index |
+//! | `corruption` | Detects unreadable blocks |
+//! | `usage` | Storage usage by tenant and partition |
+//! | `dedup` | Keeps exactly one record of each span visible |
+//! | `flush` | Turns heads into blocks |
+//! | `rewrite` | Rewrites blocks without the rows that a filter selects |
+//! | `merge` | Combines small blocks |
+//! | `write` | Accepts spans from clients and other nodes, and detached events |
+//! | `hints` | Writes stored for nodes that are down |
+//! | `erasure` | Removes erased data from all of the above |
+//! | `expiry` | Deletes spans past their tenant's retention, and obsolete variants (full or downsampled) of partitions |
+//! | `inner` | [`StoreInner`](inner::StoreInner), which creates and connects all of the above, and the lock order |
+//! | `standalone` | The local metadata store, which takes the place of Raft in a standalone store |
+//! | `maintenance` | Retention, gauges and other periodic work |
+//! | `recovery` | Restores a consistent state after a crash or shutdown |
+//! | `engine` | [`Engine`], the facade: opens the store, runs its threads, delegates calls |
+
+mod blocks;
+mod control;
+mod corruption;
+mod dedup;
+mod disk;
+mod disk_monitor;
+mod engine;
+mod erasure;
+mod expiry;
+mod flush;
+mod hints;
+mod inner;
+mod maintenance;
+mod memory;
+mod merge;
+mod policy;
+mod recovery;
+mod rewrite;
+mod setup;
+mod span_codec;
+mod standalone;
+mod usage;
+mod wal;
+mod wal_sync;
+mod write;
+
+#[cfg(any(test, feature = "testing"))]
+#[allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    reason = "only tests use it"
+)]
+pub mod testing;
+#[cfg(test)]
+mod tests;
+
+pub use blocks::BlockFinder;
+pub use control::background;
+pub use control::query_cpu::{CpuAccount, FilterValueHashes};
+pub use disk::catalog::{PartitionCatalog, SeenInterval, SpanName};
+pub use disk::corruption_record::CorruptPart;
+pub use engine::{Engine, ObsoleteBlocks};
+pub use hints::{Hint, HintPin, HintStore};
+pub use maintenance::gauges::EngineStats;
+pub use memory::view::{HeadBatch, PartitionView, StoreView};
+pub use policy::limits::PendingLimitDetails;
+pub use policy::variants::VariantSelector;
+pub use setup::cache_size::{CacheSize, CacheSizeError};
+pub use setup::config::{StorageConfig, WalSync};
+pub use setup::disk_space::DiskSpace;
+pub use setup::disk_watchdog::UnresponsiveDisk;
+pub use setup::environment::StoreEnvironment;
+pub use setup::failpoint::{Failpoint, FailpointConfig};
+pub use span_codec::RowEdits;
+pub use standalone::UNLIMITED_RETENTION;
+pub use usage::{StoredBytes, UsageMeter};
+pub use write::restrict_to_slots;

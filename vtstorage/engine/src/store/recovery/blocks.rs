@@ -1,0 +1,169 @@
+//! Loads the readable blocks of a partition at startup.
+
+use crate::store::control::corruption::CorruptionTracker;
+use crate::store::disk::catalog::PartitionCatalog;
+use crate::store::disk::chunks::ChunkStore;
+use crate::store::disk::corruption_record::CorruptPart;
+use crate::store::disk::keys;
+use crate::store::disk::partition::Partition;
+use crate::store::disk::rocks::RocksStore;
+use crate::store::memory::view::PartitionView;
+use common_model::date::Date;
+use rocksdb::ReadOptions;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::block::{BlockHeader, BlockId, StoredBlock};
+use vtstorage_format::rows::DedupRevision;
+
+/// Loads the blocks and the catalog of a partition.
+pub(super) fn load_partition(
+    rocks: &RocksStore,
+    chunks: &Arc<ChunkStore>,
+    corruption: &CorruptionTracker,
+    day: u32,
+    catalog: PartitionCatalog,
+) -> Result<PartitionView, StorageError> {
+    let partition = Arc::new(Partition::new(day));
+    let mut loader = BlockLoader::new(chunks, corruption, day);
+    let scanned = rocks.scan(&partition.index, &[keys::HEADER], |key, value| {
+        let id = keys::parse_header_key(key).ok_or_else(|| StorageError::corrupt("header", "key"))?;
+        loader.add(id, value)
+    });
+    if let Err(error) = scanned {
+        handle_index_error(rocks, corruption, day, error)?;
+        loader.discover_from_chunks(rocks, &partition)?;
+    }
+    let superseded = rocks.scan(&partition.index, &[keys::SUPERSEDED], |key, value| {
+        // The record outlives its block if an earlier release merged the block.
+        match keys::parse_superseded_key(key).and_then(|id| loader.blocks.get(&id)) {
+            Some(block) => restore_superseded(block, value),
+            None => Ok(()),
+        }
+    });
+    if let Err(error) = superseded {
+        handle_index_error(rocks, corruption, day, error)?;
+    }
+    let names_scanned = rocks.scan(&partition.index, &[keys::NAME], |key, value| {
+        match (keys::parse_name(key), keys::parse_seen_value(value)) {
+            (Some((tenant, service, name)), Some(seen)) => catalog.restore(tenant, service, name, seen),
+            _ => tracing::error!(day = %Date(day), "skipping an unreadable catalogue entry"),
+        }
+        Ok(())
+    });
+    if let Err(error) = names_scanned {
+        handle_index_error(rocks, corruption, day, error)?;
+    }
+    Ok(PartitionView {
+        day,
+        blocks: loader.blocks.into_values().collect(),
+        catalog: Arc::new(catalog),
+        chunk_bytes: loader.chunk_bytes,
+        partition,
+    })
+}
+
+fn restore_superseded(block: &StoredBlock, record: &[u8]) -> Result<(), StorageError> {
+    let rows = keys::parse_superseded_value(record, block.summary.rows)?;
+    block.superseded.add(DedupRevision::FIRST, rows.iter());
+    block.superseded.mark_persisted(&rows);
+    Ok(())
+}
+
+/// Records the partition's index as corrupt if `error` indicates permanent corruption. Any other error is returned.
+fn handle_index_error(
+    rocks: &RocksStore,
+    corruption: &CorruptionTracker,
+    day: u32,
+    error: StorageError,
+) -> Result<(), StorageError> {
+    if !error.is_corruption() {
+        return Err(error);
+    }
+    tracing::error!(
+        error = %error,
+        day = %Date(day),
+        "cannot read the whole index of a partition; serving the blocks that were found"
+    );
+    corruption.add(CorruptPart::index(day, &error), None);
+    rocks.stop_compactions(day);
+    Ok(())
+}
+
+/// Collects the blocks of a partition as they are found.
+struct BlockLoader<'a> {
+    chunks: &'a Arc<ChunkStore>,
+    corruption: &'a CorruptionTracker,
+    day: u32,
+    blocks: BTreeMap<BlockId, Arc<StoredBlock>>,
+    chunk_bytes: BTreeMap<BlockId, u32>,
+}
+
+impl<'a> BlockLoader<'a> {
+    fn new(chunks: &'a Arc<ChunkStore>, corruption: &'a CorruptionTracker, day: u32) -> Self {
+        Self {
+            chunks,
+            corruption,
+            day,
+            blocks: BTreeMap::new(),
+            chunk_bytes: BTreeMap::new(),
+        }
+    }
+
+    /// Adds a block from its header record, unless the block is known or found to be corrupt.
+    fn add(&mut self, id: BlockId, record: &[u8]) -> Result<(), StorageError> {
+        if self.corruption.contains_block(self.day, id) {
+            return Ok(());
+        }
+        let decoded =
+            keys::parse_header_value(record).and_then(|(bytes, header)| Ok((bytes, BlockHeader::from_bytes(header)?)));
+        match decoded {
+            Ok((bytes, header)) => {
+                self.chunk_bytes.insert(id, bytes);
+                let block = StoredBlock::new(id, self.day, &header, self.chunks.clone());
+                self.blocks.insert(id, Arc::new(block));
+                self.chunks.cache_header(id, Arc::new(header));
+                Ok(())
+            }
+            Err(e @ StorageError::NewerFormat { .. }) => Err(e),
+            Err(e) => {
+                self.quarantine(id, &e);
+                Ok(())
+            }
+        }
+    }
+
+    fn quarantine(&self, id: BlockId, error: &StorageError) {
+        tracing::error!(
+            error = %error,
+            day = %Date(self.day),
+            block = id.0,
+            "a block header cannot be read; the block is not served"
+        );
+        let part = CorruptPart {
+            block: Some(id.0),
+            ..CorruptPart::index(self.day, error)
+        };
+        self.corruption.add(part, None);
+    }
+
+    /// Finds blocks through their chunks. This is the fallback when the header records cannot be scanned.
+    fn discover_from_chunks(&mut self, rocks: &RocksStore, partition: &Partition) -> Result<(), StorageError> {
+        let mut options = ReadOptions::default();
+        options.set_total_order_seek(true);
+        options.fill_cache(false);
+        let chunks = rocks.family(&partition.chunks)?;
+        let index = rocks.family(&partition.index)?;
+        let mut entries = rocks.db().raw_iterator_cf_opt(&chunks, options);
+        entries.seek_to_first();
+        while let Some(id) = entries.key().and_then(keys::chunk_block) {
+            match rocks.db().get_cf(&index, keys::header(id)?) {
+                Ok(Some(record)) => self.add(id, &record)?,
+                Ok(None) => {}
+                Err(error) => self.quarantine(id, &StorageError::from(error)),
+            }
+            entries.seek(keys::chunk_range(id).1);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,97 @@
+//! Reads the seven separate records in which a standalone store kept its lifecycle state up to commit f98425a6. Any of
+//! them may be missing. They are only read here; [`LifecycleRecord::write`] replaces them atomically.
+
+use super::record::{LifecycleRecord, RecordHeader, parse_json};
+use crate::store::disk::keys;
+use crate::store::disk::rocks::RocksStore;
+use common_cluster::{TenantOverrides, TieringState, TrashState};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use vtstorage_disk::error::StorageError;
+
+pub(super) const SEPARATE_RECORDS: [&[u8]; 7] = [
+    keys::TODAY,
+    keys::RETENTION,
+    keys::TRASH,
+    keys::TENANTS,
+    keys::ERASURE_REQUESTS,
+    keys::DOWNSAMPLING,
+    keys::COLD_PARTITIONS,
+];
+
+/// Takes the place of the tenants' record. That commit refuses to open a store whose tenants have an unknown format.
+/// Otherwise it would find no state, and delete spans that a tenant retains or objects that a cold partition needs.
+/// Unlike a new version in the file `data/format`, this is atomic with the migration.
+pub(super) const DOWNGRADE_GUARD: &str = r#"{"format":2}"#;
+
+/// The only format that the records had.
+const FORMAT: u32 = 1;
+
+#[derive(Default, Deserialize)]
+struct TrashRecord {
+    first_day: u32,
+    first_with_room: u32,
+    bin: TrashState,
+}
+
+#[derive(Default, Deserialize)]
+struct TenantsRecord {
+    tenants: TenantOverrides,
+}
+
+#[derive(Default, Deserialize)]
+struct ColdPartitionsRecord {
+    days: TieringState,
+}
+
+pub(super) fn read_separate_records(rocks: &RocksStore) -> Result<LifecycleRecord, StorageError> {
+    // Three numbers, in which 0 means none.
+    let retention = rocks.meta_record(keys::RETENTION)?.unwrap_or_default();
+    let seconds = |index: usize| {
+        let bytes = retention.chunks_exact(8).nth(index)?.try_into().ok()?;
+        Some(u64::from_be_bytes(bytes)).filter(|seconds| *seconds > 0)
+    };
+    let today = u32::try_from(rocks.meta_number(keys::TODAY)?).ok();
+    // Without this record, all expired partitions go to the trash, so that an upgrade deletes nothing immediately.
+    let trash: TrashRecord = read_versioned(rocks, keys::TRASH, "the record of the trash")?;
+    let tenants: TenantsRecord = read_versioned(rocks, keys::TENANTS, "the record of per-tenant retention")?;
+    let cold: ColdPartitionsRecord =
+        read_versioned(rocks, keys::COLD_PARTITIONS, "the record of partitions in the bucket")?;
+    Ok(LifecycleRecord {
+        today: today.filter(|day| *day > 0),
+        retention_seconds: seconds(0),
+        retention_flag_seconds: seconds(1),
+        pending_retention_seconds: seconds(2),
+        oldest_day: trash.first_day,
+        oldest_day_by_space: trash.first_with_room,
+        trash: trash.bin,
+        tenants: tenants.tenants.into(),
+        erasures: read_unversioned(rocks, keys::ERASURE_REQUESTS, "erasure requests")?,
+        downsampling: read_unversioned(rocks, keys::DOWNSAMPLING, "record of downsampled partitions")?,
+        tiering: cold.days.into(),
+        ..LifecycleRecord::default()
+    })
+}
+
+fn read_versioned<T: Default + DeserializeOwned>(
+    rocks: &RocksStore,
+    key: &[u8],
+    name: &'static str,
+) -> Result<T, StorageError> {
+    let Some(bytes) = rocks.meta_record(key)? else {
+        return Ok(T::default());
+    };
+    match parse_json::<RecordHeader>(name, &bytes)?.format {
+        FORMAT => parse_json(name, &bytes),
+        found => Err(StorageError::newer_format(name, found, FORMAT)),
+    }
+}
+
+fn read_unversioned<T: Default + DeserializeOwned>(
+    rocks: &RocksStore,
+    key: &[u8],
+    name: &'static str,
+) -> Result<T, StorageError> {
+    let bytes = rocks.meta_record(key)?;
+    bytes.map_or_else(|| Ok(T::default()), |bytes| parse_json(name, &bytes))
+}

@@ -1,0 +1,142 @@
+//! The record in which a standalone store persists its whole lifecycle state.
+
+use super::migration;
+use super::retention::UNLIMITED_RETENTION;
+use crate::store::disk::rocks::RocksStore;
+use crate::store::disk::{families, keys};
+use common_cluster::{
+    ClusterState, DownsamplingState, ErasureRegistry, FlagSetting, TenantOverrides, TieringState, TrashState,
+};
+use rocksdb::WriteBatch;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use std::time::Duration;
+use vtstorage_disk::error::StorageError;
+
+const FORMAT: u32 = 1;
+const RECORD_NAME: &str = "the record of retention, erasure, downsampling and tiering";
+
+/// The persisted part of a standalone [`ClusterState`], whose fields these are. The rest follows from the flags.
+#[derive(PartialEq, Debug, Default, Serialize, Deserialize)]
+pub(super) struct LifecycleRecord {
+    pub(super) format: u32,
+    pub(super) version: u64,
+    pub(super) today: Option<u32>,
+    /// `None` until a flag or an operator has set the retention.
+    pub(super) retention_seconds: Option<u64>,
+    /// The last value of `--retentionPeriod`, by which a changed flag is recognized.
+    pub(super) retention_flag_seconds: Option<u64>,
+    pub(super) pending_retention_seconds: Option<u64>,
+    pub(super) oldest_day: u32,
+    pub(super) oldest_day_by_space: u32,
+    pub(super) trash: TrashState,
+    pub(super) tenants: Arc<TenantOverrides>,
+    pub(super) erasures: Arc<ErasureRegistry>,
+    pub(super) downsampling: Arc<DownsamplingState>,
+    pub(super) tiering: Arc<TieringState>,
+}
+
+/// The field that every versioned JSON record has.
+#[derive(Deserialize)]
+pub(super) struct RecordHeader {
+    pub(super) format: u32,
+}
+
+pub(super) fn parse_json<T: DeserializeOwned>(name: &'static str, bytes: &[u8]) -> Result<T, StorageError> {
+    serde_json::from_slice(bytes).map_err(|error| StorageError::corrupt(name, error.to_string()))
+}
+
+impl LifecycleRecord {
+    pub(super) fn from_state(state: &ClusterState) -> Self {
+        let retention = state.standalone_retention();
+        Self {
+            format: FORMAT,
+            version: state.version,
+            today: state.today,
+            retention_seconds: Some(retention.current).filter(|seconds| *seconds != UNLIMITED_RETENTION),
+            retention_flag_seconds: retention.flag,
+            pending_retention_seconds: retention.pending,
+            oldest_day: state.oldest_day,
+            oldest_day_by_space: state.oldest_day_by_space,
+            trash: state.trash.clone(),
+            tenants: state.tenants.clone(),
+            erasures: state.erasures.clone(),
+            downsampling: state.downsampling.clone(),
+            tiering: state.tiering.clone(),
+        }
+    }
+
+    /// `retention` replaces the recorded one, because the flag may have changed.
+    pub(super) fn into_state(self, retention: FlagSetting<u64>, trash_period: Duration) -> ClusterState {
+        ClusterState {
+            version: self.version,
+            today: self.today,
+            oldest_day: self.oldest_day,
+            oldest_day_by_space: self.oldest_day_by_space,
+            trash: self.trash,
+            tenants: self.tenants,
+            erasures: self.erasures,
+            downsampling: self.downsampling,
+            tiering: self.tiering,
+            ..ClusterState::standalone(retention, trash_period)
+        }
+    }
+
+    pub(super) fn retention(&self) -> Option<FlagSetting<u64>> {
+        Some(FlagSetting {
+            current: self.retention_seconds?,
+            flag: self.retention_flag_seconds,
+            pending: self.pending_retention_seconds,
+            settled: None,
+        })
+    }
+
+    /// True if a cluster member still needs the record.
+    pub(super) fn has_state_to_import(&self) -> bool {
+        !self.tenants.is_empty()
+            || !self.erasures.is_empty()
+            || *self.downsampling != DownsamplingState::default()
+            || self.tiering.folder.is_some()
+    }
+
+    /// Returns `None` for a new store, and for one that only earlier releases have opened.
+    pub(super) fn read(rocks: &RocksStore) -> Result<Option<Self>, StorageError> {
+        let Some(bytes) = rocks.meta_record(keys::LIFECYCLE)? else {
+            return Ok(None);
+        };
+        match parse_json::<RecordHeader>(RECORD_NAME, &bytes)?.format {
+            FORMAT => parse_json(RECORD_NAME, &bytes).map(Some),
+            found => Err(StorageError::newer_format(RECORD_NAME, found, FORMAT)),
+        }
+    }
+
+    /// Writes the record without a sync. The same batch retires the records of earlier releases, so after a crash a
+    /// store has either those or this one.
+    pub(super) fn write(&self, rocks: &RocksStore) -> Result<(), StorageError> {
+        if self.tiering.on_disks_from > 0 {
+            // A release without tiered storage would mistake the data that remains on disk for all data.
+            rocks.directory().enable_variants()?;
+        }
+        let bytes = serde_json::to_vec(self).map_err(|error| StorageError::Directory(error.to_string()))?;
+        let meta = rocks.family(families::META)?;
+        let mut batch = WriteBatch::default();
+        for key in migration::SEPARATE_RECORDS {
+            batch.delete_cf(&meta, key);
+        }
+        batch.put_cf(&meta, keys::TENANTS, migration::DOWNGRADE_GUARD);
+        batch.put_cf(&meta, keys::LIFECYCLE, bytes);
+        rocks.write(batch)
+    }
+
+    /// Deletes the record and those of earlier releases, without a sync.
+    pub(super) fn delete(rocks: &RocksStore) -> Result<(), StorageError> {
+        let meta = rocks.family(families::META)?;
+        let mut batch = WriteBatch::default();
+        for key in migration::SEPARATE_RECORDS {
+            batch.delete_cf(&meta, key);
+        }
+        batch.delete_cf(&meta, keys::LIFECYCLE);
+        rocks.write(batch)
+    }
+}

@@ -1,0 +1,92 @@
+//! The checks that decide whether spans are accepted: disk space, retention, read-only partitions and erasure.
+
+use crate::store::control::context::StoreContext;
+use crate::store::control::erasures::ErasureControl;
+use crate::store::control::retained_days::RetainedDays;
+use crate::store::control::variants::VariantControl;
+use crate::store::disk_monitor::DiskMonitor;
+use crate::store::memory::view::HeadBatch;
+use common_model::date::Date;
+use common_model::ids::Epoch;
+use common_model::time::UnixNanos;
+use common_plan::contract::WriteError;
+use std::sync::Arc;
+use vtstorage_disk::error::RETRY_AFTER_READ_ONLY;
+
+/// A read-only view of the state that restricts writes, for the span writer and for hints.
+#[derive(Debug)]
+pub(crate) struct WriteAdmission {
+    context: Arc<StoreContext>,
+    disk: Arc<DiskMonitor>,
+    retained_days: Arc<RetainedDays>,
+    variants: Arc<VariantControl>,
+    erasures: Arc<ErasureControl>,
+}
+
+impl WriteAdmission {
+    pub(crate) fn new(
+        context: Arc<StoreContext>,
+        disk: Arc<DiskMonitor>,
+        retained_days: Arc<RetainedDays>,
+        variants: Arc<VariantControl>,
+        erasures: Arc<ErasureControl>,
+    ) -> Self {
+        Self {
+            context,
+            disk,
+            retained_days,
+            variants,
+            erasures,
+        }
+    }
+
+    /// Returns an error if the store is not accepting writes.
+    pub(crate) fn ensure_writable(&self) -> Result<(), WriteError> {
+        self.context.ensure_open()?;
+        if self.disk.is_read_only() {
+            let min_free = self.context.config.storage_min_free_disk_space_bytes;
+            let reason = format!("free disk space is below {min_free} (--storage.minFreeDiskSpaceBytes)");
+            return Err(WriteError::ReadOnly {
+                reason,
+                retry_after: RETRY_AFTER_READ_ONLY,
+            });
+        }
+        Ok(())
+    }
+
+    /// Expired spans are not rejected, because nobody could act on the error. They are not dropped here either, but by
+    /// the flush: the sender may have learned of a longer retention just before this node. Also, spans of partitions in
+    /// the trash arrive through hints, rebalancing and repairs, and would be missing if those partitions were restored.
+    ///
+    /// # Errors
+    /// Fails if the spans have expired by the cluster's reference date, but not by this machine's clock. One of the two
+    /// is wrong, and it may be the reference date. The sender retries.
+    pub(super) fn check_age(&self, batch: &HeadBatch, now: UnixNanos) -> Result<(), WriteError> {
+        let newest_day = UnixNanos(batch.max_start).day();
+        let first_day = self.retained_days.visible_from().for_tenant(batch.batch.tenant);
+        let days_behind = self.retained_days.now().latest.day().saturating_sub(now.day());
+        if newest_day < first_day && newest_day.saturating_add(days_behind) >= first_day {
+            return Err(WriteError::Unavailable(format!(
+                "spans of {} have expired by the cluster's reference date, but not by this node's clock, which is \
+                 {days_behind} days behind",
+                Date(newest_day)
+            )));
+        }
+        Ok(())
+    }
+
+    /// True if all spans of a batch start within the retention window of its tenant.
+    pub(super) fn is_in_window(&self, head: &HeadBatch) -> bool {
+        let window = self.retained_days.window_for_tenant(head.batch.tenant);
+        window.accepts(head.min_start, head.max_start)
+    }
+
+    /// Returns the day before which partitions accept no client writes of this epoch.
+    pub(super) fn read_only_before(&self, epoch: Epoch) -> u32 {
+        self.variants.get().downsampling.closed_at(epoch)
+    }
+
+    pub(crate) fn erasures(&self) -> &ErasureControl {
+        &self.erasures
+    }
+}

@@ -1,0 +1,291 @@
+//! Appends a client's batch: check that writes are accepted, wait for memory, decode, write to the WAL, make visible,
+//! acknowledge. Data that cannot be decoded never enters the WAL.
+
+use super::SpanWriter;
+use super::group_commit::MAX_GROUPED_BYTES;
+use crate::store::disk::{families, keys};
+use crate::store::memory::view::HeadBatch;
+use crate::store::setup::config::WalSync;
+use crate::store::setup::failpoint::Failpoint;
+use crate::store::span_codec::RowEdits;
+use crate::store::wal::dedup::{DedupTicket, RequestClaim};
+use crate::store::wal::record::WalHeader;
+use common_model::date::Date;
+use common_model::ids::{Epoch, RequestId};
+use common_model::span::dedup::DedupMode;
+use common_model::time::UnixNanos;
+use common_plan::contract::{BatchWrite, WriteError};
+use rocksdb::WriteBatch;
+use std::borrow::Cow;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::batch::SpanBatch;
+
+/// Maximum time a writer waits for memory, or for a CPU permit.
+const BACKPRESSURE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Retry delay for a writer that was rejected because of overload.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+/// The epoch of all writes to a standalone node.
+pub(super) const STANDALONE_EPOCH: Epoch = Epoch(0);
+
+/// Upper bound on the overhead of a `WriteBatch` entry beyond its key and value, including the header of the batch
+/// itself.
+const ENTRY_OVERHEAD_BYTES: usize = 32;
+
+/// The receipt for a batch that was written to the WAL.
+#[derive(Clone, Copy)]
+pub(super) struct WalReceipt {
+    /// The time bucket in which its request id is stored.
+    pub(super) bucket: u64,
+    /// The ticket with which to wait for the WAL sync.
+    pub(super) sync_ticket: u64,
+}
+
+const HEADS_FULL: &str =
+    "spans arrive faster than they can be written to disk, and the memory buffer is full (--storage.maxHeadBytes)";
+const CPUS_BUSY: &str = "spans arrive faster than the node can decode them: add CPUs or storage nodes";
+
+impl SpanWriter {
+    /// Stores a batch exactly once, no matter how often the request is retried.
+    pub(crate) async fn write(self: &Arc<Self>, batch: BatchWrite) -> Result<(), WriteError> {
+        let ticket = loop {
+            self.admission.ensure_writable()?;
+            match self.requests.claim(batch.request_id) {
+                RequestClaim::Duplicate => {
+                    self.context.counters.repeated_requests.increment();
+                    return Ok(());
+                }
+                RequestClaim::InFlight(mut finished) => drop(finished.changed().await),
+                RequestClaim::Granted(ticket) => break ticket,
+            }
+        };
+        if batch.otlp.len() <= MAX_GROUPED_BYTES {
+            return self.write_in_group(batch, ticket).await;
+        }
+        let permit = self.acquire_cpu().await?;
+        self.wait_for_head_memory().await?;
+        let writer = self.clone();
+        // Completes even if the client disconnects: a batch must never be stored without its request id being
+        // remembered.
+        let logged = tokio::task::spawn_blocking(move || {
+            let logged = writer.decode_and_log(&batch, &ticket);
+            drop(permit);
+            logged.map(|logged| writer.complete_write(logged, ticket))
+        });
+        match logged.await.map_err(|e| WriteError::Storage(e.to_string()))?? {
+            None => Ok(()),
+            Some(synced) => synced.await.map_err(|e| WriteError::Storage(e.to_string()))?,
+        }
+    }
+
+    /// Remembers a logged request as stored. If the WAL must be synced first, returns the task that does both.
+    fn complete_write(
+        self: &Arc<Self>,
+        logged: Option<WalReceipt>,
+        ticket: DedupTicket,
+    ) -> Option<JoinHandle<Result<(), WriteError>>> {
+        let logged = logged?;
+        if self.context.config.storage_wal_sync == WalSync::Always {
+            return Some(tokio::spawn(self.clone().sync_and_complete_write(logged, ticket)));
+        }
+        ticket.accept(logged.bucket);
+        None
+    }
+
+    /// Waits for the WAL sync, then remembers the request as stored.
+    async fn sync_and_complete_write(
+        self: Arc<Self>,
+        logged: WalReceipt,
+        ticket: DedupTicket,
+    ) -> Result<(), WriteError> {
+        self.syncer.wait_for_sync(logged.sync_ticket).await?;
+        ticket.accept(logged.bucket);
+        Ok(())
+    }
+
+    /// Waits until the heads are below their memory budget.
+    pub(super) async fn wait_for_head_memory(&self) -> Result<(), WriteError> {
+        let budget = self.context.config.storage_max_head_bytes.as_usize();
+        let deadline = Instant::now() + BACKPRESSURE_TIMEOUT;
+        loop {
+            let freed = self.flushes.memory_freed.notified();
+            if self.heads.memory_bytes() < budget {
+                return Ok(());
+            }
+            let freed = tokio::time::timeout_at(deadline, freed);
+            freed.await.map_err(|_| self.overload_error(HEADS_FULL))?;
+        }
+    }
+
+    /// Waits for a CPU permit for decoding and logging.
+    pub(super) async fn acquire_cpu(&self) -> Result<OwnedSemaphorePermit, WriteError> {
+        let permit = tokio::time::timeout(BACKPRESSURE_TIMEOUT, self.ingest_permits.clone().acquire_owned());
+        let permit = permit.await.map_err(|_| self.overload_error(CPUS_BUSY))?;
+        Ok(permit.map_err(|_| StorageError::Closed)?)
+    }
+
+    fn overload_error(&self, reason: &str) -> WriteError {
+        self.context.counters.overloaded_writes.increment();
+        WriteError::Overloaded {
+            reason: reason.into(),
+            retry_after: RETRY_AFTER,
+        }
+    }
+
+    /// Decodes a batch, writes it to the WAL and makes it visible. Returns `None` if it has no spans.
+    pub(super) fn decode_and_log(
+        &self,
+        batch: &BatchWrite,
+        ticket: &DedupTicket,
+    ) -> Result<Option<WalReceipt>, WriteError> {
+        let decoded = self.codec.decode(batch.tenant, STANDALONE_EPOCH, &batch.otlp);
+        let decoded = HeadBatch::new(decoded.map_err(|e| WriteError::Invalid(e.to_string()))?);
+        self.log_decoded(decoded, batch.request_id, std::slice::from_ref(ticket))
+    }
+
+    /// Logs the spans of one or more requests as one record and makes them visible. `request` is the id of the first
+    /// request.
+    pub(super) fn log_decoded(
+        &self,
+        decoded: HeadBatch,
+        request: RequestId,
+        tickets: &[DedupTicket],
+    ) -> Result<Option<WalReceipt>, WriteError> {
+        if decoded.batch.rows.is_empty() {
+            return Ok(None);
+        }
+        let tenant = decoded.batch.tenant;
+        if !self.admission.is_in_window(&decoded) {
+            return Err(WriteError::Invalid(
+                "a span starts outside of the retention window".into(),
+            ));
+        }
+        let now = self.context.now();
+        let header = WalHeader {
+            tenant,
+            epoch: STANDALONE_EPOCH,
+            request,
+            received: now,
+        };
+        let record = self.codec.encode_record(&header, &decoded.batch)?;
+        Ok(self.log_record(decoded, &record, now, tickets, DedupMode::WithPartialRecords)?)
+    }
+
+    /// Writes a batch to the WAL as `record` and makes it visible, without erased spans and spans of read-only
+    /// partitions. Returns `None` if nothing else is left.
+    pub(super) fn log_record(
+        &self,
+        batch: HeadBatch,
+        record: &[u8],
+        now: UnixNanos,
+        tickets: &[DedupTicket],
+        dedup_mode: DedupMode,
+    ) -> Result<Option<WalReceipt>, StorageError> {
+        // Held until the batch is in a head: see `ErasureControl::tombstones`.
+        let tombstones = self.admission.erasures().lock_tombstones();
+        let writable = self.filter_read_only_days(&batch, dedup_mode)?;
+        let filtered = self
+            .codec
+            .filter_erased(writable.as_ref().unwrap_or(&batch.batch), &tombstones)?
+            .or(writable);
+        let spans = self
+            .events
+            .extract_detached_events(filtered.as_ref().unwrap_or(&batch.batch), &tombstones)?;
+        let receipt = |bucket| WalReceipt {
+            bucket,
+            sync_ticket: self.syncer.record_write(),
+        };
+        let had_events = spans.is_some();
+        let (batch, record) = match spans.or(filtered) {
+            None => (batch, Cow::Borrowed(record)),
+            // The id of a request that contains only events is not persisted: receiving events again is harmless.
+            Some(remaining) if remaining.rows.is_empty() => {
+                return Ok(had_events.then(|| receipt(self.requests.bucket(now))));
+            }
+            // The original record still contains the removed rows, so encode a new one.
+            Some(remaining) => {
+                let record = self.codec.encode_derived_record(&remaining, now)?;
+                (HeadBatch::new(remaining), Cow::Owned(record))
+            }
+        };
+        self.context.hit_failpoint(Failpoint::BeforeWal)?;
+        let bucket = self.requests.bucket(now);
+        let write_wal = |sequence| self.write_wal_record(sequence, &record, bucket, tickets);
+        let deduplicate = |batch: &_, candidates: &_| {
+            let outcome = self.deduplicator.deduplicate_batch(batch, candidates, dedup_mode);
+            self.deduplicator.log_dedup_outcome(outcome, &tombstones, now)
+        };
+        let incoming = batch.batch.clone();
+        let appended = self.heads.append(batch, record.len() as u64, write_wal, deduplicate)?;
+        if appended.sealed {
+            self.flushes.signal.raise();
+        }
+        self.events.join_events_for_batch(&incoming, &tombstones);
+        Ok(Some(receipt(bucket)))
+    }
+
+    /// Atomically writes a record to the WAL and marks its requests as seen.
+    fn write_wal_record(
+        &self,
+        sequence: u64,
+        record: &[u8],
+        bucket: u64,
+        tickets: &[DedupTicket],
+    ) -> Result<(), StorageError> {
+        let mut requests = Vec::with_capacity(tickets.len());
+        for ticket in tickets {
+            for (id, slots) in ticket.grants().iter().filter(|(_, slots)| !slots.is_empty()) {
+                let key = keys::request(bucket, *id, ticket.epoch(), slots.first());
+                requests.push((key, slots.to_bytes()));
+            }
+        }
+        let entry_bytes = |(key, slots): &(Vec<u8>, Vec<u8>)| key.len() + slots.len() + ENTRY_OVERHEAD_BYTES;
+        let capacity = record.len() + ENTRY_OVERHEAD_BYTES + requests.iter().map(entry_bytes).sum::<usize>();
+        let mut batch = WriteBatch::with_capacity_bytes(capacity);
+        let wal = self.context.rocks.family(families::WAL)?;
+        batch.put_cf(&wal, keys::sequence(sequence), record);
+        let seen = self.context.rocks.family(families::SEEN)?;
+        for (key, slots) in requests {
+            batch.put_cf(&seen, key, slots);
+        }
+        self.context.rocks.write(batch)?;
+        self.context.hit_failpoint(Failpoint::AfterWal)
+    }
+
+    /// Removes the spans of read-only partitions from a client's batch. Returns `None` if there are none. Receivers
+    /// normally drop and report such spans, unless they run an earlier release or the partition has become read-only in
+    /// the meantime.
+    fn filter_read_only_days(
+        &self,
+        head: &HeadBatch,
+        dedup_mode: DedupMode,
+    ) -> Result<Option<SpanBatch>, StorageError> {
+        // Data copied between nodes may belong to any partition.
+        if matches!(dedup_mode, DedupMode::Identical) {
+            return Ok(None);
+        }
+        let batch = &head.batch;
+        let first_day = UnixNanos(head.min_start).day();
+        let read_only_before = self.admission.read_only_before(batch.epoch);
+        if first_day >= read_only_before {
+            return Ok(None);
+        }
+        // Only a standalone store can reject the write: a write that a replica rejects is retried as a hint forever.
+        if batch.epoch == Epoch(0) {
+            return Err(StorageError::PartitionReadOnly(Date(first_day)));
+        }
+        let late = (0..)
+            .zip(&batch.rows)
+            .filter(|(_, row)| UnixNanos(row.start).day() < read_only_before);
+        let rows: Vec<_> = late.map(|(row, _)| (row, None)).collect();
+        self.context.counters.closed_arrivals.add(rows.len() as u64);
+        self.codec
+            .decode(batch.tenant, batch.epoch, RowEdits { rows }.apply_to(batch)?)
+            .map(Some)
+    }
+}

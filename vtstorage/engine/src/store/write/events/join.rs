@@ -1,0 +1,191 @@
+//! Adds pending events to those of their spans that are already stored.
+
+use crate::store::control::pending_events::PendingEventEntry;
+use crate::store::dedup::{FoundRecords, RecordLookup};
+use crate::store::memory::heads::DedupOutcome;
+use crate::store::memory::recent::{CandidateStarts, SpanKey};
+use crate::store::memory::view::HeadBatch;
+use crate::store::write::EventJoiner;
+use common_model::erasure::TombstoneSet;
+use common_model::ids::{Epoch, SpanId, TenantId, TraceId};
+use common_model::otlp::encode::protobuf;
+use common_model::span::detached_events::add_events;
+use common_model::span::{Span, SpanEvent, SpanKind};
+use common_model::value::Attribute;
+use std::collections::{BTreeMap, BTreeSet};
+use vtstorage_disk::error::StorageError;
+
+/// Maximum number of pending entries joined at a time, and their maximum total size in bytes. The entries and their
+/// spans are held in memory during the join.
+const JOIN_BATCH_LIMITS: (usize, u64) = (1_024, 8 << 20);
+
+/// Events are not added to a span if its events would then exceed this size. Otherwise, requests could grow a span
+/// without bound.
+const MAX_EVENT_BYTES: usize = 64 << 20;
+
+type TraceAndSpanId = (TraceId, SpanId);
+
+/// The result of a join, for the spans that had pending events.
+#[derive(Default)]
+struct EventJoinOutcome {
+    joined: BTreeSet<TraceAndSpanId>,
+    too_large: BTreeSet<TraceAndSpanId>,
+}
+
+impl EventJoiner {
+    /// Joins pending events with their spans. On failure the events stay pending and no error is returned: the request
+    /// is already stored, so its sender must not see a failure.
+    pub(super) fn join_events(&self, mut entries: Vec<PendingEventEntry>, tombstones: &TombstoneSet) {
+        entries.sort_by_key(|entry| (entry.tenant, entry.trace, entry.span, entry.number));
+        for mut rest in entries.chunk_by(|a, b| a.tenant == b.tenant) {
+            while let Some(first) = rest.first() {
+                let (chunk, others) = rest.split_at(next_batch_len(rest));
+                if let Err(error) = self.join_event_batch(first.tenant, chunk, tombstones) {
+                    tracing::warn!(%error, "cannot add gen_ai.* events to their spans; the next start tries again");
+                    return;
+                }
+                rest = others;
+            }
+        }
+    }
+
+    fn join_event_batch(
+        &self,
+        tenant: TenantId,
+        entries: &[PendingEventEntry],
+        tombstones: &TombstoneSet,
+    ) -> Result<(), StorageError> {
+        let mut outcome = EventJoinOutcome::default();
+        let mut events: BTreeMap<TraceAndSpanId, Vec<Vec<SpanEvent>>> = BTreeMap::new();
+        // Most events arrive before their span. Check for that first, without blocking appends.
+        let locations = self.locate_spans(tenant, entries)?;
+        let is_stored = |entry: &&PendingEventEntry| locations.values().any(|spans| spans.contains_key(&entry.key()));
+        for entry in entries.iter().filter(is_stored) {
+            let arrivals = events.entry((entry.trace, entry.span)).or_default();
+            arrivals.extend(self.read_pending_events(entry)?.map(|detached| detached.events));
+        }
+        // A span that is being moved is stored under two epochs, and either may be the one that remains.
+        for (epoch, starts) in &locations {
+            let appended = self.heads.amend(|| {
+                let traces = events.keys().map(|(trace, _)| *trace);
+                let found = self.stored_spans(tenant, Some(*epoch), starts, traces)?;
+                let (spans, dedup_outcome) = attach_events(found, &events, &mut outcome);
+                self.log_amended((tenant, *epoch), &spans, dedup_outcome, tombstones)
+            })?;
+            if appended.sealed {
+                self.flushes.signal.raise();
+            }
+        }
+        let entries_for = |spans: &BTreeSet<TraceAndSpanId>| -> Vec<PendingEventEntry> {
+            let matching = entries
+                .iter()
+                .filter(|entry| spans.contains(&(entry.trace, entry.span)));
+            matching.copied().collect()
+        };
+        let counters = &self.context.counters;
+        counters
+            .joined_events
+            .add(self.remove_pending_events(&entries_for(&outcome.joined))?);
+        counters
+            .dropped_events
+            .add(self.remove_pending_events(&entries_for(&outcome.too_large))?);
+        Ok(())
+    }
+
+    /// Returns the epochs under which the spans of `entries` are stored, with their start times.
+    fn locate_spans(
+        &self,
+        tenant: TenantId,
+        entries: &[PendingEventEntry],
+    ) -> Result<BTreeMap<Epoch, BTreeMap<SpanKey, CandidateStarts>>, StorageError> {
+        let start_windows = entries
+            .iter()
+            .map(|entry| (entry.key(), CandidateStarts::around(entry.time)))
+            .collect();
+        let found = self.stored_spans(tenant, None, &start_windows, entries.iter().map(|entry| entry.trace))?;
+        let mut locations: BTreeMap<Epoch, BTreeMap<SpanKey, CandidateStarts>> = BTreeMap::new();
+        for (span, epoch) in found.records.iter().zip(found.epochs) {
+            let starts = locations.entry(epoch).or_default();
+            let key = (span.trace_id.hash(), span.span_id);
+            starts.entry(key).or_default().insert(span.start.0);
+        }
+        Ok(locations)
+    }
+
+    fn stored_spans(
+        &self,
+        tenant: TenantId,
+        epoch: Option<Epoch>,
+        starts: &BTreeMap<SpanKey, CandidateStarts>,
+        traces: impl Iterator<Item = TraceId>,
+    ) -> Result<FoundRecords, StorageError> {
+        let view = self.heads.view();
+        let wanted = Vec::from_iter(starts);
+        RecordLookup::new(&self.blocks, &view, tenant, epoch, &wanted).find_stored(traces)
+    }
+
+    /// Logs the spans that replace the rows superseded by `dedup_outcome`.
+    fn log_amended(
+        &self,
+        (tenant, epoch): (TenantId, Epoch),
+        spans: &[Span],
+        mut dedup_outcome: DedupOutcome,
+        tombstones: &TombstoneSet,
+    ) -> Result<DedupOutcome, StorageError> {
+        if !spans.is_empty() {
+            let mut joined = HeadBatch::new(self.codec.decode(tenant, epoch, protobuf(spans))?);
+            dedup_outcome.wal_bytes =
+                self.deduplicator
+                    .log_merged_spans(&mut joined, tombstones, self.context.now())?;
+            dedup_outcome.joined.push(joined);
+        }
+        Ok(dedup_outcome)
+    }
+}
+
+/// Returns how many leading entries to join in one batch: at least one.
+fn next_batch_len(entries: &[PendingEventEntry]) -> usize {
+    let (max_entries, max_bytes) = JOIN_BATCH_LIMITS;
+    let mut bytes = 0;
+    let fits = |entry: &&PendingEventEntry| {
+        let is_below_limit = bytes < max_bytes;
+        bytes += entry.bytes;
+        is_below_limit
+    };
+    entries.iter().take(max_entries).take_while(fits).count()
+}
+
+/// Adds the events to their spans. Returns the spans that changed and the rows that they supersede.
+fn attach_events(
+    found: FoundRecords,
+    events: &BTreeMap<TraceAndSpanId, Vec<Vec<SpanEvent>>>,
+    outcome: &mut EventJoinOutcome,
+) -> (Vec<Span>, DedupOutcome) {
+    let ids = |span: &Span| (span.trace_id, span.span_id);
+    let mut records: Vec<_> = found.records.into_iter().zip(found.rows).collect();
+    // If a client span and a server span share an id, the events belong to the client span, which called the model.
+    records.sort_by_key(|(span, _)| (ids(span), span.kind != SpanKind::CLIENT, span.start));
+    records.dedup_by_key(|(span, _)| ids(span));
+    let mut spans = Vec::new();
+    let mut dedup_outcome = DedupOutcome::default();
+    for (mut span, row) in records {
+        let Some(arrivals) = events.get(&ids(&span)) else {
+            continue;
+        };
+        let has_new_events = add_events(&mut span, arrivals.iter().cloned());
+        if has_new_events && span.events.iter().map(memory_bytes).sum::<usize>() > MAX_EVENT_BYTES {
+            outcome.too_large.insert(ids(&span));
+            continue;
+        }
+        outcome.joined.insert(ids(&span));
+        if has_new_events {
+            spans.push(span);
+            dedup_outcome.superseded.push(row);
+        }
+    }
+    (spans, dedup_outcome)
+}
+
+fn memory_bytes(event: &SpanEvent) -> usize {
+    size_of::<SpanEvent>() + event.name.len() + event.attributes.iter().map(Attribute::memory_bytes).sum::<usize>()
+}

@@ -1,0 +1,50 @@
+//! Restores and expires the stored ids of accepted requests.
+
+use super::SpanWriter;
+use crate::store::disk::{families, keys};
+use crate::store::wal::slots::RequestSlots;
+use rocksdb::WriteBatch;
+use std::sync::atomic::Ordering;
+use vtstorage_disk::error::StorageError;
+
+impl SpanWriter {
+    /// Restores the ids of recently accepted requests. If they are unreadable, the store continues without them.
+    pub(crate) fn restore_request_ids(&self) -> Result<(), StorageError> {
+        let scanned = self.context.rocks.scan(families::SEEN, &[], |key, slots| {
+            if let (Some((bucket, id, epoch)), Some(slots)) =
+                (keys::parse_request(key), RequestSlots::from_bytes(slots))
+            {
+                self.requests.restore(bucket, id, epoch, &slots);
+            }
+            Ok(())
+        });
+        match scanned {
+            Err(error) if error.is_corruption() => {
+                tracing::error!(
+                    error = %error,
+                    "cannot read the request ids of the last hour: if clients retry those requests, they are stored twice"
+                );
+                self.context.rocks.recreate_family(families::SEEN)
+            }
+            scanned => scanned,
+        }
+    }
+
+    /// Expires the request ids that are too old or exceed the limit.
+    pub(crate) fn expire_requests(&self) -> Result<(), StorageError> {
+        let rocks = &self.context.rocks;
+        let Some(first_bucket) = self.requests.expire(self.context.now()) else {
+            return Ok(());
+        };
+        if self.first_request_bucket.swap(first_bucket, Ordering::Relaxed) < first_bucket {
+            let mut batch = WriteBatch::default();
+            batch.delete_range_cf(
+                &rocks.family(families::SEEN)?,
+                keys::sequence(0),
+                keys::sequence(first_bucket),
+            );
+            rocks.write(batch)?;
+        }
+        Ok(())
+    }
+}

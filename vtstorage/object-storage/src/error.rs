@@ -1,0 +1,118 @@
+//! Object storage errors.
+
+use axum::http::StatusCode;
+use common_plan::contract::QueryError;
+use vtstorage_disk::error::StorageError;
+
+/// An error of the bucket, or of the local store whose partition is being uploaded.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum BucketError {
+    /// Invalid flags, credentials or names.
+    #[error("{0}")]
+    Config(String),
+    /// The bucket rejected a request, or did not respond in time.
+    #[error("cannot {verb} {name:?} in the bucket: {cause}: {detail}")]
+    Request {
+        verb: &'static str,
+        name: String,
+        cause: BucketRequestFailure,
+        /// Details, for operators only.
+        detail: String,
+    },
+    #[error("the bucket has no object {0:?}")]
+    Missing(String),
+    /// An object's content differs from what was written.
+    #[error("{name:?} in the bucket is damaged: {detail}")]
+    Corrupt { name: String, detail: String },
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+}
+
+/// How a request failed. It holds no text from the bucket's server, so it is safe to show to any client.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum BucketRequestFailure {
+    #[error("status {0}")]
+    Status(StatusCode),
+    #[error("the request timed out")]
+    Timeout,
+    #[error("the connection failed")]
+    Connection,
+    #[error("the request failed")]
+    Other,
+}
+
+impl BucketRequestFailure {
+    /// Classifies an error of `object_store` by its message, because the error type that has the status is private.
+    pub(super) fn from_message(message: &str) -> Self {
+        let status = message
+            .split_once("status code: ")
+            .and_then(|(_, rest)| rest.get(..3)?.parse().ok());
+        match status {
+            Some(status) => Self::Status(status),
+            None if message.contains("HTTP error: ") => Self::Connection,
+            None => Self::Other,
+        }
+    }
+
+    fn is_transient(self) -> bool {
+        match self {
+            Self::Status(StatusCode::NOT_IMPLEMENTED) | Self::Other => false,
+            Self::Status(StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS) => true,
+            Self::Status(status) => status.is_server_error(),
+            Self::Timeout | Self::Connection => true,
+        }
+    }
+}
+
+impl BucketError {
+    /// True if the same request may succeed when it is retried.
+    pub(super) fn is_transient(&self) -> bool {
+        matches!(self, Self::Request { cause, .. } if cause.is_transient())
+    }
+
+    /// Returns the name of the affected object, if any.
+    pub(super) fn object(&self) -> Option<&str> {
+        match self {
+            Self::Request { name, .. } | Self::Missing(name) | Self::Corrupt { name, .. } => Some(name),
+            _ => None,
+        }
+    }
+
+    /// Returns a message that is safe to show to any client. A response from the bucket may contain keys and host
+    /// names, which are for operators only.
+    pub fn public_message(&self) -> String {
+        match self {
+            Self::Request { verb, name, cause, .. } => {
+                format!("cannot {verb} {name:?} in the bucket: {cause} (details are in the server's log)")
+            }
+            error => error.to_string(),
+        }
+    }
+
+    /// True if the bucket responded, and an object is missing or corrupt.
+    pub fn is_loss(&self) -> bool {
+        matches!(self, Self::Missing(_) | Self::Corrupt { .. })
+    }
+
+    pub(super) fn corrupt(name: &str, detail: impl Into<String>) -> Self {
+        Self::Corrupt {
+            name: name.to_owned(),
+            detail: detail.into(),
+        }
+    }
+}
+
+impl From<QueryError> for BucketError {
+    fn from(error: QueryError) -> Self {
+        Self::Storage(error.into())
+    }
+}
+
+impl From<BucketError> for QueryError {
+    fn from(error: BucketError) -> Self {
+        match error {
+            BucketError::Storage(error) => error.into(),
+            error => Self::Storage(error.public_message()),
+        }
+    }
+}

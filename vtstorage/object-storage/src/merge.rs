@@ -1,0 +1,135 @@
+//! Compares two versions of a partition that must be merged, as after a restore from a backup: their folders, their
+//! sampling, and the spans that only one of them has.
+
+use super::BucketStore;
+use super::error::BucketError;
+use super::format::{RunDescriptor, RunManifest};
+use super::paths::{self, WriterIdentity};
+use super::rewrite::RemovalSpec;
+use super::write::BucketWorker;
+use common_cluster::{PartitionSampling, SlotSet};
+use common_model::span::weight::{self, WEIGHT_KEY};
+use std::collections::BTreeSet;
+use vtstorage_engine::leaf::identity_hashes;
+use vtstorage_format::block::BlockHeader;
+use vtstorage_format::block::header::ColumnField;
+
+impl BucketStore {
+    /// Returns the slots that a run covers.
+    ///
+    /// # Errors
+    /// Fails if the run's manifest cannot be read.
+    pub async fn run_slots(&self, run: &RunDescriptor) -> Result<SlotSet, BucketError> {
+        Ok(self.client.get_manifest(run).await?.slots)
+    }
+
+    /// Returns the owners' folders that contain the manifest and the objects of a run.
+    ///
+    /// # Errors
+    /// Fails if the run's manifest cannot be read.
+    pub async fn run_folders(&self, run: &RunDescriptor) -> Result<BTreeSet<String>, BucketError> {
+        let manifest = self.client.get_manifest(run).await?;
+        let objects = manifest.objects.iter().map(|object| &object.name);
+        let names = objects.chain([&run.manifest]);
+        Ok(names.map(|name| paths::parse_owner(name).to_owned()).collect())
+    }
+
+    /// Derives the sampling of these runs from their span weights, or returns `None` if no span has a weight. Reads
+    /// only the indexes.
+    ///
+    /// # Errors
+    /// Fails if an index cannot be read.
+    pub async fn infer_sampling(&self, runs: &[RunDescriptor]) -> Result<Option<PartitionSampling>, BucketError> {
+        let mut sampling = PartitionSampling {
+            one_in: 1,
+            spans_before: runs.iter().map(|run| run.spans).sum(),
+        };
+        for run in runs {
+            for object in self.client.get_manifest(run).await?.objects {
+                let index = self.client.get_piece(&object.name, object.index).await?;
+                for block in &object.blocks {
+                    let header = block.header.extract(&object.name, &index, object.index.offset)?;
+                    let (sampled, weight) = sampled_spans(&BlockHeader::from_bytes(&header)?);
+                    sampling.one_in = sampling.one_in.max(weight);
+                    sampling.spans_before += u64::from(sampled) * u64::from(weight - 1);
+                }
+            }
+        }
+        Ok((sampling.one_in > 1).then_some(sampling))
+    }
+
+    /// Returns a run without the spans that `others` also have, or `None` if no span is left. Reads all overlapping
+    /// runs in full, and needs 9 bytes of memory per span of `run`.
+    ///
+    /// # Errors
+    /// Fails if a run cannot be read, or the new one cannot be written.
+    pub async fn subtract(
+        &self,
+        run: &RunDescriptor,
+        others: &[RunDescriptor],
+        writer: &WriterIdentity,
+    ) -> Result<Option<RunDescriptor>, BucketError> {
+        let manifest = self.client.get_manifest(run).await?;
+        let mut overlapping = Vec::new();
+        for other in others {
+            let other = self.client.get_manifest(other).await?;
+            if !other.slots.intersection(&manifest.slots).is_empty() {
+                overlapping.push(other);
+            }
+        }
+        let compare = move |worker: &BucketWorker| shared_spans(worker, &manifest, &overlapping);
+        let (spans, all_shared) = self.run_job(compare).await?;
+        if all_shared {
+            return Ok(None);
+        }
+        let removal = RemovalSpec {
+            spans,
+            ..RemovalSpec::default()
+        };
+        let rest = self.rewrite(run, &removal, writer).await?;
+        Ok(Some(rest.unwrap_or_else(|| run.clone())))
+    }
+}
+
+/// Returns the number of spans in a block that have a weight, and the maximum weight, which is at least 1.
+fn sampled_spans(header: &BlockHeader) -> (u32, u32) {
+    let mut columns = header.columns.spans.columns.iter();
+    let weights = columns.find(|column| matches!(&column.field, ColumnField::Attr(key) if key == WEIGHT_KEY));
+    let Some(weights) = weights else { return (0, 1) };
+    let max_weight = weights.bounds.map_or(1, |(_, max)| weight::from_int(max.cast_signed()));
+    (weights.count, max_weight)
+}
+
+/// Returns the sorted identity hashes of the spans of `run` that `others` also have, and whether these are all of its
+/// spans.
+fn shared_spans(
+    worker: &BucketWorker,
+    run: &RunManifest,
+    others: &[RunManifest],
+) -> Result<(Vec<u64>, bool), BucketError> {
+    let mut hashes = Vec::new();
+    for_each_span(worker, run, |hash| hashes.push(hash))?;
+    hashes.sort_unstable();
+    hashes.dedup();
+    let mut is_shared = vec![false; hashes.len()];
+    for other in others {
+        for_each_span(worker, other, |hash| {
+            if let Ok(index) = hashes.binary_search(&hash) {
+                is_shared[index] = true;
+            }
+        })?;
+    }
+    let all_shared = is_shared.iter().all(|shared| *shared);
+    let mut flags = is_shared.into_iter();
+    hashes.retain(|_| flags.next().unwrap_or(false));
+    Ok((hashes, all_shared))
+}
+
+fn for_each_span(worker: &BucketWorker, run: &RunManifest, mut visit: impl FnMut(u64)) -> Result<(), BucketError> {
+    for object in &run.objects {
+        worker.read_back(run.day, object, |batch| {
+            identity_hashes(batch).into_iter().for_each(&mut visit);
+        })?;
+    }
+    Ok(())
+}

@@ -1,0 +1,188 @@
+//! The bucket as one query sees it: the chunk source for its cold blocks, and the index of their traces.
+
+use super::BucketReader;
+use super::caches::OpenObject;
+use super::columns::ColumnFetcher;
+use super::objects::{BlockInObject, QueryObjects};
+use super::prefetch::CandidateSet;
+use super::requests::QueryDownloader;
+use crate::format::{NameCatalog, ObjectPiece, candidate_blocks, copy_chunk};
+use crate::throttle::ColdWorkGuard;
+use bytes::Bytes;
+use common_model::ids::TenantId;
+use common_model::time::TimeRange;
+use std::collections::HashMap;
+use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
+use vtstorage_engine::leaf::TraceIndex;
+use vtstorage_engine::store::StoreView;
+use vtstorage_format::block::{BlockHeader, BlockId, CachePolicy, ChunkId, ChunkSource, PageCache, StoredBlock};
+use xxhash_rust::xxh3::Xxh3;
+
+/// Number of index lookups that cost as much as scanning one block. It is high, because a scan needs a request.
+const LOOKUPS_PER_BLOCK_SCAN: usize = 4_096;
+
+pub(super) struct ColdBlockSource {
+    downloader: Arc<QueryDownloader>,
+    objects: Arc<QueryObjects>,
+    columns: ColumnFetcher,
+    _cold_work: Option<ColdWorkGuard>,
+}
+
+impl ColdBlockSource {
+    pub(super) fn new(
+        reader: &BucketReader,
+        downloader: QueryDownloader,
+        objects: QueryObjects,
+        cold_work: Option<ColdWorkGuard>,
+    ) -> Arc<Self> {
+        let downloader = Arc::new(downloader);
+        let objects = Arc::new(objects);
+        Arc::new(Self {
+            columns: ColumnFetcher::new(reader, downloader.clone(), objects.clone()),
+            downloader,
+            objects,
+            _cold_work: cold_work,
+        })
+    }
+
+    /// Returns the tenant's blocks that overlap `range`, or all of its blocks if `include_all` is true.
+    pub(super) fn blocks(self: &Arc<Self>, range: TimeRange, include_all: bool) -> Vec<Arc<StoredBlock>> {
+        let mut blocks = Vec::new();
+        let mut in_range = Vec::new();
+        let mut all = Vec::new();
+        for block in self.objects.blocks() {
+            let is_in_range = block.entry.overlaps(range);
+            in_range.extend(is_in_range.then_some(block.rank));
+            all.extend(include_all.then_some(block.rank));
+            blocks.extend((is_in_range || include_all).then(|| self.stored_block(block)));
+        }
+        self.columns.add_candidates(CandidateSet::InRange, in_range);
+        self.columns.add_candidates(CandidateSet::All, all);
+        blocks
+    }
+
+    fn stored_block(self: &Arc<Self>, block: BlockInObject<'_>) -> Arc<StoredBlock> {
+        let day = block.object.day;
+        let summary = block.entry.summary();
+        Arc::new(StoredBlock::from_summary(block.id, day, summary, self.clone()))
+    }
+
+    /// Returns the result of [`Self::names`] if it is cached.
+    pub(super) fn cached_names(&self) -> Option<Arc<NameCatalog>> {
+        self.downloader.caches.names.get(&self.names_cache_key())
+    }
+
+    /// Returns the tenant's services, operations and attribute keys in all objects.
+    pub(super) fn names(&self) -> Result<Arc<NameCatalog>, StorageError> {
+        let mut names = NameCatalog::default();
+        let pieces_by_object = self.objects.iter().map(|object| (object, vec![object.entry.names]));
+        self.downloader.for_each_index(pieces_by_object, |_, pieces| {
+            for (_, bytes) in pieces {
+                names.merge(NameCatalog::from_bytes(bytes)?, |tenant| tenant == self.objects.tenant);
+            }
+            Ok(())
+        })?;
+        let names = Arc::new(names);
+        let cache = &self.downloader.caches.names;
+        cache.insert(self.names_cache_key(), names.clone(), names.size());
+        Ok(names)
+    }
+
+    fn names_cache_key(&self) -> u128 {
+        let mut hash = Xxh3::with_seed(self.objects.tenant.0);
+        for object in self.objects.iter() {
+            hash.update(&object.first_block_id.0.to_le_bytes());
+        }
+        hash.digest128()
+    }
+}
+
+impl ChunkSource for ColdBlockSource {
+    fn chunk(&self, _day: u32, block: BlockId, chunk: ChunkId, _caching: CachePolicy) -> Result<Bytes, StorageError> {
+        let stream = self.columns.stream(self.objects.find(block)?, chunk.stream)?;
+        copy_chunk(&stream.unwrap_or_default(), block, chunk)
+    }
+
+    fn header(&self, _day: u32, id: BlockId) -> Result<Arc<BlockHeader>, StorageError> {
+        let cache = &self.downloader.caches.headers;
+        if let Some(header) = cache.get(&id) {
+            return Ok(header);
+        }
+        let block = self.objects.find(id)?;
+        let bytes = self.downloader.index_piece(block.object, block.entry.header)?;
+        let header = Arc::new(BlockHeader::from_bytes(&bytes)?);
+        cache.insert(id, header.clone(), header.memory_bytes());
+        Ok(header)
+    }
+
+    fn page_cache(&self) -> Option<&PageCache> {
+        Some(&self.downloader.caches.pages)
+    }
+}
+
+/// Returns the pages of an object's trace index that may contain some of `traces`, sorted by offset.
+fn pages_for(object: &OpenObject, traces: &[(u64, usize)]) -> Vec<ObjectPiece> {
+    let in_slots = object.traces_in_slots(traces);
+    let mut pages: Vec<ObjectPiece> = in_slots
+        .flat_map(|(hash, _)| object.entry.pages_for_trace(hash))
+        .collect();
+    pages.sort_unstable_by_key(|page| page.offset);
+    pages.dedup();
+    pages
+}
+
+/// Returns the numbers of the blocks that these pages list for a trace.
+fn look_up<'a>(
+    object: &'a OpenObject,
+    pages: &'a [(ObjectPiece, Bytes)],
+    hash: u64,
+) -> impl Iterator<Item = usize> + 'a {
+    let read = move |page: ObjectPiece| {
+        pages.get(
+            pages
+                .binary_search_by_key(&page.offset, |(piece, _)| piece.offset)
+                .ok()?,
+        )
+    };
+    let matching_pages = object.entry.pages_for_trace(hash).filter_map(read);
+    matching_pages.flat_map(move |(_, page)| candidate_blocks(page, hash))
+}
+
+/// Finds the cold blocks that contain a trace.
+pub(super) struct ColdTraceIndex(pub(super) Arc<ColdBlockSource>);
+
+impl TraceIndex for ColdTraceIndex {
+    fn blocks_of_traces(
+        &self,
+        _view: &StoreView,
+        _tenant: TenantId,
+        hashes: &[u64],
+    ) -> Result<Vec<Vec<Arc<StoredBlock>>>, StorageError> {
+        let source = &self.0;
+        let mut traces: Vec<(u64, usize)> = hashes.iter().copied().zip(0..).collect();
+        traces.sort_unstable();
+        let mut found = vec![Vec::new(); hashes.len()];
+        let mut blocks_by_rank = HashMap::new();
+        let pieces_by_object = source.objects.iter().map(|object| (object, pages_for(object, &traces)));
+        source.downloader.for_each_index(pieces_by_object, |object, pages| {
+            for (hash, index) in object.traces_in_slots(&traces) {
+                for block in look_up(object, pages, hash).filter_map(|number| source.objects.block(object, number)) {
+                    let stored = blocks_by_rank
+                        .entry(block.rank)
+                        .or_insert_with(|| source.stored_block(block));
+                    found[index].push(stored.clone());
+                }
+            }
+            Ok(())
+        })?;
+        source
+            .columns
+            .add_candidates(CandidateSet::FromIndex, blocks_by_rank.into_keys().collect());
+        Ok(found)
+    }
+
+    fn lookups_per_block_scan(&self) -> usize {
+        LOOKUPS_PER_BLOCK_SCAN
+    }
+}

@@ -1,0 +1,33 @@
+//! Leader task that generates the members' key, and makes it mandatory once all members have it.
+
+use crate::core::ClusterCore;
+use crate::identity::random_u128;
+use common_cluster::{ClusterCommand, ClusterState, FeatureLevel, MembersKey, MembersKeyState};
+
+/// Returns the next command for the members' key, if one is due.
+pub(super) fn next_command(core: &ClusterCore, state: &ClusterState) -> Option<ClusterCommand> {
+    if state.level < FeatureLevel::GUARDED {
+        return None;
+    }
+    let Some(MembersKeyState {
+        key,
+        since,
+        enforced: is_required,
+    }) = &state.members_key
+    else {
+        // If no random numbers are available, try again in the next round.
+        let key = MembersKey::new(random_u128().ok()?);
+        return Some(ClusterCommand::ShareKey { key, enforced: false });
+    };
+    // Wait for members that are down too: one may return without the key and be needed for a quorum.
+    let has_key = |node| {
+        core.grantor
+            .recent_heartbeat(node)
+            .is_some_and(|heartbeat| heartbeat.version >= *since)
+    };
+    let can_require = !is_required && state.members.keys().copied().all(has_key);
+    can_require.then(|| ClusterCommand::ShareKey {
+        key: key.clone(),
+        enforced: true,
+    })
+}

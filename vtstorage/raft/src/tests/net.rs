@@ -1,0 +1,115 @@
+//! An in-process network between nodes that can be partitioned.
+
+use crate::{
+    ConsensusMessage, ForwardOutcome, JoinAccepted, LeaseReply, LeaseRequest, NodeIntroduction, Peer, PeerConnector,
+    PeerError,
+};
+use async_trait::async_trait;
+use common_cluster::{ClusterCommand, NewMember, NodeId};
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+#[derive(Default)]
+struct MemoryNetworkState {
+    nodes: BTreeMap<String, Arc<dyn Peer>>,
+    blocked_links: BTreeSet<(String, String)>,
+    /// All attempted calls, as pairs of source and destination.
+    called: BTreeSet<(String, String)>,
+}
+
+/// The in-memory network.
+#[derive(Clone, Default)]
+pub(super) struct MemoryPeerNetwork(Arc<Mutex<MemoryNetworkState>>);
+
+impl MemoryPeerNetwork {
+    pub(super) fn register(&self, addr: &str, peer: Arc<dyn Peer>) {
+        self.0.lock().nodes.insert(addr.to_owned(), peer);
+    }
+
+    pub(super) fn unregister(&self, addr: &str) {
+        self.0.lock().nodes.remove(addr);
+    }
+
+    /// Blocks or restores all links between a node and the other nodes.
+    pub(super) fn isolate(&self, addr: &str, is_isolated: bool) {
+        let mut state = self.0.lock();
+        let others: Vec<String> = state.nodes.keys().filter(|other| *other != addr).cloned().collect();
+        for other in others {
+            for link in [(addr.to_owned(), other.clone()), (other, addr.to_owned())] {
+                if is_isolated {
+                    state.blocked_links.insert(link)
+                } else {
+                    state.blocked_links.remove(&link)
+                };
+            }
+        }
+    }
+
+    /// True if `from` has ever tried to call `to`.
+    pub(super) fn has_called(&self, from: &str, to: &str) -> bool {
+        self.0.lock().called.contains(&(from.to_owned(), to.to_owned()))
+    }
+
+    fn reach(&self, from: &str, to: &str) -> Result<Arc<dyn Peer>, PeerError> {
+        self.0.lock().called.insert((from.to_owned(), to.to_owned()));
+        self.pass(from, to)?;
+        let node = self.0.lock().nodes.get(to).cloned();
+        node.ok_or_else(|| PeerError::Unreachable(to.to_owned()))
+    }
+
+    /// Fails if the link is blocked. It is checked for requests and for responses, and does not require a registered
+    /// node, because the caller may not be serving yet.
+    fn pass(&self, from: &str, to: &str) -> Result<(), PeerError> {
+        let is_cut = self.0.lock().blocked_links.contains(&(from.to_owned(), to.to_owned()));
+        if is_cut {
+            Err(PeerError::Unreachable(to.to_owned()))
+        } else {
+            Ok(())
+        }
+    }
+}
+
+/// The network as seen from one node.
+pub(super) struct MemoryPeerConnector {
+    pub(super) net: MemoryPeerNetwork,
+    pub(super) from: String,
+}
+
+struct MemoryPeerLink {
+    net: MemoryPeerNetwork,
+    from: String,
+    to: String,
+}
+
+impl PeerConnector for MemoryPeerConnector {
+    fn peer_at(&self, addr: &str) -> Arc<dyn Peer> {
+        Arc::new(MemoryPeerLink {
+            net: self.net.clone(),
+            from: self.from.clone(),
+            to: addr.to_owned(),
+        })
+    }
+}
+
+macro_rules! passed_on {
+    ($($name:ident($($arg:ident: $type:ty),*) -> $answer:ty;)*) => {
+        #[async_trait]
+        impl Peer for MemoryPeerLink {
+            $(async fn $name(&self $(, $arg: $type)*) -> Result<$answer, PeerError> {
+                let answer = self.net.reach(&self.from, &self.to)?.$name($($arg),*).await;
+                self.net.pass(&self.to, &self.from)?;
+                answer
+            })*
+        }
+    };
+}
+passed_on! {
+    introduce() -> NodeIntroduction;
+    consensus(message: ConsensusMessage) -> Vec<u8>;
+    lease(request: LeaseRequest) -> LeaseReply;
+    forward(command: ClusterCommand) -> ForwardOutcome;
+    join(member: NewMember) -> JoinAccepted;
+    hints_for(target: NodeId) -> u64;
+    confirm_no_hints(target: NodeId, generation: u64, version: u64) -> bool;
+}
