@@ -10,7 +10,7 @@ use hyper::{Method, Uri};
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// Nodes serve probes from memory.
+/// Short, because nodes serve probes from memory.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The part of the HTTP API that a command uses. A vtsingle serves all of them.
@@ -18,7 +18,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) enum NodeApi {
     Storage,
     Select,
-    /// Served by both storage and select nodes
+    /// Served by both storage and select nodes.
     RunningQueries,
 }
 

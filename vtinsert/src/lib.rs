@@ -2,7 +2,7 @@
 //! OTLP protobuf bytes, validate every span once ([`validate`](otlp::validate)) and pass the batch to a
 //! [`common_plan::contract::SpanSink`]. They are independent of how spans are stored and queried.
 //!
-//! A binary builds one [`SpanReceiver`] and serves its routes (`SpanReceiver::routes`). The [`node`] module does this
+//! A binary builds one [`SpanReceiver`] and serves its routes ([`SpanReceiver::routes`]). The [`node`] module does this
 //! for the `vtinsert` binary, whose sink writes to a cluster.
 
 mod admission;

@@ -112,7 +112,7 @@ const DOUBLE: u32 = 4;
 const ARRAY: u32 = 5;
 const MAP: u32 = 6;
 const BYTES: u32 = 7;
-/// The field of `ArrayValue` and `KeyValueList`
+/// The field of `ArrayValue` and `KeyValueList`.
 const ITEM: u32 = 1;
 
 /// Maximum encoded size of a resource whose masking outcome is cached.

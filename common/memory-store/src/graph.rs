@@ -11,7 +11,7 @@ use common_plan::query::graph::{
 };
 use common_plan::query::{AggregateGroups, Column, GroupKey, GroupKeyValue};
 
-/// Adds the calls of a trace whose representative span satisfies `is_match`. Each call counts as many times as that
+/// Adds each call in `trace` whose representative span satisfies `is_match`. Each call counts as many times as that
 /// span's weight.
 pub(super) fn add_calls(
     query: &ServiceGraphQuery,

@@ -1,6 +1,6 @@
-//! The in-memory reference implementation of the contracts. It holds owned spans and evaluates plans directly from
-//! their definition. It is deliberately simple and slow: other stores are compared against it, and the public APIs are
-//! tested on it.
+//! The in-memory reference implementation of `SpanSink` and `SpanSource`. It holds owned spans and evaluates plans
+//! directly from their definition. It is deliberately simple and slow: other stores are compared against it, and the
+//! public APIs are tested on it.
 
 mod aggregate;
 mod differences;

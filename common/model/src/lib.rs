@@ -1,13 +1,13 @@
-//! The data model that all roles share, and its OTLP encoding. No I/O.
+//! The data model that all roles share, and its OTLP encoding. No I/O, except that [`text::read`] reads a file.
 //!
 //! | Module | Contents |
 //! |---|---|
 //! | [`span`], [`value`], [`ids`] | Spans, attribute values, and the ids of traces, spans and tenants |
-//! | [`time`], [`date`] | Timestamps, time ranges and UTC days |
+//! | [`time`], [`date`], [`calendar`] | Timestamps, time ranges, UTC days and calendar dates |
 //! | [`today`] | The current day for retention, guarded against wrong clocks |
 //! | [`otlp`] | Reads OTLP directly from bytes, without building messages, and writes it |
 //! | [`erasure`] | Lists of erased traces and spans, and their effect on a span |
-//! | [`text`], [`depth`] | Helpers for untrusted strings, and a nesting limit for untrusted values |
+//! | [`text`], [`depth`] | Decoding of text files, and a nesting limit for untrusted values |
 
 pub mod calendar;
 pub mod date;

@@ -6,7 +6,7 @@
 //! | [`query`] | Plans, their results, and how partial results merge |
 //! | [`contract`] | [`contract::SpanSink`] for writers and [`contract::SpanSource`] for readers; memory budgets |
 //! | [`wire`] | The encoding of plans and results between nodes |
-//! | [`schedule`] | The thread pool on which queries take turns |
+//! | [`schedule`] | The thread pool that shares CPU time among queries |
 
 pub mod contract;
 pub mod query;

@@ -1,10 +1,10 @@
-//! What makes a process a server: listeners, authentication, and calls between nodes. Independent of the role.
+//! The server infrastructure that all roles share: listeners, authentication, and calls between nodes.
 //!
 //! | Module | Contents |
 //! |---|---|
 //! | [`process`] | Startup, signals and shutdown |
 //! | [`http`] | The HTTP and gRPC server, its limits and its operational endpoints |
-//! | [`access`], [`tenancy`], [`audit`] | Users, single sign-on and permissions; tenant names and limits; the audit log |
+//! | [`access`], [`tenancy`], [`audit`] | Users, SSO and permissions; tenant names and limits; the audit log |
 //! | [`rpc`] | The gRPC messages and clients for calls to storage nodes |
 //! | [`api`] | Request and response types of the HTTP API, which `vtctl` also uses; the source of `/openapi.json` |
 //! | [`running_queries`] | The registry through which queries are listed and cancelled |

@@ -1,5 +1,6 @@
 //! Golden tests for the formats that earlier releases store and send. Each sample is one line of a file in the nearest
-//! `golden` directory at or above the crate. The current code must still write the same bytes, and must be able to read them.
+//! `golden` directory at or above the crate. The current code must still write the same bytes, and must be able to read
+//! them.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write as _;

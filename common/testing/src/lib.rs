@@ -1,4 +1,4 @@
-//! Support for the tests of all crates. No server links it.
+//! Test utilities that all crates share. No server links this crate.
 
 #![allow(
     clippy::unwrap_used,

@@ -1,5 +1,5 @@
-//! Tracks the health of a storage node as seen by one insert node, and decides whether to send to it. Pure: the current
-//! time is passed in.
+//! Tracks the health of a storage node as seen by one insert node, and decides whether to send to it. It reads no
+//! clock: the caller passes the current time.
 
 use common_base::backoff::Backoff;
 use std::time::Duration;

@@ -28,7 +28,7 @@ pub(crate) const REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[
     ("/api/sampling", AccessRequirement::Permission(Permission::Insert)),
 ];
 
-/// The `JaegerPostSpansRpc` RPC of Jaeger's collector service.
+/// The `PostSpans` RPC of Jaeger's collector service.
 pub(crate) struct JaegerPostSpansRpc;
 
 /// Jaeger's gRPC collector service.

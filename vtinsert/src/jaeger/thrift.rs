@@ -180,7 +180,7 @@ fn decode_tags(list: ThriftList<'_>, max_attributes: usize) -> Result<Vec<Borrow
     Ok(tags)
 }
 
-/// Decodes a `BorrowedTag`. Its type field selects which of the value fields is used.
+/// Decodes a Thrift `Tag`. Its type field selects which of the value fields is used.
 fn decode_tag(reader: ThriftReader<'_>) -> Result<BorrowedTag<'_>, ThriftError> {
     let mut key: &[u8] = &[];
     let mut kind = 0;

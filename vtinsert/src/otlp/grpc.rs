@@ -6,7 +6,7 @@ use crate::grpc::{IngestGrpcService, IngestRpc};
 use crate::prepare::PayloadFormat;
 use crate::report::IngestReport;
 
-/// The `OtlpExportTracesRpc` RPC of the OTLP trace service.
+/// The `Export` RPC of the OTLP trace service.
 pub(crate) struct OtlpExportTracesRpc;
 
 /// The OTLP trace service.
@@ -28,7 +28,7 @@ impl IngestRpc for OtlpExportTracesRpc {
     }
 }
 
-/// The `OtlpExportTracesRpc` RPC of the OTLP logs service.
+/// The `Export` RPC of the OTLP logs service.
 pub(crate) struct OtlpExportLogsRpc;
 
 /// The OTLP logs service.

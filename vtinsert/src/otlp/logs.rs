@@ -1,5 +1,5 @@
-//! Converts each `gen_ai.*` log record to a detached event (`common_model::span::detached_events`), which then follows the
-//! same path as spans. Other log records are counted and dropped.
+//! Converts each `gen_ai.*` log record to a detached event (`common_model::span::detached_events`), which then follows
+//! the same path as spans. Other log records are counted and dropped.
 
 use super::validate::{RejectLocation, SpanRejectReason, SpanRejections};
 use common_model::otlp::wire::{ProtobufError, ProtobufField, ProtobufReader, ProtobufValue};

@@ -29,7 +29,7 @@ pub(crate) const REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[
     ("", AccessRequirement::Permission(Permission::Insert)),
 ];
 
-/// The `IngestReport` RPC of Zipkin's span service.
+/// The `Report` RPC of Zipkin's span service.
 pub(crate) struct ZipkinReportRpc;
 
 /// Zipkin's gRPC span service.

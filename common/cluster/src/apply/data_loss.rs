@@ -1,5 +1,4 @@
-//! Handles the loss of a node's data: its spans, and the hints that it stored for other nodes. Pure, like all of
-//! [`crate::apply`].
+//! Handles the loss of a node's data: its spans, and the hints that it stored for other nodes.
 
 use super::stale_markers::mark_next_generation;
 use crate::state::event::{ClusterEvent, event_if};

@@ -1,4 +1,4 @@
-//! Applies changes to read-only and downsampled partitions. Pure, like all of [`crate::apply`].
+//! Applies changes to read-only and downsampled partitions.
 //!
 //! All replicas serve the same data, for three reasons. An attempt only starts when every replica has all data of its
 //! slots, for the partition and both of its neighbors. Any change to the data that nodes hold aborts it. And the

@@ -1,4 +1,4 @@
-//! Applies changes to the erasure requests. Pure, like all of [`crate::apply`].
+//! Applies changes to the erasure requests.
 
 use crate::state::event::{ClusterEvent, event_if};
 use crate::state::rejection::{CommandRejection, ErasureRejection};

@@ -1,4 +1,4 @@
-//! Establishes the members' shared key. Pure, like all of [`crate::apply`].
+//! Establishes the members' shared key.
 
 use crate::state::event::ClusterEvent;
 use crate::{ClusterState, MembersKey, MembersKeyState};

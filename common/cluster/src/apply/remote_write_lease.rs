@@ -1,4 +1,4 @@
-//! Grants the remote write lease, which one process holds at a time. Pure, like all of [`crate::apply`].
+//! Grants the remote write lease, which one process holds at a time.
 
 use crate::state::event::ClusterEvent;
 use crate::{ClusterState, RemoteWriteLease};

@@ -1,7 +1,7 @@
-//! Makes read-only partitions writable again. Pure, like all of [`crate::apply`].
+//! Makes read-only partitions writable again.
 //!
-//! Partitions are closed, downsampled and uploaded in order, and each step is recorded as a single boundary. Therefore
-//! only the partitions after the newest downsampled or cold partition can be reopened.
+//! Partitions are made read-only, downsampled and uploaded in order, and each step is recorded as a single boundary.
+//! Therefore only the partitions after the newest downsampled or cold partition can be reopened.
 
 use crate::state::event::{ClusterEvent, event_if};
 use crate::state::rejection::CommandRejection;
@@ -56,8 +56,8 @@ impl PartitionReopening {
         error.map_or(Ok(()), Err)
     }
 
-    /// First step: tiering forgets that it skipped these partitions as empty. Otherwise their new spans would be hidden
-    /// from queries and deleted from the disks.
+    /// First step: clears the record that tiering skipped these partitions as empty. Otherwise their new spans would be
+    /// hidden from queries and deleted from the disks.
     fn rewind_tiering(self, tiering: &mut TieringState, context: &TieringContext) {
         if self.from >= context.downsampling.closed_before() {
             return;

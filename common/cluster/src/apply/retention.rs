@@ -1,4 +1,4 @@
-//! Applies the commands that determine which days are retained. Pure, like all of [`crate::apply`].
+//! Applies the commands that determine which days are retained.
 //!
 //! Days are deleted for two reasons: their age, measured from the day that the storage nodes agree on, and a lack of
 //! disk space. The later of the two limits is [`ClusterState::oldest_day`]. Earlier days pass through the trash.

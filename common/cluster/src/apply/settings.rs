@@ -1,4 +1,4 @@
-//! Applies the commands for cluster-wide settings. Pure, like all of [`crate::apply`].
+//! Applies the commands for cluster-wide settings.
 
 use super::retention;
 use crate::state::event::{ClusterEvent, event_if};

@@ -1,6 +1,5 @@
 //! Merges a split-brain branch back into the cluster. A split brain occurs when an operator forces the recovery of a
 //! node (`vtctl unsafe-force-recovery`) while the other nodes are only partitioned off, so both sides accept spans.
-//! Pure, like all of [`crate::apply`].
 //!
 //! The returning branch wrote under epochs that the other side never used; see [`ClusterState::recovery_epoch`]. Its
 //! history therefore fits into theirs, and its spans are rebalanced like any others.

@@ -1,5 +1,4 @@
-//! Applies the commands for stale markers and for the hint holders of stale nodes. Pure, like all of
-//! [`crate::apply`].
+//! Applies the commands for stale markers and for the hint holders of stale nodes.
 
 use crate::state::event::{ClusterEvent, event_if};
 use crate::state::rejection::{CommandRejection, member_mut, require_member};

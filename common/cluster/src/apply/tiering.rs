@@ -1,4 +1,4 @@
-//! Applies changes to the tiering state. Pure, like all of [`crate::apply`].
+//! Applies changes to the tiering state.
 //!
 //! No span can be lost, for three reasons. An upload only starts when the partition is complete and every replica has
 //! all data of its slots. Any change to the data that nodes hold aborts it. And the partition only counts as cold once
@@ -87,8 +87,8 @@ pub(super) fn reconcile(state: &mut ClusterState, events: &[ClusterEvent]) {
 }
 
 impl TieringState {
-    /// Applies a change and returns true if it had any effect. In that case,
-    /// [`DownsamplingState::apply_tiering_change`] must be called next.
+    /// Applies a change and returns true if it had any effect. In that case, `DownsamplingState::apply_tiering_change`
+    /// must be called next.
     ///
     /// # Errors
     /// Returns the reason for the rejection. The state is left unchanged.

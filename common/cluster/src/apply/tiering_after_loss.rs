@@ -1,5 +1,4 @@
-//! Keeps cold partitions complete when all replicas of some slots are lost. Pure, like all of
-//! [`crate::apply`].
+//! Keeps cold partitions complete when all replicas of some slots are lost.
 //!
 //! The newest cold partition is normally read from the local disks. After a loss, only object storage has all of it.
 

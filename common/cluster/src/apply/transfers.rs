@@ -1,4 +1,4 @@
-//! Applies the commands for rebalancing. Pure, like all of [`crate::apply`].
+//! Applies the commands for rebalancing.
 //!
 //! A finished transfer is complete for the following reasons. When it starts, its epochs are sealed, so no node accepts
 //! writes under them, and its source is not stale. The source therefore has every span that was acknowledged under

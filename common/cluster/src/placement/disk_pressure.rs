@@ -1,5 +1,5 @@
 //! Disk pressure: decides which nodes give up their slots for lack of disk space, and when old partitions must be
-//! deleted instead. Pure.
+//! deleted instead.
 //!
 //! A node whose disk is filling up hands all its slots to the other nodes if they have space for its data, as if it
 //! were drained. It gets its share back once it has space for that share. The data that it currently holds is not part

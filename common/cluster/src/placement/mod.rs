@@ -1,5 +1,5 @@
-//! Assigns slots to nodes. Pure. The result is stored in the cluster state, so nodes of different releases need not
-//! agree on the algorithm.
+//! Pure functions that assign slots to nodes. The result is stored in the cluster state, so nodes of different releases
+//! need not agree on the algorithm.
 
 mod builder;
 mod disk_pressure;

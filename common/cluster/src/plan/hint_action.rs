@@ -1,4 +1,4 @@
-//! Decides what to do with a hint: a write that one node stores for another. Pure.
+//! Decides what to do with a hint: a write that one node stores for another.
 
 use crate::{ClusterState, NodeId, ReplicaWrite};
 use std::sync::Arc;

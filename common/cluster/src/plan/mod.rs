@@ -1,5 +1,5 @@
 //! Decisions derived from the cluster state: which nodes to read from, which data to move, and which replicas are
-//! missing. Pure.
+//! missing. All functions are pure.
 
 pub(super) mod drain;
 pub(super) mod hint_action;

@@ -1,6 +1,5 @@
-//! Finds all other replicas of a node's data, for a repair that syncs with each of them. Pure. One source is not enough
-//! if several replicas may have lost the same period, as after a power failure: each may have spans that the others
-//! lack.
+//! Finds all other replicas of a node's data, for a repair that syncs with each of them. One source is not enough if
+//! several replicas may have lost the same period, as after a power failure: each may have spans that the others lack.
 
 use crate::{ClusterState, Extent, ExtentRange, NodeId, Slot, SlotSet};
 use common_model::ids::Epoch;

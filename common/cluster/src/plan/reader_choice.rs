@@ -1,5 +1,5 @@
-//! Chooses the replica that reads each piece of data. Pure. Nodes should get about equal amounts, and contiguous slots:
-//! the rows of a block are ordered by slot, and skipping many rows at once is cheaper.
+//! Chooses the replica that reads each piece of data. Nodes should get about equal amounts, and contiguous slots: the
+//! rows of a block are ordered by slot, and skipping many rows at once is cheaper.
 
 use crate::NodeId;
 use std::collections::{BTreeMap, BTreeSet};

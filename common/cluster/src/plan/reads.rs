@@ -1,5 +1,5 @@
-//! Read planning: decides which node is queried for which data. Pure. One replica is chosen for each slot and each
-//! epoch range of its history, so that every span is read exactly once.
+//! Read planning: decides which node is queried for which data. One replica is chosen for each slot and each epoch
+//! range of its history, so that every span is read exactly once.
 
 use super::reader_choice::{self, ReadUnit};
 use crate::{ClusterState, Extent, ExtentRange, NodeId, Placement, PlacementEntry, Slot, SlotSet};

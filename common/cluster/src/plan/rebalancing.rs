@@ -1,5 +1,5 @@
-//! Rebalancing: decides from the state which transfers to start next. Pure. Eventually all stored spans end up on the
-//! current owners of their slot.
+//! Rebalancing: decides from the state which transfers to start next. Eventually all stored spans end up on the current
+//! owners of their slot.
 
 use crate::{ClusterState, NodeId, Slot, SlotSet, TransferSpec};
 use common_model::ids::Epoch;

@@ -1,4 +1,4 @@
-//! Chooses the sources from which a replica repairs the data that it has lost in some epochs. Pure.
+//! Chooses the sources from which a replica repairs the data that it has lost in some epochs.
 
 use crate::{ClusterState, Extent, ExtentRange, NodeId, ReadPlan, Slot, SlotSet, plan_reads};
 use common_model::ids::Epoch;

@@ -1,5 +1,5 @@
-//! Replication status: whether every span has all its replicas, and which are missing. Pure. This is the single source
-//! for all reports on replication: to operators, to rolling upgrades and in metrics.
+//! Replication status: whether every span has all its replicas, and which are missing. This is the single source for
+//! all reports on replication: to operators, to rolling upgrades and in metrics.
 //!
 //! The status is based on the desired placement, not on the transfers that the leader has planned so far. A node that
 //! joins, a disk that comes back empty, or a new replication factor counts as soon as it is in the state.

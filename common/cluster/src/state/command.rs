@@ -131,7 +131,7 @@ pub enum ClusterCommand {
     },
     /// A member reports the flags from which the trash period and the tiering schedule are derived.
     ReportLifecycle { node: NodeId, flags: LifecycleFlags },
-    /// An administrator makes read-only partitions writable again, and pauses the closing of partitions.
+    /// An administrator makes read-only partitions writable again, and pauses making others read-only.
     ReopenPartitions(PartitionReopening),
     /// Sets or clears a pending disk limit: a new limit in a member's flags that its disk already exceeds, and that
     /// needs an operator's confirmation.
@@ -212,8 +212,8 @@ pub enum ClusterCommand {
     AcceptLoss,
     /// Starts the next epoch with the same placement, so that the current epoch can be sealed.
     NextEpoch { epoch: Epoch },
-    /// Acquires or renews the remote write lease for a process outside the storage nodes, provided that `beat` is
-    /// current.
+    /// Acquires or renews the remote write lease for a process outside the storage nodes, provided that its heartbeat
+    /// counter (`beat`) is current.
     #[serde(rename = "TakeDuty")]
     AcquireRemoteWriteLease(RemoteWriteLease),
     /// Submits an erasure request or advances one.

@@ -1,4 +1,4 @@
-//! Events that [`crate::apply`] returns to describe the effect of a command.
+//! Events that [`crate::apply()`] returns to describe the effect of a command.
 
 use crate::{ClusterId, FeatureLevel, NodeId};
 use common_model::ids::Epoch;

@@ -84,7 +84,7 @@ pub struct NewMember {
     pub id: NodeId,
     /// `host:port` of the node's only listener.
     pub addr: String,
-    /// May be empty
+    /// May be empty.
     pub zone: String,
     pub incarnation: Incarnation,
 }

@@ -1,7 +1,7 @@
 //! Reasons for rejecting a command, and member lookups that reject unknown nodes.
 //!
-//! Only [`CommandRejection`] is sent between nodes. It carries the more specific reasons as their messages, which is the
-//! released encoding, so those enums can change freely.
+//! Only [`CommandRejection`] is sent between nodes. It carries the more specific reasons as message strings, so those
+//! enums can change without affecting the wire format.
 
 use crate::{ClusterMember, ClusterState, FeatureLevel, NodeId};
 use common_model::date::Date;

@@ -261,9 +261,9 @@ impl<'a> OriginView<'a> {
 /// A group of an OTLP request: `ResourceSpans` (whose items are `ScopeSpans`) or `ScopeSpans` (whose items are spans).
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct GroupView<'a> {
-    /// The bytes of each `Resource` or `InstrumentationScope` message (protobuf merges repeated ones)
+    /// The bytes of each `Resource` or `InstrumentationScope` message (protobuf merges repeated ones).
     pub origin: Vec<&'a [u8]>,
-    /// The bytes of each `ScopeSpans` or `Span`
+    /// The bytes of each `ScopeSpans` or `Span`.
     pub items: Vec<&'a [u8]>,
     pub schema_url: &'a str,
 }

@@ -12,18 +12,14 @@
 //! - [`Predicate::Text`] tests [`AttrValue::to_text`]. Among fields, ids are lowercase hexadecimal, and
 //!   kind, status code, flags, counts, times and durations are decimal numbers.
 //! - [`Predicate::Is`] compares with [`AttrValue::bitwise_eq`]: strings and ids are `Str`, and numeric fields are `Int`
-//!   (a value
-//!   above `i64::MAX` equals no attribute value).
+//!   (a value above `i64::MAX` equals no attribute value).
 //! - [`Predicate::Int`] matches ints and numeric fields. [`Predicate::Number`] also matches doubles, and converts an
-//!   int
-//!   to the nearest double. NaN is outside every range.
+//!   int to the nearest double. NaN is outside every range.
 //! - [`Predicate::Compare`] and [`super::SpanFilter::Compare`] are type-aware: see [`super::CompareOp::evaluate`].
 //!   [`Predicate::Like`] and [`Predicate::Unlike`] test strings, strings in lists, and the JSON form of maps and of
-//!   lists
-//!   that contain maps.
+//!   lists that contain maps.
 //! - [`Predicate::Field`] tests [`super::field_text()`], or the empty string if there is no value (for a column over
-//!   all
-//!   events or links: if none of them has the value).
+//!   all events or links: if none of them has the value).
 
 use super::compare::{is_like, is_unlike};
 use super::compute::{ColumnAccess, any_expr_value};
@@ -134,7 +130,7 @@ pub fn matches(filter: &CompiledFilter, span: &dyn ColumnAccess) -> bool {
 pub enum ColumnValue<'a> {
     Attr(&'a AttrValue),
     Text(Cow<'a, str>),
-    /// A numeric field
+    /// A numeric field.
     Int(i128),
     /// A numeric field that is displayed even if it is zero.
     Duration(u64),

@@ -6,7 +6,9 @@
 //! | durations | decimal |
 //! | times, kind, status code, flags, dropped counts | decimal; zero counts as missing |
 //! | trace state, names, status message | unchanged; empty counts as missing |
-//! | attributes | strings unchanged, empty ones as `-`; numbers in decimal; bools as `true`/`false`; bytes in base64; arrays as JSON; maps have no string form, but their entries do |
+//! | scalar attributes | strings unchanged, or `-` if empty; numbers in decimal; `true` or `false`; bytes in base64 |
+//! | array attributes | JSON |
+//! | map attributes | none, but their entries have one |
 //!
 //! A missing value is the empty string.
 //!

@@ -3,7 +3,7 @@
 //!
 //! | Topic | Where |
 //! |---|---|
-//! | queries | [`QueryPlan`]: a [`SpanFilter`] over [`Column`]s or a [`SpanExpr`], and the [`QueryShape`] of the result |
+//! | queries | [`QueryPlan`]: a [`SpanFilter`] over [`Column`]s or a [`SpanExpr`], and a [`QueryShape`] |
 //! | columns that are not stored | [`ComputedColumn`] |
 //! | results | [`QueryResult`], and [`AggregateGroups`] of spans with the [`states`] of their functions |
 //! | trace-level conditions | [`traces`] |

@@ -1,5 +1,6 @@
 //! The only encoder of spans for the wire. It accepts spans field by field: a store writes the rows of its blocks and
-//! heads without building [`Span`](common_model::span::Span)s, and [`super::owned_spans`] writes spans that already exist.
+//! heads without building [`Span`](common_model::span::Span)s, and [`super::owned_spans`] writes spans that already
+//! exist.
 
 use super::cursor::{put_signed, put_varint};
 use super::error::WireError;
@@ -66,7 +67,7 @@ impl<'s> From<&'s AttrValue> for WireAttrValue<'s> {
 /// [`Self::write_link`], each with its attributes.
 ///
 /// So far, spans have the same encoding in all schemas. A schema that changes it would have to be passed to the code
-/// that writes them ([`NodeResponsePart::Encoded`](common_cluster::NodeResponsePart::Encoded)).
+/// that writes them (`NodeResponsePart::Encoded` in `common-cluster`).
 #[derive(Default)]
 pub struct SpanTableWriter<'s> {
     /// The rank, id and span count of each trace.

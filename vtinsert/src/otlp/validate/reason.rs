@@ -22,7 +22,7 @@ pub enum SpanRejectReason {
     ValueTooDeep,
     NotUtf8,
     NotProtobuf,
-    /// The span could not be decoded from a format other than protobuf or OTLP.
+    /// The span could not be translated from a Jaeger or Zipkin format.
     Unreadable,
 }
 

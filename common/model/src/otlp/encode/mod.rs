@@ -1,6 +1,6 @@
 //! Encodes owned spans as OTLP; the inverse of [`decode`](super::decode).
 //!
-//! [`protobuf`] builds a `TracesData` message (equivalent to an `ExportTraceServiceRequest`), and
+//! [`protobuf()`] builds a `TracesData` message (equivalent to an `ExportTraceServiceRequest`), and
 //! [`resource_spans_json`] converts such a message to JSON. [`decode::spans`](super::decode::spans) and
 //! [`json::to_protobuf`](super::json::to_protobuf) read them back.
 

@@ -2,20 +2,16 @@
 //!
 //! - A **callee** is a server or consumer span, or any span whose parent belongs to another service.
 //! - Its **caller** is the nearest client or producer ancestor within the service of its parent, so an internal span
-//!   around
-//!   a request is not an endpoint of the call. If that service recorded no such span, the parent is the caller.
+//!   around a request is not an endpoint of the call. If that service recorded no such span, the parent is the caller.
 //! - Descendants of a callee in the same service are part of that call, not separate calls. So are its siblings: a
-//!   server
-//!   that shares its client's span id may export its child spans before the server span.
+//!   server that shares its client's span id may export its child spans before the server span.
 //! - A client or producer span that names a **database** is a call on its own.
 //! - A root span that is a callee was called **from outside**. A client or producer span that names its peer and has no
 //!   callee in the trace is a call **to outside**. Libraries wrap each other, and each records the address. So a span
-//!   that
-//!   names its peer only by address is not a call if its child is also a client or producer, or its parent calls a
+//!   that names its peer only by address is not a call if its child is also a client or producer, or its parent calls a
 //!   database.
 //! - Each message **link** is reported unresolved. A root consumer span is not called from outside if its service has
-//!   such
-//!   links in the trace: it may be a poll, with a child span for each message.
+//!   such links in the trace: it may be a poll, with a child span for each message.
 
 use super::ConnectionType;
 use common_model::span::SpanKind;
@@ -43,8 +39,8 @@ pub struct GraphSpan {
     pub kind: SpanKind,
     /// Interned id of the service name.
     pub service: u32,
-    /// Interned id of the name of the callee or, for a called root span, of the caller (see [`super::peer`]). 0 if the
-    /// span names none.
+    /// Interned id of the name of the callee or, for a called root span, of the caller (see the `peer` module). 0 if
+    /// the span names none.
     pub peer: u32,
     /// True for a client or producer span that names a database.
     pub is_database: bool,

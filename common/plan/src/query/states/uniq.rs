@@ -26,7 +26,7 @@ impl Uniq {
         self.insert(xxh3_64_with_seed(&value.to_le_bytes(), INTEGER_SEED));
     }
 
-    /// Adds a value, or a tuple of values encoded by [`encode_tuple`].
+    /// Adds a value, or a tuple of values encoded by `encode_tuple`.
     pub fn update_text(&mut self, value: &str) {
         match parse_canonical_int(value) {
             Some(int) => self.update_i64(int),
