@@ -27,7 +27,7 @@ pub(crate) fn effect_response(effect: String) -> Response {
 }
 
 /// Builds the response to an admin request that is not known to have been applied. If the outcome is unknown,
-/// `check_hint` tells the operator how to find it out.
+/// `check_hint` tells the operator how to check it.
 pub(crate) fn not_applied_response(error: ProposeError, check_hint: &str) -> Response {
     let text = match error {
         ProposeError::Unknown(_) => format!("{error}. {check_hint}"),

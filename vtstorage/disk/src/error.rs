@@ -1,4 +1,4 @@
-//! The error type of the storage engine.
+//! The error types that the storage crates share.
 
 use common_model::otlp::wire::ProtobufError;
 use common_plan::contract::{QueryError, WriteError};

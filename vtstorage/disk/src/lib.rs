@@ -1,5 +1,5 @@
-//! What the span store and the Raft log share on the local disk: their error type, the space that is reserved for the
-//! next start, and the file that records the last synced WAL position.
+//! Local disk support for the span store and the Raft log: the storage error type, the space that is reserved for the
+//! next start, and the file that records the last synced position of a write-ahead log (WAL).
 
 pub mod error;
 pub mod reserve;

@@ -91,7 +91,7 @@ mod tests {
         let Some(disk) = SmallDisk::new(8) else { return };
         let reserve = DiskReserve::open(&disk.path().join("reserve")).unwrap();
         assert!(reserve.can_allocate(4 << 20) && !reserve.can_allocate(16 << 20));
-        assert!(reserve.can_allocate(4 << 20), "nothing is left of the attempt");
+        assert!(reserve.can_allocate(4 << 20), "the failed probe must release its space");
         disk.fill();
         assert!(!reserve.can_allocate(1 << 20));
     }

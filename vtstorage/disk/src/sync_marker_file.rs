@@ -105,6 +105,10 @@ mod tests {
         assert_eq!(SyncMarkerFile::open(&path).unwrap().1, Some(record));
         let text = std::fs::read_to_string(&path).unwrap();
         std::fs::write(&path, text.replace(":7", ":8")).unwrap();
-        assert_eq!(SyncMarkerFile::open(&path).unwrap().1, None, "a changed bit is noticed");
+        assert_eq!(
+            SyncMarkerFile::open(&path).unwrap().1,
+            None,
+            "a flipped bit must be detected"
+        );
     }
 }

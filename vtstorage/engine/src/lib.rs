@@ -1,5 +1,5 @@
 //! The storage engine. Spans move from the write-ahead log (WAL) and the in-memory head to columnar blocks in RocksDB.
-//! There is one partition per UTC day of span start time. The engine knows no query language and makes no network calls.
+//! There is one partition per UTC day of span start time. The engine knows no query language and uses no network.
 //!
 //! | Module | Contents |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! How spans are laid out in memory and on disk. This crate only encodes and decodes; it opens no database or file.
+//! The in-memory and on-disk formats of spans. This crate only encodes and decodes; it opens no database or file.
 //!
 //! | Module | Contents |
 //! |---|---|

@@ -1,5 +1,5 @@
-//! Creates the downsampled variant of a run. `leaf` decides which spans are kept, as it does for local partitions. A
-//! run has whole slots, so it contains all spans that a trace has on that day, and can be evaluated on its own.
+//! Creates the downsampled variant of a run. The engine decides which spans are kept, as it does for local partitions.
+//! A run has whole slots, so it contains all spans that a trace has on that day, and can be evaluated on its own.
 
 use super::error::BucketError;
 use super::format::{RunDescriptor, RunManifest, trace_key};

@@ -1,4 +1,4 @@
-//! Cold partitions in object storage: S3, GCS, Azure or a directory. This module uploads some slots of a partition,
+//! Cold partitions in object storage: S3, GCS, Azure or a directory. This crate uploads some slots of a partition,
 //! reads them for queries, rewrites them without removed data, and deletes them. It is independent of the cluster: the
 //! caller tracks which runs exist.
 //!
@@ -19,7 +19,7 @@
 //! | `throttle` | Slows down work on cold partitions in favor of queries of recent data |
 //! | `read` | Queries, their caches and their request limit |
 //! | `write`, `rewrite`, `verify` | Creating runs from a local partition or from other runs, and reading them back |
-//! | `downsample`, `salvage` | Creating runs with only the spans that retention rules keep, or with only the readable data |
+//! | `downsample`, `salvage` | Creating runs with only the retained spans, or only the readable data |
 //! | `merge` | Comparing two versions of a partition after a restore |
 //! | `partitions` | Recording the runs of a partition, and garbage collection |
 

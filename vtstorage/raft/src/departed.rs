@@ -44,6 +44,6 @@ mod tests {
         replaced.members.get_mut(&NodeId(1)).unwrap().addr = "n2:1".into();
         replaced.members.remove(&NodeId(2));
         departed.update(&state_with_members(1..=3), &replaced);
-        assert!(departed.addrs().is_empty(), "the address is another member's");
+        assert!(departed.addrs().is_empty(), "another member now has the address");
     }
 }

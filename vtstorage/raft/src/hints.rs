@@ -93,7 +93,7 @@ mod tests {
         assert!(admits(held_by(Some(&[1]), mark(3, false))));
         assert!(
             !admits(held_by(Some(&[5]), mark(3, false))),
-            "the state does not name it"
+            "the node is not a registered hint holder"
         );
         assert_eq!(gate.in_flight(NodeId(2)), 0);
         let permit = gate.admit(NodeId(1), (NodeId(2), 3), || with_marker(mark(3, false)));

@@ -286,7 +286,7 @@ mod tests {
         let lease = ReadLease::default();
         let requested_at = BootInstant::now();
         lease.extend(requested_at, Duration::from_secs(60));
-        assert!(!lease.is_held(), "the node may not know of its mark yet");
+        assert!(!lease.is_held(), "the node may not know yet that it is stale");
         lease.enable();
         lease.extend(requested_at, Duration::from_secs(60));
         assert!(lease.is_held() && lease.remaining().unwrap() <= READ_LEASE_DURATION);

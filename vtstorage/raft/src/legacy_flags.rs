@@ -57,6 +57,10 @@ mod tests {
             level: FeatureLevel::GUARDED,
             ..state.clone()
         };
-        assert_eq!(check_flag_report(&upgraded, &report(1, 7)), None, "then it waits");
+        assert_eq!(
+            check_flag_report(&upgraded, &report(1, 7)),
+            None,
+            "after the upgrade, a reduction needs confirmation"
+        );
     }
 }

@@ -1,5 +1,5 @@
 //! Cluster membership of a storage node: Raft consensus on the cluster state, bootstrapping and joining, read leases,
-//! and clearing of stale markers. This module knows nothing about spans. Only [`grpc`] uses sockets; everywhere else,
+//! and clearing of stale markers. This crate knows nothing about spans. Only [`grpc`] uses sockets; everywhere else,
 //! other nodes are [`Peer`]s.
 
 mod backup;

@@ -155,10 +155,10 @@ mod tests {
         };
         let is_rolled_back =
             |rollback_count, log_mark, version| recorded.is_ahead_of(&position(rollback_count, log_mark, version));
-        assert!(!is_rolled_back(0, 8, 6), "it was started again");
+        assert!(!is_rolled_back(0, 8, 6), "a normal restart");
         assert!(is_rolled_back(0, 7, 6) && is_rolled_back(0, 8, 5));
-        assert!(!is_rolled_back(0, 0, 6), "it does not say");
-        assert!(!is_rolled_back(1, 1, 1), "it has noticed that");
+        assert!(!is_rolled_back(0, 0, 6), "the report has no sync marker");
+        assert!(!is_rolled_back(1, 1, 1), "the node has already detected the rollback");
         let other_disk = LogPositionReport {
             incarnation: Incarnation(9),
             ..position(0, 1, 1)
@@ -167,10 +167,14 @@ mod tests {
 
         state.members.get_mut(&NODE).unwrap().rollback_count = 1;
         tracker.record_reports(&state, &report(2, 6));
-        assert_eq!(tracker.all(), [position(1, 2, 6)], "what was before does not count");
+        assert_eq!(
+            tracker.all(),
+            [position(1, 2, 6)],
+            "positions from before the rollback are discarded"
+        );
         assert!(
             tracker.all()[0].is_ahead_of(&position(0, 9, 9)),
-            "it was put back to before that once more"
+            "a second rollback, to before the first"
         );
         tracker.record_reports(&state_with_members(1..=1), &HeartbeatReports::new());
         assert!(tracker.all().is_empty());

@@ -112,7 +112,7 @@ mod tests {
                 for _ in 0..2 {
                     match open(&path, reserve.clone()) {
                         Ok(disk) => {
-                            assert_eq!(members, 1, "others rely on what is missing");
+                            assert_eq!(members, 1, "only a single-node cluster may start after losing its vote");
                             let left = disk.load(MetaFamily::Log).unwrap().len();
                             assert!((10..100).contains(&left), "{left} records are left");
                         }

@@ -101,7 +101,7 @@ mod tests {
         let before = IdentityStore::open(disk.clone()).await.unwrap();
         assert!(
             enter_restored_cluster(&*disk, &monday).await.is_err(),
-            "it is in no cluster yet"
+            "the node has not joined a cluster yet"
         );
         before.set_cluster(ClusterId(7), None).await.unwrap();
         let (old, new) = enter_restored_cluster(&*disk, &monday).await.unwrap();

@@ -74,8 +74,12 @@ mod tests {
         assert_eq!(
             initiators(next_group_id(parent, two), next_group_id(cluster, one)),
             None,
-            "one comes after the other loss"
+            "the groups have different parents"
         );
-        assert_eq!(initiators(cluster, next_group_id(cluster, one)), None, "it follows");
+        assert_eq!(
+            initiators(cluster, next_group_id(cluster, one)),
+            None,
+            "a parent and its child are no split brain"
+        );
     }
 }

@@ -58,9 +58,9 @@ pub async fn single_node_cluster() -> ClusterNode {
         peers: Arc::new(NullEnvironment),
         store: Arc::new(NullEnvironment),
     });
-    let node = node.await.expect("the node starts");
+    let node = node.await.expect("the node should start");
     let mut states = node.states();
-    assert!(states.wait_for(Option::is_some).await.is_ok(), "the node runs");
+    assert!(states.wait_for(Option::is_some).await.is_ok(), "the node stopped");
     node
 }
 

@@ -1,9 +1,9 @@
-//! What operators see and control: the admin API, readiness, and the metrics and log messages about the cluster.
+//! The operator interface: the admin API, readiness, and the metrics and log messages about the cluster.
 //!
 //! | Module | Purpose |
 //! |---|---|
 //! | `status`, `in_sync`, `rebalancing` | Routes for the cluster's status and membership |
-//! | `settings`, `standalone_settings` | `/cluster/settings`, whose fields differ between a cluster and a standalone store |
+//! | `settings`, `standalone_settings` | `/cluster/settings`, for a cluster and for a standalone store |
 //! | `internal` | Routes that act directly on the engine |
 //! | `effect`, `membership_effects`, `loss_estimate` | Describe what a request would do |
 //! | `lifecycle_report`, `pending_changes`, `replication_report`, `trash` | Parts of several responses |

@@ -251,9 +251,13 @@ mod tests {
         assert_eq!(
             missing_data(&empty_disk, NODE, || 0),
             Some(NotReadyReason::MissingReplicas(16)),
-            "its disk is empty"
+            "the node's disk is empty"
         );
-        assert_eq!(missing_data(&empty_disk, NodeId(1), || 0), None, "the others have all");
+        assert_eq!(
+            missing_data(&empty_disk, NodeId(1), || 0),
+            None,
+            "the other nodes have all their data"
+        );
     }
 
     fn new_member(state: &ClusterState) -> NewMember {
@@ -283,7 +287,11 @@ mod tests {
         assert_eq!(debouncer.observe(cut_off(), at(11)), None);
         assert_eq!(debouncer.observe(cut_off(), at(21)), cut_off());
         let behind = Some(NodeFault::Behind("n1:1".to_owned()));
-        assert_eq!(debouncer.observe(behind, at(22)), None, "it is another one");
+        assert_eq!(
+            debouncer.observe(behind, at(22)),
+            None,
+            "a different fault restarts the delay"
+        );
     }
 
     #[test]
@@ -299,6 +307,6 @@ mod tests {
             },
         );
         assert_eq!(missing_data(&joined, NodeId(3), || 0), None);
-        assert_eq!(missing_data(&joined, NodeId(4), || 7), None, "it is no member");
+        assert_eq!(missing_data(&joined, NodeId(4), || 7), None, "the node is not a member");
     }
 }

@@ -7,7 +7,8 @@
 //! | `services` | Creates the services and starts their jobs |
 //! | `tenants`, `erasure`, `downsampling`, `tiering` | One service each |
 //! | `standalone_import` | Imports the state of a standalone store into its cluster |
-//! | `closing_gate`, `epochs`, `trash_period` | When partitions may become read-only, when writes to them have ended, and how long deletions can be undone |
+//! | `closing_gate`, `epochs` | When partitions may become read-only, and when writes to them have ended |
+//! | `trash_period` | How long deletions can be undone |
 
 mod closing_gate;
 mod downsampling;

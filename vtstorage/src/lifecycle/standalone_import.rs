@@ -103,8 +103,8 @@ impl StandaloneImportJob {
         Ok(self.engine.edit_standalone_state(remove).await?)
     }
 
-    /// Submits the requests that are in force again. The other nodes fetch the lists from this one, whose own tombstones
-    /// stay in place meanwhile.
+    /// Submits the requests that are in force again. The other nodes fetch the lists from this one, whose own
+    /// tombstones stay in place meanwhile.
     async fn import_erasures(&self, local: &ClusterState) -> Result<(), MetadataError> {
         if local.erasures.is_empty() {
             return Ok(());

@@ -90,7 +90,7 @@ async fn a_node_that_was_drained_and_has_left_keeps_no_hints() {
     let state = wait_for_state(&cluster, |state| state.member(id).is_none()).await;
     assert!(
         state.member(target).unwrap().may_have_hints_on(id),
-        "it was named before"
+        "the node was already a registered hint holder"
     );
     let rejected = local
         .hint(target, generation, replica_write(1, state.epoch, slots))

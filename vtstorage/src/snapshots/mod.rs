@@ -7,8 +7,8 @@
 //!   meta/           hard links to the cluster metadata, on a cluster node
 //! ```
 //!
-//! [`restore`] initializes a node's directory from a copy of a snapshot. This module does not interpret the contents of
-//! the directories.
+//! [`restore()`] initializes a node's directory from a copy of a snapshot. This module does not interpret the contents
+//! of the directories.
 
 mod config;
 mod manager;

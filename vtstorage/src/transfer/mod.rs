@@ -1,7 +1,7 @@
-//! A node's part in rebalancing: it fetches the spans of which it is to become a replica, and drops those of which it
-//! no longer is one. Both depend only on the cluster state, so they resume after any crash. The leader decides on the
-//! transfers (see [`vtstorage_raft`]). Repairs fetch spans in the same way. `docs/internals/replication.md` defines the
-//! terms.
+//! A node's part in rebalancing: it fetches the spans of slots that are assigned to it, and drops the spans of slots
+//! that have moved away. Both depend only on the cluster state, so they resume after any crash. The leader decides on
+//! the transfers (see [`vtstorage_raft`]). Repairs fetch spans in the same way. `docs/internals/replication.md` defines
+//! the terms.
 //!
 //! | Module | Purpose |
 //! |---|---|

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | Source | A block, or a batch of a head |
 //! | Matched row | A row of a source that matches the filter and is within the time range and the extent |
-//! | Position | The index of a matched row among all matched rows of its source. Per-row data is stored in vectors indexed by position |
+//! | Position | The index of a row among the matched rows of its source. Vectors of per-row data use this index |
 //! | Code | An integer that identifies a value within one source. The groups of a source are identified by codes too |
 //! | State | The partial result of an aggregate function for one group |
 

@@ -1,4 +1,5 @@
-//! Leaf query execution: runs a query plan over the blocks and heads of one node. Independent of any query language.
+//! Leaf query execution. The *leaf* is the part of a distributed query that runs on one storage node, over its blocks
+//! and heads. Independent of any query language.
 //!
 //! `filter` evaluates a plan's filter to the set of matching rows of a *source*, which is a block or a head batch. One
 //! module per query shape then processes those rows: `search`, `traces`, `calls`, `catalog`, `columns`,

@@ -197,7 +197,7 @@ mod tests {
         let context = QueryContext::unlimited();
         let (parts, mut results) = channel(context);
         parts.send(part(), 2 * MAX_QUEUED_BYTES).unwrap();
-        assert!(!parts.try_admit(1), "one part waits that is too large for another");
+        assert!(!parts.try_admit(1), "the oversized part fills the queue");
         assert!(parts.try_admit(0));
         assert!(block_on(results.next()).unwrap().is_ok());
         let sender = std::thread::spawn(move || {

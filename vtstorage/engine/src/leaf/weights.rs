@@ -1,5 +1,5 @@
-//! Handles rows that represent several spans through a sampling weight ([`common_model::span::weight`]). A source has few
-//! distinct weights, so the rows of each weight are counted like any other rows and the result is scaled. A source
+//! Handles rows that represent several spans through a sampling weight ([`common_model::span::weight`]). A source has
+//! few distinct weights, so the rows of each weight are counted like any other rows and the result is scaled. A source
 //! without weights costs only one check of its column list.
 
 #[cfg(test)]

@@ -23,8 +23,8 @@
 //! | `write` | Accepts spans from clients and other nodes, and detached events |
 //! | `hints` | Writes stored for nodes that are down |
 //! | `erasure` | Removes erased data from all of the above |
-//! | `expiry` | Deletes spans past their tenant's retention, and obsolete variants (full or downsampled) of partitions |
-//! | `inner` | [`StoreInner`](inner::StoreInner), which creates and connects all of the above, and the lock order |
+//! | `expiry` | Deletes spans past their tenant's retention, and obsolete (full or downsampled) partition variants |
+//! | `inner` | `StoreInner`, which creates and connects all of the above, and the lock order |
 //! | `standalone` | The local metadata store, which takes the place of Raft in a standalone store |
 //! | `maintenance` | Retention, gauges and other periodic work |
 //! | `recovery` | Restores a consistent state after a crash or shutdown |

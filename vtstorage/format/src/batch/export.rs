@@ -1,8 +1,8 @@
 //! Encodes rows of a batch as OTLP protobuf, preserving every decoded field. The output is sent to another node, which
 //! appends it to its WAL.
 //!
-//! [`common_model::otlp::encode`] encodes owned spans. A transfer has millions of rows, so this module copies values directly
-//! from the batch without building spans.
+//! [`common_model::otlp::encode`] encodes owned spans. A transfer has millions of rows, so this module copies values
+//! directly from the batch without building spans.
 
 use super::{BatchCell, CellColumn, CellTable, SpanBatch, SpanRow};
 use common_model::otlp::wire::ProtobufReader;

@@ -9,7 +9,7 @@
 //! | `pages` | Decoded column pages and their cache |
 //! | `read` | Reads columns and rows for queries and merges |
 //! | `stored` | The in-memory summary of a block that is not open |
-//! | `usage_items`, `usage`, `usage_cache` | Storage usage: attributes a block's bytes to categories and to groups of rows |
+//! | `usage_items`, `usage`, `usage_cache` | Attributes a block's bytes to usage categories and to groups of rows |
 
 pub mod header;
 pub mod layout;

@@ -150,7 +150,7 @@ proptest! {
                 for span in read_spans(&batch) {
                     prop_assert_eq!(span.start.day(), block.day);
                     let identity = format!("{} {:?}", batch.tenant, span.identity());
-                    let records = sent.get(&identity).expect("a span that was sent");
+                    let records = sent.get(&identity).expect("the span should be one of those sent");
                     let joined = deduplicate(records.clone()).into_iter().map(comparable);
                     prop_assert_eq!(vec![comparable(span)], joined.collect::<Vec<_>>());
                     seen += 1;

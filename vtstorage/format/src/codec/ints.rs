@@ -231,8 +231,8 @@ fn choose_encoding(
         let values: Vec<u64> = sample.concat();
         consider(pco_size(kind, &values)? as f64, IntEncoding::Pco(Vec::new()));
     }
-    // The fallback supports any values in any quantity. Without it, spans with that many events could never be written
-    // to a block.
+    // The fallback supports any values in any quantity. Without it, a stream with more than `MAX_PCO_VALUES` values,
+    // such as the events of a huge span, might have no encoding.
     Ok(best.map_or(IntEncoding::Zstd { min: 0, width: 8 }, |(_, encoding)| encoding))
 }
 

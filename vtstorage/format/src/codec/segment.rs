@@ -370,7 +370,7 @@ mod tests {
         assert_eq!(
             dedicated,
             40 - MAX_SHARED_SEGMENT_BYTES / 300 - 1,
-            "those that are too large to share"
+            "segments that do not fit get their own chunk"
         );
         assert!(chunks.iter().all(|(_, bytes)| bytes.len() <= SEGMENT_BYTES));
         for (segments, page) in streams {

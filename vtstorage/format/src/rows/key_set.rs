@@ -13,8 +13,8 @@ const KEY_OVERHEAD: usize = 48;
 pub enum KeyListing {
     /// The keys of resources, scopes and spans as they were sent, regardless of their values.
     TopLevel,
-    /// The attributes in [`common_plan::query::present_columns`]. Includes the keys of events and links and keys nested in
-    /// maps, but excludes keys without a displayable value.
+    /// The attributes in [`common_plan::query::present_columns`]. Includes the keys of events and links and keys nested
+    /// in maps, but excludes keys without a displayable value.
     Displayed,
 }
 

@@ -1,10 +1,10 @@
 //! The storage format in a bucket. Does no I/O. Objects are read for months after an upgrade, so any change needs a new
 //! [`FORMAT`], and earlier versions must stay readable.
 //!
-//! | Kind | Layout |
-//! |---|---|
-//! | Manifest, partition record | Magic (4 letters), version (4 bytes), the fields in `postcard`, XXH3 of all preceding bytes (8 bytes) |
-//! | Object | Magic (4 letters), version; the streams and the names of each block; the index: block headers and stream lists, trace index pages, the names of all blocks |
+//! - Manifest or partition record: magic (4 letters), version (4 bytes), the fields in `postcard`, XXH3 of all
+//!   preceding bytes (8 bytes).
+//! - Object: magic (4 letters), version; the streams and the names of each block; the index, which holds block headers
+//!   and stream lists, trace index pages, and the names of all blocks.
 //!
 //! A *stream* is a sequence of chunks. A column of a block has one or more, and small columns share some. The *names*
 //! are the services, operations and attribute keys.

@@ -1,6 +1,7 @@
-//! Fetches the columns of blocks for one query. `leaf` reads one chunk at a time, and the latency of a request equals
-//! the transfer time of about a megabyte. So a block that misses the cache is read whole, which reveals the columns
-//! that the query uses. For the blocks expected after it, only these columns are prefetched, many blocks at a time.
+//! Fetches the columns of blocks for one query. The engine reads one chunk at a time, and the latency of a request
+//! equals the transfer time of about a megabyte. So a block that misses the cache is read whole, which reveals the
+//! columns that the query uses. For the blocks expected after it, only these columns are prefetched, many blocks at a
+//! time.
 //!
 //! A *stream* is the unit of download: a column of a block has one or more, and small columns share some.
 

@@ -1,11 +1,11 @@
-//! Queries over cold partitions. Their blocks join the local blocks in one view, which `leaf` executes as usual.
+//! Queries over cold partitions. Their blocks join the local blocks in one view, which the engine executes as usual.
 //!
 //! Requests are slow and cost money. So the data by which blocks are skipped is kept on the node's disk, and many
 //! requests run concurrently.
 //!
 //! | Module | Purpose |
 //! |---|---|
-//! | `source`, `objects` | The bucket as `leaf` sees it during one query |
+//! | `source`, `objects` | The bucket as the engine sees it during one query |
 //! | `columns`, `prefetch` | Which columns of which blocks are requested, and when |
 //! | `requests`, `budget` | The requests of a query, their limit and their cost |
 //! | `caches`, `index_sync` | The node's caches in memory and on disk |
@@ -120,8 +120,8 @@ impl BucketStore {
     /// reads the slots that the extent has in [`COLD_EPOCH`]. A usage query sees only the local store.
     ///
     /// # Errors
-    /// Returns the errors of `leaf`. In addition, the stream yields [`QueryError::Storage`] if data in the bucket is
-    /// unreadable or corrupt, and [`QueryError::Invalid`] if the query needs too many requests.
+    /// Returns the errors of the engine. In addition, the stream yields [`QueryError::Storage`] if data in the bucket
+    /// is unreadable or corrupt, and [`QueryError::Invalid`] if the query needs too many requests.
     pub fn query_within(
         &self,
         engine: &Engine,
@@ -193,7 +193,7 @@ impl BucketStore {
         }
     }
 
-    /// Returns the cold blocks and trace index that `leaf` needs and, for a catalog query, the bucket's part of the
+    /// Returns the cold blocks and trace index that the engine needs and, for a catalog query, the bucket's part of the
     /// result.
     pub(super) async fn prepare_cold_partitions(
         self,

@@ -13,7 +13,7 @@ pub(super) struct QueryObjects {
     pub(super) tenant: TenantId,
     /// The objects that have blocks of the tenant, sorted by id.
     all: Vec<Arc<OpenObject>>,
-    /// True if `leaf` scans blocks in time order instead of the order of the view.
+    /// True if the engine scans blocks in time order instead of the order of the view.
     scans_by_time: bool,
 }
 

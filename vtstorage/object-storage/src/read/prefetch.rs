@@ -1,5 +1,5 @@
-//! Predicts which blocks a query will need next. Does no I/O. `leaf` scans a set of blocks in order, once or several
-//! times, and each such scan is a *pass*. So the neighbors of a needed block are likely to be needed next. A
+//! Predicts which blocks a query will need next. Does no I/O. The engine scans a set of blocks in order, once or
+//! several times, and each such scan is a *pass*. So the neighbors of a needed block are likely to be needed next. A
 //! *guess* is a block that is prefetched for that reason, and a *miss* is a needed block that was neither guessed nor
 //! cached.
 

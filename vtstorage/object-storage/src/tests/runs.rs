@@ -163,7 +163,7 @@ async fn erased_data_is_removed_from_objects_catalogs_and_local_indexes() {
     );
     assert!(
         fixture.query(&bucket, &old, services).await.is_err(),
-        "no cache has the old run"
+        "the old run must not be cached"
     );
 
     let without_tenant = RemovalSpec {

@@ -113,11 +113,14 @@ mod tests {
         assert!(exchange(range(1, 9, 9), AppendEntriesResponse::Conflict));
         assert!(exchange(range(1, 5, 9), AppendEntriesResponse::Success));
         let late = tracker.record_response(node, range(1, 9, 9), false, &AppendEntriesResponse::Conflict);
-        assert!(late && tracker.rolled_back_follower(1).is_none(), "it was sent before");
+        assert!(
+            late && tracker.rolled_back_follower(1).is_none(),
+            "a late response to an earlier request is ignored"
+        );
         assert!(!exchange(range(1, 9, 9), AppendEntriesResponse::Conflict));
         assert!(
             !exchange(range(1, 5, 9), AppendEntriesResponse::Success),
-            "it runs twice"
+            "replication to the follower stays stopped"
         );
         assert_eq!(
             (tracker.rolled_back_follower(1), tracker.rolled_back_follower(2)),
@@ -125,11 +128,14 @@ mod tests {
         );
         tracker.reset(node);
         let late = tracker.record_response(node, range(1, 9, 9), true, &AppendEntriesResponse::Conflict);
-        assert!(late && tracker.rolled_back_follower(1).is_none(), "it begins anew");
+        assert!(
+            late && tracker.rolled_back_follower(1).is_none(),
+            "the reset clears the acknowledged position"
+        );
         assert!(exchange(range(1, 5, 9), AppendEntriesResponse::Success));
         assert!(
             exchange(range(2, 9, 9), AppendEntriesResponse::Conflict),
-            "another leader"
+            "a different term"
         );
         assert_eq!(tracker.rolled_back_follower(1), None);
     }

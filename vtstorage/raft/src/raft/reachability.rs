@@ -117,12 +117,12 @@ mod tests {
         let start = Instant::now();
         let after = |seconds| start + Duration::from_secs(seconds);
         let is_logged = |seconds| tracker.record_failure(node, after(seconds)).is_some();
-        assert!((0..10).all(|second| !is_logged(second)), "it may be starting");
+        assert!((0..10).all(|second| !is_logged(second)), "the node may be starting");
         assert!(is_logged(10) && !is_logged(11), "once");
         assert!(tracker.record_success(node) && !tracker.record_success(node));
         assert!(
             !is_logged(12) && !is_logged(600) && !is_logged(1_200),
-            "an election now and then"
+            "occasional elections are not logged"
         );
     }
 }

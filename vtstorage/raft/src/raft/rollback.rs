@@ -111,11 +111,15 @@ mod tests {
         assert_eq!(next(Some(own_leadership), None), Some(Vote::new(4, 1)));
         assert_eq!(next(Some(Vote::new(2, 1)), Some(own_leadership)), Some(Vote::new(4, 1)));
         let other = Vote::new_committed(4, 2);
-        assert_eq!(next(Some(own_leadership), Some(other)), Some(other), "it follows");
+        assert_eq!(
+            next(Some(own_leadership), Some(other)),
+            Some(other),
+            "the node follows the new leader"
+        );
         assert_eq!(
             next(Some(Vote::new(4, 1)), Some(other)),
             Some(other),
-            "the other has won"
+            "the other node has won the election"
         );
         assert_eq!(next(Some(other), Some(own_leadership)), Some(other));
         assert_eq!(next(None, None), None);

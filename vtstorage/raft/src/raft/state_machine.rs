@@ -1,5 +1,5 @@
 //! The Raft state machine. It applies commands to the cluster state, and persists the state atomically with the last
-//! applied log id. [`common_cluster::apply`] defines the meaning of each command.
+//! applied log id. [`common_cluster::apply()`] defines the meaning of each command.
 
 use super::CommandReply;
 use super::log::{decode, encode, unknown_record_error};

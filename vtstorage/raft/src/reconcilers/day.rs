@@ -135,11 +135,15 @@ mod tests {
         for wrong in [TODAY + 30, 1, u32::MAX] {
             assert_eq!(cluster.reconcile([wrong, TODAY, TODAY], TODAY), TODAY - 2);
         }
-        assert_eq!(cluster.reconcile([TODAY + 30; 3], TODAY), TODAY - 2, "nor do three");
+        assert_eq!(
+            cluster.reconcile([TODAY + 30; 3], TODAY),
+            TODAY - 2,
+            "three wrong clocks delete nothing either"
+        );
         assert_eq!(
             cluster.reconcile([TODAY + 1, TODAY + 1, 1], TODAY),
             TODAY - 1,
-            "age goes on"
+            "retention advances despite one wrong clock"
         );
     }
 
@@ -150,7 +154,7 @@ mod tests {
         assert_eq!(
             cluster.reconcile([TODAY + 14; 3], TODAY),
             TODAY - 2,
-            "a restored backup stays"
+            "downtime alone expires nothing"
         );
         assert_eq!(cluster.reconcile([TODAY + 14; 3], TODAY + 14), TODAY + 12);
     }

@@ -79,7 +79,7 @@ mod tests {
         assert_eq!(
             reconciler.debounce(pressure, |_| true),
             pressure,
-            "a full disk is not waited for"
+            "a full disk is not debounced"
         );
     }
 }

@@ -193,7 +193,7 @@ mod tests {
         state.version = u64::MAX;
         assert!(
             count_hints(&*node.peer(), &state, NodeId(2)).await.is_err(),
-            "it is behind"
+            "the node has not applied the state yet"
         );
     }
 }

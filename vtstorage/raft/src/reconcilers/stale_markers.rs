@@ -119,14 +119,14 @@ mod tests {
         assert!(reconciler.may_get_hints(&member, marker(1, false)));
         assert!(
             !reconciler.may_get_hints(&member, marker(1, true)),
-            "it takes none any more"
+            "a closing marker admits no hints"
         );
         reconciler
             .first_seen
             .insert(member.id, (1, Instant::now() - FIRST_HINT_GRACE_PERIOD));
         assert!(
             !reconciler.may_get_hints(&member, marker(1, false)),
-            "nobody needed one"
+            "no hint arrived within the grace period"
         );
         assert!(
             reconciler.may_get_hints(&member, marker(2, false)),
@@ -135,7 +135,7 @@ mod tests {
         member.hint_holders = Some([NodeId(2)].into());
         assert!(
             !reconciler.may_get_hints(&member, marker(2, false)),
-            "who keeps some is asked"
+            "a hint holder is already registered"
         );
     }
 }

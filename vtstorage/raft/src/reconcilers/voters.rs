@@ -168,8 +168,8 @@ mod tests {
         let voters = set(&[1, 2, 3]);
         let next = |state: &ClusterState, ready: &[u64]| next_voters(state, &voters, &set(ready));
         assert_eq!(next(&drained(3), &[1, 2, 3]), None);
-        assert_eq!(next(&drained(3), &[1, 3]), None, "also when one has crashed");
-        assert_eq!(next(&drained(4), &[1, 2, 3]), None, "the fourth has just come");
+        assert_eq!(next(&drained(3), &[1, 3]), None, "also with a crashed voter");
+        assert_eq!(next(&drained(4), &[1, 2, 3]), None, "the fourth node is not ready yet");
         assert_eq!(next(&drained(4), &[1, 2, 3, 4]), Some(set(&[1, 2, 4])));
         let mut empty = drained(3);
         empty.placement = Placement::new(vec![vec![NodeId(1), NodeId(2)]]);

@@ -27,7 +27,7 @@ async fn restored_nodes_find_each_other_without_contacting_the_original_cluster(
     assert_eq!(
         new.node(0).consensus().leader,
         None,
-        "that of the old cluster is not its own"
+        "the node must not follow the old cluster's leader"
     );
     for index in 1..3 {
         new.start(index).await;

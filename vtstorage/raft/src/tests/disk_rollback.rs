@@ -143,7 +143,10 @@ async fn leader_detects_its_own_rollback() {
     roll_back(&mut cluster, vec![earlier]).await;
     wait_for_detection(&cluster, &[leader], 1).await;
     let state = cluster.node(leader).newest_state().await.unwrap();
-    assert_eq!(state.settings.replication_factor, 3, "nothing is forgotten");
+    assert_eq!(
+        state.settings.replication_factor, 3,
+        "the setting must survive the rollback"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -174,10 +177,10 @@ async fn rollback_of_two_nodes_loses_their_shared_slots_but_not_the_state() {
     roll_back(&mut cluster, earlier).await;
     wait_for_detection(&cluster, &[0, 1], 1).await;
     let state = cluster.node(0).newest_state().await.unwrap();
-    assert!(state.transfers.paused, "nothing is forgotten");
+    assert!(state.transfers.paused, "the pause must survive the rollback");
     assert!(
         !replication_status(&state, &HeartbeatReports::new()).lost.is_empty(),
-        "slots that only these two had"
+        "slots held only by these two nodes are lost"
     );
 }
 

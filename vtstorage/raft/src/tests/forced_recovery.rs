@@ -11,7 +11,7 @@ use tokio::time::timeout;
 async fn wait_for_exit(node: &ClusterNode) -> String {
     timeout(TEST_TIMEOUT, node.failed())
         .await
-        .expect("the node ends in time")
+        .expect("the node should stop before the timeout")
 }
 
 /// Waits until the node exits to switch to a new Raft group, then restarts it as a supervisor would.
@@ -67,10 +67,10 @@ async fn learner_recovers_a_two_node_cluster_without_the_voter() {
     assert_eq!(cluster.node(survivor).cluster(), id);
     assert!(
         result.applied.version > before.version + 100,
-        "programs outside take the state for newer than what they know"
+        "clients must see the recovered state as newer"
     );
     let left_behind = |cluster: &RaftTestCluster| cluster.node(survivor).state().unwrap().tiering.left_behind.len();
-    assert_eq!(left_behind(&cluster), 1, "it may still use the bucket");
+    assert_eq!(left_behind(&cluster), 1, "the lost node may still use the bucket");
 
     replace_disk(&mut cluster, lost);
     cluster.start(lost).await;
@@ -121,7 +121,7 @@ async fn surviving_and_returning_nodes_join_the_new_group() {
     let owners = cluster.node(survivor).state().unwrap().placement.all_owners();
     assert!(
         owners.iter().flatten().all(|owner| remaining.contains(owner)),
-        "nothing is written for lost nodes from the first moment on"
+        "the placement must exclude lost nodes immediately"
     );
     restart_into_new_group(&mut cluster, other).await;
     cluster.node(other).propose(set_replication_factor(3)).await.unwrap();
@@ -181,7 +181,7 @@ async fn forced_recovery_is_canceled_once_the_voters_are_back() {
     let state = wait_for_state(cluster.node(survivor), |state| state.settings.replication_factor == 1).await;
     assert!(
         state.version < result.applied.version + 100,
-        "it has not begun anew: {state:?}"
+        "the forced recovery must be canceled: {state:?}"
     );
     cluster.wait_until_in_sync().await;
 }
@@ -274,7 +274,7 @@ async fn running_node_missed_writes_only_if_clients_know_a_newer_state() {
     survivor.record_client_version(survivor.state().unwrap().version);
     assert!(!survivor.may_have_missed_writes());
     survivor.record_client_version(u64::MAX);
-    assert!(!survivor.may_have_missed_writes(), "nobody can know that");
+    assert!(!survivor.may_have_missed_writes(), "an implausible version is ignored");
     survivor.record_client_version(survivor.state().unwrap().version + 1);
     assert!(survivor.may_have_missed_writes());
 }
@@ -296,7 +296,10 @@ async fn force_recovered_node_rejoins_after_a_network_partition() {
     let branch_state = cluster.node(isolated).newest_state().await.unwrap();
     let id = cluster.node(isolated).id();
     let branch_owners = branch_state.placement.all_owners();
-    assert!(branch_owners.iter().all(|owners| owners.contains(&id)), "it takes all");
+    assert!(
+        branch_owners.iter().all(|owners| owners.contains(&id)),
+        "the recovered node owns all slots"
+    );
     cluster.node(leader).propose(set_replication_factor(3)).await.unwrap();
 
     cluster.net.isolate(&cluster.hosts[isolated].addr, false);
@@ -308,11 +311,14 @@ async fn force_recovered_node_rejoins_after_a_network_partition() {
         let state = wait_for_state(node, |state| !state.rejoined_branches.is_empty()).await;
         assert!(
             state.version > branch_state.version,
-            "whoever knows the other part's state takes this one"
+            "the rejoined state must supersede the branch's state"
         );
-        assert_eq!(state.settings.replication_factor, 3, "the others have gone on");
+        assert_eq!(state.settings.replication_factor, 3, "the majority's settings are kept");
         let written = state.placement.replicas(Slot(0), branch_state.epoch);
-        assert!(written.contains(&id), "what it took is read from it: {written:?}");
+        assert!(
+            written.contains(&id),
+            "the node serves the writes that it accepted: {written:?}"
+        );
     }
     cluster.wait_until_in_sync().await;
     cluster.wait_for_voters(3).await;

@@ -32,10 +32,10 @@ pub(super) async fn wait_for_state(node: &ClusterNode, is_met: impl Fn(&ClusterS
     let met = states.wait_for(|state| state.as_deref().is_some_and(&is_met));
     let state = timeout(TEST_TIMEOUT, met)
         .await
-        .expect("in time")
-        .expect("the node runs")
+        .expect("timed out")
+        .expect("the node should be running")
         .clone();
-    state.expect("there is a state")
+    state.expect("the node should have a state")
 }
 
 /// Polls until a condition holds. For conditions that have no change notification.
@@ -155,7 +155,7 @@ async fn open_when_free(path: &Path) -> RocksDisk {
         opened.lock().is_some()
     })
     .await;
-    opened.into_inner().expect("it is open")
+    opened.into_inner().expect("the store should be open")
 }
 
 /// Returns a loopback address that no other cluster uses, so that nothing takes the port of a node while it is down.
@@ -223,7 +223,7 @@ impl RaftTestCluster {
     }
 
     pub(super) async fn start(&mut self, index: usize) {
-        self.try_start(index).await.expect("the node starts");
+        self.try_start(index).await.expect("the node should start");
     }
 
     pub(super) async fn try_start(&mut self, index: usize) -> std::io::Result<()> {
@@ -269,7 +269,7 @@ impl RaftTestCluster {
     }
 
     pub(super) fn node(&self, index: usize) -> &ClusterNode {
-        self.hosts[index].node.as_ref().expect("the node runs")
+        self.hosts[index].node.as_ref().expect("the node should be running")
     }
 
     pub(super) fn running(&self) -> impl Iterator<Item = &ClusterNode> {
@@ -312,7 +312,7 @@ impl RaftTestCluster {
             found.lock().is_some()
         })
         .await;
-        found.into_inner().expect("a leader")
+        found.into_inner().expect("a leader should be elected")
     }
 
     /// Waits until every running node sees this number of voters and has a state.
@@ -321,8 +321,8 @@ impl RaftTestCluster {
             let waited = node.wait_for_consensus(|view| view.voters.len() == voters && !view.changing);
             timeout(TEST_TIMEOUT, waited)
                 .await
-                .expect("in time")
-                .expect("the consensus runs");
+                .expect("timed out")
+                .expect("Raft should be running");
             wait_for_state(node, |_| true).await;
         }
     }

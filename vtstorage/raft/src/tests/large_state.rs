@@ -61,7 +61,7 @@ async fn rolled_back_node_can_fetch_a_large_state() {
     );
     assert!(
         response_len(RaftMessageKind::Vote).await.is_err(),
-        "other answers stay small"
+        "other responses keep the default size limit"
     );
     server.abort();
 }

@@ -38,7 +38,7 @@ async fn command_rejected_without_a_quorum_is_not_applied_later() {
         for index in others {
             assert!(
                 reason.contains(&cluster.hosts[index].addr),
-                "it names who does not answer: {reason}"
+                "the error must name the unreachable node: {reason}"
             );
         }
     }

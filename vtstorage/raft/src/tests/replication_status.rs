@@ -24,7 +24,7 @@ async fn node_without_a_quorum_reports_it_and_lists_reachable_members() {
     assert_eq!(
         cluster.node(survivor).replication_status(),
         None,
-        "nobody knows how the others stand"
+        "the status is unknown without a quorum"
     );
     let own_id = cluster.node(survivor).id();
     assert_eq!(cluster.node(survivor).reachable_members().await, [own_id].into());

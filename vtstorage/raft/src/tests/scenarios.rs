@@ -78,7 +78,11 @@ pub(super) async fn check_leadership_transfer(kind: TestBackend, voters: usize) 
     cluster.wait_for_voters(voters).await;
     let old = cluster.leader().await;
     let follower = cluster.node((old + 1) % voters);
-    assert_eq!(follower.transfer_leadership().await, None, "it does not lead");
+    assert_eq!(
+        follower.transfer_leadership().await,
+        None,
+        "a follower has no leadership to transfer"
+    );
     let leaving = cluster.node(old);
     // On a busy machine, no node may take over in time. The old leader then keeps leading, and can try again.
     let transfer = async {
@@ -90,13 +94,15 @@ pub(super) async fn check_leadership_transfer(kind: TestBackend, voters: usize) 
             tokio::task::yield_now().await;
         }
     };
-    let new = timeout(TEST_TIMEOUT, transfer).await.expect("another leader");
+    let new = timeout(TEST_TIMEOUT, transfer)
+        .await
+        .expect("the transfer should yield a new leader");
     assert_ne!(new, leaving.id());
     assert_eq!(leaving.consensus().leader, Some(new));
     let result = leaving.propose(set_replication_factor(3)).await.unwrap();
     cluster.kill(old).await;
     let leader = cluster.leader().await;
-    assert_eq!(cluster.node(leader).id(), new, "nobody else was elected");
+    assert_eq!(cluster.node(leader).id(), new, "the leadership must have moved");
     wait_for_state(cluster.node(leader), |state| state.version >= result.applied.version).await;
 }
 

@@ -53,7 +53,11 @@ async fn a_retention_raised_by_flag_is_not_ignored() {
     cluster.restart_with(30 * DAY_SECONDS).await;
     assert_eq!(cluster.retention().await, 60 * DAY_SECONDS);
     cluster.restart_with(7 * DAY_SECONDS).await;
-    assert_eq!(cluster.retention().await, 60 * DAY_SECONDS, "a shorter one waits");
+    assert_eq!(
+        cluster.retention().await,
+        60 * DAY_SECONDS,
+        "a shorter retention needs confirmation"
+    );
     let state = cluster.node(0).newest_state().await.unwrap();
     let pending: Vec<PendingChange> = state.pending_changes().into_keys().collect();
     assert_eq!(

@@ -18,7 +18,9 @@ pub(super) async fn mark_stale_with_hint(target: NodeId, holder: &ClusterNode) -
             }
         }
     };
-    timeout(TEST_TIMEOUT, admitted).await.expect("a hint is kept in time")
+    timeout(TEST_TIMEOUT, admitted)
+        .await
+        .expect("timed out waiting for a hint permit")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

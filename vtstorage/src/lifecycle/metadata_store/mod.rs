@@ -1,6 +1,6 @@
 //! The metadata store holds all lifecycle state: the reference date, retention, the trash, tenants, erasures,
-//! downsampling and tiering. It is a [`ClusterState`] that only commands change, replicated by Raft in a cluster (`raft`)
-//! and kept in one local record by a standalone store (`local`). Jobs and handlers work with either.
+//! downsampling and tiering. It is a [`ClusterState`] that only commands change, replicated by Raft in a cluster
+//! (`raft`) and kept in one local record by a standalone store (`local`). Jobs and handlers work with either.
 
 mod local;
 mod raft;

@@ -1,5 +1,6 @@
 //! Tiered storage on a node: moves old partitions to object storage and manages them there. The list of cold partitions
-//! is replicated metadata ([`common_cluster::TieringState`]); [`vtstorage_object_storage`] writes and reads the objects.
+//! is replicated metadata ([`common_cluster::TieringState`]); [`vtstorage_object_storage`] writes and reads the
+//! objects.
 //!
 //! | Module | Purpose |
 //! |---|---|

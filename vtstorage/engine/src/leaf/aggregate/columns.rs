@@ -1,5 +1,5 @@
 //! Loads the columns that an aggregation reads from one source, each at most once. Aggregate functions see their values
-//! in the display form that [`common_plan::query::field_text`] defines.
+//! in the display form that [`common_plan::query::field_text()`] defines.
 
 use super::matched_rows::MatchedRows;
 use crate::leaf::filter::ColumnReuse;

@@ -1,6 +1,6 @@
 //! Columnar filter evaluation: finds the rows of a block or head batch that match a plan's filter.
-//! [`common_plan::query::eval`] defines the semantics. Here the filter is compiled once per query and reads as little as
-//! possible from each source: statistics first, then the cheapest column, then each further column for the remaining
+//! [`common_plan::query::eval`] defines the semantics. Here the filter is compiled once per query and reads as little
+//! as possible from each source: statistics first, then the cheapest column, then each further column for the remaining
 //! rows only.
 
 mod column_reuse;

@@ -54,7 +54,7 @@ async fn corrupt_blocks_are_restored_from_a_replica_without_duplicates() {
     wait_for_scrub(&engine).await;
     assert!(
         Leaf(&engine).digest(Extent::all(SLOTS)).await.is_err(),
-        "a digest of the rest is none"
+        "a digest of incomplete data must fail"
     );
     let view = engine.view();
     repair(&engine, &replica, 1).await;
@@ -90,7 +90,10 @@ async fn partition_with_corrupt_index_is_served_from_blocks_and_rebuilt() {
     repair(&engine, &replica, 1).await;
     engine.force_flush().await.unwrap();
     assert_eq!(query_all_spans(&engine, false).await.unwrap(), (all, false));
-    assert!(!preserves_corrupt_files(&engine, day), "the damaged files are gone");
+    assert!(
+        !preserves_corrupt_files(&engine, day),
+        "the corrupt files must be deleted"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -124,7 +127,7 @@ async fn lost_wal_spans_are_restored_from_a_replica_without_duplicates() {
                 .unwrap();
             (state, fetched) = (after, fetched + spans);
         }
-        assert_eq!(fetched == 0, attempt > 0, "what is here is not stored again");
+        assert_eq!(fetched == 0, attempt > 0, "existing spans must not be stored again");
     }
     engine.mark_repaired(lost).await.unwrap();
     assert!(!engine.has_corruption_in(TimeRange::ALL, None));

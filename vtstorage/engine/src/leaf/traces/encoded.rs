@@ -121,9 +121,9 @@ mod tests {
             (0..locations.len()).collect::<Vec<_>>()
         );
         for part in &parts {
-            assert_eq!(locations[part.start].2, 0, "a trace begins");
+            assert_eq!(locations[part.start].2, 0, "each part starts with a new trace");
             assert!(part.end == locations.len() || part.len() > ROWS_PER_PART);
         }
-        assert_eq!(super::split_into_parts(&[]).len(), 1, "an answer has a part");
+        assert_eq!(super::split_into_parts(&[]).len(), 1, "an empty result has one part");
     }
 }

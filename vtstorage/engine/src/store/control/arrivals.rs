@@ -65,7 +65,11 @@ mod tests {
     fn first_block_is_the_last_entry_at_or_before_the_time() {
         let arrivals = ArrivalIndex::default();
         let time = |minute: u64| UnixNanos::from_secs(minute * 60);
-        assert_eq!(arrivals.first_block(time(5)), BlockId(0), "nothing is known");
+        assert_eq!(
+            arrivals.first_block(time(5)),
+            BlockId(0),
+            "no arrivals are recorded yet"
+        );
         for (minute, block) in [(10, 3), (20, 8)] {
             arrivals.restore(time(minute), BlockId(block));
         }

@@ -30,10 +30,10 @@ pub(crate) fn spawn(work: impl FnOnce() + Send + 'static) -> Result<(), StorageE
     started.map(|_| ()).map_err(thread_spawn_error)
 }
 
-/// Like [`spawn`], but waits for the result.
+/// Like `spawn`, but waits for the result.
 ///
 /// # Errors
-/// The errors of `work` and of [`spawn`].
+/// The errors of `work` and of `spawn`.
 pub async fn run<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, StorageError> + Send + 'static,
 ) -> Result<T, StorageError> {
@@ -68,7 +68,7 @@ mod tests {
         let niceness = || rustix::process::getpriority_process(None).unwrap();
         let before = niceness();
         assert_eq!(run(move || Ok(niceness())).await.unwrap(), before.max(NICENESS));
-        assert_eq!(niceness(), before, "others are as they were");
+        assert_eq!(niceness(), before, "the caller's priority must not change");
         assert!(matches!(
             run::<()>(|| Err(StorageError::Closed)).await,
             Err(StorageError::Closed)

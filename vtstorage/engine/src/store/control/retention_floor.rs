@@ -1,7 +1,7 @@
 //! The store's copy of the retention state: the reference date, the first visible day, and the trash before it. The
 //! cluster or the standalone metadata store decides them. A cluster member that is short of disk space does not drop a
-//! partition on its own, because its replicas would diverge. It asks the cluster to retain less, and then all nodes drop
-//! the partition.
+//! partition on its own, because its replicas would diverge. It asks the cluster to retain less, and then all nodes
+//! drop the partition.
 //!
 //! Tenants may have their own retention. Operations on whole partitions follow the tenant with the longest one.
 

@@ -53,7 +53,10 @@ mod tests {
         let signal = WorkerSignal::default();
         signal.raise();
         assert!(signal.wait(Duration::from_secs(3600)));
-        assert!(signal.wait(Duration::ZERO), "not raised again, not stopped");
+        assert!(
+            signal.wait(Duration::ZERO),
+            "the signal was neither raised again nor stopped"
+        );
         signal.stop();
         assert!(!signal.wait(Duration::from_secs(3600)));
     }

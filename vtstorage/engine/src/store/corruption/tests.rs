@@ -24,7 +24,7 @@ async fn assert_complete_or_reported(engine: &Engine, expected: &BTreeSet<String
             Ok((found, true)) => {
                 assert!(
                     partial && found.is_subset(expected),
-                    "{label}: other spans than were written"
+                    "{label}: found spans that were never written"
                 );
             }
             Err(QueryError::Unavailable(_)) => assert!(!partial, "{label}"),
@@ -97,7 +97,7 @@ async fn random_bit_flips_never_cause_silently_wrong_results() {
     // The counts vary: they depend on which bits flip, and on how RocksDB distributed the data over its files.
     assert!(
         opened > 10 && found > 5,
-        "{opened} of 60 opened, damage was found in {found}"
+        "{opened} of 60 opened, {found} reported corruption"
     );
 }
 
@@ -116,7 +116,7 @@ async fn scrubber_quarantines_corrupt_blocks_across_restarts() {
             .all(|part| part.block.is_some() && part.epoch == Some(0))
     );
     let rest: u64 = engine.view().blocks().map(|block| u64::from(block.summary.rows)).sum();
-    assert!((400..2_000).contains(&rest), "the rest is served: {rest}");
+    assert!((400..2_000).contains(&rest), "the intact spans are served: {rest}");
     let yesterday = TimeRange::new(
         common_model::time::UnixNanos(noon().0 - NANOS_PER_DAY),
         common_model::time::UnixNanos(noon().0 - NANOS_PER_DAY / 2 - 1),
@@ -134,7 +134,7 @@ async fn scrubber_quarantines_corrupt_blocks_across_restarts() {
     assert_eq!(
         engine.corrupt_parts(),
         corrupt_parts,
-        "it is known without being looked for"
+        "known corruption is reported without a scrub"
     );
     assert_eq!(
         engine

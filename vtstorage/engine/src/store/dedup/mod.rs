@@ -1,7 +1,7 @@
 //! Deduplication on write. It keeps one record of each span visible, so that queries do not have to check for
 //! duplicates. When a batch arrives, the other records of its duplicate candidates are looked up (`find`), and the rule
-//! in `common_model::span::dedup` decides which record stays. The others are *superseded*: queries skip their rows from then
-//! on. If no single record is complete, the merged span is stored next to the batch.
+//! in `common_model::span::dedup` decides which record stays. The others are *superseded*: queries skip their rows from
+//! then on. If no single record is complete, the merged span is stored next to the batch.
 //!
 //! Records from different epochs are compared only if those epochs are always read, moved and dropped together
 //! (`policy::epoch_groups`). The span is then stored under the earliest of them. As a result, replicas hold the same

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use vtstorage_format::block::CatalogEntry;
 
-/// When a span name was first and last seen, in nanoseconds. The times are rounded outward to [`SEEN_RESOLUTION`],
+/// When a span name was first and last seen, in nanoseconds. The times are rounded outward to `SEEN_RESOLUTION`,
 /// because exact times would have to be rewritten on every flush.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SeenInterval {

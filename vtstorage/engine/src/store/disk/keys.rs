@@ -5,8 +5,9 @@
 //! | `default` | `mflushed`, `mnext_block` | last flushed WAL sequence number, next block id: u64 |
 //! | `default` | `mdisk_limits` | version, percent u8, bytes u64: the disk usage limits in effect |
 //! | `default` | `mlifecycle` | JSON: the lifecycle state of a standalone store, see `standalone::record` |
-//! | `default` | `mtoday`, `mretention`, `mbin`, `mtenants`, `merasures`, `mkeeping`, `mbucket` | the same up to commit f98425a6, see `standalone::migration` |
-//! | `default` | `mspared` | day u64: while earlier partitions exist, the trash does not count toward the disk usage limits |
+//! | `default` | `mtoday`, `mretention`, `mbin`, `mtenants` | legacy lifecycle records, see `standalone::migration` |
+//! | `default` | `merasures`, `mkeeping`, `mbucket` | more legacy lifecycle records |
+//! | `default` | `mspared` | day u64: while earlier partitions exist, the trash is exempt from the disk usage limits |
 //! | `default` | `mlog_mark` | number and time of the last sync marker: u64, u64 |
 //! | `default` | `ma` time u64 | the first block created from that time on: u64 |
 //! | `default` | `mthinned` | JSON: the days whose full variant this store has started to delete |
@@ -19,7 +20,7 @@
 //! | `default` | `q` hour u64 | version, the query CPU time of each tenant: see `usage::cpu_records` |
 //! | `default` | `u` day u32, block u64 | empty: the block has chunks but no header |
 //! | `wal`, `quarantine` | sequence u64 | WAL record |
-//! | `seen` | bucket u64, request id u128, then epoch u32 and lowest slot u16 unless the whole request is stored here | slots |
+//! | `seen` | bucket u64, request id u128, then epoch u32 and lowest slot u16 if only a part is stored here | slots |
 //! | `hints` | target u64, number u64 | hint record |
 //! | `hint_index` | target u64, number u64 | version, bytes u32, time received u64 |
 //! | `events` | number u64 | version, tenant u64, detached events in OTLP |
@@ -27,7 +28,7 @@
 //! | `index@…` | `h` block u32 | version, size of the chunks u32, block header |
 //! | `index@…` | `s` block u32 | version, bitmap of the superseded rows in u64 words |
 //! | `index@…` | `t` tenant u64, trace hash u64, block u32 | empty |
-//! | `index@…` | `w` block u32 | version, the size breakdown of a large block: see `block::usage` |
+//! | `index@…` | `w` block u32 | version, a large block's size breakdown: see `vtstorage_format::block::usage` |
 //! | `index@…` | `n` tenant u64, kind u32, length of service u32, service, name | version, first u64, last u64 |
 
 use super::catalog::{SeenInterval, SpanName};

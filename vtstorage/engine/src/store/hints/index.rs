@@ -188,7 +188,7 @@ mod tests {
         let mut index = HintIndex::default();
         index.restore(A, 7, entry(10));
         assert_eq!(index.reserve(A, 20, 30), Some(8));
-        assert_eq!(index.reserve(A, 1, 30), None, "what is being stored takes room");
+        assert_eq!(index.reserve(A, 1, 30), None, "pending writes count toward the limit");
         assert_eq!(index.count(A), HintCount { hints: 2, bytes: 30 });
         index.release(A, 20);
         assert_eq!(index.reserve(A, 15, 30), Some(9));

@@ -124,9 +124,13 @@ async fn unreadable_hint_is_kept_and_does_not_block_others() {
     assert_eq!(
         hints.read_oldest(NODE_A, 0, 1).await.unwrap()[0].write,
         replica_write(1),
-        "what cannot be read is passed over"
+        "unreadable hints are skipped"
     );
-    assert_eq!(hints.count(NODE_A).hints, 4, "the node does not have them");
+    assert_eq!(
+        hints.count(NODE_A).hints,
+        4,
+        "unreadable hints still count as undelivered"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

@@ -490,8 +490,8 @@ mod tests {
                 .map(|head| (head.last_sequence, head.rows, head.wal_bytes)),
             Some((2, 9, 14))
         );
-        assert!(append(&heads, 8), "10 rows are full");
-        assert!(append(&heads, 25), "a large batch is alone");
+        assert!(append(&heads, 8), "10 rows fill the head");
+        assert!(append(&heads, 25), "a large batch gets its own head");
         assert_eq!(rows(&heads.view()), 44);
         assert_eq!(heads.head_stats().rows, 44);
         let first = heads.first_sealed().unwrap();
@@ -508,7 +508,7 @@ mod tests {
         let heads = HeadManager::new(1, LIMITS, 100, BTreeMap::new());
         assert_eq!(heads.append(batch(9), 1, Err, no_dedup), Err(1));
         assert_eq!(rows(&heads.view()), 0);
-        assert!(!append(&heads, 9), "its rows were given back");
+        assert!(!append(&heads, 9), "the failed batch must release its rows");
         assert_eq!(heads.seal(), Some(2));
         assert!(!heads.seal_if_older(Duration::ZERO), "there is nothing to seal");
         assert_eq!(heads.seal(), Some(2));
@@ -564,7 +564,11 @@ mod tests {
         while let Some(head) = heads.first_sealed() {
             let batches = head.list.iter().count() as u64;
             assert!(head.rows <= LIMITS.rows);
-            assert_eq!(head.last_sequence - before, batches, "no sequence is in a later head");
+            assert_eq!(
+                head.last_sequence - before,
+                batches,
+                "a sealed head has no sequence gaps"
+            );
             before = head.last_sequence;
             heads.install(BTreeMap::new(), Some(&head));
         }

@@ -17,8 +17,8 @@ pub(crate) fn headroom(total: u64, max_percent: u8) -> u64 {
     }
 }
 
-/// Upper bound for the free space that the trash must leave. At any ingestion rate, it lasts until a cluster has
-/// emptied the trash.
+/// Upper bound for the free space that the trash must leave. This much space lasts, at any ingestion rate, until a
+/// cluster has emptied the trash.
 const MAX_TRASH_MARGIN_BYTES: u64 = 2 << 30;
 
 /// Returns how many more bytes must be free for the trash to be kept, if writes are rejected below `floor` free bytes.
@@ -78,7 +78,7 @@ mod tests {
             total: 1_000,
         };
         let limit = |limits| compute_capacity(disk, 300, 100, limits, 150).limit_bytes;
-        assert_eq!(limit(NO_LIMITS), 650, "200 are others'");
+        assert_eq!(limit(NO_LIMITS), 650, "unrelated files take 200 bytes");
         let percent = DiskUsageLimits {
             max_percent: 70,
             ..NO_LIMITS

@@ -364,7 +364,11 @@ mod tests {
             max_percent: 0,
         };
         assert_eq!(evictions(bytes(450), 0), Ok(vec![104, 105]));
-        assert_eq!(evictions(bytes(1), 0), Ok(vec![104, 105, 106, 107]), "two stay");
+        assert_eq!(
+            evictions(bytes(1), 0),
+            Ok(vec![104, 105, 106, 107]),
+            "two partitions stay"
+        );
     }
 
     #[test]
@@ -412,7 +416,7 @@ mod tests {
         assert_eq!(
             EvictionPlanner::default().select_evictions(PERCENT, usage(&days, 0)),
             Ok(vec![107]),
-            "700 of others, 300 of ours"
+            "700 bytes of unrelated files, 300 of partitions"
         );
         assert_eq!(
             EvictionPlanner::default().select_evictions(PERCENT, usage(&days[1..], 0)),
@@ -432,7 +436,11 @@ mod tests {
         };
         // 600 bytes of partitions and 350 of unrelated files.
         assert_eq!(evictions(100, 50), Ok(vec![]));
-        assert_eq!(evictions(250, 50), Ok(vec![104]), "all have 250");
+        assert_eq!(
+            evictions(250, 50),
+            Ok(vec![104]),
+            "unrelated files take 25% on all nodes"
+        );
         assert_eq!(evictions(900, 50), Ok(vec![104, 105]));
     }
 
@@ -457,7 +465,7 @@ mod tests {
             assert_eq!(
                 planner.select_evictions(PERCENT, usage(&days, 100)),
                 Ok(vec![104]),
-                "it is still there"
+                "the partition has not been dropped yet"
             );
         }
         for _ in 0..2 {

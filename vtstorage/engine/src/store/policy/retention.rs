@@ -63,7 +63,11 @@ mod tests {
     fn a_partition_is_retained_until_all_of_it_has_expired() {
         assert_eq!(window(at(108, 0), 108).first_day, 100);
         assert_eq!(window(at(108, 2), 108).first_day, 101);
-        assert_eq!(window(at(138, 2), 108).first_day, 100, "not by a clock that is ahead");
+        assert_eq!(
+            window(at(138, 2), 108).first_day,
+            100,
+            "a clock that is ahead expires nothing more"
+        );
     }
 
     #[test]

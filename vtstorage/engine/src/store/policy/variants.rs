@@ -128,7 +128,10 @@ mod tests {
             downsampling: downsampling.into(),
             permanently_downsampled: is_permanent.then_some(5).into_iter().collect(),
         };
-        assert!(!variants.for_day(5).is_obsolete(Epoch(4)), "it was never judged");
+        assert!(
+            !variants.for_day(5).is_obsolete(Epoch(4)),
+            "a later epoch was never downsampled"
+        );
         let split_brain_rows =
             [Epoch(4), Epoch(4).downsampled()].map(|epoch| variants.includes(VariantSelector::Visible, 5, epoch));
         assert!(is_permanent || split_brain_rows == [true, false]);

@@ -12,8 +12,8 @@
 //! | `flush.chunk`, `flush.chunks` | The WAL, and chunks with an orphan marker | Chunks deleted, WAL replayed |
 //! | `flush.committed`, `flush.done` | Complete blocks; the WAL starts after them | Blocks loaded |
 //! | `merge.chunks` | The old blocks, and chunks with an orphan marker | Chunks deleted |
-//! | `merge.committed`, `merge.delete` | The new blocks, and the old blocks' chunks with orphan markers | Old chunks deleted |
-//! | `partition.recorded`, `.half_made`, `.made` | An empty partition in state `Creating` | Removed; the flush recreates it |
+//! | `merge.committed`, `merge.delete` | The new blocks, and old chunks with orphan markers | Old chunks deleted |
+//! | `partition.recorded`, `.half_made`, `.made` | An empty partition in state `Creating` | Removed, later recreated |
 //! | `partition.drop_recorded`, `.half_dropped` | A partition in state `Dropping` | The drop is completed |
 
 mod blocks;

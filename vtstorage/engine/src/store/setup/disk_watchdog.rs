@@ -218,7 +218,7 @@ mod tests {
     fn wait_until(mut condition: impl FnMut() -> bool) {
         let deadline = Instant::now() + Duration::from_secs(60);
         while !condition() {
-            assert!(Instant::now() < deadline, "not so in time");
+            assert!(Instant::now() < deadline, "timed out waiting for the condition");
             thread::sleep(Duration::from_millis(1));
         }
     }

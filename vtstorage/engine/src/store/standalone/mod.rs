@@ -1,9 +1,9 @@
 //! The metadata store of a standalone store. It holds the [`ClusterState`] of a cluster of one member, changes it with
-//! the same [`ClusterState::apply`] as Raft does, and keeps it in one `record`. It is part of the store so that snapshots contain it,
-//! and so that the maintenance thread can free disk space without waiting for another task.
+//! the same [`ClusterState::apply`] as Raft does, and keeps it in one `record`. It is part of the store so that
+//! snapshots contain it, and so that the maintenance thread can free disk space without waiting for another task.
 //!
 //! Each change is computed on a copy, persisted, applied to the rest of the store, and published, in this order. So
-//! nothing is deleted on the basis of a state that a crash could take back. A full disk is the only exception.
+//! nothing is deleted on the basis of a state that a crash could undo. A full disk is the only exception.
 
 mod migration;
 mod record;

@@ -121,7 +121,7 @@ async fn separate_records_are_replaced_by_one_that_earlier_releases_refuse() {
         let remaining = SEPARATE_RECORDS.into_iter().filter_map(|key| stored(&engine, key));
         assert_eq!(remaining.collect::<Vec<_>>(), [br#"{"format":2}"#]);
         engine.maintain().await.unwrap();
-        assert_eq!(engine.stats().partitions, 1, "it is in the trash");
+        assert_eq!(engine.stats().partitions, 1, "the partition is in the trash");
     }
 }
 

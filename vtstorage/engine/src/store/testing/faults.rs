@@ -30,7 +30,7 @@ pub async fn query_all_spans(engine: &Engine, allow_partial: bool) -> Result<(BT
                 panic!("no spans")
             };
             for span in spans {
-                assert!(found.insert(format!("{span:?}")), "a span comes twice");
+                assert!(found.insert(format!("{span:?}")), "duplicate span");
             }
         }
     }

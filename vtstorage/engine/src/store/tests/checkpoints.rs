@@ -57,7 +57,7 @@ async fn checkpoint_is_unaffected_by_later_changes() {
     engine.checkpoint(copy.join("data")).await.unwrap();
     assert!(
         engine.checkpoint(copy.join("data")).await.is_err(),
-        "it is there already"
+        "the target already exists"
     );
     write(&engine, message("shop", spans(300, 300, 7))).await.unwrap();
     engine.force_flush().await.unwrap();
@@ -65,7 +65,7 @@ async fn checkpoint_is_unaffected_by_later_changes() {
     engine.shutdown().await.unwrap();
     assert!(
         engine.checkpoint(dir.path().join("late")).await.is_err(),
-        "it is shut down"
+        "the engine is shut down"
     );
     drop(engine);
     std::fs::remove_dir_all(dir.path().join("store")).unwrap();

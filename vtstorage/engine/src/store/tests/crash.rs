@@ -81,7 +81,7 @@ async fn no_span_is_lost_or_duplicated_at_any_failpoint() {
             for round in 0..2 {
                 let engine = open(dir.path(), &[]);
                 let counts = counts(&engine.view());
-                assert!(counts.values().all(|n| *n == 1), "{label}: a span is there twice");
+                assert!(counts.values().all(|n| *n == 1), "{label}: duplicate span");
                 let id = |s: &TestSpan| (trace_id(s.trace), SpanId((s.span + 1).to_be_bytes()));
                 let days = engine.view().partitions().map(|p| p.day).collect::<Vec<_>>();
                 // The clock is back at noon of `TODAY`, so the partition's spans that remain in the WAL recreate it.
@@ -99,7 +99,7 @@ async fn no_span_is_lost_or_duplicated_at_any_failpoint() {
                 let known = outcome.attempted.iter().map(id).collect::<BTreeSet<_>>();
                 assert!(
                     counts.keys().all(|id| known.contains(id)),
-                    "{label}: a span that nobody wrote"
+                    "{label}: found a span that was never written"
                 );
                 assert_consistent(&engine);
                 assert_indexed(&engine, [0, 1, 4, 40]);
@@ -149,7 +149,10 @@ async fn unreadable_wal_record_is_quarantined() {
         "{missing:?}"
     );
     engine.mark_repaired(missing).await.unwrap();
-    assert!(!engine.has_corruption_in(TimeRange::ALL, None), "it is here again");
+    assert!(
+        !engine.has_corruption_in(TimeRange::ALL, None),
+        "the repair must clear the corruption"
+    );
     drop(engine);
     assert!(!open(dir.path(), &[]).has_corruption_in(TimeRange::ALL, None));
 }

@@ -164,7 +164,7 @@ async fn views_have_no_duplicates_during_concurrent_writes_flushes_and_merges() 
         let (flushed, merged) = tokio::join!(engine.force_flush(), engine.force_merge());
         flushed.and(merged).unwrap();
         let ids: Vec<SpanId> = visible_spans(&engine.view()).iter().map(|span| span.span_id).collect();
-        assert!(ids.is_sorted_by(|a, b| a < b), "a span is there twice");
+        assert!(ids.is_sorted_by(|a, b| a < b), "duplicate span");
     }
     let whole = sorted_spans((0..SPANS).map(|number| parts_and_whole(number)[2].clone()).collect());
     assert_eq!(visible_spans(&engine.view()), whole);

@@ -88,7 +88,7 @@ async fn store_resumes_or_fails_after_a_flush_on_a_full_disk() {
     disk.free_space();
     let deadline = Instant::now() + Duration::from_secs(120);
     while !engine.has_failed() && write(&engine, message("shop", spans(10, 10, 2))).await.is_err() {
-        assert!(Instant::now() < deadline, "it neither goes on nor ends");
+        assert!(Instant::now() < deadline, "the store neither resumed nor failed");
         // This call may be the one that detects RocksDB's permanent failure.
         let _ = engine.maintain().await;
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -136,7 +136,7 @@ async fn merge_that_failed_on_a_full_disk_is_retried() {
             // RocksDB only continues after it is reopened, which also resets the record of failed merges.
             return;
         }
-        assert!(Instant::now() < deadline, "it neither goes on nor ends");
+        assert!(Instant::now() < deadline, "the store neither resumed nor failed");
         engine.maintain().await.unwrap();
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
@@ -161,7 +161,7 @@ async fn partition_creation_that_failed_on_a_full_disk_is_retried() {
     // RocksDB may have partly created the partition, and cleans that up only when reopened. In that case the process
     // exits.
     while engine.force_flush().await.is_err() && !engine.has_failed() {
-        assert!(Instant::now() < deadline, "it neither goes on nor ends");
+        assert!(Instant::now() < deadline, "the store neither resumed nor failed");
         engine.maintain().await.unwrap();
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
@@ -193,7 +193,11 @@ async fn partition_dropped_on_a_full_disk_stays_dropped() {
     drop(view);
     // There may be no space to record the drop.
     let _ = engine.inner.blocks.purge();
-    assert_eq!(engine.inner.rocks.partition_families().len(), 2, "those of today");
+    assert_eq!(
+        engine.inner.rocks.partition_families().len(),
+        2,
+        "only today's column families exist"
+    );
     disk.free_space();
     drop(engine);
     let engine = open(&path, &[]);

@@ -58,7 +58,7 @@ async fn full_heads_are_flushed() {
     for writer in writers.collect::<Vec<_>>() {
         writer.await.unwrap();
     }
-    assert!(engine.stats().rows > 0, "nobody asked for a flush");
+    assert!(engine.stats().rows > 0, "the head must be flushed automatically");
     assert_contains_exactly(&engine.view(), spans(0, 10_000, 3));
     engine.force_flush().await.unwrap();
     assert_contains_exactly(&engine.view(), spans(0, 10_000, 3));
@@ -87,7 +87,7 @@ async fn permanent_write_failure_marks_the_store_as_failed() {
     std::fs::write(&data, "no directory").unwrap();
     engine.force_flush().await.unwrap_err();
     let reason = tokio::time::timeout(Duration::from_secs(60), engine.wait_for_failure()).await;
-    let reason = reason.expect("the store says that it has failed").to_string();
+    let reason = reason.expect("the store should report its failure").to_string();
     assert!(reason.contains("not a directory"), "{reason}");
     assert!(engine.has_failed());
 }

@@ -162,7 +162,7 @@ async fn view_outlives_blocks(flag: &str) {
     };
     assert!(
         found.iter().any(contains_trace),
-        "the index has forgotten this block, the view has not"
+        "the view must find a block that has left the index"
     );
     drop((old, found));
     engine.maintain().await.unwrap();

@@ -47,7 +47,7 @@ async fn spans_are_visible_immediately_and_after_flush_and_restart() {
     assert_indexed(&engine, [0, 50, 71, 5_000]);
     drop(engine);
     let engine = open(dir.path(), &[]);
-    assert_eq!(engine.stats().head_rows, 0, "nothing is left in the log");
+    assert_eq!(engine.stats().head_rows, 0, "the WAL must be fully flushed");
     assert_consistent(&engine);
     assert_contains_exactly(&engine.view(), spans(0, 700, 7));
     let partition = engine.view().partitions().next().unwrap().clone();

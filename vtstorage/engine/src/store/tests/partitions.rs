@@ -210,7 +210,7 @@ async fn retention_resumes_after_long_downtime_only_when_new_spans_arrive() {
     env.set_day(TODAY + 14);
     let engine = env.open(dir.path(), &[]);
     env.wait_out_clock_jump(&engine).await;
-    assert_eq!(visible_days(&engine).len(), 5, "as a restored backup stays");
+    assert_eq!(visible_days(&engine).len(), 5, "downtime alone expires nothing");
     let new = spans(100, 10, 4).map(|s| TestSpan {
         start: UnixNanos(s.start.0 + 14 * NANOS_PER_DAY),
         ..s
@@ -381,7 +381,7 @@ async fn cluster_nodes_evict_partitions_only_by_agreement() {
         assert_eq!(
             (visible_days(engine).len(), query_span_count(engine).await),
             (5, 50),
-            "nobody drops a day alone"
+            "a cluster node must not drop partitions on its own"
         );
     }
     assert_eq!(
@@ -398,7 +398,7 @@ async fn cluster_nodes_evict_partitions_only_by_agreement() {
         let old = write(engine, message("shop", spans_over_days(4, 10))).await;
         assert!(matches!(old, Err(WriteError::Invalid(_))), "{old:?}");
         engine.maintain().await.unwrap();
-        assert_eq!(engine.stats().partitions, 2, "the others are deleted");
+        assert_eq!(engine.stats().partitions, 2, "the other partitions are deleted");
         // An operator reverts it: deleted data stays deleted, but spans for those days are accepted again.
         engine.retain_from(TODAY - 9, Some(TODAY));
         assert_eq!(query_span_count(engine).await, 20);
@@ -438,5 +438,5 @@ async fn store_becomes_read_only_on_low_disk_space_and_recovers_automatically() 
     drop(engine);
     env.disk.lock().free = 0;
     let engine = env.open(dir.path(), &[]);
-    assert!(engine.stats().read_only, "known from the start");
+    assert!(engine.stats().read_only, "read-only right after startup");
 }

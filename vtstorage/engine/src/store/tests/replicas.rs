@@ -270,7 +270,7 @@ async fn no_acknowledged_span_is_lost_or_duplicated_at_any_failpoint() {
         }
         let engine = open(dir.path(), &[]);
         let stored = counts(&engine.view());
-        assert!(stored.values().all(|n| *n == 1), "{point:?}: a span is there twice");
+        assert!(stored.values().all(|n| *n == 1), "{point:?}: duplicate span");
         for span in &acknowledged {
             let id = (
                 trace_id(span.trace),

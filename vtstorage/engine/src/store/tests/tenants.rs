@@ -93,7 +93,10 @@ async fn stored_rows(engine: &Engine) -> u64 {
         {
             return engine.stats().rows;
         }
-        assert!(Instant::now() < deadline, "files are not rewritten");
+        assert!(
+            Instant::now() < deadline,
+            "timed out waiting for the files to be rewritten"
+        );
     }
 }
 
@@ -191,7 +194,7 @@ async fn exports_and_digests_match_before_and_after_expired_rows_are_deleted() {
     let target = env.open(dirs[1].path(), &[]);
     let digests = async |engine: &Engine| Leaf(engine).digest(Extent::all(16)).await.unwrap();
     let spans = async |engine: &Engine| digests(engine).await.values().map(|slot| slot.spans).sum::<u64>();
-    assert_eq!(spans(&source).await, 120, "the bin counts");
+    assert_eq!(spans(&source).await, 120, "spans in the trash are counted");
     let state = source.standalone_state();
     let general = state.default_retention();
     let mut tenants = common_cluster::TenantOverrides::clone(&state.tenants);
@@ -229,7 +232,7 @@ async fn exports_and_digests_match_before_and_after_expired_rows_are_deleted() {
     assert_eq!((source.stats().rows, target.stats().rows), (120, 113));
     assert_eq!(digests(&source).await, digests(&target).await);
     let known = Leaf(&source).known_spans(TODAY - 3, Extent::all(16)).await.unwrap();
-    assert_eq!(known.len(), 20, "a repair asks for nothing else");
+    assert_eq!(known.len(), 20, "a repair covers only retained spans");
     drop(release);
     holder.join().unwrap();
     source.force_flush().await.unwrap();

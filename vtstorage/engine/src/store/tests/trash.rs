@@ -158,12 +158,12 @@ async fn trash_is_emptied_before_the_disk_is_full() {
     engine.set_retention(SECONDS_PER_DAY).await.unwrap();
     assert!(
         engine.disk_capacity(0).data_bytes < initial_capacity.data_bytes / 2,
-        "no slot is moved for the trash"
+        "the trash must not cause rebalancing"
     );
     let snapshot = dir.path().join("snapshot");
     engine.checkpoint(snapshot.clone()).await.unwrap();
     env.disk.lock().free = 1 << 30;
-    assert_eq!(visible_and_stored(&engine).await, (2, 6), "it would free nothing");
+    assert_eq!(visible_and_stored(&engine).await, (2, 6), "eviction would free nothing");
     std::fs::remove_dir_all(snapshot).unwrap();
     assert_eq!(visible_and_stored(&engine).await, (2, 2));
 }
@@ -177,7 +177,11 @@ async fn disk_limit_evicts_only_what_it_needs_from_trash_and_no_visible_partitio
     let limit = limit_for(&engine, 4);
     drop(engine);
     let engine = env.open(dir.path(), &[&limit]);
-    assert_eq!(visible_and_stored(&engine).await, (3, 6), "it is new");
+    assert_eq!(
+        visible_and_stored(&engine).await,
+        (3, 6),
+        "a new limit evicts nothing yet"
+    );
     engine.confirm_limits().await.unwrap();
     assert_eq!(visible_and_stored(&engine).await, (3, 4));
 }

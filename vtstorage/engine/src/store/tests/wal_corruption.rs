@@ -53,11 +53,14 @@ async fn bit_flip_in_the_log_loses_only_affected_records() {
             "{} of {total} are left",
             recovered.len()
         );
-        assert!(reports_missing_data(&engine), "what is missing is noticed");
+        assert!(reports_missing_data(&engine), "the loss must be detected");
         let day_before = UnixNanos(noon().0 - 2 * NANOS_PER_DAY);
         assert!(!engine.has_corruption_in(TimeRange::new(day_before, day_before), None));
         drop(engine);
-        assert!(reports_missing_data(&open(copied.path(), &[])), "and not forgotten");
+        assert!(
+            reports_missing_data(&open(copied.path(), &[])),
+            "the loss must be remembered after a restart"
+        );
     }
 }
 
@@ -80,7 +83,7 @@ async fn store_opens_despite_bit_flip_in_an_older_log() {
     flip_bit(&logs[0], logs[0].metadata().unwrap().len() / 2, 3);
     let engine = open(crash_image.path(), &[]);
     assert_contains_exactly(&engine.view(), all_written_spans());
-    assert!(reports_missing_data(&engine), "nobody can tell that nothing is");
+    assert!(reports_missing_data(&engine), "a loss cannot be ruled out");
     engine.accept_wal_loss();
     assert!(!reports_missing_data(&engine));
 }
@@ -218,7 +221,7 @@ async fn possibly_unsynced_writes_count_as_lost_after_a_host_crash() {
         drop(engine);
         assert!(
             !reports_missing_data(&open(dir.path(), &flags)),
-            "it was restarted in order"
+            "a clean restart loses nothing"
         );
     }
 }

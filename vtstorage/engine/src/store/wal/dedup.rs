@@ -360,7 +360,7 @@ mod tests {
         let RequestClaim::InFlight(mut finished) = dedup.claim(RequestId(1)) else {
             panic!("being stored")
         };
-        assert!(finished.has_changed().is_ok(), "the first is not over");
+        assert!(finished.has_changed().is_ok(), "the first request is still in flight");
         drop(first);
         finished.changed().await.unwrap_err();
         let RequestClaim::Granted(again) = dedup.claim(RequestId(1)) else {

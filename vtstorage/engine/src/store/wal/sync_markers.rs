@@ -145,12 +145,12 @@ mod tests {
         assert_eq!(
             since(marker(6), &record("before", true, true)),
             None,
-            "the host was restarted in order"
+            "the host was restarted cleanly"
         );
         assert_eq!(
             since(marker(5), &record("before", false, false)),
             None,
-            "all was synced before it was acknowledged"
+            "every write was synced before it was acknowledged"
         );
         assert_eq!(
             since(marker(6), &record("before", true, false)),
@@ -160,17 +160,17 @@ mod tests {
         assert_eq!(
             since(marker(4), &record("now", true, false)),
             Some(40),
-            "the log ends too early"
+            "the WAL is truncated"
         );
         assert_eq!(
             since(marker(4), &record("now", false, true)),
             Some(40),
-            "the log ends too early"
+            "the WAL is truncated"
         );
         assert_eq!(
             possible_loss_since(WalIntegrity::Intact, None, None, "now"),
             None,
-            "nobody has said anything"
+            "there is no sync marker"
         );
         let corrupt = WalIntegrity::Corrupt { since: UnixNanos(3) };
         assert_eq!(possible_loss_since(corrupt, marker(5), None, "now"), Some(UnixNanos(3)));

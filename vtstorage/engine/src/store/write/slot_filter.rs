@@ -170,7 +170,7 @@ mod tests {
         let single = whole.parts[1].slots.clone();
         let others = SlotSet::all(8).without(&single);
         let [one, rest] = [&single, &others].map(|keep| restrict_to_slots(&whole, keep, 8).unwrap());
-        assert_eq!(rest.parts.len(), 2, "nothing is left of the second request");
+        assert_eq!(rest.parts.len(), 2, "the second request is filtered out entirely");
         let mut rows = 0;
         for (filtered, keep) in [(&one, &single), (&rest, &others)] {
             let mut offset = 0;

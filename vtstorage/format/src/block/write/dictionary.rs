@@ -150,7 +150,7 @@ mod tests {
         #[test]
         fn codes_resolve_to_values_and_strings_are_sorted(values in prop::collection::vec(prop::collection::vec(0u8..3, 0..40), 0..60), repeats in 2usize..4) {
             let values: Vec<&[u8]> = (0..repeats).flat_map(|_| values.iter().map(Vec::as_slice)).collect();
-            let dictionary = StringDictionary::build(&values).expect("each value is there twice");
+            let dictionary = StringDictionary::build(&values).expect("each value occurs twice");
             prop_assert!(dictionary.strings.is_sorted_by(|a, b| a < b));
             let resolved: Vec<&[u8]> = dictionary.codes.iter().map(|code| dictionary.strings[*code as usize]).collect();
             prop_assert_eq!(resolved, values);

@@ -184,7 +184,7 @@ async fn partitions_downsampled_by_a_wrong_clock_are_restored_and_reopened() {
     run_leader_round(&service).await;
     assert!(
         visible_spans(&service.engine) == expected(&DUE_DAYS),
-        "the clock is still there"
+        "the clock has not been corrected yet"
     );
     service.engine.shutdown().await.unwrap();
     drop(service);

@@ -33,7 +33,7 @@ async fn later_rules_downsample_cold_partitions_and_undo_restores_no_erased_span
     let counting = QueryContext::unlimited();
     counting.set_counts_rows();
     store.visible_spans_with(|| counting.child()).await.unwrap();
-    assert!(counting.downsampled().is_set(), "its numbers are estimates");
+    assert!(counting.downsampled().is_set(), "counts must be flagged as estimates");
     let for_erasure = || {
         let context = QueryContext::unlimited();
         context.set_for_erasure();
@@ -69,7 +69,10 @@ async fn partitions_not_yet_due_move_in_full_and_no_trace_is_split_between_tiers
     store
         .run_until(async |store| store.downsampled_days() == [FIRST_DAY])
         .await;
-    assert!(store.engine.cold_partitions().days.is_empty(), "it can still be undone");
+    assert!(
+        store.engine.cold_partitions().days.is_empty(),
+        "downsampling can still be undone"
+    );
     store.submit(DownsamplingRequest::Confirm { day: FIRST_DAY }).await;
     store.run_until_moved().await;
     assert_eq!(store.downsampled_days(), [FIRST_DAY]);
@@ -100,7 +103,10 @@ async fn rules_that_are_set_during_a_move_do_not_make_it_skip_days_with_spans() 
     let bucket = store.service.bucket.clone().unwrap();
     let deadline = Instant::now() + TIMEOUT;
     let moving = loop {
-        assert!(Instant::now() < deadline, "the move of the first day has not begun");
+        assert!(
+            Instant::now() < deadline,
+            "timed out waiting for the first partition's move to start"
+        );
         store
             .service
             .run_leader_round(&bucket, &mut store.loop_state)

@@ -105,7 +105,10 @@ async fn restored_store_merges_backup_bucket_and_late_spans_without_duplicates()
     assert!(files_below(&store.bucket).is_superset(&before));
     store.run_round().await.unwrap();
     let on_disks_from = store.engine.cold_partitions().on_disks_from;
-    assert_eq!(on_disks_from, NEWEST_MOVED, "downsampling the next day needs it");
+    assert_eq!(
+        on_disks_from, NEWEST_MOVED,
+        "downsampling the next day needs this partition"
+    );
     let warnings = store.service.warnings(&store.service.metadata.snapshot().unwrap());
     assert!(warnings.concat().contains("vtctl bucket take-over"), "{warnings:?}");
 

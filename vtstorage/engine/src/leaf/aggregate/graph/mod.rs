@@ -8,11 +8,11 @@
 //! | Module | Purpose |
 //! |---|---|
 //! | `directory` | Lists the traces of a source by hash |
-//! | `neighbors`, `partners` | Find the partners of each source: first among the blocks that are close in time, then in the trace index |
+//! | `neighbors`, `partners` | Find the partners of each source: in blocks close in time, then in the trace index |
 //! | `local` | Finds the calls of traces that are complete within a block |
 //! | `batch`, `fragments`, `join` | Join the split traces of a few blocks at a time, within a memory budget |
 //! | `cache` | Builds the keys of cached results |
-//! | `spans`, `peers`, `links`, `shared_ids`, `values`, `calls` | Read the columns that calls depend on, and group the calls |
+//! | `spans`, `peers`, `links`, `shared_ids`, `values`, `calls` | Read the required columns and group the calls |
 
 mod batch;
 mod cache;

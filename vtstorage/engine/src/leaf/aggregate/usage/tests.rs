@@ -287,7 +287,7 @@ async fn usage_records_are_persisted_and_contain_no_names() {
     let block = engine.view().blocks().next().unwrap().open().unwrap();
     let deadline = Instant::now() + Duration::from_secs(60);
     while block.recorded_usage().is_none() {
-        assert!(Instant::now() < deadline, "the block is not weighed");
+        assert!(Instant::now() < deadline, "timed out waiting for the usage record");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     let recorded = block.recorded_usage().unwrap();

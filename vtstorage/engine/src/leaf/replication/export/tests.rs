@@ -84,7 +84,7 @@ async fn transferred_spans_are_identical_and_dropped_spans_stay_deleted() {
             .map(|block| block.open().unwrap().header.rows)
             .sum::<u32>() as u64,
         800,
-        "a query goes on"
+        "an older view stays readable"
     );
     drop(before);
     let rest: Vec<_> = everything
@@ -111,7 +111,7 @@ async fn transferred_spans_are_identical_and_dropped_spans_stay_deleted() {
         .block_finder()
         .blocks_of_traces(&from.view(), TenantId(7), &[gone.hash()])
         .unwrap();
-    assert!(found.concat().is_empty(), "its index entries are gone");
+    assert!(found.concat().is_empty(), "the index entries must be deleted");
 }
 
 #[tokio::test]

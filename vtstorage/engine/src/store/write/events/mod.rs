@@ -1,6 +1,6 @@
-//! Detached events: events that arrive separately from their spans (`common_model::span::detached_events`). They never enter
-//! a head. They are persisted (`pending`) and wait for their span. Whichever arrives second, the events or the span,
-//! triggers the join (`join`): the span with the events supersedes the span without them.
+//! Detached events: events that arrive separately from their spans (`common_model::span::detached_events`). They never
+//! enter a head. They are persisted (`pending`) and wait for their span. Whichever arrives second, the events or the
+//! span, triggers the join (`join`): the span with the events supersedes the span without them.
 //!
 //! Events are added to the pending index before their span is looked up, and a span enters a head before the index is
 //! checked. So if both arrive concurrently, at least one finds the other. If both do, that is harmless, because an
