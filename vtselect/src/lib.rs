@@ -1,6 +1,9 @@
-//! The stateless query layer. Each query API has its own folder and translates requests to query plans and results to
-//! responses. [`query`] runs the plans on a [`common_plan::contract::SpanSource`]. This crate depends on neither the storage
-//! engine nor any other role. The `vtselect` binary, which queries a cluster, is assembled in [`node`].
+//! The stateless query layer. Each query API has its own module, which translates requests to query plans and results
+//! to responses. [`vtselect_runner::query`] runs the plans on a [`common_plan::contract::SpanSource`]. This crate
+//! depends on neither the storage engine nor any other role. The `vtselect` binary, which queries a cluster, is
+//! assembled in [`node`].
+//!
+//! A *store* is one instance of the storage engine, either in this process or on a storage node.
 
 mod api_error;
 mod config;

@@ -1,6 +1,6 @@
 //! Counts the values of all fields for findings, and limits the result to the most frequent fields. Applications that
 //! put ids or feature flags into attribute keys have thousands of rare keys: they cost memory and time, and some of
-//! them always stand out by chance.
+//! them always look anomalous by chance.
 
 use super::reader::AnalysisReader;
 use common_model::time::TimeRange;

@@ -1,15 +1,23 @@
 //! Anomaly detection and trace analysis: which operations got worse and since when, how sets of spans differ, where
 //! time is spent, and what is unusual in a trace. Results are plain data for the web UI and other consumers. This
-//! module does not depend on HTTP or on any query language.
+//! crate does not depend on HTTP or on any query language.
 //!
 //! | Analysis | Modules |
 //! |---|---|
-//! | Anomalies and their onset | `anomalies` drives the search. `operation_scan`, `queue_waits`, `call_counts` and `subgroups` read the `time_series` of each operation, `detector` finds a `change_point` in it, `root_cause` separates root causes from impacted callers, and `correlations` finds attribute values that explain them |
+//! | Anomalies and their onset | `anomalies` |
 //! | New versions and new errors | `versions`, `errors` |
-//! | How the traces of selected spans differ from others, and where their time is spent | `trace_comparison`, `time_breakdown`; `trace_sample` finds the traces to compare with |
+//! | How the traces of selected spans differ from others | `trace_comparison`, `trace_sample` |
+//! | Where the time of those traces is spent | `time_breakdown` |
 //! | Slow spans and how they differ from others; calls around a service | `span_comparison`, `neighborhood` |
 //! | Limiting the analysis when there are thousands of fields | `frequent_fields` |
 //! | Analysis of a single trace | [`trace`] |
+//!
+//! To find anomalies, `operation_scan`, `queue_waits`, `call_counts` and `subgroups` read the `time_series` of each
+//! operation, and `detector` looks for a `change_point` in it. `root_cause` then separates root causes from impacted
+//! callers, and `correlations` finds attribute values that explain them.
+//!
+//! *Evidence* is a log-likelihood ratio, as described in `change_point`. The *weight* of a span is the number of spans
+//! that it represents after downsampling.
 
 mod anomalies;
 mod call_counts;

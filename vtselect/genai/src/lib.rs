@@ -1,5 +1,5 @@
 //! A unified view of LLM, tool and agent spans, independent of how each instrumentation names its attributes. This
-//! module does not depend on HTTP or on any query language.
+//! crate does not depend on HTTP or on any query language.
 //!
 //! | Topic | Modules |
 //! |---|---|

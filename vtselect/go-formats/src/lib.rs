@@ -1,4 +1,4 @@
-//! Text formats from Go, in which the clients and query languages of several APIs originate.
+//! Go's text formats for durations, quoted strings and logfmt. Several query APIs and languages inherit them from Go.
 
 pub mod duration;
 pub mod logfmt;

@@ -495,7 +495,7 @@ mod tests {
             ("in", json!(["a", "x"]), true),
             ("in", json!(["x"]), false),
             ("not_in", json!(["x"]), true),
-            // One of the two zones
+            // The span is in zone `a`, but its resource is in zone `b`.
             ("not_in", json!(["b"]), false),
         ] {
             let list = json!({"list": {"values": values}});

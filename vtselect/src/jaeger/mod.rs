@@ -1,5 +1,5 @@
 //! Jaeger's query APIs: the HTTP JSON API v1 (`/api/*`), used by Grafana's data source and older Jaeger UIs; v3
-//! (`/api/v3/*`), which newer ones also use; and the gRPC services ([`grpc`]). This module only translates parameters
+//! (`/api/v3/*`), which newer ones also use; and the gRPC services (`grpc`). This module only translates parameters
 //! to query plans and spans to Jaeger's format. Queries run through [`vtselect_runner::query`].
 //!
 //! Differences from Jaeger: a search does not require a service, tags are matched at every level of a span, and unknown

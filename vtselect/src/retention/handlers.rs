@@ -52,7 +52,7 @@ impl RetentionCaller {
         })
     }
 
-    /// True if the caller may query `tenant`. A trial requires this, because the number of matching traces reveals
+    /// True if the caller may query `tenant`. A dry run requires this, because the number of matching traces reveals
     /// their contents.
     pub(super) fn may_read(&self, tenant: TenantId) -> bool {
         (self.principal.as_ref()).is_none_or(|principal| principal.has_permission_in(Permission::Select, tenant))

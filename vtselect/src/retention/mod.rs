@@ -55,7 +55,7 @@ pub(crate) struct RetentionApi {
     runner: Arc<QueryRunner>,
     downsampling: Arc<DownsamplingClient>,
     prices: StoragePrices,
-    /// Approximate number of spans of a day that a trial reads.
+    /// Approximate number of spans of a day that a dry run reads.
     trial_spans: u64,
 }
 

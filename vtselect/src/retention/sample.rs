@@ -96,7 +96,7 @@ impl RetentionBreakdown {
     }
 }
 
-/// Runs the plans of a trial. Each is a separate query, because together they may exceed the query timeout.
+/// Runs the plans of a dry run. Each is a separate query, because together they may exceed the query timeout.
 #[derive(Clone, Copy)]
 pub(super) struct TrialQueryRunner<'a> {
     pub(super) runner: &'a QueryRunner,

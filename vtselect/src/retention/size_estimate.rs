@@ -80,7 +80,7 @@ impl RetainedTraceSample {
         Ok(extrapolate(self.measure(reader, day).await?, sample, bytes) / bytes)
     }
 
-    /// Has the stores encode the sample. Returns `None` if none of its spans are in blocks yet.
+    /// Requests the encoded size of the sample from the stores. Returns `None` if none of its spans are in blocks yet.
     async fn measure(
         &self,
         reader: TrialQueryRunner<'_>,

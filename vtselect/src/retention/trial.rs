@@ -19,7 +19,7 @@ use common_plan::query::{CatalogQuery, QueryResult, QueryShape, SpanFilter};
 use common_server::api::retention_rules::{RuleTrialFigures, RulesTrialResponse, TrialFigures, TrialOutcome};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Even a small tenant gets at least one in this many of the spans that a trial reads.
+/// Even a small tenant gets at least `1 / MIN_TENANT_SHARE_DIVISOR` of a dry run's span budget.
 const MIN_TENANT_SHARE_DIVISOR: u64 = 100;
 
 /// The observations about one rule, accumulated over the tenants.

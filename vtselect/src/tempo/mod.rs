@@ -1,5 +1,6 @@
 //! The Tempo API and TraceQL over HTTP and gRPC, as used by Grafana's Tempo data source. This module only translates:
-//! TraceQL to query plans, and trace summaries and spans to Tempo's messages. Queries run through [`vtselect_runner::query`].
+//! TraceQL to query plans, and trace summaries and spans to Tempo's messages. Queries run through
+//! [`vtselect_runner::query`].
 //!
 //! Differences from Tempo: the newest traces come first, ids are returned at full length, and numbers compare
 //! regardless of their type. A query can also refer to a span's parent, compare the aggregates of two queries, and

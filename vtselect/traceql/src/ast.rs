@@ -1,4 +1,4 @@
-//! The TraceQL syntax tree. [`super::display`] formats it as a string.
+//! The TraceQL syntax tree. Its `Display` implementations format it as a query.
 
 use super::attribute::TraceQlAttribute;
 use common_model::span::{SpanKind, StatusCode};

@@ -1,5 +1,5 @@
-//! Parses and formats the values in queries: the formats that also occur in stored strings ([`common_plan::query::scalar`]),
-//! and those that only users type.
+//! Parses and formats the values in queries: the formats that also occur in stored strings
+//! ([`common_plan::query::scalar`]), and those that only users type.
 
 mod quantity;
 mod range;

@@ -1,6 +1,6 @@
 //! Runs query plans for all query APIs. It provides admission control, deadlines, memory budgets, cancellation when the
-//! client disconnects, and fan-out to a cluster. It does not depend on the storage engine or on
-//! any query language; `language` only guesses the language of a rejected query.
+//! client disconnects, and fan-out to a cluster. It does not depend on the storage engine or on any query language;
+//! [`QueryLanguage`] only guesses the language of a rejected query.
 
 mod admission;
 pub mod cluster;

@@ -125,8 +125,8 @@ impl QuerySession {
         result.inspect_err(|error| self.running.log_failure(error))
     }
 
-    /// Runs CPU-intensive work, such as processing a result, on the shared query thread pool. See [`common_plan::schedule`]
-    /// for how such work must be written.
+    /// Runs CPU-intensive work, such as processing a result, on the shared query thread pool. See
+    /// [`common_plan::schedule`] for how such work must be written.
     ///
     /// # Errors
     /// Returns the error of `work`, or an error as soon as the request is canceled or times out.

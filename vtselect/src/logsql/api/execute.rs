@@ -24,9 +24,9 @@ pub(super) struct AdmittedQuery {
 }
 
 impl LogsqlApi {
-    /// Waits for a concurrency slot. The caller must keep the second engine while it waits for the result. Otherwise
-    /// the session would end on the worker thread and cancel the query, and the caller might see the cancellation
-    /// before the task's own error.
+    /// Waits for a concurrency slot. The caller must keep the separately returned engine while it waits for the result.
+    /// Otherwise the session would end on the worker thread and cancel the query, and the caller might see the
+    /// cancellation before the task's own error.
     pub(super) async fn admit(
         &self,
         request: &LogsqlRequest,

@@ -1,5 +1,5 @@
 //! The `tail` endpoint: streams new rows until the client disconnects. Each polling round counts as a query of its
-//! tenant and waits for a concurrency slot. If a round gets no slot, the next round covers for it.
+//! tenant and waits for a concurrency slot. If a round gets no slot, the next round reads its rows.
 //!
 //! A span arrives after it has ended, and storage does not report its arrival time. Each round therefore rereads known
 //! rows and skips them. Short rounds read only the newest spans. Long rounds also find slow and late spans, and run as

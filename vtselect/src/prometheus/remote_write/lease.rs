@@ -48,7 +48,7 @@ struct HeldLeaseState {
     pending_since: Option<Instant>,
 }
 
-/// The reason why no storage node answered a request for the lease.
+/// The reason why no storage node responded to a request for the lease.
 #[derive(Debug, thiserror::Error)]
 enum LeaseRequestError {
     #[error("no storage node has been discovered")]

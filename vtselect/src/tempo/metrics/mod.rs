@@ -1,7 +1,7 @@
 //! TraceQL metrics: time series computed from spans. Storage nodes aggregate their local spans, column by column if a
-//! span-level filter selects the spans, and otherwise trace by trace. This module queries them ([`function`],
-//! [`compare`], [`function_result`]), turns their groups into series ([`groups`]), evaluates the rest of the query on
-//! those series ([`combine`]), and builds the response ([`evaluate`]).
+//! span-level filter selects the spans, and otherwise trace by trace. This module queries them (`function`, `compare`,
+//! `function_result`), turns their groups into series (`groups`), evaluates the rest of the query on those series
+//! (`combine`), and builds the response (`evaluate`).
 
 mod attributes;
 mod combine;

@@ -1,8 +1,8 @@
 //! Evaluates filters over blocks of rows.
 //!
 //! A [`RowFilter`] is compiled from a filter's AST after its subqueries have been replaced by their values
-//! ([`resolve_subqueries`]). A test on a single field is a [`TextFilter`](common_plan::query::text_filter::TextFilter), both
-//! here and on storage nodes. This module adds the tests that need a whole row.
+//! ([`resolve_subqueries`]). A test on a single field is a [`common_plan::query::text_filter::TextFilter`], both here
+//! and on storage nodes. This module adds the tests that need a whole row.
 
 mod evaluate;
 mod fields;

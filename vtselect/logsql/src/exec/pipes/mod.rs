@@ -1,6 +1,6 @@
 //! Pipe executors, one per file, and the mapping from AST nodes to executors.
 //!
-//! To add a pipe, add a file and a line in [`build`]. Most pipes process one block at a time ([`PerBlockExec`]). The
+//! To add a pipe, add a file and a line in `build`. Most pipes process one block at a time (`PerBlockExec`). The
 //! others buffer rows, groups or counts and track the memory for them.
 
 mod blocks_count;

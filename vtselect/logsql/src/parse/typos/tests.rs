@@ -290,7 +290,7 @@ proptest! {
         operator in prop::sample::select(&["=", "==", "!=", ">", ">=", "<", "<=", "~", "=~", "!~"][..]),
         value in "v?[0-9]{1,5}|\"[a-z /]{1,9}\"",
     ) {
-        let reason = rejection_reason(&format!("{field} {operator} {value}")).expect("it is refused");
+        let reason = rejection_reason(&format!("{field} {operator} {value}")).expect("the filter is rejected");
         let (_, proposal) = reason.split_once("write ").expect("a proposal");
         prop_assert_eq!(rejection_reason(proposal), None);
         prop_assert!(parse_filter(proposal, &ParseContext::at(0)).is_ok());

@@ -1,6 +1,6 @@
 //! Query fan-out to a cluster of storage nodes: selects the nodes to query, decides which responses to accept, and
 //! fails over when a node fails mid-response. It does not manage connections; nodes come from a
-//! [`ClusterView`](common_cluster::ClusterView).
+//! [`ClusterView`](common_cluster::ClusterView). An *extent* is a set of (slot, epoch) pairs that a query reads.
 //!
 //! | File | Purpose |
 //! |---|---|

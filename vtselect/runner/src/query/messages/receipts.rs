@@ -78,7 +78,7 @@ impl MessageEndpoint {
     }
 }
 
-/// A message and its consumer.
+/// The receipt of a message by one consumer span.
 pub(super) struct MessageReceipt {
     message: MessageId,
     consumer: Arc<MessageEndpoint>,
