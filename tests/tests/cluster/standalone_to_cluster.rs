@@ -49,9 +49,9 @@ fn a_standalone_node_becomes_a_cluster() {
         ..fast_rebalancing_layout()
     };
     let mut cluster = one_node_layout.clone().start();
-    cluster.wait("the imported erasure is done", || {
-        let (status, body) = cluster.select[0].get("/select/erase/1");
-        status == 200 && serde_json::from_str::<Value>(&body).is_ok_and(|erasure| erasure["state"] == "done")
+    // This cluster has no secret, so select nodes cannot list erasures.
+    cluster.wait("the erasure is imported", || {
+        cluster.storage[0].metric("vt_erasures_in_force") == Some(1.0)
     });
     old.check(&cluster.select[0]);
     let load = under_load::load(44);

@@ -37,13 +37,20 @@ pub struct DownsamplingContext {
 
 impl DownsamplingContext {
     pub fn from_state(state: &ClusterState) -> Self {
+        // A standalone store has no replicas that an unfinished erasure could make differ. Waiting for one would let an
+        // unreachable bucket stop downsampling, and fill the disk.
+        let holders = if state.is_standalone() {
+            Ok(BTreeSet::from([crate::STANDALONE_NODE]))
+        } else {
+            state.settled_holders()
+        };
         Self {
             today: state.today,
             first_day: state.first_stored_day(),
             complete_before: state.complete_before(),
             epoch: state.epoch,
             next_epoch: state.next_epoch(),
-            holders: state.settled_holders(),
+            holders,
             is_low_on_space: state.members.values().any(|member| member.full || member.disk_pressure),
         }
     }

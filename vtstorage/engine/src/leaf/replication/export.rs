@@ -206,7 +206,8 @@ pub(super) fn write_from_otlp(
     let length = u32::try_from(otlp.len()).map_err(|_| StorageError::corrupt("spans", "more than 4 GiB at once"))?;
     let hashes = rows.iter().filter_map(|row| batch.rows.get(*row)).map(|row| row.hash);
     let slots: SlotSet = hashes.map(|hash| Slot::for_hash(hash, slots)).collect();
-    let payload = zstd::bulk::compress(otlp, ZSTD_LEVEL).map_err(|e| StorageError::Directory(e.to_string()))?;
+    let payload =
+        zstd::bulk::compress(otlp, ZSTD_LEVEL).map_err(|e| StorageError::encode("spans for another node", e))?;
     Ok(ReplicaWrite {
         tenant: batch.tenant,
         epoch: batch.epoch,

@@ -53,7 +53,14 @@ pub(super) fn read_separate_records(rocks: &RocksStore) -> Result<LifecycleRecor
     };
     let today = u32::try_from(rocks.meta_number(keys::TODAY)?).ok();
     // Without this record, all expired partitions go to the trash, so that an upgrade deletes nothing immediately.
-    let trash: TrashRecord = read_versioned(rocks, keys::TRASH, "the record of the trash")?;
+    // That is also safe if the record is unreadable.
+    let trash = match read_versioned(rocks, keys::TRASH, "the record of the trash") {
+        Err(error @ StorageError::Corrupt { .. }) => {
+            tracing::warn!(%error, "expired partitions start a new trash period");
+            TrashRecord::default()
+        }
+        trash => trash?,
+    };
     let tenants: TenantsRecord = read_versioned(rocks, keys::TENANTS, "the record of per-tenant retention")?;
     let cold: ColdPartitionsRecord =
         read_versioned(rocks, keys::COLD_PARTITIONS, "the record of partitions in the bucket")?;

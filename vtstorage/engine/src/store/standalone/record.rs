@@ -118,7 +118,7 @@ impl LifecycleRecord {
             // A release without tiered storage would mistake the data that remains on disk for all data.
             rocks.directory().enable_variants()?;
         }
-        let bytes = serde_json::to_vec(self).map_err(|error| StorageError::Directory(error.to_string()))?;
+        let bytes = serde_json::to_vec(self).map_err(|error| StorageError::encode("the lifecycle state", error))?;
         let meta = rocks.family(families::META)?;
         let mut batch = WriteBatch::default();
         for key in migration::SEPARATE_RECORDS {

@@ -5,7 +5,10 @@ use super::record::LifecycleRecord;
 use crate::store::disk::{families, keys};
 use crate::store::testing::*;
 use crate::store::{Engine, StorageConfig};
-use common_cluster::{ClusterCommand, ClusterState, CommandRejection, DownsamplingChange, ErasureStage};
+use common_cluster::{
+    ClusterCommand, ClusterState, CommandRejection, DownsamplingChange, DownsamplingContext, ErasureStage,
+    STANDALONE_NODE,
+};
 use common_model::ids::{Epoch, TenantId};
 use common_model::time::{NANOS_PER_DAY, UnixNanos};
 use rocksdb::WriteBatch;
@@ -160,6 +163,32 @@ async fn member_keeps_each_part_until_it_is_imported_and_then_no_record() {
     assert_eq!(
         [keys::LIFECYCLE, keys::TENANTS].map(|key| stored(&engine, key)),
         [None, None]
+    );
+}
+
+#[tokio::test]
+async fn unreadable_trash_record_starts_a_new_trash_period() {
+    let dir = tempfile::tempdir().unwrap();
+    let today = (keys::TODAY, u64::from(TODAY).to_be_bytes().to_vec());
+    let retention = (keys::RETENTION, (3 * DAY_SECONDS).to_be_bytes().to_vec());
+    create_store(dir.path(), vec![today, retention, (keys::TRASH, b"{".to_vec())]).await;
+    let engine = open(dir.path(), &[RETENTION_FLAG]);
+    engine.maintain().await.unwrap();
+    let state = engine.standalone_state();
+    assert_eq!(state.trash.batches()[0].days, TODAY - 20..TODAY - 3);
+    assert_eq!(engine.stats().partitions, 1);
+}
+
+#[tokio::test]
+async fn unfinished_erasure_does_not_stop_downsampling() {
+    let dir = tempfile::tempdir().unwrap();
+    create_store(dir.path(), separate_records()).await;
+    let mut state = ClusterState::clone(&open(dir.path(), &[RETENTION_FLAG]).standalone_state());
+    Arc::make_mut(&mut state.erasures).0[0].done_by.clear();
+    assert!(state.settled_holders().is_err());
+    assert_eq!(
+        DownsamplingContext::from_state(&state).holders,
+        Ok([STANDALONE_NODE].into())
     );
 }
 
