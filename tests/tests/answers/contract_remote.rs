@@ -77,7 +77,7 @@ impl PeerNode for MemoryNode {
 }
 
 impl StorageServiceHost for MemoryNode {
-    fn greeting(&self) -> NodeHandshake {
+    fn handshake(&self) -> NodeHandshake {
         NodeHandshake {
             protocol: PROTOCOL_VERSION,
             release: String::new(),

@@ -307,7 +307,7 @@ impl SimMachine {
         );
         tokio::spawn(apply_state_changes(cluster.clone(), local.clone(), self.store.clone()));
         let recipients = hint_recipient_lookup(peers, cluster.clone());
-        let _delivery = HintDelivery::start(self.store, recipients, cluster.clone().hint_fates(), 0);
+        let _delivery = HintDelivery::start(self.store, recipients, cluster.clone().hint_actions(), 0);
         let handler = Arc::new(RpcHandler {
             cluster: cluster.clone(),
             local,

@@ -57,12 +57,12 @@ pub use anomalies::{AnomalyReport, DetectionDepth, detect_anomalies};
 pub use change_point::Proportion;
 pub use errors::{ErrorGroup, ErrorSummary, ErrorSummaryQuery, summarize_errors};
 pub use finding::{AnomalyFinding, AnomalySymptom, CallCountIncrease, CorrelatedValues, FieldValuePair};
-pub use neighborhood::calls_near;
+pub use neighborhood::service_graph_neighborhood;
 pub use operation::SpanOperation;
 pub use reader::{AnalysisReader, ExampleSpan};
 pub use span_comparison::{
-    OperationDurations, OverrepresentedValue, SelectionPreset, SpanDifferences, count_each, find_example, newest_start,
-    operation_durations, span_differences,
+    OperationDurations, OverrepresentedValue, SelectionPreset, SpanDifferences, count_spans_per_filter, find_example,
+    newest_start, operation_durations, span_differences,
 };
 pub use time_breakdown::{OperationTime, PerTraceAverages, TimeBreakdown, TimeBreakdownQuery, break_down_time};
 pub use trace_comparison::{TraceDifferences, TraceValueDifference, trace_differences};

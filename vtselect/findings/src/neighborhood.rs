@@ -4,7 +4,7 @@ use common_plan::query::graph::ServiceEdge;
 use std::collections::BTreeSet;
 
 /// Returns the edges on paths to or from `service` that are at most `depth` hops long.
-pub fn calls_near(edges: Vec<ServiceEdge>, service: &str, depth: u64) -> Vec<ServiceEdge> {
+pub fn service_graph_neighborhood(edges: Vec<ServiceEdge>, service: &str, depth: u64) -> Vec<ServiceEdge> {
     let ends: Vec<(&str, &str)> = edges.iter().map(|edge| (&*edge.client, &*edge.server)).collect();
     let is_nearby = mark_nearby_calls(&ends, service, depth);
     let found = edges.into_iter().zip(is_nearby).filter(|(_, is_near)| *is_near);

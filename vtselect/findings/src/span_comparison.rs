@@ -238,7 +238,7 @@ fn significant_values(
 ///
 /// # Errors
 /// Returns an error if a storage query fails.
-pub fn count_each(
+pub fn count_spans_per_filter(
     reader: &AnalysisReader<'_>,
     range: TimeRange,
     filters: Vec<SpanFilter>,

@@ -12,7 +12,7 @@ use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 use common_model::value::AttrValue;
 use common_plan::query::{CompareOp, SpanFilter};
 use serde_json::{Value, json};
-use vtselect_findings::{count_each, newest_start};
+use vtselect_findings::{count_spans_per_filter, newest_start};
 use vtselect_traceql::ast::{
     FieldExpr, FieldOperator, SpansetExpr, TraceQlBody, TraceQlLiteral, TraceQlQuery, TraceQlStage,
 };
@@ -47,7 +47,9 @@ pub(super) fn explain(
     let filters: Vec<SpanFilter> = filters
         .chain(conditions.iter().map(|(_, filter)| filter.clone()))
         .collect();
-    let counts = call.run_analysis(&SpanFilter::All, |reader| count_each(reader, range, filters))?;
+    let counts = call.run_analysis(&SpanFilter::All, |reader| {
+        count_spans_per_filter(reader, range, filters)
+    })?;
     let (&[total, matching], counts) = counts.split_first_chunk().unwrap_or((&[0, 0], &[]));
     if total == 0 {
         return explain_empty_range(call, range);

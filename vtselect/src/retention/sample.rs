@@ -98,13 +98,13 @@ impl RetentionBreakdown {
 
 /// Runs the plans of a dry run. Each is a separate query, because together they may exceed the query timeout.
 #[derive(Clone, Copy)]
-pub(super) struct TrialQueryRunner<'a> {
+pub(super) struct DryRunQueryRunner<'a> {
     pub(super) runner: &'a QueryRunner,
     pub(super) caller: &'a QueryCaller,
     pub(super) tenant: TenantId,
 }
 
-impl TrialQueryRunner<'_> {
+impl DryRunQueryRunner<'_> {
     pub(super) async fn run(
         &self,
         range: TimeRange,
@@ -192,7 +192,7 @@ pub(super) fn day_range(day: u32) -> TimeRange {
 
 /// Evaluates a set of rules on a sample of one tenant's day.
 pub(super) struct DaySampler<'a> {
-    pub(super) reader: TrialQueryRunner<'a>,
+    pub(super) reader: DryRunQueryRunner<'a>,
     pub(super) day: TimeRange,
     pub(super) searches: &'a TenantSearches,
     pub(super) one_in: u32,

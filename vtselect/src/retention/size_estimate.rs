@@ -2,7 +2,7 @@
 //! because shared data is amortized over fewer spans. The stores therefore encode a sample of these traces.
 
 use super::RetentionApiError;
-use super::sample::TrialQueryRunner;
+use super::sample::DryRunQueryRunner;
 use common_model::ids::{TenantId, TraceId};
 use common_model::time::TimeRange;
 use common_plan::query::usage::{UsageQuery, UsageTotals};
@@ -66,7 +66,7 @@ impl RetainedTraceSample {
     /// Estimates the factor by which the retained traces of a day grow. `bytes` is their current size.
     pub(super) async fn growth_factor(
         mut self,
-        reader: TrialQueryRunner<'_>,
+        reader: DryRunQueryRunner<'_>,
         day: TimeRange,
         bytes: f64,
     ) -> Result<f64, RetentionApiError> {
@@ -83,7 +83,7 @@ impl RetainedTraceSample {
     /// Requests the encoded size of the sample from the stores. Returns `None` if none of its spans are in blocks yet.
     async fn measure(
         &self,
-        reader: TrialQueryRunner<'_>,
+        reader: DryRunQueryRunner<'_>,
         day: TimeRange,
     ) -> Result<Option<RewriteSizes>, RetentionApiError> {
         let mut observed = UsageTotals::default();

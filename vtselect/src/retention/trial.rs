@@ -6,7 +6,7 @@ use super::lints::{self, StoredAttributeKeys};
 use super::literals::{self, RuleLiterals};
 use super::overview::{ClusterDownsamplingView, PartitionInventory};
 use super::sample::{
-    DaySampleResult, DaySampler, RetentionBreakdown, TraceVolume, TrialQueryRunner, day_range, searches_for_tenant,
+    DaySampleResult, DaySampler, DryRunQueryRunner, RetentionBreakdown, TraceVolume, day_range, searches_for_tenant,
 };
 use super::size_estimate::RetainedTraceSample;
 use super::{RetentionApi, RetentionApiError};
@@ -88,7 +88,7 @@ impl RetentionApi {
         let mut kept = RetainedTraceSample::default();
         let mut spans_read = 0.0;
         let mut observations = vec![RuleObservations::default(); rules.keep.len()];
-        let reader = |tenant: &TenantId| TrialQueryRunner {
+        let reader = |tenant: &TenantId| DryRunQueryRunner {
             runner: &self.runner,
             caller: &caller.identity,
             tenant: *tenant,
@@ -229,7 +229,7 @@ async fn observe_rules(
     Ok(())
 }
 
-async fn fetch_attribute_keys(reader: TrialQueryRunner<'_>) -> Result<StoredAttributeKeys, RetentionApiError> {
+async fn fetch_attribute_keys(reader: DryRunQueryRunner<'_>) -> Result<StoredAttributeKeys, RetentionApiError> {
     let shape = QueryShape::Catalog(CatalogQuery::AttributeNames);
     match reader.run(TimeRange::ALL, SpanFilter::All, shape).await? {
         QueryResult::AttributeNames(keys) => Ok(keys),

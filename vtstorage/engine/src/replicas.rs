@@ -29,7 +29,7 @@ pub trait ReplicaStore: Send + Sync + 'static {
     ///
     /// # Errors
     /// The same as [`Self::write`].
-    async fn write_copy(&self, write: ReplicaWrite, slots: u16) -> Result<(), WriteError> {
+    async fn write_transferred(&self, write: ReplicaWrite, slots: u16) -> Result<(), WriteError> {
         self.write(write, slots, &Placement::default()).await
     }
 
@@ -86,7 +86,7 @@ pub trait ReplicaStore: Send + Sync + 'static {
 #[async_trait]
 impl ReplicaStore for Engine {
     fn apply_state(&self, state: &ClusterState) {
-        self.follow_downsampling(state.version, &state.downsampling);
+        self.apply_downsampling_state(state.version, &state.downsampling);
         self.follow_placement(state);
     }
 
@@ -102,8 +102,8 @@ impl ReplicaStore for Engine {
         self.write_replica(write, slots, placement).await
     }
 
-    async fn write_copy(&self, write: ReplicaWrite, slots: u16) -> Result<(), WriteError> {
-        Self::write_copy(self, write, slots).await
+    async fn write_transferred(&self, write: ReplicaWrite, slots: u16) -> Result<(), WriteError> {
+        Self::write_transferred(self, write, slots).await
     }
 
     fn query(&self, plan: QueryPlan, extent: Extent, context: QueryContext) -> Result<NodeResponseStream, QueryError> {

@@ -400,7 +400,7 @@ impl PeerNode for LocalNode {
 }
 
 impl StorageServiceHost for LocalNode {
-    fn greeting(&self) -> NodeHandshake {
+    fn handshake(&self) -> NodeHandshake {
         let introduction = self.cluster.introduction();
         NodeHandshake {
             protocol: PROTOCOL_VERSION,

@@ -327,7 +327,7 @@ impl NodeComponents {
             delivery: HintDelivery::start(
                 hints,
                 hint_recipient_lookup(route.clone(), cluster.clone()),
-                cluster.clone().hint_fates(),
+                cluster.clone().hint_actions(),
                 bytes_per_second,
             ),
             engine,

@@ -34,7 +34,7 @@ use tonic_health::ServingStatus;
 /// Provides the service with information about this node and its cluster.
 pub trait StorageServiceHost: Send + Sync + 'static {
     /// Returns the node's current identity, which is its response to `Hello`.
-    fn greeting(&self) -> NodeHandshake;
+    fn handshake(&self) -> NodeHandshake;
 
     /// Returns statistics of the node's store.
     fn store_stats(&self) -> Option<StoreStats> {
@@ -180,7 +180,7 @@ impl Storage for StorageService {
             version,
             schemas,
             seen,
-        } = self.host.greeting();
+        } = self.host.handshake();
         Ok(Response::new(HelloResponse {
             protocol,
             release,
@@ -257,7 +257,7 @@ impl Storage for StorageService {
         let Ok(permit) = self.query_permits.clone().try_acquire_owned() else {
             let reason = format!(
                 "storage node {} has reached its limit of concurrent queries (--storage.maxConcurrentQueries)",
-                self.host.greeting().node
+                self.host.handshake().node
             );
             return Err(to_status(QueryError::Overloaded(reason)));
         };

@@ -124,7 +124,7 @@ impl TransferContext {
     /// Stores a write. Waits and retries while the node is overloaded, so that clients take precedence.
     async fn store(&self, write: ReplicaWrite, slot_count: u16) -> Result<(), TransferError> {
         loop {
-            match self.replicas.write_copy(write.clone(), slot_count).await {
+            match self.replicas.write_transferred(write.clone(), slot_count).await {
                 Err(WriteError::Overloaded { retry_after, .. }) => sleep(retry_after).await,
                 outcome => return outcome.map_err(TransferError::Store),
             }

@@ -14,7 +14,7 @@ use super::super::run::LogsqlEngine;
 use super::LogsqlApi;
 use super::arguments::{LogsqlArgs, LogsqlFilterParams};
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
-use vtselect_findings::calls_near;
+use vtselect_findings::service_graph_neighborhood;
 use vtselect_logsql::ast::LogsqlQuery;
 use vtselect_logsql::exec::ExecError;
 use vtselect_runner::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
@@ -111,7 +111,7 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlAp
             result => result,
         }?;
         if let Some(service) = &service {
-            edges = calls_near(edges, service, depth);
+            edges = service_graph_neighborhood(edges, service, depth);
         }
         let calls = edges.iter().map(ServiceEdgeJson::from_edge).collect();
         serde_json::to_string(&ServiceCallsResponse { calls }).map_err(|error| ExecError::Invalid(error.to_string()))

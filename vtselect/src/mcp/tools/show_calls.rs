@@ -11,7 +11,7 @@ use common_plan::contract::QueryError;
 use common_plan::query::graph::{ConnectionType, ServiceEdge, ServiceGraphQuery};
 use common_plan::query::{QueryResult, QueryShape, SpanFilter};
 use serde_json::json;
-use vtselect_findings::calls_near;
+use vtselect_findings::service_graph_neighborhood;
 use vtselect_runner::query::ResultKind;
 
 pub(in super::super) static TOOL: McpTool = McpTool {
@@ -48,7 +48,7 @@ fn run(call: &McpToolCall) -> ToolResult {
         _ => Vec::new(),
     };
     if let Some(service) = call.arguments.string("service") {
-        edges = calls_near(edges, service, call.arguments.number("depth").unwrap_or(1) as u64);
+        edges = service_graph_neighborhood(edges, service, call.arguments.number("depth").unwrap_or(1) as u64);
     }
     edges.sort_by_cached_key(|edge| {
         std::cmp::Reverse((edge.failed, (edge.duration_quantile(0.5) * edge.calls as f64) as u64))

@@ -91,7 +91,7 @@ fn charge_to_tenant(engine: &Engine, plan: &QueryPlan, context: &QueryContext) {
     };
     context
         .usage()
-        .charge_to(engine.usage_meter().payer(plan.tenant, filter_values));
+        .charge_to(engine.usage_meter().cpu_charge_target(plan.tenant, filter_values));
 }
 
 impl Leaf<'_> {

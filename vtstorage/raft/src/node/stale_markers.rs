@@ -102,7 +102,7 @@ impl ClusterNode {
     }
 
     /// Returns a function that decides what to do with each hint stored here. See [`ClusterState::hint_action`].
-    pub fn hint_fates(self: Arc<Self>) -> HintActionFn {
+    pub fn hint_actions(self: Arc<Self>) -> HintActionFn {
         Arc::new(move |target, write| {
             // The leader lists live nodes only to nodes that have its current state.
             let is_newest = !self.live_nodes().is_empty();

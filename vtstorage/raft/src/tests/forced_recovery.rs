@@ -39,7 +39,7 @@ async fn wait_for_same_version(cluster: &RaftTestCluster) {
     wait_for_state(cluster.node(0), ClusterState::tracks_hint_holders).await;
     let version = |node: &ClusterNode| node.state().map(|state| state.version);
     let first = || version(cluster.node(0));
-    wait_until("all know the same", async || {
+    wait_until("all nodes have the same state", async || {
         cluster.running().all(|node| version(node) == first())
     })
     .await;
@@ -213,7 +213,10 @@ async fn force_recover_two_nodes(cluster: &mut RaftTestCluster) -> [usize; 2] {
     for index in survivors {
         restart_into_new_group(cluster, index).await;
     }
-    wait_until("each leads", async || cluster.running().all(ClusterNode::has_quorum)).await;
+    wait_until("each node is a leader", async || {
+        cluster.running().all(ClusterNode::has_quorum)
+    })
+    .await;
     survivors
 }
 
@@ -270,7 +273,10 @@ async fn running_node_missed_writes_only_if_clients_know_a_newer_state() {
         cluster.kill(index).await;
     }
     let survivor = cluster.node(0);
-    wait_until("it knows all that was agreed on", async || survivor.has_caught_up()).await;
+    wait_until("it has applied all committed entries", async || {
+        survivor.has_caught_up()
+    })
+    .await;
     survivor.record_client_version(survivor.state().unwrap().version);
     assert!(!survivor.may_have_missed_writes());
     survivor.record_client_version(u64::MAX);
@@ -292,7 +298,7 @@ async fn force_recovered_node_rejoins_after_a_network_partition() {
     assert_eq!(cluster.node(isolated).lost_voters().await.unwrap().len(), 2);
     cluster.node(isolated).request_forced_recovery().await.unwrap();
     restart_into_new_group(&mut cluster, isolated).await;
-    wait_until("it leads", async || cluster.node(isolated).has_quorum()).await;
+    wait_until("it is the leader", async || cluster.node(isolated).has_quorum()).await;
     let branch_state = cluster.node(isolated).newest_state().await.unwrap();
     let id = cluster.node(isolated).id();
     let branch_owners = branch_state.placement.all_owners();

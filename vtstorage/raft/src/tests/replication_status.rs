@@ -8,7 +8,7 @@ async fn node_without_a_quorum_reports_it_and_lists_reachable_members() {
     let mut cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     cluster.wait_for_voters(3).await;
     let survivor = cluster.leader().await;
-    wait_until("all have their copies", async || {
+    wait_until("all replicas are complete", async || {
         let status = cluster.node(survivor).verified_replication_status().await;
         status.is_some_and(|status| status.is_fully_replicated())
     })
@@ -17,7 +17,7 @@ async fn node_without_a_quorum_reports_it_and_lists_reachable_members() {
         cluster.kill(other).await;
     }
     // It still considers itself the leader.
-    wait_until("it knows that it is alone", async || {
+    wait_until("it sees no other live node", async || {
         !cluster.node(survivor).has_quorum()
     })
     .await;
@@ -61,7 +61,10 @@ async fn corruption_on_one_node_is_reported_to_all() {
             .map(|status| status.items_to_repair())
     };
     cluster.hosts[1].store.corrupt_parts.store(4, Ordering::Relaxed);
-    wait_until("all know of it", async || (0..3).all(|index| repairs(index) == Some(4))).await;
+    wait_until("all nodes have applied it", async || {
+        (0..3).all(|index| repairs(index) == Some(4))
+    })
+    .await;
     cluster.hosts[1].store.corrupt_parts.store(0, Ordering::Relaxed);
     wait_until("it is repaired", async || (0..3).all(|index| repairs(index) == Some(0))).await;
 }

@@ -75,7 +75,7 @@ async fn hints_are_abandoned_only_if_their_holder_is_down_or_leaving() {
     drop(permit);
     let is_waited_for = |state: &ClusterState| state.members[&target.id()].may_have_hints_on(holder.id());
     wait_for_state(coordinator, |state| !state.in_sync(target.id()) && is_waited_for(state)).await;
-    wait_until("it knows who lives", async || coordinator.live_nodes().len() == 3).await;
+    wait_until("it knows the live nodes", async || coordinator.live_nodes().len() == 3).await;
     coordinator.abandon_hints(holder.id(), false).await.unwrap();
     assert!(is_waited_for(&coordinator.newest_state().await.unwrap()));
     coordinator.abandon_hints(holder.id(), true).await.unwrap();
@@ -90,7 +90,7 @@ async fn hints_are_not_abandoned_without_a_list_of_live_nodes() {
     cluster.wait_until_in_sync().await;
     let coordinator = cluster.node(2);
     cluster.net.isolate(&cluster.hosts[2].addr, true);
-    wait_until("it hears of nobody", async || coordinator.live_nodes().is_empty()).await;
+    wait_until("it sees no live peer", async || coordinator.live_nodes().is_empty()).await;
     assert!(coordinator.abandon_hints(cluster.node(0).id(), false).await.is_err());
 }
 
@@ -101,7 +101,7 @@ async fn partitioned_leader_loses_its_lease_and_is_marked_stale() {
     cluster.wait_until_in_sync().await;
     let old = cluster.leader().await;
     cluster.net.isolate(&cluster.hosts[old].addr, true);
-    wait_until("the lease has run out", async || !cluster.node(old).in_sync()).await;
+    wait_until("the lease has expired", async || !cluster.node(old).in_sync()).await;
     let majority = (old + 1) % 3;
     let elected = |view: &crate::ConsensusView| view.leader.is_some_and(|id| id != cluster.node(old).id());
     timeout(TEST_TIMEOUT, cluster.node(majority).wait_for_consensus(elected))

@@ -420,7 +420,7 @@ async fn repair_fetches_a_span_that_only_one_variant_lacks() {
     let source = open_with_spans(dirs[0].path()).await;
     run_until_idle(&source).await.unwrap();
     let target = open(dirs[1].path(), FailpointConfig::default());
-    target.engine.follow_downsampling(1, &source.engine.downsampling());
+    target.engine.apply_downsampling_state(1, &source.engine.downsampling());
     let from = Leaf(&source.engine);
     let to = Leaf(&target.engine);
     for (repair, includes_downsampled) in [(1, false), (2, true)] {
@@ -488,7 +488,7 @@ async fn epoch_of_a_write_decides_whether_its_partition_is_read_only() {
         read_only_boundaries: vec![ReadOnlyBoundary { from, before }],
         ..DownsamplingState::default()
     };
-    service.engine.follow_downsampling(1, &downsampling.into());
+    service.engine.apply_downsampling_state(1, &downsampling.into());
     // The first trace of each write belongs to a read-only partition. Hints arrive in any order.
     for (epoch, traces) in [(2, [0, 4]), (1, [3, 7])] {
         let otlp = protobuf(&traces.map(|trace| span(trace, 0)));

@@ -34,7 +34,7 @@ impl RaftMetadataStore {
     /// The engine otherwise follows with a delay, and a job must not delete or upload a variant on the basis of a state
     /// that is newer than the engine's views.
     fn pass_to_engine(&self, state: Arc<ClusterState>) -> Arc<ClusterState> {
-        self.engine.follow_downsampling(state.version, &state.downsampling);
+        self.engine.apply_downsampling_state(state.version, &state.downsampling);
         state
     }
 }

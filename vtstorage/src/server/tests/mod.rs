@@ -162,7 +162,7 @@ impl PeerNode for FakeStorageNode {
 }
 
 impl StorageServiceHost for FakeStorageNode {
-    fn greeting(&self) -> NodeHandshake {
+    fn handshake(&self) -> NodeHandshake {
         NodeHandshake {
             protocol: PROTOCOL_VERSION,
             release: "1.2.3".to_owned(),
@@ -285,8 +285,8 @@ async fn collect_results(node: &dyn StorageNode) -> Vec<Result<NodeResponsePart,
 async fn calls_and_their_results_round_trip() {
     let fake = FakeStorageNode::new();
     let (_server, node) = start_and_connect(&fake).await;
-    let greeting = node.hello().await.unwrap();
-    assert_eq!(greeting, fake.greeting());
+    let handshake = node.hello().await.unwrap();
+    assert_eq!(handshake, fake.handshake());
 
     node.write(test_write(10)).await.unwrap();
     node.hint(NodeId(6), 7, test_write(20)).await.unwrap();

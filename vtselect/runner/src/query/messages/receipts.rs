@@ -79,7 +79,7 @@ impl MessageEndpoint {
 }
 
 /// The receipt of a message by one consumer span.
-pub(super) struct MessageReceipt {
+pub(super) struct ConsumedMessage {
     message: MessageId,
     consumer: Arc<MessageEndpoint>,
     /// Number of receipts that this one represents in the query's link sample.
@@ -90,7 +90,7 @@ pub(super) struct MessageReceipt {
 pub(super) struct MessageReceiptSet<'q> {
     query: &'q ServiceGraphQuery,
     /// Keyed by message, consumer trace and consumer service.
-    receipts: HashMap<(MessageId, TraceId, EncodedKeyPart), MessageReceipt>,
+    receipts: HashMap<(MessageId, TraceId, EncodedKeyPart), ConsumedMessage>,
     context: QueryContext,
     reserved: usize,
 }
@@ -98,7 +98,7 @@ pub(super) struct MessageReceiptSet<'q> {
 impl<'q> MessageReceiptSet<'q> {
     /// Approximate memory per receipt, in the hash table and later in the sorted list.
     const BYTES_PER_RECEIPT: usize =
-        3 * size_of::<MessageReceipt>() + 2 * size_of::<(MessageId, TraceId, EncodedKeyPart)>();
+        3 * size_of::<ConsumedMessage>() + 2 * size_of::<(MessageId, TraceId, EncodedKeyPart)>();
 
     pub(super) fn new(query: &'q ServiceGraphQuery, context: QueryContext) -> Self {
         Self {
@@ -116,7 +116,7 @@ impl<'q> MessageReceiptSet<'q> {
         for link in message_links(span).filter(|link| !link.trace_id.is_zero() && !link.span_id.is_zero()) {
             let message = (link.trace_id, link.span_id);
             let key = (message, consumer.trace, consumer.service.clone());
-            let receipt = self.receipts.entry(key).or_insert_with(|| MessageReceipt {
+            let receipt = self.receipts.entry(key).or_insert_with(|| ConsumedMessage {
                 message,
                 consumer: consumer.clone(),
                 weight,
@@ -150,8 +150,8 @@ impl<'q> MessageReceiptSet<'q> {
     }
 
     /// Removes and returns all receipts, sorted by the start time of their consumers.
-    pub(super) fn take_sorted_by_time(&mut self) -> Vec<MessageReceipt> {
-        let mut sorted: Vec<MessageReceipt> = std::mem::take(&mut self.receipts).into_values().collect();
+    pub(super) fn take_sorted_by_time(&mut self) -> Vec<ConsumedMessage> {
+        let mut sorted: Vec<ConsumedMessage> = std::mem::take(&mut self.receipts).into_values().collect();
         sorted.sort_by_cached_key(|receipt| receipt.consumer.start);
         sorted
     }
@@ -166,7 +166,7 @@ impl Drop for MessageReceiptSet<'_> {
 /// Collects the sender spans for a batch of receipts.
 pub(super) struct MessageSenders<'r> {
     query: &'r ServiceGraphQuery,
-    receipts: &'r [MessageReceipt],
+    receipts: &'r [ConsumedMessage],
     found: HashMap<MessageId, MessageEndpoint>,
     /// Pairs of message and consumer service where the consumer is a child of the sender. Stores have already counted
     /// these calls.
@@ -174,7 +174,7 @@ pub(super) struct MessageSenders<'r> {
 }
 
 impl<'r> MessageSenders<'r> {
-    pub(super) fn new(query: &'r ServiceGraphQuery, receipts: &'r [MessageReceipt]) -> Self {
+    pub(super) fn new(query: &'r ServiceGraphQuery, receipts: &'r [ConsumedMessage]) -> Self {
         Self {
             query,
             receipts,
@@ -188,7 +188,7 @@ impl<'r> MessageSenders<'r> {
     pub(super) fn filter(&self) -> SpanFilter {
         let receipts = || self.receipts.iter();
         let traces = trace_id_filter(receipts().map(|receipt| receipt.message.0));
-        let span_id = |receipt: &MessageReceipt| receipt.message.1.to_string();
+        let span_id = |receipt: &ConsumedMessage| receipt.message.1.to_string();
         let in_own_trace = receipts().filter(|receipt| receipt.is_within_trace());
         let mut id_filters = vec![id_filter(SpanField::SpanId, receipts().map(span_id))];
         id_filters.push(id_filter(SpanField::ParentSpanId, in_own_trace.map(span_id)));
@@ -242,7 +242,7 @@ impl<'r> MessageSenders<'r> {
         }
     }
 
-    fn find_sender(&self, receipt: &MessageReceipt) -> Option<&MessageEndpoint> {
+    fn find_sender(&self, receipt: &ConsumedMessage) -> Option<&MessageEndpoint> {
         let sender = self.found.get(&receipt.message)?;
         let service = &receipt.consumer.service;
         let is_counted = receipt.is_within_trace() && self.with_children.contains(&(receipt.message, service.clone()));
@@ -267,7 +267,7 @@ impl<'r> MessageSenders<'r> {
     }
 }
 
-impl MessageReceipt {
+impl ConsumedMessage {
     fn is_within_trace(&self) -> bool {
         self.message.0 == self.consumer.trace
     }

@@ -207,12 +207,12 @@ async fn copy_matches_source_digest_even_with_mergeable_records() {
     let limits = DecodeLimits { max_columns: 8 };
     let parts = SpanBatch::decode(TenantId(0), Epoch(0), protobuf(&[first, renamed]), limits).unwrap();
     source
-        .write_copy(export::encode_write(&parts, &[0, 1], SLOTS).unwrap(), SLOTS)
+        .write_transferred(export::encode_write(&parts, &[0, 1], SLOTS).unwrap(), SLOTS)
         .await
         .unwrap();
     let mut exports = Leaf(&source).export(Extent::all(SLOTS));
     while let Some(write) = exports.next().await {
-        target.write_copy(write.unwrap(), SLOTS).await.unwrap();
+        target.write_transferred(write.unwrap(), SLOTS).await.unwrap();
     }
     target.force_flush().await.unwrap();
     let digest = Leaf(&target).digest(Extent::all(SLOTS)).await.unwrap();

@@ -92,7 +92,7 @@ impl CpuAccountTable {
 
 impl QueryCpuTracker {
     /// Returns the handle that is charged for a query that starts `now`.
-    pub(crate) fn payer(
+    pub(crate) fn cpu_charge_target(
         self: &Arc<Self>,
         now: UnixNanos,
         tenant: TenantId,
@@ -183,12 +183,12 @@ mod tests {
         let cpu = Arc::new(QueryCpuTracker::default());
         let queries = MAX_ACCOUNTS as u64 + 10;
         for query in 0..queries {
-            let payer = cpu.payer(
+            let cpu_charge_target = cpu.cpu_charge_target(
                 UnixNanos(query * NANOS_PER_MINUTE / 10),
                 TenantId(query % 2),
                 [query].into_iter().collect(),
             );
-            payer.charge(Duration::from_nanos(3));
+            cpu_charge_target.charge(Duration::from_nanos(3));
         }
         let accounts = cpu.within(TimeRange::ALL);
         assert!(accounts.len() < MAX_ACCOUNTS);

@@ -107,7 +107,10 @@ async fn scrubber_quarantines_corrupt_blocks_across_restarts() {
     let all = populate_store(dir.path()).await;
     corrupt_chunks(dir.path()).await;
     let engine = open(dir.path(), &[FAST_SCRUB]);
-    wait_until("damage is found", async || !engine.corrupt_parts().is_empty()).await;
+    wait_until("the corruption is detected", async || {
+        !engine.corrupt_parts().is_empty()
+    })
+    .await;
     wait_for_scrub(&engine).await;
     let corrupt_parts = engine.corrupt_parts();
     assert!(
@@ -169,7 +172,7 @@ async fn suspect_block_is_checked_while_an_index_is_being_scrubbed() {
     delete_chunks(&engine.inner.rocks, &[(block.day, block.id)]).unwrap();
     let error = StorageError::RocksDbCorruption("a test says so".into());
     engine.inner.blocks.corruption().report_unreadable(&block, &error);
-    wait_until("it is put aside", async || !engine.corrupt_parts().is_empty()).await;
+    wait_until("the block is quarantined", async || !engine.corrupt_parts().is_empty()).await;
 }
 
 #[tokio::test]
@@ -194,7 +197,7 @@ async fn compactions_resume_once_corrupt_files_are_located() {
     engine.inner.blocks.corruption().set_suspect(true);
     drop(engine);
     let engine = open(dir.path(), &[NO_SCRUB]);
-    wait_until("all is looked at", async || {
+    wait_until("all blocks are checked", async || {
         !engine.inner.blocks.corruption().is_suspect()
     })
     .await;

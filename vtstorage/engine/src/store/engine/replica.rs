@@ -32,7 +32,7 @@ impl Engine {
 
     /// Like [`Self::write_replica`], for spans copied from another node. They keep their identities, which the nodes
     /// compare afterward. No client sends requests with the ids of this write.
-    pub async fn write_copy(&self, write: ReplicaWrite, slots: u16) -> Result<(), WriteError> {
+    pub async fn write_transferred(&self, write: ReplicaWrite, slots: u16) -> Result<(), WriteError> {
         let placement = Placement::default();
         self.inner
             .writer

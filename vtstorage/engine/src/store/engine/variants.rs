@@ -23,7 +23,7 @@ impl Engine {
     }
 
     /// Applies the downsampling state of a cluster. A state older than one that was already applied is ignored.
-    pub fn follow_downsampling(&self, version: u64, downsampling: &Arc<DownsamplingState>) {
+    pub fn apply_downsampling_state(&self, version: u64, downsampling: &Arc<DownsamplingState>) {
         self.inner.variants.follow(version, downsampling);
     }
 

@@ -166,7 +166,7 @@ impl HeadManager {
         })
     }
 
-    /// Assigns a WAL sequence number. Call it only within [`Self::append`] and [`Self::amend`], which hold the seal
+    /// Assigns a WAL sequence number. Call it only within [`Self::append`] and [`Self::apply_dedup`], which hold the seal
     /// lock.
     pub(crate) fn next_sequence(&self) -> u64 {
         self.next_sequence.fetch_add(1, Ordering::Relaxed)
@@ -204,7 +204,10 @@ impl HeadManager {
 
     /// Replaces stored spans with other versions while no batch is being inserted. `deduplicate` writes these to the
     /// WAL.
-    pub(crate) fn amend<E>(&self, deduplicate: impl FnOnce() -> Result<DedupOutcome, E>) -> Result<AppendOutcome, E> {
+    pub(crate) fn apply_dedup<E>(
+        &self,
+        deduplicate: impl FnOnce() -> Result<DedupOutcome, E>,
+    ) -> Result<AppendOutcome, E> {
         let seal_guard = self.seal_lock.read();
         let mut recent = self.insert_lock.lock();
         let dedup_outcome = deduplicate()?;

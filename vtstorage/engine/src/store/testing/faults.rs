@@ -99,7 +99,7 @@ pub async fn wait_until(label: &str, condition: impl AsyncFn() -> bool) {
 
 /// Waits until the scrubber has read all blocks once.
 pub async fn wait_for_scrub(engine: &Engine) {
-    wait_until("all was looked at", async || {
+    wait_until("all blocks are checked", async || {
         engine.inner.context.counters.scrubs.get() > 0
     })
     .await;

@@ -171,7 +171,7 @@ async fn transfer_includes_a_span_merged_across_epochs() {
     let writes: Vec<ReplicaWrite> = source.export(extent(1, 2), PullScope::All).try_collect().await.unwrap();
     for mut write in writes {
         write.parts.iter_mut().for_each(|part| part.id = request_id());
-        target.write_copy(write, SLOT_COUNT).await.unwrap();
+        target.write_transferred(write, SLOT_COUNT).await.unwrap();
     }
     assert_eq!(visible_spans(&target.view()), [span]);
 }

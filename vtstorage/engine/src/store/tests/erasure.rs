@@ -309,7 +309,7 @@ async fn hints_are_erased_and_stay_deliverable_even_if_empty() {
     {
         hint.write.parts.iter_mut().for_each(|part| part.id.0 += id);
         assert!(common_server::rpc::write_frames::frames(hint.write.clone(), None).is_ok());
-        target.write_copy(hint.write, 8).await.unwrap();
+        target.write_transferred(hint.write, 8).await.unwrap();
     }
     assert_eq!(
         visible_spans(&target.view()),
@@ -324,7 +324,7 @@ async fn transfers_and_repairs_from_a_lagging_node_succeed_without_restoring_era
     let engine = open(dir.path(), &[]);
     let write = replica_write(&[&first_spans(9)]);
     let extent = common_cluster::Extent::all(8);
-    source.write_copy(write.clone(), 8).await.unwrap();
+    source.write_transferred(write.clone(), 8).await.unwrap();
     let erasures = &source.inner.erasures;
     erasures.insert(
         ERASURE_ID,

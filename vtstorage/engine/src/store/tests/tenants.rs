@@ -226,7 +226,7 @@ async fn exports_and_digests_match_before_and_after_expired_rows_are_deleted() {
     let writes: Vec<_> = Leaf(&source).export(Extent::all(16)).try_collect().await.unwrap();
     for (number, mut write) in (1..).zip(writes) {
         write.parts[0].id = RequestId(number);
-        target.write_copy(write, 16).await.unwrap();
+        target.write_transferred(write, 16).await.unwrap();
     }
     target.force_flush().await.unwrap();
     assert_eq!((source.stats().rows, target.stats().rows), (120, 113));

@@ -236,7 +236,7 @@ async fn cluster_node_replicates_its_trash_and_does_not_empty_it_on_its_own() {
     let writes: Vec<_> = Leaf(&source).export(Extent::all(16)).try_collect().await.unwrap();
     for (number, mut write) in (1..).zip(writes) {
         write.parts[0].id = RequestId(number);
-        target.write_copy(write, 16).await.unwrap();
+        target.write_transferred(write, 16).await.unwrap();
     }
     target.force_flush().await.unwrap();
     let digests = async |engine: &Engine| Leaf(engine).digest(Extent::all(16)).await.unwrap();

@@ -81,8 +81,9 @@ impl UsageMeter {
     }
 
     /// Returns the handle that is charged the CPU time of a query that starts now.
-    pub fn payer(&self, tenant: TenantId, filter_values: FilterValueHashes) -> Box<dyn CpuChargeTarget> {
-        self.query_cpu.payer(self.context.now(), tenant, filter_values)
+    pub fn cpu_charge_target(&self, tenant: TenantId, filter_values: FilterValueHashes) -> Box<dyn CpuChargeTarget> {
+        self.query_cpu
+            .cpu_charge_target(self.context.now(), tenant, filter_values)
     }
 
     /// Returns the CPU nanoseconds of the queries that started in a time range.

@@ -203,7 +203,7 @@ impl Leaf<'_> {
             .concat();
         (write.parts.iter_mut()).for_each(|part| part.id = RequestId(xxh3_128(&id)));
         loop {
-            match self.0.write_copy(write.clone(), slots).await {
+            match self.0.write_transferred(write.clone(), slots).await {
                 // Client writes take priority.
                 Err(WriteError::Overloaded { retry_after, .. }) => tokio::time::sleep(retry_after).await,
                 outcome => return outcome,

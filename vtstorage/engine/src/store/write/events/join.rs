@@ -66,7 +66,7 @@ impl EventJoiner {
         }
         // A span that is being moved is stored under two epochs, and either may be the one that remains.
         for (epoch, starts) in &locations {
-            let appended = self.heads.amend(|| {
+            let appended = self.heads.apply_dedup(|| {
                 let traces = events.keys().map(|(trace, _)| *trace);
                 let found = self.stored_spans(tenant, Some(*epoch), starts, traces)?;
                 let (spans, dedup_outcome) = attach_events(found, &events, &mut outcome);
