@@ -94,6 +94,12 @@ build() {
     linted cargo nextest list --workspace --tests --locked --list-type=binaries-only --message-format=json >"$scratch/tests.json"
 }
 
+# Checks the links in doc comments. Those of flags are help texts, in which URLs and <placeholders> are plain text.
+doc_links() {
+  RUSTDOCFLAGS='-D warnings -A rustdoc::bare_urls -A rustdoc::invalid_html_tags' \
+    cargo doc --workspace --no-deps --document-private-items --locked --keep-going --quiet
+}
+
 # run_tests [FLAG…]: uses more threads than cores, because many tests wait for timers.
 run_tests() {
   cargo nextest list --binaries-metadata="$scratch/tests.json" --message-format=json "$@" >"$scratch/test-cases.json" || return
@@ -127,6 +133,7 @@ everything() {
   export VT_BIN_DIR=$CARGO_TARGET_DIR/debug
   spawn scripts
   step 'doctests' linted cargo test --workspace --doc --locked || failed=1
+  step 'Rust doc links' doc_links || failed=1
   step 'Rust tests' "$@" || failed=1
   # They use all cores, which would cause timeouts in the cluster tests.
   VT_UI_CORPUS=${VT_UI_CORPUS:-75000} step 'browser tests' node tests/ui/support/run.js || failed=1

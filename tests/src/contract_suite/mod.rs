@@ -1,7 +1,7 @@
-//! A test suite for any [`SpanSink`] and [`SpanSource`] backed by the same store. It checks the contracts in
+//! A test suite for any `SpanSink` and `SpanSource` backed by the same store. It checks the contracts in
 //! `common_plan::contract` and the plan semantics in `common_plan::query`, and depends on no particular implementation.
 //!
-//! ```ignore
+//! ```text
 //! contract_suite::run(|| async {
 //!     StoreUnderTest::new(engine.clone(), engine).with_flush(|| flush()).keep_alive(directory)
 //! }).await;

@@ -124,7 +124,7 @@ impl dyn MetadataStore {
         Ok(())
     }
 
-    /// Like [`Self::commit`], for an operator's command. It is retried while a new cluster does not yet know that all
+    /// Like `commit`, for an operator's command. It is retried while a new cluster does not yet know that all
     /// nodes support it.
     pub(crate) async fn commit_when_supported(&self, command: ClusterCommand) -> Result<(), MetadataError> {
         let deadline = Instant::now() + FEATURE_LEVEL_TIMEOUT;

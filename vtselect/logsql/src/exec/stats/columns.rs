@@ -59,7 +59,7 @@ impl<'r> StatsInputColumns<'r> {
         }
     }
 
-    /// Calls `visit` for each run of consecutive rows with the same [weight](Self::weight), in row order.
+    /// Calls `visit` for each run of consecutive rows with the same weight, in row order.
     pub fn for_each_weight_run(&mut self, rows: &[usize], mut visit: impl FnMut(&Self, &[usize])) {
         let block = self.block;
         if !block.has_weights() {
