@@ -136,7 +136,7 @@ pub async fn run(
         () = frontend.service.wait_for_signal() => Ok(()),
         error = engine.wait_for_failure() => Err(SingleNodeError::Storage(error)),
     };
-    engine.exit_if_disk_hangs();
+    engine.exit_if_disk_stalls();
     readiness_task.abort();
     frontend.service.shutdown().await;
     tasks.abort_all();

@@ -36,7 +36,7 @@ pub(crate) trait BackgroundJob: Send {
     async fn step(&mut self) -> Result<(), Self::Error>;
 
     /// Returns when the cause of a failure may be gone. This ends any pause, including the backoff.
-    async fn woken(&mut self) {
+    async fn wait_for_wakeup(&mut self) {
         pending().await
     }
 
@@ -99,7 +99,7 @@ impl JobRunner {
             tokio::select! {
                 // A random order would make simulations nondeterministic.
                 biased;
-                () = job.woken() => {}
+                () = job.wait_for_wakeup() => {}
                 _ = timeout(delay + J::INTERVAL, state_change(&mut states, delay.max(MIN_PAUSE))) => {}
             }
         }

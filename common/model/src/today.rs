@@ -22,7 +22,7 @@ pub struct ClockEvidence {
     /// True if some spans started on that day, which means that the senders' clocks agree.
     pub is_confirmed: bool,
     /// True if no spans are stored, so a wrong day could not delete anything.
-    pub is_harmless: bool,
+    pub is_storage_empty: bool,
 }
 
 /// Advances the current day with the clock, and delays clock jumps.
@@ -41,9 +41,9 @@ impl DayTracker {
         let day = clock.day;
         // Slightly skewed clocks report different days around midnight. Keep the later day in that case.
         let is_near = day.abs_diff(today) <= 1;
-        if is_near || clock.is_harmless {
+        if is_near || clock.is_storage_empty {
             self.jump = None;
-            let is_next = day > today || (clock.is_harmless && day < today);
+            let is_next = day > today || (clock.is_storage_empty && day < today);
             return is_next.then_some(day);
         }
         if day > today && !clock.is_confirmed {
@@ -101,7 +101,7 @@ mod tests {
         ClockEvidence {
             day,
             is_confirmed: false,
-            is_harmless: false,
+            is_storage_empty: false,
         }
     }
 
@@ -171,7 +171,7 @@ mod tests {
         let mut tracker = DayTracker::default();
         for day in [TODAY - 900, TODAY + 900] {
             let empty = ClockEvidence {
-                is_harmless: true,
+                is_storage_empty: true,
                 ..clock(day)
             };
             assert_eq!(tracker.advance(TODAY, empty, Duration::ZERO), Some(day));

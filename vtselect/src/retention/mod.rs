@@ -1,11 +1,12 @@
 //! HTTP API for retention rules, used by the web UI and `vtctl downsampling`. `rules_file` parses the rules, and
-//! `search` compiles them to plans. `trial` estimates what they would keep of one day, from the traces that `sample`
-//! reads and the sizes that `size_estimate` predicts for them. `lints` and `literals` look for mistakes. `overview`
-//! reports which partitions are full, downsampled or in object storage, and `effect` describes how an admin request
-//! would change that.
+//! `search` compiles them to plans. `dry_run` estimates what they would keep of one day, from the traces that
+//! `sample` reads and the sizes that `size_estimate` predicts for them. `lints` and `literals` look for mistakes.
+//! `overview` reports which partitions are full, downsampled or in object storage, and `effect` describes how an admin
+//! request would change that.
 //!
 //! Rules apply to all tenants, so the whole API is for operators.
 
+mod dry_run;
 mod effect;
 mod handlers;
 mod lints;
@@ -15,7 +16,6 @@ mod rules_file;
 mod sample;
 mod search;
 mod size_estimate;
-mod trial;
 
 use crate::SelectConfig;
 use crate::api_error::{PlainTextFormat, QueryApiError};

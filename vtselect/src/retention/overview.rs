@@ -124,7 +124,7 @@ impl ClusterDownsamplingView {
 
     /// True if the partition is on local disk and not downsampled.
     pub(super) fn is_full_on_disk(&self, day: u32) -> bool {
-        !self.is_downsampled(day) && self.tiering().is_none_or(|bucket| day >= bucket.on_disks_from)
+        !self.is_downsampled(day) && self.tiering().is_none_or(|bucket| day >= bucket.first_day_on_disk)
     }
 
     fn is_downsampled(&self, day: u32) -> bool {

@@ -214,7 +214,7 @@ mod tests {
         state.placement.slots[0].push(PlacementEntry {
             from: Epoch(2),
             replicas: vec![NodeId(1), NodeId(3)],
-            after_day: 0,
+            last_day_of_earlier_epochs: 0,
             lost: 0,
         });
         let stores = snapshot(&state, None);

@@ -7,7 +7,7 @@ use common_cluster::{ClusterCommand, ClusterState, CommandRejection, FeatureLeve
 /// replication factor.
 pub(super) fn check_flag_report(state: &ClusterState, command: &ClusterCommand) -> Option<CommandRejection> {
     let is_report = matches!(command, ClusterCommand::ReportFlags { .. });
-    if !is_report || state.level >= FeatureLevel::GUARDED {
+    if !is_report || state.level >= FeatureLevel::CONFIRMATIONS {
         return None;
     }
     let mut next = Some(state.clone());
@@ -54,7 +54,7 @@ mod tests {
         assert!(is_rejected(2, 7) && is_rejected(1, 30));
         assert!(!is_rejected(2, 30) && !is_rejected(3, 60));
         let upgraded = ClusterState {
-            level: FeatureLevel::GUARDED,
+            level: FeatureLevel::CONFIRMATIONS,
             ..state.clone()
         };
         assert_eq!(

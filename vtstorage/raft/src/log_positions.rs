@@ -121,11 +121,8 @@ mod tests {
 
     const NODE: NodeId = NodeId(2);
 
-    fn report(log_mark: u64, version: u64) -> HeartbeatReports {
-        let progress = NodeLogPosition {
-            sync_marker: log_mark,
-            version,
-        };
+    fn report(sync_marker: u64, version: u64) -> HeartbeatReports {
+        let progress = NodeLogPosition { sync_marker, version };
         [(
             NODE,
             HeartbeatReport {
@@ -145,16 +142,14 @@ mod tests {
         let [recorded] = tracker.all()[..] else {
             panic!("one node")
         };
-        let position = |rollback_count, log_mark, version| LogPositionReport {
+        let position = |rollback_count, sync_marker, version| LogPositionReport {
             rollback_count,
-            progress: NodeLogPosition {
-                sync_marker: log_mark,
-                version,
-            },
+            progress: NodeLogPosition { sync_marker, version },
             ..recorded
         };
-        let is_rolled_back =
-            |rollback_count, log_mark, version| recorded.is_ahead_of(&position(rollback_count, log_mark, version));
+        let is_rolled_back = |rollback_count, sync_marker, version| {
+            recorded.is_ahead_of(&position(rollback_count, sync_marker, version))
+        };
         assert!(!is_rolled_back(0, 8, 6), "a normal restart");
         assert!(is_rolled_back(0, 7, 6) && is_rolled_back(0, 8, 5));
         assert!(!is_rolled_back(0, 0, 6), "the report has no sync marker");

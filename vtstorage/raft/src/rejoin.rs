@@ -142,7 +142,7 @@ pub(super) async fn submit_pending_branch(core: Arc<ClusterCore>) {
             .raft_group()
             .is_some_and(|own_group| next_group_id(own_group, core.id()) == branch.consensus);
         let may_submit = is_initiator || started.elapsed() >= INITIATOR_HEAD_START;
-        if may_submit && state.is_some_and(|state| state.level >= FeatureLevel::GUARDED) {
+        if may_submit && state.is_some_and(|state| state.level >= FeatureLevel::CONFIRMATIONS) {
             let branch = SplitBrainBranch::clone(&branch);
             let last_day = core.last_day();
             if let Err(error) = core

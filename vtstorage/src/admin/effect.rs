@@ -270,10 +270,10 @@ fn describe_replication_change(before: u8, next: &ClusterState) -> String {
     } else {
         "With fewer replicas, fewer failures are enough to lose spans."
     };
-    let shortage_note = if nodes < usize::from(copies) {
+    let too_few_nodes_note = if nodes < usize::from(copies) {
         format!(" Until there are {copies} storage nodes ({nodes} now), each node has one replica.")
     } else {
         String::new()
     };
-    format!("The replication factor will be {copies} instead of {before}. {consequence}{shortage_note}")
+    format!("The replication factor will be {copies} instead of {before}. {consequence}{too_few_nodes_note}")
 }

@@ -103,7 +103,7 @@ async fn handle_in_sync(State(cluster): State<Arc<ClusterNode>>, Query(params): 
 }
 
 /// Returns a message if there are too few voters to take a node down, even if every span has all its replicas.
-pub(super) fn voter_shortage(cluster: &ClusterNode) -> Option<&'static str> {
+pub(super) fn too_few_voters_warning(cluster: &ClusterNode) -> Option<&'static str> {
     (!has_enough_voters(&cluster.consensus(), &cluster.live_nodes())).then_some(TOO_FEW_VOTERS)
 }
 
@@ -118,7 +118,7 @@ impl InSyncStatus {
     fn new(cluster: &ClusterNode, replication: Option<ReplicationStatus>) -> Self {
         Self {
             replication,
-            has_enough_voters: voter_shortage(cluster).is_none(),
+            has_enough_voters: too_few_voters_warning(cluster).is_none(),
         }
     }
 

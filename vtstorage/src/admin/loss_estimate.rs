@@ -54,7 +54,11 @@ pub(super) fn loss_per_day(state: &ClusterState, is_lost: impl Fn(&PlacementEntr
 /// Returns the last day for which a slot may have lost spans.
 fn last_lost_day(history: &[PlacementEntry], is_lost: impl Fn(&PlacementEntry) -> bool) -> Option<u32> {
     let index = history.iter().rposition(is_lost)?;
-    Some(history.get(index + 1).map_or(u32::MAX, |next| next.after_day))
+    Some(
+        history
+            .get(index + 1)
+            .map_or(u32::MAX, |next| next.last_day_of_earlier_epochs),
+    )
 }
 
 /// `last_days` has one entry for each affected slot, in ascending order.

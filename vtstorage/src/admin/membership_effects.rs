@@ -52,7 +52,11 @@ pub(super) fn describe_accepted_loss(state: &ClusterState) -> String {
 }
 
 /// Describes a forced recovery without the voters at these addresses.
-pub(super) fn describe_forced_recovery(state: &ClusterState, lost_voters: &[String], was_left_behind: bool) -> String {
+pub(super) fn describe_forced_recovery(
+    state: &ClusterState,
+    lost_voters: &[String],
+    may_have_missed_writes: bool,
+) -> String {
     let mut effect = format!(
         "The cluster will be recovered from this node, without the votes of {}. Do this only if their disks are lost: \
          if one of them can be restarted, restart it instead, and if they are running but unreachable, wait for the \
@@ -64,7 +68,7 @@ pub(super) fn describe_forced_recovery(state: &ClusterState, lost_voters: &[Stri
             " The recovered cluster will not write to or delete from the bucket until the lost voters are removed or replaced.",
         );
     }
-    if was_left_behind {
+    if may_have_missed_writes {
         effect.push_str(
             " Other nodes may have continued without this node: spans stored in the meantime are lost unless another \
              node has them. Results without them will be marked as partial until you run `vtctl discard-lost-spans`.",

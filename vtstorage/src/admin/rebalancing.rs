@@ -378,9 +378,9 @@ async fn force_recovery(api: &AdminApiState, dry_run: bool) -> Response {
         Err(error) => return error_response(StatusCode::CONFLICT, error),
     };
     if dry_run {
-        let was_left_behind = api.cluster.may_have_missed_writes();
+        let may_have_missed_writes = api.cluster.may_have_missed_writes();
         return respond_with_state(api, |state| AdminEffectResponse {
-            effect: describe_forced_recovery(state, &lost_voters, was_left_behind),
+            effect: describe_forced_recovery(state, &lost_voters, may_have_missed_writes),
         });
     }
     match api.cluster.request_forced_recovery().await {

@@ -2,7 +2,7 @@
 //! state. Also `/internal/digest`, which returns a digest of each slot on this node.
 
 use super::fault::NodeFault;
-use super::in_sync::voter_shortage;
+use super::in_sync::too_few_voters_warning;
 use super::rebalancing::rebalancing_router;
 use super::replication_report::{
     bucket_warnings, cluster_warnings, lifecycle_summary, node_addr, node_id_strings, replication_summary,
@@ -165,8 +165,8 @@ async fn overview(State(api): State<AdminApiState>) -> Response {
     respond_with_state(&api, |state| {
         let mut summary = replication_summary(state, replication.as_ref());
         // An operator who waits for `/cluster/in_sync` without success looks here for the reason.
-        let shortage = voter_shortage(node).filter(|_| replication.is_some());
-        summary.backlog.reasons.extend(shortage.map(str::to_owned));
+        let voter_warning = too_few_voters_warning(node).filter(|_| replication.is_some());
+        summary.backlog.reasons.extend(voter_warning.map(str::to_owned));
         let mut warnings = cluster_warnings(state);
         warnings.extend(bucket_warnings(state, &tiering_reports));
         ClusterStatusResponse {

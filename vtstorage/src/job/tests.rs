@@ -37,7 +37,7 @@ impl<const IMMEDIATELY: bool> BackgroundJob for &ScriptedJob<IMMEDIATELY> {
         Ok(())
     }
 
-    async fn woken(&mut self) {
+    async fn wait_for_wakeup(&mut self) {
         self.wake.notified().await;
     }
 }

@@ -149,7 +149,7 @@ pub async fn run(
         error = node.cluster.failed() => Err(StorageNodeError::Cluster(error)),
         error = engine.wait_for_failure() => Err(StorageNodeError::Storage(error)),
     };
-    engine.exit_if_disk_hangs();
+    engine.exit_if_disk_stalls();
     ready.abort();
     if outcome.is_ok() {
         // The server has received the same signal.

@@ -167,7 +167,7 @@ mod tests {
         PlacementEntry {
             from: Epoch(from),
             replicas: replicas.to_vec(),
-            after_day: 0,
+            last_day_of_earlier_epochs: 0,
             lost: 0,
         }
     }

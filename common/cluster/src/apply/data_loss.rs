@@ -85,7 +85,7 @@ impl ClusterState {
                 [(lost, Vec::new()), (next, owners)].map(|(from, replicas)| PlacementEntry {
                     from,
                     replicas,
-                    after_day: last_day,
+                    last_day_of_earlier_epochs: last_day,
                     lost: 0,
                 }),
             );
@@ -188,7 +188,7 @@ fn remove_from_entries(
             position.into_iter().for_each(|replica| *replica = successor);
             PlacementEntry {
                 from: next,
-                after_day: last_day,
+                last_day_of_earlier_epochs: last_day,
                 lost: 0,
                 ..entry
             }

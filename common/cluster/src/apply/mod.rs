@@ -98,10 +98,12 @@ fn init(command: &ClusterCommand) -> Result<ClusterState, CommandRejection> {
             let standalone_entry = PlacementEntry {
                 from: Epoch(0),
                 replicas: vec![*node],
-                after_day: 0,
+                last_day_of_earlier_epochs: 0,
                 lost: 0,
             };
-            history.iter_mut().for_each(|entry| entry.after_day = *last_day);
+            history
+                .iter_mut()
+                .for_each(|entry| entry.last_day_of_earlier_epochs = *last_day);
             history.insert(0, standalone_entry);
         }
     }
@@ -313,7 +315,7 @@ fn replace_owners(
             history.push(PlacementEntry {
                 from: next,
                 replicas: replicas.clone(),
-                after_day: last_day,
+                last_day_of_earlier_epochs: last_day,
                 lost: 0,
             });
             changed = true;

@@ -67,7 +67,7 @@ impl PartitionReopening {
             tiering.job = None;
         }
         tiering.revert_uploads_from(self.from, context);
-        tiering.on_disks_from = tiering.on_disks_from.min(self.from);
+        tiering.first_day_on_disk = tiering.first_day_on_disk.min(self.from);
         tiering.bucket_only_before = tiering.bucket_only_before.min(self.from);
     }
 
@@ -142,7 +142,7 @@ mod tests {
         state.tiering = Arc::new(TieringState {
             moved_before: CLOSED_BEFORE,
             read_before: CLOSED_BEFORE - 1,
-            on_disks_from: CLOSED_BEFORE - 1,
+            first_day_on_disk: CLOSED_BEFORE - 1,
             ..TieringState::default()
         });
         state
@@ -169,7 +169,10 @@ mod tests {
         assert_eq!(state.downsampling.closed_at(state.epoch), from);
         assert_eq!(state.downsampling.closed_at(before.epoch), CLOSED_BEFORE);
         assert_eq!(state.complete_before(), from);
-        assert_eq!((state.tiering.read_before, state.tiering.on_disks_from), (from, from));
+        assert_eq!(
+            (state.tiering.read_before, state.tiering.first_day_on_disk),
+            (from, from)
+        );
         assert_eq!(
             (state.tiering.next_day(0), state.downsampling.next_day(0)),
             (from, from)

@@ -157,7 +157,7 @@ fn prune_history(state: &mut ClusterState) {
         let expired_count = history
             .iter()
             .skip(1)
-            .rposition(|successor| successor.after_day < day)
+            .rposition(|successor| successor.last_day_of_earlier_epochs < day)
             .map_or(0, |index| index + 1);
         history.drain(..expired_count);
     }
@@ -227,7 +227,7 @@ mod tests {
         placement.slots[0].push(PlacementEntry {
             from: Epoch(2),
             replicas: vec![NodeId(2)],
-            after_day: TODAY - 5,
+            last_day_of_earlier_epochs: TODAY - 5,
             lost: 0,
         });
         state.map(|state| ClusterState {
@@ -304,7 +304,7 @@ mod tests {
 
     #[test]
     fn trash_is_disabled_until_all_members_support_it() {
-        let mut state = cluster_with_history(FeatureLevel::GUARDED);
+        let mut state = cluster_with_history(FeatureLevel::CONFIRMATIONS);
         assert_eq!(stored(&mut state, &[set_retention(1)]), (TODAY - 2, 1));
     }
 

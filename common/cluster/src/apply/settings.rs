@@ -51,7 +51,7 @@ fn replace(state: &mut ClusterState, settings: &ClusterSettings) -> Result<Vec<C
     Ok(events)
 }
 
-/// Clears the pending changes to the settings that an operator has just decided on. Below [`FeatureLevel::GUARDED`]
+/// Clears the pending changes to the settings that an operator has just decided on. Below [`FeatureLevel::CONFIRMATIONS`]
 /// nothing is ever pending, so commands of earlier levels keep their original effect there.
 fn resolve_pending(
     state: &mut ClusterState,
@@ -179,7 +179,7 @@ pub(super) fn report_flags(
     flags: ResolvedFlags,
     restarted: bool,
 ) -> Result<Vec<ClusterEvent>, CommandRejection> {
-    if state.level >= FeatureLevel::GUARDED {
+    if state.level >= FeatureLevel::CONFIRMATIONS {
         return report_explicit_flags(state, node, flags.into(), restarted);
     }
     let mut settings = ClusterSettings {

@@ -27,7 +27,7 @@ pub(super) fn rejoin_branch(
             .filter(|_| later.first().is_none_or(|entry| entry.from > next));
         let resumed = resumed.map(|resumed| PlacementEntry {
             from: next,
-            after_day: last_day,
+            last_day_of_earlier_epochs: last_day,
             lost: 0,
             ..resumed.clone()
         });
@@ -112,7 +112,7 @@ mod tests {
             history.push(PlacementEntry {
                 from: Epoch(100),
                 replicas: vec![ONE],
-                after_day: 0,
+                last_day_of_earlier_epochs: 0,
                 lost: 0,
             });
         }
@@ -156,7 +156,7 @@ mod tests {
         let later = PlacementEntry {
             from: Epoch(300),
             replicas: vec![THREE],
-            after_day: 0,
+            last_day_of_earlier_epochs: 0,
             lost: 0,
         };
         state.as_mut().unwrap().placement.slots[0].push(later);

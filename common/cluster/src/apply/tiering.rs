@@ -66,14 +66,14 @@ pub(super) fn apply_change(
 /// Runs after every state change. Aborts the upload if the command may have changed which spans of its partition a node
 /// holds, and stops waiting for members that have returned or been removed.
 pub(super) fn reconcile(state: &mut ClusterState, events: &[ClusterEvent]) {
-    if !state.tiering.left_behind.is_empty() {
+    if !state.tiering.excluded_members.is_empty() {
         let members = &state.members;
         let is_missing = |id: &NodeId| {
             members
                 .get(id)
                 .is_some_and(|member| member.state != MemberState::Active)
         };
-        Arc::make_mut(&mut state.tiering).left_behind.retain(is_missing);
+        Arc::make_mut(&mut state.tiering).excluded_members.retain(is_missing);
     }
     // Closing partitions starts a new epoch but moves no data. It happens every midnight, and an upload may take longer
     // than a day.
@@ -336,7 +336,7 @@ impl TieringState {
     fn rewind(&mut self, context: &TieringContext) {
         if let Some(from) = self.rewind_target(context.today) {
             self.revert_uploads_from(from, context);
-            self.on_disks_from = self.on_disks_from.min(from);
+            self.first_day_on_disk = self.first_day_on_disk.min(from);
         }
     }
 
@@ -344,7 +344,7 @@ impl TieringState {
         if before > self.read_before {
             return Err(TieringRejection::StillReadLocally(Date(before)));
         }
-        self.on_disks_from = self.on_disks_from.max(before);
+        self.first_day_on_disk = self.first_day_on_disk.max(before);
         while let Some(entry) = self
             .read_before_history
             .first_entry()

@@ -242,7 +242,7 @@ pub(super) fn reconcile(state: &mut ClusterState) -> Vec<ClusterEvent> {
     state.transfers.running = running;
     // Entries are not merged across a forced recovery. A request that was partly stored before it must be stored again
     // afterward, because the other side of a split brain does not have the first piece.
-    let recovery_epoch = if state.level >= FeatureLevel::GUARDED {
+    let recovery_epoch = if state.level >= FeatureLevel::CONFIRMATIONS {
         state.recovery_epoch
     } else {
         Epoch(0)

@@ -26,7 +26,7 @@ fn state(histories: &[HistorySteps]) -> ClusterState {
             PlacementEntry {
                 from: Epoch(from),
                 replicas: replicas.iter().copied().map(NodeId).collect(),
-                after_day: 0,
+                last_day_of_earlier_epochs: 0,
                 lost: 0,
             }
         };

@@ -18,7 +18,7 @@ pub struct HeartbeatReport {
     /// Number of corrupt items in its store that have not been repaired from a replica yet.
     pub corrupt_items: u32,
     /// True if its disk is unresponsive, so it cannot store anything.
-    pub disk_hangs: bool,
+    pub is_disk_stalled: bool,
     /// Disk capacity; `None` from nodes of earlier releases.
     pub capacity: Option<DiskCapacity>,
     pub position: NodeLogPosition,
@@ -121,7 +121,7 @@ pub fn replication_status(state: &ClusterState, reports: &HeartbeatReports) -> R
             let kept = entry
                 .replicas
                 .iter()
-                .filter(|node| !is_written_off(state, **node))
+                .filter(|node| !is_down_or_removed(state, **node))
                 .count();
             let missing = target.replicas.saturating_sub(kept).min(misplaced);
             status.to_copy += missing;
@@ -133,7 +133,7 @@ pub fn replication_status(state: &ClusterState, reports: &HeartbeatReports) -> R
     }
     let members = state.members.values();
     let relevant = members.filter(|member| member.state == MemberState::Active || holding.contains(&member.id));
-    let hangs = |node: &NodeId| reports.get(node).is_some_and(|report| report.disk_hangs);
+    let hangs = |node: &NodeId| reports.get(node).is_some_and(|report| report.is_disk_stalled);
     status.missing = relevant
         .map(|member| member.id)
         .filter(|node| !usable(node) || hangs(node))
@@ -164,7 +164,7 @@ pub fn replicas_to_restore(state: &ClusterState, node: NodeId) -> usize {
             let kept = entry
                 .replicas
                 .iter()
-                .filter(|node| !is_written_off(state, **node))
+                .filter(|node| !is_down_or_removed(state, **node))
                 .count();
             let before = entry.replicas.len() + usize::from(entry.lost);
             // Data that no node holds cannot be copied, so waiting for it would never end.
@@ -176,7 +176,7 @@ pub fn replicas_to_restore(state: &ClusterState, node: NodeId) -> usize {
 }
 
 /// True if other nodes are replacing this one. It may return with its data, but that is not relied on.
-fn is_written_off(state: &ClusterState, node: NodeId) -> bool {
+fn is_down_or_removed(state: &ClusterState, node: NodeId) -> bool {
     state
         .member(node)
         .is_none_or(|member| member.state == MemberState::Down)

@@ -211,7 +211,7 @@ fn unreachable_nodes_are_distinguished_from_nodes_with_hung_disks() {
     let mut reports = all_live(model.state());
     reports.remove(&NodeId(1));
     let report = HeartbeatReport {
-        disk_hangs: true,
+        is_disk_stalled: true,
         ..HeartbeatReport::default()
     };
     reports.insert(NodeId(2), report);

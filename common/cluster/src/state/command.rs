@@ -264,7 +264,7 @@ impl ClusterCommand {
             | Self::ReportExplicitFlags { .. }
             | Self::SetPendingDiskLimit { .. }
             | Self::ConfirmDiskLimit(_)
-            | Self::SetDiskPressure { .. } => FeatureLevel::GUARDED,
+            | Self::SetDiskPressure { .. } => FeatureLevel::CONFIRMATIONS,
             Self::AgeTrash(_) | Self::EmptyTrash { .. } => FeatureLevel::TRASH,
             Self::Erase(_) => FeatureLevel::ERASURE,
             Self::Tenant(_) => FeatureLevel::TENANTS,

@@ -19,7 +19,7 @@ impl FeatureLevel {
     pub const LOST_HINTS: Self = Self(3);
     /// Changes that shorten retention or delete data need an operator's confirmation, and nodes report their disk
     /// usage.
-    pub const GUARDED: Self = Self(4);
+    pub const CONFIRMATIONS: Self = Self(4);
     /// Expired partitions stay in the trash for a while.
     pub const TRASH: Self = Self(5);
     /// Spans can be erased, and nodes attach detached events to their spans.

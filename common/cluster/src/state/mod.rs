@@ -46,7 +46,8 @@ pub struct PlacementEntry {
     pub replicas: Vec<NodeId>,
     /// The latest day (days since 1970-01-01, UTC) of any span written under an earlier epoch. Once that day has
     /// expired, the earlier entries hold no data.
-    pub after_day: u32,
+    #[serde(rename = "after_day")]
+    pub last_day_of_earlier_epochs: u32,
     /// Number of replicas that were lost with their disks and have not been restored yet. Only visible to storage
     /// nodes.
     #[serde(default)]
@@ -78,7 +79,7 @@ impl Placement {
         let entry = |replicas| PlacementEntry {
             from: Epoch(1),
             replicas,
-            after_day: 0,
+            last_day_of_earlier_epochs: 0,
             lost: 0,
         };
         let slots = owners.into_iter().map(|replicas| vec![entry(replicas)]).collect();

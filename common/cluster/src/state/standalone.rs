@@ -45,7 +45,7 @@ impl ClusterState {
         let entry = PlacementEntry {
             from: Epoch(0),
             replicas: vec![STANDALONE_NODE],
-            after_day: 0,
+            last_day_of_earlier_epochs: 0,
             lost: 0,
         };
         let mut state = Self::new(ClusterId(0), settings);

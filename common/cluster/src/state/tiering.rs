@@ -27,7 +27,8 @@ pub struct TieringState {
     /// Queries read exactly the days before this one from object storage.
     pub read_before: u32,
     /// Earlier days are no longer stored on local disks.
-    pub on_disks_from: u32,
+    #[serde(rename = "on_disks_from")]
+    pub first_day_on_disk: u32,
     /// Replicas were lost after the partitions before this day had been uploaded, so only object storage has all of
     /// their spans. Select nodes also see this field.
     #[serde(default)]
@@ -58,8 +59,8 @@ pub struct TieringState {
     pub predecessors: BTreeMap<String, PredecessorFolder>,
     /// Members that a forced recovery excluded and that have neither returned nor been removed. They may only be
     /// partitioned off and still use the same folder, so this side must not modify object storage.
-    #[serde(default)]
-    pub left_behind: BTreeSet<NodeId>,
+    #[serde(default, rename = "left_behind")]
+    pub excluded_members: BTreeSet<NodeId>,
 }
 
 /// The folder in object storage that a store writes to. The store only deletes objects there and in folders that it has
@@ -260,7 +261,8 @@ pub struct TieringReport {
     /// The cold partitions, including those in the trash, keyed by days since 1970-01-01, UTC.
     pub days: BTreeMap<u32, ColdPartitionSize>,
     /// Earlier days are no longer stored on local disks.
-    pub on_disks_from: u32,
+    #[serde(rename = "on_disks_from")]
+    pub first_day_on_disk: u32,
     /// The day that is being uploaded.
     pub moving: Option<u32>,
     /// The day that is being downsampled in object storage.
@@ -364,7 +366,7 @@ impl TieringState {
         downsampling: &'a DownsamplingState,
         today: u32,
     ) -> impl Iterator<Item = u32> + 'a {
-        let before = self.on_disks_from.min(self.moved_before.saturating_sub(1));
+        let before = self.first_day_on_disk.min(self.moved_before.saturating_sub(1));
         let is_full_variant = |day: &u32| {
             downsampling
                 .days
@@ -379,7 +381,7 @@ impl TieringState {
     /// True if the local disks have a complete copy of this cold partition.
     pub fn is_on_disks(&self, day: u32) -> bool {
         let was_uploaded = |partition: &ColdPartition| !matches!(partition.origin, PartitionOrigin::Adopted(_));
-        day >= self.on_disks_from.max(self.bucket_only_before) && self.days.get(&day).is_some_and(was_uploaded)
+        day >= self.first_day_on_disk.max(self.bucket_only_before) && self.days.get(&day).is_some_and(was_uploaded)
     }
 
     /// Returns the day from which uploads resume after a [`TieringChange::Rewind`], or `None` if a rewind would have no

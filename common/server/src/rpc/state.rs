@@ -146,7 +146,7 @@ fn member_to_proto(member: &ClusterMember) -> proto::Member {
 fn history_to_proto(history: &[PlacementEntry]) -> proto::SlotHistory {
     let entry = |entry: &PlacementEntry| proto::PlacementEntry {
         from: entry.from.0,
-        after_day: entry.after_day,
+        after_day: entry.last_day_of_earlier_epochs,
         replicas: entry.replicas.iter().map(|node| node.0).collect(),
     };
     proto::SlotHistory {
@@ -247,7 +247,7 @@ fn member_from_proto(member: proto::Member) -> Result<ClusterMember, StateFrameE
 fn history_from_proto(history: proto::SlotHistory) -> Vec<PlacementEntry> {
     let entry = |entry: proto::PlacementEntry| PlacementEntry {
         from: Epoch(entry.from),
-        after_day: entry.after_day,
+        last_day_of_earlier_epochs: entry.after_day,
         replicas: entry.replicas.into_iter().map(NodeId).collect(),
         lost: 0,
     };

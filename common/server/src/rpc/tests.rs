@@ -256,7 +256,7 @@ prop_compose! {
     ) -> ClusterState {
         let entry = |(from, replicas): (u32, Vec<u64>)| PlacementEntry {
             from: Epoch(from),
-            after_day: from / 3,
+            last_day_of_earlier_epochs: from / 3,
             lost: 0,
             replicas: replicas.into_iter().map(NodeId).collect(),
         };

@@ -55,7 +55,7 @@ mod long {
         }
         cluster.wait("the days have moved", || {
             fixture.check(&cluster);
-            tiering_report(&cluster).on_disks_from > fixture.first_day + 2
+            tiering_report(&cluster).first_day_on_disk > fixture.first_day + 2
         });
         (cluster, fixture)
     }

@@ -125,7 +125,7 @@ impl MemoryCluster {
                 history.push(PlacementEntry {
                     from: epoch,
                     replicas,
-                    after_day: 0,
+                    last_day_of_earlier_epochs: 0,
                     lost: 0,
                 });
             }

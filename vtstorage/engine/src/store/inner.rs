@@ -250,7 +250,7 @@ impl StoreInner {
             let variants = self.variants.get();
             let mut view = self.heads.view();
             if Arc::ptr_eq(&variants, &self.variants.get()) {
-                view.retain_from(self.tiering.cold_partitions().on_disks_from);
+                view.retain_from(self.tiering.cold_partitions().first_day_on_disk);
                 // A store whose retention rules have never kept a span has no downsampled variant. That view must then
                 // be empty, not the full variant.
                 if selector == VariantSelector::Downsampled || has_variants(&variants, &self.rocks) {

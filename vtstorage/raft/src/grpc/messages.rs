@@ -162,7 +162,7 @@ pub(super) fn lease_request_to_proto(request: LeaseRequest) -> proto::LeaseReque
         newest_day: request.dates.newest_day,
         has_spans_of_today: request.dates.has_spans_of_today,
         damaged: request.report.corrupt_items,
-        disk_hangs: request.report.disk_hangs,
+        disk_hangs: request.report.is_disk_stalled,
         room: request.report.capacity.map(disk_capacity_to_proto),
         log_mark: request.report.position.sync_marker,
     }
@@ -206,7 +206,7 @@ pub(super) fn lease_request_from_proto(message: &proto::LeaseRequest) -> Result<
         },
         report: HeartbeatReport {
             corrupt_items: message.damaged,
-            disk_hangs: message.disk_hangs,
+            is_disk_stalled: message.disk_hangs,
             capacity: message.room.as_ref().map(disk_capacity_from_proto),
             position: NodeLogPosition {
                 sync_marker: message.log_mark,
@@ -240,7 +240,7 @@ fn report_to_proto((node, report): (&NodeId, &HeartbeatReport)) -> proto::NodeRe
     proto::NodeReport {
         node: node.0,
         damaged: report.corrupt_items,
-        disk_hangs: report.disk_hangs,
+        disk_hangs: report.is_disk_stalled,
         room: report.capacity.map(disk_capacity_to_proto),
         log_mark: report.position.sync_marker,
         version: report.position.version,
@@ -259,7 +259,7 @@ pub(super) fn lease_reply_from_proto(message: &proto::LeaseResponse) -> LeaseRep
         let report = message.reports.iter().find(|report| report.node == node);
         let report = report.map_or_else(HeartbeatReport::default, |report| HeartbeatReport {
             corrupt_items: report.damaged,
-            disk_hangs: report.disk_hangs,
+            is_disk_stalled: report.disk_hangs,
             capacity: report.room.as_ref().map(disk_capacity_from_proto),
             position: NodeLogPosition {
                 sync_marker: report.log_mark,
@@ -315,7 +315,7 @@ mod tests {
         assert_eq!(introduction_from_proto(introduction_to_proto(sent.clone())), Ok(sent));
         let report = HeartbeatReport {
             corrupt_items: 6,
-            disk_hangs: true,
+            is_disk_stalled: true,
             capacity: Some(DiskCapacity {
                 disk_bytes: 7,
                 data_bytes: 8,

@@ -73,7 +73,9 @@ pub(crate) fn put_sole_voter(
     replace_lost_members(&mut state, recovery).map_err(io::Error::other)?;
     if let Some(state) = &mut state {
         restart_slot_histories(state, recovery.last_day);
-        Arc::make_mut(&mut state.tiering).left_behind.extend(&recovery.lost);
+        Arc::make_mut(&mut state.tiering)
+            .excluded_members
+            .extend(&recovery.lost);
         state.version = state.version.saturating_add(1);
         state.placed_at = state.version;
     }
@@ -106,7 +108,7 @@ fn restart_slot_histories(state: &mut ClusterState, last_day: u32) {
         let current = history.last().filter(|current| current.from < first_epoch).cloned();
         history.extend(current.map(|current| PlacementEntry {
             from: first_epoch,
-            after_day: last_day,
+            last_day_of_earlier_epochs: last_day,
             lost: 0,
             ..current
         }));

@@ -25,7 +25,7 @@ impl ClusterRollbackReconciler {
     /// state.
     pub(super) async fn step(&mut self, core: &ClusterCore, state: &ClusterState) {
         let client_version = core.max_client_version.load(Ordering::Relaxed);
-        if client_version <= state.version || state.level < FeatureLevel::GUARDED {
+        if client_version <= state.version || state.level < FeatureLevel::CONFIRMATIONS {
             self.behind_since = None;
             return;
         }

@@ -75,7 +75,8 @@ fn median_clock(state: &ClusterState, node_dates: &[NodeDates]) -> Option<ClockE
     (2 * days.len() >= expected).then(|| ClockEvidence {
         day,
         is_confirmed: node_dates.iter().any(confirms),
-        is_harmless: node_dates.len() == state.members.len() && node_dates.iter().all(|dates| dates.newest_day == 0),
+        is_storage_empty: node_dates.len() == state.members.len()
+            && node_dates.iter().all(|dates| dates.newest_day == 0),
     })
 }
 

@@ -18,7 +18,7 @@ pub(super) struct DiskPressureReconciler {
 
 impl DiskPressureReconciler {
     pub(super) fn step(&mut self, core: &ClusterCore, state: &ClusterState) -> Option<ClusterCommand> {
-        if state.level < FeatureLevel::GUARDED {
+        if state.level < FeatureLevel::CONFIRMATIONS {
             return None;
         }
         let (node, under_pressure) = self

@@ -6,7 +6,7 @@ use common_cluster::{ClusterCommand, ClusterState, FeatureLevel, MembersKey, Mem
 
 /// Returns the next command for the members' key, if one is due.
 pub(super) fn next_command(core: &ClusterCore, state: &ClusterState) -> Option<ClusterCommand> {
-    if state.level < FeatureLevel::GUARDED {
+    if state.level < FeatureLevel::CONFIRMATIONS {
         return None;
     }
     let Some(MembersKeyState {

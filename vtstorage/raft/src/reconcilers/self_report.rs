@@ -141,7 +141,7 @@ pub(crate) fn lease_request(core: &ClusterCore) -> LeaseRequest {
                 (core.has_unreported_rollback() || core.pending_branch().is_some() || is_behind).into(),
             ),
             position: core.log_position().progress,
-            disk_hangs: core.store.is_disk_stalled(),
+            is_disk_stalled: core.store.is_disk_stalled(),
             capacity: core.store.disk_capacity(),
         },
     }
@@ -212,7 +212,7 @@ fn next_update(core: &ClusterCore, state: &ClusterState) -> Option<ClusterComman
         let last_day = core.last_day();
         return Some(ClusterCommand::UpdateMember { member, last_day });
     }
-    if core.has_unreported_rollback() && state.level >= FeatureLevel::GUARDED {
+    if core.has_unreported_rollback() && state.level >= FeatureLevel::CONFIRMATIONS {
         return Some(ClusterCommand::ReportRollback {
             node: core.id(),
             rollback_count: core.identity.rollback_count(),
@@ -248,7 +248,7 @@ fn next_update(core: &ClusterCore, state: &ClusterState) -> Option<ClusterComman
     // Until the state has a current day, the first release's retention is derived from what it has deleted. And while a
     // member runs an earlier release, a flag would shorten the retention immediately.
     if state.today.is_some()
-        && state.level >= FeatureLevel::GUARDED
+        && state.level >= FeatureLevel::CONFIRMATIONS
         && let Some(command) = flags_update(core, known).or_else(|| pending_limit_update(core, known))
     {
         return Some(command);
@@ -265,7 +265,7 @@ fn drop_partitions_for_space(core: &ClusterCore, state: &ClusterState) -> Option
     }
     let day = core.store.first_day_that_fits();
     // Until all nodes support taking over slots under disk pressure, partitions are dropped as in earlier releases.
-    let must_drop = || state.level < FeatureLevel::GUARDED || must_drop_days(state, &reports, core.id());
+    let must_drop = || state.level < FeatureLevel::CONFIRMATIONS || must_drop_days(state, &reports, core.id());
     (day > state.first_day_visible_to_any() && must_drop()).then_some(ClusterCommand::SetOldestDay(day))
 }
 

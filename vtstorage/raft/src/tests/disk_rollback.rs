@@ -73,7 +73,7 @@ async fn start_cluster(nodes: usize) -> RaftTestCluster {
     let cluster = RaftTestCluster::start_new(TestBackend::Memory, nodes).await;
     cluster.wait_for_voters(if nodes < 3 { 1 } else { 3 }).await;
     cluster.wait_until_in_sync().await;
-    wait_for_state(cluster.node(0), |state| state.level >= FeatureLevel::GUARDED).await;
+    wait_for_state(cluster.node(0), |state| state.level >= FeatureLevel::CONFIRMATIONS).await;
     for index in 0..nodes {
         store_spans(&cluster, index, 10).await;
     }

@@ -69,13 +69,14 @@ async fn learner_recovers_a_two_node_cluster_without_the_voter() {
         result.applied.version > before.version + 100,
         "clients must see the recovered state as newer"
     );
-    let left_behind = |cluster: &RaftTestCluster| cluster.node(survivor).state().unwrap().tiering.left_behind.len();
-    assert_eq!(left_behind(&cluster), 1, "the lost node may still use the bucket");
+    let excluded_members =
+        |cluster: &RaftTestCluster| cluster.node(survivor).state().unwrap().tiering.excluded_members.len();
+    assert_eq!(excluded_members(&cluster), 1, "the lost node may still use the bucket");
 
     replace_disk(&mut cluster, lost);
     cluster.start(lost).await;
     cluster.wait_until_in_sync().await;
-    assert_eq!(left_behind(&cluster), 0);
+    assert_eq!(excluded_members(&cluster), 0);
     let members: Vec<NodeId> = cluster
         .node(survivor)
         .state()
@@ -290,7 +291,7 @@ async fn force_recovered_node_rejoins_after_a_network_partition() {
     let mut cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     cluster.wait_for_voters(3).await;
     cluster.wait_until_in_sync().await;
-    wait_for_state(cluster.node(0), |state| state.level >= FeatureLevel::GUARDED).await;
+    wait_for_state(cluster.node(0), |state| state.level >= FeatureLevel::CONFIRMATIONS).await;
     let leader = cluster.leader().await;
     let isolated = (leader + 1) % 3;
     cluster.net.isolate(&cluster.hosts[isolated].addr, true);

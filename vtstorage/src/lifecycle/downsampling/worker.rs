@@ -51,7 +51,7 @@ impl BackgroundJob for DownsamplingJob<'_> {
     }
 
     /// New rules are tried immediately, and a request that frees space is applied.
-    async fn woken(&mut self) {
+    async fn wait_for_wakeup(&mut self) {
         sleep(POLL_INTERVAL).await;
         while self.service.metadata.downsampling_state() == self.state_before_step {
             sleep(POLL_INTERVAL).await;

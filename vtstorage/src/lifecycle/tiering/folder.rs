@@ -112,7 +112,7 @@ impl TieringService {
     /// Verifies that this node may modify the folder. Must be called before anything is written or deleted.
     pub(super) async fn verify_write_access(&self, bucket: &BucketStore) -> Result<OwnedFolder, TieringError> {
         let own_folder = self.verify_folder(bucket).await?;
-        if !own_folder.snapshot.tiering.left_behind.is_empty() {
+        if !own_folder.snapshot.tiering.excluded_members.is_empty() {
             return Err(TieringError::SuspendedAfterForcedRecovery);
         }
         if self.metadata.store.is_leader() && !self.lease.holds(&own_folder.marker) {

@@ -147,7 +147,7 @@ impl TieringService {
         gc: &mut ObjectGcState,
     ) -> Result<(), TieringError> {
         let since = &mut leader.cold_read_since;
-        let on_disks_from = snapshot.tiering.on_disks_from;
+        let first_day_on_disk = snapshot.tiering.first_day_on_disk;
         // Local disks keep the newest moved partition even if queries read it from object storage, as they do after an
         // adoption or a loss of replicas: downsampling the next partition needs it to recognize traces that cross
         // midnight.
@@ -156,7 +156,7 @@ impl TieringService {
             .read_before
             .min(snapshot.tiering.moved_before.saturating_sub(1));
         since.entry(releasable).or_insert_with(Instant::now);
-        since.retain(|before, _| *before > on_disks_from && *before <= releasable);
+        since.retain(|before, _| *before > first_day_on_disk && *before <= releasable);
         let period = self.schedule().confirmed().map(|schedule| schedule.local_copy_period);
         let is_due = |(_, started_at): &(&u32, &Instant)| period.is_some_and(|period| started_at.elapsed() >= period);
         let Some(before) = since.iter().rfind(is_due).map(|(before, _)| *before) else {
@@ -169,7 +169,7 @@ impl TieringService {
             .snapshot
             .tiering
             .days
-            .range(on_disks_from..before)
+            .range(first_day_on_disk..before)
             .map(|(day, _)| *day)
         {
             let reconcile = Box::pin(gc.reconcile_own_partition(bucket, &folder, day));

@@ -189,12 +189,12 @@ fn holder_id(directory: &Path) -> Option<u64> {
 impl TieringService {
     /// True if this node may hold the lease.
     pub(super) fn is_coordinator(&self, snapshot: &TieringSnapshot) -> bool {
-        self.metadata.store.is_leader() && snapshot.tiering.left_behind.is_empty()
+        self.metadata.store.is_leader() && snapshot.tiering.excluded_members.is_empty()
     }
 
     /// False while the leader waits for the lease, and after a forced recovery.
     pub(super) fn may_write(&self, snapshot: &TieringSnapshot) -> bool {
-        snapshot.tiering.left_behind.is_empty()
+        snapshot.tiering.excluded_members.is_empty()
             && (!self.metadata.store.is_leader() || self.lease.status() == LeaseStatus::Held)
     }
 

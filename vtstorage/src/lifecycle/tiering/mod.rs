@@ -215,7 +215,7 @@ impl BackgroundJob for TieringJob<'_> {
         self.service.run_round(&mut self.loop_state).await
     }
 
-    async fn woken(&mut self) {
+    async fn wait_for_wakeup(&mut self) {
         self.service.wake.notified().await;
     }
 }

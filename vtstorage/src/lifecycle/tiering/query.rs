@@ -157,7 +157,7 @@ impl TieringService {
             let (tiering, first_local_day) = self.tier_boundary(query)?;
             let outcome = self.execute_with_boundary(query, &tiering, first_local_day).await;
             // The query has taken its view of the store by now.
-            let has_all_days = self.engine.cold_partitions().on_disks_from <= first_local_day;
+            let has_all_days = self.engine.cold_partitions().first_day_on_disk <= first_local_day;
             if has_all_days && (outcome.is_ok() || self.tier_boundary(query)?.0.days == tiering.days) {
                 return outcome;
             }

@@ -137,7 +137,7 @@ impl TieringService {
     /// Repairs the bucket and returns a description of the effect, one sentence per line.
     pub(super) async fn repair(&self, discard: DiscardScope, is_dry_run: bool) -> Result<String, TieringError> {
         let snapshot = self.metadata.latest_snapshot().await?;
-        if !snapshot.tiering.left_behind.is_empty() {
+        if !snapshot.tiering.excluded_members.is_empty() {
             return Err(TieringError::SuspendedAfterForcedRecovery);
         }
         let Some(own_folder) = &snapshot.tiering.folder else {

@@ -117,7 +117,7 @@ impl TieringService {
                 .map(|own_folder| own_folder.name.clone()),
             after_days,
             days: snapshot.tiering.days.iter().map(size).collect(),
-            on_disks_from: snapshot.tiering.on_disks_from,
+            first_day_on_disk: snapshot.tiering.first_day_on_disk,
             moving: snapshot.tiering.current_upload().map(|moving| moving.day),
             downsampling: snapshot.tiering.downsampling_day(),
             waiting: u32::try_from(waiting).unwrap_or(u32::MAX),
@@ -158,7 +158,7 @@ impl TieringService {
                     .to_owned(),
             );
         }
-        if !snapshot.tiering.left_behind.is_empty() {
+        if !snapshot.tiering.excluded_members.is_empty() {
             return Some(TieringError::SuspendedAfterForcedRecovery.to_string());
         }
         if waiting == 0 && !snapshot.has_pending_erasure() {
@@ -267,7 +267,7 @@ async fn handle_status(State(service): State<Arc<TieringService>>) -> Response {
         bytes: size.bytes,
         hidden_bytes: size.hidden_bytes,
         foreign: size.is_foreign,
-        on_disks: *day >= report.on_disks_from,
+        on_disks: *day >= report.first_day_on_disk,
     };
     let tiering = service.engine.cold_partitions();
     let awaited = tiering

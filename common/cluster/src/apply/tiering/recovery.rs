@@ -135,7 +135,7 @@ impl TieringState {
     }
 
     fn abandon(&mut self, context: &TieringContext) {
-        self.revert_uploads_from(self.on_disks_from, context);
+        self.revert_uploads_from(self.first_day_on_disk, context);
         self.bucket_only_before = self.bucket_only_before.min(self.moved_before);
         self.days.clear();
         self.to_repair.clear();

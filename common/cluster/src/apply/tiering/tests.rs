@@ -269,7 +269,7 @@ fn only_partitions_on_local_disks_can_be_uploaded_again() {
 #[test]
 fn empty_days_are_rewound_after_a_clock_was_ahead() {
     let mut tiering = state_after_eviction();
-    (tiering.moved_before, tiering.read_before, tiering.on_disks_from) = (500, 499, 499);
+    (tiering.moved_before, tiering.read_before, tiering.first_day_on_disk) = (500, 499, 499);
     let mut downsampling = DownsamplingState::default();
     downsampling.mark_tiered_before(500);
     let context_on = |today| TieringContext { today, ..context(20) };
@@ -279,7 +279,7 @@ fn empty_days_are_rewound_after_a_clock_was_ahead() {
     let boundaries = [
         tiering.moved_before,
         tiering.read_before,
-        tiering.on_disks_from,
+        tiering.first_day_on_disk,
         downsampling.tiered_before,
     ];
     assert_eq!(

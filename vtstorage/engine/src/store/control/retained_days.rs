@@ -76,6 +76,6 @@ impl RetainedDays {
     pub(crate) fn first_day_on_disk(&self) -> u32 {
         self.retention_floor
             .first_stored_day()
-            .max(self.tiering.cold_partitions().on_disks_from)
+            .max(self.tiering.cold_partitions().first_day_on_disk)
     }
 }

@@ -182,7 +182,7 @@ impl Engine {
 
     /// Makes the process exit even if the disk hangs, in which case the store could never be closed. Call it when
     /// shutdown is requested, before anything waits for the shutdown.
-    pub fn exit_if_disk_hangs(&self) {
+    pub fn exit_if_disk_stalls(&self) {
         if let Err(error) = self.disk_watchdog.exit_if_unresponsive() {
             tracing::warn!(%error, "cannot start the disk watchdog: this process will not exit by itself if the disk hangs");
         }

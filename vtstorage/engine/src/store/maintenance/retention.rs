@@ -4,7 +4,7 @@
 use crate::store::disk::compaction::CompactionReason;
 use crate::store::inner::StoreInner;
 use crate::store::memory::view::PartitionView;
-use crate::store::policy::capacity::{compute_capacity, headroom, shortage};
+use crate::store::policy::capacity::{compute_capacity, free_space_deficit, headroom};
 use crate::store::policy::eviction::{DiskUsageLimits, DiskUsageSnapshot, EvictionBlocker, PartitionFileSize};
 use crate::store::setup::disk_space::DiskSpace;
 use common_cluster::{ClusterCommand, DiskCapacity};
@@ -34,7 +34,7 @@ impl StoreInner {
     /// Returns how many bytes of the trash must be freed, so that it does not cause spans to be rejected.
     fn bytes_needed_from_trash(&self, disk: DiskSpace) -> u64 {
         if self.has_days_before(self.retention_floor.first_visible_day()) {
-            shortage(disk, self.disk.floor())
+            free_space_deficit(disk, self.disk.floor())
         } else {
             0
         }
@@ -84,7 +84,8 @@ impl StoreInner {
         let (limits, needed) = (*self.limits.lock(), self.bytes_needed_from_trash(disk));
         let has_limits = limits.effective != DiskUsageLimits::default() || limits.pending.is_some();
         // Whole partitions in the trash go first, because dropping them is cheap.
-        let is_short = needed == 0 && shortage(disk, self.disk.floor()) > 0 && self.has_hidden_tenant_rows()?;
+        let is_short =
+            needed == 0 && free_space_deficit(disk, self.disk.floor()) > 0 && self.has_hidden_tenant_rows()?;
         // The space of retired partitions has not been freed yet.
         if (!has_limits && needed == 0 && !is_short) || self.blocks.has_retired_partitions() {
             self.retention_floor.request_space(None, None);

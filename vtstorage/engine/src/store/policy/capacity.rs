@@ -22,7 +22,7 @@ pub(crate) fn headroom(total: u64, max_percent: u8) -> u64 {
 const MAX_TRASH_MARGIN_BYTES: u64 = 2 << 30;
 
 /// Returns how many more bytes must be free for the trash to be kept, if writes are rejected below `floor` free bytes.
-pub(crate) fn shortage(disk: DiskSpace, floor: u64) -> u64 {
+pub(crate) fn free_space_deficit(disk: DiskSpace, floor: u64) -> u64 {
     let margin = (disk.total / 20).min(MAX_TRASH_MARGIN_BYTES);
     floor.saturating_add(margin).saturating_sub(disk.free)
 }

@@ -131,7 +131,7 @@ impl StoreInner {
         let clock = ClockEvidence {
             day,
             is_confirmed: self.heads.view().has_spans_on(day),
-            is_harmless: self.heads.partitions().is_empty() && self.heads.head_stats().rows == 0,
+            is_storage_empty: self.heads.partitions().is_empty() && self.heads.head_stats().rows == 0,
         };
         let uptime = (self.context.environment.uptime)();
         if let Some(day) = writer.day_tracker.advance(state.today.unwrap_or(day), clock, uptime) {

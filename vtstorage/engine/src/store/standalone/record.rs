@@ -114,7 +114,7 @@ impl LifecycleRecord {
     /// Writes the record without a sync. The same batch retires the records of earlier releases, so after a crash a
     /// store has either those or this one.
     pub(super) fn write(&self, rocks: &RocksStore) -> Result<(), StorageError> {
-        if self.tiering.on_disks_from > 0 {
+        if self.tiering.first_day_on_disk > 0 {
             // A release without tiered storage would mistake the data that remains on disk for all data.
             rocks.directory().enable_variants()?;
         }

@@ -142,7 +142,7 @@ async fn a_slot_with_new_owners_keeps_its_spans_when_the_old_epoch_is_dropped() 
         history.push(PlacementEntry {
             from: Epoch(2),
             replicas: vec![NodeId(1), NodeId(2)],
-            after_day: 0,
+            last_day_of_earlier_epochs: 0,
             lost: 0,
         });
     }

@@ -108,7 +108,7 @@ fn half_moved() -> Placement {
     let entry = |from| PlacementEntry {
         from: Epoch(from),
         replicas: Vec::new(),
-        after_day: 0,
+        last_day_of_earlier_epochs: 0,
         lost: 0,
     };
     let history = |slot| {

@@ -305,7 +305,7 @@ impl TieringFixture {
     }
 
     async fn run_until_moved(&mut self) {
-        self.run_until(async |store| store.engine.cold_partitions().on_disks_from == NEWEST_MOVED)
+        self.run_until(async |store| store.engine.cold_partitions().first_day_on_disk == NEWEST_MOVED)
             .await;
     }
 

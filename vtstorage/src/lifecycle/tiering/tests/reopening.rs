@@ -38,7 +38,7 @@ async fn partitions_skipped_as_empty_are_reopened_and_moved_later() {
     let mut store = open_store(root.path()).await;
     // As earlier releases did on their first start with a bucket.
     store.downsampling.close(NEWEST_MOVED + 1).await.unwrap();
-    while store.engine.cold_partitions().on_disks_from < NEWEST_MOVED {
+    while store.engine.cold_partitions().first_day_on_disk < NEWEST_MOVED {
         store.run_round().await.unwrap();
     }
     let reopening = |pause_until| PartitionReopening { from: 0, pause_until };

@@ -80,7 +80,7 @@ async fn set_up_predecessor(root: &Path, is_late: impl Fn(u64, u64) -> bool) -> 
     let mut store = open(root, "store").await;
     let is_rest = |trace, number| !is_early(trace, number) && !is_late(trace, number);
     store.write_matching(is_rest).await;
-    let has_moved = async |store: &TieringFixture| store.engine.cold_partitions().on_disks_from == NEWEST_MOVED;
+    let has_moved = async |store: &TieringFixture| store.engine.cold_partitions().first_day_on_disk == NEWEST_MOVED;
     store.recover_until(has_moved).await;
     store
 }
@@ -104,9 +104,9 @@ async fn restored_store_merges_backup_bucket_and_late_spans_without_duplicates()
     store.assert_visible_spans().await;
     assert!(files_below(&store.bucket).is_superset(&before));
     store.run_round().await.unwrap();
-    let on_disks_from = store.engine.cold_partitions().on_disks_from;
+    let first_day_on_disk = store.engine.cold_partitions().first_day_on_disk;
     assert_eq!(
-        on_disks_from, NEWEST_MOVED,
+        first_day_on_disk, NEWEST_MOVED,
         "downsampling the next day needs this partition"
     );
     let warnings = store.service.warnings(&store.service.metadata.snapshot().unwrap());
@@ -205,7 +205,7 @@ async fn objects_of_an_interrupted_move_keep_an_erasure_open_until_the_takeover(
     store.close().await;
     back_up(root.path(), "store", "restored");
     let mut store = open(root.path(), "store").await;
-    let has_moved = async |store: &TieringFixture| store.engine.cold_partitions().on_disks_from == NEWEST_MOVED;
+    let has_moved = async |store: &TieringFixture| store.engine.cold_partitions().first_day_on_disk == NEWEST_MOVED;
     store.recover_until(has_moved).await;
     let affected_objects = store.all_objects(FIRST_DAY);
     let mut records = files_below(&store.bucket);

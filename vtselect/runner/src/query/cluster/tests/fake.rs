@@ -182,7 +182,7 @@ impl FakeQueryCluster {
         let entry = |slot, epoch| PlacementEntry {
             from: Epoch(epoch),
             replicas: history(slot, epoch).into_iter().map(NodeId).collect(),
-            after_day: 0,
+            last_day_of_earlier_epochs: 0,
             lost: 0,
         };
         let slots = (0..SLOTS).map(|slot| (1..=epochs).map(|epoch| entry(slot, epoch)).collect());
