@@ -165,7 +165,7 @@ fn disk_table(disk: &DiskUsageSummary, currency: Option<&str>) -> String {
 fn time_series_table(report: &UsageResponse, rows: &[LabeledFigures<'_>]) -> String {
     let mut lines = vec![vec!["from".to_owned(), report.by.clone(), "bytes".to_owned()]];
     for (step, seconds) in report.times.iter().enumerate() {
-        let day = Date(u32::try_from(seconds / 86_400).unwrap_or(u32::MAX));
+        let day = Date::from_unix_secs(*seconds);
         let time = format!("{day}T{:02}:00Z", seconds % 86_400 / 3_600);
         for (label, figures) in rows {
             if let Some(bytes @ 1..) = figures.steps.as_ref().and_then(|steps| steps.bytes.get(step).copied()) {

@@ -5,7 +5,7 @@ use crate::config::RetentionWindow;
 use common_base::config::ByteSize;
 use common_cluster::TenantRetention;
 use common_model::date::Date;
-use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::time::TimeRange;
 use common_model::today::CurrentTimeBounds;
 use std::time::Duration;
 
@@ -26,19 +26,18 @@ impl IngestPolicy {
     pub fn new(
         window: RetentionWindow,
         now: CurrentTimeBounds,
-        first_day: u32,
+        first_day: Date,
         tenant_retention: Option<&TenantRetention>,
     ) -> Self {
-        let midnight = |day: u32| UnixNanos(u64::from(day) * NANOS_PER_DAY);
         let mut start_range = window.around(now);
         if let Some(days) = tenant_retention.and_then(|tenant_retention| tenant_retention.policy.retention_days) {
-            start_range.start = midnight(now.earliest.day().saturating_sub(days));
+            start_range.start = now.earliest.day().saturating_sub(days).start();
         }
         // Age is not the only limit: partitions deleted because of disk pressure or a quota are gone too, and spans
         // written to them would be invisible.
         let first_day = tenant_retention.map_or(first_day, |tenant_retention| tenant_retention.first_day);
         if first_day <= now.earliest.day() {
-            start_range.start = start_range.start.max(midnight(first_day));
+            start_range.start = start_range.start.max(first_day.start());
         }
         Self {
             start_range,
@@ -49,8 +48,8 @@ impl IngestPolicy {
 
     /// Restricts the range because all partitions before `day` are read-only.
     #[must_use]
-    pub fn with_read_only_before(mut self, day: u32) -> Self {
-        let midnight = UnixNanos(u64::from(day) * NANOS_PER_DAY);
+    pub fn with_read_only_before(mut self, day: Date) -> Self {
+        let midnight = day.start();
         self.is_limited_by_read_only = midnight > self.start_range.start;
         self.start_range.start = self.start_range.start.max(midnight);
         self
@@ -59,7 +58,7 @@ impl IngestPolicy {
     /// Returns the policy to use while the retention is unknown: no span is rejected as too old.
     pub fn without_retention(future: Duration, now: CurrentTimeBounds) -> Self {
         let past = Duration::MAX;
-        Self::new(RetentionWindow { past, future }, now, 0, None)
+        Self::new(RetentionWindow { past, future }, now, Date::MIN, None)
     }
 
     /// Returns the quota if it is exhausted, in which case no spans are accepted.
@@ -80,14 +79,14 @@ impl IngestPolicy {
         Some(format!(
             "this tenant has reached its quota (max_bytes={}), so its oldest partitions are deleted: spans from {} on are kept",
             ByteSize::new(tenant_retention.policy.max_bytes?),
-            Date(tenant_retention.first_day)
+            tenant_retention.first_day
         ))
     }
 
     /// Returns an explanation for spans rejected as too old, if the default retention is not the cause.
     pub(crate) fn too_old_warning(&self) -> Option<String> {
         if self.is_limited_by_read_only {
-            let first = Date(self.start_range.start.day());
+            let first = self.start_range.start.day();
             return Some(format!(
                 "partitions before {first} are read-only because of retention rules or tiered storage; `vtctl reopen` \
                  makes them writable again unless they are downsampled or in the bucket"
@@ -97,7 +96,7 @@ impl IngestPolicy {
             Some(format!(
                 "this tenant has its own retention of {}d: spans from {} on are kept",
                 self.tenant_retention.as_ref()?.policy.retention_days?,
-                Date(self.start_range.start.day())
+                self.start_range.start.day()
             ))
         })
     }
@@ -107,8 +106,9 @@ impl IngestPolicy {
 mod tests {
     use super::*;
     use common_cluster::{QuotaVerdict, TenantPolicy};
+    use common_model::time::{NANOS_PER_DAY, UnixNanos};
 
-    const TODAY: u32 = 20_807;
+    const TODAY: Date = Date(20_807);
 
     /// Returns the policy at noon, with a default retention of one week.
     fn policy(tenant_retention: Option<&TenantRetention>) -> IngestPolicy {
@@ -116,7 +116,7 @@ mod tests {
             past: Duration::from_secs(7 * 86_400),
             future: Duration::ZERO,
         };
-        let noon = UnixNanos(u64::from(TODAY) * NANOS_PER_DAY + NANOS_PER_DAY / 2);
+        let noon = UnixNanos(TODAY.start().0 + NANOS_PER_DAY / 2);
         IngestPolicy::new(
             window,
             CurrentTimeBounds::new(noon, Some(TODAY)),
@@ -126,7 +126,7 @@ mod tests {
     }
 
     fn hours_before_today(policy: &IngestPolicy) -> u64 {
-        (u64::from(TODAY) * NANOS_PER_DAY - policy.start_range.start.0) / 3_600_000_000_000
+        (TODAY.start().0 - policy.start_range.start.0) / 3_600_000_000_000
     }
 
     #[test]
@@ -143,12 +143,7 @@ mod tests {
                 ..TenantRetention::default()
             }));
             assert_eq!(hours_before_today(&policy), u64::from(days) * 24);
-            assert!(
-                policy
-                    .too_old_warning()
-                    .unwrap()
-                    .contains(&Date(TODAY - days).to_string())
-            );
+            assert!(policy.too_old_warning().unwrap().contains(&(TODAY - days).to_string()));
             assert_eq!(
                 (policy.quota_eviction_warning(), policy.exhausted_quota()),
                 (None, None)

@@ -22,6 +22,7 @@ use axum::http::{Extensions, StatusCode, request};
 use common_base::reload::HotReloaded;
 use common_base::rpc_status::RequestRejection;
 use common_base::telemetry::LogThrottle;
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::time::UnixNanos;
 use common_model::today::CurrentTimeBounds;
@@ -57,7 +58,7 @@ impl SpanReceiver {
     /// currently installed recorder.
     pub fn new(config: InsertConfig, window: RetentionWindow, sink: Arc<dyn SpanSink>) -> Arc<Self> {
         let policy_for_tenant =
-            move |_| IngestPolicy::new(window, CurrentTimeBounds::new(UnixNanos::now(), None), 0, None);
+            move |_| IngestPolicy::new(window, CurrentTimeBounds::new(UnixNanos::now(), None), Date::MIN, None);
         Self::with_policy(config, policy_for_tenant, sink, None, None)
     }
 

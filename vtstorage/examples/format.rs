@@ -5,6 +5,7 @@
 //! corpus.
 
 use bytes::Bytes;
+use common_model::date::Date;
 use common_model::ids::{Epoch, TenantId};
 use cpu_time::ThreadTime;
 use std::collections::{BTreeMap, HashMap};
@@ -18,7 +19,7 @@ use vtstorage_format::block::{Block, BlockId, BlockOptions, CachePolicy, ChunkId
 struct ExampleChunkSource(HashMap<ChunkId, Bytes>);
 
 impl ChunkSource for ExampleChunkSource {
-    fn chunk(&self, _: u32, block: BlockId, chunk: ChunkId, _: CachePolicy) -> Result<Bytes, StorageError> {
+    fn chunk(&self, _: Date, block: BlockId, chunk: ChunkId, _: CachePolicy) -> Result<Bytes, StorageError> {
         let missing = || StorageError::MissingChunk {
             block: block.0,
             chunk: chunk.to_string(),

@@ -2,6 +2,7 @@
 //! steps can run in any order.
 
 use super::*;
+use common_model::date::Date;
 use common_model::ids::Epoch;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,7 +52,7 @@ impl ClusterModel {
             members,
             owners,
             standalone: Some(NodeId(1)),
-            last_day: 100,
+            last_day: Date(100),
         };
         apply(&mut state, &init).unwrap();
         let mut model = Self {
@@ -96,7 +97,7 @@ impl ClusterModel {
         let state = self.state();
         let owners = compute_placement(&state.placement.all_owners(), state.members.values(), &state.settings);
         let epoch = state.epoch;
-        let last_day = 100;
+        let last_day = Date(100);
         let _ = self.run(&ClusterCommand::Place {
             epoch,
             owners,
@@ -176,7 +177,11 @@ impl ClusterModel {
         if !is_new_incarnation {
             return;
         }
-        self.run(&ClusterCommand::UpdateMember { member, last_day: 1 }).unwrap();
+        self.run(&ClusterCommand::UpdateMember {
+            member,
+            last_day: Date(1),
+        })
+        .unwrap();
         self.held.remove(&NodeId(id));
         self.copied
             .retain(|id, _| self.state.as_ref().unwrap().transfers.running.contains_key(id));

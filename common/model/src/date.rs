@@ -1,12 +1,86 @@
-//! Parsing and formatting of day numbers as ISO 8601 dates.
+//! UTC days: arithmetic, and parsing and formatting as ISO 8601 dates.
 
 use crate::calendar;
+use crate::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use serde::{Deserialize, Serialize};
 use std::fmt;
+use std::ops::{Add, Sub};
 use std::str::FromStr;
 
-/// A UTC day, stored as days since 1970-01-01 and formatted like `2026-12-20`.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+/// A UTC day, stored as days since 1970-01-01 and formatted like `2026-12-20`. It is serialized as the number.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, Serialize, Deserialize)]
+#[serde(transparent)]
 pub struct Date(pub u32);
+
+impl Date {
+    /// 1970-01-01, the default. As a lower bound, it excludes nothing.
+    pub const MIN: Self = Self(0);
+    /// Later than the day of any timestamp.
+    pub const MAX: Self = Self(u32::MAX);
+
+    /// The day of a time in seconds since the Unix epoch.
+    pub fn from_unix_secs(secs: u64) -> Self {
+        u32::try_from(secs / 86_400).map_or(Self::MAX, Self)
+    }
+
+    /// The midnight that starts this day. Saturates for days that are too late for a timestamp.
+    pub fn start(self) -> UnixNanos {
+        UnixNanos(u64::from(self.0).saturating_mul(NANOS_PER_DAY))
+    }
+
+    /// The last nanosecond of this day. Saturates like [`Self::start`].
+    pub fn end(self) -> UnixNanos {
+        UnixNanos(self.start().0.saturating_add(NANOS_PER_DAY - 1))
+    }
+
+    pub fn time_range(self) -> TimeRange {
+        TimeRange::new(self.start(), self.end())
+    }
+
+    pub const fn saturating_add(self, days: u32) -> Self {
+        Self(self.0.saturating_add(days))
+    }
+
+    pub const fn saturating_sub(self, days: u32) -> Self {
+        Self(self.0.saturating_sub(days))
+    }
+
+    /// The number of days from `earlier` to this day, or 0 if `earlier` is later.
+    pub fn days_since(self, earlier: Self) -> u32 {
+        self.0.saturating_sub(earlier.0)
+    }
+
+    /// The number of days between two days, in either order.
+    pub fn abs_diff(self, other: Self) -> u32 {
+        self.0.abs_diff(other.0)
+    }
+
+    /// Iterates from this day to `last`, inclusive. A range of dates is not an iterator in stable Rust.
+    pub fn through(self, last: Self) -> impl DoubleEndedIterator<Item = Self> + Clone {
+        (self.0..=last.0).map(Self)
+    }
+
+    /// Iterates from this day to the day before `end`.
+    pub fn until(self, end: Self) -> impl DoubleEndedIterator<Item = Self> + Clone {
+        (self.0..end.0).map(Self)
+    }
+}
+
+impl Add<u32> for Date {
+    type Output = Self;
+
+    fn add(self, days: u32) -> Self {
+        Self(self.0 + days)
+    }
+}
+
+impl Sub<u32> for Date {
+    type Output = Self;
+
+    fn sub(self, days: u32) -> Self {
+        Self(self.0 - days)
+    }
+}
 
 impl fmt::Display for Date {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -39,6 +113,14 @@ impl FromStr for Date {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn time_range_covers_exactly_one_day() {
+        let day = Date(20_807);
+        assert_eq!((day.start().day(), day.end().day()), (day, day));
+        assert_eq!(day.end().0 + 1, (day + 1).start().0);
+        assert_eq!(Date::MAX.time_range(), TimeRange::new(UnixNanos::MAX, UnixNanos::MAX));
+    }
 
     #[test]
     fn dates_round_trip() {

@@ -1,5 +1,6 @@
 //! Timestamps and time ranges, in nanoseconds since the Unix epoch.
 
+use crate::date::Date;
 use serde::{Deserialize, Serialize};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -30,9 +31,9 @@ impl UnixNanos {
         Self(secs.saturating_mul(1_000_000_000))
     }
 
-    /// Days since 1970-01-01 (UTC).
-    pub fn day(self) -> u32 {
-        (self.0 / NANOS_PER_DAY) as u32
+    /// The UTC day that contains this time.
+    pub fn day(self) -> Date {
+        Date((self.0 / NANOS_PER_DAY) as u32)
     }
 
     pub fn saturating_sub(self, by: std::time::Duration) -> Self {

@@ -1,9 +1,10 @@
 //! Determines the current day for retention. Clocks are sometimes wrong: a machine boots with a clock that is corrected
 //! a minute later, someone sets the date manually, or a time server fails. Deletion is irreversible, so the caller
-//! remembers the day, and a clock jump is not trusted immediately. Days are counted from 1970-01-01 UTC. This module
-//! does not read any clock itself.
+//! remembers the day, and a clock jump is not trusted immediately. This module does not read any clock
+//! itself.
 
-use crate::time::{NANOS_PER_DAY, UnixNanos};
+use crate::date::Date;
+use crate::time::UnixNanos;
 use std::time::Duration;
 
 /// How long a clock must stay at its new day after a forward jump before partitions are deleted. They are deleted even
@@ -18,7 +19,7 @@ const BACKWARD_JUMP_DELAY: Duration = Duration::from_secs(5 * 60);
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ClockEvidence {
     /// The current day according to the clock.
-    pub day: u32,
+    pub day: Date,
     /// True if some spans started on that day, which means that the senders' clocks agree.
     pub is_confirmed: bool,
     /// True if no spans are stored, so a wrong day could not delete anything.
@@ -29,7 +30,7 @@ pub struct ClockEvidence {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DayTracker {
     /// The day that the clock has jumped to, and the uptime at which the jump was first seen.
-    jump: Option<(u32, Duration)>,
+    jump: Option<(Date, Duration)>,
 }
 
 impl DayTracker {
@@ -37,7 +38,7 @@ impl DayTracker {
     ///
     /// The next day is accepted immediately. A forward jump would delete partitions at once, so it requires both spans
     /// from that day and a delay. A backward jump deletes nothing and requires only a delay.
-    pub fn advance(&mut self, today: u32, clock: ClockEvidence, uptime: Duration) -> Option<u32> {
+    pub fn advance(&mut self, today: Date, clock: ClockEvidence, uptime: Duration) -> Option<Date> {
         let day = clock.day;
         // Slightly skewed clocks report different days around midnight. Keep the later day in that case.
         let is_near = day.abs_diff(today) <= 1;
@@ -79,13 +80,12 @@ pub struct CurrentTimeBounds {
 
 impl CurrentTimeBounds {
     /// Computes the bounds from the clock and the remembered day, if there is one.
-    pub fn new(clock: UnixNanos, today: Option<u32>) -> Self {
+    pub fn new(clock: UnixNanos, today: Option<Date>) -> Self {
         let mut earliest = clock;
         let mut latest = clock;
         if let Some(today) = today.filter(|today| today.abs_diff(clock.day()) > 1) {
-            let midnight = u64::from(today).saturating_mul(NANOS_PER_DAY);
-            earliest = earliest.min(UnixNanos(midnight));
-            latest = latest.max(UnixNanos(midnight.saturating_add(NANOS_PER_DAY - 1)));
+            earliest = earliest.min(today.start());
+            latest = latest.max(today.end());
         }
         Self { earliest, latest }
     }
@@ -95,9 +95,9 @@ impl CurrentTimeBounds {
 mod tests {
     use super::*;
 
-    const TODAY: u32 = 20_000;
+    const TODAY: Date = Date(20_000);
 
-    fn clock(day: u32) -> ClockEvidence {
+    fn clock(day: Date) -> ClockEvidence {
         ClockEvidence {
             day,
             is_confirmed: false,
@@ -105,7 +105,7 @@ mod tests {
         }
     }
 
-    fn confirmed(day: u32) -> ClockEvidence {
+    fn confirmed(day: Date) -> ClockEvidence {
         ClockEvidence {
             is_confirmed: true,
             ..clock(day)
@@ -180,7 +180,7 @@ mod tests {
 
     #[test]
     fn bounds_cover_both_when_clock_and_day_disagree() {
-        let at = |day: u32| UnixNanos(u64::from(day) * NANOS_PER_DAY + 5);
+        let at = |day: Date| UnixNanos(day.start().0 + 5);
         for today in [None, Some(TODAY - 1), Some(TODAY), Some(TODAY + 1)] {
             let now = CurrentTimeBounds::new(at(TODAY), today);
             assert_eq!((now.earliest, now.latest), (at(TODAY), at(TODAY)));

@@ -10,7 +10,7 @@ pub const SECOND: u64 = 1_000_000_000;
 
 /// Returns midnight (UTC) three days ago. Whole days before and after it are within the default retention.
 pub fn midnight() -> u64 {
-    u64::from(UnixNanos::now().day().saturating_sub(3)) * NANOS_PER_DAY
+    (UnixNanos::now().day() - 3).start().0
 }
 
 /// Returns noon of the same day, so that nearby timestamps stay in one partition.

@@ -4,6 +4,7 @@
 use crate::open_engine;
 use async_trait::async_trait;
 use common_cluster::{Extent, Slot};
+use common_model::date::Date;
 use common_plan::contract::{
     BatchWrite, QueryContext, QueryError, QueryResultStream, SpanSink, SpanSource, WriteError,
 };
@@ -32,7 +33,7 @@ impl TieredTestStore {
         let _writes_blocked = self.write_gate.write().await;
         self.engine.force_flush().await.expect("a flush");
         let view = self.engine.stored_view();
-        let mut days: Vec<u32> = view.partitions().map(|partition| partition.day).collect();
+        let mut days: Vec<Date> = view.partitions().map(|partition| partition.day).collect();
         days.truncate(days.len().saturating_sub(1).max(1));
         let writer = WriterIdentity {
             owner: "test".into(),
@@ -71,7 +72,7 @@ impl SpanSource for TieredTestStore {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         let runs = self.runs.lock().clone();
         let query = BucketQuery {
-            first_local_day: runs.last().map_or(0, |run| run.day + 1),
+            first_local_day: runs.last().map_or(Date::MIN, |run| run.day + 1),
             runs,
             plan,
             context,

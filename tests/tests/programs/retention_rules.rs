@@ -48,9 +48,9 @@ fn is_kept(trace: u64) -> bool {
 
 /// Returns traces spread over a whole day. Failed traces take most of the bytes, so the size is not proportional to the
 /// span count. Spans also share long names, which take the same space however few spans are left.
-fn request(day: u32) -> Vec<u8> {
+fn request(day: Date) -> Vec<u8> {
     let span = |(trace, number): (u64, u64)| {
-        let start = u64::from(day) * NANOS_PER_DAY + trace * (NANOS_PER_DAY / TRACES) + number * 5_000_000_000;
+        let start = day.start().0 + trace * (NANOS_PER_DAY / TRACES) + number * 5_000_000_000;
         let random = |part| format!("{:016x}", derive_seed(trace * SPANS_PER_TRACE + number, part));
         let failed = number == SPANS_PER_TRACE - 1 && has_failed(trace);
         let text = (0..if failed { 60 } else { 3 }).map(random).collect();
@@ -118,7 +118,7 @@ fn store_old_partition(insert: &Client, stores: &[&Server]) -> String {
     for store in stores {
         assert_eq!(store.post("/internal/force_flush", "text/plain", b"").0, 200);
     }
-    Date(day).to_string()
+    day.to_string()
 }
 
 /// Runs `vtctl downsampling` against a select node.

@@ -8,6 +8,7 @@ use common_cluster::{
     Extent, HintCount, NodeId, NodeResponsePart, NodeResponseStream, Placement, PullScope, ReplicaWrite, RequestPart,
     Slot, SlotDigest, SlotSet,
 };
+use common_model::date::Date;
 use common_model::ids::{Epoch, RequestId, SpanId, TraceId};
 use common_model::otlp::decode;
 use common_model::span::Span;
@@ -28,7 +29,7 @@ use vtstorage_engine::store::Hint;
 use vtstorage_raft::LocalStore;
 
 /// The day of all spans, and the current day of a correct clock.
-const TODAY: u32 = 20_000;
+const TODAY: Date = Date(20_000);
 /// How far in the future a span may start, in days.
 const MAX_FUTURE_DAYS: u32 = 2;
 
@@ -114,7 +115,7 @@ struct SimDisk {
     hints_in_flight: BTreeMap<NodeId, u64>,
     last_hint_number: u64,
     /// The current day by this node's clock.
-    today: u32,
+    today: Date,
     rng: SimRng,
 }
 
@@ -177,12 +178,12 @@ impl SimStore {
 
     /// Offsets the clock by this many days.
     pub fn set_clock_skew(&self, days: i64) {
-        let today = i64::from(TODAY).saturating_add(days);
-        self.disk.lock().today = u32::try_from(today).unwrap_or(0);
+        let today = i64::from(TODAY.0).saturating_add(days);
+        self.disk.lock().today = u32::try_from(today).map_or(Date::MIN, Date);
     }
 
     /// Drops the spans of all days before `day`, as the engine does.
-    pub fn drop_days_before(&self, day: u32) {
+    pub fn drop_days_before(&self, day: Date) {
         if day > TODAY {
             let mut disk = self.disk.lock();
             disk.live.spans.clear();
@@ -450,22 +451,22 @@ impl LocalStore for SimStore {
         false
     }
 
-    fn today(&self) -> u32 {
+    fn today(&self) -> Date {
         self.disk.lock().today
     }
 
-    fn last_day(&self) -> u32 {
+    fn last_day(&self) -> Date {
         self.today().saturating_add(MAX_FUTURE_DAYS)
     }
 
-    fn newest_day(&self) -> u32 {
+    fn newest_day(&self) -> Date {
         match self.disk.lock().live.spans.is_empty() {
-            true => 0,
+            true => Date::MIN,
             false => TODAY,
         }
     }
 
-    fn has_spans_on(&self, day: u32) -> bool {
+    fn has_spans_on(&self, day: Date) -> bool {
         day == self.newest_day()
     }
 }

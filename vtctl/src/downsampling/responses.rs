@@ -113,7 +113,7 @@ fn format_notes(partition: &PartitionOverviewRow) -> String {
 }
 
 fn format_minute(seconds: u64) -> String {
-    let day = Date(u32::try_from(seconds / 86_400).unwrap_or(u32::MAX));
+    let day = Date::from_unix_secs(seconds);
     format!("{day}T{:02}:{:02}Z", seconds % 86_400 / 3_600, seconds % 3_600 / 60)
 }
 

@@ -116,7 +116,7 @@ pub(crate) async fn run(
     arguments: &ExportArguments,
     tenant: Option<TenantId>,
 ) -> Result<ExportSummary, ExportCommandError> {
-    let days = (arguments.days.0.0..=arguments.days.1.0).map(Date);
+    let days = arguments.days.0.through(arguments.days.1);
     // Check first, because the export may take hours.
     if let Some(path) = days
         .clone()

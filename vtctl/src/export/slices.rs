@@ -38,7 +38,7 @@ pub(super) struct DaySliceReader<'a> {
 
 impl<'a> DaySliceReader<'a> {
     pub(super) fn new(client: &'a NodeHttpClient, addrs: &'a [String], day: Date, filter: Option<&str>) -> Self {
-        let start = u64::from(day.0) * NANOS_PER_DAY;
+        let start = day.start().0;
         Self {
             client,
             addrs,

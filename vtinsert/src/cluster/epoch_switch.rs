@@ -117,6 +117,7 @@ fn is_usable(previous: &ClusterState, newest: &ClusterState) -> bool {
 mod tests {
     use super::*;
     use crate::cluster::tests::memory;
+    use common_model::date::Date;
     use std::time::Duration;
 
     fn state_at_epoch(epoch: u32, sealed: u32, nodes: u64) -> Arc<ClusterState> {
@@ -152,7 +153,8 @@ mod tests {
         let switch = EpochSwitch::default();
         let now = Instant::now();
         let mut closed = state_at_epoch(1, 0, 3);
-        Arc::make_mut(&mut closed).downsampling = common_cluster::DownsamplingState::with_closed_before(20_000).into();
+        Arc::make_mut(&mut closed).downsampling =
+            common_cluster::DownsamplingState::with_closed_before(Date(20_000)).into();
         assert_eq!(choose(&switch, &closed, false, now), (1, Duration::ZERO));
         assert_eq!(
             choose(&switch, &state_at_epoch(2, 0, 3), false, now),

@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 /// Number of example trace ids in a count response.
 const MAX_EXAMPLES: usize = 10;
 
-fn erasure_counts(target: &ErasureTarget, [count, traces, spans]: [u64; 3], days: &BTreeSet<u32>) -> ErasureCounts {
+fn erasure_counts(target: &ErasureTarget, [count, traces, spans]: [u64; 3], days: &BTreeSet<Date>) -> ErasureCounts {
     let (what, key, level) = match target {
         ErasureTarget::Traces => ("traces", None, None),
         ErasureTarget::Spans => ("spans", None, None),
@@ -23,7 +23,6 @@ fn erasure_counts(target: &ErasureTarget, [count, traces, spans]: [u64; 3], days
             ("attribute", Some(key.clone()), Some(level_name(*level).to_owned()))
         }
     };
-    let day = |day: &u32| Date(*day).to_string();
     ErasureCounts {
         what: what.to_owned(),
         key,
@@ -31,8 +30,8 @@ fn erasure_counts(target: &ErasureTarget, [count, traces, spans]: [u64; 3], days
         count,
         traces,
         spans,
-        first_day: days.first().map(day),
-        last_day: days.last().map(day),
+        first_day: days.first().map(Date::to_string),
+        last_day: days.last().map(Date::to_string),
     }
 }
 
@@ -64,7 +63,7 @@ fn snapshots_until(stores: &ClusterErasureView, until: impl Fn(&StoreErasureView
 }
 
 /// Returns the URL of the bucket if any of `days` has been moved to object storage.
-fn affected_bucket_url(stores: &ClusterErasureView, days: &BTreeSet<u32>) -> Option<String> {
+fn affected_bucket_url(stores: &ClusterErasureView, days: &BTreeSet<Date>) -> Option<String> {
     let oldest = days.first()?;
     let reports = stores.0.iter().filter_map(StoreErasureView::report);
     let mut buckets = reports.filter_map(|report| report.bucket.as_ref());

@@ -4,6 +4,7 @@
 use super::request::ErasureCaller;
 use super::{EraseApi, ErasureApiError};
 use bytes::Bytes;
+use common_model::date::Date;
 use common_model::erasure::{ErasureList, ErasureVerdict, ListedSpan, sha256};
 use common_model::otlp::encode::{OtlpJsonStyle, group_by_origin, protobuf, resource_spans_json};
 use common_model::span::Span;
@@ -29,7 +30,7 @@ pub(super) struct ErasureSelection {
     pub(super) list: ErasureList,
     pub(super) traces: u64,
     pub(super) spans: u64,
-    pub(super) days: BTreeSet<u32>,
+    pub(super) days: BTreeSet<Date>,
     /// The current contents of the spans as a `TracesData` message, if they are being collected.
     otlp: Option<Vec<u8>>,
 }

@@ -6,7 +6,7 @@ use super::lints::{self, StoredAttributeKeys};
 use super::literals::{self, RuleLiterals};
 use super::overview::{ClusterDownsamplingView, PartitionInventory};
 use super::sample::{
-    DaySampleResult, DaySampler, DryRunQueryRunner, RetentionBreakdown, TraceVolume, day_range, searches_for_tenant,
+    DaySampleResult, DaySampler, DryRunQueryRunner, RetentionBreakdown, TraceVolume, searches_for_tenant,
 };
 use super::size_estimate::RetainedTraceSample;
 use super::{RetentionApi, RetentionApiError};
@@ -70,7 +70,7 @@ impl RetentionApi {
                 .push("some spans are still only in the WAL, so their bytes are not counted".to_owned());
         }
         if day >= stores.today() {
-            trial.notes.push(format!("{} is not over yet", Date(day)));
+            trial.notes.push(format!("{day} is not over yet"));
         }
         self.evaluate_day(caller, rules, (day, &tenants), &mut trial).await?;
         Ok(trial)
@@ -80,7 +80,7 @@ impl RetentionApi {
         &self,
         caller: &RetentionCaller,
         rules: &RetentionRules,
-        (day, tenants): (u32, &BTreeMap<TenantId, UsageTotals>),
+        (day, tenants): (Date, &BTreeMap<TenantId, UsageTotals>),
         trial: &mut RulesTrialResponse,
     ) -> Result<(), RetentionApiError> {
         let spans: u64 = tenants.values().map(|usage| usage.spans).sum();
@@ -96,7 +96,7 @@ impl RetentionApi {
         for (tenant, usage) in tenants {
             let sampler = DaySampler {
                 reader: reader(tenant),
-                day: day_range(day),
+                day: day.time_range(),
                 searches: &searches_for_tenant(rules, *tenant)?,
                 one_in: rules.one_in,
             };
@@ -110,12 +110,12 @@ impl RetentionApi {
         // Any tenant that still has this partition can run the query.
         if let Some(any_tenant) = tenants.keys().next() {
             let growth = kept
-                .growth_factor(reader(any_tenant), day_range(day), breakdown.kept().bytes)
+                .growth_factor(reader(any_tenant), day.time_range(), breakdown.kept().bytes)
                 .await?;
             breakdown.scale_kept_bytes(growth);
         }
-        add_rule_remarks(trial, rules, Date(day), &observations, &breakdown);
-        trial.outcome = Some(self.outcome(rules, Date(day), &breakdown, spans_read.round() as u64));
+        add_rule_remarks(trial, rules, day, &observations, &breakdown);
+        trial.outcome = Some(self.outcome(rules, day, &breakdown, spans_read.round() as u64));
         Ok(())
     }
 
@@ -243,15 +243,15 @@ fn choose_trial_day(
     requested: Option<Date>,
     stores: &ClusterDownsamplingView,
     inventory: &PartitionInventory,
-) -> Result<Option<u32>, RetentionApiError> {
-    let full_days: BTreeSet<u32> = inventory
+) -> Result<Option<Date>, RetentionApiError> {
+    let full_days: BTreeSet<Date> = inventory
         .0
         .keys()
         .copied()
         .filter(|day| stores.is_full_on_disk(*day))
         .collect();
     match requested {
-        Some(Date(day)) if full_days.contains(&day) => Ok(Some(day)),
+        Some(day) if full_days.contains(&day) => Ok(Some(day)),
         Some(day) => Err(conflict(format!(
             "partition {day} is empty, downsampled or only in object storage: rules can only be tested on a full partition on local disk"
         ))),

@@ -40,8 +40,8 @@ pub(super) fn describe(
     let context = DownsamplingContext {
         is_low_on_space: false,
         today: Some(stores.today()),
-        first_day: 0,
-        complete_before: 0,
+        first_day: Date::MIN,
+        complete_before: Date::MIN,
         epoch: Epoch(0),
         next_epoch: Epoch(0),
         holders: Ok(BTreeSet::new()),
@@ -62,7 +62,6 @@ pub(super) fn describe(
             let downsampled = state.days.get(day);
             let (before, after) =
                 downsampled.map_or((0, 0), |partition| (partition.spans_before, partition.spans_after));
-            let day = Date(*day);
             let deleted = before.saturating_sub(after);
             Ok(format!(
                 "Partition {day}: the {deleted} spans that were not retained are permanently deleted, and {after} remain. This cannot be \
@@ -77,10 +76,10 @@ pub(super) fn describe(
 /// # Errors
 /// Fails if there is no such partition, or if the request would delete data immediately.
 pub(super) fn expand_to_all_days(
-    make_request: fn(u32) -> DownsamplingRequest,
+    make_request: fn(Date) -> DownsamplingRequest,
     state: &DownsamplingState,
 ) -> Result<(Vec<DownsamplingRequest>, String), DownsamplingRequestError> {
-    let (days, effect) = match make_request(0) {
+    let (days, effect) = match make_request(Date::MIN) {
         DownsamplingRequest::Undo { .. } => {
             let days = Some(undoable_days(state)).filter(|days| !days.is_empty());
             let days = days.ok_or(DownsamplingRequestError::NothingToUndo)?;
@@ -101,25 +100,25 @@ pub(super) fn expand_to_all_days(
     Ok((days.into_iter().map(make_request).collect(), effect))
 }
 
-fn days_in_stage(state: &DownsamplingState, matches: fn(DownsamplingStage) -> bool) -> Vec<u32> {
+fn days_in_stage(state: &DownsamplingState, matches: fn(DownsamplingStage) -> bool) -> Vec<Date> {
     let days = state.days.iter().filter(|(_, partition)| matches(partition.stage));
     days.map(|(day, _)| *day).collect()
 }
 
-fn undoable_days(state: &DownsamplingState) -> Vec<u32> {
+fn undoable_days(state: &DownsamplingState) -> Vec<Date> {
     days_in_stage(state, |stage| matches!(stage, DownsamplingStage::Undoable { .. }))
 }
 
 /// Formats the ascending `days` as the subject and verb of a sentence.
-fn subject_phrase(days: &[u32]) -> String {
+fn subject_phrase(days: &[Date]) -> String {
     match days {
         [] => "No partition is".to_owned(),
-        [day] => format!("Partition {} is", Date(*day)),
-        [first, .., last] => format!("{} partitions from {} to {} are", days.len(), Date(*first), Date(*last)),
+        [day] => format!("Partition {day} is"),
+        [first, .., last] => format!("{} partitions from {first} to {last} are", days.len()),
     }
 }
 
-fn describe_undo(days: &[u32], state: &DownsamplingState) -> String {
+fn describe_undo(days: &[Date], state: &DownsamplingState) -> String {
     let others = match state.rules {
         Some(_) => " The rules still apply to other partitions: `vtctl downsampling off` disables them.",
         None => "",
@@ -130,7 +129,7 @@ fn describe_undo(days: &[u32], state: &DownsamplingState) -> String {
     )
 }
 
-fn describe_redo(days: &[u32], state: &DownsamplingState) -> Result<String, DownsamplingRequestError> {
+fn describe_redo(days: &[Date], state: &DownsamplingState) -> Result<String, DownsamplingRequestError> {
     match state.rules {
         Some(_) => Ok(format!(
             "{} downsampled again, using the current rules.",
@@ -165,11 +164,10 @@ fn describe_rules(rules: &RetentionRules, stores: &ClusterDownsamplingView, inve
     };
     let mut due = stores.spans_by_day(inventory);
     due.retain(|day, _| *day < today.saturating_sub(full_days) && stores.awaits_downsampling(*day));
-    let first_writable = Date(today.saturating_sub(full_days.saturating_sub(1)));
+    let first_writable = today.saturating_sub(full_days.saturating_sub(1));
     let read_only_effect = match stores.downsampling().closing_pause(today) {
         Some(until) => format!(
-            "No partition becomes read-only before {} (`vtctl reopen`), and only read-only partitions are downsampled.",
-            Date(until)
+            "No partition becomes read-only before {until} (`vtctl reopen`), and only read-only partitions are downsampled."
         ),
         None if due.is_empty() => "Partitions become read-only once there are spans to downsample.".to_owned(),
         None => format!(

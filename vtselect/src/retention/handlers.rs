@@ -310,7 +310,7 @@ impl RetentionApi {
     async fn handle_day_request(
         &self,
         request: Request,
-        make_request: fn(u32) -> DownsamplingRequest,
+        make_request: fn(Date) -> DownsamplingRequest,
     ) -> Result<Json<DownsamplingResponse>, RetentionApiError> {
         let (caller, PartitionActionBody { day, dry_run }) = read_json(request).await?;
         caller.record_dry_run(dry_run);
@@ -320,7 +320,7 @@ impl RetentionApi {
         }
         let day = parse_day(&day)?;
         caller.audit.add_detail("day", day.to_string());
-        self.submit(&caller, make_request(day.0), dry_run).await
+        self.submit(&caller, make_request(day), dry_run).await
     }
 
     /// Submits the request for every applicable partition, oldest first, because their undo periods end first. A
@@ -328,7 +328,7 @@ impl RetentionApi {
     async fn submit_for_all_days(
         &self,
         caller: &RetentionCaller,
-        make_request: fn(u32) -> DownsamplingRequest,
+        make_request: fn(Date) -> DownsamplingRequest,
         dry_run: bool,
     ) -> Result<Json<DownsamplingResponse>, RetentionApiError> {
         let stores = self.fetch_reports().await?;

@@ -53,7 +53,7 @@ impl StoragePrices {
 /// Usage of the data on disk that queries can see, by day and tenant. Spans are counted once. Bytes cover all replicas,
 /// including their indexes.
 #[derive(Default)]
-pub(super) struct PartitionInventory(pub(super) BTreeMap<u32, BTreeMap<TenantId, UsageTotals>>);
+pub(super) struct PartitionInventory(pub(super) BTreeMap<Date, BTreeMap<TenantId, UsageTotals>>);
 
 impl PartitionInventory {
     /// Builds the inventory from the result of [`common_plan::query::usage::UsageQuery::Disk`].
@@ -76,7 +76,7 @@ impl PartitionInventory {
         inventory
     }
 
-    pub(super) fn day_total(&self, day: u32) -> UsageTotals {
+    pub(super) fn day_total(&self, day: Date) -> UsageTotals {
         let mut sum = UsageTotals::default();
         for usage in self.0.get(&day).into_iter().flat_map(BTreeMap::values) {
             sum.add(*usage);
@@ -123,11 +123,11 @@ impl ClusterDownsamplingView {
     }
 
     /// True if the partition is on local disk and not downsampled.
-    pub(super) fn is_full_on_disk(&self, day: u32) -> bool {
+    pub(super) fn is_full_on_disk(&self, day: Date) -> bool {
         !self.is_downsampled(day) && self.tiering().is_none_or(|bucket| day >= bucket.first_day_on_disk)
     }
 
-    fn is_downsampled(&self, day: u32) -> bool {
+    fn is_downsampled(&self, day: Date) -> bool {
         self.downsampling()
             .days
             .get(&day)
@@ -136,23 +136,23 @@ impl ClusterDownsamplingView {
 
     /// Returns the later of the stores' current day and the local one. Stores follow a clock jump only after a delay,
     /// and an operator who confirms rules must know what will happen then.
-    pub(super) fn today(&self) -> u32 {
+    pub(super) fn today(&self) -> Date {
         self.newest.today.unwrap_or_default().max(UnixNanos::now().day())
     }
 
-    fn cold_size(&self, day: u32) -> Option<&ColdPartitionSize> {
+    fn cold_size(&self, day: Date) -> Option<&ColdPartitionSize> {
         self.tiering()?.days.get(&day)
     }
 
     /// Returns the number of spans of each day, whether on disk or in object storage.
-    pub(super) fn spans_by_day(&self, inventory: &PartitionInventory) -> BTreeMap<u32, u64> {
+    pub(super) fn spans_by_day(&self, inventory: &PartitionInventory) -> BTreeMap<Date, u64> {
         let on_disks = inventory.0.keys().map(|day| (*day, inventory.day_total(*day).spans));
         let cold = self.tiering().into_iter().flat_map(|bucket| &bucket.days);
         on_disks.chain(cold.map(|(day, size)| (*day, size.spans))).collect()
     }
 
     /// True if the partition will still be downsampled once there are rules and it is old enough.
-    pub(super) fn awaits_downsampling(&self, day: u32) -> bool {
+    pub(super) fn awaits_downsampling(&self, day: Date) -> bool {
         let state = self.downsampling();
         match state.days.get(&day) {
             _ if self.cold_size(day).is_some_and(|cold| cold.is_foreign) => false,
@@ -161,7 +161,7 @@ impl ClusterDownsamplingView {
         }
     }
 
-    fn storage_class(&self, day: u32) -> PartitionStorageClass {
+    fn storage_class(&self, day: Date) -> PartitionStorageClass {
         match (self.is_downsampled(day), self.cold_size(day).is_some()) {
             (false, false) => PartitionStorageClass::Full,
             (true, false) => PartitionStorageClass::Downsampled,
@@ -171,7 +171,7 @@ impl ClusterDownsamplingView {
     }
 
     /// Returns the size of the partition variant that queries do not see.
-    fn hidden_bytes(&self, day: u32, is_downsampled: bool) -> u64 {
+    fn hidden_bytes(&self, day: Date, is_downsampled: bool) -> u64 {
         let reports = self.nodes.iter().filter_map(|node| node.report.as_ref().ok());
         let variants = reports.filter_map(|report| report.days.get(&day));
         let hidden = variants.map(|sizes| if is_downsampled { sizes.full } else { sizes.downsampled });
@@ -234,7 +234,7 @@ pub(super) fn overview_response(
         .days
         .iter()
         .filter(|(_, partition)| undo_until(partition.stage).is_some());
-    let all: BTreeSet<&u32> = inventory
+    let all: BTreeSet<&Date> = inventory
         .0
         .keys()
         .chain(cold_days)
@@ -259,7 +259,7 @@ pub(super) fn overview_response(
             one_in: rules.one_in,
             text: rules.text.clone(),
         }),
-        closed_before: (state.closed_before() > 0).then(|| Date(state.closed_before()).to_string()),
+        closed_before: (state.closed_before() > Date::MIN).then(|| state.closed_before().to_string()),
         bucket: tiering.map(|tiering| ActiveTieringSettings {
             url: tiering.url.clone(),
             after_days: tiering.after_days,
@@ -301,7 +301,7 @@ fn total_footprint<'d>(
 }
 
 fn partition_row(
-    day: u32,
+    day: Date,
     stores: &ClusterDownsamplingView,
     inventory: &PartitionInventory,
     prices: &StoragePrices,
@@ -320,7 +320,7 @@ fn partition_row(
         prices,
     );
     PartitionOverviewRow {
-        day: Date(day).to_string(),
+        day: day.to_string(),
         kept: stores.storage_class(day),
         size,
         one_in: downsampled.map(|partition| partition.one_in),
@@ -337,7 +337,7 @@ fn undo_until(stage: DownsamplingStage) -> Option<u64> {
     }
 }
 
-fn status_note(day: u32, stores: &ClusterDownsamplingView) -> Option<String> {
+fn status_note(day: Date, stores: &ClusterDownsamplingView) -> Option<String> {
     let state = stores.downsampling();
     if stores.tiering().is_some_and(|bucket| bucket.moving == Some(day)) {
         return Some("being moved to object storage".to_owned());
@@ -358,6 +358,6 @@ fn status_note(day: u32, stores: &ClusterDownsamplingView) -> Option<String> {
     Some(if stores.today() >= due {
         "waiting to be downsampled".to_owned()
     } else {
-        format!("to be downsampled on {}", Date(due))
+        format!("to be downsampled on {due}")
     })
 }

@@ -185,11 +185,6 @@ pub(super) fn searches_for_tenant(
     Ok(searches)
 }
 
-pub(super) fn day_range(day: u32) -> TimeRange {
-    let start = u64::from(day).saturating_mul(NANOS_PER_DAY);
-    TimeRange::new(UnixNanos(start), UnixNanos(start.saturating_add(NANOS_PER_DAY - 1)))
-}
-
 /// Evaluates a set of rules on a sample of one tenant's day.
 pub(super) struct DaySampler<'a> {
     pub(super) reader: DryRunQueryRunner<'a>,
@@ -369,10 +364,11 @@ fn sample_windows(day: TimeRange, share: f64, count: u64) -> Vec<TimeRange> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use common_model::date::Date;
 
     #[test]
     fn windows_are_disjoint_within_the_day_and_cover_their_share() {
-        let day = day_range(20_807);
+        let day = Date(20_807).time_range();
         for (share, count) in [(0.001, 96), (0.3, 7), (0.999, 4)] {
             let all = sample_windows(day, share, count);
             assert!(all.windows(2).all(|pair| pair[0].end < pair[1].start));

@@ -10,7 +10,6 @@ use axum::extract::State;
 use axum::{Extension, Json};
 use common_base::telemetry::MetricsRegistry;
 use common_cluster::{ReplicationStatus, TrashStats};
-use common_model::date::Date;
 use common_model::time::UnixNanos;
 use common_server::access::{Permission, Principal};
 use serde::Serialize;
@@ -68,8 +67,8 @@ impl TrashSummary {
             .filter_map(|node| node.store?.bin)
             .reduce(TrashStats::merge)?;
         Some(Self {
-            first_day: Date(all.first_day).to_string(),
-            last_day: Date(all.last_day).to_string(),
+            first_day: all.first_day.to_string(),
+            last_day: all.last_day.to_string(),
             spans: all.spans,
             bytes: all.bytes,
             until: UnixNanos::from_secs(all.until).0.to_string(),

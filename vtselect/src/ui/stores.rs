@@ -135,6 +135,7 @@ fn ingestion_share(state: &ClusterState, node: NodeId) -> Option<f64> {
 mod tests {
     use super::*;
     use common_cluster::{ClusterId, ClusterSettings, Incarnation, NewMember, Placement, PlacementEntry, StaleMarker};
+    use common_model::date::Date;
     use common_model::ids::Epoch;
 
     fn handshake(node: NodeId) -> NodeHandshake {
@@ -214,7 +215,7 @@ mod tests {
         state.placement.slots[0].push(PlacementEntry {
             from: Epoch(2),
             replicas: vec![NodeId(1), NodeId(3)],
-            last_day_of_earlier_epochs: 0,
+            last_day_of_earlier_epochs: Date::MIN,
             lost: 0,
         });
         let stores = snapshot(&state, None);

@@ -3,7 +3,7 @@
 use super::UsageViewer;
 use super::request::{UsageDimension, UsageRequest};
 use common_model::ids::TenantId;
-use common_model::time::{NANOS_PER_DAY, UnixNanos};
+use common_model::time::UnixNanos;
 use common_plan::contract::QueryError;
 use common_plan::query::usage::{DiskCategory, DiskUsageKey, UsageTotals};
 use common_plan::query::{AggregateGroups, GroupKeyValue};
@@ -185,7 +185,7 @@ pub(super) fn from_disk_groups(
         let usage = UsageTotals::from_group(groups, group);
         *parts.entry(key.part).or_default() += usage.bytes;
         let Some((tenant, day)) = key.owner else { continue };
-        let time = UnixNanos(u64::from(day).saturating_mul(NANOS_PER_DAY));
+        let time = day.start();
         if viewer.can_see_tenant(tenant) && request.range().contains(time) {
             let name = names.entry(tenant).or_insert_with(|| tenant_name(tenant)).clone();
             let value = tenant.to_string();

@@ -8,6 +8,7 @@ use super::read::BucketQuery;
 use super::write::{BucketWorker, RunUploader};
 use super::{BucketStore, COLD_EPOCH};
 use common_cluster::RetentionRules;
+use common_model::date::Date;
 use common_model::erasure::TombstoneSet;
 use futures::FutureExt as _;
 use std::sync::Arc;
@@ -76,7 +77,7 @@ impl BucketStore {
         let open_blocks = |plan, context| {
             let query = BucketQuery {
                 runs: vec![run.clone()],
-                first_local_day: u32::MAX,
+                first_local_day: Date::MAX,
                 plan,
                 context,
             };

@@ -22,7 +22,7 @@ impl BucketStore {
     pub async fn commit_partition(
         &self,
         writer: &WriterIdentity,
-        day: u32,
+        day: Date,
         runs: &[RunDescriptor],
         also_kept: &[RunDescriptor],
     ) -> Result<usize, BucketError> {
@@ -53,7 +53,7 @@ impl BucketStore {
     ///
     /// # Errors
     /// Fails if a request fails. The next call deletes the remaining objects.
-    pub async fn delete_partition(&self, writer: &WriterIdentity, day: u32) -> Result<(), BucketError> {
+    pub async fn delete_partition(&self, writer: &WriterIdentity, day: Date) -> Result<(), BucketError> {
         let folder = paths::folder(&writer.owner, day)?;
         let listed = self.client.list_objects(&folder).await?.into_iter();
         // Delete the records first, so that no store adopts a partly deleted partition.
@@ -67,10 +67,9 @@ impl BucketStore {
     ///
     /// # Errors
     /// Fails if a request fails.
-    pub async fn list_days(&self, owner: &str) -> Result<Vec<u32>, BucketError> {
+    pub async fn list_days(&self, owner: &str) -> Result<Vec<Date>, BucketError> {
         let folders = self.client.list_folders(paths::validate_owner(owner)?).await?;
-        let dates = folders.iter().filter_map(|name| name.parse::<Date>().ok());
-        let days: BTreeSet<u32> = dates.map(|date| date.0).collect();
+        let days: BTreeSet<Date> = folders.iter().filter_map(|name| name.parse().ok()).collect();
         Ok(days.into_iter().collect())
     }
 
@@ -86,7 +85,7 @@ impl BucketStore {
     ///
     /// # Errors
     /// Fails if a request fails or the record is corrupt.
-    pub async fn recorded_runs(&self, owner: &str, day: u32) -> Result<Option<Vec<RunDescriptor>>, BucketError> {
+    pub async fn recorded_runs(&self, owner: &str, day: Date) -> Result<Option<Vec<RunDescriptor>>, BucketError> {
         let listed = self.client.list_objects(&paths::folder(owner, day)?).await?;
         let parsed = listed.iter().filter_map(|name| Some((paths::parse(name)?, name)));
         let Some((_, record)) = parsed
@@ -121,14 +120,13 @@ impl BucketStore {
     }
 
     /// Returns the names of all manifests and objects of a partition's runs.
-    async fn referenced_objects(&self, day: u32, runs: &[RunDescriptor]) -> Result<BTreeSet<String>, BucketError> {
+    async fn referenced_objects(&self, day: Date, runs: &[RunDescriptor]) -> Result<BTreeSet<String>, BucketError> {
         let mut names = BTreeSet::new();
         for run in runs {
             if run.day != day {
                 return Err(BucketError::Config(format!(
                     "the manifest {:?} does not belong to partition {}",
-                    run.manifest,
-                    Date(day)
+                    run.manifest, day
                 )));
             }
             let objects = self.client.get_manifest(run).await?.objects;

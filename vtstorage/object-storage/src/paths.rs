@@ -20,7 +20,7 @@ pub struct WriterIdentity {
 }
 
 impl WriterIdentity {
-    pub(super) fn new_name(&self, day: u32, kind: &str) -> Result<String, BucketError> {
+    pub(super) fn new_name(&self, day: Date, kind: &str) -> Result<String, BucketError> {
         Ok(format!(
             "{}/{}-{:016x}.{kind}",
             folder(&self.owner, day)?,
@@ -40,8 +40,8 @@ pub(super) fn parse_owner(name: &str) -> &str {
 }
 
 /// Returns the folder of an owner's partition.
-pub(super) fn folder(owner: &str, day: u32) -> Result<String, BucketError> {
-    Ok(format!("{}/{}", validate_owner(owner)?, Date(day)))
+pub(super) fn folder(owner: &str, day: Date) -> Result<String, BucketError> {
+    Ok(format!("{}/{day}", validate_owner(owner)?))
 }
 
 /// Returns the owner's name if it is valid as a single folder name.

@@ -6,6 +6,7 @@ use super::format::{ObjectEntry, RunDescriptor, page_entries, trace_key};
 use super::paths::WriterIdentity;
 use super::write::{BucketWorker, RunUploader};
 use super::{BucketStore, COLD_EPOCH};
+use common_model::date::Date;
 use common_model::erasure::{ErasureList, TombstoneSet};
 use common_model::ids::TenantId;
 use common_model::otlp::encode::protobuf;
@@ -86,7 +87,7 @@ impl BucketWorker {
 
 /// A [`RemovalSpec`] prepared for lookups.
 struct RemovalFilter {
-    day: u32,
+    day: Date,
     tombstones: TombstoneSet,
     /// Trace index keys of the traces in the erasure lists, sorted.
     keys: Vec<u64>,
@@ -95,7 +96,7 @@ struct RemovalFilter {
 }
 
 impl RemovalFilter {
-    fn new(removal: RemovalSpec, day: u32) -> Self {
+    fn new(removal: RemovalSpec, day: Date) -> Self {
         let traces = removal.lists.iter().flat_map(|list| list.traces());
         let mut keys: Vec<u64> = traces.map(|trace| trace_key(trace.hash())).collect();
         keys.sort_unstable();

@@ -6,6 +6,7 @@ use super::format::{ObjectEntry, ObjectPiece, RunDescriptor, RunManifest, open_b
 use super::local_index::LocalRunIndex;
 use super::paths::WriterIdentity;
 use super::write::{BucketWorker, RunUploader};
+use common_model::date::Date;
 use std::collections::BTreeSet;
 
 /// The parts of a run that are missing from the bucket.
@@ -141,7 +142,7 @@ fn add_intact_blocks(
     worker: &BucketWorker,
     upload: &mut RunUploader<'_>,
     local_index: &LocalRunIndex,
-    day: u32,
+    day: Date,
     number: usize,
     entry: &ObjectEntry,
 ) -> Result<(), BucketError> {

@@ -7,6 +7,7 @@ use super::error::BucketError;
 use super::format::{ObjectEntry, PackedBlock, RunDescriptor, RunManifest, decode_object, trace_key};
 use super::write::BucketWorker;
 use common_cluster::{Slot, SlotDigest};
+use common_model::date::Date;
 use common_model::erasure::TombstoneSet;
 use common_model::ids::TenantId;
 use std::collections::BTreeMap;
@@ -58,7 +59,7 @@ impl BucketWorker {
     /// Downloads an object and calls `visit` with each batch of its rows.
     pub(super) fn read_back(
         &self,
-        day: u32,
+        day: Date,
         entry: &ObjectEntry,
         mut visit: impl FnMut(&SpanBatch),
     ) -> Result<(), BucketError> {

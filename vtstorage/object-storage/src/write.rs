@@ -9,7 +9,8 @@ use super::paths::{self, WriterIdentity};
 use super::throttle::ColdWorkThrottle;
 use super::{BucketStore, COLD_EPOCH};
 use common_cluster::{Extent, SlotSet};
-use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::date::Date;
+use common_model::time::UnixNanos;
 use common_plan::schedule::PoolThrottle as _;
 use std::cell::Cell;
 use std::sync::{Arc, Weak};
@@ -36,7 +37,7 @@ impl BucketStore {
     pub async fn write(
         &self,
         engine: &Engine,
-        day: u32,
+        day: Date,
         extent: Extent,
         writer: &WriterIdentity,
     ) -> Result<RunDescriptor, BucketError> {
@@ -79,9 +80,8 @@ impl BucketStore {
 }
 
 /// Returns a view in which all rows of the partition are in blocks. Flushes the heads if necessary.
-async fn flushed_view(engine: &Engine, day: u32, extent: &Extent) -> Result<StoreView, StorageError> {
-    let first = u64::from(day).saturating_mul(NANOS_PER_DAY);
-    let range = TimeRange::new(UnixNanos(first), UnixNanos(first.saturating_add(NANOS_PER_DAY - 1)));
+async fn flushed_view(engine: &Engine, day: Date, extent: &Extent) -> Result<StoreView, StorageError> {
+    let range = day.time_range();
     let has_heads = |view: &StoreView| {
         let heads = view.batches();
         let overlapping = heads.filter(|head| range.overlaps(UnixNanos(head.min_start), UnixNanos(head.max_start)));
@@ -179,7 +179,7 @@ impl BucketWorker {
 pub(super) struct RunUploader<'w> {
     worker: &'w BucketWorker,
     writer: WriterIdentity,
-    day: u32,
+    day: Date,
     /// Rows for the next block.
     batches: Vec<Arc<SpanBatch>>,
     rows: usize,
@@ -190,7 +190,7 @@ pub(super) struct RunUploader<'w> {
 }
 
 impl<'w> RunUploader<'w> {
-    pub(super) fn new(worker: &'w BucketWorker, writer: WriterIdentity, day: u32) -> Self {
+    pub(super) fn new(worker: &'w BucketWorker, writer: WriterIdentity, day: Date) -> Self {
         Self {
             worker,
             writer,

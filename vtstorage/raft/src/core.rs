@@ -17,6 +17,7 @@ use common_cluster::{
     ExplicitFlags, Incarnation, MemberState, NewMember, NodeId, NodeLogPosition, PendingDiskLimit, READ_LEASE_DURATION,
     RebalanceLimits, SplitBrainBranch, TieringSchedule,
 };
+use common_model::date::Date;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -69,13 +70,13 @@ pub trait LocalStore: Send + Sync + 'static {
     fn set_foreign_usage_limit(&self, _permille: u32) {}
 
     /// Returns the first day whose partition still fits on the disk, or 0 if all partitions fit.
-    fn first_day_that_fits(&self) -> u32 {
-        0
+    fn first_day_that_fits(&self) -> Date {
+        Date::MIN
     }
 
     /// Returns the day before which the trash must be emptied to free space, or 0 if no space is needed.
-    fn empty_trash_before(&self) -> u32 {
-        0
+    fn empty_trash_before(&self) -> Date {
+        Date::MIN
     }
 
     /// This node's flag for the trash period. See [`ClusterState::trash_period`] for the one in effect.
@@ -97,19 +98,19 @@ pub trait LocalStore: Send + Sync + 'static {
     /// as pending.
     fn accept_limit(&self, _limit: DiskLimit) {}
 
-    /// Today, in days since 1970-01-01, UTC.
-    fn today(&self) -> u32;
+    /// The current day by this node's clock.
+    fn today(&self) -> Date;
 
     /// Returns the latest day for which the store currently accepts spans.
-    fn last_day(&self) -> u32;
+    fn last_day(&self) -> Date;
 
     /// Returns the newest day that has stored spans, or 0 if there are none.
-    fn newest_day(&self) -> u32 {
-        0
+    fn newest_day(&self) -> Date {
+        Date::MIN
     }
 
     /// True if the store has spans that started on this day.
-    fn has_spans_on(&self, _day: u32) -> bool {
+    fn has_spans_on(&self, _day: Date) -> bool {
         false
     }
 }
@@ -287,10 +288,10 @@ impl ClusterCore {
 
     /// Returns the latest day of any span that may have been accepted so far. Allows for this node's clock being behind
     /// those of other nodes.
-    pub(crate) fn last_day(&self) -> u32 {
+    pub(crate) fn last_day(&self) -> Date {
         let by_clock = self.store.last_day();
-        let days_ahead = by_clock.saturating_sub(self.store.today());
-        let today = self.state().and_then(|state| state.today).unwrap_or(0);
+        let days_ahead = by_clock.days_since(self.store.today());
+        let today = self.state().and_then(|state| state.today).unwrap_or_default();
         let stored = self.grantor.newest_day().max(self.store.newest_day());
         by_clock.max(today.saturating_add(days_ahead)).max(stored)
     }

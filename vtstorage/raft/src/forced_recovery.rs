@@ -20,6 +20,7 @@ use super::member_probe::{probe_members, reachable_members};
 use super::peer::PeerConnector;
 use super::{identity, raft, rejoin, split_brain};
 use common_cluster::{ClusterId, ClusterMember, NodeId, READ_LEASE_DURATION};
+use common_model::date::Date;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -55,7 +56,7 @@ pub(super) struct ForcedRecoveryParams {
     /// Members that did not respond.
     pub(super) lost: Vec<NodeId>,
     /// The latest day of any span that may have been accepted so far.
-    pub(super) last_day: u32,
+    pub(super) last_day: Date,
     /// True if other nodes may have continued without this one, so that it may lack spans stored in the meantime.
     #[serde(default)]
     #[serde(rename = "was_left_behind")]

@@ -12,6 +12,7 @@
 use super::boot_instant::BootInstant;
 use super::peer::{LeaseRequest, NodeDates};
 use common_cluster::{FeatureLevel, HeartbeatReport, HeartbeatReports, NodeId, READ_LEASE_DURATION};
+use common_model::date::Date;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -261,13 +262,13 @@ impl LeaseGrantor {
     }
 
     /// Returns the newest day for which any node has reported spans, or 0 if none has.
-    pub(crate) fn newest_day(&self) -> u32 {
+    pub(crate) fn newest_day(&self) -> Date {
         let heartbeats = self.heartbeats.lock();
         heartbeats
             .values()
             .map(|heartbeat| heartbeat.dates.newest_day)
             .max()
-            .unwrap_or(0)
+            .unwrap_or(Date::MIN)
     }
 
     /// Returns the last heartbeat of `node`, if it is recent.

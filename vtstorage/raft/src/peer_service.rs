@@ -13,7 +13,6 @@ use async_trait::async_trait;
 use common_cluster::{
     ClusterCommand, ClusterMember, ClusterState, CommandRejection, HeartbeatReports, NewMember, NodeId,
 };
-use common_model::date::Date;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -73,13 +72,13 @@ impl Peer for ClusterCore {
 
     async fn forward(&self, command: ClusterCommand) -> Result<ForwardOutcome, PeerError> {
         // This node's clock may be behind. It would then keep rejecting the deletions that a full disk needs.
-        let cluster_today = self.state().and_then(|state| state.today).unwrap_or(0);
+        let cluster_today = self.state().and_then(|state| state.today).unwrap_or_default();
         let today = self.store.today().max(cluster_today);
         if !permitted::is_allowed_from_members(&command, today) {
             if let ClusterCommand::SetToday { day, .. } = command {
                 // An operator has mistyped the date, and must learn that nothing was changed.
-                let day = Date(day).to_string();
-                let today = Date(today).to_string();
+                let day = day.to_string();
+                let today = today.to_string();
                 return Ok(ForwardOutcome::Done(CommandReply::rejected(
                     CommandRejection::WrongDay { day, today },
                 )));

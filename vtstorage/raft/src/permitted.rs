@@ -3,9 +3,10 @@
 //! serious harm with them.
 
 use common_cluster::ClusterCommand;
+use common_model::date::Date;
 
-/// True if a member may forward `command` to the leader. `today` is in days since 1970-01-01, UTC.
-pub(crate) fn is_allowed_from_members(command: &ClusterCommand, today: u32) -> bool {
+/// True if a member may forward `command` to the leader.
+pub(crate) fn is_allowed_from_members(command: &ClusterCommand, today: Date) -> bool {
     match command {
         // A node reports on itself, or on a node that joins through it.
         ClusterCommand::Init { .. }
@@ -77,17 +78,18 @@ mod tests {
 
     #[test]
     fn members_cannot_drop_all_partitions_or_change_the_placement() {
-        let is_allowed = |command| is_allowed_from_members(&command, 20_000);
-        assert!(is_allowed(ClusterCommand::SetOldestDay(19_999)) && is_allowed(ClusterCommand::Barrier));
+        let is_allowed = |command| is_allowed_from_members(&command, Date(20_000));
+        assert!(is_allowed(ClusterCommand::SetOldestDay(Date(19_999))) && is_allowed(ClusterCommand::Barrier));
         assert!(
-            !is_allowed(ClusterCommand::SetOldestDay(20_000)) && !is_allowed(ClusterCommand::SetOldestDay(u32::MAX))
+            !is_allowed(ClusterCommand::SetOldestDay(Date(20_000)))
+                && !is_allowed(ClusterCommand::SetOldestDay(Date::MAX))
         );
         let today = |day, is_jump| is_allowed(ClusterCommand::SetToday { day, is_jump });
-        assert!(today(20_001, true) && !today(20_002, true) && !today(20_000, false));
+        assert!(today(Date(20_001), true) && !today(Date(20_002), true) && !today(Date(20_000), false));
         assert!(!is_allowed(ClusterCommand::Place {
             epoch: Epoch(1),
             owners: Vec::new(),
-            last_day: 0
+            last_day: Date::MIN
         }));
     }
 }

@@ -9,6 +9,7 @@ use super::disk::{MetaBatch, MetaDisk, MetaFamily};
 use super::moved_members::mark_pre_restore;
 use super::{identity, log_positions, raft};
 use common_cluster::{ClusterCommand, ClusterId, ClusterMember, ClusterState, NodeId, apply};
+use common_model::date::Date;
 use std::collections::BTreeSet;
 use std::io;
 
@@ -78,7 +79,7 @@ fn distrust_hint_targets(state: ClusterState) -> io::Result<ClusterState> {
              slots again from other replicas"
         );
         // No clock may decide this, as all nodes must compute the same state. A late day only keeps the history longer.
-        let last_day = u32::MAX;
+        let last_day = Date::MAX;
         apply(&mut state, &ClusterCommand::MarkRolledBack { node, last_day }).map_err(io::Error::other)?;
     }
     state.ok_or_else(|| io::Error::other("the snapshot has no cluster state"))

@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use common_cluster::{
     ClusterCommand, ClusterId, ClusterSettings, ClusterState, ExplicitFlags, Incarnation, NewMember, NodeId,
 };
+use common_model::date::Date;
 use std::sync::Arc;
 
 const SETTINGS: ClusterSettings = ClusterSettings {
@@ -106,12 +107,12 @@ impl LocalStore for NullEnvironment {
         false
     }
 
-    fn today(&self) -> u32 {
-        20_000
+    fn today(&self) -> Date {
+        Date(20_000)
     }
 
-    fn last_day(&self) -> u32 {
-        20_000
+    fn last_day(&self) -> Date {
+        Date(20_000)
     }
 }
 

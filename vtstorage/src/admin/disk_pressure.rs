@@ -8,7 +8,7 @@ use common_model::date::Date;
 pub(crate) struct DiskPressureReporter {
     has_disk_pressure: bool,
     /// The first day that the disks have space for.
-    oldest_day_with_space: Option<u32>,
+    oldest_day_with_space: Option<Date>,
 }
 
 /// Registers the descriptions of the metrics.
@@ -54,14 +54,14 @@ impl DiskPressureReporter {
     fn report_deleted_partitions(&mut self, state: &ClusterState) {
         let Some(today) = state.today else { return };
         let tenant_retentions = state.tenants.iter().filter_map(|(_, days)| days.policy.retention_days);
-        let oldest_day_by_age =
-            (tenant_retentions.map(|days| today.saturating_sub(days))).fold(state.settings.oldest_day(today), u32::min);
-        let deleted_early = state.oldest_day_by_space.saturating_sub(oldest_day_by_age);
+        let oldest_day_by_age = (tenant_retentions.map(|days| today.saturating_sub(days)))
+            .fold(state.settings.oldest_day(today), Date::min);
+        let deleted_early = state.oldest_day_by_space.days_since(oldest_day_by_age);
         metrics::gauge!("vt_cluster_partitions_deleted_for_room").set(f64::from(deleted_early));
         let previous = self.oldest_day_with_space.replace(state.oldest_day_by_space);
         if deleted_early > 0 && previous.is_some_and(|previous| previous < state.oldest_day_by_space) {
             tracing::warn!(
-                oldest_day = %Date(state.oldest_day_by_space),
+                oldest_day = %state.oldest_day_by_space,
                 early = deleted_early,
                 "all nodes are deleting the oldest partitions before their retention ends: a node exceeds its \
                  --retention.maxDisk limit, and the other nodes have too little free disk space for its spans"

@@ -15,7 +15,7 @@ const MAX_LISTED_TENANTS: usize = 10;
 /// The current retention state of a store, as far as the descriptions depend on it.
 pub(super) struct RetentionOverview<'a> {
     /// The first day that queries can see.
-    pub(super) first_day: u32,
+    pub(super) first_day: Date,
     pub(super) trash: TrashState,
     /// 0 if partitions are deleted immediately.
     pub(super) trash_period: Period,
@@ -25,7 +25,7 @@ pub(super) struct RetentionOverview<'a> {
     /// The tenants with their own retention or quota.
     pub(super) tenants: Arc<TenantOverrides>,
     /// Counts this store's spans in a range of days, for tenants with the default retention.
-    pub(super) count_spans: Box<dyn Fn(Range<u32>) -> u64 + Send + Sync + 'a>,
+    pub(super) count_spans: Box<dyn Fn(Range<Date>) -> u64 + Send + Sync + 'a>,
 }
 
 impl<'a> RetentionOverview<'a> {
@@ -46,7 +46,7 @@ impl<'a> RetentionOverview<'a> {
     }
 
     /// Describes changing the first visible day. Returns `None` if it stays the same.
-    pub(super) fn describe_first_day_change(&self, day: u32) -> Option<String> {
+    pub(super) fn describe_first_day_change(&self, day: Date) -> Option<String> {
         match day.cmp(&self.first_day) {
             Ordering::Greater => Some(self.describe_deletion(day, "you can restore them by reverting the setting")),
             Ordering::Less => Some(self.describe_restore(day)),
@@ -55,7 +55,7 @@ impl<'a> RetentionOverview<'a> {
     }
 
     /// Describes a disk limit that leaves space only for partitions from `day` on.
-    pub(super) fn describe_disk_limit(&self, day: u32) -> String {
+    pub(super) fn describe_disk_limit(&self, day: Date) -> String {
         if self.has_bucket {
             return "This limit deletes no partitions while tiered storage is in use. Lower --bucket.after to free disk \
                  space.".into();
@@ -64,7 +64,6 @@ impl<'a> RetentionOverview<'a> {
             retention.policy.retention_days.is_some() && retention.first_day < day
         });
         let tenant_effect = affected_tenants.map(|affected_tenants| {
-            let day = Date(day);
             format!("Spans that started before {day} will be deleted regardless of their tenant's retention: {affected_tenants}.")
         });
         if day > self.first_day {
@@ -97,7 +96,7 @@ impl<'a> RetentionOverview<'a> {
     }
 
     /// Names the tenants that get back partitions from `day` on, which a disk limit had moved to their trash.
-    pub(super) fn describe_tenant_restore(&self, day: u32) -> Option<String> {
+    pub(super) fn describe_tenant_restore(&self, day: Date) -> Option<String> {
         let restored_tenants = self.format_matching_tenants(|retention| {
             retention.trash.has_days_for_disk_space() && day < retention.first_day
         })?;
@@ -113,7 +112,7 @@ impl<'a> RetentionOverview<'a> {
     }
 
     /// Describes emptying the default trash and all tenants' trash up to this day.
-    pub(super) fn describe_empty_trash(&self, before: u32) -> String {
+    pub(super) fn describe_empty_trash(&self, before: Date) -> String {
         let tenant_effect = self
             .format_matching_tenants(|retention| retention.trash.has_days_before(before))
             .map(|tenants| {
@@ -129,18 +128,15 @@ impl<'a> RetentionOverview<'a> {
         }
     }
 
-    fn describe_empty_default_trash(&self, before: u32) -> String {
+    fn describe_empty_default_trash(&self, before: Date) -> String {
         let deleted = self.deletion_clause(self.deleted_before()..before, " immediately");
-        format!(
-            "Spans in the trash that started before {} {deleted} After that, only a backup can restore them.",
-            Date(before)
-        )
+        format!("Spans in the trash that started before {before} {deleted} After that, only a backup can restore them.")
     }
 
-    fn describe_deletion(&self, first_day: u32, undo: &str) -> String {
+    fn describe_deletion(&self, first_day: Date, undo: &str) -> String {
         let days = self.first_day..first_day;
         let period = self.trash_period;
-        let spans = format!("Spans that started before {}", Date(first_day));
+        let spans = format!("Spans that started before {first_day}");
         if period.is_zero() {
             format!(
                 "{spans} {} After that, only a backup can restore them.",
@@ -155,7 +151,7 @@ impl<'a> RetentionOverview<'a> {
         }
     }
 
-    fn deletion_clause(&self, days: Range<u32>, when: &str) -> String {
+    fn deletion_clause(&self, days: Range<Date>, when: &str) -> String {
         let spans = (self.count_spans)(days);
         let bucket = if self.has_bucket { " or in the bucket" } else { "" };
         match self.is_cluster {
@@ -165,8 +161,8 @@ impl<'a> RetentionOverview<'a> {
         }
     }
 
-    fn describe_restore(&self, first_day: u32) -> String {
-        let accepted = format!("Spans from {} on will be accepted again.", Date(first_day));
+    fn describe_restore(&self, first_day: Date) -> String {
+        let accepted = format!("Spans from {first_day} on will be accepted again.");
         let spans = (self.count_spans)(first_day.max(self.deleted_before())..self.first_day);
         let restored = match (self.trash.batches(), self.is_cluster) {
             ([], _) => String::new(),
@@ -176,7 +172,7 @@ impl<'a> RetentionOverview<'a> {
         format!("{accepted}{restored} Permanently deleted spans are not restored.")
     }
 
-    fn deleted_before(&self) -> u32 {
+    fn deleted_before(&self) -> Date {
         self.trash.first_stored_day(self.first_day)
     }
 }
@@ -206,7 +202,7 @@ fn describe_tenant_range_changes(current: &ClusterState, next: &ClusterState) ->
             .get(*tenant)
             .is_some_and(|previous| previous.first_day != retention.first_day)
     });
-    let changed = changed.map(|(tenant, retention)| format!("{tenant} from {} on", Date(retention.first_day)));
+    let changed = changed.map(|(tenant, retention)| format!("{tenant} from {} on", retention.first_day));
     let changed = format_tenant_list(changed.collect())?;
     Some(format!(
         "The retained date range will change for tenants with their own retention: {changed}."
@@ -228,10 +224,10 @@ pub(super) fn describe_state_change(
         effects.push(describe_replication_change(current.settings.replication_factor, next));
     }
     if current.today != next.today {
-        let today = Date(next.today.unwrap_or_default());
+        let today = next.today.unwrap_or_default();
         effects.push(format!("The reference date for retention will be {today}."));
     }
-    let oldest = Date(next.oldest_day);
+    let oldest = next.oldest_day;
     effects.extend(overview.describe_first_day_change(next.oldest_day));
     effects.extend(describe_tenant_range_changes(current, next));
     effects.extend(

@@ -37,9 +37,9 @@ pub(super) fn effective_values(state: &ClusterState) -> EffectiveLifecycleInfo {
 }
 
 /// Returns which partitions of a cluster or a standalone node are read-only.
-pub(super) fn read_only_status(downsampling: &DownsamplingState, today: Option<u32>) -> ReadOnlyPartitionsInfo {
-    let date = |day: u32| Date(day).to_string();
-    let read_only_before = Some(downsampling.closed_before()).filter(|day| *day > 0);
+pub(super) fn read_only_status(downsampling: &DownsamplingState, today: Option<Date>) -> ReadOnlyPartitionsInfo {
+    let date = |day: Date| day.to_string();
+    let read_only_before = Some(downsampling.closed_before()).filter(|day| *day > Date::MIN);
     ReadOnlyPartitionsInfo {
         read_only_before: read_only_before.map(date),
         closing_paused_until: today.and_then(|today| downsampling.closing_pause(today)).map(date),

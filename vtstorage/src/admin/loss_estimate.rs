@@ -9,8 +9,8 @@ use common_model::date::Date;
 
 /// Consecutive days that lose the same number of slots.
 struct AffectedDays {
-    first: u32,
-    last: u32,
+    first: Date,
+    last: Date,
     slots: usize,
 }
 
@@ -18,7 +18,7 @@ struct AffectedDays {
 /// entry matches `is_lost`.
 pub(super) fn loss_per_day(state: &ClusterState, is_lost: impl Fn(&PlacementEntry) -> bool) -> Option<String> {
     let histories = state.placement.slots.iter();
-    let mut last_days: Vec<u32> = histories
+    let mut last_days: Vec<Date> = histories
         .filter_map(|history| last_lost_day(history, &is_lost))
         .collect();
     if last_days.is_empty() {
@@ -42,7 +42,7 @@ pub(super) fn loss_per_day(state: &ClusterState, is_lost: impl Fn(&PlacementEntr
         let last = safe.next_back().unwrap_or(first);
         lines.push_str(&format!("\n  {}: safe in the bucket", date_range(*first, *last)));
     }
-    let today = state.today.unwrap_or(u32::MAX);
+    let today = state.today.unwrap_or(Date::MAX);
     for days in affected_days(&last_days, first_kept.max(safe_before), today) {
         let percent = (100 * days.slots).div_ceil(usize::from(state.settings.slots).max(1));
         let range = date_range(days.first, days.last);
@@ -52,35 +52,37 @@ pub(super) fn loss_per_day(state: &ClusterState, is_lost: impl Fn(&PlacementEntr
 }
 
 /// Returns the last day for which a slot may have lost spans.
-fn last_lost_day(history: &[PlacementEntry], is_lost: impl Fn(&PlacementEntry) -> bool) -> Option<u32> {
+fn last_lost_day(history: &[PlacementEntry], is_lost: impl Fn(&PlacementEntry) -> bool) -> Option<Date> {
     let index = history.iter().rposition(is_lost)?;
     Some(
         history
             .get(index + 1)
-            .map_or(u32::MAX, |next| next.last_day_of_earlier_epochs),
+            .map_or(Date::MAX, |next| next.last_day_of_earlier_epochs),
     )
 }
 
 /// `last_days` has one entry for each affected slot, in ascending order.
-fn affected_days(last_days: &[u32], mut first: u32, today: u32) -> Vec<AffectedDays> {
+fn affected_days(last_days: &[Date], mut first: Date, today: Date) -> Vec<AffectedDays> {
     let mut ranges = Vec::new();
     for (unaffected, last_day) in last_days.iter().enumerate() {
         let last = today.min(*last_day);
         if first <= last {
             let slots = last_days.len() - unaffected;
             ranges.push(AffectedDays { first, last, slots });
-            let Some(next) = last.checked_add(1) else { break };
-            first = next;
+            if last == Date::MAX {
+                break;
+            }
+            first = last + 1;
         }
     }
     ranges
 }
 
-fn date_range(first: u32, last: u32) -> String {
+fn date_range(first: Date, last: Date) -> String {
     if first == last {
-        Date(first).to_string()
+        first.to_string()
     } else {
-        format!("{} to {}", Date(first), Date(last))
+        format!("{first} to {last}")
     }
 }
 
@@ -92,7 +94,7 @@ mod tests {
     use vtstorage_raft::testing::state_with_members;
 
     /// 2026-12-20
-    const TODAY: u32 = 20_807;
+    const TODAY: Date = Date(20_807);
 
     #[test]
     fn the_loss_is_a_share_of_traces_per_day_and_tiered_days_are_safe() {

@@ -4,6 +4,7 @@
 use super::loss_estimate::loss_per_day;
 use super::replication_report::node_addr;
 use common_cluster::{ClusterCommand, ClusterState, NodeId, PlacementEntry, apply};
+use common_model::date::Date;
 
 /// Describes draining a node.
 pub(super) fn describe_drain(state: &ClusterState, node: NodeId) -> String {
@@ -86,7 +87,7 @@ pub(super) fn describe_forced_recovery(
 /// Describes the data loss if abandoning a node that is down discards the only copy of some writes: the hints that it
 /// holds for other nodes.
 pub(super) fn describe_discarded_hints(state: &ClusterState, holder: NodeId) -> Option<String> {
-    let last_day = state.today.unwrap_or(u32::MAX);
+    let last_day = state.today.unwrap_or(Date::MAX);
     let mut next = Some(state.clone());
     apply(&mut next, &ClusterCommand::AbandonHints { holder, last_day }).ok()?;
     let is_new_loss = |entry: &PlacementEntry| entry.replicas.is_empty() && entry.from > state.epoch;
@@ -124,8 +125,8 @@ mod tests {
         let mut state = state_with_members(1..=3);
         let owners = |slot| if slot < 4 { [2, 3] } else { [1, 2] }.map(NodeId).to_vec();
         state.placement = Placement::new((0..16).map(owners).collect());
-        state.today = Some(20_807);
-        state.oldest_day = 20_800;
+        state.today = Some(Date(20_807));
+        state.oldest_day = Date(20_800);
         state
     }
 
@@ -135,7 +136,7 @@ mod tests {
     fn discarding_lost_spans_states_the_share() {
         let mut state = cluster();
         assert!(describe_accepted_loss(&state).contains("changes nothing"));
-        state.record_lost_spans(&(0..4).map(Slot).collect(), 20_809);
+        state.record_lost_spans(&(0..4).map(Slot).collect(), Date(20_809));
         assert!(describe_accepted_loss(&state).ends_with(QUARTER));
     }
 

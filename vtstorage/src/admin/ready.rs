@@ -210,6 +210,7 @@ async fn serve_once_member(cluster: &ClusterNode, lifecycle: &ServerLifecycle) {
 mod tests {
     use super::*;
     use common_cluster::{ClusterCommand, Incarnation, NewMember, SlotOwners, apply};
+    use common_model::date::Date;
     use common_model::ids::Epoch;
     use vtstorage_raft::testing::state_with_members;
 
@@ -244,7 +245,7 @@ mod tests {
         };
         let lost = ClusterCommand::UpdateMember {
             member: lost,
-            last_day: 1,
+            last_day: Date(1),
         };
         let mut empty_disk = with_command(state(), &lost);
         empty_disk.members.get_mut(&NODE).unwrap().stale_marker = None;
@@ -303,7 +304,7 @@ mod tests {
             &ClusterCommand::Place {
                 epoch: Epoch(1),
                 owners: vec![vec![NodeId(1), NodeId(3)]; 16],
-                last_day: 1,
+                last_day: Date(1),
             },
         );
         assert_eq!(missing_data(&joined, NodeId(3), || 0), None);

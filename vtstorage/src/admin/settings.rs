@@ -75,8 +75,8 @@ pub(super) fn settings_info(state: &ClusterState) -> ClusterSettingsInfo {
         replication_factor: settings.replication_factor,
         slots: settings.slots,
         retention_seconds: settings.retention_seconds,
-        today: state.today.map(|day| Date(day).to_string()),
-        kept_from: Date(state.oldest_day).to_string(),
+        today: state.today.map(|day| day.to_string()),
+        kept_from: state.oldest_day.to_string(),
         lifecycle: lifecycle_report::effective_values(state),
         read_only: lifecycle_report::read_only_status(&state.downsampling, state.today),
     }
@@ -187,7 +187,7 @@ fn settings_response(api: &AdminApiState, state: &ClusterState) -> ClusterSettin
 fn to_command(
     request: &ClusterSettingsRequest,
     current: &ClusterState,
-    clock_day: u32,
+    clock_day: Date,
 ) -> Result<ClusterCommand, InvalidSettings> {
     let mut commands = [
         request
@@ -248,15 +248,15 @@ pub(super) fn retention_command(text: &str) -> Result<ClusterCommand, InvalidSet
 fn reference_day_command(
     today: &str,
     current: &ClusterState,
-    clock_day: u32,
+    clock_day: Date,
 ) -> Result<ClusterCommand, InvalidSettings> {
-    let Date(day) = today.parse()?;
-    let latest_known = current.today.unwrap_or(0).max(clock_day);
+    let day: Date = today.parse()?;
+    let latest_known = current.today.unwrap_or_default().max(clock_day);
     if day > latest_known.saturating_add(1) {
         // All spans would be deleted. The leader also rejects such a day if it comes from another node.
         Err(InvalidSettings::Rejected(CommandRejection::WrongDay {
-            day: Date(day).to_string(),
-            today: Date(latest_known).to_string(),
+            day: day.to_string(),
+            today: latest_known.to_string(),
         }))
     } else {
         Ok(ClusterCommand::SetToday { day, is_jump: true })
@@ -264,11 +264,11 @@ fn reference_day_command(
 }
 
 pub(super) fn kept_from_command(from: &str, current: &ClusterState) -> Result<ClusterCommand, InvalidSettings> {
-    let Date(from) = from.parse()?;
+    let from: Date = from.parse()?;
     if from > current.oldest_day {
         Err(InvalidSettings::AlreadyKept {
-            day: Date(from),
-            oldest: Date(current.oldest_day),
+            day: from,
+            oldest: current.oldest_day,
         })
     } else {
         Ok(ClusterCommand::RestoreDaysFrom(from))
@@ -368,9 +368,9 @@ mod tests {
     use common_cluster::apply;
     use vtstorage_raft::testing::state_with_members;
 
-    const TODAY: u32 = 20_807;
+    const TODAY: Date = Date(20_807);
     /// A month later: the cluster was shut down in between.
-    const CLOCK_DAY: u32 = TODAY + 31;
+    const CLOCK_DAY: Date = TODAY.saturating_add(31);
 
     /// Returns the state of two nodes that retain spans for a week.
     fn state() -> ClusterState {
@@ -402,7 +402,7 @@ mod tests {
             is_cluster: true,
             has_bucket: false,
             tenants: before.tenants.clone(),
-            count_spans: Box::new(|days| 17 * days.len() as u64),
+            count_spans: Box::new(|days| 17 * u64::from(days.end.days_since(days.start))),
         };
         let command = to_command(&change, &before, CLOCK_DAY).map_err(|error| error.to_string())?;
         let mut after = Some(before.clone());

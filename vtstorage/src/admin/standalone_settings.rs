@@ -16,7 +16,6 @@ use axum::response::Response;
 use axum::routing::get;
 use axum::{Json, Router};
 use common_cluster::{ClusterCommand, ClusterState, DiskLimit, PendingChange};
-use common_model::date::Date;
 use common_server::api::admin::AdminErrorResponse;
 use common_server::api::settings::{
     PendingChangeInfo, StandaloneSettingsDryRun, StandaloneSettingsOutcome, StandaloneSettingsRequest,
@@ -95,8 +94,8 @@ fn settings_response(api: &StandaloneSettingsApi) -> StandaloneSettingsResponse 
     StandaloneSettingsResponse {
         retention_seconds: state.settings.retention_seconds,
         trash_period_seconds: engine.trash_period().as_duration().as_secs(),
-        today: state.today.map(|day| Date(day).to_string()),
-        kept_from: Date(state.oldest_day).to_string(),
+        today: state.today.map(|day| day.to_string()),
+        kept_from: state.oldest_day.to_string(),
         read_only: lifecycle_report::read_only_status(&state.downsampling, state.today),
         waiting: pending_changes(api),
         bin: trash,
@@ -315,7 +314,7 @@ mod tests {
             pending[0].accept,
             "vtctl settings retention=3d --yes --addr 127.0.0.1:10428"
         );
-        let deleted = format!("Spans that started before {} will be deleted: 10 of", Date(TODAY - 3));
+        let deleted = format!("Spans that started before {} will be deleted: 10 of", TODAY - 3);
         assert!(pending[0].effect.contains(&deleted), "{pending:?}");
         let (status, response) = post_settings(&engine, r#"{"retention":"3d","dry_run":true}"#).await;
         assert_eq!(
@@ -330,10 +329,10 @@ mod tests {
             (3 * DAY, 0)
         );
         let trash_batch = &response["bin"][0];
-        assert_eq!(trash_batch["first_day"], Date(TODAY - 20).to_string());
+        assert_eq!(trash_batch["first_day"], (TODAY - 20).to_string());
         assert_eq!(
             trash_batch["until"],
-            format!("{}T00:00:00Z", Date(TODAY + 1)),
+            format!("{}T00:00:00Z", TODAY + 1),
             "12 hours after noon"
         );
         assert_eq!(

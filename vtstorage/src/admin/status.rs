@@ -190,7 +190,7 @@ async fn overview(State(api): State<AdminApiState>) -> Response {
             settings: settings_info(state),
             flags_that_differ: ineffective_flags(api.flags, state),
             waiting: pending_changes(&api, state),
-            oldest_day: state.oldest_day,
+            oldest_day: state.oldest_day.0,
             bin: trash::describe_cluster_trash(state, &api.engine),
             old_days: lifecycle_summary(state),
             left: node.departed_addrs(),
@@ -207,7 +207,7 @@ async fn overview(State(api): State<AdminApiState>) -> Response {
                 is_leader: consensus.is_leader && has_quorum,
                 clock_days_ahead: state
                     .today
-                    .map(|today| i64::from(UnixNanos::now().day()) - i64::from(today)),
+                    .map(|today| i64::from(UnixNanos::now().day().0) - i64::from(today.0)),
             },
         }
     })

@@ -32,25 +32,25 @@ pub(super) fn describe_standalone_trash(state: &ClusterState, engine: &Engine) -
 }
 
 /// Describes each trash batch. A retention of n days includes the n-th day before `reference_day`.
-fn describe_batches(trash: &TrashState, reference_day: u32, engine: &Engine) -> Vec<TrashBatchInfo> {
+fn describe_batches(trash: &TrashState, reference_day: Date, engine: &Engine) -> Vec<TrashBatchInfo> {
     let describe = |batch: &TrashBatch| {
         let local_stats = engine.trash_batch_stats(batch);
         // Other nodes may have spans for days that this node has none for. However, the trash of a new cluster covers
         // all days since 1970.
         let first_day = match batch.days.start {
-            0 => local_stats?.first_day,
+            Date::MIN => local_stats?.first_day,
             day => day,
         };
         let TrashStats { spans, bytes, .. } = local_stats.unwrap_or_default();
         let setting = if batch.is_for_disk_space {
-            format!("kept_from={}", Date(first_day))
+            format!("kept_from={first_day}")
         } else {
-            format!("retention={}d", reference_day.saturating_sub(first_day).max(1))
+            format!("retention={}d", reference_day.days_since(first_day).max(1))
         };
         let until = UnixNanos::from_secs(engine.trash_deadline(batch));
         Some(TrashBatchInfo {
-            first_day: Date(first_day).to_string(),
-            last_day: Date(batch.days.end.saturating_sub(1)).to_string(),
+            first_day: first_day.to_string(),
+            last_day: batch.days.end.saturating_sub(1).to_string(),
             spans,
             bytes,
             until: format_rfc3339(i64::try_from(until.0).unwrap_or(i64::MAX)),

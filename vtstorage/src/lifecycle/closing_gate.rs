@@ -4,6 +4,7 @@
 //! imported. Every node checks its own disk and proposes the closing itself, because the leader may hold none of the
 //! old spans.
 
+use common_model::date::Date;
 use common_model::time::UnixNanos;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -20,18 +21,18 @@ pub(super) struct ClosingGate {
 }
 
 struct WatchedRange {
-    due_before: u32,
+    due_before: Date,
     spans: u64,
     changed_at: Instant,
 }
 
 impl ClosingGate {
     /// True if this node has spans before `due_before`, and these are not the beginning of a running import.
-    pub(super) fn may_close(&mut self, engine: &Engine, due_before: u32) -> bool {
+    pub(super) fn may_close(&mut self, engine: &Engine, due_before: Date) -> bool {
         self.observe(due_before, count_spans_before(engine, due_before), Instant::now())
     }
 
-    fn observe(&mut self, due_before: u32, spans: u64, now: Instant) -> bool {
+    fn observe(&mut self, due_before: Date, spans: u64, now: Instant) -> bool {
         // The boundary moves every midnight, so a steady trickle of late spans delays the closing by a day at most.
         let watched = self.watched.as_ref().filter(|watched| watched.due_before == due_before);
         match watched {
@@ -49,7 +50,7 @@ impl ClosingGate {
     }
 }
 
-fn count_spans_before(engine: &Engine, day: u32) -> u64 {
+fn count_spans_before(engine: &Engine, day: Date) -> u64 {
     let view = engine.stored_view();
     let partitions = view.partitions().filter(|partition| partition.day < day);
     let blocks = partitions.flat_map(|partition| &partition.blocks);
@@ -63,7 +64,7 @@ fn count_spans_before(engine: &Engine, day: u32) -> u64 {
 mod tests {
     use super::*;
 
-    const DUE_BEFORE: u32 = 20_000;
+    const DUE_BEFORE: Date = Date(20_000);
 
     #[test]
     fn partitions_that_become_due_are_closed_immediately() {

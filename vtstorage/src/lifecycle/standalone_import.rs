@@ -128,6 +128,7 @@ mod tests {
     use super::*;
     use crate::lifecycle::metadata_store::LocalMetadataStore;
     use common_cluster::{ErasureId, ErasureRequest, STANDALONE_NODE, TenantPolicy, TieringFolder};
+    use common_model::date::Date;
     use common_model::erasure::{ErasureList, ErasureTarget};
     use common_model::ids::TenantId;
     use vtstorage_engine::store::StorageConfig;
@@ -211,6 +212,6 @@ mod tests {
         }
         let remaining = job.engine.standalone_state();
         assert!(remaining.tenants.is_empty() && remaining.erasures.is_empty() && remaining.tiering.folder.is_none());
-        assert_eq!(remaining.downsampling.closed_before(), 0);
+        assert_eq!(remaining.downsampling.closed_before(), Date::MIN);
     }
 }

@@ -16,6 +16,7 @@ use common_cluster::{
     NodeQuery, NodeResponsePart, NodeResponseStream, NodeTenantUsage, PeerNode, PullItem, PullItemStream, PullScope,
     RemoteWriteLease, ReplicaWrite, SpanPullRequest, StorageNode, StoreStats,
 };
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_plan::contract::{QueryContext, QueryError, WriteError};
 use common_plan::query::QueryShape;
@@ -350,7 +351,9 @@ impl PeerNode for LocalNode {
             return Err(WriteError::Unavailable(reason));
         }
         // The write's epoch may have made a partition read-only.
-        if state.epoch < write.epoch && (state.downsampling.rules.is_some() || state.downsampling.closed_before() > 0) {
+        if state.epoch < write.epoch
+            && (state.downsampling.rules.is_some() || state.downsampling.closed_before() > Date::MIN)
+        {
             return Err(WriteError::Unavailable(
                 "this node has not caught up with the cluster state".to_owned(),
             ));

@@ -3,6 +3,7 @@
 use super::*;
 use crate::local_node::hint_recipient_lookup;
 use common_cluster::{ClusterCommand, RequestPart, Slot, SlotSet, TransferSpec};
+use common_model::date::Date;
 use common_model::ids::{Epoch, RequestId, TenantId};
 use std::collections::BTreeSet;
 use vtstorage_engine::store::testing::{assert_contains_exactly, message, open, spans, trace_id};
@@ -76,7 +77,7 @@ async fn a_node_that_was_drained_and_has_left_keeps_no_hints() {
         ClusterCommand::Place {
             epoch: before.epoch,
             owners: vec![vec![new_owner]; usize::from(slots)],
-            last_day: 20_000,
+            last_day: Date(20_000),
         },
         ClusterCommand::Seal { epoch: before.epoch },
         ClusterCommand::PlanTransfers(vec![all]),
@@ -115,7 +116,7 @@ async fn write_for_a_lost_disk_is_not_stored_under_an_epoch_that_is_never_read()
     member.incarnation = Incarnation(77);
     let lost = ClusterCommand::UpdateMember {
         member,
-        last_day: 20_000,
+        last_day: Date(20_000),
     };
     cluster.propose(lost).await.unwrap();
     let is_back = |state: &ClusterState| local.is_incarnation_registered(state) && state.epoch.0 >= before.epoch.0 + 2;
@@ -156,11 +157,11 @@ async fn only_the_lost_slots_of_a_hint_are_redirected() {
         ClusterCommand::Place {
             epoch: before.epoch,
             owners: (0..slots).map(|slot| vec![owner(slot)]).collect(),
-            last_day: 20_000,
+            last_day: Date(20_000),
         },
         ClusterCommand::UpdateMember {
             member,
-            last_day: 20_000,
+            last_day: Date(20_000),
         },
     ] {
         cluster.propose(command).await.unwrap();

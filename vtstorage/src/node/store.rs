@@ -1,7 +1,8 @@
 //! Adapts the engine to the interface through which the cluster layer sees the local store.
 
 use common_cluster::{DiskCapacity, DiskLimit, ErasureRegistry, NodeId, PendingDiskLimit, TieringSchedule};
-use common_model::time::{NANOS_PER_DAY, UnixNanos};
+use common_model::date::Date;
+use common_model::time::UnixNanos;
 use std::sync::Arc;
 use std::time::Duration;
 use vtstorage_engine::store::{Engine, HintStore};
@@ -19,11 +20,9 @@ pub(super) struct EngineStoreAdapter {
     pub(super) tiering: Option<TieringSchedule>,
 }
 
-/// Returns the UTC day, counted from 1970-01-01, of the time that is `ahead` of now.
-fn day_from_now(ahead: Duration) -> u32 {
-    let ahead = u64::try_from(ahead.as_nanos()).unwrap_or(u64::MAX);
-    let day = UnixNanos::now().0.saturating_add(ahead) / NANOS_PER_DAY;
-    u32::try_from(day).unwrap_or(u32::MAX)
+/// Returns the UTC day of the time that is `ahead` of now.
+fn day_from_now(ahead: Duration) -> Date {
+    UnixNanos::now().saturating_add(ahead).day()
 }
 
 impl LocalStore for EngineStoreAdapter {
@@ -63,11 +62,11 @@ impl LocalStore for EngineStoreAdapter {
         self.engine.set_foreign_permille(permille);
     }
 
-    fn first_day_that_fits(&self) -> u32 {
+    fn first_day_that_fits(&self) -> Date {
         self.engine.first_day_with_space()
     }
 
-    fn empty_trash_before(&self) -> u32 {
+    fn empty_trash_before(&self) -> Date {
         self.engine.trash_needed_before()
     }
 
@@ -98,19 +97,19 @@ impl LocalStore for EngineStoreAdapter {
         }
     }
 
-    fn today(&self) -> u32 {
+    fn today(&self) -> Date {
         day_from_now(Duration::ZERO)
     }
 
-    fn last_day(&self) -> u32 {
+    fn last_day(&self) -> Date {
         day_from_now(self.future_retention)
     }
 
-    fn newest_day(&self) -> u32 {
+    fn newest_day(&self) -> Date {
         self.engine.newest_day()
     }
 
-    fn has_spans_on(&self, day: u32) -> bool {
+    fn has_spans_on(&self, day: Date) -> bool {
         self.engine.has_spans_on(day)
     }
 }

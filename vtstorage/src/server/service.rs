@@ -92,8 +92,8 @@ fn store_stats_to_proto(store: StoreStats) -> proto::StoreFigures {
         damaged: store.damaged,
         read_only: store.is_read_only,
         bin: store.bin.map(|trash| proto::BinFigures {
-            first_day: trash.first_day,
-            last_day: trash.last_day,
+            first_day: trash.first_day.0,
+            last_day: trash.last_day.0,
             spans: trash.spans,
             bytes: trash.bytes,
             until: trash.until,

@@ -5,6 +5,7 @@ use super::context::TransferContext;
 use super::error::TransferError;
 use super::pull::{ReplicaPull, extent_for_pass, restrict_to_slots};
 use common_cluster::{Extent, NodeId, PullItem, PullScope, SlotSet, SpanPullRequest, plan_peer_sync};
+use common_model::date::Date;
 use common_model::time::UnixNanos;
 use common_plan::contract::WriteError;
 use std::ops::RangeInclusive;
@@ -30,12 +31,12 @@ impl AntiEntropySync {
     ///
     /// # Errors
     /// Fails if a replica cannot send all its spans, or they cannot be stored.
-    pub async fn sync_from_replicas(&self, days: RangeInclusive<u32>, slots: &SlotSet) -> Result<u64, WriteError> {
+    pub async fn sync_from_replicas(&self, days: RangeInclusive<Date>, slots: &SlotSet) -> Result<u64, WriteError> {
         let fetched = self.fetch_from_all(days, slots).await;
         fetched.map_err(|error| WriteError::Unavailable(format!("cannot fetch spans from other replicas: {error}")))
     }
 
-    async fn fetch_from_all(&self, days: RangeInclusive<u32>, slots: &SlotSet) -> Result<u64, TransferError> {
+    async fn fetch_from_all(&self, days: RangeInclusive<Date>, slots: &SlotSet) -> Result<u64, TransferError> {
         let state = self.context.cluster.newest_state().await?;
         let mut spans = 0;
         if state.transfers.paused {
@@ -43,7 +44,7 @@ impl AntiEntropySync {
         }
         for (other, shared) in plan_peer_sync(&state, self.context.cluster.id(), state.sealed) {
             let shared = restrict_to_slots(&shared, slots);
-            for day in days.clone() {
+            for day in days.start().through(*days.end()) {
                 spans += self.fetch_day(other, day, &shared, state.version).await?;
             }
         }
@@ -55,7 +56,7 @@ impl AntiEntropySync {
     pub(super) async fn fetch_day(
         &self,
         from: NodeId,
-        day: u32,
+        day: Date,
         extent: &Extent,
         version: u64,
     ) -> Result<u64, TransferError> {
@@ -71,7 +72,7 @@ impl AntiEntropySync {
         Ok(spans)
     }
 
-    async fn fetch(&self, from: NodeId, day: u32, extent: Extent, version: u64) -> Result<u64, TransferError> {
+    async fn fetch(&self, from: NodeId, day: Date, extent: Extent, version: u64) -> Result<u64, TransferError> {
         let _guard = self.context.extents_lock.read().await;
         let mut known = Leaf(&self.engine).known_spans(day, extent.clone()).await?;
         let request = SpanPullRequest {

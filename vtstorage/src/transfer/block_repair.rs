@@ -30,14 +30,14 @@ const UNREPAIRABLE_LOG_INTERVAL: Duration = Duration::from_secs(3_600);
 /// The partitions with corrupt data that no other node can supply, as of the last check. Waiting for their repair is
 /// pointless.
 #[derive(Clone, Debug, Default)]
-pub struct UnrepairablePartitions(Arc<Mutex<BTreeSet<u32>>>);
+pub struct UnrepairablePartitions(Arc<Mutex<BTreeSet<Date>>>);
 
 impl UnrepairablePartitions {
-    pub fn contains(&self, day: u32) -> bool {
+    pub fn contains(&self, day: Date) -> bool {
         self.0.lock().contains(&day)
     }
 
-    fn record(&self, day: u32, outcome: &Result<BlockRepairOutcome, TransferError>) {
+    fn record(&self, day: Date, outcome: &Result<BlockRepairOutcome, TransferError>) {
         let mut days = self.0.lock();
         match outcome {
             Ok(BlockRepairOutcome::NoReplica) => days.insert(day),
@@ -53,11 +53,11 @@ pub(super) struct BlockRepair {
     context: Arc<TransferContext>,
     engine: Arc<Engine>,
     /// Partitions that were emptied in order to be fetched in full.
-    emptied: BTreeSet<u32>,
+    emptied: BTreeSet<Date>,
     /// By day: the corrupt parts whose epoch is unknown, and the last epoch that they can belong to.
-    unknown_epochs: BTreeMap<u32, (BTreeSet<CorruptPart>, Epoch)>,
+    unknown_epochs: BTreeMap<Date, (BTreeSet<CorruptPart>, Epoch)>,
     /// By day: the parts that remain corrupt after everything that other replicas have was fetched.
-    partly_repaired: BTreeMap<u32, Vec<CorruptPart>>,
+    partly_repaired: BTreeMap<Date, Vec<CorruptPart>>,
     unrepairable: UnrepairablePartitions,
     /// Replicas that could not supply the requested data.
     failed_sources: BTreeMap<NodeId, SourceFailure>,
@@ -99,12 +99,12 @@ impl BackgroundJob for BlockRepair {
             match outcome {
                 Ok(BlockRepairOutcome::Waiting) => {}
                 Ok(BlockRepairOutcome::Repaired { spans }) => {
-                    tracing::info!(day = %Date(day), spans, "repaired the damaged data of a partition");
+                    tracing::info!(%day, spans, "repaired the damaged data of a partition");
                 }
                 Ok(BlockRepairOutcome::NoReplica) => self.warn_unrepairable(day),
                 Err(error) => {
                     self.context.metrics.repair_failures.increment(1);
-                    tracing::warn!(day = %Date(day), why = %error, "cannot repair the damaged data of a partition yet");
+                    tracing::warn!(%day, why = %error, "cannot repair the damaged data of a partition yet");
                     result = Err(error);
                 }
             }
@@ -134,7 +134,7 @@ impl BlockRepair {
         }
     }
 
-    fn warn_unrepairable(&mut self, day: u32) {
+    fn warn_unrepairable(&mut self, day: Date) {
         // A replica that failed once may succeed later.
         self.failed_sources.clear();
         if self
@@ -142,13 +142,13 @@ impl BlockRepair {
             .is_none_or(|warned_at| warned_at.elapsed() >= UNREPAIRABLE_LOG_INTERVAL)
         {
             self.last_warned_at = Some(Instant::now());
-            tracing::warn!(day = %Date(day), "cannot repair damaged data: no other node has a readable replica");
+            tracing::warn!(%day, "cannot repair damaged data: no other node has a readable replica");
         }
     }
 
     async fn repair_partition(
         &mut self,
-        day: u32,
+        day: Date,
         parts: Vec<CorruptPart>,
     ) -> Result<BlockRepairOutcome, TransferError> {
         let state = self.context.cluster.newest_state().await?;
@@ -212,7 +212,7 @@ impl BlockRepair {
 
     /// Returns the last epoch that the `unknown` parts can belong to: the current one when they were first seen. The
     /// current epoch is never sealed, so using it at each step would start a new epoch each time and fetch nothing.
-    fn last_possible_epoch(&mut self, day: u32, unknown: &BTreeSet<CorruptPart>, current: Epoch) -> Epoch {
+    fn last_possible_epoch(&mut self, day: Date, unknown: &BTreeSet<CorruptPart>, current: Epoch) -> Epoch {
         match self.unknown_epochs.get(&day) {
             Some((seen, epoch)) if seen == unknown => *epoch,
             _ => {
@@ -224,8 +224,8 @@ impl BlockRepair {
 
     /// Empties a partition whose index is corrupt, including its readable data. `unknown` are the corrupt parts whose
     /// epoch is unknown.
-    async fn empty_partition(&mut self, day: u32, unknown: BTreeSet<CorruptPart>) -> Result<(), TransferError> {
-        tracing::warn!(day = %Date(day), "the index of a partition is damaged: fetching the whole partition again");
+    async fn empty_partition(&mut self, day: Date, unknown: BTreeSet<CorruptPart>) -> Result<(), TransferError> {
+        tracing::warn!(%day, "the index of a partition is damaged: fetching the whole partition again");
         self.emptied.insert(day);
         self.engine.drop_partition_for_repair(day).await?;
         // Spans written under the current epoch are gone too.
@@ -236,7 +236,7 @@ impl BlockRepair {
 
     /// True if other nodes have part of the corrupt data, and it has not been fetched yet. Used when no node has all of
     /// it, so that an operator who discards the rest loses only that.
-    fn can_repair_partly(&self, day: u32, parts: &[CorruptPart], plans: &[ReadPlan]) -> bool {
+    fn can_repair_partly(&self, day: Date, parts: &[CorruptPart], plans: &[ReadPlan]) -> bool {
         let is_fetched = self
             .partly_repaired
             .get(&day)
@@ -247,7 +247,7 @@ impl BlockRepair {
     }
 
     /// Fails unless each source replica can read all the data of the partition that it is to supply.
-    async fn check_sources(&mut self, day: u32, plans: &[ReadPlan], version: u64) -> Result<(), TransferError> {
+    async fn check_sources(&mut self, day: Date, plans: &[ReadPlan], version: u64) -> Result<(), TransferError> {
         for (from, extent) in plans.iter().flat_map(|plan| &plan.nodes) {
             let request = SpanPullRequest {
                 extent: extent.clone(),
@@ -284,7 +284,7 @@ impl BlockRepair {
     }
 
     /// Fetches a partition from the planned replicas. Returns the number of spans that were missing.
-    async fn fetch_all(&mut self, day: u32, plans: Vec<ReadPlan>, version: u64) -> Result<u64, TransferError> {
+    async fn fetch_all(&mut self, day: Date, plans: Vec<ReadPlan>, version: u64) -> Result<u64, TransferError> {
         let sync = AntiEntropySync::new(self.context.clone(), self.engine.clone());
         let mut spans = 0;
         for (from, extent) in plans.into_iter().flat_map(|plan| plan.nodes) {
@@ -303,8 +303,8 @@ fn without_stale_markers(state: &ClusterState) -> ClusterState {
 }
 
 /// Groups the corrupt parts by day. Omits WAL losses, which belong to no partition and are repaired separately.
-fn group_by_day(corrupt_parts: Vec<CorruptPart>) -> BTreeMap<u32, Vec<CorruptPart>> {
-    let mut days: BTreeMap<u32, Vec<CorruptPart>> = BTreeMap::new();
+fn group_by_day(corrupt_parts: Vec<CorruptPart>) -> BTreeMap<Date, Vec<CorruptPart>> {
+    let mut days: BTreeMap<Date, Vec<CorruptPart>> = BTreeMap::new();
     for part in corrupt_parts.into_iter().filter(|part| part.received_between.is_none()) {
         days.entry(part.day).or_default().push(part);
     }

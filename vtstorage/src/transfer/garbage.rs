@@ -158,6 +158,7 @@ impl TransferContext {
 mod tests {
     use super::*;
     use common_cluster::{PlacementEntry, SlotTransfer, TransferSpec};
+    use common_model::date::Date;
     use vtstorage_raft::testing::state_with_members;
 
     const X: NodeId = NodeId(1);
@@ -167,7 +168,7 @@ mod tests {
         PlacementEntry {
             from: Epoch(from),
             replicas: replicas.to_vec(),
-            last_day_of_earlier_epochs: 0,
+            last_day_of_earlier_epochs: Date::MIN,
             lost: 0,
         }
     }

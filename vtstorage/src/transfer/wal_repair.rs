@@ -156,6 +156,6 @@ fn pull_scopes(state: &ClusterState, since: UnixNanos, age: Duration) -> Vec<Pul
     if state.level >= PULL_BY_ARRIVAL_LEVEL {
         return vec![PullScope::ReceivedWithin(age)];
     }
-    let days = since.day().saturating_sub(1)..=UnixNanos::now().day().saturating_add(1);
+    let days = since.day().saturating_sub(1).through(UnixNanos::now().day() + 1);
     days.map(PullScope::Day).collect()
 }

@@ -2,6 +2,7 @@
 //! releases apply the same log. They must reach the same state, or they diverge permanently.
 
 use crate::*;
+use common_model::date::Date;
 use common_model::ids::{Epoch, TraceId};
 use common_testing::golden;
 use serde::Serialize;
@@ -56,19 +57,19 @@ fn history() -> Vec<ClusterCommand> {
             members: (1..=3).map(|id| new_member(id, 1)).collect(),
             owners: owners([&[1, 2], &[2, 3]]),
             standalone: Some(NodeId(1)),
-            last_day: 100,
+            last_day: Date(100),
         },
         ClusterCommand::MarkStale { node },
         ClusterCommand::BeginClearStale { node, generation: 1 },
         ClusterCommand::ClearStale { node, generation: 1 },
         ClusterCommand::SetFull { node, full: true },
         ClusterCommand::SetStopped { node, stopped: true },
-        ClusterCommand::SetOldestDay(99),
+        ClusterCommand::SetOldestDay(Date(99)),
         ClusterCommand::AddMember(new_member(4, 1)),
         ClusterCommand::Place {
             epoch: Epoch(1),
             owners: owners([&[1, 4], &[2, 3]]),
-            last_day: 101,
+            last_day: Date(101),
         },
         ClusterCommand::Seal { epoch: Epoch(1) },
         plan_transfer(0),
@@ -98,15 +99,15 @@ fn history() -> Vec<ClusterCommand> {
                 addr: new_member(3, 1).addr,
                 ..new_member(5, 1)
             },
-            last_day: 102,
+            last_day: Date(102),
         },
         ClusterCommand::UpdateMember {
             member: new_member(1, 2),
-            last_day: 103,
+            last_day: Date(103),
         },
         ClusterCommand::UpdateMember {
             member: new_member(4, 2),
-            last_day: 104,
+            last_day: Date(104),
         },
         ClusterCommand::AcceptLoss,
         ClusterCommand::NextEpoch { epoch: Epoch(5) },

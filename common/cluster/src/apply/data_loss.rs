@@ -4,12 +4,13 @@ use super::stale_markers::mark_next_generation;
 use crate::state::event::{ClusterEvent, event_if};
 use crate::state::rejection::{CommandRejection, member_mut, require_member};
 use crate::{ClusterState, FeatureLevel, NodeId, PlacementEntry, Slot, SlotSet};
+use common_model::date::Date;
 use common_model::ids::Epoch;
 use std::collections::BTreeSet;
 
 /// Removes a node that has lost all its data from the placement history. Its slots start a new epoch with `successor`
 /// in its place, which may be the node itself. Returns true if the history referenced the node.
-pub(super) fn remove_from_history(state: &mut ClusterState, node: NodeId, successor: NodeId, last_day: u32) -> bool {
+pub(super) fn remove_from_history(state: &mut ClusterState, node: NodeId, successor: NodeId, last_day: Date) -> bool {
     let is_referenced = state.placement.references(node);
     if is_referenced {
         remove_from_entries(state, (node, successor), last_day, |_| true);
@@ -23,7 +24,7 @@ pub(super) fn remove_from_history(state: &mut ClusterState, node: NodeId, succes
 ///
 /// If no other replica is left, the target's incomplete data is the best available. The loss is still recorded; see
 /// [`ClusterState::record_lost_spans`].
-pub(super) fn handle_lost_hints(state: &mut ClusterState, holder: NodeId, last_day: u32) -> bool {
+pub(super) fn handle_lost_hints(state: &mut ClusterState, holder: NodeId, last_day: Date) -> bool {
     if !state.tracks_hint_holders() {
         return false;
     }
@@ -71,7 +72,7 @@ impl ClusterState {
     /// Records that some spans of `slots` are on no node any more, although the replicas still have the rest. The loss
     /// is represented as an extra epoch without replicas. Slots that already have such an entry are skipped. Returns
     /// true if this starts a new epoch.
-    pub fn record_lost_spans(&mut self, slots: &SlotSet, last_day: u32) -> bool {
+    pub fn record_lost_spans(&mut self, slots: &SlotSet, last_day: Date) -> bool {
         let lost = Epoch(self.epoch.0 + 1);
         let next = Epoch(self.epoch.0 + 2);
         let mut changed = false;
@@ -102,7 +103,7 @@ impl ClusterState {
 pub(super) fn abandon_hints(
     state: &mut ClusterState,
     holder: NodeId,
-    last_day: u32,
+    last_day: Date,
 ) -> Result<Vec<ClusterEvent>, CommandRejection> {
     require_member(state, holder)?;
     let before = state.members.clone();
@@ -117,7 +118,7 @@ pub(super) fn abandon_hints(
 pub(super) fn mark_rolled_back(
     state: &mut ClusterState,
     node: NodeId,
-    last_day: u32,
+    last_day: Date,
 ) -> Result<Vec<ClusterEvent>, CommandRejection> {
     let marked = mark_next_generation(state, node)?;
     let members = state.members.values();
@@ -140,7 +141,7 @@ pub(super) fn report_rollback(
     state: &mut ClusterState,
     node: NodeId,
     rollback_count: u64,
-    last_day: u32,
+    last_day: Date,
 ) -> Result<Vec<ClusterEvent>, CommandRejection> {
     if std::mem::replace(&mut member_mut(state, node)?.rollback_count, rollback_count) == rollback_count {
         return Ok(Vec::new());
@@ -153,7 +154,7 @@ pub(super) fn report_rollback(
 
 /// Handles insert or select nodes knowing a later state version than the storage nodes. The version jumps ahead,
 /// because those nodes only accept a state with a higher version.
-pub(super) fn report_state_loss(state: &mut ClusterState, version: u64, last_day: u32) -> Vec<ClusterEvent> {
+pub(super) fn report_state_loss(state: &mut ClusterState, version: u64, last_day: Date) -> Vec<ClusterEvent> {
     if version <= state.version {
         return Vec::new();
     }
@@ -169,7 +170,7 @@ pub(super) fn report_state_loss(state: &mut ClusterState, version: u64, last_day
 fn remove_from_entries(
     state: &mut ClusterState,
     (node, successor): (NodeId, NodeId),
-    last_day: u32,
+    last_day: Date,
     lost: impl Fn(&PlacementEntry) -> bool,
 ) {
     // The data of transfers to this node has either not arrived or been lost.
@@ -241,7 +242,7 @@ mod tests {
             members: members.map(|id| member(id, 1)).into(),
             owners: owners.into(),
             standalone: None,
-            last_day: 0,
+            last_day: Date::MIN,
         };
         let level = ClusterCommand::RaiseLevel {
             level,
@@ -269,15 +270,15 @@ mod tests {
             ClusterCommand::Supersede {
                 old: HOLDER,
                 member: member(NodeId(12), 2),
-                last_day: 5,
+                last_day: Date(5),
             },
             ClusterCommand::UpdateMember {
                 member: member(HOLDER, 2),
-                last_day: 5,
+                last_day: Date(5),
             },
             ClusterCommand::AbandonHints {
                 holder: HOLDER,
-                last_day: 5,
+                last_day: Date(5),
             },
         ]
     }
@@ -335,7 +336,7 @@ mod tests {
         let mut state = state_with(FeatureLevel::NEWEST, owners, false);
         let rolled_back = ClusterCommand::MarkRolledBack {
             node: IN_SYNC,
-            last_day: 5,
+            last_day: Date(5),
         };
         apply(&mut state, &rolled_back).unwrap();
         let state = state.unwrap();
@@ -361,7 +362,7 @@ mod tests {
         let rollback = |rollback_count| ClusterCommand::ReportRollback {
             node: HOLDER,
             rollback_count,
-            last_day: 5,
+            last_day: Date(5),
         };
         apply(&mut state, &rollback(1)).unwrap();
         let once = state.clone().unwrap();
@@ -381,7 +382,10 @@ mod tests {
             [vec![STALE, IN_SYNC], vec![HOLDER, IN_SYNC]],
             false,
         );
-        let state_loss = |version| ClusterCommand::ReportStateLoss { version, last_day: 5 };
+        let state_loss = |version| ClusterCommand::ReportStateLoss {
+            version,
+            last_day: Date(5),
+        };
         assert!(
             apply(&mut state, &state_loss(1)).unwrap().events.is_empty(),
             "it is known here"

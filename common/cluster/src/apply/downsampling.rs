@@ -19,11 +19,11 @@ use std::sync::Arc;
 /// The information that [`DownsamplingState`] needs about the cluster.
 #[derive(Clone, Debug)]
 pub struct DownsamplingContext {
-    pub today: Option<u32>,
+    pub today: Option<Date>,
     /// The first day that is stored on the disks.
-    pub first_day: u32,
+    pub first_day: Date,
     /// See [`ClusterState::complete_before`].
-    pub complete_before: u32,
+    pub complete_before: Date,
     /// The epoch that new spans are written under.
     pub epoch: Epoch,
     /// The epoch that starts if partitions are closed.
@@ -127,7 +127,7 @@ impl DownsamplingState {
     }
 
     /// Returns the day to downsample now, if any: it must be old enough, and the following day must be complete too.
-    pub fn due_day(&self, context: &DownsamplingContext) -> Option<u32> {
+    pub fn due_day(&self, context: &DownsamplingContext) -> Option<Date> {
         let day = self.next_day(context.first_day);
         (day < self.due_before(context.today?) && day + 1 < context.complete_before).then_some(day)
     }
@@ -150,12 +150,12 @@ impl DownsamplingState {
                 Ok(())
             }
             DownsamplingRequest::Undo { day } => self.transition(*day, context, |stage| match stage {
-                DownsamplingStage::Final => Err(DownsamplingRejection::UndoPeriodOver(Date(*day))),
+                DownsamplingStage::Final => Err(DownsamplingRejection::UndoPeriodOver(*day)),
                 _ => Ok(DownsamplingStage::Undone),
             }),
             DownsamplingRequest::Redo { day } => self.transition(*day, context, |stage| match stage {
                 DownsamplingStage::Undone | DownsamplingStage::Again => Ok(DownsamplingStage::Again),
-                _ => Err(DownsamplingRejection::NotUndone(Date(*day))),
+                _ => Err(DownsamplingRejection::NotUndone(*day)),
             }),
             DownsamplingRequest::Confirm { day } => self.transition(*day, context, |stage| match stage {
                 DownsamplingStage::Undoable { until, left_seconds } => Ok(DownsamplingStage::Undoable {
@@ -163,14 +163,17 @@ impl DownsamplingState {
                     until: until.saturating_sub(left_seconds),
                 }),
                 DownsamplingStage::Final => Ok(stage),
-                _ => Err(DownsamplingRejection::Undone(Date(*day))),
+                _ => Err(DownsamplingRejection::Undone(*day)),
             }),
         }
     }
 
     /// True if the partition is being downsampled, or if it is cold and downsampling may start at any moment.
-    fn is_in_progress(&self, day: u32, context: &DownsamplingContext) -> bool {
-        let due_in_bucket = context.first_day..self.tiered_before.min(self.due_before(context.today.unwrap_or(0)));
+    fn is_in_progress(&self, day: Date, context: &DownsamplingContext) -> bool {
+        let due_in_bucket = context.first_day
+            ..self
+                .tiered_before
+                .min(self.due_before(context.today.unwrap_or(Date::MIN)));
         (due_in_bucket.contains(&day) && !self.days.contains_key(&day))
             || self.current_attempt.as_ref().is_some_and(|attempt| attempt.day == day)
     }
@@ -178,19 +181,19 @@ impl DownsamplingState {
     /// Moves a downsampled partition to the stage that `next` returns.
     fn transition(
         &mut self,
-        day: u32,
+        day: Date,
         context: &DownsamplingContext,
         next: impl FnOnce(DownsamplingStage) -> Result<DownsamplingStage, DownsamplingRejection>,
     ) -> Result<(), DownsamplingRejection> {
         let record = self.days.get_mut(&day).filter(|_| day >= context.first_day);
-        let record = record.ok_or(DownsamplingRejection::NotDownsampled(Date(day)))?;
+        let record = record.ok_or(DownsamplingRejection::NotDownsampled(day))?;
         record.stage = next(record.stage)?;
         Ok(())
     }
 
     /// Exempts the partition that is being downsampled and keeps it in full. This lets an operator skip a partition
     /// that keeps failing.
-    fn exempt(&mut self, day: u32, epoch: Epoch) {
+    fn exempt(&mut self, day: Date, epoch: Epoch) {
         let full_record = DownsamplingRecord {
             stage: DownsamplingStage::Undone,
             one_in: 1,
@@ -205,18 +208,18 @@ impl DownsamplingState {
 
     fn hand_over_to_tiering(
         &mut self,
-        before: u32,
+        before: Date,
         context: &DownsamplingContext,
     ) -> Result<(), DownsamplingRejection> {
         let final_before = self.final_before(context.first_day, context.complete_before, context.today);
         if before > final_before.max(self.tiered_before) {
-            return Err(DownsamplingRejection::NotFinal(Date(before)));
+            return Err(DownsamplingRejection::NotFinal(before));
         }
         self.mark_tiered_before(before);
         Ok(())
     }
 
-    fn close(&mut self, before: u32, context: &DownsamplingContext) -> Result<(), DownsamplingRejection> {
+    fn close(&mut self, before: Date, context: &DownsamplingContext) -> Result<(), DownsamplingRejection> {
         if before <= self.closed_before() {
             return Ok(());
         }
@@ -224,7 +227,7 @@ impl DownsamplingState {
             return Err(DownsamplingRejection::TooRecentToClose);
         }
         if let Some(until) = context.today.and_then(|today| self.closing_pause(today)) {
-            return Err(DownsamplingRejection::ClosingPaused(Date(until)));
+            return Err(DownsamplingRejection::ClosingPaused(until));
         }
         // If a node's disk turns out to be lost, its hints are written under the epoch that is current then, and that
         // epoch must still accept their days.
@@ -233,7 +236,7 @@ impl DownsamplingState {
         Ok(())
     }
 
-    pub(super) fn add_read_only_boundary(&mut self, from: Epoch, before: u32) {
+    pub(super) fn add_read_only_boundary(&mut self, from: Epoch, before: Date) {
         self.read_only_boundaries.retain(|boundary| boundary.from != from);
         self.read_only_boundaries.push(ReadOnlyBoundary { from, before });
     }
@@ -259,9 +262,9 @@ impl DownsamplingState {
         }
     }
 
-    fn begin(&mut self, day: u32, context: &DownsamplingContext) -> Result<(), DownsamplingRejection> {
+    fn begin(&mut self, day: Date, context: &DownsamplingContext) -> Result<(), DownsamplingRejection> {
         if self.current_attempt.is_some() || self.due_day(context) != Some(day) {
-            return Err(DownsamplingRejection::NotDue(Date(day)));
+            return Err(DownsamplingRejection::NotDue(day));
         }
         self.attempts += 1;
         self.current_attempt = Some(DownsamplingAttempt {
@@ -343,7 +346,7 @@ impl DownsamplingState {
         }
     }
 
-    fn finish(&mut self, day: u32, context: &DownsamplingContext) -> Result<(), DownsamplingRejection> {
+    fn finish(&mut self, day: Date, context: &DownsamplingContext) -> Result<(), DownsamplingRejection> {
         if !context.is_low_on_space {
             context.holders.clone()?;
         }
@@ -351,7 +354,7 @@ impl DownsamplingState {
             DownsamplingStage::Undoable { left_seconds: 0, .. } | DownsamplingStage::Final => {
                 Ok(DownsamplingStage::Final)
             }
-            _ => Err(DownsamplingRejection::CannotFinalize(Date(day))),
+            _ => Err(DownsamplingRejection::CannotFinalize(day)),
         })
     }
 
@@ -360,7 +363,7 @@ impl DownsamplingState {
             return Err(DownsamplingRejection::TooLateToImport);
         }
         let mut boundaries = std::mem::take(&mut self.read_only_boundaries);
-        if boundaries.last().map_or(0, |last| last.before) < imported.closed_before() {
+        if boundaries.last().map_or(Date::MIN, |last| last.before) < imported.closed_before() {
             let from = context.next_epoch;
             let before = imported.closed_before();
             boundaries.push(ReadOnlyBoundary { from, before });
@@ -380,7 +383,7 @@ impl DownsamplingState {
     }
 
     /// Removes the records of days that are no longer stored.
-    fn forget_before(&mut self, first_day: u32) {
+    fn forget_before(&mut self, first_day: Date) {
         self.days = self.days.split_off(&first_day);
         self.current_attempt.take_if(|attempt| attempt.day < first_day);
         // Only leading boundaries can be removed: without a later one, its predecessor would apply to its epochs.

@@ -5,6 +5,7 @@ use crate::state::rejection::{CommandRejection, ErasureRejection};
 use crate::{
     ClusterState, ErasureChange, ErasureId, ErasureRecord, ErasureRegistry, ErasureRequest, ErasureStage, NodeId,
 };
+use common_model::date::Date;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -31,7 +32,7 @@ impl ErasureRegistry {
         &mut self,
         change: &ErasureChange,
         members: &BTreeSet<NodeId>,
-        first_day: u32,
+        first_day: Date,
     ) -> Result<bool, ErasureRejection> {
         match change {
             ErasureChange::Submit(request) => self.submit(request),
@@ -108,11 +109,15 @@ mod tests {
             entries: 1,
             traces: 1,
             spans: 2,
-            days: [98].into(),
+            days: [Date(98)].into(),
         }))
     }
 
-    fn apply(registry: &mut ErasureRegistry, change: &ErasureChange, first_day: u32) -> Result<bool, ErasureRejection> {
+    fn apply(
+        registry: &mut ErasureRegistry,
+        change: &ErasureChange,
+        first_day: Date,
+    ) -> Result<bool, ErasureRejection> {
         registry.apply(change, &[NodeId(1), NodeId(2)].into(), first_day)
     }
 
@@ -128,30 +133,37 @@ mod tests {
         let mut registry = ErasureRegistry::default();
         let withdraw = ErasureChange::Withdraw(ErasureId(9));
         for change in [submit(9), done_by(1), ErasureChange::Finish(ErasureId(9))] {
-            assert_eq!(apply(&mut registry, &change, 0), Ok(true));
-            assert_eq!(apply(&mut registry, &change, 0), Ok(false));
-            assert_eq!(apply(&mut registry, &withdraw, 0), Err(ErasureRejection::Incomplete));
+            assert_eq!(apply(&mut registry, &change, Date::MIN), Ok(true));
+            assert_eq!(apply(&mut registry, &change, Date::MIN), Ok(false));
+            assert_eq!(
+                apply(&mut registry, &withdraw, Date::MIN),
+                Err(ErasureRejection::Incomplete)
+            );
         }
         let stored = r#"[{"number":1,"order":{"id":9,"tenant":0,"target":{"what":"traces"},"user":"ann","ordered_at":8640000,"reason":"asked","filter_sha256":"f","list_sha256":"l","entries":1,"traces":1,"spans":2,"days":[98]},"stage":"Done","done_by":[1]}]"#;
         assert_eq!(serde_json::from_str::<ErasureRegistry>(stored).unwrap(), registry);
-        apply(&mut registry, &done_by(2), 0).unwrap();
-        assert_eq!(apply(&mut registry, &withdraw, 0), Ok(true));
-        assert_eq!(apply(&mut registry, &ErasureChange::Finish(ErasureId(9)), 0), Ok(false));
+        apply(&mut registry, &done_by(2), Date::MIN).unwrap();
+        assert_eq!(apply(&mut registry, &withdraw, Date::MIN), Ok(true));
+        assert_eq!(
+            apply(&mut registry, &ErasureChange::Finish(ErasureId(9)), Date::MIN),
+            Ok(false)
+        );
         assert_eq!(registry.active().count(), 0);
     }
 
     #[test]
     fn only_expired_requests_are_evicted_at_the_limit() {
         let mut registry = ErasureRegistry::default();
-        (0..MAX_ERASURE_RECORDS as u64).for_each(|id| assert_eq!(apply(&mut registry, &submit(id), 0), Ok(true)));
+        (0..MAX_ERASURE_RECORDS as u64)
+            .for_each(|id| assert_eq!(apply(&mut registry, &submit(id), Date::MIN), Ok(true)));
         let expire = ErasureChange::Expire(ErasureId(5));
-        assert_eq!(apply(&mut registry, &expire, 100), Ok(false));
+        assert_eq!(apply(&mut registry, &expire, Date(100)), Ok(false));
         assert_eq!(
-            apply(&mut registry, &submit(9_000), 100),
+            apply(&mut registry, &submit(9_000), Date(100)),
             Err(ErasureRejection::TooManyRequests(MAX_ERASURE_RECORDS))
         );
-        assert_eq!(apply(&mut registry, &expire, 101), Ok(true));
-        assert_eq!(apply(&mut registry, &submit(9_000), 101), Ok(true));
+        assert_eq!(apply(&mut registry, &expire, Date(101)), Ok(true));
+        assert_eq!(apply(&mut registry, &submit(9_000), Date(101)), Ok(true));
         assert!(registry.get(ErasureId(5)).is_none());
         assert_eq!(
             registry.get(ErasureId(9_000)).unwrap().number,

@@ -27,6 +27,7 @@ use crate::state::rejection::{CommandRejection, member_mut, require_member};
 use crate::{
     ClusterCommand, ClusterState, FeatureLevel, MemberState, NewMember, NodeId, Placement, PlacementEntry, SlotOwners,
 };
+use common_model::date::Date;
 use common_model::ids::Epoch;
 use data_loss::{
     abandon_hints, handle_lost_hints, mark_rolled_back, remove_from_history, report_rollback, report_state_loss,
@@ -98,7 +99,7 @@ fn init(command: &ClusterCommand) -> Result<ClusterState, CommandRejection> {
             let standalone_entry = PlacementEntry {
                 from: Epoch(0),
                 replicas: vec![*node],
-                last_day_of_earlier_epochs: 0,
+                last_day_of_earlier_epochs: Date::MIN,
                 lost: 0,
             };
             history
@@ -236,7 +237,7 @@ fn add_member(state: &mut ClusterState, new: &NewMember) -> Result<(), CommandRe
 fn update_member(
     state: &mut ClusterState,
     new: &NewMember,
-    last_day: u32,
+    last_day: Date,
 ) -> Result<Vec<ClusterEvent>, CommandRejection> {
     let member = member_mut(state, new.id)?;
     let has_new_disk = member.incarnation != new.incarnation;
@@ -264,7 +265,7 @@ fn supersede(
     state: &mut ClusterState,
     old: NodeId,
     new: &NewMember,
-    last_day: u32,
+    last_day: Date,
 ) -> Result<Vec<ClusterEvent>, CommandRejection> {
     if require_member(state, old)?.addr != new.addr {
         return Err(CommandRejection::IsMember(old));
@@ -302,7 +303,7 @@ fn replace_owners(
     state: &mut ClusterState,
     epoch: Epoch,
     owners: &SlotOwners,
-    last_day: u32,
+    last_day: Date,
 ) -> Result<Vec<ClusterEvent>, CommandRejection> {
     if epoch != state.epoch {
         return Err(CommandRejection::StalePlacement(epoch));

@@ -30,10 +30,10 @@ impl ReopenError {
     pub fn find(downsampling: &DownsamplingState, tiering: &TieringState) -> Option<Self> {
         let downsampled = downsampling.days.iter().rfind(|(_, record)| record.is_downsampled());
         let downsampled = downsampled.map(|(day, record)| match record.stage {
-            DownsamplingStage::Undoable { .. } => Self::Undoable(Date(*day)),
-            _ => Self::Downsampled(Date(*day)),
+            DownsamplingStage::Undoable { .. } => Self::Undoable(*day),
+            _ => Self::Downsampled(*day),
         });
-        let cold = tiering.days.last_key_value().map(|(day, _)| Self::InBucket(Date(*day)));
+        let cold = tiering.days.last_key_value().map(|(day, _)| Self::InBucket(*day));
         // On a tie the last one wins, because undoing the downsampling would not reopen a cold partition.
         downsampled
             .into_iter()
@@ -42,9 +42,9 @@ impl ReopenError {
     }
 
     /// Returns the day after the partition that this error names.
-    pub fn first_reopenable(self) -> u32 {
+    pub fn first_reopenable(self) -> Date {
         let (Self::InBucket(day) | Self::Downsampled(day) | Self::Undoable(day)) = self;
-        day.0.saturating_add(1)
+        day.saturating_add(1)
     }
 }
 
@@ -87,7 +87,7 @@ impl PartitionReopening {
         let after_neighbor = tiering
             .days
             .last_key_value()
-            .map_or(0, |(day, _)| day.saturating_add(2));
+            .map_or(Date::MIN, |(day, _)| day.saturating_add(2));
         downsampling.tiered_before = downsampling.tiered_before.min(self.from.max(after_neighbor));
         downsampling.add_read_only_boundary(next_epoch, self.from);
     }
@@ -122,8 +122,8 @@ mod tests {
         PartitionOrigin, apply,
     };
 
-    const TODAY: u32 = 20_000;
-    const CLOSED_BEFORE: u32 = TODAY - 2;
+    const TODAY: Date = Date(20_000);
+    const CLOSED_BEFORE: Date = TODAY.saturating_sub(2);
 
     /// Returns a state in which tiering and downsampling have skipped all partitions before `CLOSED_BEFORE` as empty.
     fn closed() -> ClusterState {
@@ -154,7 +154,7 @@ mod tests {
         Ok(next.unwrap())
     }
 
-    fn reopen_from(from: u32) -> ClusterCommand {
+    fn reopen_from(from: Date) -> ClusterCommand {
         ClusterCommand::ReopenPartitions(PartitionReopening {
             from,
             pause_until: TODAY + 1,
@@ -174,7 +174,10 @@ mod tests {
             (from, from)
         );
         assert_eq!(
-            (state.tiering.next_day(0), state.downsampling.next_day(0)),
+            (
+                state.tiering.next_day(Date::MIN),
+                state.downsampling.next_day(Date::MIN)
+            ),
             (from, from)
         );
         assert_eq!(
@@ -213,7 +216,7 @@ mod tests {
         Arc::make_mut(&mut downsampled.downsampling).days.insert(day, record);
         for (state, reason) in [(moved, "is in the bucket"), (downsampled, "is downsampled")] {
             let rejection = applied(&state, &reopen_from(day)).unwrap_err().to_string();
-            assert!(rejection.starts_with(&format!("{} {reason}", Date(day))), "{rejection}");
+            assert!(rejection.starts_with(&format!("{day} {reason}")), "{rejection}");
             let reopened = applied(&state, &reopen_from(day + 1)).unwrap();
             assert_eq!(reopened.downsampling.closed_before(), day + 1);
             assert_eq!(reopened.tiering.days, state.tiering.days);

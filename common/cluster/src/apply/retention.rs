@@ -11,7 +11,7 @@ use common_model::date::Date;
 use std::sync::Arc;
 
 /// Drops the days before `day` to free disk space.
-pub(super) fn drop_days_before(state: &mut ClusterState, day: u32) -> Result<Vec<ClusterEvent>, CommandRejection> {
+pub(super) fn drop_days_before(state: &mut ClusterState, day: Date) -> Result<Vec<ClusterEvent>, CommandRejection> {
     // This would also drop older, cold partitions, which use no disk space.
     if !state.tiering.days.is_empty() {
         return Err(TieringRejection::EvictionWithColdPartitions.into());
@@ -31,14 +31,14 @@ pub(super) fn drop_days_before(state: &mut ClusterState, day: u32) -> Result<Vec
 }
 
 /// Reverts a drop for lack of disk space, as far as the retention period allows.
-pub(super) fn restore_days_from(state: &mut ClusterState, day: u32) -> Vec<ClusterEvent> {
+pub(super) fn restore_days_from(state: &mut ClusterState, day: Date) -> Vec<ClusterEvent> {
     let oldest_by_space = state.oldest_day_by_space.min(day);
     set_oldest_day_by_space(state, oldest_by_space)
 }
 
 pub(super) fn set_today(
     state: &mut ClusterState,
-    day: u32,
+    day: Date,
     is_jump: bool,
 ) -> Result<Vec<ClusterEvent>, CommandRejection> {
     if let Some(today) = state.today.filter(|today| !is_jump && day > today.saturating_add(1)) {
@@ -71,11 +71,15 @@ pub(super) fn recompute_oldest_day(state: &mut ClusterState) -> Vec<ClusterEvent
 /// Recomputes the oldest day of a standalone store, which must call this after every command and as time passes. Unlike
 /// a cluster, it has a single clock and knows all of its data: `first_day_by_age` is the first day within the retention
 /// period by that clock, and `first_day_with_spans` is `None` if the store is empty.
-pub fn apply_standalone_retention(state: &mut ClusterState, first_day_by_age: u32, first_day_with_spans: Option<u32>) {
-    let first_day_with_spans = first_day_with_spans.unwrap_or(u32::MAX);
+pub fn apply_standalone_retention(
+    state: &mut ClusterState,
+    first_day_by_age: Date,
+    first_day_with_spans: Option<Date>,
+) {
+    let first_day_with_spans = first_day_with_spans.unwrap_or(Date::MAX);
     if first_day_with_spans >= state.oldest_day_by_space {
         // The evicted partitions have been deleted, so late spans for them are accepted again.
-        state.oldest_day_by_space = 0;
+        state.oldest_day_by_space = Date::MIN;
     }
     let oldest = first_day_by_age.max(state.oldest_day_by_space);
     set_oldest(state, oldest);
@@ -102,14 +106,14 @@ fn set_tenants(state: &mut ClusterState, mut tenants: TenantOverrides) -> Vec<Cl
     vec![ClusterEvent::TenantsChanged]
 }
 
-fn wrong_day(day: u32, today: u32) -> CommandRejection {
+fn wrong_day(day: Date, today: Date) -> CommandRejection {
     CommandRejection::WrongDay {
-        day: Date(day).to_string(),
-        today: Date(today).to_string(),
+        day: day.to_string(),
+        today: today.to_string(),
     }
 }
 
-fn set_oldest_day_by_space(state: &mut ClusterState, day: u32) -> Vec<ClusterEvent> {
+fn set_oldest_day_by_space(state: &mut ClusterState, day: Date) -> Vec<ClusterEvent> {
     let before = std::mem::replace(&mut state.oldest_day_by_space, day);
     let events = recompute_oldest_day(state);
     if before != day && events.is_empty() {
@@ -132,7 +136,7 @@ pub(super) fn update_trash(state: &mut ClusterState, change: impl Fn(&mut TrashS
     event_if(is_changed, ClusterEvent::FirstStoredDay(state.first_stored_day()))
 }
 
-fn set_oldest(state: &mut ClusterState, day: u32) -> Vec<ClusterEvent> {
+fn set_oldest(state: &mut ClusterState, day: Date) -> Vec<ClusterEvent> {
     let previous_day = std::mem::replace(&mut state.oldest_day, day);
     // Members of earlier releases delete immediately, and all replicas must hold the same spans.
     if state.level >= FeatureLevel::TRASH {
@@ -171,7 +175,7 @@ mod tests {
     };
     use common_model::ids::Epoch;
 
-    const TODAY: u32 = 20_000;
+    const TODAY: Date = Date(20_000);
     const SECONDS_PER_DAY: u64 = 86_400;
 
     fn cluster() -> Option<ClusterState> {
@@ -184,23 +188,29 @@ mod tests {
     }
 
     /// Applies the commands and returns the resulting oldest day.
-    fn oldest(state: &mut Option<ClusterState>, commands: &[ClusterCommand]) -> u32 {
+    fn oldest(state: &mut Option<ClusterState>, commands: &[ClusterCommand]) -> Date {
         for command in commands {
             apply(state, command).unwrap();
         }
         state.as_ref().unwrap().oldest_day
     }
 
-    fn today(day: u32) -> ClusterCommand {
+    fn today(day: Date) -> ClusterCommand {
         ClusterCommand::SetToday { day, is_jump: false }
     }
 
     #[test]
     fn cluster_without_current_day_retains_days_like_the_first_release() {
         let mut state = cluster();
-        assert_eq!(oldest(&mut state, &[ClusterCommand::SetOldestDay(500)]), 500);
-        assert_eq!(oldest(&mut state, &[ClusterCommand::SetOldestDay(400)]), 500);
-        assert_eq!(state.unwrap().oldest_day_by_space, 0);
+        assert_eq!(
+            oldest(&mut state, &[ClusterCommand::SetOldestDay(Date(500))]),
+            Date(500)
+        );
+        assert_eq!(
+            oldest(&mut state, &[ClusterCommand::SetOldestDay(Date(400))]),
+            Date(500)
+        );
+        assert_eq!(state.unwrap().oldest_day_by_space, Date::MIN);
     }
 
     #[test]
@@ -212,7 +222,10 @@ mod tests {
             TODAY - 3
         );
         assert_eq!(oldest(&mut state, &[today(TODAY + 1)]), TODAY - 3);
-        assert_eq!(oldest(&mut state, &[ClusterCommand::RestoreDaysFrom(0)]), TODAY - 7);
+        assert_eq!(
+            oldest(&mut state, &[ClusterCommand::RestoreDaysFrom(Date::MIN)]),
+            TODAY - 7
+        );
         let longer = ClusterCommand::SetRetention {
             seconds: 30 * SECONDS_PER_DAY,
         };
@@ -238,7 +251,7 @@ mod tests {
     }
 
     /// Applies the commands and returns the first stored day and the length of the placement history.
-    fn stored(state: &mut Option<ClusterState>, commands: &[ClusterCommand]) -> (u32, usize) {
+    fn stored(state: &mut Option<ClusterState>, commands: &[ClusterCommand]) -> (Date, usize) {
         oldest(state, commands);
         let state = state.as_ref().unwrap();
         (state.first_stored_day(), state.placement.history(Slot(0)).len())
@@ -276,8 +289,8 @@ mod tests {
             stored(&mut state, &[set_retention(1), empty(TODAY - 6)]),
             (TODAY - 6, 2)
         );
-        assert_eq!(stored(&mut state, &[empty(u32::MAX)]), (TODAY - 2, 1));
-        assert_eq!(apply(&mut state, &empty(u32::MAX)).unwrap().events, []);
+        assert_eq!(stored(&mut state, &[empty(Date::MAX)]), (TODAY - 2, 1));
+        assert_eq!(apply(&mut state, &empty(Date::MAX)).unwrap().events, []);
     }
 
     #[test]
@@ -290,7 +303,7 @@ mod tests {
             let tenant = common_model::ids::TenantId(1);
             ClusterCommand::Tenant(TenantChange::Set { tenant, policy })
         };
-        let empty = || ClusterCommand::EmptyTrash { before: u32::MAX };
+        let empty = || ClusterCommand::EmptyTrash { before: Date::MAX };
         let mut state = cluster_with_history(FeatureLevel::TENANTS);
         assert_eq!(
             stored(&mut state, &[set_tenant_retention(Some(30)), set_retention(1), empty()]),
@@ -314,7 +327,7 @@ mod tests {
         oldest(&mut state, &[today(TODAY)]);
         let before = state.clone();
         for command in [
-            ClusterCommand::SetOldestDay(u32::MAX),
+            ClusterCommand::SetOldestDay(Date::MAX),
             ClusterCommand::SetOldestDay(TODAY + 2),
             today(TODAY + 2),
         ] {

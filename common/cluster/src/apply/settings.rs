@@ -51,8 +51,9 @@ fn replace(state: &mut ClusterState, settings: &ClusterSettings) -> Result<Vec<C
     Ok(events)
 }
 
-/// Clears the pending changes to the settings that an operator has just decided on. Below [`FeatureLevel::CONFIRMATIONS`]
-/// nothing is ever pending, so commands of earlier levels keep their original effect there.
+/// Clears the pending changes to the settings that an operator has just decided on. Below
+/// [`FeatureLevel::CONFIRMATIONS`] nothing is ever pending, so commands of earlier levels keep their original effect
+/// there.
 fn resolve_pending(
     state: &mut ClusterState,
     mut events: Vec<ClusterEvent>,

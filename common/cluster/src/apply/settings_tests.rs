@@ -1,6 +1,7 @@
 //! Tests how node flags and admin commands change the cluster-wide settings.
 
 use crate::*;
+use common_model::date::Date;
 use proptest::prelude::*;
 
 const SECONDS_PER_DAY: u64 = 86_400;
@@ -263,7 +264,7 @@ fn invalid_flags_are_rejected_and_not_recorded() {
 fn disk_limit_is_confirmed_on_all_nodes_that_request_it() {
     let mut cluster = SettingsFixture::new(3, FeatureLevel::NEWEST);
     let limit = DiskLimit::Percent(90);
-    let first_day_kept = 20_000;
+    let first_day_kept = Date(20_000);
     let request_limit = |node: u64, limit: DiskLimit| ClusterCommand::SetPendingDiskLimit {
         node: NodeId(node),
         pending: Some(PendingDiskLimit {
@@ -310,7 +311,7 @@ proptest! {
             true => SettingsFixture::new(3, FeatureLevel::NEWEST),
             false => SettingsFixture::upgraded(3, FeatureLevel::NEWEST),
         };
-        cluster.run(&ClusterCommand::SetToday { day: 20_000, is_jump: true });
+        cluster.run(&ClusterCommand::SetToday { day: Date(20_000), is_jump: true });
         for (node, replication_factor, days, is_previous_release) in starts {
             let (before, oldest) = (cluster.settings(), cluster.state().oldest_day);
             match is_previous_release {

@@ -7,12 +7,13 @@
 use crate::state::event::ClusterEvent;
 use crate::state::rejection::{CommandRejection, require_member};
 use crate::{ClusterState, PlacementEntry, SplitBrainBranch};
+use common_model::date::Date;
 use common_model::ids::Epoch;
 
 pub(super) fn rejoin_branch(
     state: &mut ClusterState,
     branch: &SplitBrainBranch,
-    last_day: u32,
+    last_day: Date,
 ) -> Result<Vec<ClusterEvent>, CommandRejection> {
     if state.rejoined_branches.contains(&branch.consensus) {
         return Ok(Vec::new());
@@ -97,7 +98,7 @@ mod tests {
             members: (1..=3).map(|id| new_member(id, 1)).collect(),
             owners: vec![vec![ONE, TWO], vec![TWO, THREE]],
             standalone: None,
-            last_day: 0,
+            last_day: Date::MIN,
         };
         apply(&mut state, &init).unwrap();
         state.unwrap()
@@ -112,7 +113,7 @@ mod tests {
             history.push(PlacementEntry {
                 from: Epoch(100),
                 replicas: vec![ONE],
-                last_day_of_earlier_epochs: 0,
+                last_day_of_earlier_epochs: Date::MIN,
                 lost: 0,
             });
         }
@@ -125,7 +126,7 @@ mod tests {
         let mut state = Some(initial_state());
         let command = ClusterCommand::RejoinBranch {
             branch: branch.clone(),
-            last_day: 5,
+            last_day: Date(5),
         };
         let applied = apply(&mut state, &command).unwrap();
         let merged = state.clone().unwrap();
@@ -156,7 +157,7 @@ mod tests {
         let later = PlacementEntry {
             from: Epoch(300),
             replicas: vec![THREE],
-            last_day_of_earlier_epochs: 0,
+            last_day_of_earlier_epochs: Date::MIN,
             lost: 0,
         };
         state.as_mut().unwrap().placement.slots[0].push(later);
@@ -164,7 +165,7 @@ mod tests {
             &mut state,
             &ClusterCommand::RejoinBranch {
                 branch: branch.clone(),
-                last_day: 5,
+                last_day: Date(5),
             },
         )
         .unwrap();
@@ -180,7 +181,13 @@ mod tests {
             epoch: Epoch(100),
             ..initial_state()
         });
-        let rejoined = apply(&mut overlapping, &ClusterCommand::RejoinBranch { branch, last_day: 5 });
+        let rejoined = apply(
+            &mut overlapping,
+            &ClusterCommand::RejoinBranch {
+                branch,
+                last_day: Date(5),
+            },
+        );
         assert!(
             matches!(rejoined, Err(CommandRejection::BadPlacement(_))),
             "{rejoined:?}"
@@ -197,7 +204,14 @@ mod tests {
         other.members.get_mut(&ONE).unwrap().stale_marker = Some(marker);
         let branch = SplitBrainBranch::from_state(&other, ClusterId(9)).unwrap();
         let mut state = Some(initial_state());
-        apply(&mut state, &ClusterCommand::RejoinBranch { branch, last_day: 5 }).unwrap();
+        apply(
+            &mut state,
+            &ClusterCommand::RejoinBranch {
+                branch,
+                last_day: Date(5),
+            },
+        )
+        .unwrap();
         let missing = plan_reads(state.as_ref().unwrap(), &Extent::all(2), |_| true).missing;
         assert_eq!(missing.slot_set().len(), 2);
         assert_eq!(

@@ -1,6 +1,7 @@
 //! Tests of the state machine, including invariants that hold after any sequence of commands.
 
 use crate::*;
+use common_model::date::Date;
 use common_model::ids::Epoch;
 use proptest::prelude::*;
 
@@ -31,7 +32,7 @@ fn init(nodes: u64, replication_factor: u8, standalone: Option<u64>) -> ClusterC
         members: (1..=nodes).map(|id| new_member(id, 1)).collect(),
         owners,
         standalone: standalone.map(NodeId),
-        last_day: 100,
+        last_day: Date(100),
     }
 }
 
@@ -83,7 +84,7 @@ fn invalid_settings_and_placements_are_rejected() {
     let place = |epoch, owners: SlotOwners| ClusterCommand::Place {
         epoch: Epoch(epoch),
         owners,
-        last_day: 1,
+        last_day: Date(1),
     };
     let all = |ids: &[u64]| vec![ids.iter().copied().map(NodeId).collect::<Vec<_>>(); 8];
     for (command, reason) in [
@@ -152,7 +153,7 @@ fn member_that_lost_its_data_is_removed_from_the_history_and_marked_stale() {
             addr: addr.into(),
             ..new_member(1, incarnation)
         },
-        last_day: 50,
+        last_day: Date(50),
     };
     let applied = apply(&mut state, &update(1, "elsewhere:1")).unwrap();
     assert_eq!(applied.events, [ClusterEvent::MemberUpdated(NodeId(1))]);
@@ -176,7 +177,7 @@ fn member_that_lost_its_data_is_removed_from_the_history_and_marked_stale() {
 #[test]
 fn history_entries_are_pruned_when_their_data_has_expired() {
     let mut state = started(3, 1);
-    for (epoch, owner, last_day) in [(1, 2, 10), (2, 3, 20)] {
+    for (epoch, owner, last_day) in [(1, 2, Date(10)), (2, 3, Date(20))] {
         let owners = vec![vec![NodeId(owner)]; 8];
         let epoch = Epoch(epoch);
         apply(
@@ -194,10 +195,10 @@ fn history_entries_are_pruned_when_their_data_has_expired() {
         let history = state.as_ref().unwrap().placement.history(Slot(0));
         history.iter().map(|entry| entry.from.0).collect::<Vec<_>>()
     };
-    assert_eq!(entries_after(10), [1, 2, 3]);
-    assert_eq!(entries_after(11), [2, 3]);
-    assert_eq!(entries_after(5), [2, 3]);
-    assert_eq!(entries_after(900), [3]);
+    assert_eq!(entries_after(Date(10)), [1, 2, 3]);
+    assert_eq!(entries_after(Date(11)), [2, 3]);
+    assert_eq!(entries_after(Date(5)), [2, 3]);
+    assert_eq!(entries_after(Date(900)), [3]);
 }
 
 #[test]
@@ -208,14 +209,14 @@ fn a_drained_member_may_leave_once_it_holds_nothing() {
     let place = ClusterCommand::Place {
         epoch: Epoch(1),
         owners: vec![vec![NodeId(2)]; 8],
-        last_day: 10,
+        last_day: Date(10),
     };
     apply(&mut state, &place).unwrap();
     assert_eq!(
         apply(&mut state, &ClusterCommand::Remove { node }),
         Err(CommandRejection::InUse(node))
     );
-    apply(&mut state, &ClusterCommand::SetOldestDay(11)).unwrap();
+    apply(&mut state, &ClusterCommand::SetOldestDay(Date(11))).unwrap();
     let applied = apply(&mut state, &ClusterCommand::Remove { node }).unwrap();
     assert_eq!(applied.events, [ClusterEvent::MemberRemoved(node)]);
     assert!(state.unwrap().member(node).is_none());
@@ -223,6 +224,10 @@ fn a_drained_member_may_leave_once_it_holds_nothing() {
 
 fn any_node() -> impl Strategy<Value = NodeId> {
     (1u64..7).prop_map(NodeId)
+}
+
+fn any_day() -> impl Strategy<Value = Date> {
+    (0u32..30).prop_map(Date)
 }
 
 fn any_owners() -> impl Strategy<Value = SlotOwners> {
@@ -234,7 +239,7 @@ fn any_command() -> impl Strategy<Value = ClusterCommand> {
     let any_member = || (1u64..7, 1u128..3).prop_map(|(id, incarnation)| new_member(id, incarnation));
     prop_oneof![
         any_member().prop_map(ClusterCommand::AddMember),
-        (any_member(), 0u32..30).prop_map(|(member, last_day)| ClusterCommand::UpdateMember { member, last_day }),
+        (any_member(), any_day()).prop_map(|(member, last_day)| ClusterCommand::UpdateMember { member, last_day }),
         any_node().prop_map(|node| ClusterCommand::MarkStale { node }),
         (any_node(), 1u64..4).prop_map(|(node, generation)| ClusterCommand::BeginClearStale { node, generation }),
         (any_node(), 1u64..4).prop_map(|(node, generation)| ClusterCommand::ClearStale { node, generation }),
@@ -249,8 +254,8 @@ fn any_command() -> impl Strategy<Value = ClusterCommand> {
                 retention_seconds: 60,
             })
         }),
-        (0u32..30).prop_map(ClusterCommand::SetOldestDay),
-        (1u32..6, any_owners(), 0u32..30).prop_map(|(epoch, owners, last_day)| ClusterCommand::Place {
+        any_day().prop_map(ClusterCommand::SetOldestDay),
+        (1u32..6, any_owners(), any_day()).prop_map(|(epoch, owners, last_day)| ClusterCommand::Place {
             epoch: Epoch(epoch),
             owners,
             last_day

@@ -25,12 +25,12 @@ pub struct TieringContext {
     /// The state version after the change.
     pub version: u64,
     /// 0 if the current day is not known yet.
-    pub today: u32,
+    pub today: Date,
     pub downsampling: Arc<DownsamplingState>,
     /// The first day that any tenant retains, including days in a trash.
-    pub first_day: u32,
+    pub first_day: Date,
     /// See [`ClusterState::final_before`].
-    pub final_before: u32,
+    pub final_before: Date,
     /// Number of the latest erasure.
     pub erasure: u64,
     /// See [`ClusterState::settled_holders`].
@@ -144,7 +144,7 @@ impl TieringState {
 
     /// Returns the first day whose upload has not started. Earlier partitions are in object storage or being uploaded,
     /// and must no longer change on the local disks.
-    pub fn upload_started_before(&self) -> u32 {
+    pub fn upload_started_before(&self) -> Date {
         self.current_upload().map_or(self.moved_before, |upload| upload.day + 1)
     }
 
@@ -162,14 +162,14 @@ impl TieringState {
 
     fn plan_upload(
         &self,
-        day: u32,
-        due_before: u32,
+        day: Date,
+        due_before: Date,
         parts: &BTreeMap<NodeId, SlotSet>,
         context: &TieringContext,
     ) -> Result<UploadAttempt, TieringRejection> {
         let before = due_before.min(context.final_before);
         if self.job.is_some() || day != self.next_day(context.first_day) || day >= before {
-            return Err(TieringRejection::NotDueForUpload(Date(day)));
+            return Err(TieringRejection::NotDueForUpload(day));
         }
         let slots_of_node = |node: &NodeId| (*node, parts.get(node).cloned().unwrap_or_default());
         Ok(UploadAttempt {
@@ -241,7 +241,7 @@ impl TieringState {
         }
         self.differing = upload.differing.clone();
         match upload.check() {
-            Err(reason) => self.abort_job(report.generation, Some(format!("{}: {reason}", Date(upload.day)))),
+            Err(reason) => self.abort_job(report.generation, Some(format!("{}: {reason}", upload.day))),
             Ok(()) => self.complete_upload(upload, context),
         }
         Ok(())
@@ -265,7 +265,7 @@ impl TieringState {
         self.read_from_bucket(self.moved_before - 1, context);
     }
 
-    pub(super) fn read_from_bucket(&mut self, before: u32, context: &TieringContext) {
+    pub(super) fn read_from_bucket(&mut self, before: Date, context: &TieringContext) {
         if before > self.read_before {
             self.read_before_history
                 .entry(context.version)
@@ -277,7 +277,7 @@ impl TieringState {
     fn put(
         &mut self,
         generation: u64,
-        day: u32,
+        day: Date,
         partition: &ColdPartition,
         context: &TieringContext,
     ) -> Result<(), TieringRejection> {
@@ -290,25 +290,25 @@ impl TieringState {
             _ if is_same_day => {}
             // The local disks have none of its spans, even if it is the newest cold partition.
             PartitionOrigin::Adopted(folder) if self.may_adopt(day, folder) => self.read_from_bucket(day + 1, context),
-            _ => return Err(TieringRejection::NotInBucket(Date(day))),
+            _ => return Err(TieringRejection::NotInBucket(day)),
         }
         self.days.insert(day, partition.clone());
         self.to_repair.remove(&day);
         Ok(())
     }
 
-    fn upload_again(&mut self, day: u32, reason: &str, context: &TieringContext) -> Result<(), TieringRejection> {
+    fn upload_again(&mut self, day: Date, reason: &str, context: &TieringContext) -> Result<(), TieringRejection> {
         if !self.is_on_disks(day) {
-            return Err(TieringRejection::NoLocalCopy(Date(day)));
+            return Err(TieringRejection::NoLocalCopy(day));
         }
         self.revert_uploads_from(day, context);
-        self.record_failure(format!("{}: {reason}", Date(day)));
+        self.record_failure(format!("{day}: {reason}"));
         Ok(())
     }
 
     /// Marks day `from` and later days as not uploaded. The local disks still have them, unless they are adopted or
     /// empty.
-    pub(super) fn revert_uploads_from(&mut self, from: u32, context: &TieringContext) {
+    pub(super) fn revert_uploads_from(&mut self, from: Date, context: &TieringContext) {
         if from >= self.moved_before {
             return;
         }
@@ -322,9 +322,9 @@ impl TieringState {
         self.history_pruned_at = context.version;
     }
 
-    fn repair(&mut self, day: u32) -> Result<(), TieringRejection> {
+    fn repair(&mut self, day: Date) -> Result<(), TieringRejection> {
         if !self.days.contains_key(&day) {
-            return Err(TieringRejection::NotInBucket(Date(day)));
+            return Err(TieringRejection::NotInBucket(day));
         }
         // A running job does not know about this repair and would count it as done.
         if self.to_repair.insert(day) && self.current_upload().is_none() {
@@ -340,9 +340,9 @@ impl TieringState {
         }
     }
 
-    fn release(&mut self, before: u32) -> Result<(), TieringRejection> {
+    fn release(&mut self, before: Date) -> Result<(), TieringRejection> {
         if before > self.read_before {
-            return Err(TieringRejection::StillReadLocally(Date(before)));
+            return Err(TieringRejection::StillReadLocally(before));
         }
         self.first_day_on_disk = self.first_day_on_disk.max(before);
         while let Some(entry) = self
@@ -360,7 +360,7 @@ impl TieringState {
         if folder_name(self) == folder_name(imported) {
             return Ok(());
         }
-        if self.moved_before > 0 {
+        if self.moved_before > Date::MIN {
             return Err(TieringRejection::TooLateToImport);
         }
         let store = store.to_owned();

@@ -31,8 +31,9 @@ mod tests {
         ClusterCommand, ClusterId, ClusterSettings, ColdPartition, Incarnation, NewMember, NodeId, PartitionOrigin,
         Placement, TieringChange, TieringState, apply,
     };
+    use common_model::date::Date;
 
-    const NEWEST_MOVED: u32 = 20_000;
+    const NEWEST_MOVED: Date = Date(20_000);
 
     fn member(id: u64, incarnation: u128) -> NewMember {
         NewMember {
@@ -95,7 +96,7 @@ mod tests {
         assert!(apply(&mut after_losing(1, FeatureLevel::RECOVERY), &move_again).is_ok());
         assert_eq!(
             apply(&mut after_losing(2, FeatureLevel::RECOVERY), &move_again),
-            Err(crate::TieringRejection::NoLocalCopy(common_model::date::Date(NEWEST_MOVED)).into())
+            Err(crate::TieringRejection::NoLocalCopy(NEWEST_MOVED).into())
         );
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::{DownsamplingRequest, DownsamplingState, TieringReport};
 use async_trait::async_trait;
+use common_model::date::Date;
 use common_plan::contract::WriteError;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -30,11 +31,11 @@ pub struct DownsamplingReport {
     /// The version of the cluster state that `downsampling` was taken from.
     pub version: u64,
     /// The day that the age of partitions is measured from.
-    pub today: Option<u32>,
+    pub today: Option<Date>,
     #[serde(rename = "keeping")]
     pub downsampling: Arc<DownsamplingState>,
-    /// Keyed by days since 1970-01-01, UTC.
-    pub days: BTreeMap<u32, PartitionVariantSizes>,
+    /// Keyed by day.
+    pub days: BTreeMap<Date, PartitionVariantSizes>,
     /// The reason why the last downsampling attempt failed, or why a partition that is due is still waiting.
     #[serde(rename = "trouble")]
     pub last_error: Option<String>,

@@ -3,6 +3,7 @@
 use crate::{ErasureId, ErasureRegistry, ErasureRequest};
 use async_trait::async_trait;
 use bytes::Bytes;
+use common_model::date::Date;
 use common_plan::contract::WriteError;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -53,7 +54,7 @@ pub struct ErasureReport {
     pub snapshots: BTreeMap<String, u64>,
     /// The URL of the bucket for tiered storage, and the first day whose upload has not started.
     #[serde(default)]
-    pub bucket: Option<(String, u32)>,
+    pub bucket: Option<(String, Date)>,
 }
 
 /// The erasure operations of a store. [`WriteError::Invalid`] means that the request was rejected and that any other

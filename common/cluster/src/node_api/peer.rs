@@ -2,6 +2,7 @@
 
 use crate::{Extent, NodeId, ReplicaWrite, Slot, SlotDigest, StorageNode, UsageByDay};
 use async_trait::async_trait;
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_plan::contract::WriteError;
 use futures::stream::BoxStream;
@@ -30,8 +31,8 @@ pub struct NodeTenantUsage {
 pub enum PullScope {
     /// All spans, because the node is becoming a replica.
     All,
-    /// The spans of one day (days since 1970-01-01, UTC), because the node is a replica and has lost some of them.
-    Day(u32),
+    /// The spans of one day, because the node is a replica and has lost some of them.
+    Day(Date),
     /// At least the spans received within this duration before now, because the node's WAL has lost some of them.
     ReceivedWithin(Duration),
 }

@@ -1,5 +1,6 @@
 //! Storage statistics that a node reports to operators.
 
+use common_model::date::Date;
 use serde::Serialize;
 
 /// The disk usage and health of a store.
@@ -22,12 +23,12 @@ pub struct StoreStats {
     pub bin: Option<TrashStats>,
 }
 
-/// Statistics of the partitions in a store's trash. Days are counted from 1970-01-01, UTC.
+/// Statistics of the partitions in a store's trash.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct TrashStats {
     /// The first and last day with spans.
-    pub first_day: u32,
-    pub last_day: u32,
+    pub first_day: Date,
+    pub last_day: Date,
     pub spans: u64,
     pub bytes: u64,
     /// The time at which the first of them is deleted, in seconds since 1970.

@@ -45,6 +45,7 @@ impl ClusterState {
 mod tests {
     use super::*;
     use crate::{ClusterCommand, ClusterId, ClusterSettings, Incarnation, NewMember, RequestPart, Slot, apply};
+    use common_model::date::Date;
     use common_model::ids::{Epoch, RequestId, TenantId};
 
     const LOST: NodeId = NodeId(1);
@@ -88,12 +89,12 @@ mod tests {
             members: vec![member(1, "a:1"), member(2, "b:1")],
             owners: vec![vec![LOST], vec![HOLDER]],
             standalone: None,
-            last_day: 0,
+            last_day: Date::MIN,
         };
         let replaced = ClusterCommand::Supersede {
             old: LOST,
             member: member(3, "a:1"),
-            last_day: 0,
+            last_day: Date::MIN,
         };
         let mut state = None;
         for command in [init, ClusterCommand::MarkStale { node: LOST }, replaced] {

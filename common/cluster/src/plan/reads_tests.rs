@@ -2,6 +2,7 @@
 
 use super::reads::run_length;
 use crate::*;
+use common_model::date::Date;
 use common_model::ids::Epoch;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -26,7 +27,7 @@ fn state(histories: &[HistorySteps]) -> ClusterState {
             PlacementEntry {
                 from: Epoch(from),
                 replicas: replicas.iter().copied().map(NodeId).collect(),
-                last_day_of_earlier_epochs: 0,
+                last_day_of_earlier_epochs: Date::MIN,
                 lost: 0,
             }
         };

@@ -2,6 +2,7 @@
 
 use crate::testing::*;
 use crate::*;
+use common_model::date::Date;
 use common_model::ids::Epoch;
 use proptest::prelude::*;
 use std::collections::BTreeSet;
@@ -154,13 +155,13 @@ fn node_with_an_empty_disk_supersedes_the_member_at_its_address() {
     let elsewhere = ClusterCommand::Supersede {
         old: NodeId(1),
         member: member.clone(),
-        last_day: 1,
+        last_day: Date(1),
     };
     assert_eq!(model.run(&elsewhere), Err(CommandRejection::IsMember(NodeId(1))));
     let supersede = ClusterCommand::Supersede {
         old: NodeId(2),
         member,
-        last_day: 1,
+        last_day: Date(1),
     };
     model.run(&supersede).unwrap();
     model.held.remove(&NodeId(2));

@@ -35,6 +35,7 @@ pub fn plan_repair(
 mod tests {
     use super::*;
     use crate::{ClusterCommand, ClusterId, ClusterSettings, Incarnation, NewMember, apply};
+    use common_model::date::Date;
 
     const X: NodeId = NodeId(1);
     const Y: NodeId = NodeId(2);
@@ -59,14 +60,14 @@ mod tests {
             members: [X, Y, Z].map(member).into(),
             owners: vec![vec![X, Y]; usize::from(SLOTS)],
             standalone: None,
-            last_day: 0,
+            last_day: Date::MIN,
         };
         let place = ClusterCommand::Place {
             epoch: Epoch(1),
             owners: (0..SLOTS)
                 .map(|slot| vec![X, if slot % 2 == 0 { Z } else { Y }])
                 .collect(),
-            last_day: 0,
+            last_day: Date::MIN,
         };
         let mut state = None;
         for command in [init, place] {

@@ -5,6 +5,7 @@ use crate::{
     FeatureLevel, LifecycleFlags, MembersKey, NewMember, NodeId, PartitionReopening, PendingDiskLimit,
     RemoteWriteLease, ResolvedFlags, SlotOwners, SlotSet, SplitBrainBranch, TenantChange, TieringChange, TransferSpec,
 };
+use common_model::date::Date;
 use common_model::ids::Epoch;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -23,7 +24,7 @@ pub enum ClusterCommand {
         /// The member that previously ran standalone. It holds all data written under epoch 0.
         standalone: Option<NodeId>,
         /// The latest day that any span written so far can belong to. Only meaningful with `standalone`.
-        last_day: u32,
+        last_day: Date,
     },
     /// Adds a member, in sync and without slots.
     AddMember(NewMember),
@@ -32,7 +33,7 @@ pub enum ClusterCommand {
     UpdateMember {
         member: NewMember,
         /// The latest day that any span written so far can belong to.
-        last_day: u32,
+        last_day: Date,
     },
     /// Marks a node as stale because it missed a write that is being acknowledged.
     #[serde(rename = "Mark")]
@@ -51,7 +52,7 @@ pub enum ClusterCommand {
     AbandonHints {
         holder: NodeId,
         /// The latest day that any span written so far can belong to.
-        last_day: u32,
+        last_day: Date,
     },
     /// Records that a node's disk was rolled back: the node lacks spans that it once had, and has not detected this
     /// itself.
@@ -59,7 +60,7 @@ pub enum ClusterCommand {
     MarkRolledBack {
         node: NodeId,
         /// The latest day that any span written so far can belong to.
-        last_day: u32,
+        last_day: Date,
     },
     /// Like [`Self::MarkRolledBack`], for a rollback that the node detected itself. The hints that it stored are lost
     /// too.
@@ -70,7 +71,7 @@ pub enum ClusterCommand {
         #[serde(rename = "life")]
         rollback_count: u64,
         /// The latest day that any span written so far can belong to.
-        last_day: u32,
+        last_day: Date,
     },
     /// Records that insert or select nodes know a later cluster state than any storage node, so all storage disks were
     /// rolled back. Any slot may be missing spans, and it is unknown which.
@@ -79,7 +80,7 @@ pub enum ClusterCommand {
         /// The state version that the insert or select nodes know.
         version: u64,
         /// The latest day that any span written so far can belong to.
-        last_day: u32,
+        last_day: Date,
     },
     /// Merges a split-brain branch back into the cluster, with the spans that it accepted in the meantime.
     #[serde(rename = "Reunite")]
@@ -87,7 +88,7 @@ pub enum ClusterCommand {
         #[serde(rename = "part")]
         branch: SplitBrainBranch,
         /// The latest day that any span written so far can belong to.
-        last_day: u32,
+        last_day: Date,
     },
     /// First step of clearing a stale marker: no more hints are accepted for it.
     #[serde(rename = "BeginClose")]
@@ -146,20 +147,20 @@ pub enum ClusterCommand {
     ConfirmDiskLimit(DiskLimit),
     /// A disk has no space for the days before this one, so all nodes drop them. The first release also uses this
     /// command for age-based retention.
-    SetOldestDay(u32),
+    SetOldestDay(Date),
     /// Restores days that were dropped for lack of disk space, from this day on, unless they are past their retention.
     #[serde(rename = "KeepAgainFrom")]
-    RestoreDaysFrom(u32),
+    RestoreDaysFrom(Date),
     /// Advances the trash countdowns and deletes the days whose countdown has ended.
     #[serde(rename = "AgeBin")]
     AgeTrash(CountdownTick),
     /// Deletes the days before `before` from every trash early, because a disk needs the space or an operator requested
     /// it.
     #[serde(rename = "EmptyBin")]
-    EmptyTrash { before: u32 },
+    EmptyTrash { before: Date },
     /// Sets the day that the age of partitions is measured from.
     SetToday {
-        day: u32,
+        day: Date,
         /// True if the day does not directly follow the previous one. Spans of that day were found, or an operator
         /// confirmed it.
         is_jump: bool,
@@ -171,7 +172,7 @@ pub enum ClusterCommand {
         /// The new owners of each slot.
         owners: SlotOwners,
         /// The latest day that any span written so far can belong to.
-        last_day: u32,
+        last_day: Date,
     },
     /// Starts moving all data off the node.
     Drain { node: NodeId },
@@ -187,7 +188,7 @@ pub enum ClusterCommand {
         old: NodeId,
         member: NewMember,
         /// The latest day that any span written so far can belong to.
-        last_day: u32,
+        last_day: Date,
     },
     /// Rejects all further writes under this and earlier epochs.
     Seal { epoch: Epoch },

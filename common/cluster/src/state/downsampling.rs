@@ -5,11 +5,12 @@
 //! that the partition is *final* and the full variant is deleted.
 
 use crate::{ClusterState, CountdownTick, NodeId, RetentionRules, Slot, SlotSet, UnsettledReplicas};
+use common_model::date::Date;
 use common_model::ids::Epoch;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The state of read-only partitions and downsampling. Days are counted from 1970-01-01, UTC.
+/// The state of read-only partitions and downsampling.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct DownsamplingState {
     pub rules: Option<RetentionRules>,
@@ -19,12 +20,12 @@ pub struct DownsamplingState {
     /// Earlier days have been processed and are not downsampled again, unless their stage is
     /// [`DownsamplingStage::Again`].
     #[serde(rename = "judged_before")]
-    pub processed_before: u32,
+    pub processed_before: Date,
     /// Earlier days are in object storage or being uploaded, and are only downsampled there.
     #[serde(rename = "left_before")]
-    pub tiered_before: u32,
+    pub tiered_before: Date,
     /// The partitions that are or were downsampled.
-    pub days: BTreeMap<u32, DownsamplingRecord>,
+    pub days: BTreeMap<Date, DownsamplingRecord>,
     #[serde(rename = "making")]
     pub current_attempt: Option<DownsamplingAttempt>,
     /// Number of the last [`DownsamplingAttempt`].
@@ -35,16 +36,16 @@ pub struct DownsamplingState {
     pub differing_slots: SlotSet,
     /// No partition is made read-only before this day starts; see [`PartitionReopening`].
     #[serde(default)]
-    pub closing_paused_until: Option<u32>,
+    pub closing_paused_until: Option<Date>,
 }
 
 /// An administrator's request to accept spans for old days again.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PartitionReopening {
     /// The first partition to make writable.
-    pub from: u32,
+    pub from: Date,
     /// Closing resumes on this day. Without the pause, partitions that are due would be closed again at once
-    pub pause_until: u32,
+    pub pause_until: Date,
 }
 
 /// Writes under epoch `from` and later epochs contain no spans of days before `before`. The epoch of a write decides
@@ -52,7 +53,7 @@ pub struct PartitionReopening {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ReadOnlyBoundary {
     pub from: Epoch,
-    pub before: u32,
+    pub before: Date,
 }
 
 /// Records the downsampling of one partition.
@@ -90,14 +91,14 @@ pub enum DownsamplingStage {
 /// differ aborts it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DownsamplingAttempt {
-    pub day: u32,
+    pub day: Date,
     pub attempt: u64,
     /// The nodes that have not reported yet.
     pub awaited: BTreeSet<NodeId>,
     /// For each slot, the tally from the first replica that reported.
     pub tallies: BTreeMap<u16, SlotTally>,
     /// According to the reports so far, no day between `day` and this one has spans.
-    pub next_day: u32,
+    pub next_day: Date,
     /// Describes a mismatch between two replicas. If set, the variant is not made visible.
     pub differs: Option<String>,
 }
@@ -121,7 +122,7 @@ pub struct AttemptReport {
     /// Tallies by slot, including slots without spans.
     pub tallies: BTreeMap<u16, SlotTally>,
     /// The next day for which the node has spans or may still receive some.
-    pub next_day: u32,
+    pub next_day: Date,
     /// Its `period` is the length of the undo period.
     pub time: CountdownTick,
 }
@@ -132,11 +133,11 @@ pub enum DownsamplingRequest {
     /// Sets the rules, starting with the next partition to be downsampled. `None` disables downsampling.
     SetRules(Option<RetentionRules>),
     /// Makes the full variant visible again. A partition that is currently being downsampled is left unchanged.
-    Undo { day: u32 },
+    Undo { day: Date },
     /// Downsamples a partition again after an undo.
-    Redo { day: u32 },
+    Redo { day: Date },
     /// Ends the undo period early.
-    Confirm { day: u32 },
+    Confirm { day: Date },
 }
 
 /// A change to [`DownsamplingState`].
@@ -145,11 +146,11 @@ pub enum DownsamplingChange {
     #[serde(rename = "Order")]
     Request(DownsamplingRequest),
     /// Makes the days before `before` read-only.
-    Close { before: u32 },
+    Close { before: Date },
     /// Reopens partitions after a wrong clock was corrected; see [`DownsamplingState::to_reopen`].
     Reopen,
     /// Starts a [`DownsamplingAttempt`] for a partition that is due.
-    Begin { day: u32 },
+    Begin { day: Date },
     /// A node's report. With the last report, all nodes switch to the downsampled variant.
     #[serde(rename = "Made")]
     Report(AttemptReport),
@@ -162,19 +163,19 @@ pub enum DownsamplingChange {
         clock: u64,
     },
     /// Makes a partition final. Its undo period has ended and no replica is missing.
-    Finish { day: u32 },
+    Finish { day: Date },
     /// Freezes the days before `before`, which are final and about to be tiered. No request changes them on the local
     /// disks any more.
     #[serde(rename = "Leave")]
-    HandOverToTiering { before: u32 },
+    HandOverToTiering { before: Date },
     /// Imports the state of a standalone store that has become the first node of the cluster.
     Adopt(Box<DownsamplingState>),
 }
 
 impl DownsamplingState {
     /// Creates the reduced state that insert and select nodes see.
-    pub fn with_closed_before(before: u32) -> Self {
-        let boundary = (before > 0).then_some(ReadOnlyBoundary { from: Epoch(0), before });
+    pub fn with_closed_before(before: Date) -> Self {
+        let boundary = (before > Date::MIN).then_some(ReadOnlyBoundary { from: Epoch(0), before });
         Self {
             read_only_boundaries: boundary.into_iter().collect(),
             ..Self::default()
@@ -182,60 +183,64 @@ impl DownsamplingState {
     }
 
     /// Returns the first writable day. Earlier partitions are read-only.
-    pub fn closed_before(&self) -> u32 {
-        self.read_only_boundaries.last().map_or(0, |boundary| boundary.before)
+    pub fn closed_before(&self) -> Date {
+        self.read_only_boundaries
+            .last()
+            .map_or(Date::MIN, |boundary| boundary.before)
     }
 
     /// Returns the day on which closing resumes, if an administrator has paused it.
-    pub fn closing_pause(&self, today: u32) -> Option<u32> {
+    pub fn closing_pause(&self, today: Date) -> Option<Date> {
         self.closing_paused_until.filter(|until| today < *until)
     }
 
     /// Like [`Self::closed_before`], for writes under `epoch`.
-    pub fn closed_at(&self, epoch: Epoch) -> u32 {
+    pub fn closed_at(&self, epoch: Epoch) -> Date {
         let mut newest_first = self.read_only_boundaries.iter().rev();
         newest_first
             .find(|boundary| boundary.from <= epoch)
-            .map_or(0, |boundary| boundary.before)
+            .map_or(Date::MIN, |boundary| boundary.before)
     }
 
     /// If today is read-only because a clock was ahead, returns the first day to make writable again. Partitions that
     /// are final or tiered are not reopened.
-    pub fn to_reopen(&self, today: u32) -> Option<u32> {
+    pub fn to_reopen(&self, today: Date) -> Option<Date> {
         let last_final = self
             .days
             .iter()
             .rfind(|(_, record)| record.stage == DownsamplingStage::Final);
-        let fixed_before = last_final.map_or(0, |(day, _)| day + 1).max(self.tiered_before);
+        let fixed_before = last_final
+            .map_or(Date::MIN, |(day, _)| *day + 1)
+            .max(self.tiered_before);
         let from = today.saturating_sub(1).max(fixed_before);
         (today.max(from) < self.closed_before()).then_some(from)
     }
 
     /// Returns the first day that is too recent to be downsampled.
-    pub fn due_before(&self, today: u32) -> u32 {
-        (self.rules.as_ref()).map_or(0, |rules| today.saturating_sub(rules.full_days))
+    pub fn due_before(&self, today: Date) -> Date {
+        (self.rules.as_ref()).map_or(Date::MIN, |rules| today.saturating_sub(rules.full_days))
     }
 
     /// Returns the next day to downsample, once it is old enough. The disks store `first_day` and later days.
-    pub fn next_day(&self, first_day: u32) -> u32 {
+    pub fn next_day(&self, first_day: Date) -> Date {
         let first_day = first_day.max(self.tiered_before);
         let again = (self.days.range(first_day..)).find(|(_, record)| record.stage == DownsamplingStage::Again);
         again.map_or(self.processed_before.max(first_day), |(day, _)| *day)
     }
 
     /// See [`ClusterState::final_before`]. The disks store `first_day` and later days.
-    pub fn final_before(&self, first_day: u32, complete_before: u32, today: Option<u32>) -> u32 {
+    pub fn final_before(&self, first_day: Date, complete_before: Date, today: Option<Date>) -> Date {
         let mut days = self.days.range(first_day.max(self.tiered_before)..);
         let undoable = days.find(|(_, record)| matches!(record.stage, DownsamplingStage::Undoable { .. }));
         // A partition that is not due yet is downsampled in object storage, if it has been uploaded by then.
-        let due = Some(self.next_day(first_day)).filter(|day| *day < self.due_before(today.unwrap_or(0)));
+        let due = Some(self.next_day(first_day)).filter(|day| *day < self.due_before(today.unwrap_or(Date::MIN)));
         let next = self.current_attempt.as_ref().map(|attempt| attempt.day).or(due);
         let unfinished = undoable.map(|(day, _)| *day).into_iter().chain(next);
-        unfinished.fold(complete_before, u32::min)
+        unfinished.fold(complete_before, Date::min)
     }
 
     /// Ensures that no day before `day` is downsampled on the local disks any more, even if the rules change.
-    pub fn mark_tiered_before(&mut self, day: u32) {
+    pub fn mark_tiered_before(&mut self, day: Date) {
         self.tiered_before = self.tiered_before.max(day);
     }
 }
@@ -253,7 +258,7 @@ impl DownsamplingRecord {
 impl ClusterState {
     /// Returns the first incomplete day. Earlier days are read-only and all epochs that contain their spans are sealed,
     /// so every replica that is not stale has all of those spans.
-    pub fn complete_before(&self) -> u32 {
+    pub fn complete_before(&self) -> Date {
         let first_unsealed = Epoch(self.sealed.0.saturating_add(1));
         // A later boundary may have reopened partitions.
         let later = self
@@ -268,7 +273,7 @@ impl ClusterState {
 
     /// Returns the first day that is not final. Earlier days are complete, and on the local disks none of them is due
     /// for downsampling or within its undo period.
-    pub fn final_before(&self) -> u32 {
+    pub fn final_before(&self) -> Date {
         (self.downsampling).final_before(self.first_stored_day(), self.complete_before(), self.today)
     }
 

@@ -1,6 +1,7 @@
 //! Replicated erasure requests. They also serve as the audit record, so they contain none of the erased data.
 
 use crate::NodeId;
+use common_model::date::Date;
 use common_model::erasure::ErasureTarget;
 use common_model::ids::TenantId;
 use serde::{Deserialize, Serialize};
@@ -32,8 +33,8 @@ pub struct ErasureRequest {
     /// Numbers of matching traces and spans that were stored at submission time.
     pub traces: u64,
     pub spans: u64,
-    /// The days on which these spans start, in days since 1970-01-01, UTC.
-    pub days: BTreeSet<u32>,
+    /// The days on which these spans start.
+    pub days: BTreeSet<Date>,
 }
 
 /// An erasure request and its progress.
@@ -90,8 +91,8 @@ impl ErasureRecord {
 
     /// True if all affected days have left the disks, which store `first_day` and later days. Spans of the listed
     /// traces may have arrived up to the submission time.
-    pub fn is_past_retention(&self, first_day: u32) -> bool {
-        let request_day = u32::try_from(self.request.requested_at / 86_400).unwrap_or(u32::MAX);
+    pub fn is_past_retention(&self, first_day: Date) -> bool {
+        let request_day = Date::from_unix_secs(self.request.requested_at);
         self.request.days.iter().fold(request_day, |last, day| last.max(*day)) < first_day
     }
 }

@@ -1,6 +1,7 @@
 //! Events that [`crate::apply()`] returns to describe the effect of a command.
 
 use crate::{ClusterId, FeatureLevel, NodeId};
+use common_model::date::Date;
 use common_model::ids::Epoch;
 use serde::{Deserialize, Serialize};
 
@@ -55,12 +56,12 @@ pub enum ClusterEvent {
     SettingsChanged,
     /// The node reported its flags.
     FlagsReported(NodeId),
-    OldestDay(u32),
+    OldestDay(Date),
     /// The trash was aged or emptied. No day before this one is stored any more.
     #[serde(rename = "GoneBefore")]
-    FirstStoredDay(u32),
+    FirstStoredDay(Date),
     /// The age of partitions is now measured from this day.
-    Today(u32),
+    Today(Date),
     /// New spans are now written under this epoch.
     Placed(Epoch),
     Draining(NodeId),

@@ -26,6 +26,7 @@ use crate::{
     ClusterId, ClusterMember, ClusterSettings, FeatureLevel, MembersKeyState, NodeId, RebalancingState,
     RemoteWriteLease, SettledFlagValues, Slot,
 };
+use common_model::date::Date;
 use common_model::ids::Epoch;
 use downsampling::DownsamplingState;
 use erasure::ErasureRegistry;
@@ -44,10 +45,10 @@ pub struct PlacementEntry {
     /// Most preferred first. Shorter than the replication factor if the cluster has fewer nodes, and empty if all spans
     /// of this entry are lost.
     pub replicas: Vec<NodeId>,
-    /// The latest day (days since 1970-01-01, UTC) of any span written under an earlier epoch. Once that day has
-    /// expired, the earlier entries hold no data.
+    /// The latest day of any span written under an earlier epoch. Once that day has expired, the earlier entries hold
+    /// no data.
     #[serde(rename = "after_day")]
-    pub last_day_of_earlier_epochs: u32,
+    pub last_day_of_earlier_epochs: Date,
     /// Number of replicas that were lost with their disks and have not been restored yet. Only visible to storage
     /// nodes.
     #[serde(default)]
@@ -79,7 +80,7 @@ impl Placement {
         let entry = |replicas| PlacementEntry {
             from: Epoch(1),
             replicas,
-            last_day_of_earlier_epochs: 0,
+            last_day_of_earlier_epochs: Date::MIN,
             lost: 0,
         };
         let slots = owners.into_iter().map(|replicas| vec![entry(replicas)]).collect();
@@ -150,9 +151,9 @@ pub struct ClusterState {
     pub settings: ClusterSettings,
     pub members: BTreeMap<NodeId, ClusterMember>,
     pub placement: Placement,
-    /// The first day (days since 1970-01-01, UTC) that queries see. Earlier days are past their retention or do not fit
-    /// on all disks. The tenants in `tenants` have their own first day.
-    pub oldest_day: u32,
+    /// The first day that queries see. Earlier days are past their retention or do not fit on all disks. The tenants in
+    /// `tenants` have their own first day.
+    pub oldest_day: Date,
     /// The days before `oldest_day` that are still on disk. Empty on insert and select nodes.
     #[serde(default)]
     #[serde(rename = "bin")]
@@ -177,12 +178,12 @@ pub struct ClusterState {
     /// The day that the age of partitions is measured from. It is replicated so that no single clock can cause a
     /// deletion. `None` until the storage nodes have agreed on it.
     #[serde(default)]
-    pub today: Option<u32>,
+    pub today: Option<Date>,
     /// The first day that fits on all disks; 0 if every day fits. Tracked separately from age-based retention because a
     /// different command reverts it.
     #[serde(default)]
     #[serde(rename = "oldest_day_with_room")]
-    pub oldest_day_by_space: u32,
+    pub oldest_day_by_space: Date,
     /// The lease of the process that exports span metrics by remote write.
     #[serde(default)]
     #[serde(rename = "duty")]
@@ -226,7 +227,7 @@ impl ClusterState {
             settings,
             members: BTreeMap::new(),
             placement: Placement::default(),
-            oldest_day: 0,
+            oldest_day: Date::MIN,
             trash: TrashState::default(),
             sealed: Epoch(0),
             placed_at: 1,
@@ -234,7 +235,7 @@ impl ClusterState {
             level: FeatureLevel::FIRST,
             settled_flags: SettledFlagValues::default(),
             today: None,
-            oldest_day_by_space: 0,
+            oldest_day_by_space: Date::MIN,
             remote_write_lease: RemoteWriteLease::default(),
             recovery_epoch: Epoch(0),
             rejoined_branches: BTreeSet::new(),
@@ -252,21 +253,21 @@ impl ClusterState {
 
     /// Returns the first day that must still be stored for any tenant: the first day in a trash, or else the first
     /// visible day.
-    pub fn first_stored_day(&self) -> u32 {
+    pub fn first_stored_day(&self) -> Date {
         let tenant_days = self.tenants.iter().map(|(_, days)| days.first_stored_day());
-        tenant_days.fold(self.trash.first_stored_day(self.oldest_day), u32::min)
+        tenant_days.fold(self.trash.first_stored_day(self.oldest_day), Date::min)
     }
 
     /// Returns the first day that is visible to at least one tenant.
-    pub fn first_day_visible_to_any(&self) -> u32 {
+    pub fn first_day_visible_to_any(&self) -> Date {
         let tenant_days = self.tenants.iter().map(|(_, days)| days.first_day);
-        tenant_days.fold(self.oldest_day, u32::min)
+        tenant_days.fold(self.oldest_day, Date::min)
     }
 
     /// Returns the first day that is visible to all tenants. Neither it nor a later day is in any trash.
-    pub fn first_day_visible_to_all(&self) -> u32 {
+    pub fn first_day_visible_to_all(&self) -> Date {
         let tenant_days = self.tenants.iter().map(|(_, days)| days.first_day);
-        tenant_days.fold(self.oldest_day, u32::max)
+        tenant_days.fold(self.oldest_day, Date::max)
     }
 
     /// Returns the default trash, followed by the trash of each tenant with overrides.

@@ -5,6 +5,7 @@
 //! admin command.
 
 use crate::{ClusterState, NodeId};
+use common_model::date::Date;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -21,8 +22,8 @@ pub enum DiskLimit {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PendingDiskLimit {
     pub limit: DiskLimit,
-    /// Days before this one would be deleted. In days since 1970-01-01, UTC.
-    pub first_day_kept: u32,
+    /// Days before this one would be deleted.
+    pub first_day_kept: Date,
     /// True if an operator has confirmed the limit, but the node has not yet reported that it applies it.
     #[serde(default)]
     pub is_accepted: bool,
@@ -47,7 +48,7 @@ pub enum PendingChange {
     /// A shorter retention
     Retention { seconds: u64 },
     /// A lower disk limit. Days before `first_day_kept` would be deleted.
-    DiskLimit { limit: DiskLimit, first_day_kept: u32 },
+    DiskLimit { limit: DiskLimit, first_day_kept: Date },
 }
 
 impl MemberPendingChanges {

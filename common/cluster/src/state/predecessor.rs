@@ -5,6 +5,7 @@
 //! Nothing in the folder is changed until an operator declares the other store gone.
 
 use crate::{ColdPartition, ColdRun, ErasureRecord, PartitionOrigin, TieringFolder, TieringState};
+use common_model::date::Date;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,24 +14,24 @@ use std::collections::{BTreeMap, BTreeSet};
 #[serde(transparent)]
 pub struct PartitionVersion(pub u64);
 
-/// A folder of another store. Days count from 1970-01-01, UTC.
+/// A folder of another store.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PredecessorFolder {
     pub ownership: FolderOwnership,
     /// The day on which this store learned of the folder. The other store may still be running, so while the folder is
     /// foreign, its partitions of this day and later ones are not listed.
-    pub found_on: u32,
+    pub found_on: Date,
     /// The erasures up to this number were completed while the folder belonged to this store, or to the store that it
     /// is a copy of.
     pub erased: u64,
     /// The partitions in the folder; `None` until it has been listed
-    pub listed: Option<BTreeMap<u32, PartitionVersion>>,
+    pub listed: Option<BTreeMap<Date, PartitionVersion>>,
     /// The other days that have objects in the folder, for example after an interrupted upload. They are never read,
     /// but may contain erased spans.
     #[serde(default)]
-    pub unfinished: BTreeSet<u32>,
+    pub unfinished: BTreeSet<Date>,
     /// The versions that were merged into this store's partitions
-    pub adopted: BTreeMap<u32, PartitionVersion>,
+    pub adopted: BTreeMap<Date, PartitionVersion>,
 }
 
 /// The steps of a takeover, in order.
@@ -60,7 +61,7 @@ pub struct PartitionAdoption {
     /// Generation of the rewrite job that merged them.
     pub generation: u64,
     pub folder: String,
-    pub day: u32,
+    pub day: Date,
     pub version: PartitionVersion,
     /// `None` if this store already has exactly this version.
     pub merged: Option<MergedPartition>,
@@ -83,19 +84,19 @@ pub enum RecoveryChange {
         #[serde(rename = "home")]
         folder: TieringFolder,
         /// Taken from the leader's clock, because the state of a restored store still has the day of its backup.
-        found_on: u32,
+        found_on: Date,
         /// See [`PredecessorFolder::erased`].
         erased: u64,
     },
     AddPredecessor {
         folder: String,
-        found_on: u32,
+        found_on: Date,
     },
     Listed {
         folder: String,
-        partitions: BTreeMap<u32, PartitionVersion>,
+        partitions: BTreeMap<Date, PartitionVersion>,
         #[serde(default)]
-        unfinished: BTreeSet<u32>,
+        unfinished: BTreeSet<Date>,
     },
     Adopt(Box<PartitionAdoption>),
     /// The ownership markers of these folders now name this store.
@@ -108,7 +109,7 @@ pub enum RecoveryChange {
     EndSweep,
     /// Like [`crate::TieringChange::Repair`], but also for a partition that cannot be adopted.
     DiscardLostObjects {
-        day: u32,
+        day: Date,
     },
     /// Forgets the folders and all partitions in them without deleting anything. Days that are still on the local disks
     /// are read from there.
@@ -116,7 +117,7 @@ pub enum RecoveryChange {
 }
 
 impl PredecessorFolder {
-    pub fn new(found_on: u32) -> Self {
+    pub fn new(found_on: Date) -> Self {
         Self {
             ownership: FolderOwnership::Foreign,
             found_on,
@@ -156,11 +157,11 @@ impl TieringState {
 
     /// The folders and days of the partitions that are still to be adopted. Days before `first_day` are past their
     /// retention.
-    pub fn to_adopt(&self, first_day: u32) -> impl Iterator<Item = (&str, u32)> {
+    pub fn to_adopt(&self, first_day: Date) -> impl Iterator<Item = (&str, Date)> {
         self.predecessors.iter().flat_map(move |(folder, predecessor)| {
             let listed = predecessor.listed.iter().flat_map(move |all| all.range(first_day..));
             // A partition that has expired here is adopted again if the retention grows.
-            let is_pending = |(day, version): &(&u32, &PartitionVersion)| {
+            let is_pending = |(day, version): &(&Date, &PartitionVersion)| {
                 predecessor.adopted.get(day) != Some(version) || !self.days.contains_key(day)
             };
             listed.filter(is_pending).map(move |(day, _)| (folder.as_str(), *day))
@@ -174,7 +175,7 @@ impl TieringState {
         let partitions = days.iter().filter_map(|day| self.days.get(day));
         let mut folders: BTreeSet<&str> = partitions.filter_map(|partition| partition.origin.folder()).collect();
         for (folder, predecessor) in &self.predecessors {
-            let has_day = |day: &u32| match &predecessor.listed {
+            let has_day = |day: &Date| match &predecessor.listed {
                 Some(listed) => listed.contains_key(day) || predecessor.unfinished.contains(day),
                 None => *day < predecessor.found_on,
             };

@@ -1,5 +1,6 @@
 //! Cluster-wide settings, and the values that node flags specify for them.
 
+use common_model::date::Date;
 use serde::{Deserialize, Serialize};
 
 /// Cluster-wide settings. They are initialized from the flags of the node that creates the cluster, and later changed
@@ -20,13 +21,13 @@ const DAYS_AFTER_RETENTION: u32 = 1;
 const SECONDS_PER_DAY: u64 = 86_400;
 
 impl ClusterSettings {
-    /// Returns the first day within the retention period as of `today`, in days since 1970-01-01, UTC.
-    pub fn oldest_day(&self, today: u32) -> u32 {
+    /// Returns the first day within the retention period as of `today`.
+    pub fn oldest_day(&self, today: Date) -> Date {
         today.saturating_sub(self.days_kept())
     }
 
     /// The inverse of `oldest_day`: returns the day on which `oldest` is the first day within the retention period.
-    pub fn today(&self, oldest: u32) -> u32 {
+    pub fn today(&self, oldest: Date) -> Date {
         oldest.saturating_add(self.days_kept())
     }
 

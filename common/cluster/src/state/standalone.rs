@@ -8,6 +8,7 @@ use crate::{
     ClusterId, ClusterMember, ClusterSettings, ClusterState, FeatureLevel, FlagSetting, Incarnation, LifecycleFlags,
     NewMember, NodeId, PlacementEntry, ResolvedFlags, TieringSchedule,
 };
+use common_model::date::Date;
 use common_model::ids::Epoch;
 use std::time::Duration;
 
@@ -45,7 +46,7 @@ impl ClusterState {
         let entry = PlacementEntry {
             from: Epoch(0),
             replicas: vec![STANDALONE_NODE],
-            last_day_of_earlier_epochs: 0,
+            last_day_of_earlier_epochs: Date::MIN,
             lost: 0,
         };
         let mut state = Self::new(ClusterId(0), settings);

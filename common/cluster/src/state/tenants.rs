@@ -7,6 +7,7 @@
 
 use super::rejection::TenantRejection;
 use super::trash::TrashState;
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -41,7 +42,7 @@ pub struct TenantPolicy {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct QuotaVerdict {
     /// Earlier days were dropped to meet the quota; 0 if none were.
-    pub first_day: u32,
+    pub first_day: Date,
     /// True if new spans are rejected.
     pub is_full: bool,
 }
@@ -54,8 +55,8 @@ pub struct DailyUsage {
     pub bytes: u64,
 }
 
-/// Storage usage keyed by days since 1970-01-01, UTC.
-pub type UsageByDay = BTreeMap<u32, DailyUsage>;
+/// Storage usage keyed by day.
+pub type UsageByDay = BTreeMap<Date, DailyUsage>;
 
 impl std::iter::Sum for DailyUsage {
     fn sum<I: Iterator<Item = Self>>(days: I) -> Self {
@@ -66,15 +67,15 @@ impl std::iter::Sum for DailyUsage {
     }
 }
 
-/// The retention state of tenants without overrides. Days are counted from 1970-01-01, UTC.
+/// The retention state of tenants without overrides.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct DefaultRetention {
     /// The day that the age of partitions is measured from, once it is known.
-    pub today: Option<u32>,
+    pub today: Option<Date>,
     /// The first visible day.
-    pub first_day: u32,
+    pub first_day: Date,
     /// The first day that fits on the disks. It also applies to tenants with overrides.
-    pub first_day_by_space: u32,
+    pub first_day_by_space: Date,
     pub trash: TrashState,
 }
 
@@ -84,7 +85,7 @@ pub struct TenantRetention {
     pub policy: TenantPolicy,
     pub verdict: QuotaVerdict,
     /// The first day that the tenant sees.
-    pub first_day: u32,
+    pub first_day: Date,
     /// Empty on insert and select nodes.
     #[serde(rename = "bin")]
     pub trash: TrashState,
@@ -92,13 +93,13 @@ pub struct TenantRetention {
 
 impl TenantRetention {
     /// Returns the first day for which the tenant's spans must still be stored.
-    pub fn first_stored_day(&self) -> u32 {
+    pub fn first_stored_day(&self) -> Date {
         self.trash.first_stored_day(self.first_day)
     }
 
     /// True if the first visible day is determined by the quota rather than by age.
     pub fn is_limited_by_quota(&self) -> bool {
-        self.verdict.first_day > 0 && self.verdict.first_day >= self.first_day
+        self.verdict.first_day > Date::MIN && self.verdict.first_day >= self.first_day
     }
 
     /// Returns the total usage of the tenant's visible days.
@@ -108,7 +109,7 @@ impl TenantRetention {
 
     /// Checks `usage` against the quota. Days that were dropped for the quota stay dropped; otherwise they would seem
     /// to fit again once deleted.
-    pub fn evaluate_quota(&self, usage: &UsageByDay, today: u32) -> QuotaVerdict {
+    pub fn evaluate_quota(&self, usage: &UsageByDay, today: Date) -> QuotaVerdict {
         let Some(max_bytes) = self.policy.max_bytes else {
             return QuotaVerdict::default();
         };
@@ -118,7 +119,7 @@ impl TenantRetention {
             if bytes <= max_bytes || *day >= today || self.policy.at_limit == QuotaAction::Refuse {
                 break;
             }
-            (first_day, bytes) = (day + 1, bytes.saturating_sub(day_usage.bytes));
+            (first_day, bytes) = (*day + 1, bytes.saturating_sub(day_usage.bytes));
         }
         QuotaVerdict {
             first_day,
@@ -266,7 +267,7 @@ impl TenantOverrides {
 mod tests {
     use super::*;
 
-    const TODAY: u32 = 20_000;
+    const TODAY: Date = Date(20_000);
     const TENANT: TenantId = TenantId(5);
 
     fn defaults() -> DefaultRetention {
@@ -295,7 +296,10 @@ mod tests {
     /// Returns the ages in days of the first visible day and of the first stored day.
     fn ages(tenants: &TenantOverrides) -> (u32, u32) {
         let days = tenants.get_or_default(TENANT, &defaults());
-        (TODAY - days.first_day, TODAY - days.first_stored_day())
+        (
+            TODAY.days_since(days.first_day),
+            TODAY.days_since(days.first_stored_day()),
+        )
     }
 
     fn set(tenants: &mut TenantOverrides, policy: TenantPolicy) -> (u32, u32) {
@@ -308,7 +312,9 @@ mod tests {
 
     /// Checks the quota against ten days of 100 bytes each. Returns true if new spans are rejected.
     fn check_quota(tenants: &mut TenantOverrides) -> bool {
-        let usage = (TODAY - 9..=TODAY).map(|day| (day, DailyUsage { spans: 1, bytes: 100 }));
+        let usage = (TODAY - 9)
+            .through(TODAY)
+            .map(|day| (day, DailyUsage { spans: 1, bytes: 100 }));
         let days = tenants.get_or_default(TENANT, &defaults());
         let change = TenantChange::RecordVerdict {
             tenant: TENANT,
@@ -325,7 +331,7 @@ mod tests {
         assert_eq!(set(&mut tenants, retention(1)), (1, 7));
         assert_eq!(set(&mut tenants, retention(90)), (90, 90));
         assert_eq!(set(&mut tenants, TenantPolicy::default()), (7, 90));
-        tenants.update_trash(|trash| trash.empty_before(u32::MAX));
+        tenants.update_trash(|trash| trash.empty_before(Date::MAX));
         tenants.apply_defaults(&defaults());
         assert!(tenants.is_empty());
     }

@@ -12,31 +12,32 @@ use crate::{
     CountdownTick, DownsamplingRecord, DownsamplingStage, DownsamplingState, FeatureLevel, NodeId, PredecessorFolder,
     RecoveryChange, RetentionRules, SlotDigest, SlotSet,
 };
+use common_model::date::Date;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The state of tiered storage. Days are counted from 1970-01-01, UTC.
+/// The state of tiered storage.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct TieringState {
     #[serde(rename = "home")]
     pub folder: Option<TieringFolder>,
     /// The cold partitions by day. Days without spans have no entry.
-    pub days: BTreeMap<u32, ColdPartition>,
+    pub days: BTreeMap<Date, ColdPartition>,
     /// Earlier days are in object storage or have no spans.
-    pub moved_before: u32,
+    pub moved_before: Date,
     /// Queries read exactly the days before this one from object storage.
-    pub read_before: u32,
+    pub read_before: Date,
     /// Earlier days are no longer stored on local disks.
     #[serde(rename = "on_disks_from")]
-    pub first_day_on_disk: u32,
+    pub first_day_on_disk: Date,
     /// Replicas were lost after the partitions before this day had been uploaded, so only object storage has all of
     /// their spans. Select nodes also see this field.
     #[serde(default)]
-    pub bucket_only_before: u32,
+    pub bucket_only_before: Date,
     /// Maps each state version at which `read_before` increased to its previous value, for as long as the local disks
     /// still have those days.
     #[serde(rename = "earlier")]
-    pub read_before_history: BTreeMap<u64, u32>,
+    pub read_before_history: BTreeMap<u64, Date>,
     /// The last version that was removed from `read_before_history`.
     #[serde(rename = "forgotten")]
     pub history_pruned_at: u64,
@@ -53,7 +54,7 @@ pub struct TieringState {
     /// the next attempt.
     pub differing: SlotSet,
     /// Days for which an operator has allowed the lost objects to be discarded.
-    pub to_repair: BTreeSet<u32>,
+    pub to_repair: BTreeSet<Date>,
     /// Folders of other stores that this store reads, by name.
     #[serde(default)]
     pub predecessors: BTreeMap<String, PredecessorFolder>,
@@ -125,13 +126,13 @@ pub enum TieringTask {
     Rewrite,
     /// The leader builds the downsampled variant of a cold partition.
     #[serde(rename = "Thin")]
-    Downsample { day: u32 },
+    Downsample { day: Date },
 }
 
 /// One attempt by all nodes to upload a partition.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct UploadAttempt {
-    pub day: u32,
+    pub day: Date,
     /// The nodes that have not reported yet, each with the slots that it must upload.
     pub awaited: BTreeMap<NodeId, SlotSet>,
     pub runs: Vec<ColdRun>,
@@ -140,7 +141,7 @@ pub struct UploadAttempt {
     /// Slots for which another replica reported a different digest.
     pub differing: SlotSet,
     /// According to the reports so far, no day between `day` and this one has spans.
-    pub next_day: u32,
+    pub next_day: Date,
 }
 
 /// Reports that a node has uploaded its share of a partition, read it back, and verified it against its local data.
@@ -152,14 +153,14 @@ pub struct UploadReport {
     /// Digests of all slots that the node holds, including empty slots and those that other nodes upload.
     pub digests: BTreeMap<u16, SlotDigest>,
     /// The next day for which the node has spans.
-    pub next_day: u32,
+    pub next_day: Date,
 }
 
 /// Reports that the leader has written the downsampled variant of a cold partition and read it back.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DownsampledRuns {
     pub generation: u64,
-    pub day: u32,
+    pub day: Date,
     pub runs: Vec<ColdRun>,
     /// The rules that were applied.
     pub rules: RetentionRules,
@@ -179,9 +180,9 @@ pub enum TieringChange {
     BeginUpload {
         generation: u64,
         token: u64,
-        day: u32,
+        day: Date,
         /// This day and later ones are too recent to be uploaded.
-        due_before: u32,
+        due_before: Date,
         /// The slots that each node uploads.
         parts: BTreeMap<NodeId, SlotSet>,
     },
@@ -200,14 +201,14 @@ pub enum TieringChange {
     /// Replaces a partition that was rewritten. Earlier releases also use it to adopt partitions.
     Put {
         generation: u64,
-        day: u32,
+        day: Date,
         moved: ColdPartition,
     },
     /// Ends the rewrite job. All erasures that existed when it started have been applied to every partition.
     EndRewrite { generation: u64 },
     /// Starts downsampling a partition that is due.
     #[serde(rename = "BeginThinning")]
-    BeginDownsampling { generation: u64, token: u64, day: u32 },
+    BeginDownsampling { generation: u64, token: u64, day: Date },
     /// Ends the job and makes the downsampled variant visible. Rejected if the rules have changed or the partition was
     /// exempted in the meantime.
     #[serde(rename = "Thinned")]
@@ -215,21 +216,21 @@ pub enum TieringChange {
     /// During a rewrite job: part of the downsampled variant is lost, so the full variant is visible until the
     /// partition is downsampled again.
     #[serde(rename = "ThinAgain")]
-    DownsampleAgain { generation: u64, day: u32 },
+    DownsampleAgain { generation: u64, day: Date },
     /// Objects of a partition are lost, but the local disks still have it. It is read from the disks and uploaded
     /// again, along with all later partitions.
     #[serde(rename = "MoveAgain")]
     UploadAgain {
-        day: u32,
+        day: Date,
         #[serde(rename = "why")]
         reason: String,
     },
     /// An operator discards the lost objects of a partition.
-    Repair { day: u32 },
+    Repair { day: Date },
     /// The cluster's current day was moved back, so days that were skipped as empty may still receive spans.
     Rewind,
     /// Evicts the days before `before` from the local disks.
-    Release { before: u32 },
+    Release { before: Date },
     /// Removes the days that have left every trash from object storage.
     #[serde(rename = "Forget")]
     DropExpired,
@@ -258,16 +259,16 @@ pub struct TieringReport {
     pub folder: Option<String>,
     /// Number of days after its end at which a partition is uploaded.
     pub after_days: u32,
-    /// The cold partitions, including those in the trash, keyed by days since 1970-01-01, UTC.
-    pub days: BTreeMap<u32, ColdPartitionSize>,
+    /// The cold partitions, including those in the trash, keyed by day.
+    pub days: BTreeMap<Date, ColdPartitionSize>,
     /// Earlier days are no longer stored on local disks.
     #[serde(rename = "on_disks_from")]
-    pub first_day_on_disk: u32,
+    pub first_day_on_disk: Date,
     /// The day that is being uploaded.
-    pub moving: Option<u32>,
+    pub moving: Option<Date>,
     /// The day that is being downsampled in object storage.
     #[serde(rename = "thinning")]
-    pub downsampling: Option<u32>,
+    pub downsampling: Option<Date>,
     /// Number of non-empty partitions on this node that are old enough but not uploaded yet.
     pub waiting: u32,
     /// The current failure, or the reason why a partition that is old enough is still waiting.
@@ -341,7 +342,7 @@ impl ColdPartition {
 
 impl TieringState {
     /// Returns the next day to upload, given that days before `first_day` have expired.
-    pub fn next_day(&self, first_day: u32) -> u32 {
+    pub fn next_day(&self, first_day: Date) -> Date {
         self.moved_before.max(first_day)
     }
 
@@ -352,7 +353,7 @@ impl TieringState {
         }
     }
 
-    pub fn downsampling_day(&self) -> Option<u32> {
+    pub fn downsampling_day(&self) -> Option<Date> {
         match self.job.as_ref()?.task {
             TieringTask::Downsample { day } => Some(day),
             TieringTask::Rewrite | TieringTask::Upload(_) => None,
@@ -364,10 +365,10 @@ impl TieringState {
     pub fn days_to_downsample<'a>(
         &'a self,
         downsampling: &'a DownsamplingState,
-        today: u32,
-    ) -> impl Iterator<Item = u32> + 'a {
+        today: Date,
+    ) -> impl Iterator<Item = Date> + 'a {
         let before = self.first_day_on_disk.min(self.moved_before.saturating_sub(1));
-        let is_full_variant = |day: &u32| {
+        let is_full_variant = |day: &Date| {
             downsampling
                 .days
                 .get(day)
@@ -379,7 +380,7 @@ impl TieringState {
     }
 
     /// True if the local disks have a complete copy of this cold partition.
-    pub fn is_on_disks(&self, day: u32) -> bool {
+    pub fn is_on_disks(&self, day: Date) -> bool {
         let was_uploaded = |partition: &ColdPartition| !matches!(partition.origin, PartitionOrigin::Adopted(_));
         day >= self.first_day_on_disk.max(self.bucket_only_before) && self.days.get(&day).is_some_and(was_uploaded)
     }
@@ -387,15 +388,18 @@ impl TieringState {
     /// Returns the day from which uploads resume after a [`TieringChange::Rewind`], or `None` if a rewind would have no
     /// effect. The day after the newest cold partition is skipped too, because that partition is not on the local disks
     /// when the day after it is downsampled.
-    pub fn rewind_target(&self, today: u32) -> Option<u32> {
-        let after_last = self.days.last_key_value().map_or(0, |(day, _)| day.saturating_add(2));
+    pub fn rewind_target(&self, today: Date) -> Option<Date> {
+        let after_last = self
+            .days
+            .last_key_value()
+            .map_or(Date::MIN, |(day, _)| day.saturating_add(2));
         let from = after_last.max(today.saturating_sub(1));
         (self.moved_before > from.max(today)).then_some(from)
     }
 
     /// Returns [`Self::read_before`] as of an earlier state version; `None` if a partition has been evicted from the
     /// local disks since then.
-    pub fn read_before_at(&self, version: u64) -> Option<u32> {
+    pub fn read_before_at(&self, version: u64) -> Option<Date> {
         let next_change = self.read_before_history.range(version.saturating_add(1)..).next();
         (version >= self.history_pruned_at).then(|| next_change.map_or(self.read_before, |(_, before)| *before))
     }
@@ -406,7 +410,7 @@ impl TieringState {
     }
 
     /// True if [`TieringChange::Put`] may adopt a day: this store has no data for it except from that folder.
-    pub(crate) fn may_adopt(&self, day: u32, folder: &str) -> bool {
+    pub(crate) fn may_adopt(&self, day: Date, folder: &str) -> bool {
         let is_from_folder =
             |partition: &ColdPartition| matches!(&partition.origin, PartitionOrigin::Inherited(from) if from == folder);
         day < self.moved_before && self.days.get(&day).is_none_or(is_from_folder)

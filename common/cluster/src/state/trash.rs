@@ -5,6 +5,7 @@
 //! the previous report. These reports add up across restarts and leader changes, and unreported time only keeps
 //! partitions in the trash longer.
 
+use common_model::date::Date;
 use common_model::time::UnixNanos;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
@@ -21,8 +22,8 @@ pub struct TrashState {
 /// Days that were moved to the trash together.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct TrashBatch {
-    /// In days since 1970-01-01, UTC. Starts at 0 if the first day with spans is unknown.
-    pub days: Range<u32>,
+    /// Starts at [`Date::MIN`] if the first day with spans is unknown.
+    pub days: Range<Date>,
     /// True if a disk limit moved these days to the trash, false if their age did.
     #[serde(rename = "is_for_room")]
     pub is_for_disk_space: bool,
@@ -74,17 +75,17 @@ impl TrashState {
     }
 
     /// True if [`Self::empty_before`] would delete any days.
-    pub fn has_days_before(&self, day: u32) -> bool {
+    pub fn has_days_before(&self, day: Date) -> bool {
         self.batches.first().is_some_and(|batch| batch.days.start < day)
     }
 
     /// Returns the first day that must still be stored, given the first day that queries see.
-    pub fn first_stored_day(&self, first_visible_day: u32) -> u32 {
+    pub fn first_stored_day(&self, first_visible_day: Date) -> Date {
         self.batches.first().map_or(first_visible_day, |batch| batch.days.start)
     }
 
     /// Handles a change of the first visible day: the days in between are moved to the trash or restored from it.
-    pub fn update_first_day(&mut self, old_first_day: u32, new_first_day: u32, is_for_disk_space: bool) {
+    pub fn update_first_day(&mut self, old_first_day: Date, new_first_day: Date, is_for_disk_space: bool) {
         if new_first_day > old_first_day {
             self.batches.push(TrashBatch {
                 days: old_first_day..new_first_day,
@@ -99,7 +100,7 @@ impl TrashState {
     }
 
     /// Deletes the days before `day` from the trash.
-    pub fn empty_before(&mut self, day: u32) {
+    pub fn empty_before(&mut self, day: Date) {
         self.batches.retain_mut(|batch| {
             batch.days.start = batch.days.start.max(day);
             !batch.days.is_empty()
@@ -144,7 +145,7 @@ mod tests {
         }
     }
 
-    fn countdowns(trash: &TrashState) -> Vec<(Range<u32>, Option<u64>)> {
+    fn countdowns(trash: &TrashState) -> Vec<(Range<Date>, Option<u64>)> {
         let summarize = |batch: &TrashBatch| {
             (
                 batch.days.clone(),
@@ -157,40 +158,49 @@ mod tests {
     #[test]
     fn countdown_starts_when_days_enter_the_trash() {
         let mut trash = TrashState::default();
-        trash.update_first_day(10, 12, false);
+        trash.update_first_day(Date(10), Date(12), false);
         assert_eq!(trash.due_in(), Some(0));
         trash.age(tick(70));
-        trash.update_first_day(12, 20, false);
+        trash.update_first_day(Date(12), Date(20), false);
         trash.age(tick(60));
-        assert_eq!(countdowns(&trash), [(10..12, Some(40)), (12..20, Some(PERIOD))]);
+        assert_eq!(
+            countdowns(&trash),
+            [(Date(10)..Date(12), Some(40)), (Date(12)..Date(20), Some(PERIOD))]
+        );
         assert_eq!(trash.batches()[0].countdown.unwrap().until, 5_040);
         trash.age(tick(40));
-        assert_eq!((trash.first_stored_day(20), trash.due_in()), (12, Some(60)));
+        assert_eq!((trash.first_stored_day(Date(20)), trash.due_in()), (Date(12), Some(60)));
         trash.age(tick(u64::MAX));
-        assert_eq!((trash.first_stored_day(20), trash.due_in()), (20, None));
+        assert_eq!((trash.first_stored_day(Date(20)), trash.due_in()), (Date(20), None));
     }
 
     #[test]
     fn restored_days_get_a_new_countdown_when_trashed_again() {
         let mut trash = TrashState::default();
-        trash.update_first_day(10, 20, false);
+        trash.update_first_day(Date(10), Date(20), false);
         trash.age(tick(0));
         trash.age(tick(90));
-        trash.update_first_day(20, 15, false);
-        trash.update_first_day(15, 20, false);
-        assert_eq!(countdowns(&trash), [(10..15, Some(10)), (15..20, None)]);
-        trash.update_first_day(20, 5, false);
-        assert_eq!(trash.first_stored_day(5), 5);
+        trash.update_first_day(Date(20), Date(15), false);
+        trash.update_first_day(Date(15), Date(20), false);
+        assert_eq!(
+            countdowns(&trash),
+            [(Date(10)..Date(15), Some(10)), (Date(15)..Date(20), None)]
+        );
+        trash.update_first_day(Date(20), Date(5), false);
+        assert_eq!(trash.first_stored_day(Date(5)), Date(5));
     }
 
     #[test]
     fn shorter_period_does_not_shorten_running_countdowns() {
         let mut trash = TrashState::default();
-        trash.update_first_day(10, 12, false);
+        trash.update_first_day(Date(10), Date(12), false);
         trash.age(tick(0));
-        trash.update_first_day(12, 13, false);
+        trash.update_first_day(Date(12), Date(13), false);
         trash.age(CountdownTick { period: 0, ..tick(1) });
-        assert_eq!(countdowns(&trash), [(10..12, Some(99)), (12..13, Some(99))]);
+        assert_eq!(
+            countdowns(&trash),
+            [(Date(10)..Date(12), Some(99)), (Date(12)..Date(13), Some(99))]
+        );
     }
 
     #[test]
@@ -198,7 +208,7 @@ mod tests {
         let released_json =
             r#"{"lots":[{"days":{"start":10,"end":12},"is_for_room":true,"stay":{"left_seconds":100,"until":5100}}]}"#;
         let mut trash = TrashState::default();
-        trash.update_first_day(10, 12, true);
+        trash.update_first_day(Date(10), Date(12), true);
         trash.age(tick(0));
         assert_eq!(serde_json::from_str::<TrashState>(released_json).unwrap(), trash);
     }
@@ -206,15 +216,15 @@ mod tests {
     proptest! {
         #[test]
         fn trash_is_contiguous_up_to_the_first_visible_day(steps in proptest::collection::vec((0..3, 0_u32..60), 0..30)) {
-            let (mut trash, mut first_visible_day) = (TrashState::default(), 30);
+            let (mut trash, mut first_visible_day) = (TrashState::default(), Date(30));
             for (step, number) in steps {
                 match step {
-                    0 => trash.update_first_day(std::mem::replace(&mut first_visible_day, number), number, false),
-                    1 => trash.empty_before(number),
+                    0 => trash.update_first_day(std::mem::replace(&mut first_visible_day, Date(number)), Date(number), false),
+                    1 => trash.empty_before(Date(number)),
                     _ => trash.age(tick(number.into())),
                 }
-                let days = trash.batches().iter().flat_map(|batch| batch.days.clone());
-                prop_assert!(trash.first_stored_day(first_visible_day) <= first_visible_day && days.eq(trash.first_stored_day(first_visible_day)..first_visible_day));
+                let days = trash.batches().iter().flat_map(|batch| batch.days.start.until(batch.days.end));
+                prop_assert!(trash.first_stored_day(first_visible_day) <= first_visible_day && days.eq(trash.first_stored_day(first_visible_day).until(first_visible_day)));
             }
         }
     }

@@ -5,6 +5,7 @@ use super::rows::check_single_valued;
 use super::states::{Count, State, StateList, StateMut};
 use super::{AggregateGroups, Column, GroupKeyValue};
 use crate::contract::QueryError;
+use common_model::date::Date;
 use common_model::ids::{TenantId, TraceId};
 use common_model::time::UnixNanos;
 use serde::{Deserialize, Serialize};
@@ -206,8 +207,8 @@ impl DiskCategory {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct DiskUsageKey {
     pub part: DiskCategory,
-    /// The tenant and day (since 1970-01-01, UTC) for spans and the index. `None` for all other categories.
-    pub owner: Option<(TenantId, u32)>,
+    /// The tenant and day for spans and the index. `None` for all other categories.
+    pub owner: Option<(TenantId, Date)>,
 }
 
 impl DiskUsageKey {
@@ -217,7 +218,7 @@ impl DiskUsageKey {
         let (tenant, day) = match self.owner {
             Some((tenant, day)) => (
                 GroupKeyValue::Int(tenant.0.cast_signed()),
-                GroupKeyValue::Int(day.into()),
+                GroupKeyValue::Int(day.0.into()),
             ),
             None => (GroupKeyValue::Missing, GroupKeyValue::Missing),
         };
@@ -234,7 +235,7 @@ impl DiskUsageKey {
         let owner = match (values.next(), values.next()) {
             (Some(GroupKeyValue::Int(tenant)), Some(GroupKeyValue::Int(day))) => u32::try_from(day)
                 .ok()
-                .map(|day| (TenantId(tenant.cast_unsigned()), day)),
+                .map(|day| (TenantId(tenant.cast_unsigned()), Date(day))),
             _ => None,
         };
         Self {
@@ -252,7 +253,7 @@ mod tests {
     fn replicas_count_toward_bytes_but_not_spans() {
         let key = DiskUsageKey {
             part: DiskCategory::Spans,
-            owner: Some((TenantId(u64::MAX), 20_000)),
+            owner: Some((TenantId(u64::MAX), Date(20_000))),
         };
         let used = UsageTotals {
             spans: 7,

@@ -1,7 +1,6 @@
 //! An audit log entry and its JSON format. Fields that the Elastic Common Schema does not define are nested under `vt`.
 
 use axum::http::StatusCode;
-use common_model::date::Date;
 use common_model::time::{NANOS_PER_DAY, UnixNanos};
 use serde_json::{Map, Value, json};
 use std::net::IpAddr;
@@ -147,7 +146,7 @@ fn timestamp(time: UnixNanos) -> String {
     let second = millis / 1_000 % 60;
     format!(
         "{}T{hour:02}:{minute:02}:{second:02}.{:03}Z",
-        Date(time.day()),
+        time.day(),
         millis % 1_000
     )
 }

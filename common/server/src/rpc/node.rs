@@ -19,6 +19,7 @@ use common_cluster::{
     NodeQuery, NodeResponsePart, NodeResponseStream, NodeTenantUsage, PeerNode, PullItem, PullItemStream,
     RemoteWriteLease, ReplicaWrite, SpanPullRequest, StorageNode, StoreStats, TrashStats,
 };
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::otlp::ResourceCache;
 use common_plan::contract::{QueryContext, QueryError, WriteError};
@@ -155,8 +156,8 @@ impl StorageNodeClient {
             damaged: store.damaged,
             is_read_only: store.read_only,
             bin: store.bin.map(|trash| TrashStats {
-                first_day: trash.first_day,
-                last_day: trash.last_day,
+                first_day: Date(trash.first_day),
+                last_day: Date(trash.last_day),
                 spans: trash.spans,
                 bytes: trash.bytes,
                 until: trash.until,

@@ -4,6 +4,7 @@ use super::messages;
 use super::proto::{self, PullEnd, PullFrame, PullRequest};
 use super::write_frames::{self, WriteAssembler};
 use common_cluster::{PullItem, PullScope, Slot, SlotDigest, SpanPullRequest};
+use common_model::date::Date;
 use common_plan::contract::WriteError;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use std::time::Duration;
 pub fn request_to_proto(pull: &SpanPullRequest) -> PullRequest {
     let (day, came_within_seconds) = match pull.scope {
         PullScope::All => (None, None),
-        PullScope::Day(day) => (Some(day), None),
+        PullScope::Day(day) => (Some(day.0), None),
         PullScope::ReceivedWithin(time) => (None, Some(time.as_secs())),
     };
     PullRequest {
@@ -33,7 +34,7 @@ pub fn request_from_proto(request: &PullRequest) -> Result<SpanPullRequest, Writ
         version: request.version,
         extent: extent.ok_or_else(|| invalid("no scope"))?,
         scope: match (request.day, request.came_within_seconds) {
-            (Some(day), _) => PullScope::Day(day),
+            (Some(day), _) => PullScope::Day(Date(day)),
             (None, Some(seconds)) => PullScope::ReceivedWithin(Duration::from_secs(seconds)),
             (None, None) => PullScope::All,
         },

@@ -7,6 +7,7 @@ use common_cluster::{
     ClusterId, ClusterMember, ClusterSettings, ClusterState, DownsamplingState, FeatureLevel, Incarnation, MemberState,
     NodeId, Placement, PlacementEntry, RemoteWriteLease, StaleMarker, TieringState,
 };
+use common_model::date::Date;
 use common_model::ids::Epoch;
 use tonic::Status;
 
@@ -97,16 +98,16 @@ fn state_to_proto(state: &ClusterState) -> proto::ClusterState {
             .iter()
             .map(|history| history_to_proto(history))
             .collect(),
-        oldest_day: *oldest_day,
+        oldest_day: oldest_day.0,
         sealed: sealed.0,
         placed_at: *placed_at,
-        today: today.unwrap_or(0),
+        today: today.unwrap_or_default().0,
         duty: Some(lease_to_proto(*lease)),
         level: if *level > FeatureLevel::FIRST { level.0 } else { 0 },
         tenants: tenants_to_proto(tenants),
-        closed_before: downsampling.closed_before(),
+        closed_before: downsampling.closed_before().0,
         // Correcting a clock may have lowered `read_before` since the loss.
-        bucket_only_before: bucket.bucket_only_before.min(bucket.read_before),
+        bucket_only_before: bucket.bucket_only_before.min(bucket.read_before).0,
     }
 }
 
@@ -146,7 +147,7 @@ fn member_to_proto(member: &ClusterMember) -> proto::Member {
 fn history_to_proto(history: &[PlacementEntry]) -> proto::SlotHistory {
     let entry = |entry: &PlacementEntry| proto::PlacementEntry {
         from: entry.from.0,
-        after_day: entry.last_day_of_earlier_epochs,
+        after_day: entry.last_day_of_earlier_epochs.0,
         replicas: entry.replicas.iter().map(|node| node.0).collect(),
     };
     proto::SlotHistory {
@@ -170,15 +171,15 @@ fn state_from_proto(state: proto::ClusterState) -> Result<ClusterState, StateFra
         placement: Placement {
             slots: state.placement.into_iter().map(history_from_proto).collect(),
         },
-        oldest_day: state.oldest_day,
+        oldest_day: Date(state.oldest_day),
         trash: Default::default(),
         sealed: Epoch(state.sealed),
         placed_at: state.placed_at,
         transfers: Default::default(),
         level: FeatureLevel(state.level).max(FeatureLevel::FIRST),
         settled_flags: Default::default(),
-        today: Some(state.today).filter(|today| *today > 0),
-        oldest_day_by_space: 0,
+        today: Some(state.today).filter(|today| *today > 0).map(Date),
+        oldest_day_by_space: Date::MIN,
         remote_write_lease: state.duty.map(lease_from_proto).unwrap_or_default(),
         recovery_epoch: Epoch(0),
         rejoined_branches: Default::default(),
@@ -186,11 +187,11 @@ fn state_from_proto(state: proto::ClusterState) -> Result<ClusterState, StateFra
         erasures: Default::default(),
         tenants: tenants_from_proto(&state.tenants).into(),
         tiering: TieringState {
-            bucket_only_before: state.bucket_only_before,
+            bucket_only_before: Date(state.bucket_only_before),
             ..TieringState::default()
         }
         .into(),
-        downsampling: DownsamplingState::with_closed_before(state.closed_before).into(),
+        downsampling: DownsamplingState::with_closed_before(Date(state.closed_before)).into(),
     })
 }
 
@@ -247,7 +248,7 @@ fn member_from_proto(member: proto::Member) -> Result<ClusterMember, StateFrameE
 fn history_from_proto(history: proto::SlotHistory) -> Vec<PlacementEntry> {
     let entry = |entry: proto::PlacementEntry| PlacementEntry {
         from: Epoch(entry.from),
-        last_day_of_earlier_epochs: entry.after_day,
+        last_day_of_earlier_epochs: Date(entry.after_day),
         replicas: entry.replicas.into_iter().map(NodeId).collect(),
         lost: 0,
     };

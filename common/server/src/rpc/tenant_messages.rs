@@ -4,6 +4,7 @@ use super::proto;
 use common_cluster::{
     DailyUsage, NodeTenantUsage, QuotaAction, QuotaVerdict, TenantOverrides, TenantPolicy, TenantRetention, TrashState,
 };
+use common_model::date::Date;
 use common_model::ids::TenantId;
 
 pub(super) fn tenants_to_proto(tenants: &TenantOverrides) -> Vec<proto::TenantDays> {
@@ -12,8 +13,8 @@ pub(super) fn tenants_to_proto(tenants: &TenantOverrides) -> Vec<proto::TenantDa
         retention_days: days.policy.retention_days,
         max_bytes: days.policy.max_bytes,
         drops_oldest_day: days.policy.at_limit == QuotaAction::DropOldestDay,
-        first_day: days.first_day,
-        first_day_in_quota: days.verdict.first_day,
+        first_day: days.first_day.0,
+        first_day_in_quota: days.verdict.first_day.0,
         is_full: days.verdict.is_full,
     };
     tenants.iter().map(message).collect()
@@ -31,10 +32,10 @@ pub(super) fn tenants_from_proto(messages: &[proto::TenantDays]) -> TenantOverri
             },
         },
         verdict: QuotaVerdict {
-            first_day: message.first_day_in_quota,
+            first_day: Date(message.first_day_in_quota),
             is_full: message.is_full,
         },
-        first_day: message.first_day,
+        first_day: Date(message.first_day),
         trash: TrashState::default(),
     };
     let tenants = messages.iter().map(|message| (TenantId(message.tenant), days(message)));
@@ -45,7 +46,7 @@ pub(super) fn tenants_from_proto(messages: &[proto::TenantDays]) -> TenantOverri
 pub fn tenant_usage_to_proto(usage: &NodeTenantUsage) -> proto::StoredResponse {
     let tenants = usage.tenants.iter().map(|(tenant, days)| proto::TenantStock {
         tenant: tenant.0,
-        days: days.keys().copied().collect(),
+        days: days.keys().map(|day| day.0).collect(),
         spans: days.values().map(|day| day.spans).collect(),
         bytes: days.values().map(|day| day.bytes).collect(),
     });
@@ -60,7 +61,10 @@ pub(super) fn tenant_usage_from_proto(message: proto::StoredResponse) -> NodeTen
     let tenant = |entry: proto::TenantStock| {
         let day_usage = entry.spans.into_iter().zip(entry.bytes);
         let day_usage = day_usage.map(|(spans, bytes)| DailyUsage { spans, bytes });
-        (TenantId(entry.tenant), entry.days.into_iter().zip(day_usage).collect())
+        (
+            TenantId(entry.tenant),
+            entry.days.into_iter().map(Date).zip(day_usage).collect(),
+        )
     };
     NodeTenantUsage {
         tenants: message.tenants.into_iter().map(tenant).collect(),
@@ -81,18 +85,18 @@ mod tests {
                 at_limit: QuotaAction::DropOldestDay,
             },
             verdict: QuotaVerdict {
-                first_day: 7,
+                first_day: Date(7),
                 is_full: true,
             },
-            first_day: 9,
+            first_day: Date(9),
             trash: TrashState::default(),
         };
         let tenants = [(TenantId(u64::MAX), days), (TenantId(0), TenantRetention::default())];
         let tenants: TenantOverrides = tenants.into_iter().collect();
         assert_eq!(tenants_from_proto(&tenants_to_proto(&tenants)), tenants);
         let day_usage = [
-            (4, DailyUsage { spans: 1, bytes: 2 }),
-            (6, DailyUsage { spans: 3, bytes: 5 }),
+            (Date(4), DailyUsage { spans: 1, bytes: 2 }),
+            (Date(6), DailyUsage { spans: 3, bytes: 5 }),
         ];
         let usage = NodeTenantUsage {
             tenants: [(TenantId(8), day_usage.into())].into(),

@@ -7,6 +7,7 @@ use super::*;
 use axum::http::HeaderMap;
 use bytes::Bytes;
 use common_cluster::*;
+use common_model::date::Date;
 use common_model::ids::{Epoch, RequestId, TenantId};
 use common_plan::contract::{QueryContext, QueryError, QueryMemoryPool, WriteError};
 use common_plan::query::{QueryPlan, QueryResult};
@@ -256,7 +257,7 @@ prop_compose! {
     ) -> ClusterState {
         let entry = |(from, replicas): (u32, Vec<u64>)| PlacementEntry {
             from: Epoch(from),
-            last_day_of_earlier_epochs: from / 3,
+            last_day_of_earlier_epochs: Date(from / 3),
             lost: 0,
             replicas: replicas.into_iter().map(NodeId).collect(),
         };
@@ -267,9 +268,9 @@ prop_compose! {
             placement: Placement {
                 slots: placement.into_iter().map(|history| history.into_iter().map(entry).collect()).collect(),
             },
-            oldest_day,
+            oldest_day: Date(oldest_day),
             sealed: Epoch(oldest_day / 2),
-            today: (oldest_day % 2 == 1).then_some(oldest_day),
+            today: (oldest_day % 2 == 1).then_some(Date(oldest_day)),
             placed_at: u64::from(oldest_day) + 1,
             remote_write_lease: RemoteWriteLease { holder: u64::MAX, beat: oldest_day.into(), until: 7 },
             ..ClusterState::new(
@@ -366,7 +367,7 @@ fn message_encoding_matches_earlier_releases() {
     check("write", &frames[0]);
     let pull = SpanPullRequest {
         extent: extent.clone(),
-        scope: common_cluster::PullScope::Day(20_000),
+        scope: common_cluster::PullScope::Day(Date(20_000)),
         version: 9,
     };
     check("pull", &pull_frames::request_to_proto(&pull));

@@ -21,16 +21,16 @@ mod long {
     }
 
     /// Returns the span objects of a partition in the cluster's own folder.
-    fn objects(cluster: &Cluster, bucket: &Path, day: u32) -> Vec<PathBuf> {
+    fn objects(cluster: &Cluster, bucket: &Path, day: Date) -> Vec<PathBuf> {
         let folder = tiering_report(cluster).folder.unwrap_or_default();
-        let entries = std::fs::read_dir(bucket.join(folder).join(Date(day).to_string()));
+        let entries = std::fs::read_dir(bucket.join(folder).join(day.to_string()));
         let paths = entries.into_iter().flatten().flatten().map(|entry| entry.path());
         paths
             .filter(|path| path.extension() == Some("spans".as_ref()))
             .collect()
     }
 
-    fn wait_for_single_variant(cluster: &Cluster, bucket: &Path, day: u32) {
+    fn wait_for_single_variant(cluster: &Cluster, bucket: &Path, day: Date) {
         cluster.wait("the bucket has one edition and nothing else", || {
             let objects = objects(cluster, bucket, day).into_iter();
             let stored: u64 = objects.filter_map(|path| Some(path.metadata().ok()?.len())).sum();
@@ -136,7 +136,7 @@ mod long {
         assert!(!before.is_empty() && before.iter().all(|path| path.exists()));
         fixture.wait_for(&cluster, &[]);
 
-        let date = Date(fixture.first_day).to_string();
+        let date = fixture.first_day.to_string();
         let spans = tiering_report(&cluster).days[&fixture.first_day].spans;
         std::fs::remove_file(&before[0]).unwrap();
         let preview = vtctl(&["repair", "bucket", &date, "--addr", &addr], &[]);

@@ -3,7 +3,6 @@
 
 use super::*;
 use common_cluster::DownsamplingStage;
-use common_model::date::Date;
 use tests::vtctl::{vtctl, vtctl_json};
 
 const DEFAULT_TRASH_SECONDS: u64 = 12 * 3_600;
@@ -33,7 +32,7 @@ fn a_short_trash_period_on_one_node_does_not_end_undo_and_undone_partitions_reop
     }
 
     let addr = cluster.storage[0].http_addr().to_string();
-    let first = Date(fixture.first_day).to_string();
+    let first = fixture.first_day.to_string();
     let reopen = ["reopen", &first, "--yes", "--addr", &addr];
     let rejected = vtctl(&reopen, &[]);
     assert!(rejected.stderr.contains("vtctl downsampling undo"), "{rejected:?}");
@@ -41,7 +40,7 @@ fn a_short_trash_period_on_one_node_does_not_end_undo_and_undone_partitions_reop
     cluster.wait("all partitions are downsampled", || {
         report(&cluster.storage[0]).is_some_and(|report| report.downsampling.days.len() == 3)
     });
-    for day in fixture.first_day..fixture.first_day + 3 {
+    for day in fixture.first_day.until(fixture.first_day + 3) {
         send_admin_request(&cluster, &DownsamplingRequest::Undo { day });
     }
     vtctl_json(&reopen);

@@ -3,7 +3,6 @@
 
 use super::*;
 use common_cluster::DownsamplingStage;
-use common_model::date::Date;
 use std::time::{Duration, Instant};
 use tests::backup::{copy_dir, copy_snapshots};
 use tests::process::{ServerBinary, ServerOptions, TEST_TIMEOUT};
@@ -96,7 +95,7 @@ fn a_cluster_takes_over_the_downsampled_partitions_of_a_standalone_node() {
     let set = run_downsampling(&["set", "--force", file.to_str().unwrap()]);
     assert!(set.status.success(), "{set:?}");
     let deadline = Instant::now() + TEST_TIMEOUT;
-    while !run_downsampling(&["confirm", &Date(first + 1).to_string()])
+    while !run_downsampling(&["confirm", &(first + 1).to_string()])
         .status
         .success()
     {

@@ -10,9 +10,10 @@ use common_cluster::{
     DownsamplingAdmin as _, DownsamplingReport, DownsamplingRequest, ReplicaWrite, RequestPart, RetentionRule,
     RetentionRules, Slot, StorageNode as _,
 };
+use common_model::date::Date;
 use common_model::ids::{RequestId, TenantId, TraceId};
 use common_model::span::weight::is_in_sample;
-use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::traces::SummariesQuery;
 use common_plan::query::{Column, QueryPlan, QueryShape, SpanField, SpanFilter, TraceOrder};
 use common_server::rpc::{NodeCredentials, SharedSecret, StorageNodeClient};
@@ -34,7 +35,7 @@ type VisibleTraces = BTreeMap<u64, (usize, u32)>;
 /// Traces of three spans each, spread over two days. Every tenth trace has failed, and every 25th continues into the
 /// next day.
 struct DownsamplingFixture {
-    first_day: u32,
+    first_day: Date,
     erased_trace: Option<u64>,
 }
 
@@ -43,7 +44,7 @@ fn trace_id(trace: u64) -> TraceId {
 }
 
 impl DownsamplingFixture {
-    fn day_of(&self, trace: u64) -> u32 {
+    fn day_of(&self, trace: u64) -> Date {
         self.first_day + u32::from(trace % 4 >= 2)
     }
 
@@ -55,7 +56,7 @@ impl DownsamplingFixture {
     fn request_for_service(&self, service: &str, traces: impl Iterator<Item = u64>) -> Vec<u8> {
         let span = |(trace, number): (u64, u64)| {
             let day = self.day_of(trace) + u32::from(number == 2 && trace % 25 == 1);
-            let start = u64::from(day) * NANOS_PER_DAY + trace * 1_000 + number;
+            let start = day.start().0 + trace * 1_000 + number;
             Span {
                 trace_id: trace_id(trace).0.into(),
                 span_id: (number + 1).to_be_bytes().into(),
@@ -82,7 +83,7 @@ impl DownsamplingFixture {
     }
 
     /// Returns the traces that are visible when the given days are downsampled.
-    fn expected(&self, downsampled_days: &[u32]) -> VisibleTraces {
+    fn expected(&self, downsampled_days: &[Date]) -> VisibleTraces {
         let weight = |trace: u64| {
             let is_always_kept =
                 trace.is_multiple_of(10) || trace % 25 == 1 || !downsampled_days.contains(&self.day_of(trace));
@@ -113,7 +114,7 @@ impl DownsamplingFixture {
         Some(visible)
     }
 
-    fn wait_for(&self, cluster: &Cluster, downsampled_days: &[u32]) {
+    fn wait_for(&self, cluster: &Cluster, downsampled_days: &[Date]) {
         cluster.wait("the editions are shown", || {
             self.check(cluster) == Some(self.expected(downsampled_days))
         });
@@ -179,7 +180,7 @@ fn report(node: &Server) -> Option<DownsamplingReport> {
 }
 
 /// Waits until all nodes store exactly these variants of a partition, given as `(full, downsampled)`.
-fn wait_for_variants(cluster: &Cluster, day: u32, variants: (bool, bool)) {
+fn wait_for_variants(cluster: &Cluster, day: Date, variants: (bool, bool)) {
     let has_variants = |report: DownsamplingReport| {
         let stored = report.days.get(&day).copied().unwrap_or_default();
         (stored.full.spans > 0, stored.downsampled.spans > 0) == variants

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::under_load;
 use common_model::date::Date;
-use common_model::time::{NANOS_PER_DAY, UnixNanos};
+use common_model::time::UnixNanos;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -40,16 +40,16 @@ rest = { full = "2d", one_in = 3 }
 
 /// The day on which the state was written.
 #[derive(Clone, Copy, Serialize, Deserialize)]
-struct RecordingDay(u32);
+struct RecordingDay(Date);
 
 impl RecordingDay {
     fn date(self, age: u32) -> String {
-        Date(self.0 - age).to_string()
+        (self.0 - age).to_string()
     }
 
     /// Returns the start time of the spans of a partition, in nanoseconds.
     fn start(self, age: u32) -> u64 {
-        u64::from(self.0 - age) * NANOS_PER_DAY
+        (self.0 - age).start().0
     }
 
     /// Returns the id that [`request`] gives to a trace of the first tenant.

@@ -11,7 +11,7 @@ mod unreadable;
 
 use super::secret::PlantedSecret;
 use common_model::date::Date;
-use common_model::time::{NANOS_PER_DAY, UnixNanos};
+use common_model::time::UnixNanos;
 use opentelemetry_proto::tonic::common::v1::any_value::Value as Otlp;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use prost::Message as _;
@@ -52,7 +52,7 @@ fn ensure(condition: bool, context: impl std::fmt::Debug) -> Result<(), String> 
 /// Test traces and a bucket directory. Each trace has a client span and two server spans. In every fifth trace,
 /// midnight falls between the client span and the server spans.
 struct TieringFixture {
-    today: u32,
+    today: Date,
     /// Long enough that no codec gains anything by compressing the page that contains it.
     secret: PlantedSecret,
     bucket: TempDir,
@@ -78,7 +78,7 @@ impl TieringFixture {
     fn span(&self, trace: u32, number: u32) -> Span {
         let age = trace / TRACES_PER_DAY;
         let day = self.today - age + u32::from(number > 0 && age > 0 && trace.is_multiple_of(5));
-        let start = u64::from(day) * NANOS_PER_DAY + u64::from(trace * 1_000 + number * 100);
+        let start = day.start().0 + u64::from(trace * 1_000 + number * 100);
         let secret = ((trace, number) == (LEAKY_TRACE, 1))
             .then(|| attribute("password", Otlp::BytesValue(self.secret.0.clone())));
         Span {
@@ -115,7 +115,7 @@ impl TieringFixture {
 
     /// Returns the time range, in seconds, from the start of the day of this age to the end of today.
     fn range_since(&self, age: u32) -> (u64, u64) {
-        let seconds = |day: u32| u64::from(day) * 86_400;
+        let seconds = |day: Date| day.start().0 / 1_000_000_000;
         (seconds(self.today - age), seconds(self.today + 1))
     }
 
@@ -185,7 +185,7 @@ impl TieringFixture {
             let (_, report) = node.try_get("/cluster/bucket").ok_or("no answer")?;
             let report: Value = serde_json::from_str(&report).unwrap();
             let days = report["days"].as_array().cloned().unwrap_or_default();
-            let date = Date(self.today - 4).to_string();
+            let date = (self.today - 4).to_string();
             let is_evicted = days.iter().any(|day| day["day"] == *date && day["on_disks"] == false);
             ensure(is_evicted && report["days_waiting"] == 0, &report)?;
             // At most the rows of the three newest partitions with spans, plus those of traces that began the day

@@ -50,7 +50,7 @@ fn move_query_erase_and_expire(
     s3.download(PREFIX, fixture.bucket.path());
     assert_eq!(fixture.secret.files_in(fixture.bucket.path()), [] as [PathBuf; 0]);
 
-    let oldest = format!("/{}/", Date(fixture.today - AGES[0]));
+    let oldest = format!("/{}/", fixture.today - AGES[0]);
     let has_oldest = || s3.keys().iter().any(|key| key.contains(&oldest));
     assert!(has_oldest());
     run_admin_command(&storage[0], "settings retention=6d");

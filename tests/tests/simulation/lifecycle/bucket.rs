@@ -71,7 +71,7 @@ impl BucketFolder {
     }
 
     /// Returns the days that are completely tiered: they have the record through which another cluster can read them.
-    pub fn recorded_days(&self) -> Vec<u32> {
+    pub fn recorded_days(&self) -> Vec<Date> {
         // An aborted attempt leaves a record that names no manifest.
         let names_manifest = |record: Vec<u8>| String::from_utf8_lossy(&record).contains(".manifest");
         let is_record =
@@ -79,7 +79,7 @@ impl BucketFolder {
         let recorded = self
             .partitions()
             .filter(|(_, folder)| entries(folder).iter().any(is_record));
-        recorded.map(|(date, _)| date.0).collect()
+        recorded.map(|(date, _)| date).collect()
     }
 
     /// Finds an object that holds the marker of one of these traces, and returns it with that trace.

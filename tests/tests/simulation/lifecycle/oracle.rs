@@ -3,6 +3,7 @@
 
 use super::plan::INITIAL_DAYS;
 use super::traces::{SPANS, Trace};
+use common_model::date::Date;
 use common_model::span::weight::is_in_sample;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -67,11 +68,11 @@ pub struct Oracle {
     pub policy: LifecyclePolicy,
     pub traces: BTreeMap<u128, TraceState>,
     /// Partitions of which a restore may have merged the backup's full copy with the bucket's downsampled one
-    pub merged_days: BTreeSet<u32>,
+    pub merged_days: BTreeSet<Date>,
     one_in: u32,
     /// The day on which the run began, and today. A run may cross midnight, and the cluster may count ages from either
     /// day
-    today: RangeInclusive<u32>,
+    today: RangeInclusive<Date>,
 }
 
 impl LifecyclePolicy {
@@ -86,7 +87,7 @@ impl LifecyclePolicy {
 }
 
 impl Oracle {
-    pub fn new(today: u32, one_in: u32, after_days: Option<u32>) -> Self {
+    pub fn new(today: Date, one_in: u32, after_days: Option<u32>) -> Self {
         Self {
             policy: LifecyclePolicy {
                 full_days: None,
@@ -100,7 +101,7 @@ impl Oracle {
         }
     }
 
-    pub fn first_day_of_run(&self) -> u32 {
+    pub fn first_day_of_run(&self) -> Date {
         *self.today.start()
     }
 
@@ -118,8 +119,8 @@ impl Oracle {
 
     /// True if the partition may be read-only or expired. Its spans may then be rejected, and for some seconds also
     /// dropped silently.
-    pub fn may_reject(&self, tenant: u32, day: u32) -> bool {
-        let age = self.today.end() - day;
+    pub fn may_reject(&self, tenant: u32, day: Date) -> bool {
+        let age = self.today.end().days_since(day);
         self.policy.full_days.is_some_and(|full_days| age >= full_days)
             || self.policy.after_days.is_some_and(|after_days| age > after_days)
             || age > self.policy.visible_ages(tenant).0
@@ -129,23 +130,23 @@ impl Oracle {
 
     /// Applies the policy to all traces. Call it after a response has arrived and before it is checked: midnight may
     /// have passed.
-    pub fn advance(&mut self, today: u32) {
+    pub fn advance(&mut self, today: Date) {
         self.today = *self.today.start()..=today;
         let first_today = *self.today.start();
         for state in self.traces.values_mut() {
             let (must_be_visible, may_be_visible) = self.policy.visible_ages(state.trace.tenant);
             for (span, expiry) in SPANS.into_iter().zip(&mut state.expiry) {
                 let day = state.trace.day_of_span(span);
-                if first_today - day > may_be_visible {
+                if first_today.days_since(day) > may_be_visible {
                     expiry.raise(RemovalProgress::Pending);
-                } else if today - day > must_be_visible {
+                } else if today.days_since(day) > must_be_visible {
                     expiry.raise(RemovalProgress::Possible);
                 }
             }
             let Some(full_days) = self.policy.full_days else {
                 continue;
             };
-            let ages = first_today - state.trace.day..=today - state.trace.day;
+            let ages = first_today.days_since(state.trace.day)..=today.days_since(state.trace.day);
             // If the newest partition in the bucket has moved there in full, it is downsampled only after the next one
             // has moved.
             let is_newest_in_bucket = self.policy.after_days.is_some_and(|days| ages.contains(&(days + 1)));
@@ -295,7 +296,7 @@ impl Oracle {
     }
 
     pub fn describe(&self, state: &TraceState) -> String {
-        let age = self.today.start() - state.trace.day;
+        let age = self.today.start().days_since(state.trace.day);
         format!("trace {}, age {age}: {state:?}", state.trace.trace_id())
     }
 }
@@ -308,7 +309,7 @@ impl RemovalProgress {
 
 #[test]
 fn the_oracle_rejects_lost_duplicated_and_resurrected_spans() {
-    let today = 20_000;
+    let today = Date(20_000);
     let mut oracle = Oracle::new(today, 2, None);
     let mut trace = Trace::random(&mut crate::rng::SimRng::new(1, 0), 1, 7, today - 4);
     trace.failed = false;

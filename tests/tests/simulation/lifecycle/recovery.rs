@@ -20,9 +20,9 @@ pub struct Backup {
     /// True if the snapshots are certain to name the cluster's folder in the bucket.
     knows_folder: bool,
     /// Partitions that had left the disks before the backup began
-    only_in_bucket: BTreeSet<u32>,
+    only_in_bucket: BTreeSet<Date>,
     /// Partitions that were in the bucket when the backup had ended. The snapshots hold all others
-    maybe_in_bucket: BTreeSet<u32>,
+    maybe_in_bucket: BTreeSet<Date>,
 }
 
 /// `/cluster/bucket` of every storage node. A follower may lag behind the others.
@@ -35,9 +35,9 @@ fn bucket_reports(deployment: &Deployment) -> Vec<Value> {
     })
 }
 
-fn days_in(reports: &[Value], filter: impl Fn(&Value) -> bool) -> BTreeSet<u32> {
+fn days_in(reports: &[Value], filter: impl Fn(&Value) -> bool) -> BTreeSet<Date> {
     let days = reports.iter().filter_map(|report| report["days"].as_array()).flatten();
-    let parse = |day: &Value| day["day"].as_str().expect("a day").parse::<Date>().expect("a date").0;
+    let parse = |day: &Value| day["day"].as_str().expect("a day").parse::<Date>().expect("a date");
     days.filter(|day| filter(day)).map(parse).collect()
 }
 

@@ -7,6 +7,7 @@ use super::plan::{AGES, INITIAL_DAYS, ScenarioPlan, Step, TENANTS, all_users};
 use super::recovery::Backup;
 use super::traces::{SPANS, Trace, export_request, retention_rules, user_filter};
 use crate::rng::SimRng;
+use common_model::date::Date;
 use common_model::time::UnixNanos;
 use serde_json::{Value, json};
 use std::time::Instant;
@@ -83,7 +84,7 @@ pub fn run(seed: u64) -> String {
     format!("{:.0?}, {:?}", scenario.journal.started.elapsed(), scenario.statistics)
 }
 
-fn today() -> u32 {
+fn today() -> Date {
     UnixNanos::now().day()
 }
 

@@ -1,8 +1,8 @@
 //! The traces that a run sends.
 
 use crate::rng::SimRng;
+use common_model::date::Date;
 use common_model::ids::TraceId;
-use common_model::time::NANOS_PER_DAY;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use prost::Message as _;
@@ -16,8 +16,7 @@ pub struct Trace {
     pub id: u128,
     pub tenant: u32,
     pub user: u32,
-    /// Days since 1970
-    pub day: u32,
+    pub day: Date,
     /// Its last span starts on the next day
     pub crosses_midnight: bool,
     /// True if the trace matches the retention rule that keeps failed traces.
@@ -42,7 +41,7 @@ pub fn export_request(traces: &[Trace]) -> Vec<u8> {
 }
 
 impl Trace {
-    pub fn random(rng: &mut SimRng, tenant: u32, user: u32, day: u32) -> Self {
+    pub fn random(rng: &mut SimRng, tenant: u32, user: u32, day: Date) -> Self {
         Self {
             id: u128::from(rng.next()),
             tenant,
@@ -57,7 +56,7 @@ impl Trace {
         TraceId(self.id.to_be_bytes())
     }
 
-    pub fn day_of_span(&self, span: u64) -> u32 {
+    pub fn day_of_span(&self, span: u64) -> Date {
         self.day + u32::from(self.crosses_midnight && span == SPANS[2])
     }
 
@@ -69,7 +68,7 @@ impl Trace {
     }
 
     fn span(&self, span: u64) -> Span {
-        let start = u64::from(self.day_of_span(span)) * NANOS_PER_DAY + span * 1_000;
+        let start = self.day_of_span(span).start().0 + span * 1_000;
         let name = if self.failed && span == SPANS[1] {
             "failed"
         } else {

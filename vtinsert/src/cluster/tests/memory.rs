@@ -5,6 +5,7 @@ use common_cluster::{
     ClusterId, ClusterSettings, ClusterState, ClusterView, Incarnation, NewMember, NodeId, NodeQuery,
     NodeResponseStream, Placement, PlacementEntry, ReplicaWrite, Slot, SlotSet, StaleMarker, StorageNode,
 };
+use common_model::date::Date;
 use common_model::ids::{Epoch, RequestId, TraceId};
 use common_plan::contract::{QueryContext, QueryError, WriteError};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
@@ -125,7 +126,7 @@ impl MemoryCluster {
                 history.push(PlacementEntry {
                     from: epoch,
                     replicas,
-                    last_day_of_earlier_epochs: 0,
+                    last_day_of_earlier_epochs: Date::MIN,
                     lost: 0,
                 });
             }

@@ -115,7 +115,7 @@ impl DownsamplingClient {
     async fn downsampling_state(&self) -> Option<Arc<DownsamplingState>> {
         // Only read-only partitions are downsampled, and the local cluster state shows whether there are any.
         if let DownsamplingStores::Cluster(view) = &self.stores
-            && view.state()?.downsampling.closed_before() == 0
+            && view.state()?.downsampling.closed_before() == Date::MIN
         {
             return None;
         }
@@ -148,9 +148,8 @@ fn explain_downsampling(state: &DownsamplingState, trace: TraceId) -> Option<Str
         one_in => format!(" and a sample of 1 in {one_in}, which does not include this id"),
     };
     Some(format!(
-        "if the trace is from {} or earlier, downsampling may have deleted it: those partitions keep only traces that match a retention \
-         rule{sample_clause}",
-        Date(*day)
+        "if the trace is from {day} or earlier, downsampling may have deleted it: those partitions keep only traces that match a retention \
+         rule{sample_clause}"
     ))
 }
 
@@ -173,9 +172,9 @@ mod tests {
         let sampled = ids.find(|id| is_in_sample(id, 4)).unwrap();
         let other = ids.find(|id| !is_in_sample(id, 4)).unwrap();
         let mut state = DownsamplingState::default();
-        state.days.insert(20_808, day(DownsamplingStage::Undone));
+        state.days.insert(Date(20_808), day(DownsamplingStage::Undone));
         assert_eq!(explain_downsampling(&state, other), None);
-        state.days.insert(20_807, day(DownsamplingStage::Final));
+        state.days.insert(Date(20_807), day(DownsamplingStage::Final));
         assert!(
             explain_downsampling(&state, other)
                 .unwrap()

@@ -2,6 +2,7 @@
 
 use super::query::{LeafQuery, TraceIndex};
 use crate::store::StoreView;
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::otlp::ResourceCache;
 use common_model::time::TimeRange;
@@ -12,7 +13,7 @@ use vtstorage_format::block::StoredBlock;
 
 /// The partitions before `first_local_day`, which a query reads from object storage instead of the local store.
 pub struct ColdPartitions {
-    pub first_local_day: u32,
+    pub first_local_day: Date,
     /// Sorted by id. A lookup by trace id needs only the blocks that `index` returns.
     pub blocks: Vec<Arc<StoredBlock>>,
     pub index: Arc<dyn TraceIndex>,
@@ -38,7 +39,7 @@ impl ColdPartitions {
 
 /// Combines the local trace index with the index of the cold partitions.
 struct TieredTraceIndex {
-    first_local_day: u32,
+    first_local_day: Date,
     local_view: StoreView,
     local: Arc<dyn TraceIndex>,
     cold: Arc<dyn TraceIndex>,

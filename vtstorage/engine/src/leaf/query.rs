@@ -4,7 +4,6 @@ use super::extent::ExtentFilter;
 use super::filter::{FieldBound, RowFilter};
 use crate::store::{HeadBatch, StoreView, UsageMeter};
 use common_cluster::{Extent, SlotSet};
-use common_model::date::Date;
 use common_model::ids::{Epoch, TenantId};
 use common_model::otlp::ResourceCache;
 use common_model::time::{TimeRange, UnixNanos};
@@ -350,7 +349,7 @@ impl LeafQuery {
         metrics::counter!("vt_unreadable_blocks_total").increment(1);
         tracing::error!(
             error = %error,
-            day = %Date(block.day),
+            day = %block.day,
             block = block.id.0,
             "cannot read a block; the query result omits its spans"
         );

@@ -5,6 +5,7 @@ mod filters;
 pub(crate) use filters::{filter, single_column};
 
 use bytes::Bytes;
+use common_model::date::Date;
 use common_model::ids::{Epoch, SpanId, TenantId, TraceId};
 use common_model::otlp::encode::protobuf;
 use common_model::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
@@ -66,7 +67,7 @@ pub(crate) fn other_tenant_batch() -> SpanBatch {
 struct InMemoryChunks(HashMap<ChunkId, Bytes>, PageCache);
 
 impl ChunkSource for InMemoryChunks {
-    fn chunk(&self, _: u32, block: BlockId, chunk: ChunkId, _: CachePolicy) -> Result<Bytes, StorageError> {
+    fn chunk(&self, _: Date, block: BlockId, chunk: ChunkId, _: CachePolicy) -> Result<Bytes, StorageError> {
         let missing = || StorageError::MissingChunk {
             block: block.0,
             chunk: chunk.to_string(),

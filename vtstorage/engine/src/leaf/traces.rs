@@ -5,6 +5,7 @@ use super::OWNED_SPAN_SIZE_FACTOR;
 use super::fanout;
 use super::query::LeafQuery;
 use super::stream::LeafResultSender;
+use common_model::date::Date;
 use common_model::ids::TraceId;
 use common_model::otlp::ResourceCache;
 use common_model::span::{Span, Trace};
@@ -207,7 +208,7 @@ fn plan_block_fetches(
     ids: &[TraceId],
     scope: TraceFetchScope,
 ) -> Result<Vec<BlockFetch>, StorageError> {
-    let mut blocks: BTreeMap<(u32, BlockId), BlockFetch> = BTreeMap::new();
+    let mut blocks: BTreeMap<(Date, BlockId), BlockFetch> = BTreeMap::new();
     let hashes: Vec<u64> = ids.iter().map(TraceId::hash).collect();
     let found = query.index.blocks_of_traces(&query.view, query.tenant(), &hashes)?;
     for ((trace_index, id), found) in ids.iter().enumerate().zip(found) {

@@ -14,6 +14,7 @@ use crate::store::disk::{families, keys};
 use crate::store::memory::heads::{HeadManager, SealedHead};
 use crate::store::memory::view::PartitionMap;
 use crate::store::setup::failpoint::Failpoint;
+use common_model::date::Date;
 use rocksdb::WriteBatch;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -185,7 +186,7 @@ impl Flusher {
         blocks: Vec<EncodedBlock>,
         new: &mut Vec<NewBlock>,
     ) -> Result<(), StorageError> {
-        let mut by_day: BTreeMap<u32, Vec<EncodedBlock>> = BTreeMap::new();
+        let mut by_day: BTreeMap<Date, Vec<EncodedBlock>> = BTreeMap::new();
         for block in blocks {
             by_day.entry(block.day).or_default().push(block);
         }

@@ -12,7 +12,6 @@ use crate::store::disk::partition::Partition;
 use crate::store::disk_monitor::DiskMonitor;
 use crate::store::memory::heads::HeadManager;
 use crate::store::memory::view::PartitionView;
-use common_model::date::Date;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use vtstorage_disk::error::StorageError;
@@ -98,7 +97,7 @@ impl Merger {
         let found_corruption =
             outcome.as_ref().is_err_and(StorageError::is_corruption) && self.check_merge_inputs(task);
         if let (Err(e), false) = (&outcome, found_corruption) {
-            tracing::error!(error = %e, day = %Date(task.day), "cannot merge small blocks; they stay as they are");
+            tracing::error!(error = %e, day = %task.day, "cannot merge small blocks; they stay as they are");
             self.context.counters.merge_failures.increment();
         }
         // A merge that failed only for lack of space can be retried later.
@@ -200,7 +199,7 @@ impl Merger {
         }
         self.context.counters.merges.increment();
         self.context.counters.merged_rows.add(rows);
-        tracing::debug!(day = %Date(task.day), inputs = inputs.len(), rows, took = ?started.elapsed(), "merged blocks");
+        tracing::debug!(day = %task.day, inputs = inputs.len(), rows, took = ?started.elapsed(), "merged blocks");
         Ok(())
     }
 }

@@ -15,6 +15,7 @@ use crate::store::setup::config::{StorageConfig, WalSync};
 use crate::store::setup::environment::StoreEnvironment;
 use bytes::Bytes;
 use clap::Parser;
+use common_model::date::Date;
 use common_model::ids::{RequestId, SpanId, TenantId, TraceId};
 use common_model::time::TimeRange;
 use common_plan::contract::{BatchWrite, SpanSink, WriteError};
@@ -235,7 +236,7 @@ pub fn assert_consistent(engine: &Engine) {
 }
 
 /// Quarantines one visible block of a day, as the scrubber does with an unreadable block.
-pub async fn quarantine_one_block(engine: &Engine, day: u32) {
+pub async fn quarantine_one_block(engine: &Engine, day: Date) {
     // Merge first, so that no merge replaces the block in the meantime.
     engine.force_merge().await.unwrap();
     let block = engine.view().blocks().find(|block| block.day == day).unwrap().clone();

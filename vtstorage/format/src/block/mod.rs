@@ -35,6 +35,7 @@ pub use write::{encode, encode_excluding};
 
 use crate::batch::SpanBatch;
 use bytes::Bytes;
+use common_model::date::Date;
 use common_model::ids::{Epoch, TenantId};
 use std::collections::HashMap;
 use std::fmt;
@@ -69,13 +70,18 @@ pub enum CachePolicy {
 /// The storage that a block's chunks are read from.
 pub trait ChunkSource: Send + Sync + 'static {
     /// Reads one chunk.
-    fn chunk(&self, day: u32, block: BlockId, chunk: ChunkId, cache_policy: CachePolicy)
-    -> Result<Bytes, StorageError>;
+    fn chunk(
+        &self,
+        day: Date,
+        block: BlockId,
+        chunk: ChunkId,
+        cache_policy: CachePolicy,
+    ) -> Result<Bytes, StorageError>;
 
     /// Reads several chunks of a block in the order of `chunk_ids`, which must be ascending.
     fn chunks(
         &self,
-        day: u32,
+        day: Date,
         block: BlockId,
         chunk_ids: &[ChunkId],
         cache_policy: CachePolicy,
@@ -87,15 +93,15 @@ pub trait ChunkSource: Send + Sync + 'static {
     }
 
     /// Reads the header of a block.
-    fn header(&self, day: u32, block: BlockId) -> Result<Arc<BlockHeader>, StorageError> {
+    fn header(&self, day: Date, block: BlockId) -> Result<Arc<BlockHeader>, StorageError> {
         Err(StorageError::MissingChunk {
             block: block.0,
-            chunk: format!("header, day {day}"),
+            chunk: format!("header, day {}", day.0),
         })
     }
 
     /// Returns the block's stored usage record, if it exists and is readable.
-    fn usage_record(&self, _day: u32, _block: BlockId) -> Option<Vec<u8>> {
+    fn usage_record(&self, _day: Date, _block: BlockId) -> Option<Vec<u8>> {
         None
     }
 
@@ -115,7 +121,7 @@ impl MemoryChunks {
 }
 
 impl ChunkSource for MemoryChunks {
-    fn chunk(&self, _: u32, block: BlockId, chunk: ChunkId, _: CachePolicy) -> Result<Bytes, StorageError> {
+    fn chunk(&self, _: Date, block: BlockId, chunk: ChunkId, _: CachePolicy) -> Result<Bytes, StorageError> {
         let missing = || StorageError::MissingChunk {
             block: block.0,
             chunk: chunk.to_string(),
@@ -139,8 +145,8 @@ pub struct CatalogEntry {
 /// An encoded block that is ready to be stored. It is committed atomically.
 #[derive(Clone, Debug)]
 pub struct EncodedBlock {
-    /// The day on which all its spans start, in days since 1970-01-01.
-    pub day: u32,
+    /// The day on which all its spans start.
+    pub day: Date,
     pub header: BlockHeader,
     pub chunks: Vec<(ChunkId, Vec<u8>)>,
     /// The tenant and trace hash of each trace, in ascending order.
@@ -183,7 +189,7 @@ const WARMUP_ROWS: u32 = 256;
 #[derive(Clone)]
 pub struct Block {
     pub id: BlockId,
-    pub day: u32,
+    pub day: Date,
     pub header: Arc<BlockHeader>,
     pub chunks: Arc<dyn ChunkSource>,
 }

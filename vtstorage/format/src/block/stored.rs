@@ -6,6 +6,7 @@ use crate::block::usage::SpanUsage;
 use crate::block::usage_items::column_bytes;
 use crate::block::{Block, BlockHeader, BlockId, ChunkSource};
 use crate::rows::SupersededRows;
+use common_model::date::Date;
 use common_model::ids::{Epoch, TenantId};
 use std::any::Any;
 use std::fmt;
@@ -58,7 +59,7 @@ impl BlockSummary {
 /// A block as referenced by a view. Its header is loaded on demand.
 pub struct StoredBlock {
     pub id: BlockId,
-    pub day: u32,
+    pub day: Date,
     pub summary: BlockSummary,
     pub superseded: Arc<SupersededRows>,
     chunks: Arc<dyn ChunkSource>,
@@ -78,12 +79,12 @@ impl fmt::Debug for StoredBlock {
 
 impl StoredBlock {
     /// Creates a block whose header can be reloaded from `chunks`.
-    pub fn new(id: BlockId, day: u32, header: &BlockHeader, chunks: Arc<dyn ChunkSource>) -> Self {
+    pub fn new(id: BlockId, day: Date, header: &BlockHeader, chunks: Arc<dyn ChunkSource>) -> Self {
         Self::from_summary(id, day, BlockSummary::from_header(header), chunks)
     }
 
     /// Like `new`, for callers that have only the summary.
-    pub fn from_summary(id: BlockId, day: u32, summary: BlockSummary, chunks: Arc<dyn ChunkSource>) -> Self {
+    pub fn from_summary(id: BlockId, day: Date, summary: BlockSummary, chunks: Arc<dyn ChunkSource>) -> Self {
         Self {
             id,
             day,

@@ -1,6 +1,7 @@
 //! Spans that are derived from numbers, so that a test can predict their content.
 
 use bytes::Bytes;
+use common_model::date::Date;
 use common_model::ids::{SpanId, TraceId};
 use common_model::span::Span;
 use common_model::time::{NANOS_PER_DAY, UnixNanos};
@@ -12,11 +13,11 @@ use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span as O
 use prost::Message;
 
 /// The current day in tests.
-pub const TODAY: u32 = 20_777;
+pub const TODAY: Date = Date(20_777);
 
 /// Noon of [`TODAY`].
 pub fn noon() -> UnixNanos {
-    UnixNanos(u64::from(TODAY) * NANOS_PER_DAY + NANOS_PER_DAY / 2)
+    UnixNanos(TODAY.start().0 + NANOS_PER_DAY / 2)
 }
 
 /// A span to write. Its ids and name are derived from these numbers.

@@ -4,6 +4,7 @@ use super::{FORMAT, ObjectPiece};
 use crate::error::BucketError;
 use crate::{COLD_EPOCH, paths};
 use common_cluster::SlotSet;
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::time::{TimeRange, UnixNanos};
 use serde::de::DeserializeOwned;
@@ -18,8 +19,7 @@ const PARTITION_RECORD_MAGIC: [u8; 4] = *b"vtdy";
 /// Identifies a run: some slots of one partition in a bucket. A run is immutable.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RunDescriptor {
-    /// Days since 1970-01-01.
-    pub day: u32,
+    pub day: Date,
     /// Name of the run's manifest in the bucket.
     pub manifest: String,
     /// Checksum of the manifest, which contains the checksums of everything else.
@@ -39,7 +39,7 @@ impl RunDescriptor {
 /// Lists the slots and objects of a run.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub(crate) struct RunManifest {
-    pub(crate) day: u32,
+    pub(crate) day: Date,
     /// Total number of slots in the cluster.
     pub(crate) slot_count: u16,
     pub(crate) slots: SlotSet,

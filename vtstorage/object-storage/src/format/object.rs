@@ -5,6 +5,7 @@ use super::{
 };
 use crate::error::BucketError;
 use bytes::Bytes;
+use common_model::date::Date;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{
@@ -25,7 +26,7 @@ fn object_header() -> Vec<u8> {
 struct InMemoryStreams(StreamList, Vec<Bytes>);
 
 impl ChunkSource for InMemoryStreams {
-    fn chunk(&self, _day: u32, block: BlockId, chunk: ChunkId, _caching: CachePolicy) -> Result<Bytes, StorageError> {
+    fn chunk(&self, _day: Date, block: BlockId, chunk: ChunkId, _caching: CachePolicy) -> Result<Bytes, StorageError> {
         let stream = self.0.index_of(chunk.stream).and_then(|index| self.1.get(index));
         copy_chunk(stream.map_or(&[], |stream| stream), block, chunk)
     }
@@ -33,7 +34,7 @@ impl ChunkSource for InMemoryStreams {
 
 /// Opens a block in memory. It is split into streams in the same way as for a query, so that verification sees what a
 /// query would see.
-fn in_memory_block(day: u32, header: BlockHeader, streams: StreamList, chunks: &Bytes) -> Result<Block, StorageError> {
+fn in_memory_block(day: Date, header: BlockHeader, streams: StreamList, chunks: &Bytes) -> Result<Block, StorageError> {
     let split = streams.split("a block", &streams.indexes(), chunks);
     let split = split.map_err(|error| StorageError::corrupt("list of streams", error.to_string()))?;
     Ok(Block {
@@ -45,7 +46,7 @@ fn in_memory_block(day: u32, header: BlockHeader, streams: StreamList, chunks: &
 }
 
 /// Opens a block from its three pieces.
-pub(crate) fn open_block(day: u32, header: &[u8], streams: &[u8], chunks: &Bytes) -> Result<Block, StorageError> {
+pub(crate) fn open_block(day: Date, header: &[u8], streams: &[u8], chunks: &Bytes) -> Result<Block, StorageError> {
     in_memory_block(
         day,
         BlockHeader::from_bytes(header)?,
@@ -166,7 +167,7 @@ impl ObjectWriter {
 }
 
 impl PackedBlock {
-    pub(crate) fn open(&self, day: u32) -> Result<Block, StorageError> {
+    pub(crate) fn open(&self, day: Date) -> Result<Block, StorageError> {
         open_block(day, &self.header, &self.streams, &self.chunks)
     }
 

@@ -4,6 +4,7 @@ use crate::format::{NameCatalog, ObjectEntry, ObjectPiece, RunDescriptor, RunMan
 use crate::local_index::LocalRunIndex;
 use bytes::Bytes;
 use common_cluster::{Slot, SlotSet};
+use common_model::date::Date;
 use parking_lot::Mutex;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
@@ -37,7 +38,7 @@ impl OpenRun {
 }
 
 pub(super) struct OpenObject {
-    pub(super) day: u32,
+    pub(super) day: Date,
     pub(super) entry: ObjectEntry,
     /// Id of the object's first block. The other blocks have consecutive ids. It also identifies the object in cache
     /// keys.

@@ -30,6 +30,7 @@ use super::{BucketStore, COLD_EPOCH};
 use budget::{BucketRequestBudget, RequestPricing};
 use caches::{BucketCaches, OpenRun};
 use common_cluster::{Extent, NodeResponsePart, NodeResponseStream, SlotSet};
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_plan::contract::{CostMeter, QueryContext, QueryError, QueryResultStream};
 use common_plan::query::{QueryPlan, QueryResult, QueryShape};
@@ -55,8 +56,8 @@ const MAX_RECENT_LOOKUP_TRACES: usize = 1_024;
 pub struct BucketQuery {
     /// Runs of the partitions before `first_local_day`. Runs outside the tenant's retention are ignored.
     pub runs: Vec<RunDescriptor>,
-    /// First day that is read from the local store. With `u32::MAX`, nothing is read from it.
-    pub first_local_day: u32,
+    /// First day that is read from the local store. With `Date::MAX`, nothing is read from it.
+    pub first_local_day: Date,
     pub plan: QueryPlan,
     pub context: QueryContext,
 }
@@ -339,8 +340,8 @@ impl BucketStore {
 /// Removes the runs that the query must not see. A query that selects data for an erasure also sees the trash.
 fn retain_visible_runs(engine: &Engine, mut query: BucketQuery) -> BucketQuery {
     let first_day = match (&query.plan.shape, query.context.is_for_erasure()) {
-        (QueryShape::Usage(_), _) => u32::MAX,
-        (_, true) => 0,
+        (QueryShape::Usage(_), _) => Date::MAX,
+        (_, true) => Date::MIN,
         (_, false) => engine.tenant_first_day(query.plan.tenant),
     };
     let days = first_day..query.first_local_day;

@@ -65,7 +65,7 @@ impl QueryObjects {
         let rank = if self.scans_by_time {
             (entry.max_start, id)
         } else {
-            (object.day.into(), id)
+            (object.day.0.into(), id)
         };
         Some(BlockInObject {
             object,

@@ -9,6 +9,7 @@ use super::requests::QueryDownloader;
 use crate::format::{NameCatalog, ObjectPiece, candidate_blocks, copy_chunk};
 use crate::throttle::ColdWorkGuard;
 use bytes::Bytes;
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::time::TimeRange;
 use std::collections::HashMap;
@@ -99,12 +100,12 @@ impl ColdBlockSource {
 }
 
 impl ChunkSource for ColdBlockSource {
-    fn chunk(&self, _day: u32, block: BlockId, chunk: ChunkId, _caching: CachePolicy) -> Result<Bytes, StorageError> {
+    fn chunk(&self, _day: Date, block: BlockId, chunk: ChunkId, _caching: CachePolicy) -> Result<Bytes, StorageError> {
         let stream = self.columns.stream(self.objects.find(block)?, chunk.stream)?;
         copy_chunk(&stream.unwrap_or_default(), block, chunk)
     }
 
-    fn header(&self, _day: u32, id: BlockId) -> Result<Arc<BlockHeader>, StorageError> {
+    fn header(&self, _day: Date, id: BlockId) -> Result<Arc<BlockHeader>, StorageError> {
         let cache = &self.downloader.caches.headers;
         if let Some(header) = cache.get(&id) {
             return Ok(header);

@@ -11,6 +11,7 @@ mod server;
 
 use super::*;
 use common_cluster::Extent;
+use common_model::date::Date;
 use common_model::ids::{RequestId, TenantId};
 use common_model::time::{NANOS_PER_DAY, UnixNanos};
 use common_plan::contract::{BatchWrite, QueryContext, QueryError, SpanSink as _};
@@ -31,9 +32,9 @@ fn writer(generation: u64) -> WriterIdentity {
 }
 
 /// Returns spans on the given day, numbered from `first`.
-fn spans_on(day: u32, first: u64, count: u64) -> impl Iterator<Item = TestSpan> {
+fn spans_on(day: Date, first: u64, count: u64) -> impl Iterator<Item = TestSpan> {
     spans(first, count, SPANS_PER_TRACE).map(move |span| TestSpan {
-        start: UnixNanos(span.start.0 - u64::from(TODAY - day) * NANOS_PER_DAY),
+        start: UnixNanos(span.start.0 - u64::from(TODAY.days_since(day)) * NANOS_PER_DAY),
         ..span
     })
 }
@@ -82,7 +83,7 @@ impl BucketFixture {
         self.engine.write(batch).await.unwrap();
     }
 
-    async fn write(&self, bucket: &BucketStore, day: u32, generation: u64) -> RunDescriptor {
+    async fn write(&self, bucket: &BucketStore, day: Date, generation: u64) -> RunDescriptor {
         let writer = writer(generation);
         let run = bucket.write(&self.engine, day, Extent::all(SLOTS), &writer).await;
         run.unwrap()
@@ -98,7 +99,7 @@ impl BucketFixture {
         let mut result = QueryResult::empty_for(&plan);
         let query = BucketQuery {
             runs: runs.to_vec(),
-            first_local_day: u32::MAX,
+            first_local_day: Date::MAX,
             plan: plan.clone(),
             context: QueryContext::unlimited(),
         };

@@ -6,6 +6,7 @@ use crate::peer::{ConsensusMessage, LeaseOutcome, LeaseReply, LeaseRequest, Node
 use common_cluster::{
     ClusterId, DiskCapacity, FeatureLevel, HeartbeatReport, Incarnation, NewMember, NodeId, NodeLogPosition,
 };
+use common_model::date::Date;
 use common_server::rpc::{MAX_MESSAGE_BYTES, proto};
 use std::time::Duration;
 
@@ -158,8 +159,8 @@ pub(super) fn lease_request_to_proto(request: LeaseRequest) -> proto::LeaseReque
         version: request.version,
         healthy: request.healthy,
         level: request.level.0,
-        today: request.dates.today,
-        newest_day: request.dates.newest_day,
+        today: request.dates.today.0,
+        newest_day: request.dates.newest_day.0,
         has_spans_of_today: request.dates.has_spans_of_today,
         damaged: request.report.corrupt_items,
         disk_hangs: request.report.is_disk_stalled,
@@ -200,8 +201,8 @@ pub(super) fn lease_request_from_proto(message: &proto::LeaseRequest) -> Result<
         healthy: message.healthy,
         level: FeatureLevel(message.level).max(FeatureLevel::FIRST),
         dates: NodeDates {
-            today: message.today,
-            newest_day: message.newest_day,
+            today: Date(message.today),
+            newest_day: Date(message.newest_day),
             has_spans_of_today: message.has_spans_of_today,
         },
         report: HeartbeatReport {
@@ -331,8 +332,8 @@ mod tests {
             healthy: true,
             level: FeatureLevel::NEWEST,
             dates: NodeDates {
-                today: 20_000,
-                newest_day: 20_001,
+                today: Date(20_000),
+                newest_day: Date(20_001),
                 has_spans_of_today: true,
             },
             report,

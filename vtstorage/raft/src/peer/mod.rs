@@ -5,6 +5,7 @@ use async_trait::async_trait;
 use common_cluster::{
     ClusterCommand, ClusterId, FeatureLevel, HeartbeatReport, HeartbeatReports, Incarnation, NewMember, NodeId,
 };
+use common_model::date::Date;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -87,13 +88,13 @@ pub struct LeaseRequest {
     pub report: HeartbeatReport,
 }
 
-/// The current date according to a node's clock and according to its spans. Days are counted from 1970-01-01, UTC.
+/// The current date according to a node's clock and according to its spans.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct NodeDates {
     /// The current day according to the node's clock, or 0 if not reported.
-    pub today: u32,
+    pub today: Date,
     /// The newest day that has spans on the node, or 0 if there are none.
-    pub newest_day: u32,
+    pub newest_day: Date,
     /// True if the node has spans that started on `today`.
     pub has_spans_of_today: bool,
 }

@@ -10,6 +10,7 @@ use common_cluster::{
     ClusterCommand, ClusterId, ClusterState, CommandRejection, NodeId, PlacementEntry, Slot, SlotSet, apply,
     compute_placement,
 };
+use common_model::date::Date;
 use common_model::ids::Epoch;
 use openraft::{BasicNode, Membership};
 use std::collections::{BTreeMap, BTreeSet};
@@ -102,7 +103,7 @@ fn skip_epochs(state: &mut ClusterState, own_id: NodeId) {
 }
 
 /// Starts a new placement entry for every slot, even if its owners are unchanged.
-fn restart_slot_histories(state: &mut ClusterState, last_day: u32) {
+fn restart_slot_histories(state: &mut ClusterState, last_day: Date) {
     let first_epoch = state.recovery_epoch;
     for history in &mut state.placement.slots {
         let current = history.last().filter(|current| current.from < first_epoch).cloned();

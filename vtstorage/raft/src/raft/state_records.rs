@@ -5,6 +5,7 @@
 use super::log::{decode, encode, unknown_record_error};
 use crate::disk::{MetaBatch, MetaFamily, MetaRecord};
 use common_cluster::{ClusterState, ColdPartition};
+use common_model::date::Date;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
@@ -13,13 +14,13 @@ pub(super) const STATE_KEY: &[u8] = b"state";
 /// Key prefix of cold partitions. It is followed by the big-endian day number.
 pub(super) const DAY_PREFIX: u8 = b'd';
 
-pub(super) fn day_key(day: u32) -> Vec<u8> {
+pub(super) fn day_key(day: Date) -> Vec<u8> {
     let mut key = vec![DAY_PREFIX];
-    key.extend(day.to_be_bytes());
+    key.extend(day.0.to_be_bytes());
     key
 }
 
-fn delete_day(day: u32, batch: &mut MetaBatch) {
+fn delete_day(day: Date, batch: &mut MetaBatch) {
     let key = day_key(day);
     let end = [&key[..], &[0]].concat();
     batch.delete_range(MetaFamily::State, key, end);
@@ -30,13 +31,13 @@ fn delete_day(day: u32, batch: &mut MetaBatch) {
 /// # Errors
 /// Fails if a record is invalid.
 pub(crate) fn decode_state(records: Vec<MetaRecord>) -> io::Result<Option<ClusterState>> {
-    let (mut state, mut days): (Option<ClusterState>, BTreeMap<u32, ColdPartition>) = Default::default();
+    let (mut state, mut days): (Option<ClusterState>, BTreeMap<Date, ColdPartition>) = Default::default();
     for (key, value) in records {
         match key.as_slice() {
             STATE_KEY => state = decode(&value)?,
             [DAY_PREFIX, day @ ..] => {
                 let day = day.try_into().map_err(|_| unknown_record_error(&key))?;
-                days.insert(u32::from_be_bytes(day), decode(&value)?);
+                days.insert(Date(u32::from_be_bytes(day)), decode(&value)?);
             }
             _ => {}
         }
@@ -92,7 +93,7 @@ mod tests {
     use common_cluster::PartitionOrigin;
 
     /// Returns a state with these cold partitions, each adopted from the named folder.
-    fn state_with(days: &[(u32, &str)]) -> ClusterState {
+    fn state_with(days: &[(Date, &str)]) -> ClusterState {
         let cold_partition = |folder: &str| ColdPartition {
             downsampled: None,
             runs: Vec::new(),
@@ -123,24 +124,24 @@ mod tests {
                 .borrow()
                 .clone()
         };
-        let first = state_with(&[(1, "gone"), (2, "same"), (3, "old")]);
+        let first = state_with(&[(Date(1), "gone"), (Date(2), "same"), (Date(3), "old")]);
         write(&disk, |batch| put_changes(None, Some(&first), batch)).await;
         assert_eq!(opened().as_deref(), Some(&first));
-        let next = state_with(&[(2, "same"), (3, "new"), (256, "more")]);
+        let next = state_with(&[(Date(2), "same"), (Date(3), "new"), (Date(256), "more")]);
         write(&disk, |batch| put_changes(Some(&first), Some(&next), batch)).await;
         assert_eq!(opened().as_deref(), Some(&next));
-        let other = state_with(&[(7, "other")]);
+        let other = state_with(&[(Date(7), "other")]);
         write(&disk, |batch| put_state(Some(&other), batch)).await;
         assert_eq!(opened().as_deref(), Some(&other));
     }
 
     #[tokio::test]
     async fn unchanged_cold_partitions_are_not_rewritten() {
-        let before = state_with(&[(1, "same"), (2, "old")]);
-        let next = state_with(&[(1, "same"), (2, "new")]);
+        let before = state_with(&[(Date(1), "same"), (Date(2), "old")]);
+        let next = state_with(&[(Date(1), "same"), (Date(2), "new")]);
         let disk = MemoryDisk::default();
         let written = write(&disk, |batch| put_changes(Some(&before), Some(&next), batch)).await;
-        assert_eq!(decode_state(written).unwrap(), Some(state_with(&[(2, "new")])));
+        assert_eq!(decode_state(written).unwrap(), Some(state_with(&[(Date(2), "new")])));
     }
 
     #[tokio::test]

@@ -6,6 +6,7 @@ use super::state_machine::{AppliedPosition, ClusterStateMachine};
 use super::types::{Entry, LogId, RaftStorageError, SnapshotMeta, StoredMembership, TypeConfig, Vote};
 use crate::disk::{MemoryDisk, MetaDisk, RocksDisk};
 use common_cluster::ClusterCommand;
+use common_model::date::Date;
 use common_testing::golden;
 use openraft::error::{Fatal, RaftError};
 use openraft::raft::{
@@ -87,7 +88,7 @@ fn raft_records_match_earlier_releases() {
     }
     check_golden("applied", AppliedPosition::default());
     golden::assert_bytes_match("consensus.txt", "key of an entry", &super::log::entry_key(6));
-    golden::assert_bytes_match("consensus.txt", "key of a day", &super::state_records::day_key(6));
+    golden::assert_bytes_match("consensus.txt", "key of a day", &super::state_records::day_key(Date(6)));
 }
 
 #[test]

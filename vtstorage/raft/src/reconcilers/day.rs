@@ -4,6 +4,7 @@
 use crate::core::ClusterCore;
 use crate::peer::NodeDates;
 use common_cluster::{ClusterCommand, ClusterState, FeatureLevel, MemberState};
+use common_model::date::Date;
 use common_model::today::{ClockEvidence, DayTracker};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -47,14 +48,14 @@ impl DayReconciler {
             return Some(ClusterCommand::SetToday { day, is_jump });
         }
         // Clusters of the first release do not store the current day, but it can be derived from the oldest day.
-        let today = Some(state.oldest_day).filter(|oldest| *oldest > 0);
+        let today = Some(state.oldest_day).filter(|oldest| *oldest > Date::MIN);
         let today = today.map(|oldest| state.settings.today(oldest));
         if state.level < FeatureLevel(2) {
             let is_next = today?.saturating_add(1) == clock.day;
             return is_next.then(|| ClusterCommand::SetOldestDay(state.settings.oldest_day(clock.day)));
         }
         let newest = node_dates.iter().map(|dates| dates.newest_day).max();
-        let newest = newest.filter(|newest| *newest > 0);
+        let newest = newest.filter(|newest| *newest > Date::MIN);
         Some(ClusterCommand::SetToday {
             day: today.unwrap_or_else(|| newest.map_or(clock.day, |newest| newest.min(clock.day))),
             is_jump: true,
@@ -64,8 +65,8 @@ impl DayReconciler {
 
 /// Returns the median day of the nodes' clocks, or `None` while fewer than half of the nodes have reported theirs.
 fn median_clock(state: &ClusterState, node_dates: &[NodeDates]) -> Option<ClockEvidence> {
-    let mut days: Vec<u32> = node_dates.iter().map(|dates| dates.today).collect();
-    days.retain(|day| *day > 0);
+    let mut days: Vec<Date> = node_dates.iter().map(|dates| dates.today).collect();
+    days.retain(|day| *day > Date::MIN);
     days.sort_unstable();
     let members = state.members.values();
     let expected = members.filter(|member| member.state != MemberState::Down).count();
@@ -76,7 +77,7 @@ fn median_clock(state: &ClusterState, node_dates: &[NodeDates]) -> Option<ClockE
         day,
         is_confirmed: node_dates.iter().any(confirms),
         is_storage_empty: node_dates.len() == state.members.len()
-            && node_dates.iter().all(|dates| dates.newest_day == 0),
+            && node_dates.iter().all(|dates| dates.newest_day == Date::MIN),
     })
 }
 
@@ -87,7 +88,7 @@ mod tests {
     use common_cluster::apply;
     use common_model::today::FORWARD_JUMP_DELAY;
 
-    const TODAY: u32 = 20_000;
+    const TODAY: Date = Date(20_000);
 
     /// Three nodes with a retention of one day.
     struct DayTestCluster {
@@ -97,7 +98,7 @@ mod tests {
     }
 
     impl DayTestCluster {
-        fn new(level: FeatureLevel, oldest_day: u32) -> Self {
+        fn new(level: FeatureLevel, oldest_day: Date) -> Self {
             let state = ClusterState {
                 level,
                 oldest_day,
@@ -112,8 +113,8 @@ mod tests {
 
         /// Runs the reconciler several times, with enough time in between to accept a clock jump. Returns the oldest
         /// retained day afterward.
-        fn reconcile(&mut self, days: [u32; 3], newest_day: u32) -> u32 {
-            let dates = |today: u32| NodeDates {
+        fn reconcile(&mut self, days: [Date; 3], newest_day: Date) -> Date {
+            let dates = |today: Date| NodeDates {
                 today,
                 newest_day,
                 has_spans_of_today: today == newest_day,
@@ -131,9 +132,9 @@ mod tests {
 
     #[test]
     fn one_wrong_clock_deletes_nothing() {
-        let mut cluster = DayTestCluster::new(FeatureLevel::NEWEST, 0);
+        let mut cluster = DayTestCluster::new(FeatureLevel::NEWEST, Date::MIN);
         assert_eq!(cluster.reconcile([TODAY; 3], TODAY), TODAY - 2);
-        for wrong in [TODAY + 30, 1, u32::MAX] {
+        for wrong in [TODAY + 30, Date(1), Date::MAX] {
             assert_eq!(cluster.reconcile([wrong, TODAY, TODAY], TODAY), TODAY - 2);
         }
         assert_eq!(
@@ -142,7 +143,7 @@ mod tests {
             "three wrong clocks delete nothing either"
         );
         assert_eq!(
-            cluster.reconcile([TODAY + 1, TODAY + 1, 1], TODAY),
+            cluster.reconcile([TODAY + 1, TODAY + 1, Date(1)], TODAY),
             TODAY - 1,
             "retention advances despite one wrong clock"
         );
@@ -150,7 +151,7 @@ mod tests {
 
     #[test]
     fn day_advances_after_downtime_once_spans_arrive() {
-        let mut cluster = DayTestCluster::new(FeatureLevel::NEWEST, 0);
+        let mut cluster = DayTestCluster::new(FeatureLevel::NEWEST, Date::MIN);
         cluster.reconcile([TODAY; 3], TODAY);
         assert_eq!(
             cluster.reconcile([TODAY + 14; 3], TODAY),
@@ -176,12 +177,12 @@ mod tests {
     fn upgrade_continues_from_the_day_of_the_first_release() {
         for level in [FeatureLevel::FIRST, FeatureLevel::NEWEST] {
             let mut cluster = DayTestCluster::new(level, TODAY - 2);
-            assert_eq!(cluster.reconcile([TODAY; 3], 0), TODAY - 2);
-            assert_eq!(cluster.reconcile([TODAY + 1; 3], 0), TODAY - 1);
+            assert_eq!(cluster.reconcile([TODAY; 3], Date::MIN), TODAY - 2);
+            assert_eq!(cluster.reconcile([TODAY + 1; 3], Date::MIN), TODAY - 1);
             assert_eq!(cluster.reconcile([TODAY + 30; 3], TODAY), TODAY - 1);
         }
         // A clock was wrong in the past, so all writes are rejected as too old.
         let mut cluster = DayTestCluster::new(FeatureLevel::NEWEST, TODAY + 400);
-        assert_eq!(cluster.reconcile([TODAY; 3], 0), TODAY - 2);
+        assert_eq!(cluster.reconcile([TODAY; 3], Date::MIN), TODAY - 2);
     }
 }

@@ -65,6 +65,7 @@ impl TrashReconciler {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use common_model::date::Date;
 
     const PERIOD: Duration = Duration::from_secs(1_000);
 
@@ -86,7 +87,7 @@ mod tests {
 
     fn filled_trash() -> TrashState {
         let mut trash = TrashState::default();
-        trash.update_first_day(10, 20, false);
+        trash.update_first_day(Date(10), Date(20), false);
         trash
     }
 

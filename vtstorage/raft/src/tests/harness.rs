@@ -9,6 +9,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use common_cluster::{ClusterSettings, ClusterState, Incarnation, NodeId, ResolvedFlags};
+use common_model::date::Date;
 use common_server::http::{ConnectionLimits, HttpApp, ServerLifecycle, serve};
 use common_server::rpc::{NodeCredentials, with_auth};
 use parking_lot::Mutex;
@@ -62,7 +63,7 @@ pub(super) struct FakeStore {
     pub(super) days_ahead: AtomicU32,
 }
 
-pub(super) const TODAY: u32 = 20_000;
+pub(super) const TODAY: Date = Date(20_000);
 
 impl LocalStore for FakeStore {
     fn hints_for(&self, node: NodeId) -> u64 {
@@ -85,19 +86,19 @@ impl LocalStore for FakeStore {
         self.full.load(Ordering::Relaxed)
     }
 
-    fn first_day_that_fits(&self) -> u32 {
-        self.first_day.load(Ordering::Relaxed)
+    fn first_day_that_fits(&self) -> Date {
+        Date(self.first_day.load(Ordering::Relaxed))
     }
 
-    fn today(&self) -> u32 {
+    fn today(&self) -> Date {
         TODAY + self.days_ahead.load(Ordering::Relaxed)
     }
 
-    fn last_day(&self) -> u32 {
+    fn last_day(&self) -> Date {
         self.today() + 2
     }
 
-    fn newest_day(&self) -> u32 {
+    fn newest_day(&self) -> Date {
         TODAY
     }
 }

@@ -4,6 +4,7 @@ use super::harness::{RaftTestCluster, TEST_TIMEOUT, TestBackend, wait_for_state,
 use super::{owned_slot_count, set_replication_factor};
 use crate::ProposeError;
 use common_cluster::{ClusterCommand, CommandRejection, NodeId};
+use common_model::date::Date;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use tokio::time::timeout;
@@ -200,10 +201,10 @@ pub(super) async fn node_out_of_space_makes_all_nodes_drop_old_partitions(kind: 
     for (index, day) in [(1, 19_998), (2, 19_996), (0, 19_999)] {
         cluster.hosts[index].store.first_day.store(day, Ordering::Relaxed);
         for node in cluster.running() {
-            wait_for_state(node, |state| state.oldest_day >= day).await;
+            wait_for_state(node, |state| state.oldest_day >= Date(day)).await;
         }
     }
     for node in cluster.running() {
-        assert_eq!(node.state().unwrap().oldest_day, 19_999);
+        assert_eq!(node.state().unwrap().oldest_day, Date(19_999));
     }
 }

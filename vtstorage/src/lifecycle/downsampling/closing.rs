@@ -31,19 +31,22 @@ impl DownsamplingService {
         // A follower may be behind, and the rules may have been removed meanwhile.
         if self.closing_boundary(&self.metadata.latest_snapshot().await?) == Some(before) {
             self.close(before).await?;
-            tracing::info!(before = %Date(before), "partitions are read-only from now on, to be downsampled");
+            tracing::info!(%before, "partitions are read-only from now on, to be downsampled");
         }
         Ok(())
     }
 
     /// Returns the day before which partitions should be made read-only now, if any.
-    fn closing_boundary(&self, snapshot: &DownsamplingSnapshot) -> Option<u32> {
+    fn closing_boundary(&self, snapshot: &DownsamplingSnapshot) -> Option<Date> {
         let downsampling = &snapshot.downsampling;
         let today = snapshot.context.today?;
         let due_before = downsampling.due_before(today);
         // Close one partition more than is downsampled, because traces continue after midnight.
         let before = due_before + 1;
-        if due_before == 0 || before <= downsampling.closed_before() || downsampling.closing_pause(today).is_some() {
+        if due_before == Date::MIN
+            || before <= downsampling.closed_before()
+            || downsampling.closing_pause(today).is_some()
+        {
             return None;
         }
         let is_due = self.closing_gate.lock().may_close(&self.engine, due_before);

@@ -21,14 +21,14 @@ const MISMATCH_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration:
 #[derive(Default)]
 struct DownsamplingLeaderState {
     /// The partitions whose countdown is running, and a time since which no countdown step has been committed for them.
-    countdown: Option<(Instant, Vec<u32>)>,
+    countdown: Option<(Instant, Vec<Date>)>,
     mismatch_since: Option<Instant>,
     /// Number of consecutive attempts that were aborted because of a mismatch.
     mismatches: u32,
 }
 
 /// Returns the partitions whose downsampling can be undone, each with its remaining seconds.
-fn undoable_partitions(downsampling: &DownsamplingState) -> impl Iterator<Item = (u32, u64)> + '_ {
+fn undoable_partitions(downsampling: &DownsamplingState) -> impl Iterator<Item = (Date, u64)> + '_ {
     downsampling.days.iter().filter_map(|(day, record)| match record.stage {
         DownsamplingStage::Undoable { left_seconds, .. } => Some((*day, left_seconds)),
         _ => None,
@@ -36,7 +36,7 @@ fn undoable_partitions(downsampling: &DownsamplingState) -> impl Iterator<Item =
 }
 
 /// Returns the partitions whose undo period has ended.
-pub(super) fn partitions_to_finalize(snapshot: &DownsamplingSnapshot) -> impl Iterator<Item = u32> + '_ {
+pub(super) fn partitions_to_finalize(snapshot: &DownsamplingSnapshot) -> impl Iterator<Item = Date> + '_ {
     let expired = undoable_partitions(&snapshot.downsampling)
         .filter(|(day, remaining)| *remaining == 0 && *day >= snapshot.context.first_day);
     expired.map(|(day, _)| day)
@@ -48,7 +48,7 @@ impl DownsamplingService {
         loop {
             sleep(POLL_INTERVAL).await;
             let downsampling = self.metadata.downsampling_state();
-            let is_in_use = downsampling.rules.is_some() || downsampling.closed_before() > 0;
+            let is_in_use = downsampling.rules.is_some() || downsampling.closed_before() > Date::MIN;
             let snapshot = (is_in_use && self.metadata.store.is_leader()).then(|| self.metadata.try_snapshot());
             let Some(snapshot) = snapshot.flatten() else {
                 leader = DownsamplingLeaderState::default();
@@ -99,7 +99,7 @@ impl DownsamplingService {
 impl DownsamplingLeaderState {
     fn advance_countdown(&mut self, downsampling: &DownsamplingState) -> Option<DownsamplingChange> {
         let running = || undoable_partitions(downsampling).filter(|(_, remaining)| *remaining > 0);
-        let days: Vec<u32> = running().map(|(day, _)| day).collect();
+        let days: Vec<Date> = running().map(|(day, _)| day).collect();
         // Elapsed time must not count for a partition that was downsampled since.
         let (since, _) = match self.countdown.take() {
             Some((since, known)) if days.iter().all(|day| known.contains(day)) => self.countdown.insert((since, days)),
@@ -131,7 +131,7 @@ impl DownsamplingLeaderState {
             return None;
         }
         tracing::warn!(
-            day = %Date(current.day), why = current.differs,
+            day = %current.day, why = current.differs,
             "the replicas would downsample a partition differently: they will fetch missing spans from each other and retry"
         );
         self.mismatches += 1;
@@ -148,7 +148,7 @@ fn log_change(change: &DownsamplingChange) {
         }
         DownsamplingChange::Finish { day } => {
             tracing::info!(
-                day = %Date(*day),
+                %day,
                 "the downsampling of a partition is final: spans that were not retained are deleted"
             );
         }

@@ -6,6 +6,7 @@ use common_cluster::{
     ClusterCommand, ClusterState, DownsamplingChange, DownsamplingContext, DownsamplingState, EffectiveSetting, Extent,
     UnsettledReplicas,
 };
+use common_model::date::Date;
 use common_plan::contract::WriteError;
 use std::sync::Arc;
 use std::time::Duration;
@@ -81,7 +82,7 @@ impl DownsamplingMetadata {
     pub(super) fn check_replicas_healthy(
         &self,
         snapshot: &DownsamplingSnapshot,
-        day: u32,
+        day: Date,
     ) -> Result<(), ReplicasNotReady> {
         snapshot.context.holders.clone()?;
         match self.store.replica_health(day) {
@@ -92,7 +93,7 @@ impl DownsamplingMetadata {
 
     /// True if the full variant of a partition may be deleted. Stale markers and rebalancing caused by a full disk must
     /// not prevent freeing space: under disk pressure it is enough that no downsampled variant can be missing.
-    pub(super) fn may_finalize(&self, snapshot: &DownsamplingSnapshot, day: u32) -> bool {
+    pub(super) fn may_finalize(&self, snapshot: &DownsamplingSnapshot, day: Date) -> bool {
         let needs_space = snapshot.context.is_low_on_space && self.store.replica_health(day) != ReplicaHealth::Damaged;
         needs_space || self.check_replicas_healthy(snapshot, day).is_ok()
     }

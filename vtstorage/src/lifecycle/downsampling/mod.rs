@@ -62,7 +62,7 @@ impl DownsamplingService {
     ///
     /// # Errors
     /// Fails if one of them ended less than a day ago, or if the change cannot be committed now.
-    pub async fn close(&self, before: u32) -> Result<(), WriteError> {
+    pub async fn close(&self, before: Date) -> Result<(), WriteError> {
         self.metadata.commit(DownsamplingChange::Close { before }).await
     }
 
@@ -70,10 +70,7 @@ impl DownsamplingService {
     fn current_error(&self, snapshot: &DownsamplingSnapshot) -> Option<String> {
         let mismatch = snapshot.downsampling.current_attempt.as_ref().and_then(|attempt| {
             let reason = attempt.differs.as_ref()?;
-            Some(format!(
-                "the replicas disagree on partition {}: {reason}",
-                Date(attempt.day)
-            ))
+            Some(format!("the replicas disagree on partition {}: {reason}", attempt.day))
         });
         mismatch.or_else(|| self.runner.last_error())
     }
@@ -83,15 +80,16 @@ impl DownsamplingService {
             let downsampling = &snapshot.downsampling;
             let context = &snapshot.context;
             let due = Some(downsampling.next_day(context.first_day)).filter(|day| {
-                downsampling.current_attempt.is_none() && *day < downsampling.due_before(context.today.unwrap_or(0))
+                downsampling.current_attempt.is_none()
+                    && *day < downsampling.due_before(context.today.unwrap_or_default())
             });
             if let (Some(day), Some(blocker)) = (due, self.metadata.trash_period().blocker) {
-                return Some(format!("partition {} is waiting: {blocker}", Date(day)));
+                return Some(format!("partition {day} is waiting: {blocker}"));
             }
             let mut days = due.into_iter().chain(leader::partitions_to_finalize(snapshot));
             let (day, reason) =
                 days.find_map(|day| Some((day, self.metadata.check_replicas_healthy(snapshot, day).err()?)))?;
-            Some(format!("partition {} is waiting: {reason}", Date(day)))
+            Some(format!("partition {day} is waiting: {reason}"))
         })
     }
 
@@ -120,11 +118,11 @@ impl DownsamplingService {
     fn count_waiting_partitions(&self, snapshot: &DownsamplingSnapshot) -> usize {
         let downsampling = &snapshot.downsampling;
         let due = downsampling.next_day(snapshot.context.first_day)
-            ..downsampling.due_before(snapshot.context.today.unwrap_or(0));
+            ..downsampling.due_before(snapshot.context.today.unwrap_or_default());
         if due.is_empty() {
             return 0;
         }
-        let is_waiting = |day: &u32| *day == due.start || *day >= downsampling.processed_before;
+        let is_waiting = |day: &Date| *day == due.start || *day >= downsampling.processed_before;
         let days = self.engine.variant_sizes_by_day().into_keys();
         days.filter(|day| due.contains(day) && is_waiting(day)).count()
     }

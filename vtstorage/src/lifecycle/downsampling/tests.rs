@@ -9,11 +9,12 @@ use common_cluster::{
     ReadOnlyBoundary, ReplicaWrite, RequestPart, RetentionRule, RetentionRules, RuleTenants, SlotSet, TenantChange,
     TenantPolicy,
 };
+use common_model::date::Date;
 use common_model::ids::{Epoch, RequestId, SpanId, TenantId, TraceId};
 use common_model::otlp::encode::protobuf;
 use common_model::span::Span;
 use common_model::span::weight::is_in_sample;
-use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::AttrValue;
 use common_plan::contract::{BatchWrite, SpanSink as _, WriteError};
 use common_plan::query::traces::{SpanSetAggregate, SpanSetScalar, SpanSetStage, SummariesQuery};
@@ -28,7 +29,7 @@ use vtstorage_format::batch::{SpanBatch, SpanReader};
 use vtstorage_format::rows::RowSet;
 
 /// The last day that is due for downsampling. The day before it is also due.
-const DAY: u32 = TODAY - 3;
+const DAY: Date = TODAY.saturating_sub(3);
 const ONE_IN: u32 = 4;
 const TRACE_COUNT: u64 = 200;
 const OTHER_TENANT: TenantId = TenantId(7 << 32);
@@ -46,13 +47,13 @@ fn crosses_midnight(trace: u64) -> bool {
     trace % 25 == 1
 }
 
-fn start_day(trace: u64) -> u32 {
+fn start_day(trace: u64) -> Date {
     DAY - 1 + (trace % 3) as u32
 }
 
 fn span(trace: u64, number: u64) -> Span {
     let day = start_day(trace) + u32::from(number == 2 && crosses_midnight(trace));
-    let start = u64::from(day) * NANOS_PER_DAY + trace * 1_000 + number;
+    let start = day.start().0 + trace * 1_000 + number;
     Span {
         trace_id: trace_id(trace),
         span_id: SpanId((number + 1).to_be_bytes()),
@@ -68,7 +69,7 @@ fn span(trace: u64, number: u64) -> Span {
     }
 }
 
-fn day_of_span(trace: TraceId, id: SpanId) -> u32 {
+fn day_of_span(trace: TraceId, id: SpanId) -> Date {
     let trace = u128::from_be_bytes(trace.0) as u64;
     let number = u64::from_be_bytes(id.0);
     span(trace - 1, number - 1).start.day()
@@ -137,7 +138,7 @@ fn retention_rules() -> RetentionRules {
 }
 
 /// Returns the spans that queries should see if these days are downsampled.
-fn expected(downsampled: &[u32]) -> VisibleSpans {
+fn expected(downsampled: &[Date]) -> VisibleSpans {
     let mut all = VisibleSpans::new();
     for (tenant, trace) in [TenantId(0), OTHER_TENANT]
         .into_iter()
@@ -238,7 +239,7 @@ fn assert_one_variant_visible(service: &DownsamplingService) {
 }
 
 /// Returns whether a partition has blocks of its full variant, and of its downsampled variant.
-fn stored_variants(service: &DownsamplingService, day: u32) -> (bool, bool) {
+fn stored_variants(service: &DownsamplingService, day: Date) -> (bool, bool) {
     let variants = service.engine.variant_sizes_by_day()[&day];
     (variants.full.spans > 0, variants.downsampled.spans > 0)
 }
@@ -297,7 +298,7 @@ async fn rules_close_no_partition_while_there_is_nothing_to_downsample() {
         .await
         .unwrap();
     run_leader_round(&service).await;
-    assert_eq!(service.engine.downsampling().closed_before(), 0);
+    assert_eq!(service.engine.downsampling().closed_before(), Date::MIN);
     fill(&service.engine).await;
     assert!(visible_spans(&service.engine) == expected(&[]));
 }
@@ -428,12 +429,12 @@ async fn repair_fetches_a_span_that_only_one_variant_lacks() {
             from.digest(all.clone()).await.unwrap(),
             to.digest(all.clone()).await.unwrap()
         );
-        for day in DAY - 1..=DAY + 2 {
+        for day in (DAY - 1).through(DAY + 2) {
             let mut known = to.known_spans(day, all.clone()).await.unwrap();
             let mut writes = from.export_day(all.clone(), Some(day));
             while let Some(write) = writes.next().await.transpose().unwrap() {
                 if includes_downsampled || !write.epoch.is_downsampled() {
-                    let nonce = u64::from(day) << 8 | repair;
+                    let nonce = u64::from(day.0) << 8 | repair;
                     to.store_missing(write, 16, nonce, &mut known).await.unwrap();
                 }
             }
@@ -451,7 +452,7 @@ async fn undo_does_not_restore_spans_past_a_tenants_retention() {
     let engine = &service.engine;
     let tenant = OTHER_TENANT;
     let policy = TenantPolicy {
-        retention_days: Some(TODAY - DAY),
+        retention_days: Some(TODAY.days_since(DAY)),
         ..TenantPolicy::default()
     };
     engine
@@ -467,7 +468,7 @@ async fn undo_does_not_restore_spans_past_a_tenants_retention() {
         .unwrap();
 
     let is_on_first_day = |(_, trace, id, _): &&(TenantId, TraceId, SpanId, u32)| day_of_span(*trace, *id) == DAY - 1;
-    let remaining = |downsampled: &[u32]| {
+    let remaining = |downsampled: &[Date]| {
         let mut all = expected(downsampled);
         all.retain(|span| span.0 != OTHER_TENANT || !is_on_first_day(&span));
         all

@@ -10,7 +10,6 @@ use common_base::backoff::Backoff;
 use common_cluster::{
     AttemptReport, CountdownTick, DownsamplingAttempt, DownsamplingChange, DownsamplingState, RetentionRules,
 };
-use common_model::date::Date;
 use common_model::time::UnixNanos;
 use common_plan::contract::WriteError;
 use std::sync::Arc;
@@ -113,7 +112,7 @@ impl DownsamplingService {
             Some(report) => report,
             None => match self.build_variant(&snapshot, current, rules).await {
                 Err(_) if !self.is_running(current) => return Ok(()),
-                report => report.map_err(|error| WriteError::Unavailable(format!("{}: {error}", Date(current.day))))?,
+                report => report.map_err(|error| WriteError::Unavailable(format!("{}: {error}", current.day)))?,
             },
         };
         self.worker.lock().report = Some(report.clone());
@@ -192,7 +191,7 @@ impl DownsamplingService {
         if spans > 0 {
             let kept: u64 = tallies.values().map(|tally| tally.after).sum();
             tracing::info!(
-                day = %Date(day), spans, kept, took = ?started_at.elapsed(),
+                %day, spans, kept, took = ?started_at.elapsed(),
                 "created the downsampled copy of a partition"
             );
         }

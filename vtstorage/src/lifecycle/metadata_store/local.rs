@@ -3,8 +3,8 @@
 use super::{MetadataError, MetadataStore, ReplicaHealth};
 use async_trait::async_trait;
 use common_cluster::{ClusterCommand, ClusterState, ErasureAdmin, NodeId, NodeTenantUsage, STANDALONE_NODE, SlotSet};
+use common_model::date::Date;
 use common_model::ids::TenantId;
-use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 use common_plan::contract::WriteError;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -74,9 +74,8 @@ impl MetadataStore for LocalMetadataStore {
         }))
     }
 
-    fn replica_health(&self, day: u32) -> ReplicaHealth {
-        let start = u64::from(day) * NANOS_PER_DAY;
-        let range = TimeRange::new(UnixNanos(start), UnixNanos(start + (NANOS_PER_DAY - 1)));
+    fn replica_health(&self, day: Date) -> ReplicaHealth {
+        let range = day.time_range();
         if self.engine.has_corruption_in(range, None) {
             ReplicaHealth::Damaged
         } else {
@@ -89,7 +88,7 @@ impl MetadataStore for LocalMetadataStore {
         Ok(())
     }
 
-    async fn sync_from_replicas(&self, _: RangeInclusive<u32>, _: &SlotSet) -> Result<(), WriteError> {
+    async fn sync_from_replicas(&self, _: RangeInclusive<Date>, _: &SlotSet) -> Result<(), WriteError> {
         Ok(())
     }
 }

@@ -12,6 +12,7 @@ use async_trait::async_trait;
 use common_cluster::{
     ClusterCommand, ClusterState, CommandRejection, ErasureAdmin, Extent, NodeId, NodeTenantUsage, Slot, SlotSet,
 };
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_plan::contract::WriteError;
 use std::ops::RangeInclusive;
@@ -101,14 +102,14 @@ pub trait MetadataStore: Send + Sync + 'static {
     async fn tenant_usage(&self, node: NodeId, tenants: Vec<TenantId>)
     -> Result<Option<NodeTenantUsage>, StorageError>;
 
-    fn replica_health(&self, day: u32) -> ReplicaHealth;
+    fn replica_health(&self, day: Date) -> ReplicaHealth;
 
     /// Waits until this node has no in-flight writes to the partitions that are complete in `state`.
     async fn wait_for_in_flight_writes(&self, state: &ClusterState) -> Result<(), MetadataError>;
 
     /// Fetches the spans in `slots` that only other replicas have. They come from writes that were never acknowledged,
     /// and are stored in heads.
-    async fn sync_from_replicas(&self, days: RangeInclusive<u32>, slots: &SlotSet) -> Result<(), WriteError>;
+    async fn sync_from_replicas(&self, days: RangeInclusive<Date>, slots: &SlotSet) -> Result<(), WriteError>;
 }
 
 impl dyn MetadataStore {

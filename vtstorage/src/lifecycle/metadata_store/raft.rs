@@ -5,6 +5,7 @@ use crate::lifecycle::epochs::EpochTracker;
 use crate::transfer::{AntiEntropySync, PeerLookup};
 use async_trait::async_trait;
 use common_cluster::{ClusterCommand, ClusterState, ErasureAdmin, NodeId, NodeTenantUsage, SlotSet};
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_plan::contract::WriteError;
 use std::ops::RangeInclusive;
@@ -94,7 +95,7 @@ impl MetadataStore for RaftMetadataStore {
         Ok(response.ok().and_then(Result::ok))
     }
 
-    fn replica_health(&self, _: u32) -> ReplicaHealth {
+    fn replica_health(&self, _: Date) -> ReplicaHealth {
         match self.cluster.replication_status() {
             Some(status) if status.is_fully_replicated() => ReplicaHealth::Healthy,
             Some(status) if status.unreachable.is_empty() && status.lost.is_empty() && status.to_repair.is_empty() => {
@@ -113,7 +114,7 @@ impl MetadataStore for RaftMetadataStore {
         }
     }
 
-    async fn sync_from_replicas(&self, days: RangeInclusive<u32>, slots: &SlotSet) -> Result<(), WriteError> {
+    async fn sync_from_replicas(&self, days: RangeInclusive<Date>, slots: &SlotSet) -> Result<(), WriteError> {
         if slots.is_empty() {
             return Ok(());
         }

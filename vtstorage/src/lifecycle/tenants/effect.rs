@@ -17,7 +17,7 @@ pub(super) struct TenantPolicyEffect<'a> {
     pub(super) before: &'a TenantRetention,
     pub(super) after: &'a TenantRetention,
     pub(super) usage_by_day: &'a UsageByDay,
-    pub(super) today: u32,
+    pub(super) today: Date,
     pub(super) default_retention: Period,
     pub(super) trash_period: Period,
     /// The `--addr` flag with which `vtctl` reaches this process, with a leading space.
@@ -95,15 +95,14 @@ impl TenantPolicyEffect<'_> {
                     usage => format!(" Spans in the trash will be restored: {}.", format_usage(usage)),
                 };
                 Some(format!(
-                    "Its spans from {} on will be accepted.{restored} Permanently deleted spans are not restored.",
-                    Date(after)
+                    "Its spans from {after} on will be accepted.{restored} Permanently deleted spans are not restored."
                 ))
             }
         }
     }
 
-    fn describe_deletion(&self, days: Range<u32>) -> String {
-        let first = Date(days.end);
+    fn describe_deletion(&self, days: Range<Date>) -> String {
+        let first = days.end;
         let usage = self.usage_in(days);
         if usage.spans == 0 {
             return format!("Its spans from {first} on will be kept; it has no earlier ones.");
@@ -135,8 +134,8 @@ impl TenantPolicyEffect<'_> {
             policy.retention_days != self.before.policy.retention_days && self.after.first_day < self.before.first_day;
         let from = self.today.saturating_sub(RECENT_DAYS);
         let (first, _) = self.usage_by_day.range(from..self.today).next().filter(|_| is_longer)?;
-        let daily = self.usage_in(*first..self.today).bytes / u64::from(self.today - first);
-        let days = u64::from(self.today.saturating_sub(self.after.first_day)) + 1;
+        let daily = self.usage_in(*first..self.today).bytes / u64::from(self.today.days_since(*first));
+        let days = u64::from(self.today.days_since(self.after.first_day)) + 1;
         let projected = daily.saturating_mul(days);
         let quota_note = if policy.max_bytes.is_some_and(|max_bytes| projected > max_bytes) {
             ", which is more than its quota"
@@ -165,7 +164,7 @@ impl TenantPolicyEffect<'_> {
         }
     }
 
-    fn usage_in(&self, days: Range<u32>) -> DailyUsage {
+    fn usage_in(&self, days: Range<Date>) -> DailyUsage {
         let in_range = self.usage_by_day.iter().filter(|(day, _)| days.contains(day));
         in_range.map(|(_, usage)| *usage).sum()
     }
@@ -224,7 +223,7 @@ mod tests {
     use common_cluster::{DefaultRetention, TenantChange, TenantOverrides};
 
     /// 2026-12-20
-    const TODAY: u32 = 20_807;
+    const TODAY: Date = Date(20_807);
 
     /// Applies the policies in turn to a tenant with 1,000 spans and 1.5 GiB per day, under a default retention of a
     /// week. Returns the effect of the last one.
@@ -238,7 +237,7 @@ mod tests {
             spans: 1_000,
             bytes: 3 << 29,
         };
-        let usage_by_day: UsageByDay = (TODAY - 7..=TODAY).map(|day| (day, usage)).collect();
+        let usage_by_day: UsageByDay = (TODAY - 7).through(TODAY).map(|day| (day, usage)).collect();
         let mut overrides = TenantOverrides::default();
         let tenant = TenantId::new(5, 0);
         let mut before = TenantRetention::default();

@@ -8,7 +8,6 @@ use async_trait::async_trait;
 use common_base::backoff::Backoff;
 use common_base::config::ByteSize;
 use common_cluster::{QuotaVerdict, TenantChange, TenantRetention};
-use common_model::date::Date;
 use common_model::ids::TenantId;
 use metrics::{describe_gauge, gauge};
 use std::collections::BTreeSet;
@@ -111,7 +110,7 @@ fn publish_metrics(tenant: TenantId, retention: &TenantRetention, bytes: u64) {
 fn log_verdict_change(tenant: TenantId, before: &TenantRetention, verdict: QuotaVerdict) {
     let quota = ByteSize::new(before.policy.max_bytes.unwrap_or_default());
     if verdict.first_day > before.verdict.first_day {
-        let kept_from = Date(verdict.first_day);
+        let kept_from = verdict.first_day;
         tracing::warn!(
             %tenant, %quota, %kept_from,
             "a tenant has reached its quota: moving its oldest partitions to the trash"

@@ -23,7 +23,7 @@ pub(super) fn tenants_response(
         TenantPolicyInfo {
             tenant_id: tenant.to_string(),
             retention_days: policy.retention_days,
-            kept_from: Date(retention.first_day).to_string(),
+            kept_from: retention.first_day.to_string(),
             spans,
             bytes,
             max_bytes: policy.max_bytes,
@@ -59,7 +59,7 @@ fn trash_batch_info(
     entry: (TenantId, &TenantRetention),
     batch: &TrashBatch,
     usage: &TenantUsageEstimate,
-    today: u32,
+    today: Date,
 ) -> Option<TenantTrashBatchInfo> {
     let (tenant, retention) = entry;
     let batch_usage = usage
@@ -70,7 +70,7 @@ fn trash_batch_info(
     let last = *batch_usage.clone().next_back()?.0;
     let DailyUsage { spans, bytes } = batch_usage.map(|(_, daily)| *daily).sum();
     let undo = if batch.is_for_disk_space {
-        format!("vtctl settings kept_from={} --yes{}", Date(first), service.addr_flag)
+        format!("vtctl settings kept_from={} --yes{}", first, service.addr_flag)
     } else {
         tenants_command(
             tenant,
@@ -81,8 +81,8 @@ fn trash_batch_info(
     let until = UnixNanos::from_secs(service.engine.trash_deadline(batch));
     Some(TenantTrashBatchInfo {
         tenant_id: tenant.to_string(),
-        first_day: Date(first).to_string(),
-        last_day: Date(last).to_string(),
+        first_day: first.to_string(),
+        last_day: last.to_string(),
         spans,
         bytes,
         until: format_rfc3339(i64::try_from(until.0).unwrap_or(i64::MAX)),
@@ -91,8 +91,8 @@ fn trash_batch_info(
 }
 
 /// Returns the settings that make a day visible to a tenant again. Both its age and the quota may hide it.
-fn settings_to_restore(retention: &TenantRetention, day: u32, today: u32) -> String {
-    let age = today.saturating_sub(day).max(1);
+fn settings_to_restore(retention: &TenantRetention, day: Date, today: Date) -> String {
+    let age = today.days_since(day).max(1);
     let is_for_quota = retention.verdict.first_day > day;
     let is_too_old = retention
         .policy

@@ -4,6 +4,7 @@
 //! too low.
 
 use common_cluster::{DailyUsage, NodeTenantUsage, UsageByDay};
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use std::collections::BTreeMap;
 
@@ -32,7 +33,7 @@ impl TenantUsageEstimate {
                 largest
             }
         };
-        let mut reported: BTreeMap<(TenantId, u32), Vec<DailyUsage>> = BTreeMap::new();
+        let mut reported: BTreeMap<(TenantId, Date), Vec<DailyUsage>> = BTreeMap::new();
         for (tenant, days) in nodes.iter().flat_map(|node| &node.tenants) {
             for (day, usage) in days {
                 reported.entry((*tenant, *day)).or_default().push(*usage);
@@ -75,7 +76,7 @@ mod tests {
             tenants: [(
                 TenantId(1),
                 [(
-                    5,
+                    Date(5),
                     DailyUsage {
                         spans: 1,
                         bytes: *bytes,
@@ -88,7 +89,7 @@ mod tests {
         };
         let usage =
             TenantUsageEstimate::from_node_reports(&bytes.iter().map(node).collect::<Vec<_>>(), unresponsive, 2);
-        (usage.for_tenant(TenantId(1))[&5].bytes, usage.caveat.is_some())
+        (usage.for_tenant(TenantId(1))[&Date(5)].bytes, usage.caveat.is_some())
     }
 
     #[test]

@@ -8,6 +8,7 @@ use common_cluster::{
     DownsamplingChange, DownsamplingRequest, DownsamplingStage, FolderOwnership, PartitionVersion, RecoveryChange,
     TieringChange,
 };
+use common_model::date::Date;
 use futures::stream::{self, StreamExt as _};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeBounds;
@@ -25,7 +26,7 @@ pub(super) const PARTITION_CONCURRENCY: usize = 16;
 const MAX_LISTING_INTERVAL: Duration = Duration::from_secs(600);
 
 /// The runs of each partition in a folder.
-pub(super) type FolderRecords = BTreeMap<u32, Vec<RunDescriptor>>;
+pub(super) type FolderRecords = BTreeMap<Date, Vec<RunDescriptor>>;
 
 /// The leader's cached listings of its predecessors' folders.
 #[derive(Default)]
@@ -42,7 +43,7 @@ pub(super) struct PredecessorListings {
 /// A predecessor's version of a partition.
 pub(super) struct PendingAdoption {
     pub(super) folder: String,
-    pub(super) day: u32,
+    pub(super) day: Date,
     pub(super) runs: Vec<RunDescriptor>,
 }
 
@@ -51,7 +52,7 @@ impl PredecessorListings {
     /// object storage.
     pub(super) fn due_adoptions(&self, snapshot: &TieringSnapshot) -> Vec<PendingAdoption> {
         let pending = snapshot.tiering.to_adopt(snapshot.context.first_day);
-        let with_runs = |(folder, day): (&str, u32)| {
+        let with_runs = |(folder, day): (&str, Date)| {
             Some(PendingAdoption {
                 folder: folder.to_owned(),
                 day,
@@ -76,11 +77,11 @@ pub(super) fn partition_version(runs: &[RunDescriptor]) -> PartitionVersion {
 pub(super) async fn read_folder_records(
     bucket: &BucketStore,
     folder: &str,
-    day_range: impl RangeBounds<u32>,
+    day_range: impl RangeBounds<Date>,
 ) -> Result<(FolderRecords, Option<TieringError>), TieringError> {
     let mut days = bucket.list_days(folder).await?;
     days.retain(|day| day_range.contains(day));
-    let read = |day: u32| async move { (day, bucket.recorded_runs(folder, day).await) };
+    let read = |day: Date| async move { (day, bucket.recorded_runs(folder, day).await) };
     let mut reads = stream::iter(days).map(read).buffered(PARTITION_CONCURRENCY).boxed();
     let mut records = FolderRecords::new();
     let mut corruption = None;
@@ -219,13 +220,13 @@ impl TieringService {
         for (folder, predecessor) in predecessors.filter(|(_, predecessor)| !predecessor.is_writable()) {
             let before = match predecessor.ownership {
                 FolderOwnership::Foreign => predecessor.found_on,
-                _ => u32::MAX,
+                _ => Date::MAX,
             };
             let (mut records, corruption) = read_folder_records(bucket, folder, ..before).await?;
             // A record without runs means either that all spans were erased or that an attempt was aborted. In the
             // second case it must not replace a partition that is still on local disks.
             let is_only_in_bucket =
-                |day: &u32| snapshot.tiering.days.contains_key(day) && !snapshot.tiering.is_on_disks(*day);
+                |day: &Date| snapshot.tiering.days.contains_key(day) && !snapshot.tiering.is_on_disks(*day);
             records.retain(|day, runs| !runs.is_empty() || is_only_in_bucket(day));
             let partitions = records
                 .iter()

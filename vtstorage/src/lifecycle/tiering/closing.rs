@@ -41,9 +41,9 @@ impl TieringService {
     /// Returns the day before which partitions are due to move: either they are old enough, or a predecessor has moved
     /// them and its version can be adopted only after this store has moved its own. Returns 0 while the cluster has no
     /// confirmed schedule.
-    pub(super) fn due_before(&self, snapshot: &TieringSnapshot) -> u32 {
+    pub(super) fn due_before(&self, snapshot: &TieringSnapshot) -> Date {
         let Some(schedule) = self.schedule().confirmed() else {
-            return 0;
+            return Date::MIN;
         };
         let today = snapshot.context.today;
         let last_to_adopt = snapshot
@@ -52,7 +52,9 @@ impl TieringService {
             .map(|(_, day)| day)
             .max();
         // Yesterday still accepts spans.
-        let adopted_before = last_to_adopt.map_or(0, |day| day + 1).min(today.saturating_sub(1));
+        let adopted_before = last_to_adopt
+            .map_or(Date::MIN, |day| day + 1)
+            .min(today.saturating_sub(1));
         today.saturating_sub(schedule.after_days).max(adopted_before)
     }
 
@@ -73,13 +75,13 @@ impl TieringService {
             self.metadata
                 .commit_downsampling(DownsamplingChange::Close { before })
                 .await?;
-            tracing::info!(before = %Date(before), "partitions are read-only from now on, to be moved to the bucket");
+            tracing::info!(%before, "partitions are read-only from now on, to be moved to the bucket");
         }
         Ok(())
     }
 
     /// Returns the day before which partitions should be made read-only now, if any.
-    fn closing_boundary(&self, snapshot: &TieringSnapshot, gate: &mut ClosingGate) -> Option<u32> {
+    fn closing_boundary(&self, snapshot: &TieringSnapshot, gate: &mut ClosingGate) -> Option<Date> {
         let downsampling = &snapshot.context.downsampling;
         let due_before = self.due_before(snapshot);
         let is_pending = downsampling.closed_before() < due_before

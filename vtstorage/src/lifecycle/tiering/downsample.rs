@@ -26,7 +26,7 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_sec
 pub(super) struct DownsamplingFailures {
     /// The rules that were used. If they change, all partitions are retried immediately.
     rules: Option<RetentionRules>,
-    partitions: BTreeMap<u32, DownsamplingFailure>,
+    partitions: BTreeMap<Date, DownsamplingFailure>,
 }
 
 struct DownsamplingFailure {
@@ -37,18 +37,18 @@ struct DownsamplingFailure {
 
 impl DownsamplingFailures {
     /// Returns the next partition to try, if any.
-    fn next_partition(&mut self, snapshot: &TieringSnapshot) -> Option<u32> {
+    fn next_partition(&mut self, snapshot: &TieringSnapshot) -> Option<Date> {
         let context = &snapshot.context;
         let due = snapshot
             .tiering
             .days_to_downsample(&context.downsampling, context.today);
-        let due: Vec<u32> = due.filter(|day| *day >= context.first_day).collect();
+        let due: Vec<Date> = due.filter(|day| *day >= context.first_day).collect();
         if self.rules != context.downsampling.rules {
             self.rules.clone_from(&context.downsampling.rules);
             self.partitions.clear();
         }
         self.partitions.retain(|day, _| due.contains(day));
-        let is_ready = |day: &u32| {
+        let is_ready = |day: &Date| {
             self.partitions
                 .get(day)
                 .is_none_or(|failure| Instant::now() >= failure.retry_at)
@@ -56,7 +56,7 @@ impl DownsamplingFailures {
         due.into_iter().find(is_ready)
     }
 
-    fn record(&mut self, day: u32, reason: String) {
+    fn record(&mut self, day: Date, reason: String) {
         let mut backoff = self.partitions.get(&day).map_or(BACKOFF, |failure| failure.backoff);
         let retry_at = Instant::now() + backoff.next_delay();
         self.partitions.insert(
@@ -71,11 +71,7 @@ impl DownsamplingFailures {
 
     fn first_error(&self) -> Option<String> {
         let (day, failure) = self.partitions.first_key_value()?;
-        Some(format!(
-            "cannot downsample partition {}: {}",
-            Date(*day),
-            failure.reason
-        ))
+        Some(format!("cannot downsample partition {}: {}", *day, failure.reason))
     }
 }
 
@@ -105,7 +101,7 @@ impl TieringService {
         let Err(error) = outcome else { return Ok(()) };
         if self.should_continue(generation, rules).await? {
             tracing::warn!(
-                day = %Date(day), why = %error,
+                %day, why = %error,
                 "cannot downsample a partition in the bucket; keeping the full copy and retrying"
             );
             failures.record(day, error.to_string());
@@ -118,7 +114,7 @@ impl TieringService {
         bucket: &BucketStore,
         folder: &OwnedFolder,
         job: JobId,
-        day: u32,
+        day: Date,
         rules: &RetentionRules,
     ) -> Result<(), TieringError> {
         self.lease.record_job(bucket, &folder.name, job).await?;
@@ -152,7 +148,7 @@ impl TieringService {
         self.metadata
             .commit(TieringChange::Downsampled(downsampled.into()))
             .await?;
-        tracing::info!(day = %Date(day), kept, took = ?started_at.elapsed(), "downsampled a partition in the bucket");
+        tracing::info!(%day, kept, took = ?started_at.elapsed(), "downsampled a partition in the bucket");
         Ok(self.engine.hit_failpoint(Failpoint::ColdVariantActivated)?)
     }
 

@@ -9,7 +9,6 @@ use super::marker::{FolderMarker, JobId, StoredMarker};
 use super::metadata::TieringSnapshot;
 use super::{POLL_INTERVAL, TieringError, TieringService};
 use common_cluster::{ErasureStage, RecoveryChange, TieringChange, TieringFolder, TieringState};
-use common_model::date::Date;
 use futures::future::BoxFuture;
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, Write as _};
@@ -228,7 +227,7 @@ impl TieringService {
         snapshot: &TieringSnapshot,
         reason: &str,
     ) -> Result<(), TieringError> {
-        let folder = format!("{}-{:016x}", Date(snapshot.context.today), random_u64());
+        let folder = format!("{}-{:016x}", snapshot.context.today, random_u64());
         // Write the marker first, so that a bucket that rejects writes is never recorded in the state.
         self.lease.acquire(bucket, &folder, None, snapshot).await?;
         let own_folder = TieringFolder {

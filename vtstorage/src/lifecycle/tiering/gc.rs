@@ -11,6 +11,7 @@ use super::folder::OwnedFolder;
 use super::marker::{FolderMarker, JobId};
 use super::{TieringError, TieringService, runs_of_all_variants, visible_runs};
 use common_cluster::{ErasureRecord, FolderOwnership, RecoveryChange, TieringState};
+use common_model::date::Date;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -21,13 +22,13 @@ use vtstorage_object_storage::{BucketStore, RunDescriptor, WriterIdentity};
 #[derive(Default)]
 pub(super) struct ObjectGcState {
     /// By day and store folder: the partitions that were found to contain exactly these runs.
-    clean_partitions: BTreeMap<(u32, String), Vec<RunDescriptor>>,
+    clean_partitions: BTreeMap<(Date, String), Vec<RunDescriptor>>,
     /// The tiering state at the last collection; `None` forces the leader to collect again.
     collected_state: Option<Arc<TieringState>>,
     may_have_garbage: bool,
     /// The day of the last check. All folders are checked again each day, because a node may have been killed during an
     /// upload.
-    today: u32,
+    today: Date,
     /// The generation of the job that was running in the first state that this node saw, if any.
     first_job: Option<Option<u64>>,
     /// The time since which this node has known that its cluster has a leader, while that job is still the latest.
@@ -62,7 +63,7 @@ async fn taken_over_writer(
 
 impl ObjectGcState {
     /// Records that this node may have written unreferenced objects for `day`.
-    pub(super) fn mark_dirty(&mut self, day: u32) {
+    pub(super) fn mark_dirty(&mut self, day: Date) {
         self.clean_partitions.retain(|(clean_day, _), _| *clean_day != day);
         self.may_have_garbage = true;
     }
@@ -72,7 +73,7 @@ impl ObjectGcState {
         &mut self,
         bucket: &BucketStore,
         own_folder: &OwnedFolder,
-        day: u32,
+        day: Date,
     ) -> Result<(), TieringError> {
         self.reconcile_partition(
             bucket,
@@ -89,7 +90,7 @@ impl ObjectGcState {
         bucket: &BucketStore,
         tiering: &TieringState,
         writer: &WriterIdentity,
-        day: u32,
+        day: Date,
     ) -> Result<(), TieringError> {
         // A store that adopts the partition gets the full variant for as long as it exists.
         let recorded = visible_runs(tiering, None, |other| other == day, None);
@@ -139,7 +140,7 @@ impl ObjectGcState {
         is_leader: bool,
     ) -> Result<(), TieringError> {
         let tiering = &own_folder.snapshot.tiering;
-        let mut all_days: BTreeSet<u32> = bucket.list_days(&writer.owner).await?.into_iter().collect();
+        let mut all_days: BTreeSet<Date> = bucket.list_days(&writer.owner).await?.into_iter().collect();
         if writer.owner == own_folder.name {
             all_days.extend(tiering.days.keys());
         }

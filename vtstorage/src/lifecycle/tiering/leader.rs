@@ -29,7 +29,7 @@ pub(super) struct TieringLeaderState {
     /// The folder and generation that were last verified, and when.
     verified_folder: Option<(Option<TieringFolder>, u64, Instant)>,
     /// For each boundary day, the time since which earlier partitions are read from object storage.
-    cold_read_since: BTreeMap<u32, Instant>,
+    cold_read_since: BTreeMap<Date, Instant>,
     /// The generation of the last failed move, and when the failure was first seen.
     last_failed_move: Option<(u64, Instant)>,
     lease_watch: Option<LeaseWatch>,
@@ -46,7 +46,7 @@ impl TieringService {
         let snapshot = self
             .metadata
             .try_snapshot()
-            .filter(|snapshot| snapshot.context.today > 0);
+            .filter(|snapshot| snapshot.context.today > Date::MIN);
         let is_upgraded = self
             .metadata
             .store
@@ -158,7 +158,7 @@ impl TieringService {
         since.entry(releasable).or_insert_with(Instant::now);
         since.retain(|before, _| *before > first_day_on_disk && *before <= releasable);
         let period = self.schedule().confirmed().map(|schedule| schedule.local_copy_period);
-        let is_due = |(_, started_at): &(&u32, &Instant)| period.is_some_and(|period| started_at.elapsed() >= period);
+        let is_due = |(_, started_at): &(&Date, &Instant)| period.is_some_and(|period| started_at.elapsed() >= period);
         let Some(before) = since.iter().rfind(is_due).map(|(before, _)| *before) else {
             return Ok(());
         };
@@ -175,7 +175,7 @@ impl TieringService {
             let reconcile = Box::pin(gc.reconcile_own_partition(bucket, &folder, day));
             match self.run_while_owner(bucket, reconcile).await {
                 Err(error) if error.is_data_loss() && folder.snapshot.tiering.is_on_disks(day) => {
-                    tracing::warn!(day = %Date(day), why = %error, "moving a partition to the bucket again");
+                    tracing::warn!(%day, why = %error, "moving a partition to the bucket again");
                     let reason = error.to_string();
                     return self.metadata.commit(TieringChange::UploadAgain { day, reason }).await;
                 }
@@ -183,7 +183,7 @@ impl TieringService {
             }
         }
         self.metadata.commit(TieringChange::Release { before }).await?;
-        tracing::info!(before = %Date(before), "releasing the local copies of partitions that are in the bucket");
+        tracing::info!(%before, "releasing the local copies of partitions that are in the bucket");
         Ok(self.engine.hit_failpoint(Failpoint::TieringDiskReleased)?)
     }
 }

@@ -50,7 +50,7 @@ impl RewriteJob<'_> {
         };
         if let Some(merged) = &merged {
             tracing::info!(
-                day = %Date(day),
+                %day,
                 folder = pending.folder,
                 spans_here = existing.map_or(0, ColdPartition::spans),
                 spans_there = pending.runs.iter().map(|run| run.spans).sum::<u64>(),
@@ -72,7 +72,7 @@ impl RewriteJob<'_> {
 
     /// False if the state lists a downsampled variant next to the full one, but the predecessor has since deleted it
     /// after an undo.
-    async fn downsampled_variant_exists(&self, day: u32, existing: &ColdPartition) -> Result<bool, TieringError> {
+    async fn downsampled_variant_exists(&self, day: Date, existing: &ColdPartition) -> Result<bool, TieringError> {
         for run in existing.downsampled.iter().flatten() {
             match self.bucket.run_slots(&to_stored_run(day, run)).await {
                 Err(error) if error.is_loss() => return Ok(false),
@@ -149,7 +149,7 @@ impl RewriteJob<'_> {
         }
     }
 
-    async fn load_contents(&self, day: u32, runs: Vec<ColdRun>) -> Result<PartitionContents, TieringError> {
+    async fn load_contents(&self, day: Date, runs: Vec<ColdRun>) -> Result<PartitionContents, TieringError> {
         let stored: Vec<RunDescriptor> = runs.iter().map(|run| to_stored_run(day, run)).collect();
         let sampling = self.bucket.infer_sampling(&stored).await?;
         Ok(PartitionContents { runs, sampling })
@@ -162,7 +162,7 @@ impl RewriteJob<'_> {
     /// sampled spans keep their weights. If both are of the same kind, the smaller version is rewritten.
     async fn union(
         &self,
-        day: u32,
+        day: Date,
         local: PartitionContents,
         foreign: PartitionContents,
     ) -> Result<PartitionContents, TieringError> {

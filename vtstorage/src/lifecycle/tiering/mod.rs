@@ -311,7 +311,7 @@ impl TieringService {
         {
             return Ok(());
         }
-        tracing::info!(before = %Date(snapshot.context.first_day), "partitions in the bucket are past their retention");
+        tracing::info!(before = %snapshot.context.first_day, "partitions in the bucket are past their retention");
         self.metadata.commit(TieringChange::DropExpired).await
     }
 
@@ -344,7 +344,7 @@ impl TieringService {
 impl TieringSnapshot {
     /// Number of past days that any tenant retains, including the trash.
     fn days_kept(&self) -> u32 {
-        self.context.today.saturating_sub(self.context.first_day)
+        self.context.today.days_since(self.context.first_day)
     }
 
     /// True for this store's own folder and for the folders of its predecessors.
@@ -374,7 +374,7 @@ impl TieringSnapshot {
     }
 }
 
-fn to_stored_run(day: u32, cold_run: &ColdRun) -> RunDescriptor {
+fn to_stored_run(day: Date, cold_run: &ColdRun) -> RunDescriptor {
     RunDescriptor {
         day,
         manifest: cold_run.manifest.clone(),
@@ -398,7 +398,7 @@ fn to_cold_run(run: RunDescriptor, slots: SlotSet) -> ColdRun {
 /// both variants of a partition that has two.
 fn runs_of_all_variants(
     tiering: &TieringState,
-    includes_day: impl Fn(u32) -> bool,
+    includes_day: impl Fn(Date) -> bool,
     slots: Option<&SlotSet>,
 ) -> Vec<RunDescriptor> {
     let partitions = tiering.days.iter().filter(|(day, _)| includes_day(**day));
@@ -411,17 +411,17 @@ fn runs_of_all_variants(
 fn visible_runs(
     tiering: &TieringState,
     downsampling: Option<&DownsamplingState>,
-    includes_day: impl Fn(u32) -> bool,
+    includes_day: impl Fn(Date) -> bool,
     slots: Option<&SlotSet>,
 ) -> Vec<RunDescriptor> {
-    let record = |day: &u32| downsampling.and_then(|downsampling| downsampling.days.get(day));
+    let record = |day: &Date| downsampling.and_then(|downsampling| downsampling.days.get(day));
     let partitions = tiering.days.iter().filter(|(day, _)| includes_day(**day));
     let all = partitions.flat_map(|(day, partition)| partition.visible_runs(record(day)).iter().map(|run| (*day, run)));
     filter_runs_by_slots(all, slots)
 }
 
 fn filter_runs_by_slots<'r>(
-    runs: impl Iterator<Item = (u32, &'r ColdRun)>,
+    runs: impl Iterator<Item = (Date, &'r ColdRun)>,
     slots: Option<&SlotSet>,
 ) -> Vec<RunDescriptor> {
     let runs = runs.filter(|(_, run)| slots.is_none_or(|slots| !run.slots.intersection(slots).is_empty()));

@@ -8,8 +8,9 @@ use common_cluster::DEFAULT_SLOT_COUNT;
 use common_cluster::{
     ClusterState, Extent, ExtentRange, NodeResponsePart, NodeResponseStream, Slot, SlotSet, TieringState,
 };
+use common_model::date::Date;
 use common_model::ids::Epoch;
-use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::time::TimeRange;
 use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
 use common_plan::query::{QueryPlan, QueryShape};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
@@ -97,11 +98,6 @@ impl ColdReadScope {
     }
 }
 
-fn day_range(day: u32) -> (UnixNanos, UnixNanos) {
-    let start = u64::from(day) * NANOS_PER_DAY;
-    (UnixNanos(start), UnixNanos(start + (NANOS_PER_DAY - 1)))
-}
-
 impl TieringService {
     /// True if queries must go through this service instead of directly to the engine.
     pub(crate) fn is_in_use(&self) -> bool {
@@ -166,7 +162,7 @@ impl TieringService {
     }
 
     /// Returns the tiering state, and the first day that is read from local disk.
-    fn tier_boundary(&self, query: &TieredQuery) -> Result<(Arc<TieringState>, u32), QueryError> {
+    fn tier_boundary(&self, query: &TieredQuery) -> Result<(Arc<TieringState>, Date), QueryError> {
         let (Some(state), Some(extent)) = (self.metadata.store.state(), &query.extent) else {
             let tiering = self.engine.cold_partitions();
             let first_local_day = tiering.read_before;
@@ -198,7 +194,7 @@ impl TieringService {
         &self,
         query: &TieredQuery,
         tiering: &TieringState,
-        first_local_day: u32,
+        first_local_day: Date,
     ) -> Result<NodeResponseStream, QueryError> {
         let runs = self.select_runs(query, tiering, first_local_day);
         if runs.is_empty() {
@@ -222,7 +218,7 @@ impl TieringService {
         query: &TieredQuery,
         tiering: &TieringState,
         mut runs: Vec<RunDescriptor>,
-        first_local_day: u32,
+        first_local_day: Date,
     ) -> Result<NodeResponseStream, QueryError> {
         let total_runs = runs.len();
         if !self.should_try_cold_read(&query.plan.shape, tiering).await {
@@ -288,20 +284,20 @@ impl TieringService {
         }
     }
 
-    fn select_runs(&self, query: &TieredQuery, tiering: &TieringState, first_local_day: u32) -> Vec<RunDescriptor> {
+    fn select_runs(&self, query: &TieredQuery, tiering: &TieringState, first_local_day: Date) -> Vec<RunDescriptor> {
         let plan = &query.plan;
         let is_for_erasure = query.context.is_for_erasure();
-        let is_visible = |day: u32| {
+        let is_visible = |day: Date| {
             if is_for_erasure {
                 self.engine.retains_tenant_day(plan.tenant, day)
             } else {
                 day >= self.engine.tenant_first_day(plan.tenant)
             }
         };
-        let is_in_scope = |day: u32| match ColdReadScope::for_shape(&plan.shape) {
+        let is_in_scope = |day: Date| match ColdReadScope::for_shape(&plan.shape) {
             ColdReadScope::ByIndex => true,
             ColdReadScope::WholeTraces => is_for_erasure || plan.range.start.day() <= first_local_day,
-            ColdReadScope::InRange => plan.range.overlaps(day_range(day).0, day_range(day).1),
+            ColdReadScope::InRange => plan.range.overlaps(day.start(), day.end()),
             ColdReadScope::Nothing => false,
         };
         let is_read = |day| day < first_local_day && is_in_scope(day) && is_visible(day);
@@ -312,14 +308,14 @@ impl TieringService {
 
     /// Queries local partitions only. Excludes the local copies of partitions that this or another node reads from
     /// object storage.
-    async fn query_local(&self, query: &TieredQuery, first_local_day: u32) -> Result<NodeResponseStream, QueryError> {
+    async fn query_local(&self, query: &TieredQuery, first_local_day: Date) -> Result<NodeResponseStream, QueryError> {
         if let Some(bucket) = &self.bucket {
             bucket.record_recent_query();
         }
         let mut plan = query.plan.clone();
         let context = query.context.child();
         if !matches!(plan.shape, QueryShape::Usage(_) | QueryShape::TracesById(_)) {
-            plan.range = TimeRange::new(plan.range.start.max(day_range(first_local_day).0), plan.range.end);
+            plan.range = TimeRange::new(plan.range.start.max(first_local_day.start()), plan.range.end);
         }
         match &query.extent {
             Some(extent) => Leaf(&self.engine).query_within(plan, extent.clone(), context),
@@ -338,7 +334,7 @@ impl TieringService {
         &self,
         query: &TieredQuery,
         runs: Vec<RunDescriptor>,
-        first_local_day: u32,
+        first_local_day: Date,
         buffered_parts: usize,
     ) -> Result<NodeResponseStream, QueryError> {
         let reason = "some of the partitions are in the bucket, but a storage node has no --bucket.url";

@@ -21,11 +21,11 @@ const DEFAULT_PAUSE_DAYS: u32 = 2;
 fn to_reopening(request: &ReopenRequest, snapshot: &TieringSnapshot) -> Result<PartitionReopening, DateError> {
     let from = request.from.as_deref().map(str::parse::<Date>).transpose()?;
     let until = request.until.as_deref().map(str::parse::<Date>).transpose()?;
-    let earliest =
-        ReopenError::find(&snapshot.context.downsampling, &snapshot.tiering).map_or(0, ReopenError::first_reopenable);
+    let earliest = ReopenError::find(&snapshot.context.downsampling, &snapshot.tiering)
+        .map_or(Date::MIN, ReopenError::first_reopenable);
     Ok(PartitionReopening {
-        from: from.map_or(earliest, |date| date.0),
-        pause_until: until.map_or(snapshot.context.today.saturating_add(DEFAULT_PAUSE_DAYS), |date| date.0),
+        from: from.unwrap_or(earliest),
+        pause_until: until.unwrap_or(snapshot.context.today.saturating_add(DEFAULT_PAUSE_DAYS)),
     })
 }
 
@@ -82,8 +82,8 @@ fn describe(reopening: PartitionReopening, snapshot: &TieringSnapshot) -> String
     let closed_before = downsampling.closed_before();
     let mut sentences = vec![match reopening.from {
         from if from >= closed_before => "No partition is reopened.".to_owned(),
-        0 => "All partitions within the retention accept spans again.".to_owned(),
-        from => format!("Partitions from {} on accept spans again.", Date(from)),
+        Date::MIN => "All partitions within the retention accept spans again.".to_owned(),
+        from => format!("Partitions from {from} on accept spans again."),
     }];
     sentences.extend(ReopenError::find(downsampling, &snapshot.tiering).map(|limit| format!("{limit}.")));
     if reopening.from < closed_before && downsampling.days.range(reopening.from..).next().is_some() {
@@ -96,7 +96,7 @@ fn describe(reopening: PartitionReopening, snapshot: &TieringSnapshot) -> String
         format!(
             "No partition becomes read-only before {} 00:00 UTC. Until then, writable partitions are neither \
              downsampled nor moved to the bucket, and keep their disk space.",
-            Date(reopening.pause_until)
+            reopening.pause_until
         )
     } else {
         "Partitions that are due become read-only immediately.".to_owned()

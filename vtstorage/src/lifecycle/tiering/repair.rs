@@ -28,13 +28,13 @@ use vtstorage_object_storage::{BucketStore, RunDescriptor};
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum DiscardScope {
     Nothing,
-    Day(u32),
+    Day(Date),
     All,
 }
 
 /// The data of one partition that is missing from the bucket.
 struct PartitionLoss {
-    day: u32,
+    day: Date,
     spans: u64,
     missing_spans: u64,
     /// Runs whose manifests this node can restore.
@@ -95,7 +95,7 @@ pub(super) async fn handle_discard(
     let discard = async {
         let Json(request) = request?;
         let discard = match request.discard.parse() {
-            Ok(Date(day)) => DiscardScope::Day(day),
+            Ok(day) => DiscardScope::Day(day),
             Err(_) if request.discard == "all" => DiscardScope::All,
             Err(_) => return Err(TieringError::InvalidDate(request.discard)),
         };
@@ -128,8 +128,8 @@ impl PartitionLoss {
             spans, missing_spans, ..
         } = *self;
         let percent = missing_spans.saturating_mul(100).div_ceil(spans.max(1));
-        let date = Date(self.day);
-        format!("{missing_spans} of the {spans} spans of {date} are missing, about {percent} % of that day's traces")
+        let day = self.day;
+        format!("{missing_spans} of the {spans} spans of {day} are missing, about {percent} % of that day's traces")
     }
 }
 
@@ -142,7 +142,7 @@ impl TieringService {
         }
         let Some(own_folder) = &snapshot.tiering.folder else {
             return match discard {
-                DiscardScope::Day(day) => Err(TieringError::NotInBucket(Date(day))),
+                DiscardScope::Day(day) => Err(TieringError::NotInBucket(day)),
                 _ => Ok("This deployment has no folder in a bucket.".to_owned()),
             };
         };
@@ -210,7 +210,6 @@ impl TieringService {
         is_dry_run: bool,
     ) -> Result<Vec<String>, TieringError> {
         let day = loss.day;
-        let date = Date(day);
         let mut effects = Vec::new();
         // In a foreign folder, the owner may have deleted the manifest on purpose. A discard copies it to this store's
         // folder.
@@ -231,13 +230,13 @@ impl TieringService {
             return Ok(effects);
         } else if snapshot.tiering.is_on_disks(day) {
             effects.push(format!(
-                "Partition {date} is still on local disk. It is read from there and moved to the bucket again: no span is lost."
+                "Partition {day} is still on local disk. It is read from there and moved to the bucket again: no span is lost."
             ));
             let reason = "an operator has it moved once more".to_owned();
             TieringChange::UploadAgain { day, reason }
         } else if discard == DiscardScope::Nothing {
             effects.push(format!(
-                "{}. Restore the objects, or discard them with `vtctl bucket discard {date}`.",
+                "{}. Restore the objects, or discard them with `vtctl bucket discard {day}`.",
                 loss.describe()
             ));
             return Ok(effects);
@@ -260,12 +259,11 @@ impl TieringService {
     async fn abandon_folder(&self, snapshot: &TieringSnapshot, is_dry_run: bool) -> Result<String, TieringError> {
         let mut effects = Vec::new();
         for (day, partition) in &snapshot.tiering.days {
-            let date = Date(*day);
             effects.push(if snapshot.tiering.is_on_disks(*day) {
-                format!("Partition {date} is still on local disk: no span is lost.")
+                format!("Partition {day} is still on local disk: no span is lost.")
             } else {
                 format!(
-                    "All {} spans of {date} are discarded, 100 % of that day's traces.",
+                    "All {} spans of {day} are discarded, 100 % of that day's traces.",
                     partition.spans()
                 )
             });
@@ -300,11 +298,11 @@ async fn find_losses(
         .tiering
         .to_adopt(snapshot.context.first_day)
         .map(|(_, day)| day);
-    let mut days: BTreeSet<u32> = snapshot.tiering.days.keys().copied().chain(pending).collect();
+    let mut days: BTreeSet<Date> = snapshot.tiering.days.keys().copied().chain(pending).collect();
     if let DiscardScope::Day(day) = discard {
         days = days
             .take(&day)
-            .ok_or(TieringError::NotInBucket(Date(day)))
+            .ok_or(TieringError::NotInBucket(day))
             .map(|day| [day].into())?;
     }
     let checks = stream::iter(days).map(|day| find_partition_loss(bucket, snapshot, day));
@@ -314,7 +312,7 @@ async fn find_losses(
 async fn find_partition_loss(
     bucket: &BucketStore,
     snapshot: &TieringSnapshot,
-    day: u32,
+    day: Date,
 ) -> Result<PartitionLoss, TieringError> {
     let mut runs = visible_runs(&snapshot.tiering, None, |other| other == day, None);
     // Runs that a predecessor has replaced are not lost: its later version is about to be adopted.

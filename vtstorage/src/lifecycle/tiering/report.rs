@@ -78,8 +78,11 @@ impl TieringService {
             let tiering = self.engine.cold_partitions();
             let downsampling = self.engine.downsampling();
             let today = self.engine.today();
-            gauge!("vt_bucket_partitions_to_thin")
-                .set(tiering.days_to_downsample(&downsampling, today.unwrap_or(0)).count() as f64);
+            gauge!("vt_bucket_partitions_to_thin").set(
+                tiering
+                    .days_to_downsample(&downsampling, today.unwrap_or_default())
+                    .count() as f64,
+            );
             gauge!("vt_bucket_partitions_waiting").set(f64::from(reported.waiting));
             gauge!("vt_bucket_failing").set(f64::from(u8::from(self.current_error().is_some())));
             self.engine.with_tiering_status(|findings| findings.report = report);
@@ -104,7 +107,7 @@ impl TieringService {
             .engine
             .days_before(snapshot.context.today.saturating_sub(after_days));
         let waiting = on_disk.range(snapshot.tiering.moved_before..).count();
-        let size = |(day, partition): (&u32, &ColdPartition)| {
+        let size = |(day, partition): (&Date, &ColdPartition)| {
             let record = snapshot.context.downsampling.days.get(day);
             (*day, partition.size(record, snapshot.tiering.is_foreign(partition)))
         };
@@ -197,20 +200,18 @@ impl TieringService {
                  until the lease expires. If the lease is renewed, this deployment is a clone and gets its own folder"
             ));
         }
-        let pending: BTreeSet<u32> = snapshot
+        let pending: BTreeSet<Date> = snapshot
             .tiering
             .to_adopt(snapshot.context.first_day)
             .map(|(_, day)| day)
             .collect();
         if let (Some(first), Some(last)) = (pending.first(), pending.last()) {
             let mut warning = format!(
-                "results from {} to {} may lack spans until these partitions are adopted from another deployment's \
-                 folder in the bucket",
-                Date(*first),
-                Date(*last)
+                "results from {first} to {last} may lack spans until these partitions are adopted from another deployment's \
+                 folder in the bucket"
             );
-            if last + 1 >= snapshot.context.today {
-                let today = Date(snapshot.context.today);
+            if *last + 1 >= snapshot.context.today {
+                let today = snapshot.context.today;
                 warning += &format!(
                     ". The reference date for retention is still {today}: it catches up with the clock an hour after \
                      today's spans arrive"
@@ -231,7 +232,7 @@ impl TieringService {
         }
         let after_days = self.schedule().value.after_days;
         if self.bucket.is_some()
-            && snapshot.context.today > 0
+            && snapshot.context.today > Date::MIN
             && snapshot.days_kept() <= after_days + MIN_USEFUL_COLD_DAYS
         {
             warnings.push(format!(
@@ -261,8 +262,8 @@ async fn handle_status(State(service): State<Arc<TieringService>>) -> Response {
     let Some(report) = service.report().await else {
         return json_response(StatusCode::OK, None::<BucketStatusResponse>);
     };
-    let day = |(day, size): (&u32, &ColdPartitionSize)| ColdPartitionInfo {
-        day: Date(*day).to_string(),
+    let day = |(day, size): (&Date, &ColdPartitionSize)| ColdPartitionInfo {
+        day: day.to_string(),
         spans: size.spans,
         bytes: size.bytes,
         hidden_bytes: size.hidden_bytes,
@@ -292,9 +293,9 @@ async fn handle_status(State(service): State<Arc<TieringService>>) -> Response {
         folder: report.folder,
         after_days: report.after_days,
         days: report.days.iter().map(day).collect(),
-        moving: report.moving.map(|day| Date(day).to_string()),
+        moving: report.moving.map(|day| day.to_string()),
         awaited: awaited.map(ToString::to_string).collect(),
-        thinning: report.downsampling.map(|day| Date(day).to_string()),
+        thinning: report.downsampling.map(|day| day.to_string()),
         days_waiting: report.waiting,
         predecessors: tiering.predecessors.iter().map(predecessor).collect(),
         trouble: report.last_error,

@@ -26,7 +26,7 @@ impl TieringService {
         gc: &mut ObjectGcState,
     ) -> Result<(), TieringError> {
         let tiering = &snapshot.tiering;
-        let has_obsolete_variant = |(day, partition): (&u32, &ColdPartition)| {
+        let has_obsolete_variant = |(day, partition): (&Date, &ColdPartition)| {
             partition.has_obsolete_variant(snapshot.context.downsampling.days.get(day))
         };
         let adoptions = predecessors.due_adoptions(snapshot);
@@ -136,7 +136,7 @@ impl TieringService {
         outcome
     }
 
-    async fn commit_partition(&self, generation: u64, day: u32, partition: ColdPartition) -> Result<(), TieringError> {
+    async fn commit_partition(&self, generation: u64, day: Date, partition: ColdPartition) -> Result<(), TieringError> {
         self.engine.hit_failpoint(Failpoint::TieringRewritten)?;
         self.metadata
             .commit(TieringChange::Put {
@@ -170,7 +170,7 @@ pub(super) struct RewriteJob<'a> {
 
 impl RewriteJob<'_> {
     /// Rewrites one partition and returns its new metadata.
-    async fn rewrite_partition(&self, day: u32, mut partition: ColdPartition) -> Result<ColdPartition, TieringError> {
+    async fn rewrite_partition(&self, day: Date, mut partition: ColdPartition) -> Result<ColdPartition, TieringError> {
         self.drop_obsolete_variant(day, &mut partition).await?;
         if self.snapshot.tiering.to_repair.contains(&day) {
             partition.runs = self.salvage_runs(day, &partition.runs).await?;
@@ -183,7 +183,7 @@ impl RewriteJob<'_> {
     }
 
     /// Of a partition's two variants, keeps only those that can still become visible.
-    async fn drop_obsolete_variant(&self, day: u32, partition: &mut ColdPartition) -> Result<(), TieringError> {
+    async fn drop_obsolete_variant(&self, day: Date, partition: &mut ColdPartition) -> Result<(), TieringError> {
         let record = self
             .snapshot
             .context
@@ -200,7 +200,7 @@ impl RewriteJob<'_> {
             && !self.are_runs_intact(day, &downsampled).await?
         {
             tracing::warn!(
-                day = %Date(day),
+                %day,
                 "objects of a downsampled partition are missing from the bucket: reverting to the full copy, which \
                  will be downsampled again"
             );
@@ -219,7 +219,7 @@ impl RewriteJob<'_> {
         Ok(())
     }
 
-    async fn are_runs_intact(&self, day: u32, runs: &[ColdRun]) -> Result<bool, TieringError> {
+    async fn are_runs_intact(&self, day: Date, runs: &[ColdRun]) -> Result<bool, TieringError> {
         for run in runs {
             if !self.bucket.is_intact(&to_stored_run(day, run)).await? {
                 return Ok(false);
@@ -229,7 +229,7 @@ impl RewriteJob<'_> {
     }
 
     /// Returns the runs without their lost objects.
-    pub(super) async fn salvage_runs(&self, day: u32, runs: &[ColdRun]) -> Result<Vec<ColdRun>, TieringError> {
+    pub(super) async fn salvage_runs(&self, day: Date, runs: &[ColdRun]) -> Result<Vec<ColdRun>, TieringError> {
         let mut remaining = Vec::new();
         for original in runs {
             let run = self.bucket.salvage(&to_stored_run(day, original), &self.writer).await?;
@@ -241,14 +241,14 @@ impl RewriteJob<'_> {
         let spans = |runs: &[ColdRun]| runs.iter().map(|run| run.spans).sum::<u64>();
         let lost = spans(runs) - spans(&remaining);
         tracing::warn!(
-            day = %Date(day), lost,
+            %day, lost,
             "discarded the lost objects of a partition in the bucket, as requested by an operator"
         );
         Ok(remaining)
     }
 
     /// Returns the runs without erased spans, and without tenants that no longer retain this day.
-    pub(super) async fn filter_runs(&self, day: u32, runs: &[ColdRun]) -> Result<Vec<ColdRun>, TieringError> {
+    pub(super) async fn filter_runs(&self, day: Date, runs: &[ColdRun]) -> Result<Vec<ColdRun>, TieringError> {
         let mut remaining = Vec::new();
         for original in runs {
             let run = to_stored_run(day, original);

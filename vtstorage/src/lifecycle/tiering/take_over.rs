@@ -169,14 +169,14 @@ async fn count_expired_partitions(
     let marker = FolderMarker::read(bucket, folder).await?;
     if let Some(days_kept) = marker.and_then(|stored| stored.marker.days_kept) {
         let predecessor = snapshot.tiering.predecessors.get(folder);
-        let was_adopted = |day: &u32| predecessor.is_some_and(|known| known.adopted.contains_key(day));
+        let was_adopted = |day: &Date| predecessor.is_some_and(|known| known.adopted.contains_key(day));
         // Both stores include the trash, which may hold one more day on either side.
         let owner_keeps_from = snapshot.context.today.saturating_sub(days_kept).saturating_add(1);
         if let Some((day, _)) = records.range(owner_keeps_from..).find(|(day, _)| !was_adopted(day)) {
             return Err(TieringError::Rejected(TakeOverRejection::RetentionTooShort {
                 folder: folder.to_owned(),
                 days_kept,
-                day: Date(*day),
+                day: *day,
             }));
         }
     }

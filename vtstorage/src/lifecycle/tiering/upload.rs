@@ -49,7 +49,7 @@ impl TieringService {
             return Ok(());
         }
         let failure = TieringError::UploadFailed {
-            day: Date(day),
+            day,
             node: self.metadata.store.node_id(),
             cause: error.into(),
         };
@@ -63,7 +63,7 @@ impl TieringService {
         &self,
         bucket: &BucketStore,
         folder: &OwnedFolder,
-        day: u32,
+        day: Date,
         assigned_slots: &SlotSet,
     ) -> Result<(), TieringError> {
         let node = self.metadata.store.node_id();
@@ -107,14 +107,14 @@ impl TieringService {
             .snapshot
             .tiering
             .current_upload()
-            .map_or(u32::MAX, |moving| moving.next_day);
+            .map_or(Date::MAX, |moving| moving.next_day);
         let later = self.engine.days_before(skipped_before);
         let report = UploadReport {
             node,
             generation,
             runs,
             digests: owned_extent.slot_set().iter().map(digest).collect(),
-            next_day: later.range(day + 1..).next().copied().unwrap_or(u32::MAX),
+            next_day: later.range(day + 1..).next().copied().unwrap_or(Date::MAX),
         };
         self.metadata.commit(TieringChange::Uploaded(report.into())).await?;
         Ok(self.engine.hit_failpoint(Failpoint::TieringRunsReported)?)

@@ -10,6 +10,7 @@ use common_cluster::{
     NodeQuery, NodeResponsePart, NodeResponseStream, PeerNode, PullItem, PullItemStream, PullScope, ReplicaWrite,
     RequestPart, Slot, SlotDigest, SlotSet, SpanPullRequest, StorageNode,
 };
+use common_model::date::Date;
 use common_model::ids::{Epoch, RequestId, TenantId};
 use common_plan::contract::{QueryContext, QueryError, WriteError};
 use common_plan::query::{CatalogQuery, QueryPlan, QueryResult};
@@ -344,7 +345,7 @@ async fn pulled_data_arrives_intact_with_its_end_marker() {
     let slots: SlotSet = [Slot(3), Slot(900)].into_iter().collect();
     let pull = |version| SpanPullRequest {
         extent: Extent::for_slots(1024, slots.clone()),
-        scope: PullScope::Day(20_000),
+        scope: PullScope::Day(Date(20_000)),
         version,
     };
     let pulled: Vec<_> = node.pull(pull(1)).await.unwrap().collect().await;

@@ -7,9 +7,9 @@ use crate::*;
 use common_model::date::Date;
 use common_model::ids::Epoch;
 
-const TODAY: u32 = 1_000;
+const TODAY: Date = Date(1_000);
 /// The newest day that is due for downsampling.
-const DAY: u32 = TODAY - 3;
+const DAY: Date = TODAY.saturating_sub(3);
 
 fn apply_change(model: &mut ClusterModel, change: DownsamplingChange) -> Result<Vec<ClusterEvent>, CommandRejection> {
     model.run(&ClusterCommand::Downsampling(change))
@@ -58,7 +58,7 @@ fn report(node: u64, attempt: u64, sum: u64) -> DownsamplingChange {
         node: NodeId(node),
         attempt,
         tallies: [(0, SlotTally { before, after, sum })].into(),
-        next_day: u32::MAX,
+        next_day: Date::MAX,
         time: CountdownTick {
             elapsed: 0,
             period: 100,
@@ -87,7 +87,7 @@ fn partitions_close_with_a_new_epoch_and_are_complete_once_earlier_epochs_are_se
     let epoch = model.state().epoch;
     assert_eq!(
         [epoch.0 - 1, epoch.0].map(|number| downsampling.closed_at(Epoch(number))),
-        [0, DAY + 2]
+        [Date::MIN, DAY + 2]
     );
     assert_eq!(
         apply_change(&mut model, DownsamplingChange::Close { before: TODAY }),
@@ -99,9 +99,9 @@ fn partitions_close_with_a_new_epoch_and_are_complete_once_earlier_epochs_are_se
     );
     assert_eq!(
         apply_change(&mut model, DownsamplingChange::Begin { day: DAY }),
-        Err(DownsamplingRejection::NotDue(Date(DAY)).into())
+        Err(DownsamplingRejection::NotDue(DAY).into())
     );
-    assert_eq!(model.state().complete_before(), 0);
+    assert_eq!(model.state().complete_before(), Date::MIN);
     model.seal();
     assert_eq!(
         (model.state().complete_before(), model.state().final_before()),
@@ -176,11 +176,11 @@ fn partition_is_final_only_after_the_undo_period_with_no_replica_missing() {
     apply_change(&mut model, age(99)).unwrap();
     assert_eq!(
         apply_change(&mut model, finish.clone()),
-        Err(DownsamplingRejection::CannotFinalize(Date(DAY)).into())
+        Err(DownsamplingRejection::CannotFinalize(DAY).into())
     );
     assert_eq!(
         apply_change(&mut model, DownsamplingChange::HandOverToTiering { before: DAY + 1 }),
-        Err(DownsamplingRejection::NotFinal(Date(DAY + 1)).into())
+        Err(DownsamplingRejection::NotFinal(DAY + 1).into())
     );
     apply_change(&mut model, age(1)).unwrap();
     model.run(&ClusterCommand::MarkStale { node: NodeId(2) }).unwrap();
@@ -194,11 +194,11 @@ fn partition_is_final_only_after_the_undo_period_with_no_replica_missing() {
     for (request, reason) in [
         (
             DownsamplingRequest::Undo { day: DAY },
-            DownsamplingRejection::UndoPeriodOver(Date(DAY)),
+            DownsamplingRejection::UndoPeriodOver(DAY),
         ),
         (
             DownsamplingRequest::Redo { day: DAY },
-            DownsamplingRejection::NotUndone(Date(DAY)),
+            DownsamplingRejection::NotUndone(DAY),
         ),
     ] {
         assert_eq!(apply_request(&mut model, request), Err(reason.into()));
@@ -258,7 +258,7 @@ fn partitions_reopen_when_a_clock_that_was_ahead_is_corrected() {
     let state = model.state();
     let closed = [closing_epoch, state.epoch].map(|epoch| state.downsampling.closed_at(epoch));
     assert_eq!((closed, state.complete_before()), ([DAY + 2, DAY - 1], DAY - 1));
-    assert_eq!((stage(&model), state.downsampling.next_day(0)), (None, DAY - 1));
+    assert_eq!((stage(&model), state.downsampling.next_day(Date::MIN)), (None, DAY - 1));
 
     let mut model = downsampled_cluster();
     apply_request(&mut model, DownsamplingRequest::Confirm { day }).unwrap();
@@ -280,15 +280,15 @@ fn undone_partition_stays_full_until_it_is_redone() {
     for (change, reason) in [
         (
             DownsamplingChange::Begin { day: DAY },
-            DownsamplingRejection::NotDue(Date(DAY)),
+            DownsamplingRejection::NotDue(DAY),
         ),
         (
             DownsamplingChange::Finish { day: DAY },
-            DownsamplingRejection::CannotFinalize(Date(DAY)),
+            DownsamplingRejection::CannotFinalize(DAY),
         ),
         (
             DownsamplingChange::Request(DownsamplingRequest::Confirm { day: DAY }),
-            DownsamplingRejection::Undone(Date(DAY)),
+            DownsamplingRejection::Undone(DAY),
         ),
     ] {
         assert_eq!(apply_change(&mut model, change), Err(reason.into()));

@@ -14,7 +14,7 @@ use common_model::ids::Epoch;
 impl TieringState {
     pub(super) fn ensure_due(
         &self,
-        day: u32,
+        day: Date,
         job_may_run: bool,
         context: &TieringContext,
     ) -> Result<(), TieringRejection> {
@@ -22,7 +22,7 @@ impl TieringState {
         if job_may_run && day >= context.first_day && due.any(|due| due == day) {
             Ok(())
         } else {
-            Err(TieringRejection::NotDueForDownsampling(Date(day)))
+            Err(TieringRejection::NotDueForDownsampling(day))
         }
     }
 
@@ -39,17 +39,17 @@ impl TieringState {
         }
         self.days
             .get_mut(&day)
-            .ok_or(TieringRejection::NotInBucket(Date(day)))?
+            .ok_or(TieringRejection::NotInBucket(day))?
             .downsampled = Some(downsampled.runs.clone());
         self.job = None;
         Ok(())
     }
 
-    pub(super) fn drop_downsampled(&mut self, generation: u64, day: u32) -> Result<(), TieringRejection> {
+    pub(super) fn drop_downsampled(&mut self, generation: u64, day: Date) -> Result<(), TieringRejection> {
         self.current_rewrite_job(generation)?;
         self.days
             .get_mut(&day)
-            .ok_or(TieringRejection::NotInBucket(Date(day)))?
+            .ok_or(TieringRejection::NotInBucket(day))?
             .downsampled = None;
         Ok(())
     }

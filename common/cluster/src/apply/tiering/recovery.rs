@@ -49,7 +49,7 @@ impl TieringState {
         Ok(())
     }
 
-    fn change_folder(&mut self, folder: &TieringFolder, found_on: u32, erased: u64) {
+    fn change_folder(&mut self, folder: &TieringFolder, found_on: Date, erased: u64) {
         let previous = self.folder.as_ref().map(|previous| previous.name.clone());
         if previous.as_ref() == Some(&folder.name) {
             return;
@@ -71,7 +71,7 @@ impl TieringState {
         }
     }
 
-    fn add_predecessor(&mut self, folder: &str, found_on: u32) {
+    fn add_predecessor(&mut self, folder: &str, found_on: Date) {
         if self.folder.as_ref().is_some_and(|current| current.name != folder) {
             let entry = self.predecessors.entry(folder.to_owned());
             entry.or_insert_with(|| PredecessorFolder::new(found_on));
@@ -95,7 +95,7 @@ impl TieringState {
         // The merge has only read object storage, so it would hide spans of this day that are still only on the local
         // disks.
         if *day >= self.moved_before {
-            return Err(TieringRejection::NotUploadedYet(Date(*day)));
+            return Err(TieringRejection::NotUploadedYet(*day));
         }
         let predecessor = self.readable_predecessor(folder)?;
         predecessor.adopted.insert(*day, adoption.version);
@@ -104,7 +104,7 @@ impl TieringState {
             self.days.insert(*day, ColdPartition::new(merged.runs.clone(), origin));
             self.to_repair.remove(day);
             // The local disks do not have all of its spans, even if it is the newest cold partition.
-            self.read_from_bucket(day + 1, context);
+            self.read_from_bucket(*day + 1, context);
         }
         Ok(())
     }
@@ -123,12 +123,12 @@ impl TieringState {
         Ok(())
     }
 
-    fn discard_lost_objects(&mut self, day: u32, context: &TieringContext) -> Result<(), TieringRejection> {
+    fn discard_lost_objects(&mut self, day: Date, context: &TieringContext) -> Result<(), TieringRejection> {
         if self.days.contains_key(&day) {
             return self.repair(day);
         }
         if !self.to_adopt(context.first_day).any(|(_, pending)| pending == day) {
-            return Err(TieringRejection::NotInBucket(Date(day)));
+            return Err(TieringRejection::NotInBucket(day));
         }
         self.to_repair.insert(day);
         Ok(())

@@ -4,10 +4,10 @@ use crate::{ColdRun, CountdownTick, DownsampledRuns, DownsamplingStage, Retentio
 fn context(version: u64) -> TieringContext {
     TieringContext {
         version,
-        today: 125,
+        today: Date(125),
         downsampling: Arc::default(),
-        first_day: 100,
-        final_before: 110,
+        first_day: Date(100),
+        final_before: Date(110),
         erasure: 0,
         holders: Ok([NodeId(1), NodeId(2)].into()),
     }
@@ -27,12 +27,12 @@ fn state_with_folder() -> TieringState {
     tiering
 }
 
-fn begin(tiering: &mut TieringState, day: u32) -> Result<bool, TieringRejection> {
+fn begin(tiering: &mut TieringState, day: Date) -> Result<bool, TieringRejection> {
     let begin = TieringChange::BeginUpload {
         generation: tiering.generation + 1,
         token: 1,
         day,
-        due_before: 120,
+        due_before: Date(120),
         parts: [(NodeId(1), SlotSet::all(1))].into(),
     };
     tiering.apply(&begin, &context(1))
@@ -61,7 +61,7 @@ fn report(tiering: &mut TieringState, node: u64, sum: u64, uploads: bool, versio
     tiering.apply(&report, &context(version)).unwrap();
 }
 
-fn upload_day(tiering: &mut TieringState, day: u32, version: u64) {
+fn upload_day(tiering: &mut TieringState, day: Date, version: u64) {
     begin(tiering, day).unwrap();
     report(tiering, 1, 7, true, version - 1);
     report(tiering, 2, 7, false, version);
@@ -71,25 +71,27 @@ fn upload_day(tiering: &mut TieringState, day: u32, version: u64) {
 fn partition_becomes_cold_only_when_all_replicas_agree_and_one_uploaded_it() {
     let mut tiering = state_with_folder();
     assert_eq!(
-        begin(&mut tiering, 101),
+        begin(&mut tiering, Date(101)),
         Err(TieringRejection::NotDueForUpload(Date(101))),
         "days move in order"
     );
     for (failures, (sum, uploads)) in (1..).zip([(8, [true, false]), (7, [false, false]), (7, [true, true])]) {
-        begin(&mut tiering, 100).unwrap();
+        begin(&mut tiering, Date(100)).unwrap();
         report(&mut tiering, 1, 7, uploads[0], 2);
         assert!(tiering.days.is_empty() && tiering.job.is_some());
         report(&mut tiering, 2, sum, uploads[1], 3);
-        assert_eq!((tiering.moved_before, &tiering.job), (0, &None));
+        assert_eq!((tiering.moved_before, &tiering.job), (Date::MIN, &None));
         assert_eq!(tiering.failures.as_ref().unwrap().0, failures);
         assert_eq!(tiering.differing.len(), usize::from(sum != 7));
     }
-    upload_day(&mut tiering, 100, 5);
-    assert_eq!((tiering.moved_before, tiering.days[&100].spans()), (101, 5));
+    upload_day(&mut tiering, Date(100), 5);
+    assert_eq!((tiering.moved_before, tiering.days[&Date(100)].spans()), (Date(101), 5));
     assert_eq!(tiering.failures, None);
-    (101..110).for_each(|day| upload_day(&mut tiering, day, 9));
+    Date(101)
+        .until(Date(110))
+        .for_each(|day| upload_day(&mut tiering, day, 9));
     assert_eq!(
-        begin(&mut tiering, 110),
+        begin(&mut tiering, Date(110)),
         Err(TieringRejection::NotDueForUpload(Date(110))),
         "it is not final"
     );
@@ -98,25 +100,31 @@ fn partition_becomes_cold_only_when_all_replicas_agree_and_one_uploaded_it() {
 #[test]
 fn newest_cold_partition_stays_local_and_queries_use_the_boundary_of_their_version() {
     let mut tiering = state_with_folder();
-    upload_day(&mut tiering, 100, 10);
-    upload_day(&mut tiering, 101, 20);
-    upload_day(&mut tiering, 102, 30);
+    upload_day(&mut tiering, Date(100), 10);
+    upload_day(&mut tiering, Date(101), 20);
+    upload_day(&mut tiering, Date(102), 30);
     let release = |tiering: &mut TieringState, before| tiering.apply(&TieringChange::Release { before }, &context(40));
     let boundaries = |tiering: &TieringState| [19, 20, 29, 30].map(|version| tiering.read_before_at(version));
     assert_eq!(
-        release(&mut tiering, 103),
+        release(&mut tiering, Date(103)),
         Err(TieringRejection::StillReadLocally(Date(103)))
     );
-    assert_eq!(boundaries(&tiering), [Some(100), Some(101), Some(101), Some(102)]);
-    release(&mut tiering, 101).unwrap();
-    assert_eq!(boundaries(&tiering), [None, Some(101), Some(101), Some(102)]);
+    assert_eq!(
+        boundaries(&tiering),
+        [Some(Date(100)), Some(Date(101)), Some(Date(101)), Some(Date(102))]
+    );
+    release(&mut tiering, Date(101)).unwrap();
+    assert_eq!(
+        boundaries(&tiering),
+        [None, Some(Date(101)), Some(Date(101)), Some(Date(102))]
+    );
 }
 
 #[test]
 fn erasure_aborts_upload_and_completes_when_all_partitions_are_rewritten() {
     let mut tiering = state_with_folder();
-    upload_day(&mut tiering, 100, 10);
-    begin(&mut tiering, 101).unwrap();
+    upload_day(&mut tiering, Date(100), 10);
+    begin(&mut tiering, Date(101)).unwrap();
     let generation = tiering.generation + 1;
     let erasure = 3;
     let with_erasure = TieringContext { erasure, ..context(11) };
@@ -140,22 +148,24 @@ fn erasure_aborts_upload_and_completes_when_all_partitions_are_rewritten() {
 #[test]
 fn only_days_without_own_data_are_adopted() {
     let mut tiering = state_with_folder();
-    upload_day(&mut tiering, 100, 10);
+    upload_day(&mut tiering, Date(100), 10);
     assert_eq!(
-        [99, 100, 101].map(|day| tiering.may_adopt(day, "a")),
+        [Date(99), Date(100), Date(101)].map(|day| tiering.may_adopt(day, "a")),
         [true, false, false]
     );
     tiering.apply(&set_folder("b"), &context(11)).unwrap();
-    assert!(tiering.may_adopt(100, "a") && !tiering.may_adopt(100, "c"));
-    assert!(tiering.is_foreign(&tiering.days[&100]));
+    assert!(tiering.may_adopt(Date(100), "a") && !tiering.may_adopt(Date(100), "c"));
+    assert!(tiering.is_foreign(&tiering.days[&Date(100)]));
 }
 
 /// Days 100 to 102 are in object storage, and the local disks still have the last two.
 fn state_after_eviction() -> TieringState {
     let mut tiering = state_with_folder();
-    (100..103).for_each(|day| upload_day(&mut tiering, day, 10));
+    Date(100)
+        .until(Date(103))
+        .for_each(|day| upload_day(&mut tiering, day, 10));
     tiering
-        .apply(&TieringChange::Release { before: 101 }, &context(11))
+        .apply(&TieringChange::Release { before: Date(101) }, &context(11))
         .unwrap();
     tiering
 }
@@ -182,28 +192,28 @@ fn partition_is_downsampled_only_when_due_and_by_the_current_rules() {
     let generation = tiering.generation + 1;
     let begin = |day| TieringChange::BeginDownsampling { generation, token, day };
     assert_eq!(
-        tiering.apply(&begin(100), &context(20)),
+        tiering.apply(&begin(Date(100)), &context(20)),
         Err(TieringRejection::NotDueForDownsampling(Date(100))),
         "there are no rules"
     );
     assert_eq!(
-        tiering.apply(&begin(100), &context_with_rules(25)),
+        tiering.apply(&begin(Date(100)), &context_with_rules(25)),
         Err(TieringRejection::NotDueForDownsampling(Date(100))),
         "it is too young"
     );
     assert_eq!(
-        tiering.apply(&begin(101), &context_with_rules(2)),
+        tiering.apply(&begin(Date(101)), &context_with_rules(2)),
         Err(TieringRejection::NotDueForDownsampling(Date(101))),
         "the disks have it"
     );
     let mut copy = tiering.clone();
     copy.apply(&set_folder("b"), &context(20)).unwrap();
     assert_eq!(
-        copy.apply(&begin(100), &context_with_rules(24)),
+        copy.apply(&begin(Date(100)), &context_with_rules(24)),
         Err(TieringRejection::NotDueForDownsampling(Date(100))),
         "it is another store's"
     );
-    tiering.apply(&begin(100), &context_with_rules(24)).unwrap();
+    tiering.apply(&begin(Date(100)), &context_with_rules(24)).unwrap();
     assert_eq!(
         tiering.apply(&TieringChange::EndRewrite { generation }, &context_with_rules(24)),
         Err(TieringRejection::Aborted)
@@ -214,7 +224,7 @@ fn partition_is_downsampled_only_when_due_and_by_the_current_rules() {
     let clock = 1_000;
     let downsampled = TieringChange::Downsampled(Box::new(DownsampledRuns {
         generation,
-        day: 100,
+        day: Date(100),
         runs: vec![run(1)],
         rules: rules(24),
         time: CountdownTick { elapsed, period, clock },
@@ -225,16 +235,16 @@ fn partition_is_downsampled_only_when_due_and_by_the_current_rules() {
     );
     tiering.apply(&downsampled, &context_with_rules(24)).unwrap();
     let mut downsampling = DownsamplingState::clone(&context_with_rules(24).downsampling);
-    let partition = &tiering.days[&100];
+    let partition = &tiering.days[&Date(100)];
     assert!(partition.visible_runs(None) == [run(5)] && partition.has_obsolete_variant(None));
     downsampling.apply_tiering_change(&downsampled, &tiering);
-    let mut record = downsampling.days[&100];
+    let mut record = downsampling.days[&Date(100)];
     assert_eq!((record.spans_before, record.spans_after, record.one_in), (5, 1, 5));
     assert!(partition.visible_runs(Some(&record)) == [run(1)] && !partition.has_obsolete_variant(Some(&record)));
-    assert_eq!(tiering.days_to_downsample(&downsampling, 125).count(), 0);
+    assert_eq!(tiering.days_to_downsample(&downsampling, Date(125)).count(), 0);
     assert_eq!(
-        downsampling.final_before(100, 110, Some(125)),
-        110,
+        downsampling.final_before(Date(100), Date(110), Some(Date(125))),
+        Date(110),
         "moves do not wait for it"
     );
     record.stage = DownsamplingStage::Undone;
@@ -249,32 +259,32 @@ fn only_partitions_on_local_disks_can_be_uploaded_again() {
         reason: "lost".into(),
     };
     assert_eq!(
-        tiering.apply(&upload_again(100), &context(20)),
+        tiering.apply(&upload_again(Date(100)), &context(20)),
         Err(TieringRejection::NoLocalCopy(Date(100)))
     );
-    tiering.apply(&upload_again(101), &context(20)).unwrap();
-    assert_eq!((tiering.days.len(), tiering.moved_before), (1, 101));
+    tiering.apply(&upload_again(Date(101)), &context(20)).unwrap();
+    assert_eq!((tiering.days.len(), tiering.moved_before), (1, Date(101)));
     assert_eq!(
         [19, 20].map(|version| tiering.read_before_at(version)),
-        [None, Some(101)]
+        [None, Some(Date(101))]
     );
     assert_eq!(
-        tiering.apply(&TieringChange::Release { before: 102 }, &context(21)),
+        tiering.apply(&TieringChange::Release { before: Date(102) }, &context(21)),
         Err(TieringRejection::StillReadLocally(Date(102)))
     );
-    upload_day(&mut tiering, 101, 22);
+    upload_day(&mut tiering, Date(101), 22);
     assert_eq!(tiering.failures, None);
 }
 
 #[test]
 fn empty_days_are_rewound_after_a_clock_was_ahead() {
     let mut tiering = state_after_eviction();
-    (tiering.moved_before, tiering.read_before, tiering.first_day_on_disk) = (500, 499, 499);
+    (tiering.moved_before, tiering.read_before, tiering.first_day_on_disk) = (Date(500), Date(499), Date(499));
     let mut downsampling = DownsamplingState::default();
-    downsampling.mark_tiered_before(500);
+    downsampling.mark_tiered_before(Date(500));
     let context_on = |today| TieringContext { today, ..context(20) };
-    assert_eq!(tiering.apply(&TieringChange::Rewind, &context_on(502)), Ok(false));
-    assert_eq!(tiering.apply(&TieringChange::Rewind, &context_on(102)), Ok(true));
+    assert_eq!(tiering.apply(&TieringChange::Rewind, &context_on(Date(502))), Ok(false));
+    assert_eq!(tiering.apply(&TieringChange::Rewind, &context_on(Date(102))), Ok(true));
     downsampling.apply_tiering_change(&TieringChange::Rewind, &tiering);
     let boundaries = [
         tiering.moved_before,
@@ -283,7 +293,7 @@ fn empty_days_are_rewound_after_a_clock_was_ahead() {
         downsampling.tiered_before,
     ];
     assert_eq!(
-        (boundaries, tiering.days.len(), tiering.rewind_target(102)),
-        ([104; 4], 3, None)
+        (boundaries, tiering.days.len(), tiering.rewind_target(Date(102))),
+        ([Date(104); 4], 3, None)
     );
 }

@@ -37,7 +37,7 @@ fn partitions_in_the_bucket_outlive_the_only_replica() {
 
     let addr = cluster.storage[0].http_addr().to_string();
     let preview = vtctl(&["discard-lost-spans", "--addr", &addr], &[]).stderr;
-    let safe = format!("to {}: safe in the bucket", Date(fixture.today - 3));
+    let safe = format!("to {}: safe in the bucket", fixture.today - 3);
     assert!(
         preview.contains(&safe) && preview.contains("% of each day's traces"),
         "{preview}"

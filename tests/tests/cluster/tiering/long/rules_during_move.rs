@@ -120,7 +120,7 @@ fn rules_set_during_a_move_do_not_lose_later_partitions() {
     });
 
     // The old partition moves only when it is final again. The undo is accepted as soon as its downsampling has begun.
-    let date = Date(fixture.today - OLD_AGE).to_string();
+    let date = (fixture.today - OLD_AGE).to_string();
     eventually(|| {
         let _is_released = check_released(&cluster.storage[owner], &date);
         try_admin_request(&cluster.select[0], &["downsampling", "undo", &date])

@@ -182,7 +182,7 @@ fn retention_deletes_cold_partitions_via_the_trash_and_a_disk_limit_does_not() {
     let spans_in_bucket = || {
         let report = server.get_json("/cluster/bucket");
         let partitions = report["days"].as_array().unwrap().iter();
-        let old = partitions.filter(|day| day["day"].as_str().unwrap() < &*Date(store.fixture.today - 6).to_string());
+        let old = partitions.filter(|day| day["day"].as_str().unwrap() < &*(store.fixture.today - 6).to_string());
         old.map(|day| day["spans"].as_u64().unwrap()).sum::<u64>()
     };
     let all = count_spans(server).unwrap();

@@ -4,6 +4,7 @@
 //! cold partitions, earlier epochs add nothing to its result, so it does not matter that no node has them anymore.
 
 use common_cluster::{ClusterState, Extent, ExtentRange, SlotSet};
+use common_model::date::Date;
 use common_model::ids::Epoch;
 use common_plan::contract::QueryContext;
 use common_plan::query::{QueryPlan, QueryShape};
@@ -41,7 +42,7 @@ pub(super) fn skip_lost_epochs(
 }
 
 /// Returns the day of the newest partition that the result depends on, or `None` if the time range does not limit it.
-fn last_day_read(plan: &QueryPlan) -> Option<u32> {
+fn last_day_read(plan: &QueryPlan) -> Option<Date> {
     let last_day = plan.range.end.day();
     match plan.shape {
         QueryShape::Ranking { .. } | QueryShape::Rows(_) | QueryShape::Columns | QueryShape::Aggregate(_) => {
@@ -55,7 +56,7 @@ fn last_day_read(plan: &QueryPlan) -> Option<u32> {
         | QueryShape::Summaries(_)
         | QueryShape::SpanGroups(_)
         | QueryShape::Calls
-        | QueryShape::ServiceGraph(_) => last_day.checked_add(1),
+        | QueryShape::ServiceGraph(_) => Some(last_day + 1),
         QueryShape::TracesById(_) | QueryShape::Catalog(_) | QueryShape::Usage(_) => None,
     }
 }

@@ -5,7 +5,7 @@
 use super::accumulator::GroupAccumulator;
 use super::prepared::PreparedAggregation;
 use crate::leaf::query::LeafQuery;
-use common_model::time::{NANOS_PER_DAY, TimeRange};
+use common_model::time::TimeRange;
 use common_plan::query::scalar::{BucketSize, MINUTE};
 use common_plan::query::states::StateMut;
 use common_plan::query::{Column, FunctionKind, GroupKey, GroupKeyValue, SpanField, SpanFilter};
@@ -103,7 +103,7 @@ impl<'a> HeaderCounts<'a> {
         }
         let mut intervals = Vec::with_capacity(minutes.len());
         for (minute, spans) in minutes {
-            let start = u64::from(block.day) * NANOS_PER_DAY + u64::from(minute) * NANOS_PER_MINUTE;
+            let start = block.day.start().0 + u64::from(minute) * NANOS_PER_MINUTE;
             let at_start: u64 = spans_at_minute_start
                 .get(usize::from(minute))
                 .copied()

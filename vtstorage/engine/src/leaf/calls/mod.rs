@@ -5,6 +5,7 @@ mod spans;
 
 use super::fanout;
 use super::query::LeafQuery;
+use common_model::date::Date;
 use common_model::ids::{SpanId, TraceId};
 use common_plan::query::CallEdge;
 use parking_lot::Mutex;
@@ -23,7 +24,7 @@ type CallCounts = BTreeMap<CallEdge, u64>;
 const TRACE_LOOKUP_BATCH_SIZE: usize = 1 << 10;
 
 /// Identifies a block within a store: its day and its id.
-type BlockKey = (u32, BlockId);
+type BlockKey = (Date, BlockId);
 
 /// Counts the calls that match the plan, each from the service of the parent span to the service of the child span.
 /// Superseded rows are ignored. Parents are looked up in all data on this node, including data outside the extent.

@@ -9,6 +9,7 @@ use crate::leaf::{CorruptionFlag, aggregate, execute, rows, tests};
 use crate::store::StoreView;
 use bytes::Bytes;
 use common_cluster::{Extent, ExtentRange, Slot, SlotSet};
+use common_model::date::Date;
 use common_model::ids::{Epoch, TraceId};
 use common_model::span::Span;
 use common_model::time::TimeRange;
@@ -253,7 +254,7 @@ fn extent_without_data_finds_and_scans_nothing() {
 struct MissingChunks;
 
 impl ChunkSource for MissingChunks {
-    fn chunk(&self, _: u32, block: BlockId, chunk: ChunkId, _: CachePolicy) -> Result<Bytes, StorageError> {
+    fn chunk(&self, _: Date, block: BlockId, chunk: ChunkId, _: CachePolicy) -> Result<Bytes, StorageError> {
         Err(StorageError::MissingChunk {
             block: block.0,
             chunk: chunk.to_string(),

@@ -1,11 +1,11 @@
 //! Slot digests: a span count and a checksum that summarize which spans are stored in a slot.
 
-use super::export::time_range_of_day;
 use super::identity::{SpanIdentityVisitor, UnreadableBlockCallback};
 use crate::leaf::Leaf;
 use crate::leaf::extent::ExtentFilter;
 use crate::store::{HeadBatch, StoreView, VariantSelector, background};
 use common_cluster::{Extent, ExtentRange, Slot, SlotDigest, SlotSet};
+use common_model::date::Date;
 use common_model::erasure::TombstoneSet;
 use common_model::ids::TraceId;
 use common_model::time::{TimeRange, UnixNanos};
@@ -42,15 +42,14 @@ impl Leaf<'_> {
         .await
     }
 
-    /// Like `digest`, for one read-only, final partition (`day` counts UTC days since 1970-01-01). Excludes the traces
-    /// that `tombstones` may list.
+    /// Like `digest`, for one read-only, final partition. Excludes the traces that `tombstones` may list.
     ///
     /// # Errors
     /// Fails if any of the data cannot be read.
     pub async fn partition_digest(
         self,
         extent: Extent,
-        day: u32,
+        day: Date,
         tombstones: Arc<TombstoneSet>,
     ) -> Result<BTreeMap<Slot, SlotDigest>, StorageError> {
         let starts_by_day = |head: &HeadBatch| UnixNanos(head.min_start).day() <= day;
@@ -59,11 +58,11 @@ impl Leaf<'_> {
         }
         let (view, is_incomplete) = self
             .0
-            .view_for(VariantSelector::Visible, time_range_of_day(day), Some(&extent));
+            .view_for(VariantSelector::Visible, day.time_range(), Some(&extent));
         if is_incomplete {
             return Err(StorageError::corrupt("store", "part of the partition is damaged"));
         }
-        let view = view.blocks_in_range(time_range_of_day(day));
+        let view = view.blocks_in_range(day.time_range());
         let finder = self.0.block_finder();
         let work = move || {
             compute_digests(&view, &extent, &tombstones, false, &|block, error| {

@@ -5,9 +5,10 @@ use crate::leaf::Leaf;
 use crate::leaf::extent::ExtentFilter;
 use crate::store::{BlockFinder, StoreView, background};
 use common_cluster::{Extent, ReplicaWrite, RequestPart, Slot, SlotSet};
+use common_model::date::Date;
 use common_model::ids::{RequestId, TenantId};
 use common_model::otlp::write::MessageWriter;
-use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::time::{TimeRange, UnixNanos};
 use futures::stream::BoxStream;
 use std::ops::Range;
 use tokio::sync::mpsc;
@@ -38,11 +39,11 @@ impl Leaf<'_> {
         self.export_day(extent, None)
     }
 
-    /// Like [`Self::export`], restricted to one partition if `day` (UTC days since 1970-01-01) is given.
-    pub fn export_day(self, extent: Extent, day: Option<u32>) -> ExportStream {
+    /// Like [`Self::export`], restricted to one partition if `day` is given.
+    pub fn export_day(self, extent: Extent, day: Option<Date>) -> ExportStream {
         let (view, is_incomplete) = self
             .0
-            .checked_stored_view(day.map_or(TimeRange::ALL, time_range_of_day), Some(&extent));
+            .checked_stored_view(day.map_or(TimeRange::ALL, Date::time_range), Some(&extent));
         self.start_export(extent, view, day, is_incomplete)
     }
 
@@ -55,7 +56,7 @@ impl Leaf<'_> {
         self.start_export(extent, view, None, false)
     }
 
-    fn start_export(self, extent: Extent, view: StoreView, day: Option<u32>, is_incomplete: bool) -> ExportStream {
+    fn start_export(self, extent: Extent, view: StoreView, day: Option<Date>, is_incomplete: bool) -> ExportStream {
         let (sender, receiver) = mpsc::channel(MAX_QUEUED_MESSAGES);
         let finder = self.0.block_finder();
         let spawn_error_sender = sender.clone();
@@ -91,11 +92,6 @@ impl Leaf<'_> {
     }
 }
 
-pub(super) fn time_range_of_day(day: u32) -> TimeRange {
-    let first = u64::from(day) * NANOS_PER_DAY;
-    TimeRange::new(UnixNanos(first), UnixNanos(first + (NANOS_PER_DAY - 1)))
-}
-
 /// The reason an export ends early.
 enum ExportAbort {
     Failed(StorageError),
@@ -111,7 +107,7 @@ impl From<StorageError> for ExportAbort {
 
 struct SpanExporter {
     slots: u16,
-    day: Option<u32>,
+    day: Option<Date>,
     finder: BlockFinder,
     extent: ExtentFilter,
     sender: mpsc::Sender<Result<ReplicaWrite, StorageError>>,

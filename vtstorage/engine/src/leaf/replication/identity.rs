@@ -3,6 +3,7 @@
 
 use crate::leaf::extent::ExtentFilter;
 use crate::store::StoreView;
+use common_model::date::Date;
 use common_model::ids::{Epoch, SpanId, TenantId, TraceId};
 use common_model::span::duration_nanos;
 use common_model::time::UnixNanos;
@@ -16,7 +17,7 @@ use xxhash_rust::xxh3::xxh3_64;
 /// Calls a function with the trace id, identity and duration of each visited span. Skips superseded rows.
 pub(super) struct SpanIdentityVisitor<F> {
     /// If set, only spans of this day are visited.
-    day: Option<u32>,
+    day: Option<Date>,
     /// If true, a span has different identities in the full and the downsampled variant of its partition.
     distinguish_variants: bool,
     buffer: Vec<u8>,
@@ -39,7 +40,7 @@ struct SpanIdentityFields<'a> {
 }
 
 impl<F: FnMut(TraceId, &[u8], u64)> SpanIdentityVisitor<F> {
-    pub(super) fn new(day: Option<u32>, callback: F) -> Self {
+    pub(super) fn new(day: Option<Date>, callback: F) -> Self {
         Self {
             day,
             distinguish_variants: false,

@@ -6,6 +6,7 @@ use crate::leaf::Leaf;
 use crate::leaf::extent::ExtentFilter;
 use crate::store::{StoreView, background};
 use common_cluster::{Extent, ReplicaWrite};
+use common_model::date::Date;
 use common_model::ids::RequestId;
 use common_plan::contract::WriteError;
 use hashbrown::HashMap;
@@ -60,7 +61,7 @@ impl KnownSpans {
 impl Leaf<'_> {
     /// Returns the number of groups to split the slots into, so that one group's span identities for `day` fit in
     /// memory.
-    pub fn repair_pass_count(self, day: u32, slots: u16) -> u16 {
+    pub fn repair_pass_count(self, day: Date, slots: u16) -> u16 {
         let view = self.0.stored_view();
         pass_count(&view, view.blocks().filter(|block| block.day == day), slots)
     }
@@ -69,7 +70,7 @@ impl Leaf<'_> {
     ///
     /// # Errors
     /// Fails on an unreadable block that was not already known to be corrupt.
-    pub async fn known_spans(self, day: u32, extent: Extent) -> Result<KnownSpans, StorageError> {
+    pub async fn known_spans(self, day: Date, extent: Extent) -> Result<KnownSpans, StorageError> {
         let view = self.0.stored_view();
         let finder = self.0.block_finder();
         background::run(move || {
@@ -133,7 +134,7 @@ pub(super) fn pass_count<'v>(view: &StoreView, blocks: impl Iterator<Item = &'v 
 
 fn collect_known_spans(
     view: &StoreView,
-    day: u32,
+    day: Date,
     extent: Extent,
     on_unreadable: &UnreadableBlockCallback<'_>,
 ) -> Result<KnownSpans, StorageError> {

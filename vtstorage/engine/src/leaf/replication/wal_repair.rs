@@ -7,6 +7,7 @@ use crate::leaf::Leaf;
 use crate::leaf::extent::ExtentFilter;
 use crate::store::{BlockFinder, StoreView, background};
 use common_cluster::{Extent, ReplicaWrite};
+use common_model::date::Date;
 use common_model::ids::TraceId;
 use common_model::time::UnixNanos;
 use common_plan::contract::WriteError;
@@ -21,7 +22,7 @@ pub struct WalRepairState {
     finder: BlockFinder,
     extent: ExtentFilter,
     /// Blocks whose spans are already in `known`.
-    scanned_blocks: HashSet<(u32, BlockId)>,
+    scanned_blocks: HashSet<(Date, BlockId)>,
     known: KnownSpans,
 }
 

@@ -6,6 +6,7 @@
 
 use crate::leaf::fanout;
 use crate::leaf::query::LeafQuery;
+use common_model::date::Date;
 use common_model::ids::TraceId;
 use common_model::time::{TimeRange, UnixNanos};
 use parking_lot::Mutex;
@@ -106,7 +107,7 @@ impl TraceWindow {
         let mut sorted: Vec<(u64, u32)> = traces.iter().map(TraceId::hash).zip(0..).collect();
         sorted.sort_unstable();
         let lookups = sorted.len().div_ceil(TRACES_PER_LOOKUP);
-        let found: Arc<Mutex<BTreeMap<(u32, BlockId), BlockWithTraces>>> = Arc::default();
+        let found: Arc<Mutex<BTreeMap<(Date, BlockId), BlockWithTraces>>> = Arc::default();
         let shared_query = query.clone();
         let shared_found = found.clone();
         fanout::for_each(&query.pool, query.pool.threads(), lookups, move |lookup| {

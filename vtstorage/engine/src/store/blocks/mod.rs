@@ -115,7 +115,7 @@ impl BlockSet {
 
     /// Returns what is retired of these days: blocks with their id, and whole partitions without one. The result may
     /// lack data that is being deleted right now, unless the caller holds the commit lock.
-    pub(crate) fn retired_in(&self, days: &[u32]) -> BTreeSet<(u32, Option<BlockId>)> {
+    pub(crate) fn retired_in(&self, days: &[Date]) -> BTreeSet<(Date, Option<BlockId>)> {
         let retired = self.retired.lock();
         let blocks = retired.blocks.iter().map(|block| (block.day, Some(block.id)));
         let all = blocks.chain(retired.partitions.iter().map(|partition| (partition.day, None)));
@@ -126,7 +126,7 @@ impl BlockSet {
     pub(crate) fn ensure_partition(
         &self,
         partitions: &mut PartitionMap,
-        day: u32,
+        day: Date,
     ) -> Result<Arc<Partition>, StorageError> {
         if let Some(view) = partitions.get(&day) {
             return Ok(view.partition.clone());
@@ -158,7 +158,7 @@ impl BlockSet {
     }
 
     /// Hides a partition. It is deleted once no query references it.
-    pub(crate) fn retire_partition(&self, day: u32) -> Result<(), StorageError> {
+    pub(crate) fn retire_partition(&self, day: Date) -> Result<(), StorageError> {
         let mut partitions = (*self.heads.partitions()).clone();
         let Some(view) = partitions.remove(&day) else {
             return Ok(());
@@ -263,7 +263,7 @@ impl BlockSet {
     pub(crate) fn put_superseded(
         &self,
         batch: &mut WriteBatch,
-        day: u32,
+        day: Date,
         block: BlockId,
         rows: &RowSet,
     ) -> Result<(), StorageError> {
@@ -299,7 +299,7 @@ impl BlockSet {
             if let Err(error) = block.warm_up() {
                 tracing::warn!(
                     %error,
-                    day = %Date(block.day),
+                    day = %block.day,
                     block = block.id.0,
                     "a block that was just written cannot be read"
                 );
@@ -355,7 +355,7 @@ impl BlockSet {
         deleted.inspect_err(|_| self.retired.lock().blocks.extend(unreferenced))
     }
 
-    fn delete_partition(&self, day: u32) -> Result<(), StorageError> {
+    fn delete_partition(&self, day: Date) -> Result<(), StorageError> {
         destroy(&self.context.rocks, &self.context.environment.failpoints, day)?;
         self.corruption.forget_files(day);
         Ok(())

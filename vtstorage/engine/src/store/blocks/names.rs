@@ -5,6 +5,7 @@ use super::BlockSet;
 use crate::store::disk::catalog::SpanName;
 use crate::store::disk::keys;
 use crate::store::memory::view::PartitionView;
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::span::Resource;
 use common_plan::query::{AttrLevel, Column, SpanField};
@@ -20,7 +21,7 @@ use vtstorage_format::rows::{LoadedRows, RowSet, RowSource as _};
 type ServiceSpanNames = HashSet<(Arc<str>, SpanName)>;
 
 impl BlockSet {
-    pub(crate) fn remove_unused_names(&self, day: u32, tenant: TenantId) -> Result<(), StorageError> {
+    pub(crate) fn remove_unused_names(&self, day: Date, tenant: TenantId) -> Result<(), StorageError> {
         let current_partition = || self.heads.partitions().get(&day).cloned();
         let Some(view) = current_partition() else { return Ok(()) };
         let service_names = |service: Arc<str>| {

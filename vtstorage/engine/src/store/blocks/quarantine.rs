@@ -43,7 +43,7 @@ impl BlockSet {
     }
 
     /// Records that the index of a partition, which lists its blocks and traces, is unreadable.
-    pub(crate) fn record_index_corruption(&self, day: u32, error: &StorageError) {
+    pub(crate) fn record_index_corruption(&self, day: Date, error: &StorageError) {
         self.record_corruption(CorruptPart::index(day, error), None);
     }
 
@@ -54,7 +54,7 @@ impl BlockSet {
         let rows = block.as_ref().map(|block| block.summary.rows);
         if self.corruption.add(part, block) {
             tracing::error!(
-                day = %Date(day),
+                %day,
                 block = id,
                 spans = rows,
                 why,
@@ -90,7 +90,7 @@ impl BlockSet {
         self.context.rocks.write(batch)?;
         let referenced = self.corruption.remove(parts);
         self.context.counters.repaired_blocks.add(parts.len() as u64);
-        let is_referenced = |block: &(u32, BlockId)| {
+        let is_referenced = |block: &(Date, BlockId)| {
             referenced
                 .iter()
                 .any(|referenced| (referenced.day, referenced.id) == *block)

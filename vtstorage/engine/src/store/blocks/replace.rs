@@ -6,6 +6,7 @@ use crate::store::disk::blocks::{NewBlock, TraceIndexEntries};
 use crate::store::disk::partition::Partition;
 use crate::store::disk::{families, keys};
 use crate::store::setup::failpoint::Failpoint;
+use common_model::date::Date;
 use rocksdb::WriteBatch;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -17,7 +18,7 @@ impl BlockSet {
     /// result. Returns false if they no longer exist.
     pub(crate) fn replace_blocks(
         &self,
-        day: u32,
+        day: Date,
         inputs: &[(Arc<StoredBlock>, TraceIndexEntries)],
         sources: BlockSources,
     ) -> Result<bool, StorageError> {

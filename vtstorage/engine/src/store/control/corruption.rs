@@ -19,7 +19,7 @@ pub(crate) struct CorruptionTracker {
     path: PathBuf,
     state: Mutex<CorruptionState>,
     /// Blocks for which a read failed.
-    suspects: Mutex<BTreeSet<(u32, BlockId)>>,
+    suspects: Mutex<BTreeSet<(Date, BlockId)>>,
     /// True if the whole store was suspect when RocksDB was opened. Compactions are then disabled for all partitions
     /// that existed at that time.
     pub(crate) was_suspect: bool,
@@ -33,7 +33,7 @@ struct CorruptionState {
     /// Incremented whenever the set of missing data changes.
     generation: u64,
     /// Quarantined blocks that older views may still reference.
-    quarantined: BTreeMap<(u32, u64), Arc<StoredBlock>>,
+    quarantined: BTreeMap<(Date, u64), Arc<StoredBlock>>,
 }
 
 impl CorruptionTracker {
@@ -41,7 +41,7 @@ impl CorruptionTracker {
         let record = CorruptionRecord::read(&path)?;
         for part in record.all() {
             tracing::warn!(
-                day = %Date(part.day),
+                day = %part.day,
                 block = part.block,
                 why = part.reason,
                 "damaged data is excluded from queries; it will be repaired from replicas if there are any"
@@ -70,19 +70,19 @@ impl CorruptionTracker {
         self.state.lock().record.all().count()
     }
 
-    pub(crate) fn contains_block(&self, day: u32, block: BlockId) -> bool {
+    pub(crate) fn contains_block(&self, day: Date, block: BlockId) -> bool {
         let state = self.state.lock();
         let mut parts = state.record.parts.iter();
         parts.any(|part| part.day == day && part.block == Some(block.0))
     }
 
     /// Excludes the partition from compaction: its files are corrupt in a region that holds no live data.
-    pub(crate) fn block_compaction(&self, day: u32) {
+    pub(crate) fn block_compaction(&self, day: Date) {
         self.update(|state| state.record.days.insert(day));
     }
 
     /// True if the partition's files must not be compacted.
-    pub(crate) fn is_compaction_blocked(&self, day: u32) -> bool {
+    pub(crate) fn is_compaction_blocked(&self, day: Date) -> bool {
         let state = self.state.lock();
         state.record.suspect || state.record.days.contains(&day)
     }
@@ -156,7 +156,7 @@ impl CorruptionTracker {
     }
 
     /// Removes the parts of a partition that is no longer retained.
-    pub(crate) fn forget_day(&self, day: u32) {
+    pub(crate) fn forget_day(&self, day: Date) {
         self.update(|state| {
             state.record.parts.retain(|part| part.day != day);
             state.quarantined.retain(|(block_day, _), _| *block_day != day);
@@ -164,7 +164,7 @@ impl CorruptionTracker {
     }
 
     /// Removes the parts of all partitions before `first_day`, which are no longer retained.
-    pub(crate) fn forget_before(&self, first_day: u32) {
+    pub(crate) fn forget_before(&self, first_day: Date) {
         self.update(|state| {
             state.record.parts.retain(|part| part.day >= first_day);
             state.quarantined.retain(|(day, _), _| *day >= first_day);
@@ -172,7 +172,7 @@ impl CorruptionTracker {
     }
 
     /// Records that the files of a partition have been deleted.
-    pub(crate) fn forget_files(&self, day: u32) {
+    pub(crate) fn forget_files(&self, day: Date) {
         self.update(|state| state.record.days.remove(&day));
     }
 
@@ -210,7 +210,7 @@ impl CorruptionTracker {
         }
     }
 
-    pub(crate) fn take_suspects(&self) -> BTreeSet<(u32, BlockId)> {
+    pub(crate) fn take_suspects(&self) -> BTreeSet<(Date, BlockId)> {
         std::mem::take(&mut *self.suspects.lock())
     }
 }

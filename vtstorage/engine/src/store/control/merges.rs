@@ -5,6 +5,7 @@ use crate::store::disk::blocks::{NewBlock, TraceIndexEntries};
 use crate::store::memory::heads::HeadManager;
 use crate::store::memory::view::{PartitionMap, PartitionView};
 use crate::store::policy::merge_plan::{self, BLOCK_ROWS, MergeCandidate, MergeMode};
+use common_model::date::Date;
 use common_model::ids::Epoch;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -22,7 +23,7 @@ const MAX_RECENT_BLOCKS: usize = 4;
 /// Blocks of one partition to be merged.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct MergeTask {
-    pub(crate) day: u32,
+    pub(crate) day: Date,
     pub(crate) blocks: Vec<BlockId>,
 }
 
@@ -32,7 +33,7 @@ pub(crate) type ForcedMergeWaiter = oneshot::Sender<Result<(), StorageError>>;
 /// A block of a recent flush.
 #[derive(Debug)]
 struct RecentBlock {
-    day: u32,
+    day: Date,
     epoch: Epoch,
     id: BlockId,
     traces: TraceIndexEntries,
@@ -40,7 +41,7 @@ struct RecentBlock {
 
 #[derive(Debug, Default)]
 struct MergeQueue {
-    tasks: BTreeMap<u32, Vec<MergeTask>>,
+    tasks: BTreeMap<Date, Vec<MergeTask>>,
     active: Option<MergeTask>,
     recent: VecDeque<RecentBlock>,
     /// Pairs of blocks that share traces.
@@ -49,7 +50,7 @@ struct MergeQueue {
     failed: BTreeSet<BlockId>,
     forced: Vec<ForcedMergeWaiter>,
     /// By partition: how much its chunk files exceeded its blocks after the last compaction
-    file_overhead: BTreeMap<u32, u64>,
+    file_overhead: BTreeMap<Date, u64>,
     /// True once the merge thread has exited.
     ended: bool,
 }
@@ -136,11 +137,11 @@ impl MergeControl {
     }
 
     /// The bytes in the chunk files of a partition that its last compaction could not reclaim.
-    pub(crate) fn file_overhead(&self, day: u32) -> u64 {
+    pub(crate) fn file_overhead(&self, day: Date) -> u64 {
         self.state.lock().file_overhead.get(&day).copied().unwrap_or(0)
     }
 
-    pub(crate) fn set_file_overhead(&self, day: u32, bytes: u64) {
+    pub(crate) fn set_file_overhead(&self, day: Date, bytes: u64) {
         self.state.lock().file_overhead.insert(day, bytes);
     }
 
@@ -182,7 +183,7 @@ impl MergeControl {
 
 /// Returns all possible merges, whether or not they are worth their cost.
 pub(crate) fn forced_tasks(partitions: &PartitionMap) -> Vec<MergeTask> {
-    let partition_tasks = |(day, view): (&u32, &Arc<PartitionView>)| {
+    let partition_tasks = |(day, view): (&Date, &Arc<PartitionView>)| {
         let groups = merge_plan::plan(&candidates(view, &BTreeSet::new()), BLOCK_ROWS, MergeMode::Forced);
         groups
             .into_iter()
@@ -232,7 +233,7 @@ impl MergeQueue {
     }
 
     /// Replans the merges of the given partitions.
-    fn plan_days(&mut self, partitions: &PartitionMap, days: &BTreeSet<u32>) {
+    fn plan_days(&mut self, partitions: &PartitionMap, days: &BTreeSet<Date>) {
         for day in days {
             let tasks = partitions.get(day).map(|view| self.plan(view)).unwrap_or_default();
             self.tasks.remove(day);
@@ -303,7 +304,7 @@ mod tests {
         metrics::with_local_recorder(&ActiveMergesRecorder(gauge.clone()), || {
             let merges = MergeControl::default();
             let task = MergeTask {
-                day: 1,
+                day: Date(1),
                 blocks: vec![BlockId(1), BlockId(2)],
             };
             merges.begin_task(&task);

@@ -5,6 +5,7 @@ use super::retention_floor::RetentionFloor;
 use super::tiering::TieringControl;
 use crate::store::policy::first_days::TenantFirstDays;
 use crate::store::policy::retention::IngestWindow;
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::today::CurrentTimeBounds;
 use std::sync::Arc;
@@ -73,7 +74,7 @@ impl RetainedDays {
     }
 
     /// Returns the first day that belongs on disk. Earlier days have expired, or are only in object storage.
-    pub(crate) fn first_day_on_disk(&self) -> u32 {
+    pub(crate) fn first_day_on_disk(&self) -> Date {
         self.retention_floor
             .first_stored_day()
             .max(self.tiering.cold_partitions().first_day_on_disk)

@@ -7,12 +7,13 @@
 
 use crate::store::policy::first_days::TenantFirstDays;
 use common_cluster::{ClusterState, TenantOverrides, TenantRetention, TrashState};
+use common_model::date::Date;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
-/// The retained days, and this node's requests for disk space. Days count from 1970-01-01, UTC.
+/// The retained days, and this node's requests for disk space.
 #[derive(Debug, Default)]
 pub(crate) struct RetentionFloor {
     state: Mutex<RetentionFloorState>,
@@ -30,7 +31,7 @@ pub(crate) struct RetentionFloor {
 struct RetentionFloorState {
     is_cluster_managed: bool,
     /// The day from which the age of spans is counted; `None` if the cluster has not agreed on one yet.
-    today: Option<u32>,
+    today: Option<Date>,
     /// The retention of a standalone store, which rejects older spans itself. In a cluster the insert nodes do.
     standalone_retention: Option<Duration>,
     /// The trash of tenants without their own settings.
@@ -41,7 +42,7 @@ struct RetentionFloorState {
 }
 
 impl RetentionFloorState {
-    fn new(first_day: u32, trash: TrashState, tenants: Arc<TenantOverrides>, today: Option<u32>) -> Self {
+    fn new(first_day: Date, trash: TrashState, tenants: Arc<TenantOverrides>, today: Option<Date>) -> Self {
         Self {
             is_cluster_managed: true,
             today,
@@ -61,7 +62,7 @@ impl RetentionFloorState {
 
 impl RetentionFloor {
     /// Returns the reference date for retention.
-    pub(crate) fn today(&self) -> Option<u32> {
+    pub(crate) fn today(&self) -> Option<Date> {
         self.state.lock().today
     }
 
@@ -71,12 +72,12 @@ impl RetentionFloor {
     }
 
     /// Returns the first day that is visible to any tenant.
-    pub(crate) fn first_visible_day(&self) -> u32 {
+    pub(crate) fn first_visible_day(&self) -> Date {
         self.state.lock().visible_from.earliest()
     }
 
     /// Returns the first day that must stay on disk for any tenant.
-    pub(crate) fn first_stored_day(&self) -> u32 {
+    pub(crate) fn first_stored_day(&self) -> Date {
         self.state.lock().stored_from.earliest()
     }
 
@@ -114,10 +115,10 @@ impl RetentionFloor {
     /// Applies the cluster's decision: days from `first_visible_day` on are visible, and `trash` holds earlier ones.
     pub(crate) fn set_from_cluster(
         &self,
-        first_day: u32,
+        first_day: Date,
         trash: TrashState,
         tenants: Arc<TenantOverrides>,
-        today: Option<u32>,
+        today: Option<Date>,
     ) {
         self.set(RetentionFloorState::new(first_day, trash, tenants, today));
     }
@@ -142,7 +143,7 @@ impl RetentionFloor {
             return;
         }
         // The first value after startup does not count as a change.
-        if state.visible_from.default_day() > 0
+        if state.visible_from.default_day() > Date::MIN
             && (&state.visible_from, &state.stored_from) != (&next.visible_from, &next.stored_from)
         {
             self.is_changed.store(true, Ordering::Release);
@@ -156,20 +157,20 @@ impl RetentionFloor {
     }
 
     /// Returns the first day that fits within this node's disk usage limits; 0 if all visible days fit.
-    pub(crate) fn first_day_with_space(&self) -> u32 {
-        self.first_day_with_space.load(Ordering::Acquire)
+    pub(crate) fn first_day_with_space(&self) -> Date {
+        Date(self.first_day_with_space.load(Ordering::Acquire))
     }
 
     /// Returns the day before which this node needs the space of trashed partitions; 0 if it needs none.
-    pub(crate) fn trash_needed_before(&self) -> u32 {
-        self.trash_needed_before.load(Ordering::Acquire)
+    pub(crate) fn trash_needed_before(&self) -> Date {
+        Date(self.trash_needed_before.load(Ordering::Acquire))
     }
 
     /// Sets the request for disk space that this node reports to the cluster.
-    pub(crate) fn request_space(&self, trash_before: Option<u32>, first_day: Option<u32>) {
+    pub(crate) fn request_space(&self, trash_before: Option<Date>, first_day: Option<Date>) {
         self.trash_needed_before
-            .store(trash_before.unwrap_or_default(), Ordering::Release);
+            .store(trash_before.unwrap_or_default().0, Ordering::Release);
         self.first_day_with_space
-            .store(first_day.unwrap_or_default(), Ordering::Release);
+            .store(first_day.unwrap_or_default().0, Ordering::Release);
     }
 }

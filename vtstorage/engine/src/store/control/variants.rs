@@ -3,6 +3,7 @@
 use crate::store::disk::rocks::RocksStore;
 use crate::store::policy::variants::VariantSnapshot;
 use common_cluster::DownsamplingState;
+use common_model::date::Date;
 use parking_lot::{Mutex, RwLock};
 use std::sync::Arc;
 
@@ -61,7 +62,7 @@ impl VariantControl {
         state.standalone = standalone;
     }
 
-    pub(crate) fn set_permanently_downsampled(&self, days: std::collections::BTreeSet<u32>) {
+    pub(crate) fn set_permanently_downsampled(&self, days: std::collections::BTreeSet<Date>) {
         Arc::make_mut(&mut self.state.write().variants).permanently_downsampled = days;
     }
 }
@@ -69,5 +70,5 @@ impl VariantControl {
 /// True if any row may belong to a hidden variant. It is not enough that the cluster state lists no downsampled
 /// partition, because it may have lost track of one.
 pub(crate) fn has_variants(variants: &VariantSnapshot, rocks: &RocksStore) -> bool {
-    variants.first_untouched_day() > 0 || rocks.directory().may_have_variants()
+    variants.first_untouched_day() > Date::MIN || rocks.directory().may_have_variants()
 }

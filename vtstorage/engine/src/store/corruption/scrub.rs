@@ -31,8 +31,8 @@ struct ScrubPass {
 
 #[derive(Clone, Copy, Debug)]
 enum ScrubItem {
-    Block(u32, BlockId),
-    Index(u32),
+    Block(Date, BlockId),
+    Index(Date),
 }
 
 /// Verifies stored data, and quarantines what is corrupt.
@@ -94,7 +94,7 @@ impl Scrubber {
 
     fn next_pass(&self) -> ScrubPass {
         let partitions = self.blocks.partitions();
-        let partition_items = |day: u32, blocks: &[Arc<StoredBlock>]| {
+        let partition_items = |day: Date, blocks: &[Arc<StoredBlock>]| {
             let blocks = blocks.iter().map(|block| ScrubItem::Block(day, block.id));
             blocks.chain([ScrubItem::Index(day)]).collect::<Vec<_>>()
         };
@@ -123,7 +123,7 @@ impl Scrubber {
     /// Re-enables the compactions that were disabled for all partitions while it was unknown which one has the corrupt
     /// file.
     fn resume_compactions(&self) {
-        let days: Vec<u32> = self.blocks.partitions().keys().rev().copied().collect();
+        let days: Vec<Date> = self.blocks.partitions().keys().rev().copied().collect();
         for day in days {
             if self.blocks.corruption().is_compaction_blocked(day) {
                 continue;
@@ -183,13 +183,13 @@ impl Scrubber {
     }
 
     /// Reads and decodes a whole block for which a read failed, and quarantines it if it is corrupt.
-    pub(crate) fn check_block(&self, day: u32, id: BlockId) {
+    pub(crate) fn check_block(&self, day: Date, id: BlockId) {
         let Some(block) = self.current_block(day, id) else {
             return;
         };
         let decoded = || block.open()?.to_batches().map(drop);
         match self.verify_stored(&block).and_then(|()| decoded()) {
-            Ok(()) => tracing::warn!(day = %Date(day), block = id.0, "a previously unreadable block is readable again"),
+            Ok(()) => tracing::warn!(%day, block = id.0, "a previously unreadable block is readable again"),
             Err(error) => self.handle_read_error(&block, &error),
         }
     }
@@ -203,11 +203,11 @@ impl Scrubber {
         }
     }
 
-    fn current_block(&self, day: u32, id: BlockId) -> Option<Arc<StoredBlock>> {
+    fn current_block(&self, day: Date, id: BlockId) -> Option<Arc<StoredBlock>> {
         self.blocks.partitions().get(&day)?.block(id).cloned()
     }
 
-    fn chunk_bytes(&self, day: u32, id: BlockId) -> u32 {
+    fn chunk_bytes(&self, day: Date, id: BlockId) -> u32 {
         let partitions = self.blocks.partitions();
         let known = partitions.get(&day).and_then(|view| view.chunk_bytes.get(&id).copied());
         known.unwrap_or_default()

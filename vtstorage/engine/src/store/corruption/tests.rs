@@ -9,6 +9,7 @@ use crate::store::testing::faults::{
     wait_until,
 };
 use crate::store::testing::{TODAY, config, copy_dir, environment, flip_bit, message, noon, open, spans, write};
+use common_model::date::Date;
 use common_model::time::{NANOS_PER_DAY, TimeRange};
 use common_plan::contract::QueryError;
 use rocksdb::WriteBatch;
@@ -183,7 +184,7 @@ async fn corruption_in_expired_partitions_is_forgotten() {
         mark_index_corrupt(&engine, day);
     }
     engine.maintain().await.unwrap();
-    let days: Vec<u32> = engine.corrupt_parts().iter().map(|part| part.day).collect();
+    let days: Vec<Date> = engine.corrupt_parts().iter().map(|part| part.day).collect();
     assert_eq!(days, [TODAY]);
 }
 

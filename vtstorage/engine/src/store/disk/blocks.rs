@@ -4,6 +4,7 @@
 use super::partition::Partition;
 use super::rocks::RocksStore;
 use super::{families, keys};
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use rocksdb::WriteBatch;
 use std::sync::Arc;
@@ -18,7 +19,7 @@ pub(crate) type TraceIndexEntries = Vec<(TenantId, u64)>;
 #[derive(Debug)]
 pub(crate) struct NewBlock {
     pub(crate) id: BlockId,
-    pub(crate) day: u32,
+    pub(crate) day: Date,
     pub(crate) header: Arc<BlockHeader>,
     pub(crate) chunk_bytes: u32,
     /// True if its chunks are in RocksDB's log. Otherwise they must be flushed to a file before the commit.
@@ -31,7 +32,7 @@ pub(crate) struct NewBlock {
 }
 
 /// Deletes the chunks of blocks, and their orphan markers.
-pub(crate) fn delete_chunks(rocks: &RocksStore, blocks: &[(u32, BlockId)]) -> Result<(), StorageError> {
+pub(crate) fn delete_chunks(rocks: &RocksStore, blocks: &[(Date, BlockId)]) -> Result<(), StorageError> {
     let meta = rocks.family(families::META)?;
     let mut batch = WriteBatch::default();
     for (day, block) in blocks {

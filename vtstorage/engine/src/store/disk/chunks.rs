@@ -6,6 +6,7 @@ use super::partition::Partition;
 use super::rocks::RocksStore;
 use crate::store::policy::cache_budget::CacheBudget;
 use bytes::Bytes;
+use common_model::date::Date;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use rocksdb::ReadOptions;
@@ -82,7 +83,7 @@ impl ChunkStore {
     }
 
     /// Reads the header of a block, bypassing the cache.
-    pub(crate) fn read_header(&self, day: u32, block: BlockId) -> Result<Arc<BlockHeader>, StorageError> {
+    pub(crate) fn read_header(&self, day: Date, block: BlockId) -> Result<Arc<BlockHeader>, StorageError> {
         let missing = || StorageError::MissingChunk {
             block: block.0,
             chunk: "header".into(),
@@ -100,7 +101,7 @@ impl ChunkStore {
     }
 
     /// Reads chunks of a block, bypassing the cache.
-    fn read(&self, day: u32, block: BlockId, chunks: &[ChunkId]) -> Result<Vec<Bytes>, StorageError> {
+    fn read(&self, day: Date, block: BlockId, chunks: &[ChunkId]) -> Result<Vec<Bytes>, StorageError> {
         let missing = |chunk: &ChunkId| StorageError::MissingChunk {
             block: block.0,
             chunk: chunk.to_string(),
@@ -133,7 +134,7 @@ impl ChunkStore {
 }
 
 impl ChunkSource for ChunkStore {
-    fn chunk(&self, day: u32, block: BlockId, chunk: ChunkId, caching: CachePolicy) -> Result<Bytes, StorageError> {
+    fn chunk(&self, day: Date, block: BlockId, chunk: ChunkId, caching: CachePolicy) -> Result<Bytes, StorageError> {
         let read = self.chunks(day, block, &[chunk], caching)?.pop();
         read.ok_or_else(|| StorageError::MissingChunk {
             block: block.0,
@@ -143,7 +144,7 @@ impl ChunkSource for ChunkStore {
 
     fn chunks(
         &self,
-        day: u32,
+        day: Date,
         block: BlockId,
         chunk_ids: &[ChunkId],
         caching: CachePolicy,
@@ -164,7 +165,7 @@ impl ChunkSource for ChunkStore {
         Ok(found.into_iter().flatten().collect())
     }
 
-    fn header(&self, day: u32, block: BlockId) -> Result<Arc<BlockHeader>, StorageError> {
+    fn header(&self, day: Date, block: BlockId) -> Result<Arc<BlockHeader>, StorageError> {
         if let Some(header) = self.headers.get(&block) {
             return Ok(header);
         }
@@ -173,7 +174,7 @@ impl ChunkSource for ChunkStore {
         Ok(header)
     }
 
-    fn usage_record(&self, day: u32, block: BlockId) -> Option<Vec<u8>> {
+    fn usage_record(&self, day: Date, block: BlockId) -> Option<Vec<u8>> {
         let db = self.rocks.db();
         let family = db.cf_handle(&Partition::new(day).index)?;
         db.get_cf(&family, keys::block_usage(block).ok()?).ok()?

@@ -4,6 +4,7 @@
 use super::directory::file_error;
 use super::rocks::RocksStore;
 use super::{families, keys};
+use common_model::date::Date;
 use rocksdb::WriteBatch;
 use std::collections::BTreeSet;
 use vtstorage_disk::error::StorageError;
@@ -23,7 +24,7 @@ pub(crate) enum CompactionReason {
 
 impl RocksStore {
     /// Adds partitions to the compaction list, which names those whose files may still contain deleted data.
-    pub(crate) fn request_compaction(&self, reason: CompactionReason, days: &[u32]) -> Result<(), StorageError> {
+    pub(crate) fn request_compaction(&self, reason: CompactionReason, days: &[Date]) -> Result<(), StorageError> {
         let meta = self.family(families::META)?;
         let mut batch = WriteBatch::default();
         for day in days {
@@ -33,7 +34,7 @@ impl RocksStore {
     }
 
     /// Removes partitions from the compaction list.
-    pub(crate) fn finish_compaction(&self, reason: CompactionReason, days: &[u32]) -> Result<(), StorageError> {
+    pub(crate) fn finish_compaction(&self, reason: CompactionReason, days: &[Date]) -> Result<(), StorageError> {
         let meta = self.family(families::META)?;
         let mut batch = WriteBatch::default();
         for day in days {
@@ -43,7 +44,7 @@ impl RocksStore {
     }
 
     /// Returns the partitions that are in the compaction list for this reason, oldest first.
-    pub(crate) fn days_to_compact(&self, reason: CompactionReason) -> Result<Vec<u32>, StorageError> {
+    pub(crate) fn days_to_compact(&self, reason: CompactionReason) -> Result<Vec<Date>, StorageError> {
         let mut days = Vec::new();
         self.scan(families::META, &[reason as u8], |key, _| {
             days.extend(keys::parse_compaction_request(key));
@@ -118,8 +119,8 @@ mod tests {
             (CompactionReason::Erasure, b"w\0\0\x01\x02"),
             (CompactionReason::Expiry, b"x\0\0\x01\x02"),
         ] {
-            assert_eq!(keys::compaction_request(reason as u8, 258), key);
-            assert_eq!(keys::parse_compaction_request(key), Some(258));
+            assert_eq!(keys::compaction_request(reason as u8, Date(258)), key);
+            assert_eq!(keys::parse_compaction_request(key), Some(Date(258)));
         }
     }
 }

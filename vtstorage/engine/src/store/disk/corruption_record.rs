@@ -3,6 +3,7 @@
 
 use super::directory;
 use common_cluster::Extent;
+use common_model::date::Date;
 use common_model::ids::Epoch;
 use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 use serde::{Deserialize, Serialize};
@@ -16,7 +17,8 @@ use xxhash_rust::xxh3::xxh3_64;
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize, ToSchema)]
 pub struct CorruptPart {
     /// Days since 1970-01-01, UTC
-    pub day: u32,
+    #[schema(value_type = u32)]
+    pub day: Date,
     /// The block id, or `None` for the partition's index of blocks and traces.
     pub block: Option<u64>,
     /// The epoch of its spans, or `None` if that is unreadable too.
@@ -39,7 +41,7 @@ const ASSUMED_MAX_ARRIVAL_DELAY: u64 = NANOS_PER_DAY;
 
 impl CorruptPart {
     /// Creates the entry for a partition's unreadable index of blocks and traces.
-    pub fn index(day: u32, error: &StorageError) -> Self {
+    pub fn index(day: Date, error: &StorageError) -> Self {
         Self {
             day,
             block: None,
@@ -64,11 +66,10 @@ impl CorruptPart {
 
     /// True if spans of this part may be in the time range and the extent.
     pub(crate) fn affects(&self, range: TimeRange, extent: Option<&Extent>) -> bool {
-        let day_start = u64::from(self.day) * NANOS_PER_DAY;
         let (start, end) = match (self.received_between, self.starts) {
             (Some((since, _)), _) => (since.saturating_sub(ASSUMED_MAX_ARRIVAL_DELAY), u64::MAX),
             (None, Some(starts)) => starts,
-            (None, None) => (day_start, day_start + (NANOS_PER_DAY - 1)),
+            (None, None) => (self.day.start().0, self.day.end().0),
         };
         let in_extent = |extent: &Extent| match self.epoch {
             Some(epoch) => !extent.slots_at(Epoch(epoch)).is_empty(),
@@ -83,7 +84,7 @@ impl CorruptPart {
 pub(crate) struct CorruptionRecord {
     pub(crate) parts: BTreeSet<CorruptPart>,
     /// Partitions that RocksDB must not compact, because it would stop on their corrupt files.
-    pub(crate) days: BTreeSet<u32>,
+    pub(crate) days: BTreeSet<Date>,
     /// True if RocksDB has stopped on a corrupt file in an unknown partition.
     pub(crate) suspect: bool,
     /// Spans received between these times may be missing because of a WAL loss.
@@ -135,7 +136,7 @@ mod tests {
     use super::*;
     use common_cluster::{ExtentRange, SlotSet};
 
-    fn part(day: u32, epoch: Option<u32>) -> CorruptPart {
+    fn part(day: Date, epoch: Option<u32>) -> CorruptPart {
         CorruptPart {
             day,
             block: Some(7),
@@ -153,8 +154,8 @@ mod tests {
         assert_eq!(CorruptionRecord::read(&path).unwrap(), CorruptionRecord::default());
         for (name, lost) in [("damage and a loss", Some((5, 9))), ("damage", None)] {
             let record = CorruptionRecord {
-                parts: [part(3, Some(4)), part(9, None)].into(),
-                days: [3, 9].into(),
+                parts: [part(Date(3), Some(4)), part(Date(9), None)].into(),
+                days: [Date(3), Date(9)].into(),
                 suspect: false,
                 lost,
             };
@@ -173,16 +174,15 @@ mod tests {
 
     #[test]
     fn wal_loss_affects_all_days_that_may_have_been_received() {
-        let at = |day: u32| UnixNanos(u64::from(day) * NANOS_PER_DAY);
-        let lost = CorruptPart::wal_loss((at(7).0, at(8).0));
-        let affects = |day| lost.affects(TimeRange::new(at(day), at(day)), None);
-        assert_eq!([5, 6, 7, 8, 9].map(affects), [false, true, true, true, true]);
+        let lost = CorruptPart::wal_loss((Date(7).start().0, Date(8).start().0));
+        let affects = |day: Date| lost.affects(TimeRange::new(day.start(), day.start()), None);
+        assert_eq!([5, 6, 7, 8, 9].map(Date).map(affects), [false, true, true, true, true]);
     }
 
     #[test]
     fn corrupt_part_affects_only_its_day_and_epoch() {
-        let at = |day: u32| UnixNanos(u64::from(day) * NANOS_PER_DAY + 5);
-        let today = TimeRange::new(at(3), at(3));
+        let at = |day: Date| UnixNanos(day.start().0 + 5);
+        let today = TimeRange::new(at(Date(3)), at(Date(3)));
         let extent = |epochs: (u32, u32)| Extent {
             slots: 16,
             ranges: vec![ExtentRange {
@@ -190,12 +190,12 @@ mod tests {
                 slots: SlotSet::all(16),
             }],
         };
-        let known = part(3, Some(4));
+        let known = part(Date(3), Some(4));
         assert!(known.affects(today, None) && known.affects(TimeRange::ALL, Some(&extent((1, 4)))));
         assert!(!known.affects(today, Some(&extent((5, 9)))));
-        assert!(!known.affects(TimeRange::new(at(4), at(4)), None));
-        assert!(part(3, None).affects(today, Some(&extent((5, 9)))));
-        assert!(!part(3, None).affects(
+        assert!(!known.affects(TimeRange::new(at(Date(4)), at(Date(4))), None));
+        assert!(part(Date(3), None).affects(today, Some(&extent((5, 9)))));
+        assert!(!part(Date(3), None).affects(
             today,
             Some(&Extent {
                 slots: 16,

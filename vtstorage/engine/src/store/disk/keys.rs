@@ -33,6 +33,7 @@
 
 use super::catalog::{SeenInterval, SpanName};
 use common_cluster::{ErasureId, NodeId, Slot};
+use common_model::date::Date;
 use common_model::ids::{Epoch, RequestId, TenantId};
 use common_model::time::UnixNanos;
 use std::sync::Arc;
@@ -98,31 +99,31 @@ const SUPERSEDED_VERSION: u8 = 1;
 const HINT_VERSION: u8 = 1;
 const EVENTS_VERSION: u8 = 1;
 
-pub(crate) fn partition(day: u32) -> [u8; 5] {
+pub(crate) fn partition(day: Date) -> [u8; 5] {
     let mut key = [PARTITION; 5];
-    key[1..].copy_from_slice(&day.to_be_bytes());
+    key[1..].copy_from_slice(&day.0.to_be_bytes());
     key
 }
 
-pub(crate) fn parse_partition(key: &[u8]) -> Option<u32> {
+pub(crate) fn parse_partition(key: &[u8]) -> Option<Date> {
     match key {
-        [PARTITION, day @ ..] => Some(u32::from_be_bytes(day.try_into().ok()?)),
+        [PARTITION, day @ ..] => Some(Date(u32::from_be_bytes(day.try_into().ok()?))),
         _ => None,
     }
 }
 
-pub(crate) fn orphan(day: u32, block: BlockId) -> [u8; 13] {
+pub(crate) fn orphan(day: Date, block: BlockId) -> [u8; 13] {
     let mut key = [ORPHAN; 13];
-    key[1..5].copy_from_slice(&day.to_be_bytes());
+    key[1..5].copy_from_slice(&day.0.to_be_bytes());
     key[5..].copy_from_slice(&block.0.to_be_bytes());
     key
 }
 
-pub(crate) fn parse_orphan(key: &[u8]) -> Option<(u32, BlockId)> {
+pub(crate) fn parse_orphan(key: &[u8]) -> Option<(Date, BlockId)> {
     let [ORPHAN, rest @ ..] = key else { return None };
     let (day, block) = rest.split_first_chunk::<4>()?;
     Some((
-        u32::from_be_bytes(*day),
+        Date(u32::from_be_bytes(*day)),
         BlockId(u64::from_be_bytes(block.try_into().ok()?)),
     ))
 }
@@ -140,13 +141,13 @@ pub(crate) fn erasure_list(id: ErasureId) -> Vec<u8> {
     [&[ERASURE_LIST][..], &id.0.to_be_bytes()].concat()
 }
 
-pub(crate) fn compaction_request(reason: u8, day: u32) -> Vec<u8> {
-    [&[reason][..], &day.to_be_bytes()].concat()
+pub(crate) fn compaction_request(reason: u8, day: Date) -> Vec<u8> {
+    [&[reason][..], &day.0.to_be_bytes()].concat()
 }
 
-pub(crate) fn parse_compaction_request(key: &[u8]) -> Option<u32> {
+pub(crate) fn parse_compaction_request(key: &[u8]) -> Option<Date> {
     let (_reason, day) = key.split_first()?;
-    Some(u32::from_be_bytes(day.try_into().ok()?))
+    Some(Date(u32::from_be_bytes(day.try_into().ok()?)))
 }
 
 pub(crate) fn query_cpu(hour: u64) -> Vec<u8> {
@@ -428,8 +429,8 @@ mod tests {
 
     #[test]
     fn keys_round_trip() {
-        assert_eq!(parse_partition(&partition(20_777)), Some(20_777));
-        assert_eq!(parse_orphan(&orphan(7, BlockId(9))), Some((7, BlockId(9))));
+        assert_eq!(parse_partition(&partition(Date(20_777))), Some(Date(20_777)));
+        assert_eq!(parse_orphan(&orphan(Date(7), BlockId(9))), Some((Date(7), BlockId(9))));
         assert_eq!(parse_arrival(&arrival(UnixNanos(8))), Some(UnixNanos(8)));
         for first in [None, Some(Slot(7))] {
             let key = request(5, RequestId(u128::MAX - 1), Epoch(7), first);
@@ -504,8 +505,8 @@ mod tests {
         for (name, bytes) in [
             ("flushed", FLUSHED.to_vec()),
             ("next block", NEXT_BLOCK.to_vec()),
-            ("partition", partition(20_777).to_vec()),
-            ("unowned", orphan(7, BlockId(9)).to_vec()),
+            ("partition", partition(Date(20_777)).to_vec()),
+            ("unowned", orphan(Date(7), BlockId(9)).to_vec()),
             ("sequence", sequence(8).to_vec()),
             ("request", request(None)),
             ("request in part", request(Some(Slot(7)))),

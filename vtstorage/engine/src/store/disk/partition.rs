@@ -15,7 +15,7 @@ const INDEX_PREFIX: &str = "index@";
 /// views.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Partition {
-    pub(crate) day: u32,
+    pub(crate) day: Date,
     /// Column family of the chunks
     pub(crate) chunks: String,
     /// Column family of the headers, the trace index and the catalog.
@@ -23,21 +23,20 @@ pub(crate) struct Partition {
 }
 
 impl Partition {
-    pub(crate) fn new(day: u32) -> Self {
-        let date = Date(day);
+    pub(crate) fn new(day: Date) -> Self {
         Self {
             day,
-            chunks: format!("{CHUNKS_PREFIX}{date}"),
-            index: format!("{INDEX_PREFIX}{date}"),
+            chunks: format!("{CHUNKS_PREFIX}{day}"),
+            index: format!("{INDEX_PREFIX}{day}"),
         }
     }
 
     /// Returns the day of the column family with this name.
-    pub(crate) fn day_of_family(name: &str) -> Option<u32> {
+    pub(crate) fn day_of_family(name: &str) -> Option<Date> {
         let date = name
             .strip_prefix(CHUNKS_PREFIX)
             .or_else(|| name.strip_prefix(INDEX_PREFIX))?;
-        date.parse().ok().map(|Date(day)| day)
+        date.parse().ok()
     }
 
     /// Whether a column family of this name holds chunks.
@@ -91,10 +90,10 @@ mod tests {
     #[test]
     fn families_are_named_after_the_date() {
         for (day, date) in [
-            (0, "1970-01-01"),
-            (59, "1970-03-01"),
-            (11_016, "2000-02-29"),
-            (20_777, "2026-11-20"),
+            (Date(0), "1970-01-01"),
+            (Date(59), "1970-03-01"),
+            (Date(11_016), "2000-02-29"),
+            (Date(20_777), "2026-11-20"),
         ] {
             let partition = Partition::new(day);
             assert_eq!(partition.chunks, format!("day@{date}"));
@@ -108,7 +107,7 @@ mod tests {
     #[test]
     fn family_names_round_trip_for_every_day() {
         // The last day whose nanoseconds fit in 64 bits is in 2554.
-        for day in 0..213_504 {
+        for day in Date::MIN.until(Date(213_504)) {
             assert_eq!(Partition::day_of_family(&Partition::new(day).index), Some(day));
         }
     }

@@ -5,12 +5,13 @@ use super::partition::{Partition, PartitionState};
 use super::rocks::RocksStore;
 use super::{families, keys};
 use crate::store::setup::failpoint::{Failpoint, FailpointConfig};
+use common_model::date::Date;
 use rocksdb::WriteBatch;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 
 /// Durably records the state of a partition.
-pub(crate) fn put_state(rocks: &RocksStore, day: u32, state: PartitionState) -> Result<(), StorageError> {
+pub(crate) fn put_state(rocks: &RocksStore, day: Date, state: PartitionState) -> Result<(), StorageError> {
     let mut batch = WriteBatch::default();
     batch.put_cf(&rocks.family(families::META)?, keys::partition(day), state.to_bytes());
     rocks.write_synced(batch)
@@ -20,7 +21,7 @@ pub(crate) fn put_state(rocks: &RocksStore, day: u32, state: PartitionState) -> 
 pub(crate) fn create(
     rocks: &RocksStore,
     failpoints: &FailpointConfig,
-    day: u32,
+    day: Date,
 ) -> Result<Arc<Partition>, StorageError> {
     let partition = Partition::new(day);
     put_state(rocks, day, PartitionState::Creating)?;
@@ -35,7 +36,7 @@ pub(crate) fn create(
 
 /// Drops the existing column families of a partition, and its record. The index is dropped first, so that a crash in
 /// between leaves no block without its chunks, whatever state is recorded.
-pub(crate) fn destroy(rocks: &RocksStore, failpoints: &FailpointConfig, day: u32) -> Result<(), StorageError> {
+pub(crate) fn destroy(rocks: &RocksStore, failpoints: &FailpointConfig, day: Date) -> Result<(), StorageError> {
     let partition = Partition::new(day);
     rocks.drop_family(&partition.index)?;
     failpoints.hit(Failpoint::PartitionHalfDropped)?;

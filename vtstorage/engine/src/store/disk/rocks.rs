@@ -7,6 +7,7 @@ use super::keys;
 use super::partition::Partition;
 use super::wal_open::{self, WalIntegrity};
 use crate::store::setup::disk_space::DiskSpace;
+use common_model::date::Date;
 use parking_lot::{Mutex, RwLock};
 use rocksdb::{
     BoundColumnFamily, Cache, ColumnFamilyDescriptor, DB, ErrorKind, FlushOptions, WriteBatch, WriteOptions,
@@ -71,7 +72,7 @@ impl RocksStore {
     pub(crate) fn open(
         directory: DataDirectory,
         cache_bytes: usize,
-        is_compaction_blocked: impl Fn(Option<u32>) -> bool,
+        is_compaction_blocked: impl Fn(Option<Date>) -> bool,
         synced_marker: Option<u64>,
     ) -> Result<(Self, WalIntegrity), StorageError> {
         let cache = block_cache(cache_bytes);
@@ -225,16 +226,16 @@ impl RocksStore {
     }
 
     /// Disables compactions of a partition, because RocksDB stops if a compaction reads a corrupt file.
-    pub(crate) fn stop_compactions(&self, day: u32) {
+    pub(crate) fn stop_compactions(&self, day: Date) {
         self.set_partition_compactions(day, false);
     }
 
     /// Re-enables compactions of a partition.
-    pub(crate) fn resume_compactions(&self, day: u32) {
+    pub(crate) fn resume_compactions(&self, day: Date) {
         self.set_partition_compactions(day, true);
     }
 
-    fn set_partition_compactions(&self, day: u32, enabled: bool) {
+    fn set_partition_compactions(&self, day: Date, enabled: bool) {
         let partition = Partition::new(day);
         self.set_compactions(&partition.chunks, enabled);
         self.set_compactions(&partition.index, enabled);

@@ -6,6 +6,7 @@ use crate::store::disk::corruption_record::CorruptPart;
 use crate::store::memory::view::StoreView;
 use crate::store::policy::variants::VariantSelector;
 use common_cluster::Extent;
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::time::TimeRange;
 use vtstorage_disk::error::StorageError;
@@ -51,7 +52,7 @@ impl Engine {
     ///
     /// # Errors
     /// On a disk error.
-    pub async fn drop_partition_for_repair(&self, day: u32) -> Result<(), StorageError> {
+    pub async fn drop_partition_for_repair(&self, day: Date) -> Result<(), StorageError> {
         let inner = self.inner.clone();
         blocking(move || {
             {

@@ -4,6 +4,7 @@ use super::Engine;
 use crate::store::control::background::{self, blocking};
 use bytes::Bytes;
 use common_cluster::{ErasureId, ErasureProgress, ErasureRegistry, ErasureRequest, ErasureStage, ErasureStep};
+use common_model::date::Date;
 use common_model::erasure::TombstoneSet;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -87,7 +88,7 @@ impl Engine {
     }
 
     /// Returns the first day that must stay on disk.
-    pub fn first_day_stored(&self) -> u32 {
+    pub fn first_day_stored(&self) -> Date {
         self.inner.retention_floor.first_stored_day()
     }
 

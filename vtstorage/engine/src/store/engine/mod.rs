@@ -30,6 +30,7 @@ use crate::store::setup::environment::StoreEnvironment;
 use crate::store::setup::failpoint::FailpointConfig;
 use async_trait::async_trait;
 use common_cluster::{DiskCapacity, Incarnation, PendingDiskLimit, StoreStats};
+use common_model::date::Date;
 use common_model::today::CurrentTimeBounds;
 use common_plan::contract::{BatchWrite, SpanSink, WriteError};
 use common_plan::schedule::QueryThreadPool;
@@ -129,18 +130,18 @@ impl Engine {
         self.inner.retained_days.now()
     }
 
-    /// Returns the newest day that has spans, in days since 1970-01-01, UTC; 0 if there are none.
-    pub fn newest_day(&self) -> u32 {
+    /// Returns the newest day that has spans, or [`Date::MIN`] if there are none.
+    pub fn newest_day(&self) -> Date {
         self.inner.heads.view().newest_day()
     }
 
     /// Whether there are spans that started on this day.
-    pub fn has_spans_on(&self, day: u32) -> bool {
+    pub fn has_spans_on(&self, day: Date) -> bool {
         self.inner.heads.view().has_spans_on(day)
     }
 
-    /// Returns the reference date for retention, in days since 1970-01-01, UTC.
-    pub fn today(&self) -> Option<u32> {
+    /// Returns the reference date for retention.
+    pub fn today(&self) -> Option<Date> {
         self.inner.retention_floor.today()
     }
 

@@ -15,6 +15,7 @@ use crate::store::setup::environment::StoreEnvironment;
 use crate::store::wal::sync_markers::{SyncMarkerWriter, possible_loss_since};
 use common_base::available_memory::available_memory;
 use common_base::config::ByteSize;
+use common_model::date::Date;
 use common_plan::query::scalar::format_rfc3339;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
@@ -114,7 +115,7 @@ fn open_database(
     let synced_marker = marker_record.as_ref().map(|marker_record| marker_record.mark);
     // RocksDB stops if a compaction reads a corrupt file.
     let is_compaction_blocked =
-        |day: Option<u32>| day.map_or_else(|| corruption.is_suspect(), |day| corruption.is_compaction_blocked(day));
+        |day: Option<Date>| day.map_or_else(|| corruption.is_suspect(), |day| corruption.is_compaction_blocked(day));
     let (rocks, wal_integrity) = RocksStore::open(directory, cache_bytes, is_compaction_blocked, synced_marker)?;
     let since = possible_loss_since(
         wal_integrity,

@@ -5,9 +5,10 @@ use crate::store::control::background::{self, blocking};
 use crate::store::hints::{HintPin, HintStore};
 use crate::store::rewrite::{heads_overlap_extent, rows_within};
 use common_cluster::{ClusterState, Extent, Placement, ReplicaWrite, TenantOverrides, TrashState};
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::span::dedup::DedupMode;
-use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::WriteError;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
@@ -88,25 +89,25 @@ impl Engine {
     }
 
     /// Like [`Self::follow_retention`], with an empty trash and the same first day for all tenants.
-    pub fn retain_from(&self, day: u32, today: Option<u32>) {
+    pub fn retain_from(&self, day: Date, today: Option<Date>) {
         self.follow_retention(day, TrashState::default(), Arc::default(), today);
     }
 
     /// Applies the cluster's retention: days from `day` on are visible, and `today` is the reference date, if the
     /// cluster has agreed on one. Earlier days are hidden immediately, and deleted soon unless they are in the trash.
     /// The tenants in `tenants` have their own first day.
-    pub fn follow_retention(&self, day: u32, trash: TrashState, tenants: Arc<TenantOverrides>, today: Option<u32>) {
+    pub fn follow_retention(&self, day: Date, trash: TrashState, tenants: Arc<TenantOverrides>, today: Option<Date>) {
         self.inner.retention_floor.set_from_cluster(day, trash, tenants, today);
     }
 
     /// Returns the first day that fits within this cluster node's disk usage limits; 0 if all days fit.
-    pub fn first_day_with_space(&self) -> u32 {
+    pub fn first_day_with_space(&self) -> Date {
         self.inner.retention_floor.first_day_with_space()
     }
 
     /// Returns the part of a time range that is visible to a tenant.
     pub fn visible_range(&self, tenant: TenantId, range: TimeRange) -> TimeRange {
-        let start = u64::from(self.tenant_first_day(tenant)) * NANOS_PER_DAY;
+        let start = self.tenant_first_day(tenant).start().0;
         TimeRange::new(range.start.max(UnixNanos(start)), range.end)
     }
 }

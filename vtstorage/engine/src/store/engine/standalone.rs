@@ -3,6 +3,7 @@
 use super::Engine;
 use crate::store::control::background::blocking;
 use common_cluster::{ClusterCommand, ClusterState, CommandRejection};
+use common_model::date::Date;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -45,7 +46,7 @@ impl Engine {
     }
 
     /// Returns the first day that a standalone store would retain now with a retention of `seconds`.
-    pub fn first_day_by_age(&self, seconds: u64) -> u32 {
+    pub fn first_day_by_age(&self, seconds: u64) -> Date {
         self.inner
             .retained_days
             .window_for_retention(Duration::from_secs(seconds))

@@ -4,6 +4,7 @@ use super::Engine;
 use crate::store::control::background::{self, blocking};
 use crate::store::policy::variants::VariantSelector;
 use common_cluster::{DailyUsage, TenantOverrides, UsageByDay};
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,12 +17,12 @@ impl Engine {
     }
 
     /// Returns the first day that is visible to a tenant.
-    pub fn tenant_first_day(&self, tenant: TenantId) -> u32 {
+    pub fn tenant_first_day(&self, tenant: TenantId) -> Date {
         self.inner.retention_floor.visible_from().for_tenant(tenant)
     }
 
     /// Returns the first day that is visible to tenants without their own settings.
-    pub fn default_first_day(&self) -> u32 {
+    pub fn default_first_day(&self) -> Date {
         self.inner.retention_floor.visible_from().default_day()
     }
 
@@ -34,7 +35,8 @@ impl Engine {
         let inner = self.inner.clone();
         blocking(move || {
             let mut by_tenant: BTreeMap<_, _> = tenants.into_iter().map(|tenant| (tenant, UsageByDay::new())).collect();
-            let spans = inner.spans_by_tenant_and_day(&(0..u32::MAX), |tenant| by_tenant.contains_key(&tenant));
+            let spans =
+                inner.spans_by_tenant_and_day(&(Date::MIN..Date::MAX), |tenant| by_tenant.contains_key(&tenant));
             let bytes = inner
                 .usage
                 .stored_bytes(&inner.view_for(VariantSelector::MostComplete))?;

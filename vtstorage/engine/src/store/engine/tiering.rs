@@ -3,6 +3,7 @@
 use super::Engine;
 use crate::store::control::tiering::LocalTieringStatus;
 use common_cluster::{TieringReport, TieringState};
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::time::UnixNanos;
 use std::collections::BTreeSet;
@@ -43,12 +44,12 @@ impl Engine {
     }
 
     /// True if a tenant's spans of this day are visible or in its trash.
-    pub fn retains_tenant_day(&self, tenant: TenantId, day: u32) -> bool {
+    pub fn retains_tenant_day(&self, tenant: TenantId, day: Date) -> bool {
         day >= self.inner.retention_floor.stored_from().for_tenant(tenant)
     }
 
     /// Returns the days before `before` that have spans on disk.
-    pub fn days_before(&self, before: u32) -> BTreeSet<u32> {
+    pub fn days_before(&self, before: Date) -> BTreeSet<Date> {
         let view = self.stored_view();
         let early = view.batches().filter(|head| UnixNanos(head.min_start).day() < before);
         let in_heads = early

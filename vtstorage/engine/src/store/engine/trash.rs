@@ -5,6 +5,7 @@ use crate::store::memory::view::StoreView;
 use crate::store::policy::variants::VariantSelector;
 use common_base::config::Period;
 use common_cluster::{TrashBatch, TrashStats};
+use common_model::date::Date;
 use std::ops::Range;
 
 impl Engine {
@@ -36,12 +37,12 @@ impl Engine {
     }
 
     /// Counts the spans of these days, visible or not, for tenants with the default retention.
-    pub fn count_spans(&self, days: &Range<u32>) -> u64 {
+    pub fn count_spans(&self, days: &Range<Date>) -> u64 {
         self.inner.spans_by_day(days).values().sum()
     }
 
     /// Returns the day before which this cluster node needs the space of trashed partitions; 0 if it needs none.
-    pub fn trash_needed_before(&self) -> u32 {
+    pub fn trash_needed_before(&self) -> Date {
         self.inner.retention_floor.trash_needed_before()
     }
 }

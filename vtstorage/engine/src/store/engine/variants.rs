@@ -6,6 +6,7 @@ use crate::store::memory::view::StoreView;
 use crate::store::policy::variants::VariantSelector;
 use crate::store::setup::failpoint::Failpoint;
 use common_cluster::{DownsamplingState, Extent, PartitionVariantSizes};
+use common_model::date::Date;
 use common_model::time::{TimeRange, UnixNanos};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,8 +40,8 @@ impl Engine {
     }
 
     /// Returns the span count and size of each variant, for each partition that must be on disk.
-    pub fn variant_sizes_by_day(&self) -> BTreeMap<u32, PartitionVariantSizes> {
-        let mut days = BTreeMap::<u32, PartitionVariantSizes>::new();
+    pub fn variant_sizes_by_day(&self) -> BTreeMap<Date, PartitionVariantSizes> {
+        let mut days = BTreeMap::<Date, PartitionVariantSizes>::new();
         let partitions = self.inner.heads.partitions();
         let first_day = self.first_day_stored();
         for block in partitions.range(first_day..).flat_map(|(_, day)| &day.blocks) {
@@ -57,7 +58,7 @@ impl Engine {
     }
 
     /// Returns a day after `day` such that no day in between has spans here.
-    pub fn next_day_after(&self, day: u32) -> u32 {
+    pub fn next_day_after(&self, day: Date) -> Date {
         let view = self.inner.heads.view();
         let in_blocks = view.partitions().map(|partition| partition.day);
         let in_heads = view.batches().filter(|head| UnixNanos(head.max_start).day() > day);
@@ -66,7 +67,7 @@ impl Engine {
             .filter(|block_day| *block_day > day)
             .chain(in_heads)
             .min()
-            .unwrap_or(u32::MAX)
+            .unwrap_or(Date::MAX)
     }
 
     /// Returns once all previously acknowledged spans are in blocks.
@@ -76,7 +77,7 @@ impl Engine {
 
     /// Flushes the heads, then deletes what an earlier attempt left of a partition's downsampled variant. That variant
     /// must not be visible.
-    pub async fn clear_downsampled_variant(&self, day: u32) -> Result<(), StorageError> {
+    pub async fn clear_downsampled_variant(&self, day: Date) -> Result<(), StorageError> {
         self.flush().await?;
         let inner = self.inner.clone();
         background::run(move || inner.expiry.delete_downsampled_blocks(day)).await

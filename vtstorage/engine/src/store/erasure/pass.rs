@@ -36,7 +36,7 @@ impl Eraser {
         let rocks = &self.context.rocks;
         // Marked even if no current block contains the data: the files may still contain merged blocks, and slots that
         // have moved away.
-        let days: Vec<u32> = requests.iter().flat_map(|request| &request.days).copied().collect();
+        let days: Vec<Date> = requests.iter().flat_map(|request| &request.days).copied().collect();
         rocks.request_compaction(CompactionReason::Erasure, &days)?;
         let ids: Vec<ErasureId> = requests.iter().map(|request| request.id).collect();
         let lists: Vec<_> = ids.iter().filter_map(|id| self.erasures.list(*id)).collect();
@@ -72,13 +72,13 @@ impl Eraser {
         self.delete_retired(&days)?;
         // RocksDB stops permanently if a compaction reads a corrupt file. Corrupt partitions are deleted when they
         // expire.
-        let (corrupt, healthy): (Vec<u32>, Vec<u32>) = days
+        let (corrupt, healthy): (Vec<Date>, Vec<Date>) = days
             .iter()
             .partition(|day| self.blocks.corruption().is_compaction_blocked(**day));
         let corrupt = corrupt
             .into_iter()
             .filter(|day| self.context.rocks.has_family(&Partition::new(*day).chunks));
-        let mut skipped: Vec<String> = corrupt.map(|day| format!("partition {}", Date(day))).collect();
+        let mut skipped: Vec<String> = corrupt.map(|day| format!("partition {day}")).collect();
         let partitions = healthy.into_iter().map(Partition::new);
         let mut family_names: Vec<String> = partitions
             .flat_map(|partition| [partition.chunks, partition.index])
@@ -112,7 +112,7 @@ impl Eraser {
     }
 
     /// Deletes the chunks of all blocks of these partitions that have been replaced so far, by any operation.
-    fn delete_retired(&self, days: &[u32]) -> Result<(), StorageError> {
+    fn delete_retired(&self, days: &[Date]) -> Result<(), StorageError> {
         let before = self.blocks.retired_in(days);
         self.wait_until(StorageError::BlocksStillRead, || {
             self.blocks.purge()?;

@@ -152,7 +152,7 @@ impl ExpiryWorker {
         let _pass_guard = self.lock_pass();
         let stored_from = self.retention_floor.stored_from();
         let days = stored_from.earliest()..stored_from.latest();
-        let days: Vec<u32> = self.heads.partitions().range(days).map(|(day, _)| *day).collect();
+        let days: Vec<Date> = self.heads.partitions().range(days).map(|(day, _)| *day).collect();
         let mut outcome = self.reclaim_expired();
         for day in days {
             self.context.ensure_open()?;
@@ -161,7 +161,7 @@ impl ExpiryWorker {
         outcome
     }
 
-    fn expire_day(&self, day: u32) -> Result<(), StorageError> {
+    fn expire_day(&self, day: Date) -> Result<(), StorageError> {
         let current_partition = || self.heads.partitions().get(&day).cloned();
         let initial_stored_from = self.retention_floor.stored_from();
         let mut spans = 0;
@@ -189,7 +189,7 @@ impl ExpiryWorker {
         if spans == 0 {
             return Ok(());
         }
-        tracing::info!(day = %Date(day), spans, "deleted spans that are past their tenant's retention from a partition");
+        tracing::info!(%day, spans, "deleted spans that are past their tenant's retention from a partition");
         self.reclaim_expired()
     }
 

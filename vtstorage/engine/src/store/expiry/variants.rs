@@ -52,14 +52,14 @@ impl ExpiryWorker {
             let view = self.heads.partitions().get(&day).cloned();
             let tenants = view.map(|view| view.catalog.tenants()).unwrap_or_default();
             (tenants.into_iter()).try_for_each(|tenant| self.blocks.remove_unused_names(day, tenant))?;
-            tracing::info!(day = %Date(day), "deleted the inactive copy (full or downsampled) of a partition");
+            tracing::info!(%day, "deleted the inactive copy (full or downsampled) of a partition");
         }
         self.context.counters.surplus_rows.add(spans);
         Ok(())
     }
 
     /// Deletes the blocks of a downsampled variant that an earlier attempt left behind. No head may contain rows of it.
-    pub(crate) fn delete_downsampled_blocks(&self, day: u32) -> Result<(), StorageError> {
+    pub(crate) fn delete_downsampled_blocks(&self, day: Date) -> Result<(), StorageError> {
         if self.variants.get().permanently_downsampled.contains(&day) {
             let reason =
                 "this node has deleted the full copy of the partition, but the cluster state has no record of that";
@@ -77,7 +77,7 @@ impl ExpiryWorker {
         Ok(())
     }
 
-    fn mark_permanently_downsampled(&self, day: u32) -> Result<(), StorageError> {
+    fn mark_permanently_downsampled(&self, day: Date) -> Result<(), StorageError> {
         let _write_guard = self.variants.write_lock.lock();
         let mut days = self.variants.get().permanently_downsampled.clone();
         if !days.insert(day) {

@@ -32,21 +32,21 @@ impl StoreInner {
         let exempt_before = u32::try_from(self.rocks.meta_number(keys::TRASH_EXEMPT_BEFORE)?).unwrap_or_default();
         self.trash_exempt_before.store(exempt_before, Ordering::Release);
         match limits.pending {
-            None if previous != Some(limits.effective) => self.persist_limits(limits.effective, 0),
+            None if previous != Some(limits.effective) => self.persist_limits(limits.effective, Date::MIN),
             _ => Ok(()),
         }
     }
 
     /// Persists the limits. On a full disk, they are persisted at a later start.
-    fn persist_limits(&self, effective: DiskUsageLimits, trash_exempt_before: u32) -> Result<(), StorageError> {
-        self.trash_exempt_before.store(trash_exempt_before, Ordering::Release);
+    fn persist_limits(&self, effective: DiskUsageLimits, trash_exempt_before: Date) -> Result<(), StorageError> {
+        self.trash_exempt_before.store(trash_exempt_before.0, Ordering::Release);
         let mut batch = WriteBatch::default();
         let meta = self.rocks.family(families::META)?;
         batch.put_cf(&meta, keys::DISK_LIMITS, effective.to_bytes());
         batch.put_cf(
             &meta,
             keys::TRASH_EXEMPT_BEFORE,
-            keys::sequence(trash_exempt_before.into()),
+            keys::sequence(trash_exempt_before.0.into()),
         );
         match self.rocks.write(batch) {
             Err(StorageError::DiskFull(_)) => Ok(()),
@@ -62,18 +62,18 @@ impl StoreInner {
             .pending_limit
             .lock()
             .as_ref()
-            .map_or(0, |limit| limit.first_day_kept);
+            .map_or(Date::MIN, |limit| limit.first_day_kept);
         let first_visible_day = self.retention_floor.first_visible_day();
         // Another node of the cluster may already have caused the partitions to move to the trash.
         let exempt_trash = first_kept > first_visible_day || self.retention_floor.has_evicted_days();
         self.apply_pending_limits(if exempt_trash {
             first_kept.max(first_visible_day)
         } else {
-            0
+            Date::MIN
         })
     }
 
-    fn apply_pending_limits(&self, trash_exempt_before: u32) -> Result<(), StorageError> {
+    fn apply_pending_limits(&self, trash_exempt_before: Date) -> Result<(), StorageError> {
         let before = *self.limits.lock();
         if before.pending.is_none() {
             return Ok(());
@@ -90,11 +90,11 @@ impl StoreInner {
 
     /// Ends the exemption of the trash once the partitions that it was granted for are deleted.
     pub(super) fn end_trash_exemption(&self) -> Result<(), StorageError> {
-        if !self.is_trash_exempt() || self.has_days_before(self.trash_exempt_before.load(Ordering::Acquire)) {
+        if !self.is_trash_exempt() || self.has_days_before(Date(self.trash_exempt_before.load(Ordering::Acquire))) {
             return Ok(());
         }
         let effective = self.limits.lock().effective;
-        self.persist_limits(effective, 0)
+        self.persist_limits(effective, Date::MIN)
     }
 
     /// Checks whether the pending limits would still delete anything. If not, they take effect without confirmation.
@@ -108,7 +108,7 @@ impl StoreInner {
             ..usage
         };
         if total_usage.is_within(pending) {
-            return self.apply_pending_limits(0);
+            return self.apply_pending_limits(Date::MIN);
         }
         let evictions = |usage| {
             EvictionPlanner::default()
@@ -123,14 +123,14 @@ impl StoreInner {
             flag: pending.as_flag(),
             limit: pending.as_limit(),
             days: days.len(),
-            first_day_kept: days.last().map_or(0, |last| last.saturating_add(1)),
+            first_day_kept: days.last().map_or(Date::MIN, |last| last.saturating_add(1)),
         };
         let has_changed = self.pending_limit.lock().replace(limit.clone()) != Some(limit.clone());
         if has_changed {
             tracing::warn!(
                 limit = limit.flag,
                 days = limit.days,
-                until = days.last().map(|day| Date(*day).to_string()),
+                until = days.last().map(Date::to_string),
                 "this new limit is already exceeded: it deletes nothing until you confirm it (`vtctl settings` shows \
                  the command)"
             );

@@ -26,7 +26,7 @@ impl StoreInner {
             || self.bytes_needed_from_trash(disk) > 0
     }
 
-    pub(super) fn has_days_before(&self, day: u32) -> bool {
+    pub(super) fn has_days_before(&self, day: Date) -> bool {
         let partitions = self.heads.partitions();
         partitions.first_key_value().is_some_and(|(first, _)| *first < day)
     }
@@ -51,14 +51,14 @@ impl StoreInner {
 
     fn drop_expired_partitions(&self) -> Result<(), StorageError> {
         let first_day = self.retained_days.first_day_on_disk();
-        let days: Vec<u32> = self
+        let days: Vec<Date> = self
             .heads
             .partitions()
             .range(..first_day)
             .map(|(day, _)| *day)
             .collect();
         for day in days {
-            tracing::info!(day = %Date(day), "dropping a partition that is no longer retained on disk");
+            tracing::info!(%day, "dropping a partition that is no longer retained on disk");
             self.drop_partition(day)?;
         }
         // This includes days without local files: they were discarded for a repair, or were being dropped when the
@@ -67,7 +67,7 @@ impl StoreInner {
         Ok(())
     }
 
-    fn drop_partition(&self, day: u32) -> Result<(), StorageError> {
+    fn drop_partition(&self, day: Date) -> Result<(), StorageError> {
         let free = self.disk.space().free;
         if free < FREE_BYTES_NEEDED_TO_DROP && self.rocks.directory().reserve.release_step() {
             self.disk.set_free_bytes(FREE_BYTES_NEEDED_TO_DROP);
@@ -113,7 +113,7 @@ impl StoreInner {
             self.skip_eviction_for_tiering(!evicted.is_empty());
             return Ok(());
         }
-        let (trashed, mut visible): (Vec<u32>, Vec<u32>) =
+        let (trashed, mut visible): (Vec<Date>, Vec<Date>) =
             evicted.into_iter().partition(|day| *day < usage.first_visible_day);
         let last_trashed = trashed.last().copied().max(usage.last_trashed_day_to_free(needed));
         let mut trash_before = last_trashed.map(|last| last.saturating_add(1));
@@ -127,7 +127,7 @@ impl StoreInner {
         }
         if let Some(before) = trash_before.filter(|before| *before != self.retention_floor.trash_needed_before()) {
             tracing::warn!(
-                before = %Date(before), free_bytes = disk.free,
+                %before, free_bytes = disk.free,
                 "deleting partitions from the trash early: their disk space is needed"
             );
         }
@@ -173,7 +173,7 @@ impl StoreInner {
         &self,
         usage: DiskUsageSnapshot<'_>,
         limits: DiskUsageLimits,
-    ) -> Result<Vec<u32>, StorageError> {
+    ) -> Result<Vec<Date>, StorageError> {
         self.check_pending_limits(usage)?;
         self.warn_if_near_limit(usage.without_trash(), limits);
         let counted = if self.is_trash_exempt() {
@@ -188,10 +188,10 @@ impl StoreInner {
 
     /// Evicts visible partitions of a standalone store. They go to the trash if that is exempt from the limits;
     /// otherwise they are dropped, because their space is needed.
-    fn evict_partitions(&self, days: &[u32], limits: DiskUsageLimits, disk: DiskSpace) -> Result<(), StorageError> {
+    fn evict_partitions(&self, days: &[Date], limits: DiskUsageLimits, disk: DiskSpace) -> Result<(), StorageError> {
         for day in days {
             tracing::warn!(
-                day = %Date(*day),
+                %day,
                 free_bytes = disk.free,
                 "deleting a partition before its retention ends: disk usage exceeds {}",
                 limits.flag_name()
@@ -220,8 +220,8 @@ impl StoreInner {
     /// space, because it is emptied before any slots are moved.
     pub(crate) fn disk_capacity(&self, max_percent: u8) -> DiskCapacity {
         let first_visible_day = self.retention_floor.first_visible_day();
-        let trashed = self.partition_bytes(&(0..first_visible_day));
-        let data = self.partition_bytes(&(first_visible_day..u32::MAX));
+        let trashed = self.partition_bytes(&(Date::MIN..first_visible_day));
+        let data = self.partition_bytes(&(first_visible_day..Date::MAX));
         let disk = self.disk.space().after_freeing(trashed);
         let headroom = headroom(disk.total, max_percent);
         compute_capacity(disk, data, self.hint_bytes(), self.limits.lock().effective, headroom)
@@ -232,7 +232,7 @@ impl StoreInner {
         let used_ratio = usage.used_ratio(limits);
         metrics::gauge!("vt_retention_disk_limit_used_ratio").set(used_ratio);
         if self.eviction.lock().should_warn(used_ratio) {
-            let oldest = usage.days.first().map(|size| Date(size.day).to_string());
+            let oldest = usage.days.first().map(|size| size.day.to_string());
             tracing::warn!(
                 oldest,
                 limit = limits.as_flag(),

@@ -4,6 +4,7 @@
 use crate::store::inner::StoreInner;
 use crate::store::policy::variants::VariantSelector;
 use common_cluster::{CountdownTick, TrashBatch, TrashStats};
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::time::UnixNanos;
 use std::collections::BTreeMap;
@@ -12,7 +13,7 @@ use std::ops::Range;
 impl StoreInner {
     /// Counts the spans of each non-empty day in the range, visible or not, for tenants with the default retention. For
     /// partitions that are only in object storage, it counts the spans of all tenants and nodes.
-    pub(crate) fn spans_by_day(&self, days: &Range<u32>) -> BTreeMap<u32, u64> {
+    pub(crate) fn spans_by_day(&self, days: &Range<Date>) -> BTreeMap<Date, u64> {
         let overrides = self.retention_floor.tenants();
         let mut by_day = BTreeMap::new();
         for ((_, day), spans) in self.spans_by_tenant_and_day(days, |tenant| overrides.retention_days(tenant).is_none())
@@ -31,9 +32,9 @@ impl StoreInner {
     /// proportionally among its tenants.
     pub(crate) fn spans_by_tenant_and_day(
         &self,
-        days: &Range<u32>,
+        days: &Range<Date>,
         include: impl Fn(TenantId) -> bool,
-    ) -> BTreeMap<(TenantId, u32), u64> {
+    ) -> BTreeMap<(TenantId, Date), u64> {
         let view = self.view_for(VariantSelector::MostComplete);
         let mut spans = BTreeMap::new();
         let within = view.partitions().filter(|partition| days.contains(&partition.day));
@@ -62,7 +63,7 @@ impl StoreInner {
     }
 
     /// Returns the file size of these partitions.
-    pub(super) fn partition_bytes(&self, days: &Range<u32>) -> u64 {
+    pub(super) fn partition_bytes(&self, days: &Range<Date>) -> u64 {
         let partitions = self.heads.partitions();
         let within = partitions.values().filter(|view| days.contains(&view.day));
         let families = within.flat_map(|view| [&view.partition.chunks, &view.partition.index]);
@@ -71,7 +72,7 @@ impl StoreInner {
 
     /// Estimates the size of `spans` spans in these partitions. That is their whole file size, unless tenants with
     /// their own retention have a share of it.
-    fn estimate_bytes(&self, days: &Range<u32>, spans: u64) -> u64 {
+    fn estimate_bytes(&self, days: &Range<Date>, spans: u64) -> u64 {
         let total_spans: u64 = self.spans_by_tenant_and_day(days, |_| true).values().sum();
         let share =
             u128::from(self.partition_bytes(days)) * u128::from(spans) / u128::from(total_spans.max(spans).max(1));

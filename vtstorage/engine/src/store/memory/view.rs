@@ -5,8 +5,9 @@ use crate::store::disk::catalog::PartitionCatalog;
 use crate::store::disk::partition::Partition;
 use crate::store::policy::first_days::TenantFirstDays;
 use crate::store::policy::variants::{VariantSelector, VariantSnapshot};
+use common_model::date::Date;
 use common_model::ids::{Epoch, TenantId};
-use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::time::{TimeRange, UnixNanos};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use vtstorage_format::batch::SpanBatch;
@@ -115,8 +116,7 @@ pub(crate) fn coalesce(chunk: &[HeadBatch]) -> Option<HeadChunk> {
 /// The blocks of one partition.
 #[derive(Clone, Debug)]
 pub struct PartitionView {
-    /// Days since 1970-01-01
-    pub day: u32,
+    pub day: Date,
     /// Ascending by id
     pub blocks: Vec<Arc<StoredBlock>>,
     /// Services and span names of the blocks
@@ -137,7 +137,7 @@ impl PartitionView {
 }
 
 /// The blocks of all partitions, by day.
-pub(crate) type PartitionMap = BTreeMap<u32, Arc<PartitionView>>;
+pub(crate) type PartitionMap = BTreeMap<Date, Arc<PartitionView>>;
 
 /// A snapshot of all spans acknowledged before it was taken. Each appears once per epoch, as a row of a head batch or
 /// block that is not superseded. Hold it for as long as its blocks are read: it keeps their data from being deleted.
@@ -186,15 +186,18 @@ impl StoreView {
 
     /// True if a tenant's rows in the blocks of this day are still retained. Expired rows are deleted at different
     /// times on different nodes, so callers that copy or compare data must skip them.
-    pub fn retains(&self, tenant: TenantId, day: u32) -> bool {
+    pub fn retains(&self, tenant: TenantId, day: Date) -> bool {
         self.first_days
             .as_ref()
             .is_none_or(|first| day >= first.for_tenant(tenant))
     }
 
     fn tenant_first_start(&self, tenant: TenantId) -> u64 {
-        let first_day = self.first_days.as_ref().map_or(0, |first| first.for_tenant(tenant));
-        self.first_start.max(u64::from(first_day).saturating_mul(NANOS_PER_DAY))
+        let first_day = self
+            .first_days
+            .as_ref()
+            .map_or(Date::MIN, |first| first.for_tenant(tenant));
+        self.first_start.max(first_day.start().0)
     }
 
     /// Returns a view of the blocks in the partitions that overlap a time range, without heads.
@@ -216,22 +219,22 @@ impl StoreView {
         all.filter(|head| head.max_start >= self.tenant_first_start(head.batch.tenant))
     }
 
-    /// Returns the newest day that has spans, in days since 1970-01-01, UTC; 0 if there are none.
-    pub(crate) fn newest_day(&self) -> u32 {
+    /// Returns the newest day that has spans, or [`Date::MIN`] if there are none.
+    pub(crate) fn newest_day(&self) -> Date {
         let in_blocks = self.partitions.last_key_value().map(|(day, _)| *day);
         let in_heads = self.batches().map(|batch| UnixNanos(batch.max_start).day()).max();
         in_blocks.max(in_heads).unwrap_or_default()
     }
 
     /// Returns the oldest day that has spans.
-    pub(crate) fn oldest_day(&self) -> Option<u32> {
+    pub(crate) fn oldest_day(&self) -> Option<Date> {
         let in_blocks = self.partitions.first_key_value().map(|(day, _)| *day);
         let in_heads = self.batches().map(|batch| UnixNanos(batch.min_start).day());
         in_heads.chain(in_blocks).min()
     }
 
     /// Whether there are spans that started on this day.
-    pub(crate) fn has_spans_on(&self, day: u32) -> bool {
+    pub(crate) fn has_spans_on(&self, day: Date) -> bool {
         let is_on_day = |start: u64| UnixNanos(start).day() == day;
         let in_blocks = self.partitions.contains_key(&day);
         in_blocks
@@ -241,8 +244,8 @@ impl StoreView {
     }
 
     /// Excludes the spans of earlier days.
-    pub(crate) fn retain_from(&mut self, day: u32) {
-        self.first_start = self.first_start.max(u64::from(day).saturating_mul(NANOS_PER_DAY));
+    pub(crate) fn retain_from(&mut self, day: Date) {
+        self.first_start = self.first_start.max(day.start().0);
         if self.partitions.first_key_value().is_some_and(|(first, _)| *first < day) {
             let kept = self.partitions.range(day..);
             self.partitions = Arc::new(kept.map(|(day, view)| (*day, view.clone())).collect());
@@ -286,7 +289,7 @@ impl StoreView {
     /// Adds blocks, sorted by id, of partitions that the view does not contain. They and their catalog entries are
     /// stored elsewhere.
     pub(crate) fn add_earlier_days(&mut self, blocks: Vec<Arc<StoredBlock>>) {
-        let mut days: BTreeMap<u32, Vec<Arc<StoredBlock>>> = BTreeMap::new();
+        let mut days: BTreeMap<Date, Vec<Arc<StoredBlock>>> = BTreeMap::new();
         for block in blocks {
             days.entry(block.day).or_default().push(block);
         }
@@ -320,10 +323,9 @@ impl StoreView {
 
     /// The partitions that may hold spans whose start lies in `range`, oldest first.
     pub fn partitions_within(&self, range: TimeRange) -> impl DoubleEndedIterator<Item = &Arc<PartitionView>> {
-        self.partitions.values().filter(move |p| {
-            let start = u64::from(p.day) * NANOS_PER_DAY;
-            range.overlaps(UnixNanos(start), UnixNanos(start + (NANOS_PER_DAY - 1)))
-        })
+        self.partitions
+            .values()
+            .filter(move |p| range.overlaps(p.day.start(), p.day.end()))
     }
 
     /// All blocks, oldest partition first.
@@ -331,7 +333,7 @@ impl StoreView {
         self.partitions.values().flat_map(|p| &p.blocks)
     }
 
-    pub fn block(&self, day: u32, id: BlockId) -> Option<&Arc<StoredBlock>> {
+    pub fn block(&self, day: Date, id: BlockId) -> Option<&Arc<StoredBlock>> {
         self.partitions.get(&day)?.block(id)
     }
 }
@@ -348,7 +350,7 @@ impl StoreView {
         for batch in head {
             list.push(batch);
         }
-        let mut days: BTreeMap<u32, Vec<Arc<StoredBlock>>> = BTreeMap::new();
+        let mut days: BTreeMap<Date, Vec<Arc<StoredBlock>>> = BTreeMap::new();
         for block in blocks {
             days.entry(block.day).or_default().push(block);
         }

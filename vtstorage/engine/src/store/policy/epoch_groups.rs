@@ -6,6 +6,7 @@
 //! epochs are in the same entry.
 
 use common_cluster::{ClusterState, ReadOnlyBoundary, Slot, SlotSet};
+use common_model::date::Date;
 use common_model::ids::Epoch;
 use common_model::span::Span;
 use serde::{Deserialize, Serialize};
@@ -61,8 +62,8 @@ impl EpochGroups {
         !between.any(|(_, slots)| slots.contains(slot))
     }
 
-    fn first_writable_day(&self, epoch: Epoch) -> u32 {
+    fn first_writable_day(&self, epoch: Epoch) -> Date {
         let cutoff = self.closings.iter().rfind(|cutoff| cutoff.from <= epoch);
-        cutoff.map_or(0, |cutoff| cutoff.before)
+        cutoff.map_or(Date::MIN, |cutoff| cutoff.before)
     }
 }

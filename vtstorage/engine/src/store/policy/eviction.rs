@@ -35,7 +35,7 @@ impl DiskUsageLimits {
 /// The size of a partition's files.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct PartitionFileSize {
-    pub(crate) day: u32,
+    pub(crate) day: Date,
     pub(crate) bytes: u64,
     /// Size of the files that have other hard links, for example in a snapshot. They remain when the partition is
     /// dropped.
@@ -55,11 +55,11 @@ pub(crate) struct DiskUsageSnapshot<'a> {
     /// The partitions, oldest first.
     pub(crate) days: &'a [PartitionFileSize],
     /// Earlier days are in the trash.
-    pub(crate) first_visible_day: u32,
+    pub(crate) first_visible_day: Date,
     pub(crate) disk: DiskSpace,
     /// Size of the hints. They are soon delivered or discarded, so no partition is evicted for them.
     pub(crate) hints: u64,
-    pub(crate) today: u32,
+    pub(crate) today: Date,
     /// Unrelated files count only up to this many thousandths of the disk, the amount that all nodes of a cluster have;
     /// `None` counts them fully. This keeps one node's full disk from evicting a partition on all nodes.
     pub(crate) foreign_permille: Option<u32>,
@@ -100,7 +100,7 @@ pub(crate) struct EvictionPlanner {
 /// The partitions that were last selected for eviction.
 #[derive(Clone, Copy, Debug)]
 struct PlannedEviction {
-    last_day: u32,
+    last_day: Date,
     /// The bytes that the eviction should free.
     bytes: u64,
     /// The disk usage of everything except the partitions at that time.
@@ -117,7 +117,7 @@ impl EvictionPlanner {
         &mut self,
         limits: DiskUsageLimits,
         usage: DiskUsageSnapshot<'_>,
-    ) -> Result<Vec<u32>, EvictionBlocker> {
+    ) -> Result<Vec<Date>, EvictionBlocker> {
         if self.is_eviction_done(usage) && !self.has_freed_nothing(usage) {
             // The last eviction worked, so later growth of other files is not attributed to it.
             self.planned = None;
@@ -141,7 +141,7 @@ impl EvictionPlanner {
             }
             if size.linked_bytes > size.bytes / 2 {
                 if evicted.is_empty() {
-                    return Err(EvictionBlocker::HardLinked(Date(size.day)));
+                    return Err(EvictionBlocker::HardLinked(size.day));
                 } else {
                     break;
                 }
@@ -164,7 +164,7 @@ impl EvictionPlanner {
 
     /// Selects partitions from the trash, including those that free nothing because a snapshot holds them. They would
     /// otherwise block later ones that do free space.
-    fn select_from_trash(&mut self, usage: DiskUsageSnapshot<'_>, excess: u64) -> Vec<u32> {
+    fn select_from_trash(&mut self, usage: DiskUsageSnapshot<'_>, excess: u64) -> Vec<Date> {
         let days = usage.oldest_in_trash(excess);
         let bytes = days.iter().map(PartitionFileSize::reclaimable_bytes).sum();
         self.planned = days.last().filter(|_| bytes > 0).map(|last| PlannedEviction {
@@ -223,7 +223,7 @@ impl<'a> DiskUsageSnapshot<'a> {
     }
 
     /// Returns the last trashed day to delete in order to free `bytes`, ignoring trailing days that free nothing.
-    pub(crate) fn last_trashed_day_to_free(&self, bytes: u64) -> Option<u32> {
+    pub(crate) fn last_trashed_day_to_free(&self, bytes: u64) -> Option<Date> {
         let last = self
             .oldest_in_trash(bytes)
             .iter()
@@ -337,17 +337,17 @@ mod tests {
             bytes: 100,
             linked_bytes: 0,
         };
-        range.map(day).collect()
+        range.map(Date).map(day).collect()
     }
 
     /// Returns the usage of a 1,000-byte disk on day 109.
     fn usage(days: &[PartitionFileSize], free: u64) -> DiskUsageSnapshot<'_> {
         DiskUsageSnapshot {
             days,
-            first_visible_day: 0,
+            first_visible_day: Date::MIN,
             disk: DiskSpace { free, total: 1_000 },
             hints: 0,
-            today: 109,
+            today: Date(109),
             foreign_permille: None,
         }
     }
@@ -357,16 +357,16 @@ mod tests {
         let days = days(104..110);
         let evictions = |limits, free| EvictionPlanner::default().select_evictions(limits, usage(&days, free));
         assert_eq!(evictions(PERCENT, 200), Ok(vec![]));
-        assert_eq!(evictions(PERCENT, 199), Ok(vec![104]));
-        assert_eq!(evictions(PERCENT, 50), Ok(vec![104, 105]));
+        assert_eq!(evictions(PERCENT, 199), Ok(vec![Date(104)]));
+        assert_eq!(evictions(PERCENT, 50), Ok(vec![Date(104), Date(105)]));
         let bytes = |max_bytes| DiskUsageLimits {
             max_bytes,
             max_percent: 0,
         };
-        assert_eq!(evictions(bytes(450), 0), Ok(vec![104, 105]));
+        assert_eq!(evictions(bytes(450), 0), Ok(vec![Date(104), Date(105)]));
         assert_eq!(
             evictions(bytes(1), 0),
-            Ok(vec![104, 105, 106, 107]),
+            Ok(vec![Date(104), Date(105), Date(106), Date(107)]),
             "two partitions stay"
         );
     }
@@ -405,7 +405,7 @@ mod tests {
         let mut days = days(104..110);
         days[1].linked_bytes = 90;
         let mut planner = EvictionPlanner::default();
-        assert_eq!(planner.select_evictions(PERCENT, usage(&days, 0)), Ok(vec![104]));
+        assert_eq!(planner.select_evictions(PERCENT, usage(&days, 0)), Ok(vec![Date(104)]));
         let result = planner.select_evictions(PERCENT, usage(&days[1..], 100));
         assert_eq!(result, Err(EvictionBlocker::HardLinked(Date(105))));
     }
@@ -415,7 +415,7 @@ mod tests {
         let days = days(107..110);
         assert_eq!(
             EvictionPlanner::default().select_evictions(PERCENT, usage(&days, 0)),
-            Ok(vec![107]),
+            Ok(vec![Date(107)]),
             "700 bytes of unrelated files, 300 of partitions"
         );
         assert_eq!(
@@ -438,10 +438,10 @@ mod tests {
         assert_eq!(evictions(100, 50), Ok(vec![]));
         assert_eq!(
             evictions(250, 50),
-            Ok(vec![104]),
+            Ok(vec![Date(104)]),
             "unrelated files take 25% on all nodes"
         );
-        assert_eq!(evictions(900, 50), Ok(vec![104, 105]));
+        assert_eq!(evictions(900, 50), Ok(vec![Date(104), Date(105)]));
     }
 
     #[test]
@@ -464,7 +464,7 @@ mod tests {
         for _ in 0..2 {
             assert_eq!(
                 planner.select_evictions(PERCENT, usage(&days, 100)),
-                Ok(vec![104]),
+                Ok(vec![Date(104)]),
                 "the partition has not been dropped yet"
             );
         }
@@ -475,15 +475,24 @@ mod tests {
             );
         }
         // The space has been released, and unrelated files keep growing.
-        assert_eq!(planner.select_evictions(PERCENT, usage(&days[1..], 160)), Ok(vec![105]));
+        assert_eq!(
+            planner.select_evictions(PERCENT, usage(&days[1..], 160)),
+            Ok(vec![Date(105)])
+        );
     }
 
     #[test]
     fn later_growth_of_other_files_is_not_mistaken_for_unfreed_space() {
         let days = days(104..110);
         let mut planner = EvictionPlanner::default();
-        assert_eq!(planner.select_evictions(PERCENT, usage(&days, 199)), Ok(vec![104]));
+        assert_eq!(
+            planner.select_evictions(PERCENT, usage(&days, 199)),
+            Ok(vec![Date(104)])
+        );
         assert_eq!(planner.select_evictions(PERCENT, usage(&days[1..], 299)), Ok(vec![]));
-        assert_eq!(planner.select_evictions(PERCENT, usage(&days[1..], 139)), Ok(vec![105]));
+        assert_eq!(
+            planner.select_evictions(PERCENT, usage(&days[1..], 139)),
+            Ok(vec![Date(105)])
+        );
     }
 }

@@ -3,6 +3,7 @@
 
 use super::eviction::DiskUsageLimits;
 use common_cluster::DiskLimit;
+use common_model::date::Date;
 
 /// The disk usage limits in effect, and the ones that the flags request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -21,7 +22,7 @@ pub struct PendingLimitDetails {
     /// Number of partitions that it would delete now.
     pub days: usize,
     /// Days before this one would be deleted
-    pub first_day_kept: u32,
+    pub first_day_kept: Date,
 }
 
 impl DiskLimitState {

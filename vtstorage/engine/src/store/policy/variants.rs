@@ -5,6 +5,7 @@
 //! ordinary spans in ordinary blocks, and only the view that includes them keeps them apart.
 
 use common_cluster::{DownsamplingRecord, DownsamplingStage, DownsamplingState};
+use common_model::date::Date;
 use common_model::ids::Epoch;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,24 +30,28 @@ pub(crate) struct VariantSnapshot {
     /// Days whose full variant this store has started to delete. The store records them itself: if the cluster state
     /// loses track of that, for example after a restart or forced recovery, the only remaining variant must not be
     /// hidden or deleted.
-    pub(crate) permanently_downsampled: BTreeSet<u32>,
+    pub(crate) permanently_downsampled: BTreeSet<Date>,
 }
 
 impl VariantSnapshot {
     /// Returns the first day from which on the full variant of every partition is visible.
-    pub(crate) fn first_untouched_day(&self) -> u32 {
-        let local = self.permanently_downsampled.last().map_or(0, |day| day + 1);
-        let from_state = self.downsampling.days.last_key_value().map_or(0, |(day, _)| day + 1);
+    pub(crate) fn first_untouched_day(&self) -> Date {
+        let local = self.permanently_downsampled.last().map_or(Date::MIN, |day| *day + 1);
+        let from_state = self
+            .downsampling
+            .days
+            .last_key_value()
+            .map_or(Date::MIN, |(day, _)| *day + 1);
         local.max(from_state)
     }
 
     /// True if `selector` includes the rows of this day that are stored under `epoch`.
-    pub(crate) fn includes(&self, selector: VariantSelector, day: u32, epoch: Epoch) -> bool {
+    pub(crate) fn includes(&self, selector: VariantSelector, day: Date, epoch: Epoch) -> bool {
         self.for_day(day).includes(selector, epoch)
     }
 
     /// Returns the visibility of one partition's variants, for checking many of its blocks.
-    pub(crate) fn for_day(&self, day: u32) -> VariantVisibility {
+    pub(crate) fn for_day(&self, day: Date) -> VariantVisibility {
         VariantVisibility {
             downsampled: self
                 .downsampling
@@ -121,19 +126,19 @@ mod tests {
             epoch: Epoch(3),
         };
         let downsampling = DownsamplingState {
-            days: stage.map(|stage| (5, day(stage))).into_iter().collect(),
+            days: stage.map(|stage| (Date(5), day(stage))).into_iter().collect(),
             ..DownsamplingState::default()
         };
         let variants = VariantSnapshot {
             downsampling: downsampling.into(),
-            permanently_downsampled: is_permanent.then_some(5).into_iter().collect(),
+            permanently_downsampled: is_permanent.then_some(Date(5)).into_iter().collect(),
         };
         assert!(
-            !variants.for_day(5).is_obsolete(Epoch(4)),
+            !variants.for_day(Date(5)).is_obsolete(Epoch(4)),
             "a later epoch was never downsampled"
         );
         let split_brain_rows =
-            [Epoch(4), Epoch(4).downsampled()].map(|epoch| variants.includes(VariantSelector::Visible, 5, epoch));
+            [Epoch(4), Epoch(4).downsampled()].map(|epoch| variants.includes(VariantSelector::Visible, Date(5), epoch));
         assert!(is_permanent || split_brain_rows == [true, false]);
         [
             VariantSelector::Visible,
@@ -142,8 +147,8 @@ mod tests {
         ]
         .map(|selector| {
             (
-                variants.includes(selector, 5, Epoch(3)),
-                variants.includes(selector, 5, Epoch(3).downsampled()),
+                variants.includes(selector, Date(5), Epoch(3)),
+                variants.includes(selector, Date(5), Epoch(3).downsampled()),
             )
         })
     }

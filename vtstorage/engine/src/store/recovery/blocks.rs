@@ -21,7 +21,7 @@ pub(super) fn load_partition(
     rocks: &RocksStore,
     chunks: &Arc<ChunkStore>,
     corruption: &CorruptionTracker,
-    day: u32,
+    day: Date,
     catalog: PartitionCatalog,
 ) -> Result<PartitionView, StorageError> {
     let partition = Arc::new(Partition::new(day));
@@ -47,7 +47,7 @@ pub(super) fn load_partition(
     let names_scanned = rocks.scan(&partition.index, &[keys::NAME], |key, value| {
         match (keys::parse_name(key), keys::parse_seen_value(value)) {
             (Some((tenant, service, name)), Some(seen)) => catalog.restore(tenant, service, name, seen),
-            _ => tracing::error!(day = %Date(day), "skipping an unreadable catalogue entry"),
+            _ => tracing::error!(%day, "skipping an unreadable catalogue entry"),
         }
         Ok(())
     });
@@ -74,7 +74,7 @@ fn restore_superseded(block: &StoredBlock, record: &[u8]) -> Result<(), StorageE
 fn handle_index_error(
     rocks: &RocksStore,
     corruption: &CorruptionTracker,
-    day: u32,
+    day: Date,
     error: StorageError,
 ) -> Result<(), StorageError> {
     if !error.is_corruption() {
@@ -82,7 +82,7 @@ fn handle_index_error(
     }
     tracing::error!(
         error = %error,
-        day = %Date(day),
+        %day,
         "cannot read the whole index of a partition; serving the blocks that were found"
     );
     corruption.add(CorruptPart::index(day, &error), None);
@@ -94,13 +94,13 @@ fn handle_index_error(
 struct BlockLoader<'a> {
     chunks: &'a Arc<ChunkStore>,
     corruption: &'a CorruptionTracker,
-    day: u32,
+    day: Date,
     blocks: BTreeMap<BlockId, Arc<StoredBlock>>,
     chunk_bytes: BTreeMap<BlockId, u32>,
 }
 
 impl<'a> BlockLoader<'a> {
-    fn new(chunks: &'a Arc<ChunkStore>, corruption: &'a CorruptionTracker, day: u32) -> Self {
+    fn new(chunks: &'a Arc<ChunkStore>, corruption: &'a CorruptionTracker, day: Date) -> Self {
         Self {
             chunks,
             corruption,
@@ -136,7 +136,7 @@ impl<'a> BlockLoader<'a> {
     fn quarantine(&self, id: BlockId, error: &StorageError) {
         tracing::error!(
             error = %error,
-            day = %Date(self.day),
+            day = %self.day,
             block = id.0,
             "a block header cannot be read; the block is not served"
         );

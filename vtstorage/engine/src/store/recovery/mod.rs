@@ -118,14 +118,14 @@ fn recover_partitions(
         }
         if wal_is_corrupt && has_blocks(rocks, *day)? {
             tracing::warn!(
-                day = %Date(*day),
+                %day,
                 ?state,
                 "kept a partition that was marked for deletion, because the WAL is damaged; retention will drop it if necessary"
             );
             put_state(rocks, *day, PartitionState::Live)?;
         } else {
             tracing::info!(
-                day = %Date(*day),
+                %day,
                 ?state,
                 "removing a partition that was partly created or partly dropped when the process stopped"
             );
@@ -141,14 +141,14 @@ fn recover_partitions(
         rocks.create_family(&partition.chunks)?;
         rocks.create_family(&partition.index)?;
         if recorded.insert(day) {
-            tracing::warn!(day = %Date(day), "found spans of a partition that has no record; serving them");
+            tracing::warn!(%day, "found spans of a partition that has no record; serving them");
             put_state(rocks, day, PartitionState::Live)?;
         }
     }
     Ok(())
 }
 
-fn has_blocks(rocks: &RocksStore, day: u32) -> Result<bool, StorageError> {
+fn has_blocks(rocks: &RocksStore, day: Date) -> Result<bool, StorageError> {
     let index = Partition::new(day).index;
     let mut found = false;
     if rocks.has_family(&index) {
@@ -187,7 +187,7 @@ fn delete_orphan_chunks(rocks: &RocksStore) -> Result<(), StorageError> {
     delete_chunks(rocks, &orphans)
 }
 
-fn has_header(rocks: &RocksStore, day: u32, block: BlockId) -> Result<bool, StorageError> {
+fn has_header(rocks: &RocksStore, day: Date, block: BlockId) -> Result<bool, StorageError> {
     let index = Partition::new(day).index;
     if !rocks.has_family(&index) {
         return Ok(false);

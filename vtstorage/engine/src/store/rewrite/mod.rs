@@ -18,7 +18,6 @@ use crate::store::disk::compaction::CompactionReason;
 use crate::store::disk_monitor::DiskMonitor;
 use crate::store::memory::heads::HeadManager;
 use crate::store::span_codec::SpanCodec;
-use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::otlp::encode::protobuf;
 use common_model::span::Span;
@@ -131,7 +130,7 @@ impl BlockRewriter {
         };
         let id = block.id;
         let replaced = self.blocks.replace_blocks(day, &[(block, traces)], sources)?;
-        tracing::debug!(day = %Date(day), block = id.0, dropped = rows, replaced, "dropped rows of a block");
+        tracing::debug!(%day, block = id.0, dropped = rows, replaced, "dropped rows of a block");
         Ok(Some(if replaced { rows.into() } else { 0 }))
     }
 

@@ -5,6 +5,7 @@ use super::record::{LifecycleRecord, RecordHeader, parse_json};
 use crate::store::disk::keys;
 use crate::store::disk::rocks::RocksStore;
 use common_cluster::{TenantOverrides, TieringState, TrashState};
+use common_model::date::Date;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use vtstorage_disk::error::StorageError;
@@ -29,8 +30,8 @@ const FORMAT: u32 = 1;
 
 #[derive(Default, Deserialize)]
 struct TrashRecord {
-    first_day: u32,
-    first_with_room: u32,
+    first_day: Date,
+    first_with_room: Date,
     bin: TrashState,
 }
 
@@ -51,7 +52,7 @@ pub(super) fn read_separate_records(rocks: &RocksStore) -> Result<LifecycleRecor
         let bytes = retention.chunks_exact(8).nth(index)?.try_into().ok()?;
         Some(u64::from_be_bytes(bytes)).filter(|seconds| *seconds > 0)
     };
-    let today = u32::try_from(rocks.meta_number(keys::TODAY)?).ok();
+    let today = u32::try_from(rocks.meta_number(keys::TODAY)?).ok().map(Date);
     // Without this record, all expired partitions go to the trash, so that an upgrade deletes nothing immediately.
     // That is also safe if the record is unreadable.
     let trash = match read_versioned(rocks, keys::TRASH, "the record of the trash") {
@@ -65,7 +66,7 @@ pub(super) fn read_separate_records(rocks: &RocksStore) -> Result<LifecycleRecor
     let cold: ColdPartitionsRecord =
         read_versioned(rocks, keys::COLD_PARTITIONS, "the record of partitions in the bucket")?;
     Ok(LifecycleRecord {
-        today: today.filter(|day| *day > 0),
+        today: today.filter(|day| *day > Date::MIN),
         retention_seconds: seconds(0),
         retention_flag_seconds: seconds(1),
         pending_retention_seconds: seconds(2),

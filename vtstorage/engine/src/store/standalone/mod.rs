@@ -20,6 +20,7 @@ use common_cluster::{
     ClusterCommand, ClusterState, CommandRejection, CountdownTick, DownsamplingState, STANDALONE_NODE, TrashState,
     apply_standalone_retention,
 };
+use common_model::date::Date;
 use common_model::today::{ClockEvidence, CurrentTimeBounds};
 use record::LifecycleRecord;
 use retention::{StoredRetentionState, resolve_at_startup};
@@ -60,7 +61,7 @@ impl StoreInner {
             // space: this node would diverge from its replicas. Nothing is written either, so a member's directory
             // stays readable for the previous release.
             self.retention_floor
-                .set_from_cluster(0, TrashState::default(), Arc::default(), None);
+                .set_from_cluster(Date::MIN, TrashState::default(), Arc::default(), None);
             return Ok(());
         }
         // Persisted now: if a new store is killed soon, old spans that it accepted must not determine the date at the
@@ -72,13 +73,13 @@ impl StoreInner {
     fn state_at_startup(&self, record: LifecycleRecord) -> ClusterState {
         let clock = self.context.now().day();
         let today = record.today.unwrap_or_else(|| match self.heads.view().newest_day() {
-            0 => clock,
+            Date::MIN => clock,
             newest => newest.min(clock),
         });
         let first_day = self.first_day_with_spans(record.tiering.days.keys().next());
         let stored = StoredRetentionState {
             recorded: record.retention(),
-            oldest_age: first_day.map(|day| today.saturating_sub(day).into()),
+            oldest_age: first_day.map(|day| today.days_since(day).into()),
         };
         let flag = self.context.config.retention_period.as_duration().as_secs();
         let retention = resolve_at_startup(stored, self.context.config.retention_is_given.then_some(flag), flag);
@@ -88,7 +89,7 @@ impl StoreInner {
     }
 
     /// Returns the oldest day that has spans, on disk or in object storage.
-    fn first_day_with_spans(&self, first_cold_day: Option<&u32>) -> Option<u32> {
+    fn first_day_with_spans(&self, first_cold_day: Option<&Date>) -> Option<Date> {
         let first_local_day = self.heads.view().oldest_day();
         first_cold_day.copied().into_iter().chain(first_local_day).min()
     }
@@ -243,8 +244,12 @@ fn apply_unconditional(state: &mut ClusterState, command: &ClusterCommand) {
 }
 
 /// Lists the days that decide what is visible and what is stored. A change of these is persisted immediately.
-fn day_boundaries(state: &ClusterState) -> Vec<u32> {
-    let mut days = vec![state.today.unwrap_or(0), state.oldest_day, state.oldest_day_by_space];
+fn day_boundaries(state: &ClusterState) -> Vec<Date> {
+    let mut days = vec![
+        state.today.unwrap_or_default(),
+        state.oldest_day,
+        state.oldest_day_by_space,
+    ];
     days.extend(state.tenants.iter().map(|(_, tenant)| tenant.first_day));
     let batches = state.trash_states().flat_map(TrashState::batches);
     days.extend(batches.flat_map(|batch| [batch.days.start, batch.days.end]));

@@ -7,6 +7,7 @@ use crate::store::disk::{families, keys};
 use common_cluster::{
     ClusterState, DownsamplingState, ErasureRegistry, FlagSetting, TenantOverrides, TieringState, TrashState,
 };
+use common_model::date::Date;
 use rocksdb::WriteBatch;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -22,14 +23,14 @@ const RECORD_NAME: &str = "the record of retention, erasure, downsampling and ti
 pub(super) struct LifecycleRecord {
     pub(super) format: u32,
     pub(super) version: u64,
-    pub(super) today: Option<u32>,
+    pub(super) today: Option<Date>,
     /// `None` until a flag or an operator has set the retention.
     pub(super) retention_seconds: Option<u64>,
     /// The last value of `--retentionPeriod`, by which a changed flag is recognized.
     pub(super) retention_flag_seconds: Option<u64>,
     pub(super) pending_retention_seconds: Option<u64>,
-    pub(super) oldest_day: u32,
-    pub(super) oldest_day_by_space: u32,
+    pub(super) oldest_day: Date,
+    pub(super) oldest_day_by_space: Date,
     pub(super) trash: TrashState,
     pub(super) tenants: Arc<TenantOverrides>,
     pub(super) erasures: Arc<ErasureRegistry>,
@@ -114,7 +115,7 @@ impl LifecycleRecord {
     /// Writes the record without a sync. The same batch retires the records of earlier releases, so after a crash a
     /// store has either those or this one.
     pub(super) fn write(&self, rocks: &RocksStore) -> Result<(), StorageError> {
-        if self.tiering.first_day_on_disk > 0 {
+        if self.tiering.first_day_on_disk > Date::MIN {
             // A release without tiered storage would mistake the data that remains on disk for all data.
             rocks.directory().enable_variants()?;
         }

@@ -9,6 +9,7 @@ use common_cluster::{
     ClusterCommand, ClusterState, CommandRejection, DownsamplingChange, DownsamplingContext, ErasureStage,
     STANDALONE_NODE,
 };
+use common_model::date::Date;
 use common_model::ids::{Epoch, TenantId};
 use common_model::time::{NANOS_PER_DAY, UnixNanos};
 use rocksdb::WriteBatch;
@@ -49,7 +50,7 @@ fn separate_records() -> Vec<(&'static [u8], Vec<u8>)> {
     });
     let text = |value: serde_json::Value| value.to_string().into_bytes();
     vec![
-        (keys::TODAY, u64::from(TODAY).to_be_bytes().into()),
+        (keys::TODAY, u64::from(TODAY.0).to_be_bytes().into()),
         (keys::RETENTION, retention),
         (keys::TRASH, text(trash)),
         (keys::TENANTS, text(json!({"format": 1, "tenants": {"7": tenant}}))),
@@ -69,7 +70,7 @@ async fn create_store(path: &Path, records: Vec<(&[u8], Vec<u8>)>) {
     write(&engine, message("shop", old)).await.unwrap();
     engine.force_flush().await.unwrap();
     // Keeps the maintenance thread from writing the record again.
-    engine.retain_from(0, None);
+    engine.retain_from(Date::MIN, None);
     let _writer = engine.inner.standalone.writer.lock();
     let rocks = &engine.inner.rocks;
     LifecycleRecord::delete(rocks).unwrap();
@@ -169,7 +170,7 @@ async fn member_keeps_each_part_until_it_is_imported_and_then_no_record() {
 #[tokio::test]
 async fn unreadable_trash_record_starts_a_new_trash_period() {
     let dir = tempfile::tempdir().unwrap();
-    let today = (keys::TODAY, u64::from(TODAY).to_be_bytes().to_vec());
+    let today = (keys::TODAY, u64::from(TODAY.0).to_be_bytes().to_vec());
     let retention = (keys::RETENTION, (3 * DAY_SECONDS).to_be_bytes().to_vec());
     create_store(dir.path(), vec![today, retention, (keys::TRASH, b"{".to_vec())]).await;
     let engine = open(dir.path(), &[RETENTION_FLAG]);

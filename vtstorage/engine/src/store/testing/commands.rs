@@ -2,6 +2,7 @@
 
 use crate::store::engine::Engine;
 use common_cluster::{ClusterCommand, FlagSetting, TenantChange};
+use common_model::date::Date;
 use vtstorage_disk::error::StorageError;
 
 impl Engine {
@@ -18,11 +19,11 @@ impl Engine {
         self.apply_and_maintain(ClusterCommand::SetRetention { seconds }).await
     }
 
-    pub async fn empty_trash(&self, before: u32) -> Result<(), StorageError> {
+    pub async fn empty_trash(&self, before: Date) -> Result<(), StorageError> {
         self.apply_and_maintain(ClusterCommand::EmptyTrash { before }).await
     }
 
-    pub async fn restore_evicted_from(&self, day: u32) -> Result<(), StorageError> {
+    pub async fn restore_evicted_from(&self, day: Date) -> Result<(), StorageError> {
         self.apply_and_maintain(ClusterCommand::RestoreDaysFrom(day)).await
     }
 

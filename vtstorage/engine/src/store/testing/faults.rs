@@ -2,6 +2,7 @@
 
 use super::{TestSpan, all_spans_query, copy_dir, flip_bit, message, noon, open, spans, write};
 use crate::store::engine::Engine;
+use common_model::date::Date;
 use common_model::time::NANOS_PER_DAY;
 use common_plan::contract::{QueryContext, QueryError, SpanSource};
 use common_plan::query::{QueryResult, ResultRowBatch};
@@ -79,13 +80,13 @@ pub async fn corrupt_chunks(dir: &Path) {
 }
 
 /// Marks the trace index of a partition as unreadable, without changing any file.
-pub fn mark_index_corrupt(engine: &Engine, day: u32) {
+pub fn mark_index_corrupt(engine: &Engine, day: Date) {
     let error = StorageError::RocksDbCorruption("a test says so".into());
     engine.inner.blocks.record_index_corruption(day, &error);
 }
 
 /// True if the files of a partition are left untouched because of corruption.
-pub fn preserves_corrupt_files(engine: &Engine, day: u32) -> bool {
+pub fn preserves_corrupt_files(engine: &Engine, day: Date) -> bool {
     engine.inner.blocks.corruption().is_compaction_blocked(day)
 }
 

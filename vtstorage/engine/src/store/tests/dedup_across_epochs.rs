@@ -9,6 +9,7 @@ use common_cluster::{
     ClusterState, Extent, ExtentRange, NodeId, Placement, PlacementEntry, PullScope, ReadOnlyBoundary, ReplicaWrite,
     RequestPart, Slot, SlotSet,
 };
+use common_model::date::Date;
 use common_model::ids::{Epoch, RequestId, TenantId};
 use common_model::otlp::encode::protobuf;
 use common_model::span::Span;
@@ -142,7 +143,7 @@ async fn a_slot_with_new_owners_keeps_its_spans_when_the_old_epoch_is_dropped() 
         history.push(PlacementEntry {
             from: Epoch(2),
             replicas: vec![NodeId(1), NodeId(2)],
-            last_day_of_earlier_epochs: 0,
+            last_day_of_earlier_epochs: Date::MIN,
             lost: 0,
         });
     }

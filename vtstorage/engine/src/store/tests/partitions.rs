@@ -6,6 +6,7 @@ use crate::store::disk::{families, keys};
 use crate::store::setup::environment::StoreEnvironment;
 use crate::store::setup::failpoint::{Failpoint, FailpointConfig};
 use crate::store::testing::*;
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::time::{NANOS_PER_DAY, UnixNanos};
 use common_plan::contract::WriteError;
@@ -43,11 +44,11 @@ async fn partitions_expire_after_the_retention_period() {
     write(&engine, message("shop", spans_over_days(5, 10))).await.unwrap();
     engine.force_flush().await.unwrap();
     engine.maintain().await.unwrap();
-    assert_eq!(visible_days(&engine), (TODAY - 4..=TODAY).collect::<Vec<_>>());
+    assert_eq!(visible_days(&engine), (TODAY - 4).through(TODAY).collect::<Vec<_>>());
 
     let old_view = engine.view();
     env.advance_days(&engine, 5).await;
-    assert_eq!(visible_days(&engine), (TODAY - 2..=TODAY).collect::<Vec<_>>());
+    assert_eq!(visible_days(&engine), (TODAY - 2).through(TODAY).collect::<Vec<_>>());
     assert_contains_exactly(&engine.view(), spans_over_days(3, 10));
     assert_eq!(engine.inner.context.counters.dropped_partitions.get(), 2);
     // An existing view can still read the dropped partitions.
@@ -183,7 +184,7 @@ async fn wrong_clock_deletes_nothing() {
         let env = SimulatedEnv::new();
         let standalone = env.open(standalone.path(), &[]);
         let member = env.open(member.path(), &[]);
-        member.retain_from(1, Some(TODAY));
+        member.retain_from(Date(1), Some(TODAY));
         for engine in [&standalone, &member] {
             write(engine, message("shop", spans_over_days(5, 10))).await.unwrap();
             engine.force_flush().await.unwrap();
@@ -264,7 +265,7 @@ async fn oldest_partitions_are_evicted_above_the_disk_usage_percentage() {
     env.disk.lock().total = 2 * used - 20;
     for _ in 0..3 {
         engine.maintain().await.unwrap();
-        assert_eq!(visible_days(&engine), (TODAY - 4..=TODAY).collect::<Vec<_>>());
+        assert_eq!(visible_days(&engine), (TODAY - 4).through(TODAY).collect::<Vec<_>>());
     }
     assert_consistent(&engine);
 }
@@ -386,7 +387,7 @@ async fn cluster_nodes_evict_partitions_only_by_agreement() {
     }
     assert_eq!(
         (node.first_day_with_space(), other.first_day_with_space()),
-        (TODAY - 1, 0)
+        (TODAY - 1, Date::MIN)
     );
     // Apply the decision that the cluster would then make.
     for engine in [&node, &other] {

@@ -6,6 +6,7 @@ use crate::store::setup::environment::StoreEnvironment;
 use crate::store::setup::failpoint::{Failpoint, FailpointConfig};
 use crate::store::testing::*;
 use common_cluster::{Placement, PlacementEntry, ReplicaWrite, RequestPart, Slot, SlotSet};
+use common_model::date::Date;
 use common_model::ids::{Epoch, RequestId, TenantId};
 use common_model::time::{NANOS_PER_DAY, UnixNanos};
 use common_plan::contract::{SpanSink, WriteError};
@@ -108,7 +109,7 @@ fn half_moved() -> Placement {
     let entry = |from| PlacementEntry {
         from: Epoch(from),
         replicas: Vec::new(),
-        last_day_of_earlier_epochs: 0,
+        last_day_of_earlier_epochs: Date::MIN,
         lost: 0,
     };
     let history = |slot| {

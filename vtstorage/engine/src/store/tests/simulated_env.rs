@@ -6,6 +6,7 @@ use crate::store::setup::disk_space::DiskSpace;
 use crate::store::setup::environment::StoreEnvironment;
 use crate::store::testing::*;
 use common_cluster::{Extent, NodeResponsePart};
+use common_model::date::Date;
 use common_model::time::{NANOS_PER_DAY, UnixNanos};
 use common_model::today::FORWARD_JUMP_DELAY;
 use common_plan::contract::QueryContext;
@@ -73,8 +74,8 @@ impl SimulatedEnv {
     }
 
     /// Sets the clock to noon of `day`.
-    pub(super) fn set_day(&self, day: u32) {
-        *self.now.lock() = UnixNanos(noon().0 + u64::from(day) * NANOS_PER_DAY - u64::from(TODAY) * NANOS_PER_DAY);
+    pub(super) fn set_day(&self, day: Date) {
+        *self.now.lock() = UnixNanos(noon().0 + day.start().0 - TODAY.start().0);
     }
 
     /// Advances the clock one day at a time, and runs maintenance after each day.
@@ -116,7 +117,7 @@ pub(super) fn spans_over_days(days: u64, spans_per_day: u64) -> impl Iterator<It
     })
 }
 
-pub(super) fn visible_days(engine: &Engine) -> Vec<u32> {
+pub(super) fn visible_days(engine: &Engine) -> Vec<Date> {
     engine.view().partitions().map(|p| p.day).collect()
 }
 

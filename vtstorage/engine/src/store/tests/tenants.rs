@@ -9,6 +9,7 @@ use crate::store::setup::environment::StoreEnvironment;
 use crate::store::setup::failpoint::{Failpoint, FailpointConfig};
 use crate::store::testing::*;
 use common_cluster::{Extent, TenantChange, TenantPolicy};
+use common_model::date::Date;
 use common_model::ids::{RequestId, TenantId};
 use common_plan::contract::{BatchWrite, QueryContext, SpanSink as _, SpanSource as _};
 use common_plan::query::{QueryPlan, QueryResult};
@@ -173,7 +174,7 @@ async fn expiry_completes_after_a_crash_at_any_step() {
         let engine = Engine::open_with_environment(config(dir.path(), &[]), failing).unwrap();
         // Only one pass may hit the failpoint: a second one would continue where a real process would have exited.
         engine.inner.expiry.stop();
-        drop(engine.empty_trash(u32::MAX).await);
+        drop(engine.empty_trash(Date::MAX).await);
         drop(engine.expire().await);
         drop(engine);
         let engine = env.open(dir.path(), &[]);

@@ -18,6 +18,7 @@ use crate::store::disk_monitor::DiskMonitor;
 use crate::store::memory::heads::HeadManager;
 use crate::store::memory::view::{PartitionView, StoreView};
 use crate::store::policy::variants::VariantSelector;
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{CpuChargeTarget, QueryContext};
@@ -33,8 +34,8 @@ use vtstorage_format::block::{SpanUsage, StoredBlock};
 /// deleted or moved spans, which must not count toward the quotas of the remaining tenants.
 const MAX_INDEX_BYTES_PER_TRACE: f64 = 32.0;
 
-/// Bytes by tenant and day since 1970-01-01, UTC.
-pub type StoredBytes = BTreeMap<(TenantId, u32), u64>;
+/// Bytes by tenant and day.
+pub type StoredBytes = BTreeMap<(TenantId, Date), u64>;
 
 /// A handle that measures the usage of a store, and keeps the data that it reads alive. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -96,7 +97,7 @@ impl UsageMeter {
         let view = self.heads.view();
         let visible_from = self.retention_floor.visible_from();
         let mut breakdown: BTreeMap<DiskUsageKey, UsageTotals> = BTreeMap::new();
-        let mut add = |part, tenant: TenantId, day: u32, used: UsageTotals| {
+        let mut add = |part, tenant: TenantId, day: Date, used: UsageTotals| {
             let key = if part == DiskCategory::Trash || day < visible_from.for_tenant(tenant) {
                 DiskUsageKey {
                     part: DiskCategory::Trash,
@@ -245,7 +246,7 @@ fn current_block_usage(view: &StoreView, block: &StoredBlock) -> Result<Vec<Span
 }
 
 /// Counts the spans in the heads by tenant and day.
-fn count_head_spans(view: &StoreView) -> BTreeMap<(TenantId, u32), u64> {
+fn count_head_spans(view: &StoreView) -> BTreeMap<(TenantId, Date), u64> {
     let mut spans = BTreeMap::new();
     for head in view.batches() {
         let current = view.current_rows_of_head(head);

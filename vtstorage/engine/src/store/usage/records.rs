@@ -4,6 +4,7 @@
 use super::UsageMeter;
 use crate::store::control::background;
 use crate::store::disk::keys;
+use common_model::date::Date;
 use rocksdb::WriteBatch;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -62,7 +63,7 @@ impl UsageMeter {
 
     /// Returns the large blocks from `next_unseen` on, with their days, and advances it past them. Blocks become
     /// visible in the order of their ids.
-    fn large_blocks_from(&self, next_unseen: &mut BlockId) -> Vec<(BlockId, u32)> {
+    fn large_blocks_from(&self, next_unseen: &mut BlockId) -> Vec<(BlockId, Date)> {
         let from = *next_unseen;
         let mut found = Vec::new();
         for view in self.heads.partitions().values() {
@@ -75,7 +76,7 @@ impl UsageMeter {
     }
 
     /// Persists the size breakdown of a block, unless it already has one.
-    fn record_block_usage(&self, day: u32, id: BlockId) -> Result<(), StorageError> {
+    fn record_block_usage(&self, day: Date, id: BlockId) -> Result<(), StorageError> {
         // A write to the index of a corrupt partition could trigger a compaction of it.
         if self.disk.is_read_only()
             || self.blocks.corruption().is_suspect()

@@ -64,12 +64,11 @@ impl WriteAdmission {
     pub(super) fn check_age(&self, batch: &HeadBatch, now: UnixNanos) -> Result<(), WriteError> {
         let newest_day = UnixNanos(batch.max_start).day();
         let first_day = self.retained_days.visible_from().for_tenant(batch.batch.tenant);
-        let days_behind = self.retained_days.now().latest.day().saturating_sub(now.day());
+        let days_behind = self.retained_days.now().latest.day().days_since(now.day());
         if newest_day < first_day && newest_day.saturating_add(days_behind) >= first_day {
             return Err(WriteError::Unavailable(format!(
-                "spans of {} have expired by the cluster's reference date, but not by this node's clock, which is \
-                 {days_behind} days behind",
-                Date(newest_day)
+                "spans of {newest_day} have expired by the cluster's reference date, but not by this node's clock, which is \
+                 {days_behind} days behind"
             )));
         }
         Ok(())
@@ -82,7 +81,7 @@ impl WriteAdmission {
     }
 
     /// Returns the day before which partitions accept no client writes of this epoch.
-    pub(super) fn read_only_before(&self, epoch: Epoch) -> u32 {
+    pub(super) fn read_only_before(&self, epoch: Epoch) -> Date {
         self.variants.get().downsampling.closed_at(epoch)
     }
 

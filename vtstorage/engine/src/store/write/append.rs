@@ -10,7 +10,6 @@ use crate::store::setup::failpoint::Failpoint;
 use crate::store::span_codec::RowEdits;
 use crate::store::wal::dedup::{DedupTicket, RequestClaim};
 use crate::store::wal::record::WalHeader;
-use common_model::date::Date;
 use common_model::ids::{Epoch, RequestId};
 use common_model::span::dedup::DedupMode;
 use common_model::time::UnixNanos;
@@ -277,7 +276,7 @@ impl SpanWriter {
         }
         // Only a standalone store can reject the write: a write that a replica rejects is retried as a hint forever.
         if batch.epoch == Epoch(0) {
-            return Err(StorageError::PartitionReadOnly(Date(first_day)));
+            return Err(StorageError::PartitionReadOnly(first_day));
         }
         let late = (0..)
             .zip(&batch.rows)

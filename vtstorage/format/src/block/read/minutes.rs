@@ -8,7 +8,6 @@ use crate::compact_ints::CompactInts;
 use crate::rows::RowSet;
 use common_cluster::SlotSet;
 use common_model::ids::TenantId;
-use common_model::time::NANOS_PER_DAY;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 
@@ -57,7 +56,7 @@ impl BlockRows<'_> {
             return Ok(cached);
         }
         let (rows, starts) = self.load_start_times(&RowSet::from_range(self.header().rows, range.clone()))?;
-        let midnight = u64::from(block.day) * NANOS_PER_DAY;
+        let midnight = block.day.start().0;
         let row_starts = rows.row_numbers(starts.len()).zip(starts.iter());
         let since_midnight = row_starts.filter_map(|(row, start)| {
             let since = start.checked_sub(midnight)?;
@@ -105,7 +104,7 @@ impl BlockRows<'_> {
     ) -> Result<Box<[u32]>, StorageError> {
         let range = self.header().tenant_rows(tenant);
         let (rows, starts) = self.load_start_times(&RowSet::from_range(self.header().rows, range.clone()))?;
-        let midnight = u64::from(self.block().day) * NANOS_PER_DAY;
+        let midnight = self.block().day.start().0;
         let mut counts = vec![0; slot_rows.ends().len() * minutes.len()];
         let mut by_slot = counts.chunks_mut(minutes.len().max(1)).zip(slot_rows.ends());
         let mut slot = by_slot.next();

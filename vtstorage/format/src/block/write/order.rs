@@ -3,6 +3,7 @@
 use crate::batch::{SpanBatch, SpanRow};
 use crate::block::{BlockOptions, SourceRow};
 use crate::rows::RowSet;
+use common_model::date::Date;
 use common_model::ids::{Epoch, TenantId};
 use common_model::time::UnixNanos;
 use std::collections::{BTreeMap, HashMap};
@@ -30,7 +31,7 @@ impl RowRef {
 /// The sorted rows of one block that is about to be encoded.
 #[derive(Debug)]
 pub(super) struct PlannedBlock {
-    pub(super) day: u32,
+    pub(super) day: Date,
     pub(super) epoch: Epoch,
     pub(super) tenants: Vec<(TenantId, Vec<RowRef>)>,
     /// Pairs of a row in `tenants` and another row of the same span, in the order of `tenants`.
@@ -51,9 +52,9 @@ pub(super) fn plan_blocks(
     excluded_rows: &[Option<RowSet>],
     options: &BlockOptions,
 ) -> Vec<PlannedBlock> {
-    let mut groups: BTreeMap<(u32, Epoch), BTreeMap<TenantId, Vec<RowRef>>> = BTreeMap::new();
+    let mut groups: BTreeMap<(Date, Epoch), BTreeMap<TenantId, Vec<RowRef>>> = BTreeMap::new();
     for (number, batch) in batches.iter().enumerate() {
-        let mut current: Option<(u32, &mut Vec<RowRef>)> = None;
+        let mut current: Option<(Date, &mut Vec<RowRef>)> = None;
         let excluded_rows = excluded_rows.get(number).and_then(Option::as_ref);
         for (row, span) in batch.rows.iter().enumerate() {
             if excluded_rows.is_some_and(|rows| rows.contains(row as u32)) {
@@ -135,7 +136,7 @@ fn is_same_span(batches: &[Arc<SpanBatch>], a: RowRef, b: RowRef) -> bool {
 
 /// Splits the rows evenly into the smallest number of blocks that can hold them.
 fn split_into_blocks(
-    day: u32,
+    day: Date,
     epoch: Epoch,
     tenants: BTreeMap<TenantId, Vec<RowRef>>,
     max_rows: usize,

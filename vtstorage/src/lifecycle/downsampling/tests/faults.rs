@@ -8,9 +8,9 @@ use common_model::erasure::{ErasureList, ErasureTarget, ListedSpan, sha256};
 use vtstorage_engine::store::DiskSpace;
 use vtstorage_engine::store::testing::quarantine_one_block;
 
-const DUE_DAYS: [u32; 2] = [DAY - 1, DAY];
+const DUE_DAYS: [Date; 2] = [DAY.saturating_sub(1), DAY];
 
-async fn set_today(service: &DownsamplingService, day: u32) {
+async fn set_today(service: &DownsamplingService, day: Date) {
     let command = ClusterCommand::SetToday { day, is_jump: true };
     service.metadata.store.commit(command).await.unwrap();
 }
@@ -190,7 +190,7 @@ async fn partitions_downsampled_by_a_wrong_clock_are_restored_and_reopened() {
     drop(service);
 
     let corrected_clock = StoreEnvironment {
-        now: Arc::new(|| UnixNanos(u64::from(DAY) * NANOS_PER_DAY)),
+        now: Arc::new(|| DAY.start()),
         ..environment()
     };
     let service = open_in(dir.path(), corrected_clock);
@@ -212,7 +212,7 @@ async fn partitions_are_not_reopened_while_a_move_skips_them() {
     service.engine.shutdown().await.unwrap();
     drop(service);
     let corrected_clock = StoreEnvironment {
-        now: Arc::new(|| UnixNanos(u64::from(DAY) * NANOS_PER_DAY)),
+        now: Arc::new(|| DAY.start()),
         ..environment()
     };
     let service = open_in(dir.path(), corrected_clock);

@@ -45,7 +45,7 @@ async fn erasure_finishes_after_lost_objects_are_discarded() {
     let effect = store.service.repair(DiscardScope::Day(missing), true).await.unwrap();
     assert!(effect.starts_with(&format!("{spans} of the {spans}")) && effect.contains("100 %"));
     let effect = store.service.repair(DiscardScope::Nothing, false).await.unwrap();
-    assert!(effect.contains(&format!("vtctl bucket discard {}", Date(missing))));
+    assert!(effect.contains(&format!("vtctl bucket discard {missing}")));
     let rejected = store.service.repair(DiscardScope::Day(TODAY), false).await;
     assert!(matches!(rejected, Err(TieringError::NotInBucket(_))));
     assert_eq!(store.engine.cold_partitions(), before);

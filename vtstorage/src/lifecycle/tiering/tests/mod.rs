@@ -21,7 +21,7 @@ use common_model::ids::{RequestId, SpanId, TenantId, TraceId};
 use common_model::otlp::encode::protobuf;
 use common_model::span::Span;
 use common_model::span::weight::is_in_sample;
-use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::AttrValue;
 use common_plan::contract::{BatchWrite, QueryContext, QueryError, SpanSink as _, SpanSource as _};
 use common_plan::query::traces::{SpanSetAggregate, SpanSetScalar, SpanSetStage, SummariesQuery};
@@ -41,10 +41,10 @@ use vtstorage_object_storage::BucketConfig;
 
 /// Spans start on five consecutive days from this one. With `--bucket.after=2d`, four of them move, and the last of
 /// these also stays on disk.
-const FIRST_DAY: u32 = TODAY - 6;
-const NEWEST_MOVED: u32 = TODAY - 3;
+const FIRST_DAY: Date = TODAY.saturating_sub(6);
+const NEWEST_MOVED: Date = TODAY.saturating_sub(3);
 /// The days that are due for downsampling under `rules(4)`.
-const DUE_DAYS: [u32; 2] = [FIRST_DAY, FIRST_DAY + 1];
+const DUE_DAYS: [Date; 2] = [FIRST_DAY, FIRST_DAY.saturating_add(1)];
 const ONE_IN: u32 = 4;
 const TRACE_COUNT: u64 = 120;
 const TENANTS: [TenantId; 2] = [TenantId(0), TenantId(7 << 32)];
@@ -53,7 +53,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// Sorted list of tenant, trace id, span id and weight.
 type VisibleSpans = Vec<(TenantId, TraceId, SpanId, u32)>;
 
-fn start_day(trace: u64) -> u32 {
+fn start_day(trace: u64) -> Date {
     FIRST_DAY + (trace % 5) as u32
 }
 
@@ -68,7 +68,7 @@ fn crosses_midnight(trace: u64) -> bool {
 /// Builds one of the three spans of a trace. Only the last span may fail or start on the next day.
 fn span(trace: u64, number: u64) -> Span {
     let day = start_day(trace) + u32::from(number == 2 && crosses_midnight(trace));
-    let start = u64::from(day) * NANOS_PER_DAY + trace * 1_000 + number;
+    let start = day.start().0 + trace * 1_000 + number;
     let name = ["step", "failed"][usize::from(number == 2 && has_failed(trace))];
     Span {
         trace_id: trace_id(trace),
@@ -81,7 +81,7 @@ fn span(trace: u64, number: u64) -> Span {
 }
 
 /// Returns the spans that queries should see if these days are downsampled.
-fn expected(downsampled: &[u32]) -> VisibleSpans {
+fn expected(downsampled: &[Date]) -> VisibleSpans {
     let mut all = VisibleSpans::new();
     for (tenant, trace) in TENANTS
         .iter()
@@ -295,7 +295,7 @@ impl TieringFixture {
             let is_listed = |predecessor: &PredecessorFolder| predecessor.listed.is_some() || predecessor.is_writable();
             !tiering.predecessors.is_empty()
                 && tiering.predecessors.values().all(is_listed)
-                && tiering.to_adopt(0).next().is_none()
+                && tiering.to_adopt(Date::MIN).next().is_none()
         };
         self.recover_until(is_adopted).await;
     }
@@ -310,7 +310,7 @@ impl TieringFixture {
     }
 
     /// Runs rounds until exactly these days are downsampled and the bucket contains no garbage.
-    async fn run_until_downsampled(&mut self, days: &[u32]) {
+    async fn run_until_downsampled(&mut self, days: &[Date]) {
         self.run_until(async |store| store.downsampled_days() == days && store.has_no_garbage())
             .await;
     }
@@ -320,7 +320,7 @@ impl TieringFixture {
     }
 
     /// Ends the undo period of a partition without running a round.
-    async fn finalize_downsampling(&self, day: u32) {
+    async fn finalize_downsampling(&self, day: Date) {
         self.submit(DownsamplingRequest::Confirm { day }).await;
         let deadline = Instant::now() + TIMEOUT;
         while self.engine.downsampling().days[&day].stage != DownsamplingStage::Final {
@@ -329,13 +329,13 @@ impl TieringFixture {
         }
     }
 
-    fn downsampled_days(&self) -> Vec<u32> {
+    fn downsampled_days(&self) -> Vec<Date> {
         let downsampling = self.engine.downsampling();
         let visible = downsampling.days.iter().filter(|(_, record)| record.is_downsampled());
         visible.map(|(day, _)| *day).collect()
     }
 
-    fn has_both_variants(&self, day: u32) -> bool {
+    fn has_both_variants(&self, day: Date) -> bool {
         self.engine.cold_partitions().days[&day].downsampled.is_some()
     }
 
@@ -391,14 +391,14 @@ impl TieringFixture {
     }
 
     /// Lists the files with the given extension in a partition's folder.
-    fn files(&self, day: u32, extension: &str) -> Vec<PathBuf> {
-        let entries = std::fs::read_dir(self.bucket.join(self.folder()).join(Date(day).to_string()));
+    fn files(&self, day: Date, extension: &str) -> Vec<PathBuf> {
+        let entries = std::fs::read_dir(self.bucket.join(self.folder()).join(day.to_string()));
         let paths = entries.into_iter().flatten().map(|entry| entry.unwrap().path());
         paths.filter(|path| path.extension().unwrap() == extension).collect()
     }
 
     /// Lists the objects of a partition: first those of the smaller, downsampled variant, then those of the full one.
-    fn objects(&self, day: u32) -> Vec<PathBuf> {
+    fn objects(&self, day: Date) -> Vec<PathBuf> {
         let mut objects = self.files(day, "spans");
         objects.sort_by_key(|path| path.metadata().unwrap().len());
         objects

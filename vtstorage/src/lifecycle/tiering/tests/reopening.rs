@@ -27,7 +27,7 @@ async fn an_empty_store_closes_no_partition() {
     let mut store = open_store(root.path()).await;
     run_rounds(&mut store).await;
     assert!(store.engine.cold_partitions().folder.is_some());
-    assert_eq!(store.engine.downsampling().closed_before(), 0);
+    assert_eq!(store.engine.downsampling().closed_before(), Date::MIN);
     write_all_spans(&store).await;
     store.assert_visible_spans().await;
 }
@@ -41,7 +41,10 @@ async fn partitions_skipped_as_empty_are_reopened_and_moved_later() {
     while store.engine.cold_partitions().first_day_on_disk < NEWEST_MOVED {
         store.run_round().await.unwrap();
     }
-    let reopening = |pause_until| PartitionReopening { from: 0, pause_until };
+    let reopening = |pause_until| PartitionReopening {
+        from: Date::MIN,
+        pause_until,
+    };
     store.service.metadata.reopen(reopening(TODAY + 1)).await.unwrap();
     write_all_spans(&store).await;
     store.close().await;
@@ -50,7 +53,7 @@ async fn partitions_skipped_as_empty_are_reopened_and_moved_later() {
     run_rounds(&mut store).await;
     assert_eq!(
         store.engine.downsampling().closed_before(),
-        0,
+        Date::MIN,
         "the pause survives a restart"
     );
     store.assert_visible_spans().await;

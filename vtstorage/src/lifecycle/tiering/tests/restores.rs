@@ -53,9 +53,9 @@ impl TieringFixture {
     }
 
     /// Lists the objects of a partition in all folders.
-    fn all_objects(&self, day: u32) -> BTreeSet<PathBuf> {
+    fn all_objects(&self, day: Date) -> BTreeSet<PathBuf> {
         let mut files = files_below(&self.bucket);
-        files.retain(|path| path.parent().unwrap().ends_with(Date(day).to_string()));
+        files.retain(|path| path.parent().unwrap().ends_with(day.to_string()));
         files.retain(|path| path.extension().unwrap() == "spans");
         files
     }

@@ -5,6 +5,7 @@ use common_cluster::{
     ClusterId, ClusterSettings, ClusterState, ClusterView, Extent, Incarnation, NewMember, NodeId, NodeQuery,
     NodeResponsePart, NodeResponseStream, Placement, PlacementEntry, ReplicaWrite, Slot, StaleMarker, StorageNode,
 };
+use common_model::date::Date;
 use common_model::ids::{Epoch, SpanId, TenantId, TraceId};
 use common_model::span::{Resource, Span};
 use common_model::time::UnixNanos;
@@ -182,7 +183,7 @@ impl FakeQueryCluster {
         let entry = |slot, epoch| PlacementEntry {
             from: Epoch(epoch),
             replicas: history(slot, epoch).into_iter().map(NodeId).collect(),
-            last_day_of_earlier_epochs: 0,
+            last_day_of_earlier_epochs: Date::MIN,
             lost: 0,
         };
         let slots = (0..SLOTS).map(|slot| (1..=epochs).map(|epoch| entry(slot, epoch)).collect());

@@ -2,7 +2,8 @@
 
 use super::*;
 use common_cluster::NodeId;
-use common_model::time::{NANOS_PER_DAY, UnixNanos};
+use common_model::date::Date;
+use common_model::time::UnixNanos;
 use tokio::time::Instant;
 
 fn unavailable_message(result: Result<(QueryResult, bool), QueryError>) -> String {
@@ -55,12 +56,12 @@ async fn error_reports_permanently_lost_data() {
 
 #[tokio::test(start_paused = true)]
 async fn lost_replicas_do_not_affect_cold_partitions() {
-    const FIRST_LOCAL_DAY: u32 = 20_000;
+    const FIRST_LOCAL_DAY: Date = Date(20_000);
     let owners = |slot, epoch| if slot < 4 && epoch == 1 { vec![] } else { vec![1] };
     let fixture = FanoutFixture::new(FakeQueryCluster::new(1, 2, owners));
     Arc::make_mut(&mut fixture.cluster.state.lock().tiering).bucket_only_before = FIRST_LOCAL_DAY;
-    let until = |plan: QueryPlan, day: u32| QueryPlan {
-        range: TimeRange::new(UnixNanos(0), UnixNanos(u64::from(day) * NANOS_PER_DAY)),
+    let until = |plan: QueryPlan, day: Date| QueryPlan {
+        range: TimeRange::new(UnixNanos(0), day.start()),
         ..plan
     };
     for (plan, last_day) in [(counts(), FIRST_LOCAL_DAY - 1), (search(5), FIRST_LOCAL_DAY - 2)] {

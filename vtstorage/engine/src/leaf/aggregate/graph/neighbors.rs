@@ -9,6 +9,7 @@ use super::cache::{self, CachedValueKind};
 use super::directory::{SortedHashes, TraceDirectory};
 use super::{MEMORY_PURPOSE, map_in_parallel};
 use crate::leaf::query::LeafQuery;
+use common_model::date::Date;
 use common_model::time::{TimeRange, UnixNanos};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -29,7 +30,7 @@ pub(super) const OPEN_FRAGMENT_BYTES: usize = 64;
 pub(super) struct SourceNeighbors {
     /// The day and id of each block in the search window that contains one of the open traces. This may include the
     /// source itself.
-    pub(super) blocks: Vec<(u32, BlockId)>,
+    pub(super) blocks: Vec<(Date, BlockId)>,
     /// The hashes of the open traces that may have fragments elsewhere.
     pub(super) unresolved: Vec<u64>,
 }

@@ -5,6 +5,7 @@ use super::MEMORY_PURPOSE;
 use super::directory::TraceDirectory;
 use super::neighbors::{NeighborFinder, OPEN_FRAGMENT_BYTES, SourceNeighbors, search_window, start_range};
 use crate::leaf::query::LeafQuery;
+use common_model::date::Date;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryContext;
 use common_plan::schedule::maybe_yield;
@@ -52,7 +53,7 @@ struct LinkedSource {
 /// The partner relation between sources. It contains the heads and all blocks that have partners.
 pub(super) struct PartnerGraph {
     sources: Vec<LinkedSource>,
-    ids: HashMap<(u32, BlockId), SourceId>,
+    ids: HashMap<(Date, BlockId), SourceId>,
     memory: QueryContext,
 }
 

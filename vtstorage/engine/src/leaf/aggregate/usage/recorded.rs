@@ -121,7 +121,7 @@ impl PreparedUsageQuery {
         let range = self.query.plan.range;
         let mut found = UsageByOrigin::new();
         for hour in record.hours.iter().filter(|hour| hour.tenant == tenant) {
-            let start = u64::from(block.day) * NANOS_PER_DAY + u64::from(hour.hour) * NANOS_PER_HOUR;
+            let start = block.day.start().0 + u64::from(hour.hour) * NANOS_PER_HOUR;
             let first = UnixNanos(start.max(header.min_start));
             let last = UnixNanos(start.saturating_add(NANOS_PER_HOUR - 1).min(header.max_start));
             if !range.overlaps(first, last) {

@@ -7,6 +7,7 @@ use crate::leaf::query::LeafQuery;
 use crate::leaf::replication::export::chunk_ranges;
 use crate::leaf::{ColdPartitions, Leaf};
 use common_cluster::{DailyUsage, RetentionRules};
+use common_model::date::Date;
 use common_model::ids::{Epoch, TenantId, TraceId};
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::QueryPlan;
@@ -29,7 +30,7 @@ impl Leaf<'_> {
     pub async fn match_rules_in_cold_partition(
         self,
         rules: &RetentionRules,
-        day: u32,
+        day: Date,
         tenants: &BTreeMap<TenantId, DailyUsage>,
         load_blocks: &ColdBlockLoader<'_>,
     ) -> Result<TenantTraceSet, QueryError> {

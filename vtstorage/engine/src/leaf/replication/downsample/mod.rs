@@ -15,9 +15,10 @@ use crate::leaf::Leaf;
 use crate::leaf::extent::ExtentFilter;
 use crate::store::{Failpoint, HeadBatch, StoreView, VariantSelector, background};
 use common_cluster::{Extent, ReplicaWrite, RetentionRules, Slot, SlotDigest, SlotSet, SlotTally};
+use common_model::date::Date;
 use common_model::erasure::TombstoneSet;
 use common_model::ids::RequestId;
-use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::WriteError;
 use selector::{DownsampleSelector, SelectedSpans};
 use std::collections::BTreeMap;
@@ -28,7 +29,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 /// The input for building a downsampled variant.
 pub struct DownsampleRequest<'a> {
-    pub day: u32,
+    pub day: Date,
     pub rules: &'a RetentionRules,
     /// All epochs of the slots for which the store has complete data, in this partition and in the adjacent ones.
     pub extent: Extent,
@@ -48,13 +49,6 @@ struct DownsampleProgress {
     /// Makes request ids unique to this attempt.
     nonce: u64,
     message_count: u64,
-}
-
-/// Returns the time range from day `first` to day `last`, inclusive.
-fn day_range(first: u32, last: u32) -> TimeRange {
-    let midnight = |day: u32| u64::from(day).saturating_mul(NANOS_PER_DAY);
-    let end = midnight(last).saturating_add(NANOS_PER_DAY - 1);
-    TimeRange::new(UnixNanos(midnight(first)), UnixNanos(end))
 }
 
 impl Leaf<'_> {
@@ -138,16 +132,18 @@ impl Leaf<'_> {
         let day = request.day;
         let slots = extent.slots;
         // Each pass takes its own view, because a view keeps erased and merged blocks on disk while it is held.
-        let three_day_view =
-            self.complete_view(VariantSelector::MostComplete, day_range(day.saturating_sub(1), day + 1))?;
-        let view = three_day_view.blocks_in_range(day_range(day, day));
+        let three_day_view = self.complete_view(
+            VariantSelector::MostComplete,
+            TimeRange::new(day.saturating_sub(1).start(), (day + 1).end()),
+        )?;
+        let view = three_day_view.blocks_in_range(day.time_range());
         let selector = Arc::new(DownsampleSelector {
             matched_traces: self.match_rules(request, &view, &extent).await?,
             one_in: request.rules.one_in,
-            adjacent_views: [day.checked_sub(1), Some(day + 1)]
+            adjacent_views: [(day > Date::MIN).then(|| day - 1), Some(day + 1)]
                 .into_iter()
                 .flatten()
-                .map(|day| three_day_view.blocks_in_range(day_range(day, day)))
+                .map(|day| three_day_view.blocks_in_range(day.time_range()))
                 .collect(),
             view: view.clone(),
             extent: ExtentFilter::new(extent),
@@ -218,7 +214,7 @@ impl Leaf<'_> {
         tombstones: Arc<TombstoneSet>,
         expected: &BTreeMap<Slot, SlotDigest>,
     ) -> Result<(), StorageError> {
-        let view = self.complete_view(VariantSelector::Downsampled, day_range(request.day, request.day))?;
+        let view = self.complete_view(VariantSelector::Downsampled, request.day.time_range())?;
         let extent = request.extent.clone();
         let finder = self.0.block_finder();
         let read = move || {

@@ -1,11 +1,12 @@
 //! Finds the traces that retention rules match, by running each rule as a search without a result limit.
 
-use super::{DownsampleRequest, day_range};
+use super::DownsampleRequest;
 use crate::leaf::query::{CorruptionFlag, LeafQuery};
 use crate::leaf::stream::LeafResultPart;
 use crate::leaf::{Leaf, execute};
 use crate::store::StoreView;
 use common_cluster::{Extent, RetentionRule};
+use common_model::date::Date;
 use common_model::ids::{TenantId, TraceId};
 use common_plan::contract::{QueryContext, QueryError, WriteError};
 use common_plan::query::{QueryPlan, QueryResult, QueryShape};
@@ -96,9 +97,9 @@ pub(super) async fn collect_matched_traces(query: LeafQuery, matched: &mut Tenan
 }
 
 /// Builds a rule's search plan for one day: up to `limit` traces, with as little data per trace as possible.
-pub(super) fn rule_search_plan(rule: &RetentionRule, day: u32, limit: usize) -> Result<QueryPlan, WriteError> {
+pub(super) fn rule_search_plan(rule: &RetentionRule, day: Date, limit: usize) -> Result<QueryPlan, WriteError> {
     let mut plan = rule.search().map_err(WriteError::Invalid)?;
-    plan.range = day_range(day, day);
+    plan.range = day.time_range();
     if let QueryShape::Summaries(query) = &mut plan.shape {
         (query.limit, query.spans_per_set) = (limit, 0);
         query.columns.clear();
