@@ -315,12 +315,18 @@ impl StorageNode for LocalNode {
         if !in_sync && !skips_lease_wait && self.cluster.is_up_to_date_member() {
             // There is no leader. The client will try other nodes, or this one again as a last resort, so a result
             // would be discarded.
-            return Ok(futures::stream::iter([Ok(NodeResponsePart::End { in_sync })]).boxed());
+            return Ok(out_of_sync_response());
         }
-        // Check this only now: the node may have learned of an erasure together with its lease. This also applies to a
-        // last-resort query, where an error is better than returning erased data.
+        // Check this only now: the node may have learned of an erasure together with its lease.
         if let (Some(erasure), Some(state)) = (&self.erasure, self.cluster.state()) {
-            erasure.check_reads_allowed(&state)?;
+            match erasure.check_reads_allowed(&state) {
+                Ok(()) => {}
+                // A last resort's response would be accepted as it is.
+                Err(error) if query.last_resort => return Err(error),
+                // After an error, the client would consider this node down and not wait for it. But a node that has
+                // just joined needs only a moment, and all replicas of a slot may be such nodes.
+                Err(_) => return Ok(out_of_sync_response()),
+            }
             self.replicas.apply_state(&state);
         }
         let results = self.start_query(query, context)?;
@@ -328,6 +334,11 @@ impl StorageNode for LocalNode {
             .map(move |part| part.map(|part| with_sync_status(part, in_sync)))
             .boxed())
     }
+}
+
+/// Returns a response without data, which tells the client to use another replica or to retry later.
+fn out_of_sync_response() -> NodeResponseStream {
+    futures::stream::iter([Ok(NodeResponsePart::End { in_sync: false })]).boxed()
 }
 
 /// Marks the final part as in sync only if both the store and the cluster consider this node in sync.

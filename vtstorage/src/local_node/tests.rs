@@ -1,10 +1,16 @@
-//! Tests of writes that are addressed to a lost disk or a removed node.
+//! Tests of writes that are addressed to a lost disk or a removed node, and of queries to a node that is behind.
 
 use super::*;
+use crate::lifecycle::LocalMetadataStore;
 use crate::local_node::hint_recipient_lookup;
+use crate::snapshots::SnapshotManager;
 use common_cluster::{ClusterCommand, RequestPart, Slot, SlotSet, TransferSpec};
+use common_cluster::{ErasureChange, ErasureId, ErasureRequest, Extent};
 use common_model::date::Date;
+use common_model::erasure::ErasureTarget;
 use common_model::ids::{Epoch, RequestId, TenantId};
+use common_plan::query::{CatalogQuery, QueryPlan};
+use futures::TryStreamExt;
 use std::collections::BTreeSet;
 use vtstorage_engine::store::testing::{assert_contains_exactly, message, open, spans, trace_id};
 use vtstorage_raft::testing::{new_member, single_node_cluster};
@@ -182,4 +188,55 @@ async fn only_the_lost_slots_of_a_hint_are_redirected() {
     recipients(other).unwrap().deliver(hint).await.unwrap();
     assert_contains_exactly(&engine.view(), spans(0, 10, 1));
     assert!(engine.epochs().len() == 2 && engine.epochs().contains(&epoch));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_with_an_overdue_erasure_is_out_of_sync_but_not_down() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = open(dir.path(), &[]);
+    let cluster = Arc::new(single_node_cluster().await);
+    let snapshots = Arc::new(SnapshotManager::new(dir.path(), engine.clone(), None));
+    let erasure = ErasureService::new(engine.clone(), LocalMetadataStore::new(engine.clone()), snapshots);
+    let local = LocalNode {
+        erasure: Some(erasure),
+        ..LocalNode::new(engine.clone(), engine.hints(1 << 20), cluster.clone(), Duration::ZERO)
+    };
+    let is_settled = |state: &ClusterState| state.tracks_hint_holders() && state.today.is_some();
+    let slots = wait_for_state(&cluster, is_settled).await.settings.slots;
+    let id = ErasureId(1);
+    let request = ErasureRequest {
+        id,
+        tenant: TenantId(0),
+        target: ErasureTarget::Traces,
+        user: None,
+        requested_at: 0,
+        reason: String::new(),
+        filter_sha256: String::new(),
+        list_sha256: String::new(),
+        entries: 0,
+        traces: 0,
+        spans: 0,
+        days: BTreeSet::new(),
+    };
+    for change in [ErasureChange::Submit(request.into()), ErasureChange::Finish(id)] {
+        cluster.propose(ClusterCommand::Erase(change)).await.unwrap();
+    }
+    wait_for_state(&cluster, |state| engine.overdue_erasure(&state.erasures).is_some()).await;
+
+    let query = |extent: Extent, last_resort: bool| {
+        let query = NodeQuery {
+            plan: QueryPlan::catalog(TenantId(0), CatalogQuery::Services),
+            version: 0,
+            extent,
+            last_resort,
+        };
+        local.query(query, QueryContext::unlimited())
+    };
+    // An empty extent is a liveness probe.
+    for extent in [Extent::all(slots), Extent::default()] {
+        let parts: Vec<_> = query(extent, false).await.unwrap().try_collect().await.unwrap();
+        assert!(matches!(parts[..], [NodeResponsePart::End { in_sync: false }]));
+    }
+    let error = query(Extent::all(slots), true).await.err().unwrap();
+    assert!(error.to_string().contains("has not applied erasure 1"), "{error}");
 }

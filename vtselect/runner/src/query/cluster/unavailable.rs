@@ -11,7 +11,7 @@ pub(super) enum NodeProblem {
     Unreachable,
     /// The node is marked as stale.
     Stale,
-    /// The node is not marked as stale but has no read lease.
+    /// The node is not marked as stale but has no read lease or has not applied an erasure yet.
     NoLease,
     /// The node cannot read its data.
     ReadFailed,
@@ -127,7 +127,9 @@ fn describe_problem(problem: NodeProblem, nodes: &str) -> String {
     match problem {
         NodeProblem::Unreachable => format!("no response from {nodes}"),
         NodeProblem::Stale => format!("stale replica (the node was down while spans were written): {nodes}"),
-        NodeProblem::NoLease => format!("possibly stale (the cluster has no Raft leader): {nodes}"),
+        NodeProblem::NoLease => {
+            format!("possibly stale (the cluster has no Raft leader, or the node has an erasure to apply): {nodes}")
+        }
         NodeProblem::ReadFailed => format!("cannot read some of its data: {nodes}"),
     }
 }
