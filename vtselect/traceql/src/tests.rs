@@ -1,5 +1,7 @@
 //! Tests of parsing, canonical formatting and error messages.
 
+mod fuzz_corpus;
+
 use super::*;
 
 fn canonical(query: &str) -> String {
