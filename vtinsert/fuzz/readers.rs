@@ -11,7 +11,7 @@ use vtinsert::otlp::validate::{RequestValidator, SpanLimits, ValidatedRequest};
 
 /// The depth limit is low enough for prost to decode nested maps. The `validate` module lists the intentional
 /// differences between prost and the validator.
-const LIMITS: SpanLimits = SpanLimits {
+pub(crate) const LIMITS: SpanLimits = SpanLimits {
     max_attributes: 100,
     max_value_depth: 24,
     max_key_length: 100,

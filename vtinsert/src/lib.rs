@@ -37,3 +37,11 @@ pub use listeners::OtherProtocolsConfig;
 pub use masking::{MaskConfig, SpanMasker};
 pub use otlp::REQUIRED_PERMISSIONS;
 pub use receiver::SpanReceiver;
+
+// Public only for the fuzz targets.
+#[doc(hidden)]
+pub use {
+    jaeger::thrift::{BINARY_CALL as JAEGER_BINARY_CALL, COMPACT_CALL as JAEGER_COMPACT_CALL, THRIFT as JAEGER_BATCH},
+    translate::{OtlpTranslator, TranslatedRequest},
+    zipkin::v1_thrift::THRIFT as ZIPKIN_THRIFT,
+};

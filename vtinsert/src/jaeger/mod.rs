@@ -6,7 +6,7 @@ mod protobuf;
 mod span;
 #[cfg(test)]
 mod tests;
-mod thrift;
+pub(crate) mod thrift;
 mod udp;
 
 pub(crate) use http::router as http_router;

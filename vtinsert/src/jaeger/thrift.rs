@@ -9,7 +9,7 @@ use crate::translate::{
 };
 
 /// Translator for a bare batch, as sent over HTTP.
-pub(super) const THRIFT: OtlpTranslator = OtlpTranslator {
+pub const THRIFT: OtlpTranslator = OtlpTranslator {
     name: "a Jaeger Thrift batch",
     translate: |bytes, max_attributes| {
         let mut request = OtlpRequestBuilder::for_body_len(bytes.len());
@@ -23,13 +23,13 @@ pub(super) const THRIFT: OtlpTranslator = OtlpTranslator {
 };
 
 /// Translator for an agent call in the compact protocol, as sent in UDP packets.
-pub(super) const COMPACT_CALL: OtlpTranslator = OtlpTranslator {
+pub const COMPACT_CALL: OtlpTranslator = OtlpTranslator {
     name: "a Jaeger agent call in compact Thrift",
     translate: |bytes, max_attributes| decode_emit_batch(bytes, ThriftProtocol::Compact, max_attributes),
 };
 
 /// Translator for an agent call in the binary protocol.
-pub(super) const BINARY_CALL: OtlpTranslator = OtlpTranslator {
+pub const BINARY_CALL: OtlpTranslator = OtlpTranslator {
     name: "a Jaeger agent call in binary Thrift",
     translate: |bytes, max_attributes| decode_emit_batch(bytes, ThriftProtocol::Binary, max_attributes),
 };

@@ -11,7 +11,7 @@ pub(crate) use reader::{ThriftList, ThriftProtocol, ThriftReader, ThriftValue};
 
 /// An error in decoding a Thrift message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum ThriftError {
+pub enum ThriftError {
     #[error("truncated Thrift message")]
     Truncated,
     #[error("invalid Thrift number")]

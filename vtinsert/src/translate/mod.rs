@@ -18,7 +18,7 @@ use common_model::otlp::wire::{ProtobufError, ProtobufField, ProtobufReader};
 pub(crate) const NO_SERVICE_NAME: &[u8] = b"OTLPResourceNoServiceName";
 
 /// Translates one format of another protocol to OTLP.
-pub(crate) struct OtlpTranslator {
+pub struct OtlpTranslator {
     /// Description of the format, for error messages.
     pub(crate) name: &'static str,
     /// Translates a body to OTLP. Spans with more than `max_attributes` are rejected, so their remaining attributes
@@ -26,12 +26,12 @@ pub(crate) struct OtlpTranslator {
     ///
     /// # Errors
     /// Fails if no span of the body can be decoded.
-    pub(crate) translate: fn(body: &[u8], max_attributes: usize) -> Result<TranslatedRequest, TranslateError>,
+    pub translate: fn(body: &[u8], max_attributes: usize) -> Result<TranslatedRequest, TranslateError>,
 }
 
 /// The reason why a request body cannot be decoded.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum TranslateError {
+pub enum TranslateError {
     #[error(transparent)]
     Thrift(#[from] ThriftError),
     #[error(transparent)]
@@ -46,10 +46,10 @@ pub(crate) enum TranslateError {
 
 /// The result of translating a request.
 #[derive(Debug)]
-pub(crate) struct TranslatedRequest {
-    pub(crate) otlp: Vec<u8>,
+pub struct TranslatedRequest {
+    pub otlp: Vec<u8>,
     /// Spans that were dropped because they could not be decoded.
-    pub(crate) rejections: SpanRejections,
+    pub rejections: SpanRejections,
     /// Details on why those spans were dropped.
     pub(crate) skipped_fields: SkippedFields,
 }

@@ -10,7 +10,7 @@ mod span;
 mod tests;
 mod v1;
 mod v1_json;
-mod v1_thrift;
+pub(crate) mod v1_thrift;
 mod v2;
 mod v2_json;
 mod v2_protobuf;

@@ -13,7 +13,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-pub(super) const THRIFT: OtlpTranslator = OtlpTranslator {
+pub const THRIFT: OtlpTranslator = OtlpTranslator {
     name: "a list of Zipkin v1 spans in Thrift",
     translate: |bytes, max_attributes| Ok(translate(bytes, max_attributes)?),
 };

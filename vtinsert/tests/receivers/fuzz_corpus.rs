@@ -1,7 +1,9 @@
-//! Runs the fuzz targets on their corpora, and on simple truncations and mutations of them.
+//! Runs the fuzz targets on their corpora, and those for OTLP also on simple truncations and mutations of them.
 
 #[path = "../../fuzz/readers.rs"]
 mod readers;
+#[path = "../../fuzz/thrift.rs"]
+mod thrift;
 
 use std::path::Path;
 
@@ -43,5 +45,19 @@ fn json() {
     for input in corpus("otlp_json") {
         readers::json(&input);
         mutations(&input).for_each(|input| readers::json(&input));
+    }
+}
+
+#[test]
+fn jaeger_thrift() {
+    for input in corpus("jaeger_thrift") {
+        thrift::jaeger(&input);
+    }
+}
+
+#[test]
+fn zipkin_thrift() {
+    for input in corpus("zipkin_thrift") {
+        thrift::zipkin(&input);
     }
 }
