@@ -2,6 +2,7 @@
 
 mod builtin;
 mod file;
+mod fuzz_corpus;
 mod request;
 
 use super::{MaskHashKey, MaskRules};
