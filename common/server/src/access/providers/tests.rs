@@ -3,6 +3,7 @@
 
 mod config_errors;
 mod fixtures;
+mod fuzz_corpus;
 
 use super::jwt::BASE64;
 use crate::access::{
