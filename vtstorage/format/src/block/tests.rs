@@ -1,5 +1,7 @@
 //! Tests that compare blocks with the batches they were built from.
 
+mod fuzz_corpus;
+
 use super::read::values;
 use super::*;
 use crate::batch::{DecodeLimits, SpanReader};
