@@ -38,8 +38,9 @@ fn check_round_trip(query: &TraceQlQuery) {
         Err(error) => panic!("the canonical text {printed} is rejected: {error}"),
     };
     assert_eq!(reparsed.to_string(), printed);
-    // A float literal such as `1e3` is printed as `1000`, which is an integer.
-    if !format!("{query:?}").contains("Float(") {
+    // A float literal such as `1e3` is printed as `1000`, which is an integer. NaN does not equal itself.
+    let tree = format!("{query:?}");
+    if !tree.contains("Float(") && !tree.contains("NaN") {
         assert_eq!(&reparsed, query, "the canonical text {printed} gives another tree");
     }
 }

@@ -6,7 +6,7 @@ use super::ast::{
     SpansetScalarExpr, TraceQlAggregate, TraceQlAggregateOp, TraceQlBody, TraceQlHint, TraceQlLiteral, TraceQlQuery,
     TraceQlStage,
 };
-use super::attribute::{AttributeName, TraceQlAttribute};
+use super::attribute::{AttributeName, AttributeScope, TraceQlAttribute};
 use super::lexer::ends_name;
 use common_model::span::{SpanKind, StatusCode};
 use common_model::value::write_js_double;
@@ -126,6 +126,9 @@ impl Display for SpansetScalarExpr {
                     ParenthesizedOperand(&sides.1)
                 )
             }
+            Self::Pipeline(stages, inner) if matches!(**inner, Self::Pipeline(..)) => {
+                write!(f, "{}|({inner})", SeparatedItems(stages, "|"))
+            }
             Self::Pipeline(stages, inner) => write!(f, "{}|{inner}", SeparatedItems(stages, "|")),
         }
     }
@@ -195,6 +198,9 @@ impl Display for FieldExpr {
             Self::Minus(operand) => write!(f, "-{}", ParenthesizedOperand(&**operand)),
             Self::All(parts) => write_chain(f, parts, "&&"),
             Self::Any(parts) => write_chain(f, parts, "||"),
+            Self::Binary(operator, sides) if sign_would_cover_both_sides(&sides.0, *operator) => {
+                write!(f, "({}) {operator} {}", sides.0, ParenthesizedOperand(&sides.1))
+            }
             Self::Binary(operator, sides) => write!(
                 f,
                 "{} {operator} {}",
@@ -203,6 +209,13 @@ impl Display for FieldExpr {
             ),
         }
     }
+}
+
+/// True if `left` is a negative literal and `operator` binds more tightly than its sign: `-2 ^ 2` means `-(2 ^ 2)`.
+fn sign_would_cover_both_sides(left: &FieldExpr, operator: FieldOperator) -> bool {
+    let binds_tightly =
+        matches!(operator, FieldOperator::Arithmetic(op) if !matches!(op, ArithmeticOp::Add | ArithmeticOp::Subtract));
+    binds_tightly && matches!(left, FieldExpr::Value(value) if value.to_string().starts_with('-'))
 }
 
 impl Display for FieldOperator {
@@ -251,7 +264,8 @@ impl Display for TraceQlAttribute {
                     ("", true) => {}
                     (scope, _) => write!(f, "{scope}.")?,
                 }
-                if key.contains(|c| ends_name(c) || matches!(c, '"' | '\\')) {
+                let is_ambiguous = *scope == AttributeScope::Any && is_ambiguous_without_scope(key, self.on_parent);
+                if is_ambiguous || key.contains(|c| ends_name(c) || matches!(c, '"' | '\\')) {
                     write!(f, "\"{}\"", key.replace('\\', "\\\\").replace('"', "\\\""))
                 } else {
                     f.write_str(key)
@@ -261,14 +275,29 @@ impl Display for TraceQlAttribute {
     }
 }
 
+/// True if the lexer would read an unquoted `key` as something else: `.1a` as a number, `parent.name` as an intrinsic
+/// field, or `parent.span.a` as a scoped key.
+fn is_ambiguous_without_scope(key: &str, on_parent: bool) -> bool {
+    if !on_parent {
+        return key.starts_with(|c: char| c.is_ascii_digit());
+    }
+    let scope = key
+        .split_once('.')
+        .and_then(|(name, _)| AttributeScope::from_name(name));
+    scope.is_some() || AttributeName::intrinsic(key).is_some()
+}
+
 impl Display for TraceQlLiteral {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::Nil => f.write_str("nil"),
             Self::Bool(value) => value.fmt(f),
+            // The sign is a token of its own, and these digits are out of range without it.
+            Self::Int(i64::MIN) => f.write_str("minInt"),
             Self::Int(number) => number.fmt(f),
             Self::Float(number) => write_float(*number, f),
-            Self::Str(text) if text.contains('`') => write!(f, "{text:?}"),
+            // Backquotes drop carriage returns. JSON's escapes are all valid in TraceQL, unlike Rust's.
+            Self::Str(text) if text.contains(['`', '\r']) => serde_json::Value::from(&**text).fmt(f),
             Self::Str(text) => write!(f, "`{text}`"),
             Self::Duration(nanos) => f.write_str(&duration::format(*nanos)),
             Self::Status(status) => f.write_str(status_name(*status)),
@@ -277,9 +306,27 @@ impl Display for TraceQlLiteral {
     }
 }
 
+/// Writes a float as JavaScript does, unless that text would not parse to the same value.
 fn write_float(number: f64, f: &mut Formatter<'_>) -> fmt::Result {
+    if number.is_nan() {
+        return f.write_str("(0 / 0)");
+    }
+    if number.is_sign_negative() {
+        f.write_str("-")?;
+    }
+    let size = number.abs();
+    if size.is_infinite() {
+        return f.write_str("1e999");
+    }
+    // Plain digits are read as an integer, which has a smaller range and no negative zero.
+    if size >= i64::MAX as f64 {
+        return f.write_str(&format!("{size:e}").replace('e', "e+"));
+    }
+    if size == 0.0 && number.is_sign_negative() {
+        return f.write_str("0.0");
+    }
     let mut text = String::new();
-    write_js_double(number, &mut text);
+    write_js_double(size, &mut text);
     f.write_str(&text)
 }
 
@@ -338,7 +385,12 @@ impl Display for MetricsFunction {
             Self::CountOverTime => f.write_str("count_over_time()"),
             Self::OverTime(op, attribute) => write!(f, "{}_over_time({attribute})", op.name()),
             Self::Quantiles(attribute, quantiles) => {
-                write!(f, "quantile_over_time({attribute},{})", SeparatedItems(quantiles, ","))
+                write!(f, "quantile_over_time({attribute}")?;
+                for quantile in quantiles {
+                    f.write_str(",")?;
+                    write_float(*quantile, f)?;
+                }
+                f.write_str(")")
             }
             Self::Histogram(attribute) => write!(f, "histogram_over_time({attribute})"),
             Self::Compare(selection, args) => {

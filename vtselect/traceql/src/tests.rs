@@ -55,7 +55,7 @@ fn attribute_names_and_literals_are_parsed() {
         ("1d2h", "26h0m0s"),
         (".3", "0.3"),
         ("1e3", "1000"),
-        ("minInt", "-9223372036854775808"),
+        ("minInt", "minInt"),
         ("`a\"`", "`a\"`"),
         ("\"a\\tb\"", "`a\tb`"),
         ("“a b”", "`a b`"),
