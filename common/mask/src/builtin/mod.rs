@@ -72,11 +72,16 @@ impl BuiltinRule {
     /// They are three or four bytes long, which the `regex` crate searches for using only SIMD instructions, and start
     /// with bytes that are rare in spans. `u003` and `u004` are the start of `=` and `@` as some JSON encoders escape
     /// them.
+    ///
+    /// Keywords are listed in lowercase and uppercase only, so `BeareR` is missed. With every mix of cases, the search
+    /// is about five times slower.
     pub(super) fn prefilter_literals(self) -> &'static [&'static str] {
         match self {
             Self::PrivateKey => &["E KE"],
-            Self::BearerToken => &["rer ", "rer%", "rer+", "RER ", "eyJ", "en=", "EN=", "u003"],
-            Self::UrlPassword => &["rd=", "RD=", "wd=", "WD=", "ss=", "et=", "ET=", "u003", "u004"],
+            Self::BearerToken => &[
+                "rer ", "rer%", "rer+", "RER ", "RER%", "RER+", "eyJ", "en=", "EN=", "u003",
+            ],
+            Self::UrlPassword => &["rd=", "RD=", "wd=", "WD=", "ss=", "SS=", "et=", "ET=", "u003", "u004"],
             Self::Email => &["%40", "u004"],
             // Matches the key of a numeric attribute.
             Self::CardNumber => &["card", "Card", "CARD"],
