@@ -104,6 +104,19 @@ pub struct TableMeta {
     pub columns: Vec<ColumnMeta>,
 }
 
+impl TableMeta {
+    /// Returns `rows`, which were read from a column, if they are a range of this table's rows.
+    pub(super) fn checked_rows(&self, rows: Range<u32>) -> Result<Range<u32>, StorageError> {
+        if rows.start > rows.end || rows.end > self.rows {
+            return Err(StorageError::corrupt(
+                "block",
+                "a reference to rows outside their table",
+            ));
+        }
+        Ok(rows)
+    }
+}
+
 /// The columns that every span has.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SpanColumns {
@@ -220,17 +233,21 @@ impl BlockHeader {
         let corrupt = |reason: &str| StorageError::corrupt("block header", reason);
         let (version, fields) = bytes.split_first_chunk::<4>().ok_or_else(|| corrupt("too short"))?;
         let fields = || PageDecompressor::default().decompress(fields, MAX_HEADER_BYTES);
-        match u32::from_le_bytes(*version) {
+        let header: Self = match u32::from_le_bytes(*version) {
             // When the fields change, keep this version's fields as a separate type and convert it into a header.
-            BLOCK_FORMAT_WITHOUT_POOL => postcard::from_bytes(&fields()?).map_err(|e| corrupt(&e.to_string())),
+            BLOCK_FORMAT_WITHOUT_POOL => postcard::from_bytes(&fields()?).map_err(|e| corrupt(&e.to_string()))?,
             BLOCK_FORMAT => {
                 let (header, pool) = postcard::from_bytes(&fields()?).map_err(|e| corrupt(&e.to_string()))?;
                 let pool = Some(pool);
-                Ok(Self { pool, ..header })
+                Self { pool, ..header }
             }
-            0 => Err(corrupt("version")),
-            found => Err(StorageError::newer_format("a block", found, BLOCK_FORMAT)),
+            0 => return Err(corrupt("version")),
+            found => return Err(StorageError::newer_format("a block", found, BLOCK_FORMAT)),
+        };
+        if !header.has_consistent_counts() {
+            return Err(corrupt("its counts contradict each other"));
         }
+        Ok(header)
     }
 
     /// Approximate memory usage in bytes.

@@ -27,7 +27,28 @@ pub fn may_contain(filter: &[u8], hash: u64) -> Result<bool, StorageError> {
         .split_at_checked(BinaryFuse8::DESCRIPTOR_LEN)
         .filter(|(_, fingerprints)| !fingerprints.is_empty())
         .ok_or_else(|| StorageError::corrupt("membership filter", "too short"))?;
+    if !is_within_fingerprints(descriptor, fingerprints.len()) {
+        return Err(StorageError::corrupt(
+            "membership filter",
+            "its descriptor does not match its size",
+        ));
+    }
     Ok(BinaryFuse8Ref::from_dma(descriptor, fingerprints).contains(&hash))
+}
+
+/// True if every lookup stays within `size` fingerprints. `xorf` trusts the descriptor, and would panic otherwise.
+fn is_within_fingerprints(descriptor: &[u8], size: usize) -> bool {
+    // The first eight bytes are the seed.
+    let [_, _, segment_length, mask, start_positions] = descriptor.as_chunks::<4>().0 else {
+        return false;
+    };
+    let [segment_length, mask, start_positions] =
+        [segment_length, mask, start_positions].map(|bytes| u32::from_le_bytes(*bytes) as usize);
+    // A lookup reads from three consecutive segments.
+    segment_length.is_power_of_two()
+        && mask < segment_length
+        && start_positions.is_multiple_of(segment_length)
+        && start_positions.max(segment_length) + 2 * segment_length <= size
 }
 
 #[cfg(test)]
@@ -45,5 +66,15 @@ mod tests {
             assert!(false_positives < 120, "{false_positives} of 10,000 with {n} members");
         }
         assert!(may_contain(&[], 1).is_err());
+    }
+
+    #[test]
+    fn damaged_descriptor_is_rejected() {
+        let filter = build((0..100).collect()).unwrap();
+        for high_byte in [11, 15, 19] {
+            let mut damaged = filter.clone();
+            damaged[high_byte] ^= 1;
+            assert!(may_contain(&damaged, 1).is_err(), "byte {high_byte}");
+        }
     }
 }

@@ -5,12 +5,14 @@
 //! | Module | Contents |
 //! |---|---|
 //! | `header`, `layout`, `membership`, `spilled_keys` | The metadata that a block stores in addition to its columns |
+//! | `consistency` | Rejects a header whose counts contradict each other |
 //! | `write` | Encodes batches as blocks |
 //! | `pages` | Decoded column pages and their cache |
 //! | `read` | Reads columns and rows for queries and merges |
 //! | `stored` | The in-memory summary of a block that is not open |
 //! | `usage_items`, `usage`, `usage_cache` | Attributes a block's bytes to usage categories and to groups of rows |
 
+mod consistency;
 pub mod header;
 pub mod layout;
 pub mod membership;

@@ -104,6 +104,26 @@ fn large_header_round_trips() {
 }
 
 #[test]
+fn header_with_contradictory_counts_is_rejected() {
+    let blocks = encode_requests(&[fixed_request(3)], BlockOptions::default());
+    let edits: [fn(&mut BlockHeader); 7] = [
+        |header| header.rows += 1,
+        |header| header.traces += 1,
+        |header| header.tenants[0].first_row = u32::MAX,
+        |header| header.tenants[0].hash_parts[1].1 = u32::MAX,
+        |header| header.columns.resources.count = u32::MAX,
+        |header| header.columns.events.rows = u32::MAX,
+        |header| header.columns.spans.columns[0].count = u32::MAX,
+    ];
+    for (number, edit) in edits.into_iter().enumerate() {
+        let mut header = BlockHeader::clone(&blocks[0].header);
+        edit(&mut header);
+        let bytes = header.to_bytes().unwrap();
+        assert!(BlockHeader::from_bytes(&bytes).is_err(), "edit {number}");
+    }
+}
+
+#[test]
 fn span_with_more_attributes_than_streams_round_trips() {
     let mut request = fixed_request(0);
     let attributes = &mut request.resource_spans[0].scope_spans[0].spans[0].attributes;

@@ -4,7 +4,7 @@
 //! Layout: the page count (u32), then for each page the index of its first value (u32) and its end offset in the
 //! payload (u32), then the payload. All integers are little-endian.
 
-use super::{MAX_INLINE_SEGMENT_BYTES, MAX_SHARED_SEGMENT_BYTES, SEGMENT_BYTES};
+use super::{MAX_INLINE_SEGMENT_BYTES, MAX_SHARED_SEGMENT_BYTES, PAGE_VALUES, SEGMENT_BYTES};
 use crate::block::ChunkId;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -306,14 +306,15 @@ impl PageSegment {
         };
         let payload = self.bytes.get(4 + 8 * self.page_count..).ok_or_else(corrupt)?;
         let bytes = payload.get(start as usize..stop as usize).ok_or_else(corrupt)?;
-        if first > next {
+        // Decoders allocate by the number of values.
+        if first > next || (next - first) as usize > PAGE_VALUES {
             return Err(corrupt());
         }
         Ok((first..next, bytes))
     }
 
-    /// Returns the index of the page that holds `value`.
-    pub fn page_for_value(&self, value: u32) -> usize {
+    /// Like [`Self::page`], for the page that holds `value`.
+    pub fn page_for_value(&self, value: u32, end: u32) -> Result<(Range<u32>, &[u8]), StorageError> {
         let mut low = 0;
         let mut high = self.page_count;
         while low < high {
@@ -324,7 +325,11 @@ impl PageSegment {
                 high = middle;
             }
         }
-        low.saturating_sub(1)
+        let (values, bytes) = self.page(low.saturating_sub(1), end)?;
+        if !values.contains(&value) {
+            return Err(StorageError::corrupt("segment", "a page is missing"));
+        }
+        Ok((values, bytes))
     }
 }
 
@@ -350,7 +355,7 @@ mod tests {
             assert!(range.contains(&value));
             let bytes = chunks.iter().find(|(chunk, _)| *chunk == id).unwrap().1.clone();
             let segment = PageSegment::new(bytes.into()).unwrap();
-            let (values, bytes) = segment.page(segment.page_for_value(value), range.end).unwrap();
+            let (values, bytes) = segment.page_for_value(value, range.end).unwrap();
             assert!(values.contains(&value));
             assert_eq!(bytes, page);
         }

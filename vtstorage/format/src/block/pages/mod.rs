@@ -176,11 +176,11 @@ impl<'b> PageReader<'b> {
         while position < range.end {
             let page = self.int_page(stream, position)?;
             let end = page.values.end.min(range.end);
-            let local = (position - page.values.start) as usize..(end - page.values.start) as usize;
-            page.data.copy_to(local, out);
-            if end <= position {
+            if !page.values.contains(&position) {
                 return Err(StorageError::corrupt("stream of numbers", "a page is missing"));
             }
+            let local = (position - page.values.start) as usize..(end - page.values.start) as usize;
+            page.data.copy_to(local, out);
             position = end;
         }
         Ok(())
@@ -200,10 +200,7 @@ impl<'b> PageReader<'b> {
             return Ok(page);
         }
         let segment = self.segment_for_decoding(&stream.segments, chunk)?;
-        let (values, bytes) = segment.page(
-            segment.page_for_value(value),
-            stream.segments.segment_end(chunk, stream.count),
-        )?;
+        let (values, bytes) = segment.page_for_value(value, stream.segments.segment_end(chunk, stream.count))?;
         let decoder = match self.decoders.entry(stream.segments.stream) {
             hashbrown::hash_map::Entry::Occupied(entry) => entry.into_mut(),
             hashbrown::hash_map::Entry::Vacant(entry) => entry.insert(stream.decoder()?),
@@ -247,15 +244,11 @@ impl<'b> PageReader<'b> {
             let chunk = stream.segments.chunk_for_value(position);
             let segment = self.segment(&stream.segments, chunk)?;
             let end = stream.segments.segment_end(chunk, stream.count);
-            let (values, bytes) = segment.page(segment.page_for_value(position), end)?;
+            let (values, bytes) = segment.page_for_value(position, end)?;
             let ids = stream.decode(bytes, values.len())?;
             let stop = values.end.min(range.end);
-            let local = (position.saturating_sub(values.start)) as usize * width
-                ..stop.saturating_sub(values.start) as usize * width;
+            let local = (position - values.start) as usize * width..(stop - values.start) as usize * width;
             out.extend_from_slice(ids.get(local).unwrap_or_default());
-            if stop <= position {
-                return Err(StorageError::corrupt("stream of ids", "a page is missing"));
-            }
             position = stop;
         }
         Ok(out)
@@ -295,7 +288,7 @@ impl<'b> PageReader<'b> {
         }
         let segment = self.segment_for_decoding(&stream.segments, chunk)?;
         let end = stream.segments.segment_end(chunk, stream.count);
-        let (values, bytes) = segment.page(segment.page_for_value(value), end)?;
+        let (values, bytes) = segment.page_for_value(value, end)?;
         let key = (stream.segments.stream, values.start);
         let data = Arc::new(self.decode_strings(stream, bytes, values.len())?);
         let page = DecodedPage { values, data };

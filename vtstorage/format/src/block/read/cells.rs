@@ -218,7 +218,9 @@ impl<'p, 'b> CellReader<'p, 'b> {
                     let text = copied.get_or_copy(code, || {
                         let mut text = ArenaSlice::default();
                         let copy = |bytes: &[u8]| text = append_to_arena(arena, bytes);
-                        self.pages.for_each_string(dict, code..code + 1, copy).map(|()| text)
+                        self.pages
+                            .for_each_string(dict, code..code.saturating_add(1), copy)
+                            .map(|()| text)
                     })?;
                     out.push(CellValue::ByteString(kind, text));
                 }

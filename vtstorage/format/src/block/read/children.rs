@@ -17,8 +17,8 @@ impl BlockRows<'_> {
         index: Option<u32>,
         selection: &RowSet,
     ) -> Result<Option<LoadedColumn>, StorageError> {
-        let spans = &self.header().columns.spans;
-        let owners = relations::child_owners(self.pages(), spans, &ColumnField::EventsEnd)?;
+        let columns = &self.header().columns;
+        let owners = relations::child_owners(self.pages(), columns, &ColumnField::EventsEnd)?;
         let loaded = self.event_values(field, &owners)?;
         Ok(loaded.and_then(|loaded| values::map_to_span_rows(loaded, &owners, index, selection)))
     }
@@ -68,8 +68,8 @@ impl BlockRows<'_> {
         index: Option<u32>,
         selection: &RowSet,
     ) -> Result<Option<LoadedColumn>, StorageError> {
-        let spans = &self.header().columns.spans;
-        let mut owners = relations::child_owners(self.pages(), spans, &ColumnField::LinksEnd)?;
+        let columns = &self.header().columns;
+        let mut owners = relations::child_owners(self.pages(), columns, &ColumnField::LinksEnd)?;
         if matches!(field, LinkField::TraceId | LinkField::SpanId) {
             // Ids are read by materializing their spans and are numbered in that order, so keep only the selected
             // spans.
@@ -86,7 +86,7 @@ impl BlockRows<'_> {
         let Some(column) = fields.position(|column| column.field == ColumnField::LinkSpan) else {
             return Ok(Vec::new());
         };
-        let owners = relations::child_owners(self.pages(), &columns.spans, &ColumnField::LinksEnd)?;
+        let owners = relations::child_owners(self.pages(), columns, &ColumnField::LinksEnd)?;
         let links = self.pages().rows_with_column(&columns.links, column as u16)?;
         let owners = links.rows().iter().filter_map(|link| owners.get(link as usize));
         Ok(owners.map(|(row, _)| *row).collect())

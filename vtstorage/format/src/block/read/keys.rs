@@ -109,9 +109,9 @@ impl BlockRows<'_> {
         if selection.is_full() {
             return Ok(RowSet::from_range(table.rows, 0..table.rows));
         }
-        let spans = &self.header().columns.spans;
+        let columns = &self.header().columns;
         let mut rows = RowSet::empty(table.rows);
-        for ((span, _), row) in relations::child_owners(&mut self.pages, spans, end)?
+        for ((span, _), row) in relations::child_owners(&mut self.pages, columns, end)?
             .into_iter()
             .zip(0..)
         {

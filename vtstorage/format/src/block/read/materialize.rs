@@ -214,14 +214,14 @@ impl<'p, 'b> RowMaterializer<'p, 'b> {
         let Some(first) = ranges.next() else {
             return Ok(PendingEvents { next: 0, end });
         };
-        let events = first.start..ranges.next_back().unwrap_or(first).end;
-        let next = events.start;
         let block = self.block;
+        let table = &block.header.columns.events;
+        let events = table.checked_rows(first.start..ranges.next_back().unwrap_or(first).end)?;
+        let next = events.start;
         let event = &block.header.columns.event;
         let mut times = Vec::with_capacity(events.len());
         self.cells.pages.read_ints(&event.time, events.clone(), &mut times)?;
         let names = self.cells.read_values(&event.name, events.clone())?;
-        let table = &block.header.columns.events;
         let cells = self
             .cells
             .read_table(table, events, &mut self.batch.event_cells.cells)?;
@@ -235,7 +235,7 @@ impl<'p, 'b> RowMaterializer<'p, 'b> {
     fn append_links(&mut self, links: Range<u32>, trace: TraceId, parent: SpanId) -> Result<(), StorageError> {
         let table = &self.block.header.columns.links;
         let cells = &mut self.batch.link_cells.cells;
-        for (references, cells_end) in self.cells.read_table(table, links, cells)? {
+        for (references, cells_end) in self.cells.read_table(table, table.checked_rows(links)?, cells)? {
             self.batch.links.push(LinkRow {
                 trace_id: references.link_trace.unwrap_or(trace),
                 span_id: references.link_span.unwrap_or(parent),

@@ -207,8 +207,8 @@ impl BlockRows<'_> {
         check: &mut CancellationCheck<'_>,
         visit: &mut ColumnCountVisitor<'_>,
     ) -> Result<(), StorageError> {
-        let spans = &self.header().columns.spans;
-        let owners = relations::child_owners(self.pages(), spans, &children.end)?;
+        let columns = &self.header().columns;
+        let owners = relations::child_owners(self.pages(), columns, &children.end)?;
         let all = RowSet::from_range(children.table.rows, 0..children.table.rows);
         let keys = self
             .candidate_keys(children.table, &all)?

@@ -2,7 +2,7 @@
 //! link.
 
 use crate::block::Block;
-use crate::block::header::{ColumnData, ColumnField, TableMeta, TraceColumns};
+use crate::block::header::{BlockColumns, ColumnData, ColumnField, TableMeta, TraceColumns};
 use crate::block::pages::PageReader;
 use crate::codec::PAGE_VALUES;
 use crate::compact_ints::CompactInts;
@@ -67,11 +67,11 @@ pub(super) fn tenant_traces(
     pages.read_ints(&trace.rows_end, range, &mut ends)?;
     let mut start = tenant.first_row;
     let with_rows = |(id, end): (&[u8; 16], u64)| {
-        let rows = start..end as u32;
+        let rows = block.header.columns.spans.checked_rows(start..end as u32)?;
         start = rows.end;
-        (TraceId(*id), rows)
+        Ok((TraceId(*id), rows))
     };
-    Ok(ids.as_chunks::<16>().0.iter().zip(ends).map(with_rows).collect())
+    ids.as_chunks::<16>().0.iter().zip(ends).map(with_rows).collect()
 }
 
 /// Returns the range of trace indexes that contains the trace of `row`, based on the hash range offsets in the header.
@@ -114,7 +114,7 @@ fn read_traces(
         let end = *end as u32;
         out.push(TraceRows {
             id: TraceId(*id),
-            rows: begin..end,
+            rows: block.header.columns.spans.checked_rows(begin..end)?,
             start: block.header.min_start.wrapping_add(start),
         });
         begin = end;
@@ -223,15 +223,20 @@ pub(super) fn find_trace(
         Some(previous) => trace_rows_end(pages, &block.header.columns.trace, previous)?,
         None => 0,
     };
-    Ok(Some(start..end))
+    block.header.columns.spans.checked_rows(start..end).map(Some)
 }
 
 /// Returns, for each event (or link) of the block, the row of its span and its index within that span.
 pub(super) fn child_owners(
     pages: &mut PageReader<'_>,
-    spans: &TableMeta,
+    columns: &BlockColumns,
     ends: &ColumnField,
 ) -> Result<Vec<(u32, u32)>, StorageError> {
+    let spans = &columns.spans;
+    let children = match ends {
+        ColumnField::EventsEnd => &columns.events,
+        _ => &columns.links,
+    };
     let Some(column) = spans.columns.iter().position(|c| c.field == *ends) else {
         return Ok(Vec::new());
     };
@@ -243,7 +248,7 @@ pub(super) fn child_owners(
     let mut out = Vec::with_capacity(ends.len());
     for (row, end) in rows.rows().iter().zip(ends.iter()) {
         let first = out.len() as u32;
-        out.extend((first..end as u32).map(|i| (row, i - first)));
+        out.extend(children.checked_rows(first..end as u32)?.map(|i| (row, i - first)));
     }
     Ok(out)
 }
@@ -311,7 +316,7 @@ pub(super) fn page_parent_ids(
             trace.next();
         }
         if let (Some(offset), Some(trace)) = (parent.checked_sub(1), trace.peek()) {
-            let index = u64::from(trace.rows.start - first) + offset;
+            let index = offset.saturating_add(u64::from(trace.rows.start - first));
             out.extend(ids.get(index as usize).map(|id| (row, SpanId(*id))));
         }
     }

@@ -104,7 +104,7 @@ impl BlockRows<'_> {
         });
         let traces = sum_by_group(count, parts);
         let mut child_groups = |ends: ColumnField| -> Result<Vec<u32>, StorageError> {
-            let owners = relations::child_owners(&mut self.pages, &columns.spans, &ends)?.into_iter();
+            let owners = relations::child_owners(&mut self.pages, columns, &ends)?.into_iter();
             Ok(owners
                 .filter_map(|(row, _)| row_groups.get(row as usize).copied())
                 .collect())
