@@ -16,7 +16,7 @@ use std::sync::Arc;
 /// Evaluates `plan` over all spans of its tenant. The spans must be deduplicated, as in a store
 /// ([`common_model::span::dedup`]).
 ///
-/// When spans are counted, a span with a [weight](common_model::span::weight) counts that many times. It counts once in
+/// When spans are counted, a span with a [weight](QueryContext::weigh) counts that many times. It counts once in
 /// traces, rows, groups within a single trace, and storage usage.
 ///
 /// Catalog queries ignore the time range and the filter. Spans whose resource has no service name belong to the empty
@@ -111,8 +111,7 @@ fn matching_weighted<'s>(
 ) -> Result<Vec<&'s Span>, QueryError> {
     let mut weighted = Vec::new();
     for span in matching(plan, spans)? {
-        context.downsampled().set_if(span.weight() > 1);
-        weighted.extend(std::iter::repeat_n(span, span.weight() as usize));
+        weighted.extend(std::iter::repeat_n(span, context.weigh(span) as usize));
     }
     Ok(weighted)
 }

@@ -35,8 +35,7 @@ pub(super) fn add_calls(
             .get(call.span_index() as usize)
             .filter(|span| is_match(span))
         {
-            context.downsampled().set_if(span.weight() > 1);
-            (0..span.weight()).for_each(|_| add_call(query, &call, trace, &nodes, &names, groups));
+            (0..context.weigh(span)).for_each(|_| add_call(query, &call, trace, &nodes, &names, groups));
         }
     });
     Ok(())

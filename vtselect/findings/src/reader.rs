@@ -4,7 +4,7 @@ use common_model::ids::{SpanId, TenantId, TraceId};
 use common_model::span::{Span, StatusCode, weight};
 use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::AttrValue;
-use common_plan::contract::{DownsampledFlag, QueryError};
+use common_plan::contract::{EstimateFlag, QueryError};
 use common_plan::query::states::StateList;
 use common_plan::query::traces::SummariesQuery;
 use common_plan::query::{
@@ -22,7 +22,7 @@ pub struct AnalysisReader<'a> {
     /// Executes a plan and returns its complete result
     pub execute: &'a dyn Fn(QueryPlan) -> Result<QueryResult, QueryError>,
     /// Set once any result so far has come from downsampled data
-    pub downsampled: &'a DownsampledFlag,
+    pub downsampled: &'a EstimateFlag,
     pub tenant: TenantId,
     pub filter: SpanFilter,
 }

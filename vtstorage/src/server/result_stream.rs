@@ -1,7 +1,7 @@
 //! Encodes query results as a stream of response frames.
 
 use common_cluster::{NodeResponsePart, NodeResponseStream};
-use common_plan::contract::{CostMeter, DownsampledFlag, PartialResultFlag, QueryContext, QueryError};
+use common_plan::contract::{CostMeter, EstimateFlag, PartialResultFlag, QueryContext, QueryError};
 use common_plan::query::{QueryResult, ResultRowBatch};
 use common_plan::wire::WireSchema;
 use common_server::rpc::proto::AnswerFrame;
@@ -22,7 +22,8 @@ pub(super) type QueryFrameStream = BoxStream<'static, Result<AnswerFrame, Status
 
 /// Shared handles that a query updates while it runs. The end frame reports their final values.
 pub(super) struct ResultMetadata {
-    downsampled: DownsampledFlag,
+    downsampled: EstimateFlag,
+    sampled: EstimateFlag,
     cost: CostMeter,
     partial: PartialResultFlag,
 }
@@ -31,6 +32,7 @@ impl ResultMetadata {
     pub(super) fn from_context(context: &QueryContext) -> Self {
         Self {
             downsampled: context.downsampled().clone(),
+            sampled: context.sampled().clone(),
             cost: context.cost().clone(),
             partial: context.partial().clone(),
         }
@@ -56,6 +58,7 @@ pub(super) fn frames(
         if let Ok(AnswerFrame { end: Some(end), .. }) = &mut frame {
             let cost = metadata.cost.read();
             end.thinned = metadata.downsampled.is_set();
+            end.sampled = metadata.sampled.is_set();
             end.partial_cause = metadata.partial.recorded_causes();
             end.bucket_requests = cost.requests;
             end.bucket_price = cost.price;

@@ -45,6 +45,11 @@ pub fn from_value(value: Option<&AttrValue>) -> u32 {
     }
 }
 
+/// Returns the weight of a span that was first sampled by its sender and then downsampled.
+pub fn combine(downsampling: u32, sampling: u32) -> u32 {
+    downsampling.saturating_mul(sampling).min(MAX_WEIGHT)
+}
+
 impl Span {
     /// Returns the number of spans that this one represents: 1 unless downsampling kept it as a sample.
     pub fn weight(&self) -> u32 {

@@ -2,6 +2,7 @@
 
 use super::memory::QueryMemory;
 use super::{CostMeter, PartialResultFlag, QueryError, QueryMemoryPool, QueryUsage};
+use common_model::span::{Span, weight};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -22,7 +23,9 @@ struct QueryContextInner {
     first_version: AtomicU64,
     partial: PartialResultFlag,
     estimated: AtomicBool,
-    downsampled: DownsampledFlag,
+    downsampled: EstimateFlag,
+    extrapolates: AtomicBool,
+    sampled: EstimateFlag,
     counts_rows: AtomicBool,
     names_only: AtomicBool,
     /// 0 if all groups are needed.
@@ -47,7 +50,9 @@ impl QueryContextInner {
             first_version: AtomicU64::new(0),
             partial: PartialResultFlag::default(),
             estimated: AtomicBool::new(false),
-            downsampled: DownsampledFlag::default(),
+            downsampled: EstimateFlag::default(),
+            extrapolates: AtomicBool::new(false),
+            sampled: EstimateFlag::default(),
             counts_rows: AtomicBool::new(false),
             names_only: AtomicBool::new(false),
             enough_groups: AtomicU64::new(0),
@@ -69,16 +74,16 @@ impl QueryContextInner {
     }
 }
 
-/// Records that a query has counted spans of a downsampled partition, so its numbers are estimates. Cheap to clone, and
-/// does not keep the query's memory reserved.
+/// Records one reason why the numbers of a query are estimates. Cheap to clone, and does not keep the query's memory
+/// reserved.
 #[derive(Clone, Debug, Default)]
-pub struct DownsampledFlag(Arc<AtomicBool>);
+pub struct EstimateFlag(Arc<AtomicBool>);
 
-impl DownsampledFlag {
+impl EstimateFlag {
     /// Sets the flag if the argument is true. Call this before the affected numbers are returned.
-    pub fn set_if(&self, is_downsampled: bool) {
+    pub fn set_if(&self, is_estimate: bool) {
         // Threads call this for every span, so only write the first time.
-        if is_downsampled && !self.is_set() {
+        if is_estimate && !self.is_set() {
             self.0.store(true, Ordering::Release);
         }
     }
@@ -324,8 +329,37 @@ impl QueryContext {
     }
 
     /// The root query's record of whether it has counted downsampled spans.
-    pub fn downsampled(&self) -> &DownsampledFlag {
+    pub fn downsampled(&self) -> &EstimateFlag {
         &self.root().downsampled
+    }
+
+    /// Makes stores also count each span by its [sampling weight](Span::sampling_weight), wherever they apply the
+    /// weights of downsampling. [`QueryShape::SpanGroups`](crate::query::QueryShape::SpanGroups) is the exception: only
+    /// TraceQL uses it, which extrapolates by itself. Stores of earlier releases ignore this.
+    pub fn set_extrapolates(&self) {
+        self.root().extrapolates.store(true, Ordering::Relaxed);
+    }
+
+    pub fn extrapolates(&self) -> bool {
+        self.root().extrapolates.load(Ordering::Relaxed)
+    }
+
+    /// The root query's record of whether it has applied a sampling weight above 1.
+    pub fn sampled(&self) -> &EstimateFlag {
+        &self.root().sampled
+    }
+
+    /// Returns the number of times that this query counts `span`, and sets the estimate flags that apply.
+    pub fn weigh(&self, span: &Span) -> u32 {
+        self.apply_weights(span.weight(), span.sampling_weight())
+    }
+
+    /// Like [`Self::weigh`], for a span with these weights.
+    pub fn apply_weights(&self, downsampling: u32, sampling: u32) -> u32 {
+        let sampling = if self.extrapolates() { sampling } else { 1 };
+        self.downsampled().set_if(downsampling > 1);
+        self.sampled().set_if(sampling > 1);
+        weight::combine(downsampling, sampling)
     }
 
     /// Declares that the caller will count the returned rows or groups, which a store cannot infer from the plan.

@@ -12,7 +12,7 @@ mod sink;
 mod source;
 mod usage;
 
-pub use context::{CancelOnDrop, DownsampledFlag, QueryContext};
+pub use context::{CancelOnDrop, EstimateFlag, QueryContext};
 pub use cost::{CostMeter, ObjectStorageCost};
 pub use error::{QueryError, WriteError};
 pub use memory::QueryMemoryPool;

@@ -113,7 +113,7 @@ impl Column {
         Self::resource(common_model::span::SERVICE_NAME)
     }
 
-    /// The sampling weight of a span: see [`common_model::span::weight`].
+    /// The weight that downsampling gave a span: see [`common_model::span::weight`].
     pub fn weight() -> Self {
         Self::span(common_model::span::weight::WEIGHT_KEY)
     }

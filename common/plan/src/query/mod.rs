@@ -7,6 +7,7 @@
 //! | columns that are not stored | [`ComputedColumn`] |
 //! | results | [`QueryResult`], and [`AggregateGroups`] of spans with the [`states`] of their functions |
 //! | trace-level conditions | [`traces`] |
+//! | sampling rates that senders record | [`sampling`] |
 //! | storage and CPU usage | [`usage`] |
 //! | string matching | [`text_filter`], [`regexp`], [`TextMatch`] |
 //! | parsing and ordering of numbers, times and similar values in strings | [`scalar`], [`natural_order`] |
@@ -31,6 +32,7 @@ mod present;
 pub mod regexp;
 mod result;
 mod rows;
+pub mod sampling;
 pub mod scalar;
 pub mod states;
 mod text;

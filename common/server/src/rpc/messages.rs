@@ -37,6 +37,7 @@ pub fn query_to_proto(
         last_resort: query.last_resort,
         for_erasure: context.is_for_erasure(),
         counts_rows: context.counts_rows(),
+        extrapolates: context.extrapolates(),
         first_version: context.first_version().unwrap_or_default(),
         partial_allowed: context.is_partial_allowed(),
         names_only: context.is_names_only(),
@@ -75,6 +76,9 @@ pub fn query_from_proto(
     }
     if request.counts_rows {
         context.set_counts_rows();
+    }
+    if request.extrapolates {
+        context.set_extrapolates();
     }
     if request.names_only {
         context.set_names_only();

@@ -113,6 +113,7 @@ impl ResultAssembler {
     pub fn add(&mut self, frame: AnswerFrame) -> Result<Option<ReceivedResultItem>, QueryError> {
         if let Some(end) = frame.end {
             self.context.downsampled().set_if(end.thinned);
+            self.context.sampled().set_if(end.sampled);
             self.context.partial().add_cause(&end.partial_cause);
             let requests = end.bucket_requests;
             let price = end.bucket_price;

@@ -5,7 +5,7 @@ use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::middleware::Next;
 use axum::response::Response;
-use common_plan::contract::DownsampledFlag;
+use common_plan::contract::EstimateFlag;
 use std::cell::RefCell;
 
 const ESTIMATED_HEADER: HeaderName = HeaderName::from_static("x-estimated-response");
@@ -16,11 +16,11 @@ pub const ESTIMATED_WARNING: &str =
 
 tokio::task_local! {
     /// The flags of the queries that the current request has started.
-    static MARKS: RefCell<Vec<DownsampledFlag>>;
+    static MARKS: RefCell<Vec<EstimateFlag>>;
 }
 
 /// Registers a query's downsampling flag with the current HTTP request, if there is one.
-pub fn track_estimated(flag: &DownsampledFlag) {
+pub fn track_estimated(flag: &EstimateFlag) {
     _ = MARKS.try_with(|flags| flags.borrow_mut().push(flag.clone()));
 }
 
@@ -30,7 +30,7 @@ pub async fn with_estimated_header<T>(work: impl Future<Output = T>) -> (T, Head
     let marked = async {
         let output = work.await;
         let mut headers = HeaderMap::new();
-        if MARKS.with(|flags| flags.borrow().iter().any(DownsampledFlag::is_set)) {
+        if MARKS.with(|flags| flags.borrow().iter().any(EstimateFlag::is_set)) {
             headers.insert(ESTIMATED_HEADER, HeaderValue::from_static("true"));
         }
         (output, headers)

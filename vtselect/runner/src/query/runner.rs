@@ -247,6 +247,7 @@ impl QueryRunner {
         }
         track_partial(context.partial());
         track_estimated(context.downsampled());
+        track_estimated(context.sampled());
         track_cost(context.cost());
         let QueryRequest { caller, text, .. } = request;
         QuerySession {

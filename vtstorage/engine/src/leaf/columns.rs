@@ -71,7 +71,7 @@ impl ColumnCountScan {
             };
             query.record_block_scanned();
             query.record_rows_scanned(rows);
-            for (weight, matching) in weights::split_by_weight(query, rows, matching)? {
+            for (weight, matching) in weights::split_by_weight(query, rows, matching, weights::MAX_DISTINCT_WEIGHTS)? {
                 rows.count_present(&matching, &mut || Ok(maybe_yield()?), &mut |column, spans| {
                     *counts.entry(column).or_default() += spans * u64::from(weight);
                 })?;
@@ -97,8 +97,7 @@ impl ColumnCountScan {
                 maybe_yield()?;
             }
             let span = reader.span(row as usize)?;
-            let weight = span.weight();
-            query.context.downsampled().set_if(weight > 1);
+            let weight = query.context.weigh(&span);
             present_columns(&span, &mut |column| {
                 *counts.entry(column).or_default() += u64::from(weight);
             });

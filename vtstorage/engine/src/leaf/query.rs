@@ -2,6 +2,7 @@
 
 use super::extent::ExtentFilter;
 use super::filter::{FieldBound, RowFilter};
+use super::weights;
 use crate::store::{HeadBatch, StoreView, UsageMeter};
 use common_cluster::{Extent, SlotSet};
 use common_model::ids::{Epoch, TenantId};
@@ -364,10 +365,10 @@ impl LeafQuery {
     }
 
     /// Returns the number of the tenant's spans in a block that are in the extent, or `None` if the block cannot be
-    /// read or has rows with sampling weights.
+    /// read or has weighted rows.
     pub(super) fn block_span_count(&self, block: &StoredBlock) -> Result<Option<u64>, StorageError> {
         self.read_unrestricted_block(block, |rows| {
-            if rows.has_weights() {
+            if weights::may_have_weights(self, rows)? {
                 return Ok(None);
             }
             let all = rows.tenant_rows(self.tenant());
@@ -387,7 +388,7 @@ impl LeafQuery {
     pub(super) fn block_minute_counts(&self, block: &StoredBlock) -> Result<Option<Vec<(u16, u32)>>, StorageError> {
         self.read_unrestricted_block(block, |rows| match &self.extent {
             // The counts in the header include superseded rows and ignore weights.
-            _ if rows.visible_rows().is_some() || rows.has_weights() => Ok(None),
+            _ if rows.visible_rows().is_some() || weights::may_have_weights(self, rows)? => Ok(None),
             Some(extent) => extent.block_minute_counts(block.epoch(), self.tenant(), rows),
             None => Ok(rows.tenant_minute_counts(self.tenant()).map(<[_]>::to_vec)),
         })

@@ -1,42 +1,125 @@
-//! Handles rows that represent several spans through a sampling weight ([`common_model::span::weight`]). A source has
-//! few distinct weights, so the rows of each weight are counted like any other rows and the result is scaled. A source
-//! without weights costs only one check of its column list.
+//! Handles rows that represent several spans, because of downsampling ([`common_model::span::weight`]) or because their
+//! sender sampled ([`common_model::span::sampling`]). The rows of each weight are counted like any other rows, and the
+//! result is scaled. A source without weights costs only a few checks of its column list.
 
+mod sampling;
 #[cfg(test)]
 mod tests;
 
 use super::query::LeafQuery;
 use super::scan;
 use common_model::span::weight;
-use common_plan::contract::QueryError;
+use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::Column;
 use common_plan::query::QueryShape;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::rows::{LoadedColumn, LoadedValues, RowSet, RowSource};
 
-/// Partitions the rows to be counted by their weight. No returned set is empty.
+/// Each distinct weight costs a pass over the columns of a source, and adaptive samplers produce hundreds. Beyond this
+/// many, weights are split into powers of two, of which there are at most 20.
+pub(super) const MAX_DISTINCT_WEIGHTS: usize = 16;
+
+/// The number of spans that a row represents, by cause.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub(super) struct RowWeight {
+    pub(super) downsampling: u32,
+    pub(super) sampling: u32,
+}
+
+impl Default for RowWeight {
+    fn default() -> Self {
+        Self::ONE
+    }
+}
+
+impl RowWeight {
+    pub(super) const ONE: Self = Self {
+        downsampling: 1,
+        sampling: 1,
+    };
+
+    pub(super) fn total(self) -> u32 {
+        weight::combine(self.downsampling, self.sampling)
+    }
+
+    /// Flags the result of a query that has counted a row of this weight as an estimate.
+    pub(super) fn flag(self, context: &QueryContext) {
+        context.downsampled().set_if(self.downsampling > 1);
+        context.sampled().set_if(self.sampling > 1);
+    }
+
+    /// Returns the larger weight for each cause. The result sets the flags of both.
+    pub(super) fn max_by_cause(self, other: Self) -> Self {
+        Self {
+            downsampling: self.downsampling.max(other.downsampling),
+            sampling: self.sampling.max(other.sampling),
+        }
+    }
+}
+
+/// Distributes items to parts, each of which has a factor. The factors of the parts that hold an item add up to its
+/// weight. They are the weights themselves if there are at most `max_distinct`, and powers of two otherwise.
+pub(super) fn split_by_factor<T: Copy, P>(
+    items: &[(T, RowWeight)],
+    max_distinct: usize,
+    new_part: impl Fn() -> P,
+    insert: impl Fn(&mut P, T),
+) -> BTreeMap<u32, P> {
+    let runs = || {
+        let runs = items.chunk_by(|a, b| a.1 == b.1);
+        runs.filter_map(|run| Some((run.first()?.1.total(), run)))
+    };
+    let mut distinct = Vec::new();
+    let has_too_many = runs().any(|(weight, _)| {
+        if !distinct.contains(&weight) {
+            distinct.push(weight);
+        }
+        distinct.len() > max_distinct
+    });
+    let mut parts = BTreeMap::new();
+    for (mut remaining, run) in runs() {
+        while remaining > 0 {
+            let factor = if has_too_many {
+                1 << remaining.ilog2()
+            } else {
+                remaining
+            };
+            let part = parts.entry(factor).or_insert_with(&new_part);
+            run.iter().for_each(|(item, _)| insert(part, *item));
+            remaining -= factor;
+        }
+    }
+    parts
+}
+
+/// Splits the rows to be counted into sets, each with the factor by which to scale its result. No set is empty. If there
+/// are more than `max_distinct` weights, a row [may be in several sets](split_by_factor).
 pub(super) fn split_by_weight(
     query: &LeafQuery,
     source: &mut dyn RowSource,
     mut rows: RowSet,
+    max_distinct: usize,
 ) -> Result<Vec<(u32, RowSet)>, StorageError> {
     if rows.is_empty() {
         return Ok(Vec::new());
     }
-    let mut parts: BTreeMap<u32, RowSet> = BTreeMap::new();
-    for (row, weight) in weighted_rows(source, &rows)? {
-        parts
-            .entry(weight)
-            .or_insert_with(|| RowSet::empty(rows.row_count()))
-            .insert(row);
-    }
-    query.context.downsampled().set_if(!parts.is_empty());
+    let weighted = weighted_rows(query, source, &rows)?;
+    let weights = weighted.iter().map(|(_, weight)| *weight);
+    weights
+        .fold(RowWeight::ONE, RowWeight::max_by_cause)
+        .flag(&query.context);
+    let row_count = rows.row_count();
+    let mut parts = split_by_factor(&weighted, max_distinct, || RowSet::empty(row_count), RowSet::insert);
     parts.values().for_each(|part| rows.subtract(part));
-    let unweighted = (!rows.is_empty()).then_some((1, rows));
-    Ok(unweighted.into_iter().chain(parts).collect())
+    if let Some(odd_weights) = parts.remove(&1) {
+        rows.union(&odd_weights);
+    }
+    let counted_once = (!rows.is_empty()).then_some((1, rows));
+    Ok(counted_once.into_iter().chain(parts).collect())
 }
 
 /// Like `split_by_weight`, for grouping. Groups [within one trace](common_plan::query::AggregateQuery::groups_by_trace)
@@ -49,7 +132,7 @@ pub(super) fn split_for_grouping(
     if is_by_trace(&query.plan.shape) && !rows.is_empty() {
         Ok(vec![(1, rows)])
     } else {
-        split_by_weight(query, source, rows)
+        split_by_weight(query, source, rows, MAX_DISTINCT_WEIGHTS)
     }
 }
 
@@ -74,8 +157,64 @@ pub(super) fn flag_downsampled_range(query: &LeafQuery) {
     query.context.downsampled().set_if(is_estimate);
 }
 
-/// Returns those of `selected` that have a weight above 1, in ascending order, each with its weight.
-pub(super) fn weighted_rows(source: &mut dyn RowSource, selected: &RowSet) -> Result<Vec<(u32, u32)>, StorageError> {
+/// See [`QueryContext::set_extrapolates`].
+fn extrapolates(query: &LeafQuery) -> bool {
+    query.context.extrapolates() && !matches!(query.plan.shape, QueryShape::SpanGroups(_))
+}
+
+/// False if the query counts each of its tenant's rows in `source` once.
+pub(super) fn may_have_weights(query: &LeafQuery, source: &mut dyn RowSource) -> Result<bool, StorageError> {
+    if source.has_weights() {
+        return Ok(true);
+    }
+    if !extrapolates(query) {
+        return Ok(false);
+    }
+    let rows = RowSet::from_range(source.row_count(), source.tenant_rows(query.tenant()));
+    Ok(!sampling::adjusted_counts(source, &rows)?.is_empty())
+}
+
+/// Returns those of `selected` whose weight is not [`RowWeight::ONE`], in ascending order, each with its weight. The
+/// rows must belong to the query's tenant. Sampling weights are 1 unless the query extrapolates.
+pub(super) fn weighted_rows(
+    query: &LeafQuery,
+    source: &mut dyn RowSource,
+    selected: &RowSet,
+) -> Result<Vec<(u32, RowWeight)>, StorageError> {
+    let mut weighted = Vec::new();
+    for (row, downsampling) in downsampled_rows(source, selected)? {
+        weighted.push((
+            row,
+            RowWeight {
+                downsampling,
+                ..RowWeight::ONE
+            },
+        ));
+    }
+    if !extrapolates(query) {
+        return Ok(weighted);
+    }
+    for (row, sampling) in sampling::sampled_rows(source, query.tenant(), selected)? {
+        weighted.push((
+            row,
+            RowWeight {
+                sampling,
+                ..RowWeight::ONE
+            },
+        ));
+    }
+    weighted.sort_by_key(|(row, _)| *row);
+    weighted.dedup_by(|(row, weight), (kept_row, kept)| {
+        if row == kept_row {
+            *kept = kept.max_by_cause(*weight);
+        }
+        row == kept_row
+    });
+    Ok(weighted)
+}
+
+/// Returns those of `selected` to which downsampling gave a weight above 1, in ascending order, each with that weight.
+fn downsampled_rows(source: &mut dyn RowSource, selected: &RowSet) -> Result<Vec<(u32, u32)>, StorageError> {
     if !source.has_weights() {
         return Ok(Vec::new());
     }
@@ -93,7 +232,8 @@ pub(super) fn weighted_rows(source: &mut dyn RowSource, selected: &RowSet) -> Re
     Ok(weighted.filter(|(_, weight)| *weight > 1).collect())
 }
 
-/// Fails if the requesting node does not support weights and would receive weighted spans to count.
+/// Fails if the requesting node does not support weights and would receive weighted spans to count. Such a node
+/// never extrapolates, so only the weights of downsampling matter.
 pub(super) fn check_client_supports_weights(query: &Arc<LeafQuery>) -> Result<(), StorageError> {
     if !query.context.are_weights_forbidden() || !may_be_counted(&query.plan.shape) {
         return Ok(());
@@ -104,7 +244,7 @@ pub(super) fn check_client_supports_weights(query: &Arc<LeafQuery>) -> Result<()
             && let Some(matching) = query
                 .filter
                 .select(source, query.tenant(), &[query.start_time_bound()])?
-            && !weighted_rows(source, &matching)?.is_empty()
+            && !downsampled_rows(source, &matching)?.is_empty()
         {
             return Err(QueryError::Invalid(WEIGHTS_UNSUPPORTED_MESSAGE.to_owned()).into());
         }

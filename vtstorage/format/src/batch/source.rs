@@ -342,6 +342,7 @@ impl BatchRows<'_> {
                 level: AttrLevel::Span,
                 key,
             } => self.span_attr(key, selection),
+            Column::Attr { level, key } if !self.origins_may_have(*level, key) => Ok(None),
             Column::Attr { level, key } => {
                 self.origin_column(*level, selection, |origin| lookup::find_path(&origin.attributes, key))
             }
@@ -349,6 +350,21 @@ impl BatchRows<'_> {
             Column::Link { field, index } => self.link_column(field, *index, selection),
             Column::Computed(column) => load_computed(self, column, selection),
         }
+    }
+
+    /// False if no resource or scope has the key. Searching their bytes is much cheaper than parsing them, and span
+    /// metrics load several sampling attributes that are usually absent.
+    fn origins_may_have(&self, level: AttrLevel, key: &str) -> bool {
+        let origins = if level == AttrLevel::Scope {
+            &self.batch.scopes
+        } else {
+            &self.batch.resources
+        };
+        // A key with a dot may be a path through maps, which is not stored in one piece.
+        key.contains('.')
+            || origins
+                .iter()
+                .any(|origin| memchr::memmem::find(origin, key.as_bytes()).is_some())
     }
 
     fn may_have(&self, column: &Column) -> bool {

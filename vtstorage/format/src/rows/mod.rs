@@ -194,8 +194,8 @@ pub trait RowSource {
     /// Returns false only if statistics alone prove that no row has a number between `min` and `max`.
     fn may_be_within(&mut self, column: &Column, min: f64, max: f64) -> bool;
 
-    /// True if any row has a sampling [weight](common_model::span::weight). This reads no data, because weights always
-    /// have a dedicated column.
+    /// True if any row has a [weight](common_model::span::weight) from downsampling. This reads no data, because these
+    /// weights always have a dedicated column.
     fn has_weights(&self) -> bool;
 
     /// Returns the rows of a trace of `tenant`. They are contiguous in a block, but not necessarily in a head batch.

@@ -7,18 +7,17 @@ mod decimal;
 mod duration;
 mod ipv4;
 mod number;
-mod sampling;
 mod size;
 mod timestamp;
 
 pub use bucket::{BucketSize, BucketSpec, truncate_f64, truncate_i64, truncate_timestamp, truncate_u64};
+pub use common_model::span::sampling::{adjusted_count, sampling_threshold};
 pub use duration::{format_duration, parse_duration};
 pub use ipv4::{format_ipv4, parse_ipv4, parse_ipv4_cidr, parse_ipv4_mask, parse_ipv6, parse_ipv6_cidr};
 pub use number::{
     format_float, is_number_prefix, parse_canonical_int, parse_float, parse_float_exact, parse_int, parse_length,
     parse_number, parse_number_or_unit, parse_uint,
 };
-pub use sampling::{adjusted_count, sampling_threshold};
 pub use size::parse_size;
 pub use timestamp::{
     format_iso8601, format_rfc3339, format_rfc3339_seconds, parse_digits, parse_fraction, parse_iso8601, parse_rfc3339,

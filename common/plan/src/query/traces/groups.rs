@@ -6,7 +6,7 @@
 use super::evaluator::{SpanInTrace, TraceEvaluator};
 use super::table::TraceSpans;
 use super::{CompiledTraceQuery, SpanSetStage, SummariesQuery};
-use crate::contract::{DownsampledFlag, QueryError};
+use crate::contract::{EstimateFlag, QueryError};
 use crate::query::eval::{ColumnValue, CompiledExpr};
 use crate::query::scalar::BucketSpec;
 use crate::query::states::{State, StateMut};
@@ -179,7 +179,7 @@ impl CompiledSpanGroupsQuery {
         spans: &TraceSpans<'_>,
         range: TimeRange,
         groups: &mut AggregateGroups,
-        estimate_flag: &DownsampledFlag,
+        estimate_flag: &EstimateFlag,
     ) {
         let evaluator = TraceEvaluator::new(self.trace_query.columns(), spans);
         let mut selected: Vec<u32> = self
@@ -251,7 +251,7 @@ impl CompiledSpanGroupsQuery {
         trace: &Trace,
         range: TimeRange,
         groups: &mut AggregateGroups,
-        estimate_flag: &DownsampledFlag,
+        estimate_flag: &EstimateFlag,
     ) {
         let Ok(()) = self.trace_query.build_table(&trace.spans).for_each_trace(|_, spans| {
             self.add(&spans, range, groups, estimate_flag);

@@ -139,7 +139,7 @@ impl MessageLinkResolver {
                 Ok(())
             })
             .await?;
-            senders.add_calls(groups, self.context.downsampled());
+            senders.add_calls(groups, &self.context);
         }
         Ok(())
     }

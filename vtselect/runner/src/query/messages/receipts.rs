@@ -11,7 +11,7 @@
 use common_model::ids::{SpanId, TraceId};
 use common_model::span::{Span, SpanKind, StatusCode};
 use common_model::time::UnixNanos;
-use common_plan::contract::{DownsampledFlag, QueryContext, QueryError};
+use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::graph::{
     CallMeasurement, CallSide, ConnectionType, ServiceGraphQuery, message_links, message_wait_nanos,
 };
@@ -33,7 +33,8 @@ struct MessageEndpoint {
     start: UnixNanos,
     duration: i64,
     failed: bool,
-    weight: u64,
+    downsampling_weight: u32,
+    sampling_weight: u32,
     service: EncodedKeyPart,
     /// Values of the query's additional group keys for this side of the call.
     keys: Vec<EncodedKeyPart>,
@@ -54,7 +55,8 @@ impl MessageEndpoint {
             start: span.start,
             duration: i64::try_from(span.duration_nanos()).unwrap_or(i64::MAX),
             failed: span.status_code == StatusCode::ERROR,
-            weight: span.weight().into(),
+            downsampling_weight: span.weight(),
+            sampling_weight: span.sampling_weight(),
             service: part(&GroupKey {
                 column: Column::service(),
                 bucket: None,
@@ -67,6 +69,13 @@ impl MessageEndpoint {
     /// processing span over the receiving span, and a finished span over its unfinished version.
     fn rank(&self) -> (UnixNanos, SpanKind, SpanId, i64, bool) {
         (self.start, self.kind, self.id, self.duration, self.failed)
+    }
+
+    /// Like [`QueryContext::weigh`], for the span of this endpoint.
+    fn weigh(&self, context: &QueryContext) -> u64 {
+        context
+            .apply_weights(self.downsampling_weight, self.sampling_weight)
+            .into()
     }
 
     fn memory_bytes(&self) -> usize {
@@ -213,7 +222,7 @@ impl<'r> MessageSenders<'r> {
     }
 
     /// Adds a call for each receipt whose sender was found.
-    pub(super) fn add_calls(&self, groups: &mut AggregateGroups, downsampled: &DownsampledFlag) {
+    pub(super) fn add_calls(&self, groups: &mut AggregateGroups, context: &QueryContext) {
         let initial_states = self.query.new_states();
         let mut key = Vec::new();
         for receipt in self.receipts {
@@ -231,12 +240,12 @@ impl<'r> MessageSenders<'r> {
                 has_server_span: true,
             };
             let group = groups.get_or_insert(&key, &initial_states);
+            // A message between two traces is seen only if both were kept.
             let weight = if receipt.is_within_trace() {
-                consumer.weight
+                consumer.weigh(context)
             } else {
-                consumer.weight * sender.weight
+                consumer.weigh(context) * sender.weigh(context)
             };
-            downsampled.set_if(weight > 1);
             self.query
                 .add_call(groups, group, call, receipt.weight.saturating_mul(weight));
         }

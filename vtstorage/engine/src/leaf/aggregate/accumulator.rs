@@ -141,10 +141,6 @@ impl GroupAccumulator {
         &self.groups
     }
 
-    pub(super) fn groups_mut(&mut self) -> &mut AggregateGroups {
-        &mut self.groups
-    }
-
     /// Returns the groups and the number of bytes reserved for them.
     pub(super) fn into_groups(self) -> (AggregateGroups, usize) {
         (self.groups, self.reserved_bytes)

@@ -132,7 +132,10 @@ fn count_sources<C: FieldCounter>(
             return Ok(ControlFlow::Continue(()));
         };
         reader.record_scanned(query);
-        for (weight, rows) in weights::split_by_weight(query, reader.source(), matching)? {
+        // Counters outlive a source, so their number needs a limit across sources too.
+        let max_distinct = (weights::MAX_DISTINCT_WEIGHTS * query.pool.threads()).saturating_sub(idle.lock().len());
+        let max_distinct = max_distinct.min(weights::MAX_DISTINCT_WEIGHTS);
+        for (weight, rows) in weights::split_by_weight(query, reader.source(), matching, max_distinct)? {
             let is_usable = |(counter_weight, counts): &mut (u32, C)| *counter_weight == weight && !counts.is_full();
             let reused = idle.lock().extract_if(.., is_usable).next();
             let mut counts = reused.map_or_else(|| new_counter(&prepared), |(_, counts)| counts);

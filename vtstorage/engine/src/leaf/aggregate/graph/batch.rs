@@ -264,7 +264,7 @@ impl JoinBatch {
         }
         // A block without rows in the extent also returns `None`. The calls are then not cached, which is harmless.
         let loaded = graph.query.read_block(block, |rows| {
-            loaded.add_block(rows, block.epoch(), &fragments, source.matching.as_ref())?;
+            loaded.add_block(&graph.query, rows, block.epoch(), &fragments, source.matching.as_ref())?;
             Ok(Some(loaded))
         })?;
         self.is_complete.fetch_and(loaded.is_some(), Ordering::Relaxed);

@@ -3,6 +3,7 @@
 
 use super::partners::PartnerGraph;
 use crate::leaf::query::LeafQuery;
+use crate::leaf::weights::RowWeight;
 use common_plan::query::AggregateGroups;
 use common_plan::query::graph::ServiceGraphQuery;
 use std::hash::Hash;
@@ -42,14 +43,14 @@ fn digest(value: impl Hash) -> u128 {
 
 /// Builds the cache keys for the calls of one query.
 pub(super) struct CallCacheKeys {
-    /// A hash of the filter and the functions in their wire format. Unlike their debug output, the wire format
-    /// distinguishes all conditions.
+    /// A hash of the filter, the functions and whether the query extrapolates, in their wire format. Unlike their debug
+    /// output, the wire format distinguishes all conditions.
     plan_hash: u128,
 }
 
 impl CallCacheKeys {
     pub(super) fn new(query: &LeafQuery, graph_query: &ServiceGraphQuery) -> Result<Self, StorageError> {
-        let encoded = postcard::to_stdvec(&(&query.plan.filter, graph_query))
+        let encoded = postcard::to_stdvec(&(&query.plan.filter, graph_query, query.context.extrapolates()))
             .map_err(|error| StorageError::corrupt("question", error.to_string()))?;
         Ok(Self {
             plan_hash: xxh3_128(&encoded),
@@ -80,9 +81,17 @@ impl CallCacheKeys {
     }
 }
 
-pub(super) fn store_calls(block: &StoredBlock, key: u128, groups: &AggregateGroups) {
+/// The calls of a block.
+pub(super) struct CachedCalls {
+    pub(super) groups: AggregateGroups,
+    /// Lets a cache hit flag the result as an estimate.
+    pub(super) max_weight: RowWeight,
+}
+
+pub(super) fn store_calls(block: &StoredBlock, key: u128, groups: &AggregateGroups, max_weight: RowWeight) {
     let bytes = groups.memory_bytes();
     if bytes <= MAX_CACHED_BYTES {
-        block.cache(key, Arc::new(groups.clone()), bytes);
+        let groups = groups.clone();
+        block.cache(key, Arc::new(CachedCalls { groups, max_weight }), bytes);
     }
 }

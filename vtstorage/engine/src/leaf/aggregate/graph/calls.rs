@@ -1,15 +1,18 @@
 //! Groups calls by key and adds them to the aggregate states of their groups.
 
+use super::SourceCalls;
 use super::spans::{GraphSpanList, SpanCallStats};
 use super::values::{MISSING_CODE, UNKNOWN_CALLER_CODE, ValueInterner};
 use crate::leaf::aggregate::accumulator::GroupAccumulator;
 use crate::leaf::aggregate::grouping::RowGrouping;
+use crate::leaf::weights::{self, MAX_DISTINCT_WEIGHTS, RowWeight};
 use common_plan::query::KeyList;
 use common_plan::query::graph::{
     CallFunction, CallMeasurement, CallSide, ConnectionType, PairedCall, ServiceGraphQuery, message_wait_nanos,
 };
 use common_plan::query::states::StateMut;
 use hashbrown::HashMap;
+use vtstorage_disk::error::StorageError;
 
 /// Collects the calls between a set of spans.
 pub(super) struct CallCollector<'s> {
@@ -20,12 +23,13 @@ pub(super) struct CallCollector<'s> {
     groups: HashMap<Box<[u32]>, u32>,
     keys: KeyList,
     calls: Vec<GroupedCall>,
-    /// The calls that have a sampling weight above 1, with their weights.
-    weighted: Vec<(GroupedCall, u32)>,
+    /// The calls that have a weight above 1, with their weights.
+    weighted: Vec<(GroupedCall, RowWeight)>,
     /// Scratch buffer for the current key.
     key_buffer: Vec<u32>,
 }
 
+#[derive(Clone, Copy)]
 struct GroupedCall {
     group: u32,
     measurement: CallMeasurement,
@@ -94,9 +98,10 @@ impl<'s> CallCollector<'s> {
                 has_server_span: server_stats.is_some(),
             },
         };
-        match call_stats.weight {
-            None => self.calls.push(grouped),
-            Some(weight) => self.weighted.push((grouped, weight.get())),
+        if call_stats.weight == RowWeight::ONE {
+            self.calls.push(grouped);
+        } else {
+            self.weighted.push((grouped, call_stats.weight));
         }
     }
 
@@ -119,26 +124,23 @@ impl<'s> CallCollector<'s> {
         group
     }
 
-    /// Adds the calls to the states of their groups. Returns true if any call had a sampling weight.
-    pub(super) fn add_to(self, accumulator: &mut GroupAccumulator) -> bool {
-        let has_weights = !self.weighted.is_empty();
-        for (call, weight) in &self.weighted {
-            let group_index = accumulator.get_or_insert_group(self.keys.get(call.group as usize));
-            self.graph_query.add_call(
-                accumulator.groups_mut(),
-                group_index,
-                call.measurement,
-                u64::from(*weight),
-            );
+    /// Adds the calls to the states of their groups.
+    pub(super) fn add_to(self, target: &mut SourceCalls) -> Result<(), StorageError> {
+        let call_weights = self.weighted.iter().map(|(_, weight)| *weight);
+        target.max_weight = call_weights.fold(target.max_weight, RowWeight::max_by_cause);
+        for (factor, calls) in weights::split_by_factor(&self.weighted, MAX_DISTINCT_WEIGHTS, Vec::new, Vec::push) {
+            target.groups.add_scaled(factor, |accumulator| {
+                self.add_once(&calls, accumulator);
+                Ok(())
+            })?;
         }
-        accumulator.record_added_spans(self.weighted.len());
-        self.add_unweighted_calls(accumulator);
-        has_weights
+        self.add_once(&self.calls, &mut target.groups);
+        Ok(())
     }
 
-    fn add_unweighted_calls(self, accumulator: &mut GroupAccumulator) {
+    fn add_once(&self, calls: &[GroupedCall], accumulator: &mut GroupAccumulator) {
         let mut counts = vec![0; self.keys.len()];
-        for call in &self.calls {
+        for call in calls {
             if let Some(count) = counts.get_mut(call.group as usize) {
                 *count += 1;
             }
@@ -146,16 +148,16 @@ impl<'s> CallCollector<'s> {
         let grouping = RowGrouping {
             row_groups: None,
             counts,
-            keys: self.keys,
+            keys: self.keys.clone(),
         };
         let group_indexes = accumulator.get_or_insert_groups(&grouping);
         for (function_index, function) in self.graph_query.functions.iter().enumerate() {
             let mut states = accumulator.states(function_index, &group_indexes);
             let times = match function {
-                CallFunction::Times(side) => Some(times_by_group(&self.calls, group_indexes.len(), |call| {
+                CallFunction::Times(side) => Some(times_by_group(calls, group_indexes.len(), |call| {
                     Some(call.time(*side))
                 })),
-                CallFunction::Waits => Some(times_by_group(&self.calls, group_indexes.len(), |call| call.wait)),
+                CallFunction::Waits => Some(times_by_group(calls, group_indexes.len(), |call| call.wait)),
                 _ => None,
             };
             if let Some(times) = times {
@@ -166,18 +168,18 @@ impl<'s> CallCollector<'s> {
                 }
                 continue;
             }
-            let totals = totals_by_group(&self.calls, *function, &grouping.counts)
+            let totals = totals_by_group(calls, *function, &grouping.counts)
                 .into_iter()
                 .enumerate();
-            for ((group, total), calls) in totals.zip(&grouping.counts) {
+            for ((group, total), call_count) in totals.zip(&grouping.counts) {
                 match states.get(group) {
                     Some(StateMut::Count(count)) => count.add(total as u64),
-                    Some(StateMut::Sum(sum)) => sum.update_total(total, *calls),
+                    Some(StateMut::Sum(sum)) => sum.update_total(total, *call_count),
                     _ => {}
                 }
             }
         }
-        accumulator.record_added_spans(self.calls.len());
+        accumulator.record_added_spans(calls.len());
     }
 }
 

@@ -76,6 +76,7 @@ impl LoadedFragments {
     /// Loads fragments of a block. Only the calls of the `matching` rows are counted.
     pub(super) fn add_block(
         &mut self,
+        query: &LeafQuery,
         rows: &mut BlockRows<'_>,
         epoch: Epoch,
         fragments: &[TraceFragment],
@@ -116,7 +117,7 @@ impl LoadedFragments {
             });
         }
         let link_rows = rows.non_parent_link_rows()?;
-        self.add_columns(rows, &rows_to_load, &link_rows, epoch, matching)
+        self.add_columns(query, rows, &rows_to_load, &link_rows, epoch, matching)
     }
 
     /// Loads the spans in the heads for which `trace_number` returns a number. Their calls are counted only if the
@@ -161,6 +162,7 @@ impl LoadedFragments {
             };
             let link_rows = rows.non_parent_link_rows();
             self.add_columns(
+                query,
                 &mut rows,
                 &rows_to_load,
                 &link_rows,
@@ -175,6 +177,7 @@ impl LoadedFragments {
     /// Reads the remaining columns of the rows whose ids were just added.
     fn add_columns(
         &mut self,
+        query: &LeafQuery,
         source: &mut dyn RowSource,
         rows_to_load: &RowSet,
         link_rows: &[u32],
@@ -193,7 +196,7 @@ impl LoadedFragments {
             }
         };
         let parents: Vec<ParentRef> = self.ids.iter().skip(first).map(parent).collect();
-        self.spans.add(source, rows_to_load, &parents, link_rows)?;
+        self.spans.add(query, source, rows_to_load, &parents, link_rows)?;
         if let Some(matching) = matching {
             self.spans.mark_matching(first, rows_to_load, matching);
         }

@@ -91,9 +91,7 @@ impl FragmentJoin {
         }
         for (calls, target) in calls.into_iter().zip(self.targets.iter()) {
             maybe_yield()?;
-            let mut target = target.lock();
-            let has_weights = calls.add_to(&mut target.groups);
-            target.has_weights |= has_weights;
+            calls.add_to(&mut target.lock())?;
         }
         Ok(())
     }

@@ -43,7 +43,7 @@ pub(super) fn add_calls(
     let parent_refs = resolve_parents(&parents, rows, &traces)?;
     let mut spans = GraphSpanList::new(&graph.graph_query);
     let link_rows = rows.non_parent_link_rows()?;
-    spans.add(rows, &rows_to_load, &parent_refs, &link_rows)?;
+    spans.add(&graph.query, rows, &rows_to_load, &parent_refs, &link_rows)?;
     shared_ids::separate_in_block(&mut spans.nodes, rows, &traces)?;
     spans.mark_matching(0, &rows_to_load, matching);
 
@@ -60,8 +60,7 @@ pub(super) fn add_calls(
         });
         first += trace.len();
     }
-    source_calls.has_weights |= calls.add_to(&mut source_calls.groups);
-    Ok(())
+    calls.add_to(source_calls)
 }
 
 /// Returns the row range of each trace that has a matching row.

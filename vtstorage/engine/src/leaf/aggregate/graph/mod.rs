@@ -35,7 +35,8 @@ use super::PageCacheAdmission;
 use super::accumulator::GroupAccumulator;
 use crate::leaf::fanout;
 use crate::leaf::query::LeafQuery;
-use cache::CallCacheKeys;
+use crate::leaf::weights::RowWeight;
+use cache::{CachedCalls, CallCacheKeys};
 use common_plan::query::AggregateGroups;
 use common_plan::query::graph::ServiceGraphQuery;
 use directory::TraceDirectory;
@@ -108,8 +109,8 @@ struct RunningGraphQuery {
 /// The calls that belong to one source.
 struct SourceCalls {
     groups: GroupAccumulator,
-    /// True if any call has a sampling weight above 1.
-    has_weights: bool,
+    /// The largest weights of any call, which determine whether the result is an estimate.
+    max_weight: RowWeight,
     /// False if a block that the calls depend on could not be read.
     is_complete: bool,
 }
@@ -123,9 +124,10 @@ impl RunningGraphQuery {
         cache_policy: CachePolicy,
     ) -> Result<Option<SourceId>, StorageError> {
         let key = self.cache_keys.key_for_block(&self.query, block, &self.partners);
-        if let Some(groups) = key.and_then(|key| block.cached::<AggregateGroups>(key)) {
+        if let Some(cached) = key.and_then(|key| block.cached::<CachedCalls>(key)) {
+            cached.max_weight.flag(&self.query.context);
             self.add_to_total(GroupAccumulator::with_groups(
-                AggregateGroups::clone(&groups),
+                cached.groups.clone(),
                 self.graph_query.new_states(),
             ))?;
             return Ok(None);
@@ -146,15 +148,12 @@ impl RunningGraphQuery {
 
     /// Adds the calls of a source to the total, and caches them if possible. `block` is `None` for the heads.
     fn finish_source(&self, block: Option<&StoredBlock>, calls: SourceCalls) -> Result<(), StorageError> {
-        self.query.context.downsampled().set_if(calls.has_weights);
-        // Weighted calls are not cached: a cache hit would not be flagged as an estimate, and a downsampled block is
-        // fast to read.
+        calls.max_weight.flag(&self.query.context);
         if calls.is_complete
-            && !calls.has_weights
             && let Some(block) = block
             && let Some(key) = self.cache_keys.key_for_block(&self.query, block, &self.partners)
         {
-            cache::store_calls(block, key, calls.groups.groups());
+            cache::store_calls(block, key, calls.groups.groups(), calls.max_weight);
         }
         self.add_to_total(calls.groups)
     }
@@ -175,7 +174,7 @@ impl RunningGraphQuery {
     fn new_source_calls(&self) -> SourceCalls {
         SourceCalls {
             groups: self.new_accumulator(),
-            has_weights: false,
+            max_weight: RowWeight::ONE,
             is_complete: true,
         }
     }

@@ -5,13 +5,13 @@ use super::{links, peers};
 use crate::leaf::aggregate::coded::CodedColumn;
 use crate::leaf::aggregate::columns::ColumnWithValues;
 use crate::leaf::aggregate::matched_rows::MatchedRows;
-use crate::leaf::weights;
+use crate::leaf::query::LeafQuery;
+use crate::leaf::weights::{self, RowWeight};
 use common_model::span::{SpanKind, StatusCode};
 use common_model::time::UnixNanos;
 use common_model::value::AttrValue;
 use common_plan::query::graph::{GraphSpan, ParentRef, ServiceGraphQuery};
 use common_plan::query::{Column, GroupKey, SpanField};
-use std::num::NonZeroU32;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::compact_ints::{OffsetInt as _, with_offsets};
 use vtstorage_format::rows::{LoadedColumn, LoadedValues, RowSet, RowSource};
@@ -23,8 +23,7 @@ pub(super) struct SpanCallStats {
     pub(super) duration: i64,
     /// Loaded only if the query requests wait times.
     pub(super) start: UnixNanos,
-    /// The sampling weight, if it is above 1.
-    pub(super) weight: Option<NonZeroU32>,
+    pub(super) weight: RowWeight,
     pub(super) failed: bool,
     /// True if the span matches the filter and the time range, so that its call is counted.
     pub(super) is_matching: bool,
@@ -75,6 +74,7 @@ impl GraphSpanList {
     /// span other than the parent.
     pub(super) fn add(
         &mut self,
+        query: &LeafQuery,
         source: &mut dyn RowSource,
         rows_to_load: &RowSet,
         parents: &[ParentRef],
@@ -111,9 +111,9 @@ impl GraphSpanList {
                 entry.start = UnixNanos(start.cast_unsigned());
             })?;
         }
-        for (row, weight) in weights::weighted_rows(source, rows_to_load)? {
+        for (row, weight) in weights::weighted_rows(query, source, rows_to_load)? {
             if let Some(entry) = matched.position(row).and_then(|position| stats.get_mut(position)) {
-                entry.weight = NonZeroU32::new(weight);
+                entry.weight = weight;
             }
         }
         for key_index in 0..self.by.len() {
