@@ -8,6 +8,8 @@ use common_plan::query::graph::CallSide;
 pub(super) const NAME_LABEL: &str = "__name__";
 /// The label that holds the upper bound of a histogram bucket.
 pub(super) const BUCKET_LABEL: &str = "le";
+/// The upper bound of the last bucket of a histogram.
+pub(super) const INFINITE_BOUND: &str = "+Inf";
 
 /// A metric that is computed from stored spans.
 #[derive(Debug, PartialEq)]
@@ -376,7 +378,7 @@ pub(super) const LEGACY_METRICS: &[SpanMetricDef] = &[
 impl DurationHistogramSpec {
     /// Returns the upper bounds of the buckets as `le` label values.
     pub(super) fn upper_bounds(&self) -> impl Iterator<Item = &'static str> + use<> {
-        self.buckets.iter().map(|(bound, _)| *bound).chain(["+Inf"])
+        self.buckets.iter().map(|(bound, _)| *bound).chain([INFINITE_BOUND])
     }
 }
 

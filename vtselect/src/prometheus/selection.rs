@@ -256,11 +256,8 @@ impl MetricSelection {
                 vec![CallFunction::Times(unit.side)]
             }
             (MetricValueKind::Buckets(unit), _) => {
-                let within = |(_, nanos): &(&str, u64)| CallFunction::Within {
-                    side: unit.side,
-                    nanos: *nanos,
-                };
-                let buckets = unit.buckets.iter().map(within);
+                let within = |(_, nanos): (&str, u64)| CallFunction::Within { side: unit.side, nanos };
+                let buckets = self.buckets(&unit).into_iter().map(within);
                 buckets.chain([CallFunction::Calls]).collect()
             }
             (MetricValueKind::Sum(unit), _) => vec![CallFunction::Time(unit.side)],
@@ -285,11 +282,11 @@ impl MetricSelection {
                 vec![function(FunctionKind::Quantile { at: vec![phi] }, vec![measured])]
             }
             (MetricValueKind::Buckets(unit), _) => {
-                let within = |(_, nanos): &(&str, u64)| AggregateFunction {
-                    condition: Some(duration_at_most(measured.clone(), *nanos)),
+                let within = |(_, nanos): (&str, u64)| AggregateFunction {
+                    condition: Some(duration_at_most(measured.clone(), nanos)),
                     ..count()
                 };
-                let buckets = unit.buckets.iter().map(within);
+                let buckets = self.buckets(&unit).into_iter().map(within);
                 buckets.chain([count()]).collect()
             }
             (MetricValueKind::Sum(_) | MetricValueKind::Total { .. }, _) => {
@@ -299,6 +296,19 @@ impl MetricSelection {
         }
     }
 
+    /// Returns the finite upper bounds of a histogram, as label values and in nanoseconds: the built-in bounds, then
+    /// those that the matchers name. Without the latter, a latency SLO at another threshold would match no series and
+    /// never alert.
+    pub(super) fn buckets(&self, histogram: &DurationHistogramSpec) -> Vec<(&str, u64)> {
+        let mut buckets: Vec<(&str, u64)> = histogram.buckets.to_vec();
+        for (label, bound) in self.matchers.iter().flatten().filter_map(named_bucket_bound) {
+            if buckets.iter().all(|(existing, _)| *existing != label) {
+                buckets.push((label, (bound * histogram.unit_nanos).round() as u64));
+            }
+        }
+        buckets
+    }
+
     /// Returns the unit and buckets if the metric is the `_sum` or `_bucket` series of a histogram.
     pub(super) fn histogram_spec(&self) -> Option<DurationHistogramSpec> {
         match self.metric.value_kind {
@@ -306,6 +316,17 @@ impl MetricSelection {
             _ => None,
         }
     }
+}
+
+/// Returns the bound that a matcher such as `le="0.3"` selects, as a label value and as a number.
+fn named_bucket_bound(matcher: &Matcher) -> Option<(&str, f64)> {
+    // Prometheus 2 and 3 format integer bounds differently, so Pyrra matches both forms: `le=~"1(\\.0)?"`.
+    let label = matcher.value.strip_suffix(r"(\.0)?").unwrap_or(&matcher.value);
+    if matcher.name != BUCKET_LABEL || !matcher.is_match(label) {
+        return None;
+    }
+    let bound: f64 = label.parse().ok()?;
+    (bound.is_finite() && bound >= 0.0).then_some((label, bound))
 }
 
 /// Returns a filter for durations of at most `nanos`. Computed durations may be fractional.

@@ -2,7 +2,7 @@
 
 use super::folding::{FrequentSpanNames, SPAN_NAME, SpanNameCounts};
 use super::label::{LabelSource, SeriesLabels, connection_labels, has_target_info, key_to_string};
-use super::metric::{BUCKET_LABEL, MetricValueKind, NAME_LABEL, SpanMetricFamily};
+use super::metric::{BUCKET_LABEL, INFINITE_BOUND, MetricValueKind, NAME_LABEL, SpanMetricFamily};
 use super::selection::{KeptLabels, PlannedSelection, SelectionWindowFunction};
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::graph::CallGroup;
@@ -252,7 +252,7 @@ impl PlannedSelection {
         &self,
         groups: &'g AggregateGroups,
         group: usize,
-    ) -> Vec<(Option<&'static str>, GroupFunctionResult<'g>)> {
+    ) -> Vec<(Option<&str>, GroupFunctionResult<'g>)> {
         let apply_scale = |computed| match (computed, self.selection.metric.value_kind) {
             (GroupFunctionResult::Sum(sum), MetricValueKind::Total { scale }) => {
                 GroupFunctionResult::Sum((sum * scale).round())
@@ -269,7 +269,10 @@ impl PlannedSelection {
             (
                 MetricValueKind::Buckets(unit),
                 SelectionWindowFunction::Instant | SelectionWindowFunction::Increase | SelectionWindowFunction::Rate,
-            ) => unit.upper_bounds().map(Some).collect(),
+            ) => {
+                let finite = self.selection.buckets(&unit).into_iter().map(|(bound, _)| bound);
+                finite.chain([INFINITE_BOUND]).map(Some).collect()
+            }
             _ => vec![None],
         };
         names.into_iter().zip(results).collect()

@@ -2,6 +2,7 @@
 mod compatibility;
 mod folding;
 mod requests;
+mod slo;
 
 use crate::{SelectConfig, http_router};
 use async_trait::async_trait;
