@@ -63,26 +63,27 @@ python_environment() {
   ln -sfn "$venv" "$cache/python/current"
 }
 
-# Extracts Prometheus and promtool from the Debian package. Installing it would start a server.
-prometheus_tools() {
-  local tools=$cache/tools scratch
-  has_prometheus && return
+# debian_tools PACKAGE BINARY...: extracts binaries from a Debian package. Installing it would start a server.
+debian_tools() {
+  local package=$1 tools=$cache/tools scratch binary
+  shift
+  has_tools "$@" && return
   if command -v apt-get >/dev/null && command -v dpkg-deb >/dev/null; then
     scratch=$(mktemp -d)
     [ "$(id -u)" != 0 ] || apt-get update -qq >&2 || true
-    if (cd "$scratch" && apt-get download -qq prometheus >/dev/null 2>&1 && dpkg-deb -x ./prometheus_*.deb tools); then
+    if (cd "$scratch" && apt-get download -qq "$package" >/dev/null 2>&1 && dpkg-deb -x ./"$package"_*.deb tools); then
       mkdir -p "$tools/usr/bin"
-      mv "$scratch"/tools/usr/bin/{prometheus,promtool} "$tools/usr/bin/"
+      for binary in "$@"; do mv "$scratch/tools/usr/bin/$binary" "$tools/usr/bin/"; done
     fi
     rm -rf "$scratch"
   fi
-  # Tests that need it report themselves as skipped.
-  has_prometheus || printf 'setup.sh: Prometheus cannot be installed: put prometheus and promtool on PATH\n' >&2
+  # Tests that need them report themselves as skipped.
+  has_tools "$@" || printf 'setup.sh: %s cannot be installed: put these on PATH: %s\n' "$package" "$*" >&2
 }
 
-has_prometheus() {
+has_tools() {
   local binary
-  for binary in prometheus promtool; do
+  for binary in "$@"; do
     command -v "$binary" >/dev/null || [ -x "$cache/tools/usr/bin/$binary" ] || return 1
   done
 }
@@ -131,7 +132,8 @@ if [ "$goal" = test ]; then
   need_component fmt rustfmt
   need_component clippy clippy
   python_environment
-  prometheus_tools
+  debian_tools prometheus prometheus promtool
+  debian_tools victoria-metrics vmalert
   seaweedfs
   browser_tests
 fi

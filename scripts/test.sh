@@ -79,7 +79,7 @@ quick_checks() {
   step 'Python lints' ruff check --no-cache --quiet .
   step 'Python formatting' ruff format --no-cache --quiet --check .
   step 'Python types' mypy --cache-dir=/dev/null
-  step 'shell lints' shellcheck -x scripts/*.sh scripts/release/*.sh tests/e2e/*.sh tests/e2e/support/*.sh
+  step 'shell lints' shellcheck -x scripts/*.sh scripts/release/*.sh deploy/slo/*.sh tests/e2e/*.sh tests/e2e/support/*.sh
   step 'dependency licenses' cargo deny --locked --log-level error check licenses bans sources
 }
 

@@ -4,6 +4,7 @@
 import json
 import pathlib
 import sys
+from collections.abc import Callable
 from typing import Any
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
@@ -349,17 +350,20 @@ def slow(by: str, over: str, share: float = 0.95) -> str:
 
 
 SERVICE, OPERATION = "service", "service, span_name"
+# vt needs no second sample for a rate, so a window can be exactly one step. Long ranges then have windows of whole minutes or hours,
+# whereas $__rate_interval adds the scrape interval to the step.
+STEP = "$__interval"
 # A line at 0 for as long as nothing fails: an empty panel would look broken.
-NONE_FAILS = f"vector(0) unless on() (sum(rate({REQUESTS}{FAILED}}}[$__rate_interval])) > 0)"
+NONE_FAILS = f"vector(0) unless on() (sum(rate({REQUESTS}{FAILED}}}[{STEP}])) > 0)"
 RED_CHARTS = [
-    ("Requests", "By service", "reqps", requests(SERVICE, "$__rate_interval"), "{{service}}"),
-    ("Requests that fail", "Their share, by service", "percentunit", failing(SERVICE, "$__rate_interval"), "{{service}}"),
-    ("Time of requests", "95th percentile, by service", "s", slow(SERVICE, "$__rate_interval"), "{{service}}"),
+    ("Requests", "By service", "reqps", requests(SERVICE, STEP), "{{service}}"),
+    ("Requests that fail", "Their share, by service", "percentunit", failing(SERVICE, STEP), "{{service}}"),
+    ("Time of requests", "95th percentile, by service", "s", slow(SERVICE, STEP), "{{service}}"),
     ("Since when operations fail", "Those with the most failed requests", "reqps",
-     f'topk(8, {requests(OPERATION, "$__rate_interval", FAILED)})', "{{service}}: {{span_name}}",
+     f"topk(8, {requests(OPERATION, STEP, FAILED)})", "{{service}}: {{span_name}}",
      NONE_FAILS, "none fails"),
     ("Since when operations are slow", "95th percentile of the slowest ones", "s",
-     f'topk(8, {slow(OPERATION, "$__rate_interval")})', "{{service}}: {{span_name}}"),
+     f"topk(8, {slow(OPERATION, STEP)})", "{{service}}: {{span_name}}"),
 ]  # fmt: skip
 RED_TABLE = [
     ("Requests", "reqps", requests(OPERATION, "$__range")),
@@ -485,11 +489,100 @@ def genai_dashboard() -> Json:
     return red_dashboard() | {"uid": "vt-genai", "title": "vt: models, tools and their cost", "panels": panels}
 
 
+# The error budgets of one service, computed from spans without recording rules. The defaults are those of deploy/slo.
+SLO_PERIOD = "30d"
+SLO_REQUESTS = 'service="$service", span_kind="SPAN_KIND_SERVER"'
+LATENCY_BOUNDS = [f"{2**exponent / 1000}" for exponent in range(1, 15)]
+
+
+def slo_rate(metric: str, window: str, more: str = "") -> str:
+    return f"sum(rate(traces_spanmetrics_{metric}{{{SLO_REQUESTS}{more}}}[{window}]))"
+
+
+def failed_ratio(window: str) -> str:
+    return f"({slo_rate('calls_total', window, FAILED)} or vector(0)) / ({slo_rate('calls_total', window)} > 0)"
+
+
+def slow_ratio(window: str) -> str:
+    fast = slo_rate("latency_bucket", window, ', le="$threshold"')
+    return f"1 - {fast} / ({slo_rate('latency_count', window)} > 0)"
+
+
+def slo_stat(number: int, x: int, y: int, title: str, description: str, expression: str, minimum: float | None = None) -> Json:
+    """A percentage, which is red below `minimum`."""
+    # The subquery moves the evaluation to the last whole minute.
+    target = {"refId": "A", "expr": f"last_over_time(({expression})[1m:1m])", "instant": True, "datasource": SPANS}
+    colors: list[Json] = [{"color": "text", "value": None}]
+    if minimum is not None:
+        colors = [{"color": "red", "value": None}, {"color": "green", "value": minimum}]
+    shown = {"unit": RATIO, "decimals": 3, "noValue": "No requests", "thresholds": {"mode": "absolute", "steps": colors}}
+    return {
+        "id": number,
+        "type": "stat",
+        "title": title,
+        "description": description,
+        "datasource": SPANS,
+        "gridPos": {"x": x, "y": y, "w": 4, "h": 4},
+        "fieldConfig": {"defaults": shown, "overrides": []},
+        "targets": [target],
+    }
+
+
+def slo_panels(first: int, y: int, name: str, good: str, bad_ratio: Callable[[str], str]) -> list[Json]:
+    """One row for the SLO whose objective is in the variable `name`."""
+
+    def burn_rate(window: str) -> str:
+        return f"({bad_ratio(window)}) / (1 - ${name} / 100)"
+
+    title = name.capitalize()
+    remaining = f"1 - {burn_rate(SLO_PERIOD)}"
+    budget_help = "Share of the error budget of the preceding 30 days that is left. Below 0, the objective is missed"
+    budget = panel(first + 2, 4, y, f"{title}: error budget over time", budget_help, RATIO, (remaining, "remaining"))
+    # An overspent budget is negative.
+    del budget["fieldConfig"]["defaults"]["min"]
+    burn_help = "At 1, the budget lasts exactly 30 days. The example rules page above 14.4 for 1 hour, or above 6 for 6 hours"
+    burn = panel(first + 3, 14, y, f"{title}: burn rate", burn_help, COUNT, (burn_rate("1h"), "1h"), (burn_rate("6h"), "6h"))
+    return [
+        slo_stat(first, 0, y, f"{title}: last 30 days", f"Share of requests that {good}", f"1 - ({bad_ratio(SLO_PERIOD)})"),
+        slo_stat(first + 1, 0, y + 4, f"{title}: error budget left", budget_help, remaining, minimum=0),
+        budget | {"gridPos": {"x": 4, "y": y, "w": 10, "h": 8}, "interval": "1h"},
+        burn | {"gridPos": {"x": 14, "y": y, "w": 10, "h": 8}, "interval": "1m"},
+    ]
+
+
+def slo_variable(name: str, label: str, kind: str, query: str, default: str) -> Json:
+    return {"name": name, "label": label, "type": kind, "query": query, "current": {"text": default, "value": default}}
+
+
+def slo_dashboard() -> Json:
+    red = red_dashboard()
+    source, services = red["templating"]["list"]
+    variables = [
+        source,
+        {key: services[key] for key in ("name", "type", "datasource", "query", "refresh")},
+        slo_variable("availability", "Availability objective (%)", "textbox", "99.9", "99.9"),
+        slo_variable("latency", "Latency objective (%)", "textbox", "99", "99"),
+        slo_variable("threshold", "Latency threshold (s)", "custom", ",".join(LATENCY_BOUNDS), "0.512"),
+    ]
+    return red | {
+        "uid": "vt-slo",
+        "title": "vt: SLOs and error budgets",
+        "refresh": "5m",
+        "time": {"from": f"now-{SLO_PERIOD}", "to": "now"},
+        "templating": {"list": variables},
+        "panels": [
+            *slo_panels(1, 0, "availability", "did not fail", failed_ratio),
+            *slo_panels(5, 8, "latency", "took at most the threshold", slow_ratio),
+        ],
+    }
+
+
 def main() -> None:
     made = {uid: dashboard(uid, title, app, rows) for uid, (title, app, rows) in DASHBOARDS.items()}
     made["vt-traces"] = traces_dashboard()
     made["vt-red"] = red_dashboard()
     made["vt-genai"] = genai_dashboard()
+    made["vt-slo"] = slo_dashboard()
     write_or_check(__file__, {HERE / f"{uid}.json": json.dumps(one, indent=1) + "\n" for uid, one in made.items()})
 
 

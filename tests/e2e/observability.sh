@@ -13,7 +13,7 @@ if ! python3 -c 'import pytest, yaml' 2>/dev/null; then
   exit 0
 fi
 if command -v promtool >/dev/null; then
-  promtool check rules "$deploy/alerts/rules.yaml"
+  promtool check rules "$deploy/alerts/rules.yaml" "$deploy"/slo/*-rules.yaml
   promtool test rules "$deploy/alerts/rules_test.yaml"
   promtool check config --syntax-only "$deploy/compose/prometheus.yaml"
 else
@@ -24,10 +24,11 @@ if command -v otelcol >/dev/null; then
 else
   skip 'otelcol validate' 'needs otelcol'
 fi
-if command -v vmalert >/dev/null; then
+# Debian 12 has a vmalert that is too old for LogsQL rules.
+if [[ $(vmalert -help 2>&1) == *vlogs* ]]; then
   vmalert -dryRun -rule="$deploy/vmalert/rules.yaml" -rule="$deploy/alerts/rules.yaml"
 else
-  skip 'vmalert -dryRun' 'needs vmalert'
+  skip 'vmalert -dryRun' 'needs a vmalert that supports LogsQL'
 fi
 python3 "$deploy/grafana/dashboards.py" --check
 

@@ -56,7 +56,7 @@ datasources:
         query: 'trace_id:"$${__trace.traceId}"'          # VictoriaLogs
         # query: '{service_name="$${__span.tags["service.name"]}"} | trace_id="$${__trace.traceId}"'   # Loki
 
-  # Rates, errors, durations and the service graph by PromQL over the spans themselves, and dashboards/vt-red.json and vt-genai.json.
+  # Rates, errors, durations and the service graph by PromQL over the spans themselves, and dashboards/vt-red.json, vt-slo.json and vt-genai.json.
   - name: Spans
     uid: spans
     type: prometheus
@@ -64,7 +64,8 @@ datasources:
     url: http://vtselect:10471/select/prometheus
     jsonData:
       httpMethod: POST
-      timeInterval: 15s
+      # The minimum step. It makes steps and $__rate_interval whole minutes, which are the cheapest for vt.
+      timeInterval: 1m
       exemplarTraceIdDestinations: [{name: traceID, datasourceUid: tempo}]
 
   - name: Metrics

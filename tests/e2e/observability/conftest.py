@@ -18,6 +18,9 @@ HOST = "127.0.78.1"
 BINARIES = pathlib.Path(os.environ["VT_BIN_DIR"])
 SERVICE = "shop"
 
+# These tests run only in `make test-long`.
+collect_ignore = [] if os.environ.get("TEST_LONG") else ["test_slo_alerts.py"]
+
 
 class Node:
     """A process with an HTTP address."""

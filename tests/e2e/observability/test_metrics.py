@@ -75,7 +75,7 @@ def test_a_missing_metric_is_detected(single):
     assert missing("sum by (nothing) (rate(vt_no_such_total[5m]))", exported(single)) == ["vt_no_such_total", "nothing"]
 
 
-@pytest.mark.parametrize("name", ["vt-single", "vt-cluster", "vt-traces"])
+@pytest.mark.parametrize("name", ["vt-single", "vt-cluster", "vt-traces", "vt-slo"])
 def test_panels_do_not_overlap(name):
     taken = set()
     for panel in dashboard(name)["panels"]:

@@ -16,10 +16,10 @@ CALLS = "sum by (status_code) (traces_spanmetrics_calls_total)"
 class Prometheus:
     """A server that scrapes nothing and accepts remote writes."""
 
-    def __init__(self, directory, port):
+    def __init__(self, directory, port, config="global: {}\n"):
         self.addr = f"{HOST}:{port}"
         self.log = directory / "prometheus.log"
-        (directory / "prometheus.yaml").write_text("global: {}\n")
+        (directory / "prometheus.yaml").write_text(config)
         self.command = [
             "prometheus",
             f"--config.file={directory}/prometheus.yaml",
