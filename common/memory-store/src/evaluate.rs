@@ -60,11 +60,11 @@ pub fn evaluate_plan(plan: &QueryPlan, spans: &[Span], context: &QueryContext) -
         },
         QueryShape::Columns => columns(&matching_weighted(plan, spans, context)?, spans),
         QueryShape::SpanGroups(query) => {
-            let grouping = CompiledSpanGroupsQuery::new(&plan.filter, query)?;
+            let grouping = CompiledSpanGroupsQuery::new(&plan.filter, query, context.extrapolates())?;
             let mut groups = query.empty_groups();
             for trace in by_trace(spans).into_values() {
                 context.check()?;
-                grouping.add_trace(&trace, plan.range, &mut groups, context.downsampled());
+                grouping.add_trace(&trace, plan.range, &mut groups, context);
             }
             let stats = scan_stats(spans);
             QueryResult::Groups { groups, stats }

@@ -95,6 +95,7 @@ const CASES: &[ContractCase] = &cases![
     calls::edges_over_batches_and_ranges,
     messages::all_apis_derive_message_calls_from_links,
     weights::counts_are_weighted_and_marked_as_estimates,
+    weights::sampling_rates_apply_only_on_request,
     weights::message_between_sampled_traces_uses_both_weights,
     pagination::pages_have_each_span_and_trace_once,
     limits::undecodable_request_is_rejected_entirely,

@@ -52,6 +52,42 @@ pub async fn counts_are_weighted_and_marked_as_estimates(harness: &StoreHarness)
     }
 }
 
+pub async fn sampling_rates_apply_only_on_request(harness: &StoreHarness) {
+    let sampled = |trace, number| Span {
+        trace_state: "ot=th:c".into(),
+        ..span(trace, number, noon())
+    };
+    harness.write(&[sampled(1, 1), span(2, 2, noon())]).await;
+    harness.write(&[sampled(3, 3)]).await;
+    let plan = QueryPlan {
+        tenant: TENANT,
+        range: TimeRange::ALL,
+        filter: SpanFilter::All,
+        shape: QueryShape::Aggregate(AggregateQuery {
+            by: Vec::new(),
+            functions: vec![AggregateFunction {
+                kind: FunctionKind::Count,
+                columns: Vec::new(),
+                condition: None,
+            }],
+        }),
+    };
+    for (extrapolates, expected) in [(false, 3), (true, 9)] {
+        let context = QueryContext::unlimited();
+        if extrapolates {
+            context.set_extrapolates();
+        }
+        let Ok(QueryResult::Groups { groups, .. }) = harness.try_query(plan.clone(), context.clone()).await else {
+            panic!("no groups")
+        };
+        let [State::Count(count)] = groups.group_states(0)[..] else {
+            panic!("no count")
+        };
+        assert_eq!((count.get(), context.sampled().is_set()), (expected, extrapolates));
+        assert!(!context.downsampled().is_set());
+    }
+}
+
 pub async fn message_between_sampled_traces_uses_both_weights(harness: &StoreHarness) {
     let sent = Span {
         kind: SpanKind::PRODUCER,

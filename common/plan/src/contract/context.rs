@@ -334,8 +334,7 @@ impl QueryContext {
     }
 
     /// Makes stores also count each span by its [sampling weight](Span::sampling_weight), wherever they apply the
-    /// weights of downsampling. [`QueryShape::SpanGroups`](crate::query::QueryShape::SpanGroups) is the exception: only
-    /// TraceQL uses it, which extrapolates by itself. Stores of earlier releases ignore this.
+    /// weights of downsampling. Stores of earlier releases ignore this.
     pub fn set_extrapolates(&self) {
         self.root().extrapolates.store(true, Ordering::Relaxed);
     }

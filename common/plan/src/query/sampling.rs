@@ -4,7 +4,7 @@
 use super::{Column, SpanField};
 use common_model::span::sampling::{
     SAMPLE_RATE_KEYS, SAMPLER_PARAM_KEY, SAMPLER_TYPE_KEY, count_from_probability, count_from_sample_rate,
-    count_from_trace_state, is_probabilistic,
+    count_from_trace_state, is_probabilistic, rounded_weight,
 };
 use common_model::value::AttrValue;
 
@@ -39,4 +39,19 @@ pub fn count_from_columns(values: &[Option<AttrValue>]) -> f64 {
         .or_else(|| probability.and_then(count_from_probability))
         .or_else(|| rates.iter().flatten().find_map(count_from_sample_rate))
         .unwrap_or(1.0)
+}
+
+/// Returns all columns that the sampling weight of a span depends on: the trace id and the [`sampling_columns`].
+pub fn weight_columns() -> Vec<Column> {
+    let trace_id = Column::Field(SpanField::TraceId);
+    std::iter::once(trace_id).chain(sampling_columns()).collect()
+}
+
+/// Returns the sampling weight of a span from its values in the [`weight_columns`], or 1 if there are none.
+pub fn row_weight(values: &[Option<AttrValue>]) -> u32 {
+    let Some((trace_id, values)) = values.split_first() else {
+        return 1;
+    };
+    let trace_id = trace_id.as_ref().and_then(|id| id.as_str()?.parse().ok());
+    rounded_weight(count_from_columns(values), &trace_id.unwrap_or_default())
 }

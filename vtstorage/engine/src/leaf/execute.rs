@@ -44,7 +44,7 @@ pub(super) fn start(query: LeafQuery) -> Result<LeafResultStream, QueryError> {
 pub(super) fn start_in_background(mut query: LeafQuery) -> Result<LeafResultStream, QueryError> {
     query.context.check()?;
     query.plan.check()?;
-    let compiled = CompiledShape::new(&query.plan)?;
+    let compiled = CompiledShape::new(&query.plan, query.context.extrapolates())?;
     let pool = query.pool.clone();
     let context = query.context.clone();
     let tenant = query.tenant();
@@ -78,7 +78,7 @@ enum CompiledShape {
 }
 
 impl CompiledShape {
-    fn new(plan: &QueryPlan) -> Result<Self, QueryError> {
+    fn new(plan: &QueryPlan, extrapolates: bool) -> Result<Self, QueryError> {
         Ok(match &plan.shape {
             QueryShape::Aggregate(query) => Self::Aggregate(PreparedAggregation::new(query)?.into()),
             QueryShape::Summaries(query) => Self::Summaries(PreparedSummaries::new(plan, query)?.into()),
@@ -89,7 +89,7 @@ impl CompiledShape {
             QueryShape::DifferencesOverTime(query, limit) => {
                 Self::Differences(PreparedDifferences::over_time(query, *limit)?.into())
             }
-            QueryShape::SpanGroups(spec) => Self::SpanGroups(PreparedSpanGroups::new(plan, spec)?.into()),
+            QueryShape::SpanGroups(spec) => Self::SpanGroups(PreparedSpanGroups::new(plan, spec, extrapolates)?.into()),
             _ => Self::Direct,
         })
     }

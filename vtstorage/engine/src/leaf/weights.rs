@@ -157,17 +157,12 @@ pub(super) fn flag_downsampled_range(query: &LeafQuery) {
     query.context.downsampled().set_if(is_estimate);
 }
 
-/// See [`QueryContext::set_extrapolates`].
-fn extrapolates(query: &LeafQuery) -> bool {
-    query.context.extrapolates() && !matches!(query.plan.shape, QueryShape::SpanGroups(_))
-}
-
 /// False if the query counts each of its tenant's rows in `source` once.
 pub(super) fn may_have_weights(query: &LeafQuery, source: &mut dyn RowSource) -> Result<bool, StorageError> {
     if source.has_weights() {
         return Ok(true);
     }
-    if !extrapolates(query) {
+    if !query.context.extrapolates() {
         return Ok(false);
     }
     let rows = RowSet::from_range(source.row_count(), source.tenant_rows(query.tenant()));
@@ -191,7 +186,7 @@ pub(super) fn weighted_rows(
             },
         ));
     }
-    if !extrapolates(query) {
+    if !query.context.extrapolates() {
         return Ok(weighted);
     }
     for (row, sampling) in sampling::sampled_rows(source, query.tenant(), selected)? {

@@ -6,8 +6,9 @@
 use super::evaluator::{SpanInTrace, TraceEvaluator};
 use super::table::TraceSpans;
 use super::{CompiledTraceQuery, SpanSetStage, SummariesQuery};
-use crate::contract::{EstimateFlag, QueryError};
+use crate::contract::{QueryContext, QueryError};
 use crate::query::eval::{ColumnValue, CompiledExpr};
+use crate::query::sampling::{row_weight, weight_columns};
 use crate::query::scalar::BucketSpec;
 use crate::query::states::{State, StateMut};
 use crate::query::{
@@ -61,6 +62,8 @@ pub struct CompiledSpanGroupsQuery {
     per_field: Vec<GroupingField>,
     /// Index of the weight column among the trace query's columns. `None` if each span counts once.
     weight_column: Option<usize>,
+    /// Indexes of the [`weight_columns`] among the trace query's columns. Empty if sampling weights do not apply.
+    sampling_columns: Vec<usize>,
 }
 
 /// A field by which spans are grouped.
@@ -101,16 +104,17 @@ impl SpanGroupsQuery {
     }
 
     pub(in crate::query) fn check(&self, filter: &SpanFilter) -> Result<(), QueryError> {
-        CompiledSpanGroupsQuery::new(filter, self).map(drop)
+        CompiledSpanGroupsQuery::new(filter, self, false).map(drop)
     }
 }
 
 impl CompiledSpanGroupsQuery {
-    /// Compiles the query. `filter` selects the initial span set of each trace.
+    /// Compiles the query. `filter` selects the initial span set of each trace. For `extrapolates`, see
+    /// [`QueryContext::set_extrapolates`].
     ///
     /// # Errors
     /// Fails for an invalid regular expression, and for functions that trace-level aggregation does not support.
-    pub fn new(filter: &SpanFilter, query: &SpanGroupsQuery) -> Result<Self, QueryError> {
+    pub fn new(filter: &SpanFilter, query: &SpanGroupsQuery, extrapolates: bool) -> Result<Self, QueryError> {
         use FunctionKind::{Count, Max, Min, Quantile, Sum};
         for function in &query.functions {
             if !matches!(function.kind, Count | Sum | Min | Max | Quantile { .. }) {
@@ -132,10 +136,17 @@ impl CompiledSpanGroupsQuery {
             .map(|field| field.column.clone().into())
             .collect();
         let weights = SpanExpr::from(Column::weight());
+        let sampling = if extrapolates && !query.groups_by_trace() {
+            weight_columns()
+        } else {
+            Vec::new()
+        };
+        let sampling_inputs: Vec<SpanExpr> = sampling.iter().cloned().map(SpanExpr::from).collect();
         let inputs: Vec<&SpanExpr> = keys
             .chain(query.functions.iter().filter_map(|f| f.input.as_ref()))
             .chain(&fields)
             .chain([&weights])
+            .chain(&sampling_inputs)
             .collect();
         let by = query.by.iter().map(|SpanGroupKey { expr, bucket }| {
             // For computed values, zero is a real value, as it is for attributes.
@@ -148,17 +159,15 @@ impl CompiledSpanGroupsQuery {
         });
         let functions = query.functions.iter();
         let trace_query = CompiledTraceQuery::new(filter, &stages)?.with_input_columns(&inputs);
-        let weights = trace_query
-            .columns()
-            .iter()
-            .position(|column| *column == Column::weight());
+        let index_of = |column: &Column| trace_query.columns().iter().position(|known| known == column);
         Ok(Self {
             per_field: query
                 .per_field
                 .iter()
                 .filter_map(|field| GroupingField::new(field, &trace_query))
                 .collect(),
-            weight_column: weights.filter(|_| !query.groups_by_trace()),
+            weight_column: index_of(&Column::weight()).filter(|_| !query.groups_by_trace()),
+            sampling_columns: sampling.iter().filter_map(index_of).collect(),
             trace_query,
             by: by.collect::<Result<_, QueryError>>()?,
             functions: functions
@@ -174,13 +183,7 @@ impl CompiledSpanGroupsQuery {
     }
 
     /// Adds the selected spans of a trace, each with its weight.
-    pub fn add(
-        &self,
-        spans: &TraceSpans<'_>,
-        range: TimeRange,
-        groups: &mut AggregateGroups,
-        estimate_flag: &EstimateFlag,
-    ) {
+    pub fn add(&self, spans: &TraceSpans<'_>, range: TimeRange, groups: &mut AggregateGroups, context: &QueryContext) {
         let evaluator = TraceEvaluator::new(self.trace_query.columns(), spans);
         let mut selected: Vec<u32> = self
             .trace_query
@@ -192,16 +195,17 @@ impl CompiledSpanGroupsQuery {
         selected.dedup();
         selected
             .retain(|span| range.contains(UnixNanos(spans.node(*span).start)) && !spans.is_excluded_from_groups(*span));
+        let mut sampling_values = Vec::new();
         let mut key_suffix = Vec::new();
         let mut key = Vec::new();
         let mut text = String::new();
         for span in selected {
             let cells = evaluator.span_columns(span);
-            let weight = weight::from_value(
-                self.weight_column
-                    .and_then(|column_index| spans.cells(column_index, span).next()),
-            );
-            estimate_flag.set_if(weight > 1);
+            let value = |column_index: usize| spans.cells(column_index, span).next();
+            sampling_values.clear();
+            sampling_values.extend(self.sampling_columns.iter().map(|index| value(*index).cloned()));
+            let downsampling = weight::from_value(self.weight_column.and_then(value));
+            let weight = context.apply_weights(downsampling, row_weight(&sampling_values));
             key_suffix.clear();
             for (expr, group_key) in &self.by {
                 match first_expr_value(expr, &cells) {
@@ -246,15 +250,9 @@ impl CompiledSpanGroupsQuery {
     }
 
     /// Like `add`, for a fully materialized trace.
-    pub fn add_trace(
-        &self,
-        trace: &Trace,
-        range: TimeRange,
-        groups: &mut AggregateGroups,
-        estimate_flag: &EstimateFlag,
-    ) {
+    pub fn add_trace(&self, trace: &Trace, range: TimeRange, groups: &mut AggregateGroups, context: &QueryContext) {
         let Ok(()) = self.trace_query.build_table(&trace.spans).for_each_trace(|_, spans| {
-            self.add(&spans, range, groups, estimate_flag);
+            self.add(&spans, range, groups, context);
             Ok::<_, Infallible>(())
         });
     }

@@ -30,16 +30,17 @@ async fn evaluate_locally(
     query: SpanGroupsQuery,
     extent: Extent,
 ) -> Result<(), QueryError> {
-    let grouping = Arc::new(CompiledSpanGroupsQuery::new(&plan.filter, &query)?);
+    let extrapolates = fanout.output.context.extrapolates();
+    let grouping = Arc::new(CompiledSpanGroupsQuery::new(&plan.filter, &query, extrapolates)?);
     let mut candidates = CandidateReader::open(fanout, plan, usize::MAX, TraceOrder::Newest, extent).await?;
     while let Some(batch) = candidates.next_batch().await? {
         let grouping = grouping.clone();
         let range = plan.range;
-        let downsampled = fanout.output.context.downsampled().clone();
+        let context = fanout.output.context.clone();
         let mut groups = query.empty_groups();
         let group = move || {
             for found in batch.traces() {
-                grouping.add_trace(&found.trace, range, &mut groups, &downsampled);
+                grouping.add_trace(&found.trace, range, &mut groups, &context);
             }
             groups
         };

@@ -31,8 +31,12 @@ pub(in crate::leaf) struct PreparedSpanGroups {
 
 impl PreparedSpanGroups {
     /// Fails on an invalid regular expression.
-    pub(in crate::leaf) fn new(plan: &QueryPlan, query: &SpanGroupsQuery) -> Result<Self, QueryError> {
-        let grouping = CompiledSpanGroupsQuery::new(&plan.filter, query)?;
+    pub(in crate::leaf) fn new(
+        plan: &QueryPlan,
+        query: &SpanGroupsQuery,
+        extrapolates: bool,
+    ) -> Result<Self, QueryError> {
+        let grouping = CompiledSpanGroupsQuery::new(&plan.filter, query, extrapolates)?;
         Ok(Self {
             trace_query: PreparedTraceQuery::new(
                 grouping.trace_query().clone(),
@@ -116,7 +120,7 @@ impl PreparedSpanGroups {
         batches::filter_map_traces(query, &self.trace_query, traces, scope, move |_, _, spans| {
             let reused = idle.lock().pop();
             let (mut groups, reserved) = reused.unwrap_or_else(|| (empty.clone(), 0));
-            grouping.add(spans, range, &mut groups, context.downsampled());
+            grouping.add(spans, range, &mut groups, &context);
             // The heap memory of the states is slow to measure, so it is counted only when the groups are merged.
             let additional = groups.shallow_bytes().saturating_sub(reserved);
             if additional > 0 {

@@ -1,17 +1,20 @@
-use crate::leaf::aggregate::tests::groups;
+use crate::leaf::aggregate::tests::{comparable, groups};
 use crate::leaf::testing::NOON;
 use crate::leaf::tests::{SpanLayout, plan, run_plan, view};
 use common_model::ids::{SpanId, TraceId};
-use common_model::span::Span;
+use common_model::span::{InstrumentationScope, Resource, Span, SpanKind};
 use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::{AttrValue, Attribute};
 use common_plan::contract::{QueryContext, QueryError};
+use common_plan::query::graph::{CallFunction, CallSide, ServiceGraphQuery};
 use common_plan::query::states::State;
+use common_plan::query::traces::{SpanFunction, SpanGroupsQuery};
 use common_plan::query::{
-    AggregateFunction, AggregateQuery, Column, FunctionKind, GroupKey, QueryShape, RowOrder, RowProjection, RowsQuery,
-    SpanField, SpanFilter, TraceOrder,
+    AggregateFunction, AggregateQuery, Column, DifferencesQuery, FunctionKind, GroupKey, QueryShape, RowOrder,
+    RowProjection, RowsQuery, SpanField, SpanFilter, TraceOrder,
 };
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 const IN_HEAD: SpanLayout = SpanLayout {
     heads: 1,
@@ -121,4 +124,118 @@ fn clients_without_weight_support_can_search_but_not_count() {
         assert!(run(&shape, later).is_ok(), "{shape:?}");
     }
     assert!(run(&QueryShape::Search { limit: 20, order }, TimeRange::ALL).is_ok());
+}
+
+/// Returns server spans that record their sampling rates in every supported way. There are more distinct weights than
+/// `MAX_DISTINCT_WEIGHTS`, and many are fractional.
+fn sampled_spans() -> Vec<Span> {
+    let sampled = |number: u64| {
+        let mut span = span(
+            number.into(),
+            number,
+            if number.is_multiple_of(3) { "get" } else { "put" },
+        );
+        span.kind = SpanKind::SERVER;
+        span.end = UnixNanos(span.start.0 + number);
+        let mut resource = vec![Attribute::new("service.name", "shop")];
+        let mut jaeger = |sampler: &str, param: AttrValue| {
+            span.attributes = vec![
+                Attribute::new("sampler.type", sampler),
+                Attribute::new("sampler.param", param),
+            ];
+        };
+        match number % 10 {
+            0 => jaeger("probabilistic", (3.0 / number as f64).into()),
+            1 => jaeger("probabilistic", "0.3".into()),
+            2 => jaeger("ratelimiting", 0.5.into()),
+            3 => span.trace_state = format!("ot=th:{:02x};rv:{number:014x}", number + 100).into(),
+            4 => span.trace_state = "ot=th:0".into(),
+            5 => span.attributes.push(Attribute::new("SampleRate", number.cast_signed())),
+            6 => span.attributes.push(Attribute::new("sampleRate", 2.5)),
+            7 => span.attributes.push(Attribute::new("SampleRate", "invalid")),
+            8 => {
+                span.scope = Arc::new(InstrumentationScope {
+                    attributes: vec![Attribute::new("SampleRate", 6i64)],
+                    ..InstrumentationScope::default()
+                });
+            }
+            _ => {}
+        }
+        if number.is_multiple_of(4) {
+            resource.push(Attribute::new("SampleRate", "7"));
+        }
+        span.resource = Arc::new(Resource {
+            attributes: resource,
+            ..Resource::default()
+        });
+        if number.is_multiple_of(7) {
+            span.set_weight(3);
+        }
+        span
+    };
+    (1..=150).map(sampled).collect()
+}
+
+#[test]
+fn sampling_weights_match_the_reference() {
+    let shapes = [
+        count_by(&[]),
+        count_by(&[SpanField::Name]),
+        count_by(&[SpanField::TraceId]),
+        QueryShape::Differences(DifferencesQuery::new(SpanFilter::text_equals(
+            Column::Field(SpanField::Name),
+            "get",
+        ))),
+        QueryShape::ServiceGraph(ServiceGraphQuery {
+            by: Vec::new(),
+            functions: vec![CallFunction::Calls, CallFunction::Time(CallSide::Server)],
+        }),
+        QueryShape::SpanGroups(SpanGroupsQuery {
+            stages: Vec::new(),
+            by: Vec::new(),
+            functions: vec![SpanFunction {
+                kind: FunctionKind::Count,
+                input: None,
+            }],
+            per_field: Vec::new(),
+        }),
+    ];
+    let in_blocks = |blocks, max_columns| SpanLayout {
+        heads: 0,
+        blocks,
+        max_columns,
+        ..IN_HEAD
+    };
+    let downsampled = sampled_spans();
+    // Without the weights of downsampling, counts could otherwise be taken from block headers.
+    let only_sampled = downsampled.iter().filter(|span| span.weight() == 1).cloned().collect();
+    for spans in [downsampled, only_sampled] {
+        for layout in [IN_HEAD, in_blocks(1, 1_024), in_blocks(3, 1)] {
+            let view = view(&spans, layout);
+            // The third run finds the calls of both modes in the cache.
+            for extrapolates in [true, false, true] {
+                let new_context = || {
+                    let context = QueryContext::unlimited();
+                    if extrapolates {
+                        context.set_extrapolates();
+                    }
+                    context
+                };
+                for shape in &shapes {
+                    let plan = plan(shape.clone(), SpanFilter::All, TimeRange::ALL);
+                    let contexts = [new_context(), new_context()];
+                    let expected = common_memory_store::evaluate_plan(&plan, &spans, &contexts[0]).unwrap();
+                    let found = run_plan(&plan, &view, contexts[1].clone()).unwrap();
+                    assert_eq!(
+                        comparable(groups(found)),
+                        comparable(groups(expected)),
+                        "{extrapolates} {shape:?}"
+                    );
+                    let [expected, found] =
+                        contexts.map(|context| (context.downsampled().is_set(), context.sampled().is_set()));
+                    assert_eq!(found, expected, "{extrapolates} {shape:?}");
+                }
+            }
+        }
+    }
 }
