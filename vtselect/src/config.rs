@@ -26,6 +26,11 @@ pub struct SelectConfig {
     #[arg(long = "search.maxSpanNames", default_value_t = 1_000)]
     pub search_max_span_names: usize,
 
+    /// Count each stored span once in span metrics, the service graph, anomaly detection and the web UI. By default, a span that
+    /// records its sampling rate counts as the number of spans that it represents
+    #[arg(long = "search.ignoreSampling")]
+    pub search_ignore_sampling: bool,
+
     /// Maximum duration of a query. A query that runs longer is cancelled and fails with status 503
     #[arg(long = "search.maxQueryDuration", default_value = "30s", value_parser = Period::parse_seconds)]
     pub search_max_query_duration: Period,
@@ -129,6 +134,7 @@ impl SelectConfig {
             max_memory_per_query: self.search_max_memory_per_query.as_usize(),
             non_query_memory: self.non_query_memory,
             max_links: self.search_max_links,
+            ignores_sampling: self.search_ignore_sampling,
             allow_partial: self.search_allow_partial_response,
             gigabyte_price: self.usage_gigabyte_price,
         }
@@ -167,6 +173,7 @@ impl Default for SelectConfig {
             search_max_traces: 10_000,
             search_max_links: 200_000,
             search_max_span_names: 1_000,
+            search_ignore_sampling: false,
             search_max_query_duration: Period::from_secs(30),
             search_max_concurrent_requests: 0,
             search_max_queue_duration: Period::from_secs(10),

@@ -6,11 +6,12 @@ use super::correlations::find_correlations;
 use super::detector::{AnomalyCandidate, AnomalyDetector, affected_quantile, required_evidence_for};
 use super::operation_scan::scan_operations;
 use super::queue_waits::{late_consumer_filter, read_queue_waits};
-use super::reader::{AnalysisReader, between, failed, field_function, id_filter};
+use super::reader::{AnalysisReader, between, field_function, id_filter};
 use super::root_cause::{ExampleTraces, find_root_causes};
 use super::subgroups::read_subgroup_series;
 use super::time_series::OperationSeries;
 use super::time_steps::TimeSteps;
+use super::weights::OperationWeights;
 use super::{AnomalyFinding, AnomalySymptom};
 use common_model::ids::TraceId;
 use common_model::span::SpanKind;
@@ -20,6 +21,7 @@ use common_plan::query::states::State;
 use common_plan::query::{AggregateFunction, FunctionKind, SpanField, SpanFilter, TraceOrder};
 use common_plan::schedule::maybe_yield;
 use std::collections::BTreeSet;
+use std::rc::Rc;
 
 /// Maximum number of candidates of one check that are followed up. Those with the highest impact are kept.
 const MAX_CANDIDATES_PER_CHECK: usize = 40;
@@ -81,7 +83,7 @@ pub fn detect_anomalies(
         candidates: Vec::new(),
         traces_to_load: BTreeSet::new(),
         omitted: 0,
-        weights: [1.0; 2],
+        weights: Rc::default(),
     };
     let mut all_series = search.scan(TimeSteps::recent(report_range))?;
     search.detect_confirmed(&all_series, &PER_SPAN_SYMPTOMS, 1)?;
@@ -135,16 +137,14 @@ struct AnomalySearch<'a> {
     traces_to_load: BTreeSet<TraceId>,
     /// Number of candidates that were not followed up
     omitted: usize,
-    /// [`AnomalyDetector::weights`] for the time range of the last scan
-    weights: [f64; 2],
+    /// The weights in the time range of the last scan
+    weights: Rc<OperationWeights>,
 }
 
 impl AnomalySearch<'_> {
     fn scan(&mut self, steps: TimeSteps) -> Result<Vec<OperationSeries>, QueryError> {
         let all_series = scan_operations(self.reader, steps, &SpanFilter::All)?;
-        self.weights = self
-            .reader
-            .mean_weights(steps.full_range(), &SpanFilter::All, &failed())?;
+        self.weights = OperationWeights::read(self.reader, steps.full_range(), steps, &SpanFilter::All)?.into();
         Ok(all_series)
     }
 
@@ -178,11 +178,12 @@ impl AnomalySearch<'_> {
         let Some(since) = self.strongest_onset() else {
             return Ok(());
         };
+        let weights = self.weights.clone();
         let detector = AnomalyDetector {
             required_evidence: (all_series.len().max(10) as f64 / COINCIDENT_FALSE_ALARM_RATE).ln(),
             report_from: self.report_range.start,
             fixed_onset: Some(since),
-            weights: self.weights,
+            weights: &weights,
         };
         self.run_detector(detector, all_series, symptoms)
     }
@@ -199,18 +200,19 @@ impl AnomalySearch<'_> {
             .iter()
             .map(|series| series.threshold_powers().len() + 1)
             .sum();
+        let weights = self.weights.clone();
         let detector = AnomalyDetector {
             required_evidence: required_evidence_for(test_count.saturating_mul(selection_factor)),
             report_from: self.report_range.start,
             fixed_onset: None,
-            weights: self.weights,
+            weights: &weights,
         };
         self.run_detector(detector, all_series, symptoms)
     }
 
     fn run_detector(
         &mut self,
-        detector: AnomalyDetector,
+        detector: AnomalyDetector<'_>,
         all_series: &[OperationSeries],
         symptoms: &[AnomalySymptom],
     ) -> Result<(), QueryError> {

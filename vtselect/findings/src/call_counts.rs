@@ -111,7 +111,8 @@ fn growth_evidence(
 
 impl CallsByParent {
     pub(super) fn read(reader: &AnalysisReader<'_>, series: &OperationSeries) -> Result<Self, QueryError> {
-        let (sample_filter, weight) = trace_sampling_filter(series.span_count(), MAX_CALLS_PER_OPERATION);
+        let mean_weight = reader.mean_weight(series.steps.full_range(), series.operation.filter())?;
+        let (sample_filter, weight) = trace_sampling_filter(series.span_count() / mean_weight, MAX_CALLS_PER_OPERATION);
         let by = [SpanField::TraceId, SpanField::ParentSpanId].map(|field| group_by(Column::Field(field)));
         let functions = vec![count(None), field_function(FunctionKind::Min, SpanField::Start)];
         let filter = series.operation.filter().and(sample_filter.clone());
@@ -130,7 +131,7 @@ impl CallsByParent {
             HistogramCell::uniform(series.steps.index_of(parent.start), *calls, 1.0)
         };
         let calls_per_parent = OperationSeries {
-            weight,
+            weight: weight * mean_weight,
             ..OperationSeries::new(
                 series.operation.clone(),
                 series.steps,

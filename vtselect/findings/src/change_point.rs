@@ -149,7 +149,7 @@ impl ProportionChange {
         (is_sufficient_baseline(earlier) && change.added_fraction() > 0.0).then_some(change)
     }
 
-    /// Adjusts the dispersion for downsampled data, given the mean weights of hits and of other spans. The baseline
+    /// Adjusts the dispersion for sampled data, given the mean weights of hits and of other spans. The baseline
     /// steps do not always reveal the extra variance, because their sample may contain no hit at all.
     pub(super) fn with_sample_weights(mut self, [hit_weight, other_weight]: [f64; 2]) -> Self {
         // The smaller of the two groups determines how certain the odds are.

@@ -4,6 +4,7 @@
 use super::change_point::{Proportion, ProportionChange, find_changes};
 use super::reader::{ExampleSpan, failed, longer_than};
 use super::time_series::{OperationSeries, bucket_power};
+use super::weights::OperationWeights;
 use super::{AnomalyFinding, AnomalySymptom, FieldValuePair, SpanOperation};
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::SpanFilter;
@@ -38,14 +39,13 @@ pub(super) fn required_evidence_for(series_count: usize) -> f64 {
 
 /// Parameters for detecting an anomaly in a time series.
 #[derive(Clone, Copy)]
-pub(super) struct AnomalyDetector {
+pub(super) struct AnomalyDetector<'a> {
     pub(super) required_evidence: f64,
     /// Anomalies that ended before this time are not reported
     pub(super) report_from: UnixNanos,
     /// If set, only a change with this onset is tested
     pub(super) fixed_onset: Option<UnixNanos>,
-    /// [Mean weights](super::AnalysisReader::mean_weight) of failed spans and of all other spans
-    pub(super) weights: [f64; 2],
+    pub(super) weights: &'a OperationWeights,
 }
 
 /// A detected anomaly, before root cause analysis decides whether it is reported.
@@ -67,7 +67,7 @@ pub(super) struct AnomalyCandidate {
     pub(super) caller: Option<SpanOperation>,
 }
 
-impl AnomalyDetector {
+impl AnomalyDetector<'_> {
     /// Returns the change with the most evidence, or an earlier one with about as much. Ongoing changes take precedence
     /// over ended ones.
     pub(super) fn detect(
@@ -113,16 +113,20 @@ impl AnomalyDetector {
             )),
             None => find_changes(&series).collect(),
         };
-        let weights = match symptom {
-            AnomalySymptom::Failing => self.weights,
-            AnomalySymptom::Slower | AnomalySymptom::Waiting => [self.weights[1]; 2],
-            // Parent spans are counted per trace, once each, so weights do not apply.
-            AnomalySymptom::Repeated => [1.0; 2],
+        let with_weights = |change: ProportionChange| {
+            // The sampling rate may have changed, and the side with the smaller sample limits the certainty.
+            let means = |range| self.weights.means(&operation_series.operation, range);
+            let [failed, others] = means(TimeRange::ALL);
+            let [failed_during, others_during] = means(operation_series.steps.range(&change.steps));
+            let others = others.max(others_during);
+            change.with_sample_weights(match symptom {
+                AnomalySymptom::Failing => [failed.max(failed_during), others],
+                AnomalySymptom::Slower | AnomalySymptom::Waiting => [others; 2],
+                // Parent spans are counted per trace, once each, so weights do not apply.
+                AnomalySymptom::Repeated => [1.0; 2],
+            })
         };
-        found
-            .into_iter()
-            .map(|change| change.with_sample_weights(weights))
-            .collect()
+        found.into_iter().map(with_weights).collect()
     }
 
     fn evaluate_change(

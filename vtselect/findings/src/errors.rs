@@ -8,6 +8,7 @@ use super::reader::{
     id_filter,
 };
 use super::time_steps::{NANOS_PER_MINUTE, TimeSteps, preceding_range};
+use super::weights::OperationWeights;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
 use common_plan::query::{
@@ -146,7 +147,8 @@ impl ErrorSummaryQuery {
                 )
             })
             .collect();
-        let weight = reader.mean_weight(self.range, failed())?;
+        let whole_range = TimeSteps::new(self.range, self.range.end.0);
+        let weights = OperationWeights::read(reader, self.range, whole_range, &failed())?;
         for error_group in error_groups.values_mut() {
             let first_starts = first_starts
                 .get(&error_group.operation)
@@ -160,6 +162,7 @@ impl ErrorSummaryQuery {
                 .0
                 .saturating_sub(error_group.first.0)
                 .max(NANOS_PER_MINUTE) as f64;
+            let [weight, _] = weights.means(&error_group.operation, TimeRange::ALL);
             let stored_spans = error_group.spans as f64 / weight;
             error_group.is_new = stored_spans > 2.0
                 && (stored_spans - 1.0) * (1.0 + nanos_before_error / nanos_since_error).ln()

@@ -1,6 +1,7 @@
 //! The data that is reported for an anomaly.
 
 use super::{ExampleSpan, Proportion, SpanOperation};
+use common_model::span::sampling::{SAMPLE_RATE_KEYS, SAMPLER_PARAM_KEY, SAMPLER_TYPE_KEY};
 use common_model::span::weight::WEIGHT_KEY;
 use common_model::time::UnixNanos;
 use common_model::value::AttrValue;
@@ -86,9 +87,13 @@ impl FieldValuePair {
 }
 
 /// Attributes that are set as a result of a failure: they describe how something failed, not why. This includes the
-/// weight, which reveals whether downsampling kept the span because it failed.
-const EFFECT_ATTRIBUTES: [&str; 9] = [
+/// weight and the sampling rate, which reveal whether the span was kept because it failed.
+const EFFECT_ATTRIBUTES: [&str; 13] = [
     WEIGHT_KEY,
+    SAMPLE_RATE_KEYS[0],
+    SAMPLE_RATE_KEYS[1],
+    SAMPLER_PARAM_KEY,
+    SAMPLER_TYPE_KEY,
     "error",
     "error.type",
     "http.request.resend_count",

@@ -126,7 +126,7 @@ mod tests {
             };
             let reader = AnalysisReader {
                 execute: &execute,
-                downsampled: context.downsampled(),
+                context: &context,
                 tenant: TenantId::default(),
                 filter: SpanFilter::All,
             };

@@ -17,7 +17,7 @@
 //! callers, and `correlations` finds attribute values that explain them.
 //!
 //! *Evidence* is a log-likelihood ratio, as described in `change_point`. The *weight* of a span is the number of spans
-//! that it represents after downsampling.
+//! that it represents after sampling and downsampling.
 
 mod anomalies;
 mod call_counts;
@@ -52,6 +52,7 @@ pub mod trace;
 mod trace_comparison;
 mod trace_sample;
 mod versions;
+mod weights;
 
 pub use anomalies::{AnomalyReport, DetectionDepth, detect_anomalies};
 pub use change_point::Proportion;

@@ -1,28 +1,29 @@
 //! Storage queries for the analyses, restricted to the spans of one tenant that match a filter.
 
 use common_model::ids::{SpanId, TenantId, TraceId};
-use common_model::span::{Span, StatusCode, weight};
+use common_model::span::{Span, StatusCode};
 use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::AttrValue;
-use common_plan::contract::{EstimateFlag, QueryError};
+use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::states::StateList;
 use common_plan::query::traces::SummariesQuery;
 use common_plan::query::{
-    AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKey, GroupKeyValue, Predicate,
-    QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanField, SpanFilter,
-    TextMatch, TraceOrder,
+    AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKey, Predicate, QueryPlan,
+    QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanField, SpanFilter, TextMatch,
+    TraceOrder,
 };
 use std::sync::Arc;
 use vtselect_runner::query::trailing_zero_bits_regex;
 
 use super::SpanOperation;
+use super::weights::{MeanWeight, WeightKeys};
 
 /// Reads the spans under analysis. Its methods block, so they must run on the query thread pool.
 pub struct AnalysisReader<'a> {
     /// Executes a plan and returns its complete result
     pub execute: &'a dyn Fn(QueryPlan) -> Result<QueryResult, QueryError>,
-    /// Set once any result so far has come from downsampled data
-    pub downsampled: &'a EstimateFlag,
+    /// The context of those plans, which records whether any result so far has counted weighted spans
+    pub context: &'a QueryContext,
     pub tenant: TenantId,
     pub filter: SpanFilter,
 }
@@ -88,28 +89,22 @@ impl AnalysisReader<'_> {
         self.query_groups(range, filter, QueryShape::Aggregate(AggregateQuery { by, functions }))
     }
 
-    /// Returns the mean weight of the matching spans, which is the factor by which downsampling inflates the variance
+    /// Returns the mean weight of the matching spans, which is the factor by which sampling inflates the variance
     /// of their count. Evidence uses the count divided by this weight, because a span that represents twenty is still
     /// one observation. Must be called after counting.
     ///
     /// # Errors
     /// Returns an error if a storage query fails.
     pub fn mean_weight(&self, range: TimeRange, filter: SpanFilter) -> Result<f64, QueryError> {
-        if !self.downsampled.is_set() {
+        let Some(keys) = WeightKeys::for_reader(self) else {
             return Ok(1.0);
-        }
-        let groups = self.aggregate(range, filter, vec![group_by(Column::weight())], vec![count(None)])?;
-        let mut weights = 0.0;
-        let mut spans = 0.0;
+        };
+        let groups = self.aggregate(range, filter, keys.0.clone(), vec![count(None)])?;
+        let mut mean = MeanWeight::default();
         for group in 0..groups.len() {
-            let weight = match groups.key(group).next() {
-                Some(GroupKeyValue::Int(value)) => weight::from_int(value),
-                _ => 1,
-            };
-            weights += f64::from(weight) * group_number(&groups, 0, group);
-            spans += group_number(&groups, 0, group);
+            mean.add(keys.read(&mut groups.key(group)), group_number(&groups, 0, group));
         }
-        Ok(if spans > 0.0 { weights / spans } else { 1.0 })
+        Ok(mean.get())
     }
 
     /// Returns the [`Self::mean_weight`] of the selected spans in `population`, and that of the other spans.

@@ -18,11 +18,14 @@ use tokio::runtime::Handle;
 use vtselect_findings::AnalysisReader;
 use vtselect_findings::trace::TraceReader;
 use vtselect_runner::http::UrlParams;
-use vtselect_runner::query::{QueryRequest, QueryRunner, QuerySession};
+use vtselect_runner::query::{QueryRequest, QueryRunner, QuerySession, ResultKind};
 use vtselect_traceql::ast::TraceQlQuery;
 
 const ESTIMATED_WARNING: &str = "ESTIMATED: the time range includes downsampled data. Counts, rates and quantiles are \
      estimated from the retained traces, and most ordinary traces have been deleted.";
+
+const SAMPLED_WARNING: &str = "ESTIMATED: some spans were sampled before they were sent. Counts, rates and quantiles \
+     are estimated from their sampling rates, so there are fewer traces to look at than requests.";
 
 /// The caller, tenant and URL parameters of the HTTP request that carries a tool call.
 pub(super) struct McpRequestContext {
@@ -58,6 +61,9 @@ pub(super) async fn run(
     )
     .map_err(QueryApiError::<PlainTextFormat>::from)?;
     let session = Arc::new(runner.begin(request_context.tenant, None, request).await?);
+    if tool.result_kind == ResultKind::Numbers {
+        session.extrapolate();
+    }
     // The worker thread keeps the session alive after the client disconnects, so cancel it explicitly.
     let _cancel_guard = session.cancel_guard();
     let call = McpToolCall {
@@ -72,8 +78,13 @@ pub(super) async fn run(
     if result.is_ok() {
         session.mark_completed();
     }
-    if let (Ok(report), true) = (&mut result, session.context().downsampled().is_set()) {
-        report.prepend_warning(ESTIMATED_WARNING);
+    if let Ok(report) = &mut result {
+        if session.context().sampled().is_set() {
+            report.prepend_warning(SAMPLED_WARNING);
+        }
+        if session.context().downsampled().is_set() {
+            report.prepend_warning(ESTIMATED_WARNING);
+        }
     }
     if let Some(warning) = session.partial().warning() {
         let (Ok(report) | Err(ToolError(report))) = &mut result;
@@ -110,7 +121,7 @@ impl McpToolCall {
     ) -> Result<T, QueryError> {
         analyze(&AnalysisReader {
             execute: &|plan| self.block_on(self.session.execute(plan)),
-            downsampled: self.session.context().downsampled(),
+            context: self.session.context(),
             tenant: self.tenant,
             filter: filter.clone(),
         })

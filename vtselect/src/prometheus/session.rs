@@ -64,8 +64,10 @@ impl PromqlSession {
         timeout: Option<Duration>,
         request: QueryRequest,
     ) -> Result<Self, PromApiError> {
+        let session = api.runner.begin(tenant, timeout, request).await?;
+        session.extrapolate();
         Ok(Self {
-            session: api.runner.begin(tenant, timeout, request).await?,
+            session,
             tenant,
             gigabyte_price: api.runner.gigabyte_price(),
             attributes: None,
@@ -93,6 +95,7 @@ impl PromqlSession {
                 partial_cause,
                 estimated,
                 downsampled: self.used_downsampled_data(),
+                sampled: self.used_sampling_rates(),
             })
         };
         let context = self.session.context();
@@ -106,6 +109,7 @@ impl PromqlSession {
             context.partial().set_with_cause(cause);
         }
         context.downsampled().set_if(result.downsampled);
+        context.sampled().set_if(result.sampled);
         if result.estimated {
             context.mark_estimated();
         }
@@ -274,6 +278,11 @@ impl PromqlSession {
     /// True if spans of a downsampled partition have been counted so far.
     pub(super) fn used_downsampled_data(&self) -> bool {
         self.session.context().downsampled().is_set()
+    }
+
+    /// True if spans have been counted by their sampling rate so far.
+    pub(super) fn used_sampling_rates(&self) -> bool {
+        self.session.context().sampled().is_set()
     }
 
     /// True if some values so far are estimated from a sample of the message links.

@@ -25,6 +25,8 @@ pub(super) struct SharedPlanResult {
     pub(super) estimated: bool,
     /// True if some values come from a downsampled partition.
     pub(super) downsampled: bool,
+    /// True if some spans were counted by their sampling rate.
+    pub(super) sampled: bool,
 }
 
 /// A plan that one or more requests wait for.

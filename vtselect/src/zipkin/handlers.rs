@@ -114,7 +114,7 @@ pub(super) async fn dependencies(
         filter: SpanFilter::All,
         shape: QueryShape::ServiceGraph(graph),
     };
-    let output = call.run_query(&api, plan).await?;
+    let output = api.runner.run_extrapolated(plan, call.query_request()?).await?;
     let links = match &output.result {
         QueryResult::Groups { groups, .. } => dependency_links(groups),
         _ => Vec::new(),

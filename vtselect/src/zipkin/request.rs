@@ -46,7 +46,7 @@ impl ZipkinApiCall {
         Ok(api.runner.begin(self.tenant, None, self.query_request()?).await?)
     }
 
-    fn query_request(&self) -> Result<QueryRequest, ZipkinApiError> {
+    pub(super) fn query_request(&self) -> Result<QueryRequest, ZipkinApiError> {
         Ok(QueryRequest::new(
             &self.caller,
             &self.description,

@@ -1,6 +1,6 @@
 // The Groups tab: rate, failures and durations by one or two fields. It also shows the result of a query with pipes.
 
-import { queryRows } from '../shared/api.js';
+import { queryRows, queryTraffic } from '../shared/api.js';
 import { setParams, getParam, encodeList, decodeList } from '../shared/address.js';
 import { countSparkline, durationSparkline, timeStep } from '../shared/chart.js';
 import { colorIndex } from '../shared/color.js';
@@ -60,8 +60,8 @@ async function fetchGroups(query, signal) {
   const fields = groupByFields();
   const seriesQuery = `${await listFilter(query)} | stats by (_time:${serializeDuration(step * 1e6)}, ${fields.map(quote).join(', ')}) ${SERIES_STATS} | limit 20000`;
   const [groups, seriesRows] = await Promise.all([
-    queryRows(await groupQuery(query), rangeParams(query.range), { signal }),
-    queryRows(seriesQuery, rangeParams(query.range), { signal }),
+    queryTraffic(await groupQuery(query), rangeParams(query.range), { signal }),
+    queryTraffic(seriesQuery, rangeParams(query.range), { signal }),
   ]);
   return { groups: groups.rows, courses: seriesByGroup(seriesRows.rows, fields, step, query.range), partial: groups.partial };
 }

@@ -1,6 +1,6 @@
 // Explore's query: filter, span type, time range and selection. All of it is stored in the URL.
 
-import { queryRows } from '../shared/api.js';
+import { queryRows, queryTraffic } from '../shared/api.js';
 import { getParam } from '../shared/address.js';
 import { pluralize, parseDuration, serializeDuration } from '../shared/format.js';
 import { allOf } from '../shared/logsql.js';
@@ -77,7 +77,7 @@ export function slowThreshold(query) {
   const key = JSON.stringify([query.filter, rangeParams(query.range)]);
   const cached = p95Cache.get(key);
   if (cached) return cached;
-  const found = queryRows(`${query.filter} | stats quantile(0.95, duration) p95`, rangeParams(query.range)).then(
+  const found = queryTraffic(`${query.filter} | stats quantile(0.95, duration) p95`, rangeParams(query.range)).then(
     ({ rows: [row] }) => Number(row?.p95) || 0,
   );
   found.catch(() => p95Cache.delete(key));

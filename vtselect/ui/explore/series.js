@@ -1,6 +1,6 @@
 // The time series behind the charts: counts and durations. Pure except for the server requests.
 
-import { queryRows } from '../shared/api.js';
+import { queryTraffic } from '../shared/api.js';
 import { timeStep } from '../shared/chart.js';
 import { serializeDuration } from '../shared/format.js';
 import { parseTime, rangeParams, toMs } from '../shared/time.js';
@@ -35,9 +35,13 @@ export const seriesQuery = (query) => statsQuery(query, ', histogram(duration) d
 /** Fetches the counts and the range of durations. @param {ExploreQuery} query @param {AbortSignal} signal @returns {Promise<TimeSeries>} */
 export async function fetchCounts(query, signal) {
   // Zero durations would stretch the axis, so they are excluded from the minimum. They fall into the lowest row.
-  const found = await queryRows(statsQuery(query, ', min(duration) if (duration:>0) least, max(duration) most'), rangeParams(query.range), {
-    signal,
-  });
+  const found = await queryTraffic(
+    statsQuery(query, ', min(duration) if (duration:>0) least, max(duration) most'),
+    rangeParams(query.range),
+    {
+      signal,
+    },
+  );
   const [min, max] = [found.rows.map((row) => Number(row.least) || Infinity), found.rows.map((row) => Number(row.most))];
   const none = () => new Map();
   return {
@@ -60,7 +64,7 @@ export async function fetchDurations(query, signal, counts) {
   const { low, high, size } = counts;
   if (counts.steps.every((step) => step.all === 0)) return counts;
   const shorter = rowBounds(counts).map((bucket, index) => `, count() if (duration:<${Math.ceil(bucketStart(bucket))}) d${index}`);
-  const found = await queryRows(statsQuery(query, shorter.join('')), rangeParams(query.range), { signal });
+  const found = await queryTraffic(statsQuery(query, shorter.join('')), rangeParams(query.range), { signal });
   return { ...parseSeries(query, found, (row) => countsPerRow(row, counts)), low, high, size };
 }
 

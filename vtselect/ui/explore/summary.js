@@ -1,6 +1,6 @@
 // The summary line above the charts, and the selections that need no dragging.
 
-import { queryRows } from '../shared/api.js';
+import { queryTraffic } from '../shared/api.js';
 import { setParams } from '../shared/address.js';
 import { make } from '../shared/dom.js';
 import { count, duration, rate, parseDuration, formatPercent } from '../shared/format.js';
@@ -17,7 +17,7 @@ export async function fetchSummary(query, signal) {
   const {
     rows: [row],
     partial,
-  } = await queryRows(logsql, rangeParams(query.range), { signal });
+  } = await queryTraffic(logsql, rangeParams(query.range), { signal });
   return {
     total: Number(row?.total ?? 0),
     failed: Number(row?.failed ?? 0),

@@ -1,6 +1,6 @@
 // Rate, failures and durations of requests by field, for the time range and the preceding period of the same length.
 
-import { queryRows } from '../shared/api.js';
+import { queryTraffic } from '../shared/api.js';
 import { timeStep } from '../shared/chart.js';
 import { SERIES_STATS, seriesByGroup, groupKey } from '../shared/series.js';
 import { serializeDuration } from '../shared/format.js';
@@ -34,8 +34,8 @@ export const statsQuery = (filter, field) => `${filter} | stats by (${quote(fiel
  */
 export async function fetchGroupStats(filter, field, range, signal) {
   const [now, before, steps] = await Promise.all([
-    queryRows(statsQuery(filter, field), rangeParams(range), { signal }),
-    queryRows(statsQuery(filter, field), rangeParams({ from: range.from - (range.to - range.from), to: range.from }), { signal }),
+    queryTraffic(statsQuery(filter, field), rangeParams(range), { signal }),
+    queryTraffic(statsQuery(filter, field), rangeParams({ from: range.from - (range.to - range.from), to: range.from }), { signal }),
     fetchSeries(filter, [field], range, SPARKLINE_STEPS, signal),
   ]);
   const byValue = (/** @type {Record<string, string>[]} */ found) =>
@@ -62,7 +62,7 @@ export async function fetchGroupStats(filter, field, range, signal) {
 export async function fetchSeries(filter, fields, range, count, signal) {
   const step = timeStep(toMs(range.to) - toMs(range.from), count);
   const by = [`_time:${serializeDuration(step * 1e6)}`, ...fields.map(quote)].join(', ');
-  const found = await queryRows(`${filter} | stats by (${by}) ${SERIES_STATS}`, rangeParams(range), { signal });
+  const found = await queryTraffic(`${filter} | stats by (${by}) ${SERIES_STATS}`, rangeParams(range), { signal });
   return { courses: seriesByGroup(found.rows, fields, step, range), step, partial: found.partial };
 }
 

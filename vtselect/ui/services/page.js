@@ -1,7 +1,7 @@
 // The Services page: each service compared with the previous period, or one service with its versions, operations, errors and neighbors.
 
 import { getParam, pageUrl, onUrlChange } from '../shared/address.js';
-import { queryRows } from '../shared/api.js';
+import { queryTraffic } from '../shared/api.js';
 import { colorIndex } from '../shared/color.js';
 import { setChildren, make } from '../shared/dom.js';
 import { bindKeys } from '../shared/keys.js';
@@ -103,7 +103,7 @@ async function fetchServices(signal) {
   const [{ measured, step, partial }, marks, allRows] = await Promise.all([
     fetchGroupStats(REQUEST_FILTER, SERVICE, timeRange, signal),
     fetchMarks(REQUEST_FILTER, timeRange, signal),
-    queryRows(`* | stats by ("${SERVICE}") count() spans`, rangeParams(timeRange), { signal }),
+    queryTraffic(`* | stats by ("${SERVICE}") count() spans`, rangeParams(timeRange), { signal }),
   ]);
   const services = measured.map((entry) => {
     const serviceMarks = marks.filter(({ service }) => service === entry.value);

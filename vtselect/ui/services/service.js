@@ -1,7 +1,7 @@
 // One service: its time series, versions, operations, errors, callers and callees.
 
 import { pageUrl } from '../shared/address.js';
-import { queryRows } from '../shared/api.js';
+import { queryTraffic } from '../shared/api.js';
 import { colorIndex } from '../shared/color.js';
 import { setChildren, make } from '../shared/dom.js';
 import { count, duration } from '../shared/format.js';
@@ -141,7 +141,7 @@ const errorQuery = (only) =>
 /** @param {AsyncPanel} panel @param {ServiceContext} shown */
 function showErrors(panel, { only }) {
   void panel.show(
-    (requestSignal) => queryRows(errorQuery(only), rangeParams(currentRange()), { signal: requestSignal }),
+    (requestSignal) => queryTraffic(errorQuery(only), rangeParams(currentRange()), { signal: requestSignal }),
     ({ rows: found }, body) => {
       if (found.length === 0) return setChildren(body, make('p', { class: 'none' }, 'No errors.'));
       const titles = [['Failed', 'n first'], 'Operation', 'Last message', 'Last seen'];

@@ -175,6 +175,14 @@ export async function queryRows(query, params, options) {
   return { rows: found, partial: isPartial(response), estimated: isEstimate(response) };
 }
 
+/**
+ * Like `queryRows`, for totals and charts of traffic: a sampled span counts as the number of spans that it represents.
+ * @param {string} query
+ * @param {Params} [params]
+ * @param {RequestOptions} [options]
+ */
+export const queryTraffic = (query, params, options) => queryRows(query, { ...params, extrapolate: 1 }, options);
+
 /** @param {Response} response @returns {AsyncGenerator<any, void, void>} */
 async function* readLines(response) {
   if (!response.body) return;

@@ -51,14 +51,14 @@ export function toSentence(text) {
   );
 }
 
-/** A banner that is shown while the page has numbers from downsampled partitions. */
+/** A banner that is shown while the page has numbers from sampled spans or downsampled partitions. */
 export function estimatesNote() {
   const note = make('p', { class: 'note estimates', role: 'status' });
   note.hidden = true;
   onEstimates((isAny) => {
     note.hidden = !isAny;
     note.textContent = isAny
-      ? 'Numbers are estimated: this time range includes downsampled data. Lists show only the retained traces.'
+      ? 'Numbers are estimated: this time range includes sampled or downsampled spans. Lists show only the stored traces.'
       : '';
   });
   return note;

@@ -28,7 +28,12 @@ async fn write_example_spans(store: &impl SpanSink) {
 
 async fn check_all_examples(store: Arc<dyn SpanSource>) {
     let pool = Arc::new(QueryThreadPool::new("test", 2).expect("threads"));
-    let router = vtselect::http_router(&SelectConfig::default(), store, pool, None);
+    // One span is sampled, for the `extrapolate` hint. The PromQL examples are easier to follow if it counts once.
+    let config = SelectConfig {
+        search_ignore_sampling: true,
+        ..SelectConfig::default()
+    };
+    let router = vtselect::http_router(&config, store, pool, None);
     let mut failures = Vec::new();
     for language in LANGUAGES {
         for entry in examples::entries(&examples::read(language)) {

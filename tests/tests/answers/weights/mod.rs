@@ -2,6 +2,7 @@
 //! the response is marked as an estimate.
 
 mod long;
+mod sampling;
 
 use crate::open_engine;
 use axum::Router;
@@ -121,6 +122,10 @@ fn suite_store(engine: &Arc<Engine>) -> StoreUnderTest {
 
 /// Writes the spans and returns a query router. Two thirds of the spans are flushed to blocks, if the store has blocks.
 async fn router(store: StoreUnderTest, spans: &[Span]) -> Router {
+    configured_router(&SelectConfig::default(), store, spans).await
+}
+
+async fn configured_router(config: &SelectConfig, store: StoreUnderTest, spans: &[Span]) -> Router {
     let fixture = StoreHarness::new(store, FlushMode::Head);
     for (number, part) in spans.chunks(spans.len().div_ceil(3)).enumerate() {
         for request in part.chunks(5_000) {
@@ -131,7 +136,7 @@ async fn router(store: StoreUnderTest, spans: &[Span]) -> Router {
         }
     }
     let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
-    http_router(&SelectConfig::default(), fixture.store.source.clone(), pool, None)
+    http_router(config, fixture.store.source.clone(), pool, None)
 }
 
 /// Returns the JSON lines of a response, and whether it is marked as an estimate.

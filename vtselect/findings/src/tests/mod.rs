@@ -2,6 +2,7 @@
 
 mod downsampled;
 mod incidents;
+mod sampled;
 
 use super::reader::longer_than;
 use super::testing::simulation::{
@@ -22,9 +23,10 @@ use std::time::Duration;
 
 fn with_reader<T>(spans: &[Span], find: impl FnOnce(&AnalysisReader<'_>) -> Result<T, QueryError>) -> T {
     let context = QueryContext::new(Duration::from_secs(3600), 1 << 30);
+    context.set_extrapolates();
     let reader = AnalysisReader {
         execute: &|plan: QueryPlan| evaluate_plan(&plan, spans, &context),
-        downsampled: context.downsampled(),
+        context: &context,
         tenant: TenantId::default(),
         filter: SpanFilter::All,
     };
@@ -199,7 +201,7 @@ fn skipped_operations_and_unavailable_waits_are_reported() {
     };
     let reader = AnalysisReader {
         execute: &execute_on_old_release,
-        downsampled: context.downsampled(),
+        context: &context,
         tenant: TenantId::default(),
         filter: SpanFilter::All,
     };

@@ -1,6 +1,8 @@
 //! Converts the row results of storage to LogsQL rows of strings.
 
 use common_model::span::{Span, weight};
+use common_plan::contract::QueryContext;
+use common_plan::query::sampling::{row_weight, weight_columns};
 use common_plan::query::{Column, ColumnRows, ResultRowBatch, RowProjection, RowValues};
 
 use super::super::exec::{ArcStr, ExecError, RowBlock};
@@ -13,8 +15,10 @@ pub struct RowLayout {
     columns: Vec<Column>,
     /// Each field with its name and the index of its first column. `None` if whole spans are requested.
     fields: Option<Vec<(ArcStr, LogsqlField, usize)>>,
-    /// True if the last column holds the sampling weights, which are attached to the rows.
+    /// True if the last column holds the weights of downsampling, which are attached to the rows.
     has_weights: bool,
+    /// Index of the first of the [`weight_columns`], if sampling weights apply too. They precede the last column.
+    first_sampling_column: Option<usize>,
 }
 
 impl RowLayout {
@@ -24,6 +28,7 @@ impl RowLayout {
             columns: Vec::new(),
             fields: None,
             has_weights: false,
+            first_sampling_column: None,
         };
         let NeededFields::Fields(names) = needed else {
             return Ok(layout);
@@ -38,19 +43,25 @@ impl RowLayout {
         Ok(layout)
     }
 
-    /// Also requests the sampling weight of each row.
-    pub(super) fn add_weights(&mut self) {
+    /// Also requests the weight of each row.
+    pub(super) fn add_weights(&mut self, extrapolates: bool) {
+        if extrapolates {
+            self.first_sampling_column = Some(self.columns.len());
+            self.columns.extend(weight_columns());
+        }
         self.columns.push(Column::weight());
         self.has_weights = true;
     }
 
     /// Returns the number of spans that each row of `part` represents. Empty if all weights are 1, or if weights were
-    /// not requested.
-    pub fn weights(&self, part: &ResultRowBatch) -> Vec<u32> {
-        let weights: Vec<u32> = match part {
+    /// not requested. If sampling weights apply, also sets the estimate flags of `context`.
+    pub fn weights(&self, part: &ResultRowBatch, context: &QueryContext) -> Vec<u32> {
+        let weights: Vec<u32> = match (part, self.first_sampling_column) {
             _ if !self.has_weights => Vec::new(),
-            ResultRowBatch::Spans(spans) => spans.iter().map(Span::weight).collect(),
-            ResultRowBatch::Columns(part) => match part.columns.last() {
+            (ResultRowBatch::Spans(spans), Some(_)) => spans.iter().map(|span| context.weigh(span)).collect(),
+            (ResultRowBatch::Columns(part), Some(first)) => combined_weights(part, first, context),
+            (ResultRowBatch::Spans(spans), None) => spans.iter().map(Span::weight).collect(),
+            (ResultRowBatch::Columns(part), None) => match part.columns.last() {
                 Some(RowValues::Values(values)) => {
                     values.iter().map(|value| weight::from_value(value.as_ref())).collect()
                 }
@@ -114,6 +125,20 @@ impl RowLayout {
         }
         rows
     }
+}
+
+/// Returns the weight of each row. From `first` on, the columns are the [`weight_columns`] and the downsampling weight.
+fn combined_weights(part: &ColumnRows, first: usize, context: &QueryContext) -> Vec<u32> {
+    let Some((downsampling, sampling)) = part.columns.get(first..).and_then(<[_]>::split_last) else {
+        return Vec::new();
+    };
+    let mut values = Vec::new();
+    let weigh = |row: usize| {
+        values.clear();
+        values.extend(sampling.iter().map(|column| column.get(row)));
+        context.apply_weights(weight::from_value(downsampling.get(row).as_ref()), row_weight(&values))
+    };
+    (0..part.len).map(weigh).collect()
 }
 
 /// Resolves a field name. Fails if the field can have several values in one row.

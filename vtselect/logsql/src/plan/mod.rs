@@ -68,19 +68,29 @@ impl PlannedQuery<'_> {
         (is_column && limit > 0 && self.pipes.is_empty()).then(|| limit.saturating_mul(MAX_GROUPS_PER_VALUE))
     }
 
-    /// Extends the plan so that rows carry their sampling weights.
-    pub fn add_weights(&mut self) {
+    /// Extends the plan so that rows carry their weights: that of downsampling, and that of sampling if `extrapolates`.
+    ///
+    /// # Errors
+    /// Fails if the rows are traces that storage has grouped, whose sampling weights are unknown.
+    pub fn add_weights(&mut self, extrapolates: bool) -> Result<(), ExecError> {
         match (&mut self.source, &mut self.plan.shape) {
             (PipelineSource::Rows(layout), QueryShape::Rows(rows)) => {
-                layout.add_weights();
+                layout.add_weights(extrapolates);
                 rows.projection = layout.projection();
             }
             (PipelineSource::Stats(grouping), QueryShape::Aggregate(query)) => {
+                if extrapolates && query.groups_by_trace() {
+                    return Err(ExecError::Invalid(
+                        "extrapolate=1 does not support counting groups by trace_id: count root spans instead"
+                            .to_owned(),
+                    ));
+                }
                 grouping.add_weights();
                 query.clone_from(&grouping.query);
             }
             _ => {}
         }
+        Ok(())
     }
 
     /// True if the output is exactly the spans that storage returns, with all their fields.

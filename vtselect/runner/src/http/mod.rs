@@ -11,6 +11,6 @@ mod partial;
 
 pub use body::{read_body, track_body_memory};
 pub use cost::{add_cost_headers, track_cost};
-pub use estimated::{ESTIMATED_WARNING, add_estimated_header, track_estimated, with_estimated_header};
+pub use estimated::{ESTIMATED_WARNING, SAMPLED_WARNING, add_estimated_header, track_estimated, with_estimated_header};
 pub use params::UrlParams;
 pub use partial::{add_partial_reason, mark_partial, partial_warning, track_partial};

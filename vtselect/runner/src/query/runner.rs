@@ -31,6 +31,7 @@ pub struct QueryRunner {
     body_memory: Arc<QueryMemoryPool>,
     max_duration: Duration,
     slow_query_threshold: Duration,
+    ignores_sampling: bool,
     allow_partial: AllowPartial,
     gigabyte_price: Option<GigabytePrice>,
     quotas: Option<Arc<TenantLimiter>>,
@@ -51,6 +52,7 @@ pub struct QueryRunnerOptions {
     /// Bytes that other parts of the process may use.
     pub non_query_memory: u64,
     pub max_links: u64,
+    pub ignores_sampling: bool,
     pub allow_partial: AllowPartial,
     pub gigabyte_price: Option<GigabytePrice>,
 }
@@ -123,6 +125,7 @@ impl QueryRunner {
             memory: Arc::new(memory),
             max_duration: options.max_duration,
             slow_query_threshold: options.slow_query_threshold,
+            ignores_sampling: options.ignores_sampling,
             allow_partial: options.allow_partial,
             gigabyte_price: options.gigabyte_price,
             quotas: None,
@@ -191,6 +194,11 @@ impl QueryRunner {
         self.run_with_hint(plan, request, |_| {}).await
     }
 
+    /// Like [`Self::run`], and [counts spans by their sampling rate](QuerySession::extrapolate).
+    pub async fn run_extrapolated(&self, plan: QueryPlan, request: QueryRequest) -> Result<QueryRunOutput, QueryError> {
+        self.run_prepared(plan, request, QuerySession::extrapolate).await
+    }
+
     /// Like [`Self::run`]. `hint` tells stores what they may omit, for example with [`QueryContext::set_names_only`].
     pub async fn run_with_hint(
         &self,
@@ -198,8 +206,18 @@ impl QueryRunner {
         request: QueryRequest,
         hint: impl FnOnce(&QueryContext) + Send,
     ) -> Result<QueryRunOutput, QueryError> {
+        self.run_prepared(plan, request, |session| hint(session.context()))
+            .await
+    }
+
+    async fn run_prepared(
+        &self,
+        plan: QueryPlan,
+        request: QueryRequest,
+        prepare: impl FnOnce(&QuerySession) + Send,
+    ) -> Result<QueryRunOutput, QueryError> {
         let session = self.begin(plan.tenant, None, request).await?;
-        hint(session.context());
+        prepare(&session);
         let result = session.execute(plan).await?;
         session.mark_completed();
         Ok(QueryRunOutput {
@@ -260,6 +278,7 @@ impl QueryRunner {
                     .register(tenant, caller, Box::new(move || text.clone()), &context),
             ),
             context,
+            ignores_sampling: self.ignores_sampling,
             slow_query_threshold: self.slow_query_threshold,
             prices: self.prices(),
             downsampling_client: self.downsampling_client.get().cloned(),
@@ -388,6 +407,7 @@ mod tests {
         max_memory_per_query: 512 << 20,
         non_query_memory: 0,
         max_links: 200_000,
+        ignores_sampling: false,
         allow_partial: AllowPartial::Traces,
         gigabyte_price: None,
     };

@@ -26,6 +26,7 @@ pub struct QuerySession {
     pub(super) tenant: TenantId,
     pub(super) hides_scan_stats: bool,
     pub(super) context: QueryContext,
+    pub(super) ignores_sampling: bool,
     pub(super) running: Arc<RunningQueryGuard>,
     /// The query is logged if it takes longer than this. Zero disables the log.
     pub(super) slow_query_threshold: Duration,
@@ -72,6 +73,14 @@ fn redact_scan_stats(mut result: QueryResult, hides_scan_stats: bool) -> QueryRe
 }
 
 impl QuerySession {
+    /// Makes all later plans count spans by the sampling rate that their senders recorded, unless
+    /// `--search.ignoreSampling` is set.
+    pub fn extrapolate(&self) {
+        if !self.ignores_sampling {
+            self.context.set_extrapolates();
+        }
+    }
+
     /// True if results are returned without their [`ScanStats`]. Tenants share blocks, so the fact that a filter did
     /// not skip a block would reveal to a restricted user that another tenant has the value.
     pub fn hides_scan_stats(&self) -> bool {

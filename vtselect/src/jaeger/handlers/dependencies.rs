@@ -71,7 +71,7 @@ pub(crate) async fn find_dependencies(
         filter: SpanFilter::All,
         shape: QueryShape::ServiceGraph(graph),
     };
-    let output = call.run_query(api, plan).await?;
+    let output = api.runner.run_extrapolated(plan, call.query_request()?).await?;
     let edges = match &output.result {
         QueryResult::Groups { groups, .. } => service_edges(groups),
         _ => DependencyCallCounts::new(),

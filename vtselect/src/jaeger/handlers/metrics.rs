@@ -92,6 +92,7 @@ async fn query_metric(
         }),
     };
     let session = call.begin_session(api).await?;
+    session.extrapolate();
     let chart = MonitorChart {
         windows,
         metric,

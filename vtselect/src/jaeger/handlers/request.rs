@@ -50,7 +50,7 @@ impl JaegerApiCall {
         Ok(api.runner.begin(self.tenant()?, None, self.query_request()?).await?)
     }
 
-    fn query_request(&self) -> Result<QueryRequest, JaegerApiError> {
+    pub(super) fn query_request(&self) -> Result<QueryRequest, JaegerApiError> {
         Ok(QueryRequest::new(
             &self.caller,
             &self.description,

@@ -104,6 +104,7 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlAp
         }
     };
     api.execute_json(&request, None, move |engine, query| {
+        engine.session().extrapolate();
         let mut edges = match query_edges(engine, query, ServiceGraphQuery::details()) {
             // Storage nodes of an earlier release support neither wait times nor addresses. A query that is invalid for
             // another reason fails again.

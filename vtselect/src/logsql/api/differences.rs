@@ -122,6 +122,7 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlAp
     };
     let few = request.args.is_enabled("few");
     api.execute_json(&request, None, move |engine, query| {
+        engine.session().extrapolate();
         let base_plan = engine.plan_for_shape(query, QueryShape::Columns)?;
         let comparison = SpanSetComparison {
             tenant: base_plan.tenant,

@@ -36,6 +36,9 @@ impl LogsqlApi {
             .runner
             .begin(request.args.tenant, request.timeout, request.query_request()?)
             .await?;
+        if request.args.is_enabled("extrapolate") {
+            session.extrapolate();
+        }
         let guard = session.cancel_guard();
         let context = LogsqlRequestContext {
             tenant: request.args.tenant,

@@ -54,6 +54,7 @@ async fn respond<A: Send + 'static, R: Serialize + 'static>(
         let endpoint_args = parse_args(&request.args)?;
         let now = UnixNanos(request.args.now.max(0).cast_unsigned());
         let work = move |engine: &LogsqlEngine, query: &LogsqlQuery| {
+            engine.session().extrapolate();
             let base_plan = engine.plan_for_shape(query, QueryShape::Columns)?;
             let range = bounded_range(base_plan.range, now);
             with_reader(engine, base_plan, |reader| {
@@ -100,7 +101,7 @@ pub(super) fn with_reader<T>(
                 .map(|(result, _)| result)
                 .map_err(to_query_error)
         },
-        downsampled: engine.limits().downsampled(),
+        context: engine.limits(),
         tenant: base_plan.tenant,
         filter: base_plan.filter,
     })

@@ -124,7 +124,7 @@ impl LogsqlEngine {
             self.limits().set_counts_rows();
         }
         if planned.counts_rows() || matches!(consumer, RowConsumer::OuterPipes) {
-            planned.add_weights();
+            planned.add_weights(self.limits().extrapolates())?;
         }
         let mut pipeline = LogsqlPipeline::new(planned.pipes, &context)?;
         let input = PipelineInput {
@@ -263,7 +263,11 @@ impl PipelineInput<'_> {
     fn push_through(&self, pipeline: &mut LogsqlPipeline, out: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
         let plan = self.planned.plan.clone();
         let mut push = |rows: RowBlock| {
-            self.context.query.downsampled().set_if(rows.has_weight_above_one());
+            // With extrapolation, a weight has two possible causes, and `RowLayout::weights` flags the right one.
+            let query = &self.context.query;
+            query
+                .downsampled()
+                .set_if(!query.extrapolates() && rows.has_weight_above_one());
             pipeline.push(rows, out)
         };
         match &self.planned.source {
@@ -317,7 +321,7 @@ impl PipelineInput<'_> {
         let reads_genai_fields = self.planned.reads_genai_fields();
         self.for_each_row_batch(&mut |part| {
             let mut account = MemoryReservation::for_component(&self.context.query, "a block of rows");
-            let weights = layout.weights(&part);
+            let weights = layout.weights(&part, &self.context.query);
             let mut rows = match part {
                 ResultRowBatch::Spans(spans) if reads_genai_fields => {
                     let mut rows = span_rows(&spans, &mut streams);

@@ -265,6 +265,21 @@ async fn estimated_result_is_flagged_in_the_first_line() {
 }
 
 #[tokio::test]
+async fn sampled_spans_are_weighted_once() {
+    let mut spans = shop_spans();
+    spans.iter_mut().for_each(|span| span.trace_state = "ot=th:c".into());
+    let shop = McpTestClient::new(spans);
+    for query in [
+        "{ name = `load` } | count_over_time()",
+        "{ name = `load` } | count_over_time() with(extrapolate=true)",
+        "{ name = `POST /order` } > { } | count_over_time()",
+    ] {
+        let text = shop.call_ok("measure", json!({"traceql": query})).await;
+        assert_contains_all(&text, &["ESTIMATED: some spans were sampled", "480"]);
+    }
+}
+
+#[tokio::test]
 async fn partial_result_is_flagged_in_the_first_line() {
     let shop = McpTestClient::with_source(
         Arc::new(PartialSpanSource(FixedSpanSource(shop_spans()))),

@@ -13,7 +13,7 @@ use axum::response::Response;
 use common_model::time::UnixNanos;
 use std::sync::Arc;
 use std::time::Duration;
-use vtselect_runner::http::ESTIMATED_WARNING;
+use vtselect_runner::http::{ESTIMATED_WARNING, SAMPLED_WARNING};
 
 /// How far a selector without a range looks back, unless `lookback_delta` overrides it. The nodes of a service graph
 /// are queried with such selectors.
@@ -108,6 +108,7 @@ async fn run_query(
     let warnings = warning
         .into_iter()
         .chain(session.used_downsampled_data().then_some(ESTIMATED_WARNING))
+        .chain(session.used_sampling_rates().then_some(SAMPLED_WARNING))
         .map(str::to_owned)
         .chain(session.folding_warning());
     Ok((value, warnings.collect(), session.finish()))

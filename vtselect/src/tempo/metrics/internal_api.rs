@@ -40,6 +40,8 @@ pub(crate) async fn query_series(
     intervals: MetricsIntervals,
     max_series: usize,
 ) -> Result<MetricsSeriesSet, QueryApiError<PlainTextFormat>> {
+    // If storage applies the sampling weights, the hint must not apply them again.
+    let is_weighted = session.context().extrapolates();
     let tempo_session = TempoSession::new(session, OtherTenants::default());
     let run_query = async {
         let query = links::resolve_links(&tempo_session, tenant, intervals.range(), query).await?;
@@ -54,7 +56,7 @@ pub(crate) async fn query_series(
             max_series,
             max_exemplars: 0,
             max_attributes: max_attributes_from_hints(&query.hints)?,
-            extrapolates: is_hint_enabled(&query.hints, "extrapolate")?,
+            extrapolates: is_hint_enabled(&query.hints, "extrapolate")? && !is_weighted,
         };
         let build_response = |result: MetricsQueryResult| {
             Ok(MetricsSeriesSet {

@@ -1,0 +1,171 @@
+//! Reads how many spans each stored span represents. Statistical tests need this, because a span that represents twenty
+//! is still one observation. Sampling rates differ between operations and change over time, so one mean for all spans
+//! would hide incidents in unsampled operations and invent them in heavily sampled ones.
+
+use super::SpanOperation;
+use super::reader::{AnalysisReader, count, failed, group_by, group_number};
+use super::time_steps::TimeSteps;
+use common_model::span::weight::{self, MAX_WEIGHT};
+use common_model::time::{TimeRange, UnixNanos};
+use common_model::value::AttrValue;
+use common_plan::contract::QueryError;
+use common_plan::query::sampling::{count_from_columns, sampling_columns};
+use common_plan::query::scalar::{BucketSize, BucketSpec, adjusted_count};
+use common_plan::query::{Column, GroupKey, GroupKeyValue, SpanFilter};
+use common_plan::schedule::maybe_yield;
+use hashbrown::HashMap;
+
+/// The group keys from which the weight of a group's spans follows.
+pub(super) struct WeightKeys(pub(super) Vec<GroupKey>);
+
+impl WeightKeys {
+    /// Returns `None` if all spans that `reader` has counted so far have weight 1.
+    pub(super) fn for_reader(reader: &AnalysisReader<'_>) -> Option<Self> {
+        let mut keys = vec![group_by(Column::weight())];
+        if !reader.context.sampled().is_set() {
+            return reader.context.downsampled().is_set().then_some(Self(keys));
+        }
+        keys.extend(sampling_columns().into_iter().map(group_by));
+        // Trace states may hold a random value per trace, so they are reduced to their threshold.
+        if let Some(trace_state) = keys.get_mut(1) {
+            trace_state.bucket = Some(BucketSpec {
+                size: BucketSize::Sampling,
+                offset: 0.0,
+            });
+        }
+        Some(Self(keys))
+    }
+
+    /// Consumes the parts of a group's key that belong to these keys, and returns the weight.
+    pub(super) fn read<'k>(&self, key: &mut impl Iterator<Item = GroupKeyValue<'k>>) -> f64 {
+        let values: Vec<Option<AttrValue>> = key.take(self.0.len()).map(to_attribute_value).collect();
+        let Some((downsampling, sampling)) = values.split_first() else {
+            return 1.0;
+        };
+        let sampling = match sampling.first() {
+            Some(Some(AttrValue::Int(threshold))) => adjusted_count(threshold.cast_unsigned()),
+            _ => count_from_columns(sampling),
+        };
+        (f64::from(weight::from_value(downsampling.as_ref())) * sampling).min(MAX_WEIGHT.into())
+    }
+}
+
+fn to_attribute_value(value: GroupKeyValue<'_>) -> Option<AttrValue> {
+    match value {
+        GroupKeyValue::Text(text) => Some(text.into()),
+        GroupKeyValue::Int(number) => Some(number.into()),
+        GroupKeyValue::Double(number) => Some(number.into()),
+        _ => None,
+    }
+}
+
+/// The mean weight over all represented spans. It is the factor by which sampling inflates the variance of their count.
+#[derive(Clone, Copy, Default)]
+pub(super) struct MeanWeight {
+    spans: f64,
+    weights: f64,
+}
+
+impl MeanWeight {
+    /// Adds `spans` represented spans whose stored spans have this weight.
+    pub(super) fn add(&mut self, weight: f64, spans: f64) {
+        self.spans += spans;
+        self.weights += weight * spans;
+    }
+
+    pub(super) fn get(self) -> f64 {
+        if self.spans > 0.0 {
+            self.weights / self.spans
+        } else {
+            1.0
+        }
+    }
+}
+
+/// The spans of one time step that have the same weight.
+#[derive(Clone, Copy)]
+struct WeightCell {
+    step_start: UnixNanos,
+    weight: f64,
+    failed: f64,
+    others: f64,
+}
+
+/// The weights of spans by operation and time step.
+#[derive(Default)]
+pub(super) struct OperationWeights {
+    /// Each cell is listed under its operation, and under the same operation without a name.
+    cells: HashMap<SpanOperation, Vec<WeightCell>>,
+}
+
+impl OperationWeights {
+    /// Reads the weights of the spans in `range` that match `filter`. Must be called after counting them.
+    pub(super) fn read(
+        reader: &AnalysisReader<'_>,
+        range: TimeRange,
+        steps: TimeSteps,
+        filter: &SpanFilter,
+    ) -> Result<Self, QueryError> {
+        let mut weights = Self::default();
+        let Some(weight_keys) = WeightKeys::for_reader(reader) else {
+            return Ok(weights);
+        };
+        let mut by = vec![steps.group_key()];
+        by.extend(weight_keys.0.iter().cloned().chain(SpanOperation::group_keys()));
+        let aggregate = |by| reader.aggregate(range, filter.clone(), by, vec![count(None), count(Some(failed()))]);
+        let groups = match aggregate(by.clone()) {
+            // Span names that contain ids produce too many groups, so retry without the name.
+            Err(QueryError::OverBudget { .. }) => {
+                by.pop();
+                aggregate(by)
+            }
+            groups => groups,
+        }?;
+        for group in 0..groups.len() {
+            if group % 1024 == 0 {
+                maybe_yield()?;
+            }
+            let mut key = groups.key(group);
+            let [all, failed] = [0, 1].map(|function| group_number(&groups, function, group));
+            let cell = WeightCell {
+                step_start: steps.start(steps.index_of_key(key.next())),
+                weight: weight_keys.read(&mut key),
+                failed,
+                others: all - failed,
+            };
+            let operation = SpanOperation::from_group_key(&mut key);
+            if operation.name.is_some() {
+                weights.cells.entry(without_name(&operation)).or_default().push(cell);
+            }
+            weights.cells.entry(operation).or_default().push(cell);
+        }
+        Ok(weights)
+    }
+
+    /// Returns the [mean weights](MeanWeight) of an operation's failed spans and of its other spans, in the steps that
+    /// start within `range`.
+    pub(super) fn means(&self, operation: &SpanOperation, range: TimeRange) -> [f64; 2] {
+        let cells = self
+            .cells
+            .get(operation)
+            .or_else(|| self.cells.get(&without_name(operation)));
+        let mut failed = MeanWeight::default();
+        let mut others = MeanWeight::default();
+        for cell in cells
+            .into_iter()
+            .flatten()
+            .filter(|cell| range.contains(cell.step_start))
+        {
+            failed.add(cell.weight, cell.failed);
+            others.add(cell.weight, cell.others);
+        }
+        [failed.get(), others.get()]
+    }
+}
+
+fn without_name(operation: &SpanOperation) -> SpanOperation {
+    SpanOperation {
+        name: None,
+        ..operation.clone()
+    }
+}
