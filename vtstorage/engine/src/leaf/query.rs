@@ -232,9 +232,11 @@ impl LeafQuery {
         self.counters
             .blocks_considered
             .fetch_add(blocks.len() as u64, Ordering::Relaxed);
+        let min_end = self.filter.min_end();
         blocks.retain(|block| {
             let block = &block.summary;
             range.overlaps(UnixNanos(block.min_start), UnixNanos(block.max_start))
+                && block.max_start.saturating_add(block.max_duration) >= min_end
                 && block.tenants.binary_search(&tenant).is_ok()
                 && self.has_epoch(block.epoch)
         });

@@ -22,12 +22,12 @@ pub use column_reuse::ColumnReuse;
 use common_model::ids::{TenantId, TraceId};
 use common_model::value::AttrValue;
 use common_plan::contract::QueryError;
-use common_plan::query::{Predicate, SpanField, SpanFilter};
+use common_plan::query::{Column, Predicate, SpanField, SpanFilter};
 use computed::ComputedCondition;
 use cost::FilterCost;
 use eval::RowFilterEvaluator;
 use predicate::ColumnPredicate;
-use value::ValuePredicate;
+use value::{IntPredicate, ValuePredicate};
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::rows::{RowSet, RowSource};
 
@@ -77,6 +77,22 @@ impl RowFilter {
             RowFilterNode::Predicate(predicate) => predicate.traces.as_ref().map(|traces| traces.list().to_vec()),
             _ => None,
         })
+    }
+
+    /// Returns a lower bound on the start time plus the duration of the matching spans, or 0 if the filter has no
+    /// condition on the end time.
+    pub fn min_end(&self) -> u64 {
+        let bounds = self.conjuncts.iter().filter_map(|(_, node)| match node {
+            RowFilterNode::Predicate(predicate) if predicate.column == Column::Field(SpanField::End) => {
+                match predicate.value.for_ints() {
+                    // A span that ends even later may have the duration 0, because durations are signed.
+                    IntPredicate::Within(min, max) if max <= i128::from(i64::MAX) => u64::try_from(min).ok(),
+                    _ => None,
+                }
+            }
+            _ => None,
+        });
+        bounds.max().unwrap_or(0)
     }
 
     /// Returns the rows of `tenant` that match the filter and all bounds, among the rows that the source is restricted

@@ -2,9 +2,11 @@
 
 use super::*;
 use crate::leaf::testing::{NOON, TENANT, batch, blocks, filter, other_tenant_batch, spans};
+use common_model::ids::SpanId;
 use common_model::otlp::decode;
 use common_model::otlp::encode::protobuf;
 use common_model::span::Span;
+use common_model::time::UnixNanos;
 use common_plan::contract::QueryContext;
 use common_plan::query::{Column, CompareOp, eval};
 use common_plan::schedule::QueryThreadPool;
@@ -144,4 +146,27 @@ fn has_repeated_keys(span: &Span) -> bool {
             .enumerate()
             .any(|(i, a)| list.iter().take(i).any(|b| a.key == b.key))
     })
+}
+
+#[test]
+fn blocks_that_end_too_early_are_ruled_out_by_their_statistics() {
+    let span = Span {
+        trace_id: TraceId([1; 16]),
+        span_id: SpanId([1; 8]),
+        start: UnixNanos(NOON),
+        end: UnixNanos(NOON + 1_000_000),
+        ..Span::default()
+    };
+    let block = blocks(&[Arc::new(batch(&[span], 1_024))], 1_024, 1).0.remove(0);
+    let block = block.open().unwrap();
+    for (min_end, expected_rows) in [(NOON + 1_000_000, Some(1)), (NOON + 2_000_000, None)] {
+        let ends_since = Predicate::Int {
+            min: min_end.into(),
+            max: i64::MAX.into(),
+        };
+        let filter = RowFilter::compile(&SpanFilter::Test(Column::Field(SpanField::End), ends_since)).unwrap();
+        assert_eq!(filter.min_end(), min_end);
+        let found = filter.select(&mut block.rows(CachePolicy::Fill), TENANT, &[]).unwrap();
+        assert_eq!(found.map(|rows| rows.count()), expected_rows);
+    }
 }

@@ -122,6 +122,7 @@ pub(super) fn may_be_within(
     let columns = &header.columns;
     let overlaps = |column_min: f64, column_max: f64| column_min <= max && min <= column_max;
     let (meta, may_have_other_values) = match column {
+        Column::Field(SpanField::End) => return overlaps(0.0, header.max_end as f64),
         Column::Field(SpanField::Duration) => return overlaps(0.0, header.max_duration as f64),
         Column::Attr {
             level: AttrLevel::Resource,
