@@ -40,6 +40,15 @@ fn format_duration(nanos: u64) -> String {
     vtselect_go_formats::duration::format(nanos.cast_signed())
 }
 
+/// Fails if the step would divide the range into too many intervals.
+fn check_step(start: u64, end: u64, step: u64) -> Result<(), MetricsRangeError> {
+    let min_step = end.saturating_sub(start).div_ceil(MAX_INTERVALS);
+    if step < min_step {
+        return Err(MetricsRangeError::StepTooSmall { step, min_step });
+    }
+    Ok(())
+}
+
 impl MetricsIntervals {
     /// Returns a single interval that includes both `start` and `end`.
     pub fn instant(start: u64, end: u64) -> Self {
@@ -77,10 +86,7 @@ impl MetricsIntervals {
     /// # Errors
     /// Fails if there would be too many intervals, or none. The message says how to change the request.
     pub fn for_range_query(start: u64, end: u64, step: u64, now: u64) -> Result<Self, MetricsRangeError> {
-        let min_step = end.saturating_sub(start).div_ceil(MAX_INTERVALS);
-        if step < min_step {
-            return Err(MetricsRangeError::StepTooSmall { step, min_step });
-        }
+        check_step(start, end, step)?;
         let complete_until = now.saturating_sub(INGESTION_DELAY);
         if start >= complete_until {
             return Err(MetricsRangeError::StartTooRecent);
@@ -90,6 +96,19 @@ impl MetricsIntervals {
             intervals.end = complete_until / intervals.step * intervals.step;
         }
         Ok(intervals)
+    }
+
+    /// Like [`Self::for_range_query`], but includes the interval that has not ended yet. Clients of `compare()` add up
+    /// the intervals, and the step may be as long as the whole range.
+    ///
+    /// # Errors
+    /// Fails if there would be too many intervals, or if the range is in the future.
+    pub fn for_comparison(start: u64, end: u64, step: u64, now: u64) -> Result<Self, MetricsRangeError> {
+        check_step(start, end, step)?;
+        if start >= now {
+            return Err(MetricsRangeError::StartTooRecent);
+        }
+        Ok(Self::covering(start.saturating_sub(step), end.min(now), step))
     }
 
     /// Splits the intervals into at most `max_parts` parts, oldest first. Each part except the last is half as long as

@@ -5,7 +5,7 @@ use super::super::request::{TempoCall, parse_duration_nanos, parse_traceql};
 use super::{MetricsIntervals, default_step};
 use common_model::time::UnixNanos;
 use common_plan::query::scalar::parse_rfc3339_url_param;
-use vtselect_traceql::ast::{MetricsExpr, TraceQlBody, TraceQlHint, TraceQlLiteral};
+use vtselect_traceql::ast::{MetricsExpr, MetricsFunction, TraceQlBody, TraceQlHint, TraceQlLiteral};
 
 /// Default maximum number of series.
 const DEFAULT_MAX_SERIES: usize = 1_000;
@@ -63,8 +63,15 @@ impl TempoMetricsRequest {
         } else {
             let step = call.params.get("step").map(parse_step).transpose()?;
             let step = step.unwrap_or_else(|| default_step(end - start));
-            MetricsIntervals::for_range_query(start, end, step, UnixNanos::now().0)
-                .map_err(|error| TempoApiError::bad_request(error.to_string()))?
+            let now = UnixNanos::now().0;
+            let intervals = match &metrics {
+                MetricsExpr::Function {
+                    function: MetricsFunction::Compare(..),
+                    ..
+                } => MetricsIntervals::for_comparison(start, end, step, now),
+                _ => MetricsIntervals::for_range_query(start, end, step, now),
+            };
+            intervals.map_err(|error| TempoApiError::bad_request(error.to_string()))?
         };
         let limit_param = |name, default| {
             let number = call.integer(name, 0, usize::MAX)?;

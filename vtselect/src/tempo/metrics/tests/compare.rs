@@ -3,6 +3,7 @@
 use super::{SECOND, START, get_bytes, parse_series, query_range, query_range_json, router, shop_spans, span};
 use common_model::ids::{SpanId, TraceId};
 use common_model::span::{Resource, Span, SpanEvent, SpanLink, StatusCode};
+use common_model::time::UnixNanos;
 use common_model::value::Attribute;
 use serde_json::{Value, json};
 
@@ -169,4 +170,27 @@ async fn only_the_most_frequent_attributes_are_compared() {
     }
     let (status, body) = query_range(&router, "{ } | compare({ status = error }) with(attributes=0)", &[]).await;
     assert_eq!(status, 400, "{body}");
+}
+
+#[tokio::test]
+async fn comparison_includes_the_interval_that_has_not_ended() {
+    let end = UnixNanos::now().0 / SECOND;
+    let failed = |number: u8| Span {
+        status_code: StatusCode::ERROR,
+        ..span(number, end - START / SECOND - u64::from(number), 1)
+    };
+    let router = router(&[failed(1), failed(2), failed(9)]).await;
+    // Grafana's Traces Drilldown uses the whole range as the step. The shortest range is within the ingestion delay.
+    for length in [10, 1_800, 1_860] {
+        let start = (end - length).to_string();
+        let end = end.to_string();
+        let step = format!("{length}s");
+        let query = "{ } | compare({ status = error })";
+        let params = [("q", query), ("start", &start), ("end", &end), ("step", &step)];
+        let (status, body) = get_bytes(&router, "query_range", &params, "application/json").await;
+        assert_eq!(status, 200, "{}", String::from_utf8_lossy(&body));
+        let found = parse_series(&serde_json::from_slice(&body).unwrap());
+        let selected = &found["__meta_type=selection,status=error"];
+        assert_eq!(selected.values().sum::<f64>(), 3.0, "{length}");
+    }
 }
