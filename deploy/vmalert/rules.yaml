@@ -2,21 +2,22 @@
 #   vmalert -rule=rules.yaml -datasource.url=http://vtselect:10471 -remoteWrite.url=http://prometheus:9090 \
 #     -notifier.url=http://alertmanager:9093
 # vmalert adds the path /api/v1/write by itself. Prometheus accepts the samples only with --web.enable-remote-write-receiver.
-# A rule reads the spans of its last interval, unless its query has a time filter. Every result column except the labels of `by`
-# becomes a series, so each rule deletes all but one.
+# A span arrives after it ends, so the rules select spans by their end. Otherwise they would miss slow requests and timeouts.
+# `_time` only limits how long ago a span may have started. If you change `interval`, also change `now-1m` and the divisor 60.
+# Every result column except the labels of `by` becomes a series, so each rule deletes all but one.
 groups:
   - name: spans
     type: vlogs
     interval: 1m
     rules:
       - record: vt:requests:rate1m
-        expr: 'kind:=2 | stats by ("resource_attr:service.name", name) rate() as value | rename "resource_attr:service.name" as service'
+        expr: '_time:7d end_time_unix_nano:>now-1m end_time_unix_nano:<=now kind:=2 | stats by ("resource_attr:service.name", name) count() as spans | math spans / 60 as value | delete spans | rename "resource_attr:service.name" as service'
       - record: vt:errors:rate1m
-        expr: 'kind:=2 status_code:=2 | stats by ("resource_attr:service.name", name) rate() as value | rename "resource_attr:service.name" as service'
+        expr: '_time:7d end_time_unix_nano:>now-1m end_time_unix_nano:<=now kind:=2 status_code:=2 | stats by ("resource_attr:service.name", name) count() as spans | math spans / 60 as value | delete spans | rename "resource_attr:service.name" as service'
       - record: vt:duration_seconds:p95
-        expr: 'kind:=2 | stats by ("resource_attr:service.name", name) quantile(0.95, duration) as nanos | math nanos / 1000000000 as value | delete nanos | rename "resource_attr:service.name" as service'
+        expr: '_time:7d end_time_unix_nano:>now-1m end_time_unix_nano:<=now kind:=2 | stats by ("resource_attr:service.name", name) quantile(0.95, duration) as nanos | math nanos / 1000000000 as value | delete nanos | rename "resource_attr:service.name" as service'
       - alert: ManyErrors
-        expr: 'kind:=2 | stats by ("resource_attr:service.name") count() all, count() if (status_code:=2) failed | math failed / all as share | filter share:>0.05 | delete all, failed | rename "resource_attr:service.name" as service'
+        expr: '_time:7d end_time_unix_nano:>now-1m end_time_unix_nano:<=now kind:=2 | stats by ("resource_attr:service.name") count() all, count() if (status_code:=2) failed | math failed / all as share | filter share:>0.05 | delete all, failed | rename "resource_attr:service.name" as service'
         labels: {severity: warning}
         annotations:
           summary: '{{ $value | humanizePercentage }} of the requests to {{ index $labels "service" }} fail. Inspect its error traces.'
@@ -26,12 +27,12 @@ groups:
     interval: 5m
     rules:
       - alert: HighModelCost
-        expr: '_time:1h genai:kind:=model | stats by ("resource_attr:service.name") sum(genai:cost) as cost | filter cost:>10 | rename "resource_attr:service.name" as service'
+        expr: '_time:7d end_time_unix_nano:>now-1h end_time_unix_nano:<=now genai:kind:=model | stats by ("resource_attr:service.name") sum(genai:cost) as cost | filter cost:>10 | rename "resource_attr:service.name" as service'
         labels: {severity: warning}
         annotations:
           summary: 'LLM calls of {{ index $labels "service" }} cost {{ $value | printf "%.2f" }} in the last hour. Check its token usage.'
       - alert: ModelWithoutPrice
-        expr: '_time:1h genai:input_tokens:* -genai:cost:* | stats by ("resource_attr:service.name", genai:model) count() as calls | rename "resource_attr:service.name" as service, genai:model as model'
+        expr: '_time:7d end_time_unix_nano:>now-1h end_time_unix_nano:<=now genai:input_tokens:* -genai:cost:* | stats by ("resource_attr:service.name", genai:model) count() as calls | rename "resource_attr:service.name" as service, genai:model as model'
         labels: {severity: info}
         annotations:
           summary: '{{ index $labels "model" }} has no price, so HighModelCost misses {{ $value }} calls of {{ index $labels "service" }}. Add it to --prices.config.'

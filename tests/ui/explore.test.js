@@ -256,7 +256,7 @@ test('the Errors tab and the copied alert rule respect a filter with or', async 
   await page.goto(`${server}/ui/?q=name:=GetCart%20or%20name:=PlaceOrder&of=spans&tab=errors`);
   await page.locator('.errors tbody tr').first().waitFor();
   assert.equal(await page.locator('.errors tbody tr', { hasNotText: 'PlaceOrder' }).count(), 0);
-  await assertCopies(page, /_time:5m \(name:=GetCart or name:=PlaceOrder\) \| stats/, async () => {
+  await assertCopies(page, /:>now-5m end_time_unix_nano:<=now \(name:=GetCart or name:=PlaceOrder\) \| stats/, async () => {
     await page.locator('.view').getByRole('button', { name: 'Copy query' }).click();
     await page.getByRole('button', { name: 'Rule for vmalert' }).click();
     await page.getByText('Copied the rule').waitFor();

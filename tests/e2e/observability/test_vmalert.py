@@ -25,10 +25,11 @@ def rules(name):
         yield rule, interval
 
 
-def evaluate(rule, interval, addr):
+def evaluate(rule, interval, addr, end=None):
     """Returns the labels and value of each series. vmalert queries the rule's last interval, in whole seconds, unless the query has a time
     filter, and keeps a column's name as a label."""
-    end = int(time.time()) + 1
+    # The spans that a test has just sent may end a moment from now.
+    end = end or int(time.time()) + 2
     moments = {"start": end - interval, "end": end, "time": end}
     if "_time:" in rule["expr"]:
         moments = {"time": end}
@@ -60,6 +61,21 @@ def test_each_rule_gives_one_series_for_each_service(single):
         "vt:requests:rate1m": pytest.approx({"failing": 80 / 60, "fine": 80 / 60}),
         "vt:errors:rate1m": pytest.approx({"failing": 20 / 60, "fine": 1 / 60}),
     }
+
+
+def test_a_long_span_counts_once_when_it_ends(single):
+    end = int(time.time()) - 120
+    request = json.loads(spans(9000, 1, "slow", error_every=1))
+    span = request["resourceSpans"][0]["scopeSpans"][0]["spans"][0]
+    span.update(startTimeUnixNano=str((end - 7200) * 10**9), endTimeUnixNano=str(end * 10**9))
+    status, body = get(single.addr, "/v1/traces", json.dumps(request).encode(), "application/json")
+    assert status == 200, body
+    for rule, interval in rules("spans"):
+        counts = [
+            sum(labels["service"] == "slow" for labels, _ in evaluate(rule, interval, single.addr, end + step * interval))
+            for step in range(3)
+        ]
+        assert counts == [0, 1, 0], rule
 
 
 def commands():

@@ -60,6 +60,9 @@ export function curlCommand(query, scope, { path, params = {} } = { path: 'logsq
   return `curl ${shellQuote(`${location.origin}${apiBase()}${path}`)}${headers} -d start=${start} -d end=${end}${dataArguments.join('')}`;
 }
 
+/** Selects spans by their end, so that a rule also sees those that took longer than its window. */
+const ENDED_RECENTLY = '_time:7d end_time_unix_nano:>now-5m end_time_unix_nano:<=now';
+
 /** A rule that fires if more than 5 % failed in the last five minutes. Its link opens the Differences tab. @param {QueryScope} scope */
 export function alertRule(scope) {
   const link = new URL(location.href);
@@ -70,7 +73,7 @@ export function alertRule(scope) {
     interval: 1m
     rules:
       - alert: ManyFailed
-        expr: ${JSON.stringify(`${allOf('_time:5m', scope.filter)} | stats count() total, count() if (status_code:=2) failed | math failed / total as share | filter share:>0.05 | stats max(share) share`)}
+        expr: ${JSON.stringify(`${allOf(ENDED_RECENTLY, scope.filter)} | stats count() total, count() if (status_code:=2) failed | math failed / total as share | filter share:>0.05 | stats max(share) share`)}
         for: 2m
         annotations:
           summary: More than 5 % fail

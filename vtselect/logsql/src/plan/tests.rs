@@ -100,6 +100,30 @@ fn large_integers_are_compared_exactly() {
 }
 
 #[test]
+fn the_end_of_a_span_can_be_compared_with_a_relative_time() {
+    use common_plan::query::SpanFilter;
+
+    let now = 1_700_000_000_000_000_007;
+    let text = "end_time_unix_nano:>now-1m end_time_unix_nano:<=now";
+    let parsed = parse_query(text, &ParseContext::at(now)).unwrap();
+    assert_eq!(parsed.to_string(), text);
+    let ends_within = |min: i64, max: i64| {
+        let range = Predicate::Int {
+            min: min.into(),
+            max: max.into(),
+        };
+        SpanFilter::Test(Column::Field(SpanField::End), range)
+    };
+    assert_eq!(
+        split_filter(&parsed.filter).pushed,
+        ends_within(now - 60_000_000_000 + 1, i64::MAX).and(ends_within(i64::MIN, now))
+    );
+    // In other fields, the word is still a string.
+    let by_name = |now| parse_query("name:>now", &ParseContext::at(now)).unwrap();
+    assert_eq!(by_name(now), by_name(0));
+}
+
+#[test]
 fn top_level_time_filters_determine_the_range() {
     let range =
         split_filter(&query("_time:[1970-01-01T00:00:10Z, 1970-01-01T00:00:20Z] _time:>1970-01-01T00:00:15Z").filter)

@@ -2,7 +2,7 @@
 
 use super::super::super::ast::{FieldTest, LogsqlFilter, NumberRange, StringRange};
 use super::super::super::quote::{QuotedIfNumeric, VerbatimValue};
-use super::super::super::value::{parse_int, parse_quantity, parse_rfc3339};
+use super::super::super::value::{parse_int, parse_quantity, parse_rfc3339, parse_time};
 use super::super::Result;
 use super::super::cursor::{ARGUMENT_END, LogsqlCursor};
 use super::super::fields::number;
@@ -19,7 +19,7 @@ pub(in super::super) fn comparison(c: &mut LogsqlCursor<'_>, field: Option<&str>
     c.advance();
     typos::check_operator(c, mark, field);
     let test = match operator {
-        ">" | "<" | "≥" | "≤" => Some(inequality(c, operator)?),
+        ">" | "<" | "≥" | "≤" => Some(inequality(c, operator, field)?),
         "=" | "!=" | "≠" => Some(equality(c, field)?),
         _ => {
             let mark = c.mark();
@@ -52,8 +52,9 @@ fn equality(c: &mut LogsqlCursor<'_>, field: Option<&str>) -> Result<FieldTest> 
     Ok(FieldTest::Exact(text))
 }
 
-/// Parses the bound of `>`, `>=`, `<` or `<=`. A non-numeric bound is compared as a string.
-fn inequality(c: &mut LogsqlCursor<'_>, operator: &str) -> Result<FieldTest> {
+/// Parses the bound of `>`, `>=`, `<` or `<=`. A non-numeric bound is compared as a string, except for a relative time
+/// in a field that holds a span's start or end.
+fn inequality(c: &mut LogsqlCursor<'_>, operator: &str, field: Option<&str>) -> Result<FieldTest> {
     let greater = matches!(operator, ">" | "≥");
     let inclusive = c.eat("=") || matches!(operator, "≥" | "≤");
     let operator = match (greater, inclusive) {
@@ -63,14 +64,20 @@ fn inequality(c: &mut LogsqlCursor<'_>, operator: &str) -> Result<FieldTest> {
         (false, true) => "<=",
     };
     let mark = c.mark();
-    if let Ok((bound, text)) = lenient_number(c) {
+    let time = relative_time(c, field);
+    let number = match &time {
+        Some((nanos, text)) => Ok((*nanos as f64, text.clone())),
+        None => lenient_number(c),
+    };
+    if let Ok((bound, text)) = number {
         typos::check_detached_unit(c, mark);
         let (min, max) = if greater {
             (if inclusive { bound } else { bound.next_up() }, f64::INFINITY)
         } else {
             (f64::NEG_INFINITY, if inclusive { bound } else { bound.next_down() })
         };
-        let integer_range = large_integer(&text).map(|bound| match (greater, inclusive) {
+        let integer = time.map(|(nanos, _)| nanos).or_else(|| large_integer(&text));
+        let integer_range = integer.map(|bound| match (greater, inclusive) {
             (true, _) => (bound.saturating_add(i64::from(!inclusive)), i64::MAX),
             (false, _) => (i64::MIN, bound.saturating_sub(i64::from(!inclusive))),
         });
@@ -93,6 +100,24 @@ fn inequality(c: &mut LogsqlCursor<'_>, operator: &str) -> Result<FieldTest> {
         (false, false) => (String::new(), Some(bound)),
     };
     Ok(FieldTest::StringRange(StringRange { min, max, text }))
+}
+
+/// Parses `now` or a time such as `now-5m` as Unix nanoseconds, if `field` is the start or end of a span. Otherwise
+/// consumes nothing.
+///
+/// Alerting rules select spans by their end with this. vmalert only loads rules that VictoriaLogs can parse, and there
+/// this is a valid string comparison.
+fn relative_time(c: &mut LogsqlCursor<'_>, field: Option<&str>) -> Option<(i64, String)> {
+    if !matches!(field, Some("start_time_unix_nano" | "end_time_unix_nano")) {
+        return None;
+    }
+    let mark = c.mark();
+    let text = c.value("a time").ok().filter(|text| text.starts_with("now"));
+    let time = text.and_then(|text| Some((parse_time(&text, c.context.now, c.context.zone_offset)?.ns, text)));
+    if time.is_none() {
+        c.reset(mark);
+    }
+    time
 }
 
 /// Parses a number, also accepting informal quantities such as `"100 ms"`, `5MS` and `"2 hours"`.
