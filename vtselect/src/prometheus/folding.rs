@@ -34,6 +34,13 @@ impl SpanNameCounts {
         }
     }
 
+    /// Adds names without spans, which rank last.
+    pub(super) fn add_quiet(&mut self, other: Self) {
+        for name in other.0.into_keys() {
+            self.0.entry(name).or_default();
+        }
+    }
+
     /// The `limit` most frequent names; `None` if there are no more than that.
     pub(super) fn most_frequent(self, limit: usize) -> Option<FrequentSpanNames> {
         if self.0.len() <= limit {

@@ -5,6 +5,7 @@ use super::metric::{
     BUCKET_LABEL, CALL_BUCKETS, DurationHistogramSpec, MetricValueKind, NAME_LABEL, SpanMetricDef, SpanMetricFamily,
 };
 use super::pushdown::matcher_to_filter;
+use super::quiet_series::QuietSeriesLookback;
 use common_model::ids::TenantId;
 use common_plan::contract::QueryError;
 use common_plan::query::graph::{CallFunction, CallKey, CallSide, ServiceGraphQuery};
@@ -25,9 +26,9 @@ pub(super) struct MetricSelection {
     pub(super) label_set: KeptLabels,
     pub(super) windows: SlidingWindows,
     pub(super) window_function: SelectionWindowFunction,
-    /// True if a window without spans has no value, even if other windows of the series have one. An instant query
-    /// always behaves that way, so this makes `absent()` return the same in a chart as in an alert.
+    /// True if a window without spans has no value, even if the series has spans at other times. `absent()` needs this.
     pub(super) has_gaps: bool,
+    pub(super) quiet_series: QuietSeriesLookback,
 }
 
 /// The labels that the series of a selection keep.
@@ -101,7 +102,7 @@ pub(super) struct PlannedSelection {
 
 impl MetricSelection {
     /// Returns the labels that are needed to distinguish series and to evaluate the matchers.
-    fn required_labels(&self, attributes: &AttributeLabels) -> BTreeSet<String> {
+    pub(super) fn required_labels(&self, attributes: &AttributeLabels) -> BTreeSet<String> {
         let mut needed = match &self.label_set {
             KeptLabels::BuiltinAnd(kept) | KeptLabels::Only(kept) => kept.clone(),
             KeptLabels::BuiltinExcept(_) => BTreeSet::new(),

@@ -5,9 +5,11 @@ use super::error::PromApiError;
 use super::eval::{PromqlValue, evaluate};
 use super::folding::{self, FrequentSpanNames, SpanNameCounts};
 use super::label::{AttributeLabels, SeriesLabels};
+use super::long_spans::LongSpanCounting;
 use super::lower::EvalSteps;
 use super::metric::{NAME_LABEL, SpanMetricFamily};
 use super::program::PromqlProgram;
+use super::quiet_series::add_quiet_series;
 use super::request::PromApiRequest;
 use super::selection::{MetricSelection, PlannedSelection, SelectionWindowFunction};
 use super::series::PromqlSeries;
@@ -34,12 +36,22 @@ pub(super) struct PromqlSession {
     /// `None` if span names are not folded.
     max_span_names: Option<usize>,
     has_folded: bool,
+    /// `None` if all spans count when they start.
+    long_spans: Option<LongSpanCounting>,
 }
 
 /// The groups that storage returned for a selection.
 struct FetchedGroups {
     prepared: PlannedSelection,
     result: Arc<SharedPlanResult>,
+    /// The groups before the selection's windows, if it looks for quiet series.
+    earlier: Option<Box<FetchedGroups>>,
+}
+
+impl FetchedGroups {
+    fn memory_bytes(&self) -> usize {
+        self.result.groups.memory_bytes() + self.earlier.as_ref().map_or(0, |earlier| earlier.memory_bytes())
+    }
 }
 
 impl PromqlSession {
@@ -74,7 +86,18 @@ impl PromqlSession {
             shared_plans: api.shared_plans.clone(),
             max_span_names: None,
             has_folded: false,
+            long_spans: None,
         })
+    }
+
+    /// Makes long spans count when they end, in selections with a single window.
+    pub(super) fn count_long_spans_at_end(&mut self, counting: LongSpanCounting) {
+        self.long_spans = Some(counting);
+    }
+
+    fn long_span_counting(&self, selection: &MetricSelection) -> Option<LongSpanCounting> {
+        self.long_spans
+            .filter(|_| selection.windows.count == 1 && !selection.metric.is_usage())
     }
 
     /// Runs a plan and returns its complete result.
@@ -82,12 +105,29 @@ impl PromqlSession {
         Ok(self.session.execute(plan).await?)
     }
 
+    /// Runs a plan that returns groups.
+    async fn run_group_plan(
+        &self,
+        plan: &QueryPlan,
+        long_spans: Option<LongSpanCounting>,
+    ) -> Result<AggregateGroups, PromApiError> {
+        if let Some(counting) = long_spans {
+            return counting.run(&self.session, plan).await;
+        }
+        match self.run_plan(plan.clone()).await? {
+            QueryResult::Groups { groups, .. } => Ok(groups),
+            _ => Err(PromApiError::unexpected()),
+        }
+    }
+
     /// Runs a plan that returns groups, sharing the execution with concurrent requests for the same plan.
-    async fn run_shared_plan(&self, plan: &QueryPlan) -> Result<Arc<SharedPlanResult>, PromApiError> {
+    async fn run_shared_plan(
+        &self,
+        plan: &QueryPlan,
+        long_spans: Option<LongSpanCounting>,
+    ) -> Result<Arc<SharedPlanResult>, PromApiError> {
         let execute = async {
-            let QueryResult::Groups { groups, .. } = self.run_plan(plan.clone()).await? else {
-                return Err(PromApiError::unexpected());
-            };
+            let groups = self.run_group_plan(plan, long_spans).await?;
             let partial_cause = self.session.partial().cause();
             let estimated = self.is_estimated();
             Ok(SharedPlanResult {
@@ -100,7 +140,7 @@ impl PromqlSession {
         };
         let context = self.session.context();
         // Requests that allow partial results do not share a plan with those that do not.
-        let plan_key = format!("{} {plan:?}", context.is_partial_allowed());
+        let plan_key = format!("{} {long_spans:?} {plan:?}", context.is_partial_allowed());
         let result = tokio::select! {
             result = self.shared_plans.get_or_execute(plan_key, execute) => result?,
             ended = context.ended() => return Err(ended.into()),
@@ -166,7 +206,10 @@ impl PromqlSession {
             SpanMetricFamily::Spans
             | SpanMetricFamily::CollectorSpans
             | SpanMetricFamily::Resources
-            | SpanMetricFamily::GenAi(_) => selection.windows.range(),
+            | SpanMetricFamily::GenAi(_) => match self.long_span_counting(&selection) {
+                Some(_) => LongSpanCounting::start_range(selection.windows.range()),
+                None => selection.windows.range(),
+            },
         };
         let attributes = if selection.needs_attributes() {
             self.attributes(range).await?
@@ -183,9 +226,28 @@ impl PromqlSession {
     }
 
     async fn fetch(&mut self, selection: MetricSelection) -> Result<FetchedGroups, PromApiError> {
+        let earlier = match selection.earlier_selection() {
+            Some(earlier) => Some(Box::new(self.fetch_earlier(earlier).await?)),
+            None => None,
+        };
+        let long_spans = self.long_span_counting(&selection);
         let prepared = self.prepare(selection).await?.for_usage()?;
-        let result = self.run_shared_plan(&prepared.plan).await?;
-        Ok(FetchedGroups { prepared, result })
+        let result = self.run_shared_plan(&prepared.plan, long_spans).await?;
+        Ok(FetchedGroups {
+            prepared,
+            result,
+            earlier,
+        })
+    }
+
+    async fn fetch_earlier(&mut self, selection: MetricSelection) -> Result<FetchedGroups, PromApiError> {
+        let prepared = self.prepare(selection).await?.without_values();
+        let result = self.run_shared_plan(&prepared.plan, None).await?;
+        Ok(FetchedGroups {
+            prepared,
+            result,
+            earlier: None,
+        })
     }
 
     async fn series(
@@ -193,10 +255,20 @@ impl PromqlSession {
         fetched: FetchedGroups,
         frequent: Option<Arc<FrequentSpanNames>>,
     ) -> Result<Vec<PromqlSeries>, PromApiError> {
-        let FetchedGroups { prepared, result } = fetched;
+        let FetchedGroups {
+            prepared,
+            result,
+            earlier,
+        } = fetched;
         let metric = prepared.selection.metric;
         let series = self.session.run_on_pool(move |context| {
             let mut found = prepared.build_series(&result.groups, frequent.as_deref(), context)?;
+            if let Some(earlier) = earlier {
+                let series = earlier
+                    .prepared
+                    .build_series(&earlier.result.groups, frequent.as_deref(), context)?;
+                add_quiet_series(&mut found, series, prepared.selection.windows.count, context)?;
+            }
             if prepared.selection.window_function == SelectionWindowFunction::Instant {
                 let names = found.iter_mut().map(|series| &mut series.labels);
                 names.for_each(|labels| drop(labels.insert(NAME_LABEL.into(), metric.name.to_owned())));
@@ -221,7 +293,7 @@ impl PromqlSession {
             // They count against the limit while further plans run. After an error the session ends, which releases
             // them.
             if index + 1 < selected.len() {
-                let bytes = fetched.result.groups.memory_bytes();
+                let bytes = fetched.memory_bytes();
                 self.session.context().reserve(bytes, "counting span names")?;
                 reserved += bytes;
             }
@@ -249,9 +321,8 @@ impl PromqlSession {
         prepared: PlannedSelection,
         extract: fn(&AggregateGroups, usize) -> Option<T>,
     ) -> Result<Vec<(SeriesLabels, T)>, PromApiError> {
-        let QueryResult::Groups { groups, .. } = self.run_plan(prepared.plan.clone()).await? else {
-            return Err(PromApiError::unexpected());
-        };
+        let long_spans = self.long_span_counting(&prepared.selection);
+        let groups = self.run_group_plan(&prepared.plan, long_spans).await?;
         self.session
             .run_on_pool(move |_| Ok(prepared.map_groups(&groups, extract)?))
             .await
@@ -304,7 +375,8 @@ fn frequent_span_names<'f>(
 ) -> Result<Option<FrequentSpanNames>, QueryError> {
     // Most queries are within the limit, which the keys of their groups show without building any labels.
     let mut distinct = HashSet::new();
-    for FetchedGroups { prepared, result } in all.clone() {
+    let earlier = all.clone().filter_map(|fetched| fetched.earlier.as_deref());
+    for FetchedGroups { prepared, result, .. } in all.clone().chain(earlier.clone()) {
         maybe_yield()?;
         for name in prepared.span_names(&result.groups) {
             if distinct.insert(name) && distinct.len() > limit {
@@ -316,8 +388,11 @@ fn frequent_span_names<'f>(
         return Ok(None);
     }
     let mut counts = SpanNameCounts::default();
-    for FetchedGroups { prepared, result } in all {
+    for FetchedGroups { prepared, result, .. } in all {
         counts.merge(prepared.count_span_names(&result.groups)?);
+    }
+    for FetchedGroups { prepared, result, .. } in earlier {
+        counts.add_quiet(prepared.count_span_names(&result.groups)?);
     }
     Ok(counts.most_frequent(limit))
 }

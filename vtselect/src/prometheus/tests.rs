@@ -1,6 +1,7 @@
 //! Tests of the API with the requests that Grafana, Jaeger and vmalert send, over spans in memory.
 mod compatibility;
 mod folding;
+mod quiet_series;
 mod requests;
 mod slo;
 

@@ -8,6 +8,7 @@ use super::super::metric::{
     advertised_metrics,
 };
 use super::super::parser::parse_query;
+use super::super::quiet_series::QuietSeriesLookback;
 use super::super::request::PromApiRequest;
 use super::super::response::{self, success, write_array};
 use super::super::selection::{KeptLabels, MetricSelection, SelectionWindowFunction};
@@ -59,6 +60,7 @@ fn latest_selection((metric, matchers): MatchedMetric, labels: KeptLabels, windo
         windows,
         window_function: scale,
         has_gaps: false,
+        quiet_series: QuietSeriesLookback::None,
     }
 }
 

@@ -1,6 +1,7 @@
 //! Lowers a PromQL syntax tree to a program over stored spans. Unsupported features produce an explicit error.
 
 mod functions;
+mod operand_role;
 mod ranges;
 
 use super::error::PromApiError;
@@ -10,6 +11,7 @@ use super::program::{
 };
 use super::selection::{KeptLabels, MetricSelection, SelectionWindowFunction};
 use common_model::time::UnixNanos;
+use operand_role::OperandRole;
 use promql_parser::parser::token::{
     T_ADD, T_AVG, T_BOTTOMK, T_COUNT, T_COUNT_VALUES, T_DIV, T_EQLC, T_GROUP, T_GTE, T_GTR, T_LAND, T_LOR, T_LSS,
     T_LTE, T_LUNLESS, T_MAX, T_MIN, T_MOD, T_MUL, T_NEQ, T_POW, T_QUANTILE, T_STDDEV, T_STDVAR, T_SUB, T_SUM, T_TOPK,
@@ -18,6 +20,7 @@ use promql_parser::parser::token::{
 use promql_parser::parser::{
     AggregateExpr, BinModifier, BinaryExpr, Expr, LabelModifier, Offset, VectorMatchCardinality,
 };
+use std::mem;
 use std::time::Duration;
 use vtselect_runner::query::windows::SlidingWindows;
 
@@ -72,6 +75,7 @@ pub(super) fn lower(query: &Expr, steps: EvalSteps) -> Result<PromqlProgram, Pro
         selections: Vec::new(),
         depth: 0,
         has_gaps: false,
+        role: OperandRole::Value,
     };
     let root = lowering.lower_expr(query, &KeptLabels::builtin())?;
     Ok(PromqlProgram {
@@ -89,6 +93,8 @@ struct PromqlLowering {
     depth: usize,
     /// The value of [`MetricSelection::has_gaps`] for selections in the current subexpression.
     has_gaps: bool,
+    /// The role of the current subexpression.
+    role: OperandRole,
 }
 
 impl PromqlLowering {
@@ -105,7 +111,7 @@ impl PromqlLowering {
             Expr::NumberLiteral(number) => Ok(LoweredExpr::Number(number.val)),
             Expr::Unary(unary) => Ok(LoweredExpr::Elementwise(
                 ElementwiseFunction::Negate,
-                Box::new(self.lower_expr(&unary.expr, &label_set.with_builtin())?),
+                Box::new(self.lower_operand(&unary.expr, &label_set.with_builtin(), self.role.negated())?),
                 Vec::new(),
             )),
             Expr::VectorSelector(selector) => self.lower_selector(
@@ -127,6 +133,18 @@ impl PromqlLowering {
             Expr::Extension(_) => Err(PromApiError::unsupported("this expression")),
         };
         self.depth -= 1;
+        lowered
+    }
+
+    fn lower_operand(
+        &mut self,
+        operand: &Expr,
+        label_set: &KeptLabels,
+        role: OperandRole,
+    ) -> Result<LoweredExpr, PromApiError> {
+        let outer = mem::replace(&mut self.role, role);
+        let lowered = self.lower_expr(operand, label_set);
+        self.role = outer;
         lowered
     }
 
@@ -203,10 +221,11 @@ impl PromqlLowering {
             MatchCardinality::ManyToOne(included) => (both.clone().excluding(included), both.including(included)),
             MatchCardinality::OneToMany(included) => (both.clone().including(included), both.excluding(included)),
         };
+        let (left_role, right_role) = self.role.operand_roles(op);
         Ok(LoweredExpr::Binary(Box::new(BinaryOperation {
             op,
-            left: self.lower_expr(&binary.lhs, &left)?,
-            right: self.lower_expr(&binary.rhs, &right)?,
+            left: self.lower_operand(&binary.lhs, &left, left_role)?,
+            right: self.lower_operand(&binary.rhs, &right, right_role)?,
             matching,
             cardinality,
         })))

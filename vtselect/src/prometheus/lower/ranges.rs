@@ -50,6 +50,7 @@ impl PromqlLowering {
                     windows: lowering.steps.windows(width, selector.offset.as_ref()),
                     window_function,
                     has_gaps: lowering.has_gaps,
+                    quiet_series: lowering.role.quiet_series_lookback(lowering.steps.lookback),
                 }));
             }
             Ok(LoweredExpr::Selected(selected))

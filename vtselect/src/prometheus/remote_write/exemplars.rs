@@ -12,10 +12,13 @@ const TRACE_ID_LABEL: &str = "traceID";
 
 /// Returns the exemplars, keyed by the labels of the series that they are attached to. For a histogram, that is the
 /// lowest bucket that contains the span. `unit_nanos` is the unit of the bucket bounds.
+///
+/// No exemplar is older than `interval_start`, in milliseconds, because Prometheus drops those that are out of order.
 pub(super) fn by_series<'s>(
     series: impl Iterator<Item = &'s SeriesLabels>,
     spans: Vec<(SeriesLabels, ExemplarSpan)>,
     unit_nanos: f64,
+    interval_start: i64,
 ) -> BTreeMap<SeriesLabels, PromExemplar> {
     let mut slowest: BTreeMap<SeriesLabels, ExemplarSpan> = BTreeMap::new();
     for (labels, span) in spans {
@@ -41,7 +44,7 @@ pub(super) fn by_series<'s>(
             .is_some_and(|span| value(span) <= upper_bound(labels))
             && let Some(span) = slowest.remove(&histogram)
         {
-            found.insert(labels.clone(), to_exemplar(&span, value(&span)));
+            found.insert(labels.clone(), to_exemplar(&span, value(&span), interval_start));
         }
     }
     found
@@ -53,13 +56,13 @@ fn without_bucket(labels: &SeriesLabels) -> SeriesLabels {
     labels
 }
 
-fn to_exemplar(span: &ExemplarSpan, value: f64) -> PromExemplar {
+fn to_exemplar(span: &ExemplarSpan, value: f64, interval_start: i64) -> PromExemplar {
     PromExemplar {
         labels: vec![PromLabel {
             name: TRACE_ID_LABEL.to_owned(),
             value: span.trace.to_string(),
         }],
         value,
-        timestamp: (span.start.0 / 1_000_000).cast_signed(),
+        timestamp: (span.start.0 / 1_000_000).cast_signed().max(interval_start),
     }
 }

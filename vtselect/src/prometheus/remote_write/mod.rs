@@ -3,7 +3,8 @@
 //!
 //! Each interval is computed after a delay that lets late spans arrive (`writer`), using the PromQL queries in a config
 //! file (`rules`). Requests are queued on disk (`queue`) until the server accepts them (`sender`), and survive restarts
-//! of either side. In a cluster, only one node writes at a time (`lease`).
+//! of either side. In a cluster, only one node writes at a time (`lease`). Long spans count when they end
+//! (`prometheus::long_spans`), because they arrive after the interval of their start was written.
 
 mod config;
 mod error;
@@ -11,6 +12,7 @@ mod exemplars;
 mod gauges;
 mod lease;
 mod message;
+mod position;
 mod queue;
 mod rules;
 mod sender;

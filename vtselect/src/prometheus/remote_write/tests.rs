@@ -2,6 +2,7 @@
 
 mod graph;
 mod lease;
+mod long_spans;
 
 use super::message::{PromWriteRequest, encode_requests};
 use super::queue::RemoteWriteQueue;

@@ -6,15 +6,18 @@ use super::exemplars;
 use super::gauges::ActiveGauges;
 use super::lease::RemoteWriteLeaseClient;
 use super::message::{PromExemplar, PromTimeSeries, build_time_series, encode_requests};
+use super::position::WritePosition;
 use super::queue::{RemoteWriteQueue, write_atomically};
 use super::rules::{RemoteWriteRule, RemoteWriteRules};
-use super::totals::{CounterTotals, first_interval_start};
+use super::totals::{CounterTotals, TotalsByName, first_interval_start};
 use crate::prometheus::PrometheusApi;
 use crate::prometheus::error::PromApiError;
 use crate::prometheus::eval::PromqlValue;
 use crate::prometheus::exemplars::find_exemplars;
 use crate::prometheus::label::SeriesLabels;
+use crate::prometheus::long_spans::LongSpanCounting;
 use crate::prometheus::lower::{EvalSteps, lower};
+use crate::prometheus::metric::SpanMetricFamily;
 use crate::prometheus::parser::parse_query;
 use crate::prometheus::program::PromqlProgram;
 use crate::prometheus::session::PromqlSession;
@@ -35,8 +38,11 @@ const RETRY_DELAY: Duration = Duration::from_secs(10);
 /// If the writer is further behind than this, it skips to the latest interval instead of backfilling.
 const MAX_BACKFILL_MILLIS: i64 = 86_400_000;
 
-/// The file that stores the end of the last written interval, in milliseconds. In a cluster, the position in the lease
-/// takes precedence.
+/// Spans longer than this fraction of the delay count when they end. Every span thus has at least the rest of the delay
+/// to arrive.
+const LONG_SPAN_DELAY_DIVISOR: u32 = 10;
+
+/// The file that stores the [`WritePosition`]. In a cluster, the position in the lease takes precedence.
 const POSITION_FILE: &str = "until";
 
 /// Evaluates the rules for each interval and queues the samples.
@@ -49,8 +55,7 @@ pub(super) struct RemoteWriteProducer {
     rules: Arc<RemoteWriteRules>,
     api: Arc<PrometheusApi>,
     queue: Arc<RemoteWriteQueue>,
-    /// The end of the last written interval, in milliseconds.
-    written_until: Option<i64>,
+    position: Option<WritePosition>,
     totals: CounterTotals,
     /// The gauge series of the last written interval.
     gauges: ActiveGauges,
@@ -74,7 +79,7 @@ impl RemoteWriteProducer {
             rules: latest_rules.load_full(),
             latest_rules,
             api,
-            written_until: read_position(queue.directory())?,
+            position: read_position(queue.directory())?.map(WritePosition::decode),
             queue,
             totals: CounterTotals::default(),
             gauges: ActiveGauges::default(),
@@ -94,13 +99,13 @@ impl RemoteWriteProducer {
         loop {
             let lease = client.acquire().await;
             tracing::info!("this node acquired the remote write lease and now writes span metrics");
-            self.written_until = lease.written_until();
+            self.position = lease.written_until().map(WritePosition::decode);
             self.totals = CounterTotals::default();
             let writing = async {
                 loop {
                     let end = self.write_next().await;
                     self.queue.wait_until_empty().await;
-                    lease.commit_progress(end).await;
+                    lease.commit_progress(WritePosition::encode(end)).await;
                 }
             };
             tokio::select! {
@@ -139,9 +144,20 @@ impl RemoteWriteProducer {
         let interval = self.interval_millis();
         let now = i64::try_from(now.0 / 1_000_000).unwrap_or(i64::MAX);
         let latest = now - now % interval;
-        match self.written_until {
+        match self.written_until() {
             Some(until) if now - until < MAX_BACKFILL_MILLIS => until - until % interval + interval,
             _ => latest,
+        }
+    }
+
+    /// Returns the end of the last written interval, in milliseconds.
+    fn written_until(&self) -> Option<i64> {
+        self.position.map(|position| position.until)
+    }
+
+    fn long_span_counting(&self) -> LongSpanCounting {
+        LongSpanCounting {
+            threshold: self.delay / LONG_SPAN_DELAY_DIVISOR,
         }
     }
 
@@ -171,8 +187,9 @@ impl RemoteWriteProducer {
         let mut all_series = Vec::new();
         let mut totals = self.totals.clone();
         let mut gauges = ActiveGauges::default();
+        let long_spans = Some(self.long_span_counting());
         for rule in &self.rules.rules {
-            let (values, _) = self.evaluate_rule(rule, end, self.interval).await?;
+            let (values, _) = self.evaluate_rule(rule, end, self.interval, long_spans).await?;
             let mut exemplars = self.fetch_exemplars(rule, end, &values).await;
             let samples = if rule.counter {
                 totals.add(&rule.name, values, (end, interval))
@@ -196,7 +213,12 @@ impl RemoteWriteProducer {
         })?;
         let sample_count: usize = all_series.iter().map(|series| series.samples.len()).sum();
         counter!("vt_remote_write_samples_total").increment(sample_count as u64);
-        (self.totals, self.gauges, self.written_until) = (totals, gauges, Some(end));
+        self.totals = totals;
+        self.gauges = gauges;
+        self.position = Some(WritePosition {
+            until: end,
+            is_by_start: false,
+        });
         Ok(())
     }
 
@@ -204,16 +226,35 @@ impl RemoteWriteProducer {
     /// replaces its own requests.
     fn persist(&self, end: i64, requests: &[Vec<u8>]) -> io::Result<()> {
         self.queue.add(end, requests)?;
-        write_atomically(&self.queue.directory().join(POSITION_FILE), end.to_string().as_bytes())
+        let position = WritePosition::encode(end).to_string();
+        write_atomically(&self.queue.directory().join(POSITION_FILE), position.as_bytes())
     }
 
     /// Recomputes all counters as of `time`, from the spans since `begin`.
     async fn totals_at(&self, time: i64, begin: i64) -> Result<CounterTotals, RemoteWriteError> {
-        let mut counters = Vec::new();
-        for rule in self.rules.rules.iter().filter(|rule| rule.counter && time > begin) {
-            counters.push((rule.name.clone(), self.exact_total(rule, begin, time).await?));
+        let counters = self.exact_totals(begin, time, Some(self.long_span_counting())).await?;
+        let mut totals = CounterTotals::restore(time, counters, self.written_until() == Some(time));
+        if self
+            .position
+            .is_some_and(|position| position.until == time && position.is_by_start)
+        {
+            totals.set_minimums(time, self.exact_totals(begin, time, None).await?);
         }
-        Ok(CounterTotals::restore(time, counters, self.written_until == Some(time)))
+        Ok(totals)
+    }
+
+    /// Returns the name and the [`Self::exact_total`] of each counter rule.
+    async fn exact_totals(
+        &self,
+        begin: i64,
+        end: i64,
+        long_spans: Option<LongSpanCounting>,
+    ) -> Result<TotalsByName, RemoteWriteError> {
+        let mut counters = Vec::new();
+        for rule in self.rules.rules.iter().filter(|rule| rule.counter && end > begin) {
+            counters.push((rule.name.clone(), self.exact_total(rule, begin, end, long_spans).await?));
+        }
+        Ok(counters)
     }
 
     /// Sums a rule over the intervals from `begin` to `end`. An estimate is not good enough where the intervals were
@@ -224,12 +265,13 @@ impl RemoteWriteProducer {
         rule: &RemoteWriteRule,
         begin: i64,
         end: i64,
+        long_spans: Option<LongSpanCounting>,
     ) -> Result<Vec<(SeriesLabels, f64)>, RemoteWriteError> {
         let mut totals = BTreeMap::new();
         let mut ranges = vec![(begin, end)];
         while let Some((begin, end)) = ranges.pop() {
             let (values, is_estimated) = self
-                .evaluate_rule(rule, end, Duration::from_millis(end.abs_diff(begin)))
+                .evaluate_rule(rule, end, Duration::from_millis(end.abs_diff(begin)), long_spans)
                 .await?;
             let half = (end - begin) / self.interval_millis() / 2 * self.interval_millis();
             if is_estimated && half > 0 {
@@ -246,9 +288,13 @@ impl RemoteWriteProducer {
     /// Recomputes the gauge series of the interval that ends at `end`, if that interval was written.
     async fn gauges_at(&self, end: i64) -> Result<ActiveGauges, RemoteWriteError> {
         let mut gauges = ActiveGauges::default();
-        let was_written = self.written_until == Some(end);
-        for rule in self.rules.rules.iter().filter(|rule| !rule.counter && was_written) {
-            gauges.add(&rule.name, self.evaluate_rule(rule, end, self.interval).await?.0, end);
+        let Some(position) = self.position.filter(|position| position.until == end) else {
+            return Ok(gauges);
+        };
+        let long_spans = (!position.is_by_start).then(|| self.long_span_counting());
+        for rule in self.rules.rules.iter().filter(|rule| !rule.counter) {
+            let (values, _) = self.evaluate_rule(rule, end, self.interval, long_spans).await?;
+            gauges.add(&rule.name, values, end);
         }
         Ok(gauges)
     }
@@ -267,6 +313,10 @@ impl RemoteWriteProducer {
         let exemplars = async {
             let (mut session, mut program, _) = self.begin_query(rule, end, self.interval).await?;
             let selection = program.selections.pop().ok_or_else(PromApiError::unexpected)?;
+            // The span of a call can only be looked up by its start.
+            if selection.metric.family != SpanMetricFamily::Calls {
+                session.count_long_spans_at_end(self.long_span_counting());
+            }
             let unit = selection.histogram_spec().map_or(1e9, |unit| unit.unit_nanos);
             let window = (selection.windows.first_end, selection.windows.width);
             let spans = find_exemplars(&mut session, selection, window, 1).await?;
@@ -275,6 +325,7 @@ impl RemoteWriteProducer {
                 values.iter().map(|(labels, _)| labels),
                 spans,
                 unit,
+                end - self.interval_millis(),
             ))
         };
         exemplars.await.unwrap_or_else(|error: PromApiError| {
@@ -313,15 +364,20 @@ impl RemoteWriteProducer {
         ))
     }
 
-    /// Returns the values of a rule for the interval that ends at `end`, and whether they are estimated.
+    /// Returns the values of a rule for the interval that ends at `end`, and whether they are estimated. Without
+    /// `long_spans`, all spans count when they start.
     async fn evaluate_rule(
         &self,
         rule: &RemoteWriteRule,
         end: i64,
         interval: Duration,
+        long_spans: Option<LongSpanCounting>,
     ) -> Result<(Vec<(SeriesLabels, f64)>, bool), RemoteWriteError> {
         let evaluation = async {
             let (mut session, program, steps) = self.begin_query(rule, end, interval).await?;
+            if let Some(counting) = long_spans {
+                session.count_long_spans_at_end(counting);
+            }
             let value = session.run_program(program, steps).await?;
             let is_estimated = session.is_estimated();
             session.finish();

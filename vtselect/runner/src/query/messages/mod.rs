@@ -16,8 +16,8 @@ use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSou
 use common_plan::query::graph::{CallFunction, CallGroup, ConnectionType, ServiceGraphQuery, message_link_filter};
 use common_plan::query::states::State;
 use common_plan::query::{
-    AggregateGroups, QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, ScanStats,
-    SpanFilter,
+    AggregateGroups, Column, QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery,
+    ScanStats, SpanField, SpanFilter,
 };
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use receipts::{MessageReceiptSet, MessageSenders, trace_id_filter};
@@ -145,25 +145,40 @@ impl MessageLinkResolver {
     }
 
     /// Removes messages that are received before the end of the time range but processed after it. They count as calls
-    /// of the next range, so that adjacent ranges add up.
+    /// of the next range, so that adjacent ranges add up. The same holds if the plan selects spans by their end, and
+    /// leaves the processing span to a later plan.
     async fn exclude_later_calls(&mut self, receipts: &mut MessageReceiptSet<'_>) -> Result<(), QueryError> {
         let end = self.plan.range.end;
+        let since = end.saturating_sub(MAX_RECEIVE_TO_PROCESS_GAP);
         let later = TimeRange::new(
             end.saturating_add(Duration::from_nanos(1)),
             end.saturating_add(MAX_RECEIVE_TO_PROCESS_GAP),
         );
-        for traces in receipts
-            .traces_since(end.saturating_sub(MAX_RECEIVE_TO_PROCESS_GAP))
-            .chunks(LOOKUP_BATCH_SIZE)
-        {
+        let mut searches = vec![(later, SpanFilter::All)];
+        if self.selects_by_end() {
+            searches.push((
+                TimeRange::new(since.max(self.plan.range.start), end),
+                !self.plan.filter.clone(),
+            ));
+        }
+        for traces in receipts.traces_since(since).chunks(LOOKUP_BATCH_SIZE) {
             let consumers = trace_id_filter(traces.iter().copied()).and(message_link_filter());
-            self.for_each_span(later, consumers, |span| {
-                receipts.remove_consumed_by(span);
-                Ok(())
-            })
-            .await?;
+            for (range, filter) in &searches {
+                self.for_each_span(*range, consumers.clone().and(filter.clone()), |span| {
+                    receipts.remove_consumed_by(span);
+                    Ok(())
+                })
+                .await?;
+            }
         }
         Ok(())
+    }
+
+    fn selects_by_end(&mut self) -> bool {
+        let mut found = false;
+        self.plan
+            .for_each_column_mut(&mut |column| found |= *column == Column::Field(SpanField::End));
+        found
     }
 
     async fn for_each_span(

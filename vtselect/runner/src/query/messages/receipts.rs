@@ -149,12 +149,18 @@ impl<'q> MessageReceiptSet<'q> {
         traces.into_iter().collect()
     }
 
-    /// Removes the messages that the span `later` also consumes, because that span represents their calls.
+    /// Removes the messages that the span `later` also consumes, if that span represents their calls.
     pub(super) fn remove_consumed_by(&mut self, later: &Span) {
-        let service = MessageEndpoint::new(self.query, later, false).service;
+        let consumer = MessageEndpoint::new(self.query, later, false);
         for link in message_links(later) {
-            self.receipts
-                .remove(&((link.trace_id, link.span_id), later.trace_id, service.clone()));
+            let key = ((link.trace_id, link.span_id), later.trace_id, consumer.service.clone());
+            if self
+                .receipts
+                .get(&key)
+                .is_some_and(|receipt| receipt.consumer.rank() < consumer.rank())
+            {
+                self.receipts.remove(&key);
+            }
         }
     }
 

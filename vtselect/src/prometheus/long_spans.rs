@@ -1,0 +1,158 @@
+//! Counts long spans in the window in which they end, for remote write. It computes each window only once, and a span
+//! arrives after its end, which may be long after the window of its start.
+//!
+//! Short spans still count when they start, as in all queries. Every span thus belongs to exactly one window, which
+//! depends only on the span, so adjacent windows add up no matter which node computes them.
+
+use super::error::PromApiError;
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::query::scalar::{BucketSize, BucketSpec};
+use common_plan::query::{
+    AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKey, GroupKeyValue, Predicate,
+    QueryPlan, QueryResult, QueryShape, SpanField, SpanFilter,
+};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use vtselect_runner::query::QuerySession;
+
+/// Limits the search for spans that started before a window. By default, older partitions may be in object storage and
+/// reject spans anyway. A span that claims to be longer counts when it starts.
+const MAX_SPAN_DURATION: Duration = Duration::from_secs(7 * 86_400);
+
+/// The precision with which the starts of long spans are located. A service graph plan reads this far around its range
+/// in any case.
+const START_BUCKET_NANOS: u64 = 600_000_000_000;
+
+/// Few spans are longer than this, so the earlier part of a longer window can usually be counted without a filter.
+const RECENT_PART: Duration = Duration::from_secs(3_600);
+
+/// The rule that assigns spans to windows.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct LongSpanCounting {
+    /// Spans longer than this count when they end.
+    pub(super) threshold: Duration,
+}
+
+impl LongSpanCounting {
+    /// Returns the range in which the spans that count in `window` may start.
+    pub(super) fn start_range(window: TimeRange) -> TimeRange {
+        TimeRange::new(window.start.saturating_sub(MAX_SPAN_DURATION), window.end)
+    }
+
+    /// Runs a plan that returns groups, over the spans that count in the plan's range.
+    pub(super) async fn run(self, session: &QuerySession, plan: &QueryPlan) -> Result<AggregateGroups, PromApiError> {
+        let window = plan.range;
+        let ends_later = self.ends_within(window.end.0.saturating_add(1), u64::MAX);
+        let mut rest = window;
+        let mut parts = Vec::new();
+
+        // Without a condition on the end, storage can use rollups and cached calls for most of a day.
+        let split = UnixNanos(window.end.saturating_sub(RECENT_PART).0 / START_BUCKET_NANOS * START_BUCKET_NANOS);
+        if split > window.start {
+            let early = TimeRange::new(window.start, UnixNanos(split.0 - 1));
+            let groups = run_restricted(session, plan, early, SpanFilter::All).await?;
+            // The check comes second, so that it also sees the spans that arrived in the meantime.
+            if locate_starts(session, plan, early, ends_later.clone())
+                .await?
+                .is_empty()
+            {
+                parts.push(groups);
+                rest.start = split;
+            }
+        }
+
+        if let Some(last_earlier) = window.start.0.checked_sub(1) {
+            let earlier = TimeRange::new(Self::start_range(window).start, UnixNanos(last_earlier));
+            let ends_inside = self.ends_within(window.start.0, window.end.0);
+            // Storage prunes blocks by their latest end. A service graph plan also matches up the traces of all other
+            // blocks in its range, so the ranges must be narrow.
+            let ranges = match plan.shape {
+                QueryShape::ServiceGraph(_) => locate_starts(session, plan, earlier, ends_inside.clone()).await?,
+                _ => vec![earlier],
+            };
+            for range in ranges {
+                parts.push(run_restricted(session, plan, range, ends_inside.clone()).await?);
+            }
+        }
+
+        let mut groups = run_restricted(session, plan, rest, !ends_later).await?;
+        let merge = move |_: &_| {
+            for part in parts {
+                groups.merge(part).map_err(|_| PromApiError::unexpected())?;
+            }
+            Ok::<_, PromApiError>(groups)
+        };
+        session.run_on_pool(merge).await
+    }
+
+    /// Returns a filter for the long spans that end from `first` to `last`, inclusive.
+    fn ends_within(self, first: u64, last: u64) -> SpanFilter {
+        let within = |field, min, max| SpanFilter::Test(Column::Field(field), Predicate::Int { min, max });
+        let nanos = |duration: Duration| duration.as_nanos().cast_signed();
+        // Storage prunes by the end only if its upper bound is a valid time.
+        let last = i128::from(last).min(i64::MAX.into());
+        let is_long = within(SpanField::Duration, nanos(self.threshold) + 1, nanos(MAX_SPAN_DURATION));
+        is_long.and(within(SpanField::End, first.into(), last))
+    }
+}
+
+/// Runs `plan` over the spans that start in `range` and also match `filter`.
+async fn run_restricted(
+    session: &QuerySession,
+    plan: &QueryPlan,
+    range: TimeRange,
+    filter: SpanFilter,
+) -> Result<AggregateGroups, PromApiError> {
+    let restricted = QueryPlan {
+        tenant: plan.tenant,
+        range,
+        filter: plan.filter.clone().and(filter),
+        shape: plan.shape.clone(),
+    };
+    match session.execute(restricted).await? {
+        QueryResult::Groups { groups, .. } => Ok(groups),
+        _ => Err(PromApiError::unexpected()),
+    }
+}
+
+/// Returns disjoint parts of `range` that contain the starts of all spans of `plan` that match `filter`.
+async fn locate_starts(
+    session: &QuerySession,
+    plan: &QueryPlan,
+    range: TimeRange,
+    filter: SpanFilter,
+) -> Result<Vec<TimeRange>, PromApiError> {
+    let count_by_start = QueryPlan {
+        shape: QueryShape::Aggregate(AggregateQuery {
+            by: vec![GroupKey {
+                column: Column::Field(SpanField::Start),
+                bucket: Some(BucketSpec {
+                    size: BucketSize::Number(START_BUCKET_NANOS as f64),
+                    offset: 0.0,
+                }),
+            }],
+            functions: vec![AggregateFunction {
+                kind: FunctionKind::Count,
+                columns: Vec::new(),
+                condition: None,
+            }],
+        }),
+        ..plan.clone()
+    };
+    let groups = run_restricted(session, &count_by_start, range, filter).await?;
+    let bucket_starts: BTreeSet<u64> = (0..groups.len())
+        .filter_map(|group| match groups.key(group).next()? {
+            GroupKeyValue::Int(start) => u64::try_from(start).ok(),
+            _ => None,
+        })
+        .collect();
+    let mut ranges: Vec<TimeRange> = Vec::new();
+    for start in bucket_starts {
+        let end = UnixNanos(start + START_BUCKET_NANOS - 1).min(range.end);
+        match ranges.last_mut() {
+            Some(previous) if previous.end.0 + 1 == start => previous.end = end,
+            _ => ranges.push(TimeRange::new(UnixNanos(start).max(range.start), end)),
+        }
+    }
+    Ok(ranges)
+}
