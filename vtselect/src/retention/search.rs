@@ -8,7 +8,7 @@ use crate::tempo;
 use common_model::time::UnixNanos;
 use common_plan::query::SpanFilter;
 use common_plan::query::traces::SpanSetStage;
-use vtselect_logsql::ast::{LogsqlFilter, LogsqlQuery};
+use vtselect_logsql::ast::{FieldTest, LogsqlFilter, LogsqlQuery};
 use vtselect_logsql::fields::{LogsqlField, guess_attribute_field, suggest_field};
 use vtselect_logsql::plan::split_filter;
 use vtselect_logsql::rewrite::InvalidComparison;
@@ -93,6 +93,7 @@ fn validate_filter(filter: &LogsqlFilter) -> Result<(), RuleSearchError> {
         LogsqlFilter::Time(_) | LogsqlFilter::DayRange(_) | LogsqlFilter::WeekRange(_) => {
             Err(RuleSearchError::TimeFilter)
         }
+        LogsqlFilter::Field(_, FieldTest::Range(range)) if range.is_relative_time() => Err(RuleSearchError::TimeFilter),
         LogsqlFilter::Field(name, _) if LogsqlField::resolve(name) == LogsqlField::Absent => {
             let field = suggest_field(name).unwrap_or_else(|| guess_attribute_field(name));
             Err(RuleSearchError::UnknownField {
@@ -122,6 +123,7 @@ mod tests {
         for (text, expected) in [
             ("_time:1h name:=x", "remove _time"),
             ("name:=x | filter _time:day_range[08:00, 18:00)", "remove _time"),
+            ("end_time_unix_nano:>now-1h", "remove _time"),
             ("name:=x | limit 5", "remove `| limit`"),
             ("* | stats by (trace_id) count() n | filter n:>5", "use traceql"),
             ("trace_id:in(* | fields trace_id)", "without subqueries"),

@@ -15,6 +15,13 @@ pub struct NumberRange {
     pub text: String,
 }
 
+impl NumberRange {
+    /// True if a bound depends on the time of the query, as in `>now-5m`.
+    pub fn is_relative_time(&self) -> bool {
+        self.text.contains("now")
+    }
+}
+
 /// Compares by text, because a bound may be NaN.
 impl PartialEq for NumberRange {
     fn eq(&self, other: &Self) -> bool {
