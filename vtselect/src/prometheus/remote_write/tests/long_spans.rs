@@ -27,7 +27,8 @@ fn job(id: u8, start: i64, end: i64) -> Span {
     Span {
         trace_id: TraceId([id; 16]),
         span_id: SpanId([id; 8]),
-        kind: SpanKind::SERVER,
+        // A root consumer span is a call from outside. Unlike a server span, it can also be a call of a model.
+        kind: SpanKind::CONSUMER,
         start: time(start),
         end: time(end),
         attributes: vec![

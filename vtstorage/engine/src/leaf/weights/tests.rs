@@ -138,16 +138,16 @@ fn sampled_spans() -> Vec<Span> {
         span.kind = SpanKind::SERVER;
         span.end = UnixNanos(span.start.0 + number);
         let mut resource = vec![Attribute::new("service.name", "shop")];
-        let mut jaeger = |sampler: &str, param: AttrValue| {
+        let mut set_sampler = |sampler: &str, param: AttrValue| {
             span.attributes = vec![
                 Attribute::new("sampler.type", sampler),
                 Attribute::new("sampler.param", param),
             ];
         };
         match number % 10 {
-            0 => jaeger("probabilistic", (3.0 / number as f64).into()),
-            1 => jaeger("probabilistic", "0.3".into()),
-            2 => jaeger("ratelimiting", 0.5.into()),
+            0 => set_sampler("probabilistic", (3.0 / number as f64).into()),
+            1 => set_sampler("probabilistic", "0.3".into()),
+            2 => set_sampler("ratelimiting", 0.5.into()),
             3 => span.trace_state = format!("ot=th:{:02x};rv:{number:014x}", number + 100).into(),
             4 => span.trace_state = "ot=th:0".into(),
             5 => span.attributes.push(Attribute::new("SampleRate", number.cast_signed())),
