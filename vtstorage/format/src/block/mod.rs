@@ -30,7 +30,7 @@ pub use header::BlockHeader;
 pub use pages::cache::PageCache;
 pub use read::{BlockParentIndex, BlockRows};
 pub use slot_rows::SlotRowSelection;
-pub use stored::{BlockSummary, StoredBlock};
+pub use stored::{BlockLocation, BlockSummary, StoredBlock};
 pub use usage::{BlockUsage, GroupedUsage, SpanUsage};
 pub use usage_items::{UsageCategory, stream_column_hashes};
 pub use write::{encode, encode_excluding};
@@ -39,13 +39,14 @@ use crate::batch::SpanBatch;
 use bytes::Bytes;
 use common_model::date::Date;
 use common_model::ids::{Epoch, TenantId};
+use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 
 /// The permanent id of a block. The store assigns ids in ascending order.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize)]
 pub struct BlockId(pub u64);
 
 /// Identifies a chunk within a block: one segment of one value stream.

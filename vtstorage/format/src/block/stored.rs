@@ -8,6 +8,7 @@ use crate::block::{Block, BlockHeader, BlockId, ChunkSource};
 use crate::rows::SupersededRows;
 use common_model::date::Date;
 use common_model::ids::{Epoch, TenantId};
+use serde::{Deserialize, Serialize};
 use std::any::Any;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -50,9 +51,37 @@ impl BlockSummary {
         }
     }
 
+    /// Returns the number of rows of a tenant.
+    pub fn rows_of(&self, tenant: TenantId) -> u32 {
+        let index = self.tenants.binary_search(&tenant).ok();
+        index
+            .and_then(|index| self.tenant_rows.get(index).copied())
+            .unwrap_or_default()
+    }
+
     /// Memory usage in bytes.
     pub fn memory_bytes(&self) -> usize {
         size_of::<Self>() + size_of_val::<[TenantId]>(&self.tenants) + size_of_val::<[u32]>(&self.tenant_rows)
+    }
+}
+
+/// Where a block is stored.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub enum BlockLocation {
+    Local(BlockId),
+    /// In object storage. The id of such a block is valid only within one process.
+    Cold {
+        /// The [key](Self::run_key) of its run.
+        run: u64,
+        object: u32,
+        block: u32,
+    },
+}
+
+impl BlockLocation {
+    /// Returns the key that identifies a run in object storage, given the name of its manifest. Runs are immutable.
+    pub fn run_key(manifest: &str) -> u64 {
+        xxhash_rust::xxh3::xxh3_64(manifest.as_bytes())
     }
 }
 
@@ -60,6 +89,7 @@ impl BlockSummary {
 pub struct StoredBlock {
     pub id: BlockId,
     pub day: Date,
+    pub location: BlockLocation,
     pub summary: BlockSummary,
     pub superseded: Arc<SupersededRows>,
     chunks: Arc<dyn ChunkSource>,
@@ -88,12 +118,19 @@ impl StoredBlock {
         Self {
             id,
             day,
+            location: BlockLocation::Local(id),
             summary,
             superseded: Arc::default(),
             chunks,
             pinned_header: OnceLock::new(),
             tenant_usage: OnceLock::new(),
         }
+    }
+
+    /// Marks the block as stored in object storage.
+    #[must_use]
+    pub fn with_location(self, location: BlockLocation) -> Self {
+        Self { location, ..self }
     }
 
     /// Opens the block, loading its header unless it is pinned.

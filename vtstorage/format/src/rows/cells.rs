@@ -42,6 +42,11 @@ impl LoadedColumns {
         present
     }
 
+    /// Returns each column with its values, if any row has one.
+    pub fn iter(&self) -> impl Iterator<Item = (&Column, Option<&LoadedColumn>)> {
+        self.0.iter().map(|(column, loaded)| (column, loaded.as_ref()))
+    }
+
     /// Returns a view of one row for evaluating expressions.
     pub fn row(&self, row: u32) -> LoadedRow<'_> {
         LoadedRow { columns: self, row }

@@ -75,6 +75,19 @@ impl Quantile {
         }
     }
 
+    /// Adds each integer the given number of times. They must be in ascending order.
+    pub fn update_counted(&mut self, values: &[(i64, u64)]) {
+        let total: u64 = values.iter().map(|(_, times)| times).sum();
+        // A few values take less memory than a sketch.
+        if self.spilled.is_none() && total <= MAX_VALUE_COPIES {
+            let copies = |(value, times): &(i64, u64)| std::iter::repeat_n(*value, *times as usize);
+            self.ints.extend(values.iter().flat_map(copies));
+            self.spill_if_needed();
+        } else {
+            self.spill().add_counted(values);
+        }
+    }
+
     /// Adds a number. NaN is ignored.
     pub fn update_f64(&mut self, value: f64) {
         if value.is_nan() {
@@ -254,6 +267,18 @@ impl ApproximateDistribution {
         self.least.update_i64(*least);
         self.greatest.update_i64(*greatest);
         self.numbers.add_ints(values, (*least, *greatest));
+    }
+
+    fn add_counted(&mut self, ascending: &[(i64, u64)]) {
+        let (Some((least, _)), Some((greatest, _))) = (ascending.first(), ascending.last()) else {
+            return;
+        };
+        self.forms.ints = true;
+        self.least.update_i64(*least);
+        self.greatest.update_i64(*greatest);
+        for (value, times) in ascending {
+            self.numbers.add(*value as f64, *times);
+        }
     }
 
     fn add_float(&mut self, value: f64) {
