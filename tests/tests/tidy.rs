@@ -48,7 +48,10 @@ const LAYERS: &[(&str, &str)] = &[
         "job < hints < server < admin_response|transfer < snapshots < lifecycle < admin|local_node < node",
     ),
     ("vtstorage/engine/src", "store < leaf < replicas"),
-    ("vtstorage/format/src", "compact_ints < rows < batch < block codec"),
+    (
+        "vtstorage/format/src",
+        "compact_ints < rows < batch < block codec < rollup",
+    ),
     (
         "vtstorage/format/src/block",
         "header|layout|membership|slot_rows < pages < read|write",
@@ -56,7 +59,7 @@ const LAYERS: &[(&str, &str)] = &[
     (
         "vtstorage/engine/src/store",
         "setup < policy < disk < wal < memory < control < blocks|disk_monitor|span_codec|wal_sync < \
-         corruption|dedup|flush|rewrite|usage < expiry|merge|write < hints < erasure < inner < standalone < maintenance < \
+         corruption|dedup|flush|rewrite|rollups|usage < expiry|merge|write < hints < erasure < inner < standalone < maintenance < \
          recovery < engine",
     ),
     (

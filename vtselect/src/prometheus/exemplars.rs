@@ -10,6 +10,7 @@ use super::session::PromqlSession;
 use common_model::ids::TraceId;
 use common_model::time::UnixNanos;
 use common_plan::query::graph::{CallFunction, CallKey, CallSide};
+use common_plan::query::scalar::{BucketSize, BucketSpec, MINUTE};
 use common_plan::query::states::{MinOrMax, PickStrategy, State};
 use common_plan::query::{
     AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKey, GroupKeyValue, Predicate,
@@ -65,8 +66,13 @@ async fn slowest_spans(
     session: &mut PromqlSession,
     selection: MetricSelection,
 ) -> Result<Vec<(SeriesLabels, ExemplarSpan)>, PromApiError> {
+    session.context().set_picks_exemplars();
     let mut prepared = session.prepare(selection).await?;
-    if let QueryShape::Aggregate(AggregateQuery { functions, .. }) = &mut prepared.plan.shape {
+    if let QueryShape::Aggregate(AggregateQuery { by, functions }) = &mut prepared.plan.shape {
+        let time_keys = by.iter_mut().rev().take(prepared.time_key_count);
+        time_keys
+            .filter_map(|key| key.bucket.as_mut())
+            .for_each(align_to_minutes);
         *functions = vec![AggregateFunction {
             kind: FunctionKind::PickSpan(PickStrategy::By(MinOrMax::Greatest)),
             columns: vec![Column::Field(SpanField::Duration)],
@@ -85,6 +91,17 @@ async fn slowest_spans(
         })
     };
     session.map_groups(prepared, picked_span).await
+}
+
+/// Makes long time buckets start on whole minutes, so that stores can take the exemplars from rollups.
+fn align_to_minutes(bucket: &mut BucketSpec) {
+    let minute = MINUTE as f64;
+    if let BucketSize::Number(nanos) = bucket.size
+        && nanos >= 5.0 * minute
+    {
+        bucket.size = BucketSize::Number((nanos / minute).ceil() * minute);
+        bucket.offset = 0.0;
+    }
 }
 
 /// Finds the spans that represent the slowest service calls. Groups of calls do not carry spans, so this takes two

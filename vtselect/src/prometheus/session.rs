@@ -341,6 +341,10 @@ impl PromqlSession {
             .await
     }
 
+    pub(super) fn context(&self) -> &QueryContext {
+        self.session.context()
+    }
+
     /// A warning if rare span names were folded so far.
     pub(super) fn folding_warning(&self) -> Option<String> {
         self.max_span_names.filter(|_| self.has_folded).map(folding::warning)

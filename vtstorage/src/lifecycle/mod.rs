@@ -6,6 +6,7 @@
 //! | `metadata_store` | The state and its commands, in Raft or in a local record. Start here |
 //! | `services` | Creates the services and starts their jobs |
 //! | `tenants`, `erasure`, `downsampling`, `tiering` | One service each |
+//! | `rollups` | The job that precomputes span metrics |
 //! | `standalone_import` | Imports the state of a standalone store into its cluster |
 //! | `closing_gate`, `epochs` | When partitions may become read-only, and when writes to them have ended |
 //! | `trash_period` | How long deletions can be undone |
@@ -15,6 +16,7 @@ mod downsampling;
 mod epochs;
 mod erasure;
 mod metadata_store;
+mod rollups;
 mod services;
 mod standalone_import;
 mod tenants;

@@ -3,6 +3,7 @@
 use super::downsampling::DownsamplingService;
 use super::erasure::ErasureService;
 use super::metadata_store::MetadataStore;
+use super::rollups::maintain_rollups;
 use super::standalone_import::StandaloneImportJob;
 use super::tenants::TenantPolicyService;
 use super::tiering::{ConfiguredBucket, TieringService};
@@ -60,6 +61,11 @@ impl LifecycleServices {
         jobs.spawn(self.erasure.clone().run());
         jobs.spawn(self.downsampling.clone().run());
         jobs.spawn(self.tiering.clone().run());
+        jobs.spawn(maintain_rollups(
+            self.engine.clone(),
+            self.metadata.clone(),
+            self.tiering.clone(),
+        ));
         jobs
     }
 

@@ -1,7 +1,7 @@
 //! Encodes query results as a stream of response frames.
 
 use common_cluster::{NodeResponsePart, NodeResponseStream};
-use common_plan::contract::{CostMeter, EstimateFlag, PartialResultFlag, QueryContext, QueryError};
+use common_plan::contract::{CostMeter, EstimateFlag, PartialResultFlag, QueryContext, QueryError, RollupRowCounter};
 use common_plan::query::{QueryResult, ResultRowBatch};
 use common_plan::wire::WireSchema;
 use common_server::rpc::proto::AnswerFrame;
@@ -25,6 +25,7 @@ pub(super) struct ResultMetadata {
     downsampled: EstimateFlag,
     sampled: EstimateFlag,
     cost: CostMeter,
+    rollup_rows: RollupRowCounter,
     partial: PartialResultFlag,
 }
 
@@ -34,6 +35,7 @@ impl ResultMetadata {
             downsampled: context.downsampled().clone(),
             sampled: context.sampled().clone(),
             cost: context.cost().clone(),
+            rollup_rows: context.rollup_rows().clone(),
             partial: context.partial().clone(),
         }
     }
@@ -62,6 +64,7 @@ pub(super) fn frames(
             end.partial_cause = metadata.partial.recorded_causes();
             end.bucket_requests = cost.requests;
             end.bucket_price = cost.price;
+            end.rollup_rows = metadata.rollup_rows.read();
         }
         frame
     });

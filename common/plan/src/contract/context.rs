@@ -1,7 +1,7 @@
 //! Per-query state: deadline, cancellation, memory budget, and whether the result may be, or is, partial.
 
 use super::memory::QueryMemory;
-use super::{CostMeter, PartialResultFlag, QueryError, QueryMemoryPool, QueryUsage};
+use super::{CostMeter, PartialResultFlag, QueryError, QueryMemoryPool, QueryUsage, RollupRowCounter};
 use common_model::span::{Span, weight};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -28,6 +28,8 @@ struct QueryContextInner {
     sampled: EstimateFlag,
     counts_rows: AtomicBool,
     names_only: AtomicBool,
+    picks_exemplars: AtomicBool,
+    rollup_rows: RollupRowCounter,
     /// 0 if all groups are needed.
     enough_groups: AtomicU64,
     weights_forbidden: AtomicBool,
@@ -55,6 +57,8 @@ impl QueryContextInner {
             sampled: EstimateFlag::default(),
             counts_rows: AtomicBool::new(false),
             names_only: AtomicBool::new(false),
+            picks_exemplars: AtomicBool::new(false),
+            rollup_rows: RollupRowCounter::default(),
             enough_groups: AtomicU64::new(0),
             weights_forbidden: AtomicBool::new(false),
             usage: QueryUsage::default(),
@@ -380,6 +384,21 @@ impl QueryContext {
 
     pub fn is_names_only(&self) -> bool {
         self.root().names_only.load(Ordering::Relaxed)
+    }
+
+    /// The caller uses only the trace id, start and end of [picked](crate::query::FunctionKind::PickSpan) spans. A
+    /// store may then omit their other fields.
+    pub fn set_picks_exemplars(&self) {
+        self.root().picks_exemplars.store(true, Ordering::Relaxed);
+    }
+
+    pub fn picks_exemplars(&self) -> bool {
+        self.root().picks_exemplars.load(Ordering::Relaxed)
+    }
+
+    /// The number of spans and calls that the root query has taken from rollups so far.
+    pub fn rollup_rows(&self) -> &RollupRowCounter {
+        &self.root().rollup_rows
     }
 
     /// The caller needs only a sample of [`QueryShape::Aggregate`](crate::query::QueryShape::Aggregate) results that

@@ -1,7 +1,8 @@
-//! Accounting of a query's object storage requests.
+//! Accounting of a query's object storage requests, and of the rows that it did not have to read.
 
 use parking_lot::Mutex;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// A number of object storage requests and their cost, in the currency of the price flags.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
@@ -34,5 +35,20 @@ impl CostMeter {
 
     pub fn read(&self) -> ObjectStorageCost {
         *self.0.lock()
+    }
+}
+
+/// Counts the spans and calls that a query has taken from rollups instead of reading them, summed over all nodes that
+/// have responded. Cheap to clone.
+#[derive(Clone, Debug, Default)]
+pub struct RollupRowCounter(Arc<AtomicU64>);
+
+impl RollupRowCounter {
+    pub fn add(&self, rows: u64) {
+        self.0.fetch_add(rows, Ordering::Relaxed);
+    }
+
+    pub fn read(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
     }
 }

@@ -13,7 +13,7 @@ mod source;
 mod usage;
 
 pub use context::{CancelOnDrop, EstimateFlag, QueryContext};
-pub use cost::{CostMeter, ObjectStorageCost};
+pub use cost::{CostMeter, ObjectStorageCost, RollupRowCounter};
 pub use error::{QueryError, WriteError};
 pub use memory::QueryMemoryPool;
 pub use partial::PartialResultFlag;

@@ -40,6 +40,7 @@ pub fn query_to_proto(
         extrapolates: context.extrapolates(),
         first_version: context.first_version().unwrap_or_default(),
         partial_allowed: context.is_partial_allowed(),
+        picks_exemplars: context.picks_exemplars(),
         names_only: context.is_names_only(),
         enough_groups: context.enough_groups().unwrap_or_default() as u64,
     })
@@ -79,6 +80,9 @@ pub fn query_from_proto(
     }
     if request.extrapolates {
         context.set_extrapolates();
+    }
+    if request.picks_exemplars {
+        context.set_picks_exemplars();
     }
     if request.names_only {
         context.set_names_only();

@@ -114,6 +114,7 @@ impl ResultAssembler {
         if let Some(end) = frame.end {
             self.context.downsampled().set_if(end.thinned);
             self.context.sampled().set_if(end.sampled);
+            self.context.rollup_rows().add(end.rollup_rows);
             self.context.partial().add_cause(&end.partial_cause);
             let requests = end.bucket_requests;
             let price = end.bucket_price;

@@ -77,6 +77,7 @@ impl LogsqlEngine {
     /// Returns the execution report of all plans so far.
     pub fn report(&self) -> ExplainReport {
         ExplainReport {
+            rollup_rows: self.limits().rollup_rows().read(),
             hides_scan_stats: self.0.session.hides_scan_stats(),
             ..self.0.report.lock().clone()
         }

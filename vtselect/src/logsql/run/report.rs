@@ -23,6 +23,8 @@ pub struct PlanRun {
 #[derive(Debug, Clone, Default)]
 pub struct ExplainReport {
     pub runs: Vec<PlanRun>,
+    /// The spans and calls that all plans together took from rollups.
+    pub rollup_rows: u64,
     /// True if the scan statistics are omitted from the output.
     pub hides_scan_stats: bool,
 }
@@ -32,6 +34,9 @@ impl ExplainReport {
     pub fn to_json(&self, query: &str, elapsed: Duration) -> String {
         let mut out = String::from("{\"query\":");
         json::write_string(&mut out, query);
+        if !self.hides_scan_stats {
+            let _ = write!(out, ",\"rows_from_rollups\":{}", self.rollup_rows);
+        }
         let _ = write!(out, ",\"duration_us\":{},\"plans\":[", elapsed.as_micros());
         for (i, run) in self.runs.iter().enumerate() {
             if i > 0 {

@@ -1,7 +1,7 @@
 //! Computes aggregates over groups of spans. Each thread adds one source after another to the states of the groups it
 //! has seen, and the threads' results are merged at the end. Within a source, groups are identified by small integers:
-//! each distinct string is examined once, and numbers are never converted to strings. Counts are taken from block
-//! headers where the rows do not have to be read.
+//! each distinct string is examined once, and numbers are never converted to strings. Rollups and the counts in block
+//! headers are used where the rows do not have to be read.
 //!
 //! | Term | Meaning in this module |
 //! |---|---|
@@ -23,6 +23,7 @@ pub(super) mod merged;
 mod numbers;
 mod pick_span;
 mod prepared;
+pub(super) mod rollup;
 pub(super) mod rooted;
 #[cfg(test)]
 pub(super) mod tests;
@@ -46,6 +47,7 @@ use headers::HeaderCounts;
 use matched_rows::MatchedRows;
 use parking_lot::Mutex;
 pub(super) use prepared::PreparedAggregation;
+use rollup::RollupCoverage;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
@@ -59,13 +61,15 @@ pub(super) fn aggregate(
 ) -> Result<(AggregateGroups, usize), StorageError> {
     let mut initial = GroupAccumulator::new(&aggregation);
     let mut blocks = query.candidate_blocks()?;
+    let coverage = rollup::add_rollups(query, rollup::plan_for_spans(query, &aggregation.query), &mut initial)?;
+    blocks.retain(|block| coverage.needs_scan(block));
     if query.context.enough_groups().is_some() {
         blocks.sort_by_key(|block| block.summary.max_start);
     }
     if let Some(header_counts) = HeaderCounts::new(query, &aggregation) {
         let mut blocks_to_scan = Vec::with_capacity(blocks.len());
         for block in blocks {
-            if !header_counts.try_add_block(&mut initial, &block)? {
+            if coverage.includes(&block) || !header_counts.try_add_block(&mut initial, &block)? {
                 blocks_to_scan.push(block);
             }
         }
@@ -76,6 +80,7 @@ pub(super) fn aggregate(
         cache_admission: PageCacheAdmission::new(&blocks, aggregation.columns.len() + 1),
         aggregation,
         blocks,
+        coverage,
         heads: query.candidate_heads().cloned().collect(),
         idle: Mutex::new(vec![initial]),
         merged: Mutex::default(),
@@ -141,6 +146,7 @@ struct RunningAggregation {
     query: Arc<LeafQuery>,
     aggregation: Arc<PreparedAggregation>,
     blocks: Vec<Arc<StoredBlock>>,
+    coverage: RollupCoverage,
     cache_admission: PageCacheAdmission,
     heads: Vec<HeadBatch>,
     /// Accumulators that no thread is using. There are as many accumulators as the peak number of concurrent threads.
@@ -165,7 +171,7 @@ impl RunningAggregation {
             Some(block) => self
                 .query
                 .read_block_with(block, self.cache_admission.policy_for(task), |rows| {
-                    if self.add_source(&mut accumulator, &mut SourceReader::Block(rows))? {
+                    if self.add_source(&mut accumulator, &mut SourceReader::Block(rows), Some(block))? {
                         self.query.record_block_scanned();
                     }
                     Ok(())
@@ -174,7 +180,7 @@ impl RunningAggregation {
                 let first = (task - self.blocks.len()) * HEADS_PER_TASK;
                 for head in self.heads.iter().skip(first).take(HEADS_PER_TASK) {
                     let rows = self.query.head_rows(head)?;
-                    with_memory_scope(|| self.add_source(&mut accumulator, &mut SourceReader::Head(head, rows)))?;
+                    with_memory_scope(|| self.add_source(&mut accumulator, &mut SourceReader::Head(head, rows), None))?;
                     // The next batch may have to wait for memory, so first account for what this one has added.
                     accumulator.update_reservation(&self.query.context)?;
                 }
@@ -220,6 +226,7 @@ impl RunningAggregation {
         &self,
         accumulator: &mut GroupAccumulator,
         reader: &mut SourceReader<'_, '_>,
+        block: Option<&StoredBlock>,
     ) -> Result<bool, StorageError> {
         let source = reader.source();
         let query = &self.query;
@@ -231,7 +238,10 @@ impl RunningAggregation {
             &[query.start_time_bound()],
             &mut reusable_columns,
         )?;
-        let Some(matching) = found else { return Ok(false) };
+        let Some(mut matching) = found else { return Ok(false) };
+        if let Some(block) = block {
+            self.coverage.remove_counted(block, source, &mut matching)?;
+        }
         query.record_rows_scanned(source);
         for (weight, rows) in weights::split_for_grouping(query, source, matching)? {
             let reusable_columns = std::mem::replace(&mut reusable_columns, ColumnReuse::new(&aggregation.columns));

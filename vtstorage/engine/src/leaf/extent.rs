@@ -20,6 +20,11 @@ impl ExtentFilter {
         Self(extent)
     }
 
+    /// Returns the number of slots in the cluster.
+    pub(super) fn slot_count(&self) -> usize {
+        self.0.slots.into()
+    }
+
     /// Returns the slots of an epoch that are in the extent.
     pub(super) fn slots_at(&self, epoch: Epoch) -> SlotSet {
         self.0.slots_at(epoch)

@@ -2,6 +2,7 @@
 //! progress even when all other threads are busy; threads that become free join as helpers. Each thread yields to other
 //! queries between tasks, and a long task must also yield by itself ([`common_plan::schedule`]).
 
+use super::query::LeafQuery;
 use common_plan::schedule::{QueryThreadPool, maybe_yield, while_blocked, with_memory_scope};
 use parking_lot::{Condvar, Mutex};
 use std::ops::ControlFlow;
@@ -56,6 +57,29 @@ pub(super) fn for_each(
         Some(error) => Err(error),
         None => outcome,
     }
+}
+
+/// Applies `work` to all items on the threads of the query's pool. The results are in the order of the items.
+pub(super) fn map_in_parallel<I: Send + 'static, T: Send + 'static>(
+    query: &LeafQuery,
+    items: Vec<I>,
+    work: impl Fn(I) -> Result<T, StorageError> + Send + Sync + 'static,
+) -> Result<Vec<T>, StorageError> {
+    let count = items.len();
+    let queue = Mutex::new(items.into_iter().enumerate());
+    let results = Arc::new(Mutex::new(Vec::with_capacity(count)));
+    let shared = results.clone();
+    for_each(&query.pool, query.pool.threads(), count, move |_| {
+        let next = queue.lock().next();
+        if let Some((index, item)) = next {
+            let result = work(item)?;
+            shared.lock().push((index, result));
+        }
+        Ok(ControlFlow::Continue(()))
+    })?;
+    let mut results = std::mem::take(&mut *results.lock());
+    results.sort_unstable_by_key(|(index, _)| *index);
+    Ok(results.into_iter().map(|(_, result)| result).collect())
 }
 
 impl FanOutState {

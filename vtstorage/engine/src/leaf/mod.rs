@@ -38,12 +38,14 @@ mod weights;
 
 use crate::store::Engine;
 
+pub use aggregate::rollup::{RollupMaintenance, RollupSources};
 pub use cold::ColdPartitions;
 pub use query::{CorruptionFlag, TraceIndex};
 pub use replication::{
     DigestBuilder, DownsampleRequest, ExportStream, KnownSpans, TenantTraceSet, WalRepairState, downsample_block,
     identity_hashes, traces_in_block,
 };
+pub use vtstorage_format::rollup::RollupKind;
 
 /// Approximate memory size of owned spans, as a multiple of the size of the batch rows they are built from.
 const OWNED_SPAN_SIZE_FACTOR: usize = 3;

@@ -3,7 +3,7 @@
 use super::extent::ExtentFilter;
 use super::filter::{FieldBound, RowFilter};
 use super::weights;
-use crate::store::{HeadBatch, StoreView, UsageMeter};
+use crate::store::{HeadBatch, RollupStore, StoreView, UsageMeter};
 use common_cluster::{Extent, SlotSet};
 use common_model::ids::{Epoch, TenantId};
 use common_model::otlp::ResourceCache;
@@ -66,6 +66,8 @@ pub(super) struct LeafQuery {
     pub(super) pool: Arc<QueryThreadPool>,
     /// `None` if the view does not belong to a store.
     pub(super) meter: Option<UsageMeter>,
+    /// `None` if the query must read the spans themselves.
+    pub(super) rollups: Option<Arc<RollupStore>>,
     /// How far before and after a matching span to search for the other spans of its trace. `None` searches all
     /// partitions.
     pub(super) max_trace_duration: Option<Duration>,
@@ -138,6 +140,7 @@ impl LeafQuery {
             index,
             pool,
             meter: None,
+            rollups: None,
             max_trace_duration: None,
             extent: None,
             corruption_policy: CorruptionPolicy::Fail,
@@ -176,6 +179,16 @@ impl LeafQuery {
     /// Returns the slots of an epoch that are in the extent, or `None` if the query is unrestricted.
     pub(super) fn slots_at(&self, epoch: Epoch) -> Option<SlotSet> {
         self.extent.as_ref().map(|extent| extent.slots_at(epoch))
+    }
+
+    /// Like [`Self::slots_at`], but also returns `None` if the extent has all slots.
+    pub(super) fn slot_subset(&self, epoch: Epoch) -> Option<SlotSet> {
+        let extent = self.extent.as_ref()?;
+        Some(extent.slots_at(epoch)).filter(|slots| slots.len() < extent.slot_count())
+    }
+
+    pub(super) fn has_tenant_rows(&self, block: &StoredBlock) -> bool {
+        block.summary.rows_of(self.plan.tenant) > 0
     }
 
     fn has_epoch(&self, epoch: Epoch) -> bool {

@@ -76,9 +76,11 @@ fn build_query(
     let index = Arc::new(engine.block_finder());
     // An erasure must not miss spans to save time.
     let max_trace_duration = index.max_trace_duration().filter(|_| !context.is_for_erasure());
+    let rollups = (!context.is_for_erasure()).then(|| engine.rollups().clone());
     let mut query = LeafQuery::new(plan, context, view, index, engine.query_pool().clone())?;
     query.max_trace_duration = max_trace_duration;
     query.meter = Some(engine.usage_meter());
+    query.rollups = rollups;
     Ok(query)
 }
 

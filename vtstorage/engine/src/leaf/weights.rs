@@ -59,6 +59,15 @@ impl RowWeight {
             sampling: self.sampling.max(other.sampling),
         }
     }
+
+    /// Returns the weight that a query applies to a row that was read with its sampling weight.
+    pub(super) fn for_query(self, extrapolates: bool) -> Self {
+        if extrapolates {
+            self
+        } else {
+            Self { sampling: 1, ..self }
+        }
+    }
 }
 
 /// Distributes items to parts, each of which has a factor. The factors of the parts that hold an item add up to its

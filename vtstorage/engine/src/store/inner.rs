@@ -46,6 +46,7 @@ use crate::store::policy::limits::{DiskLimitState, PendingLimitDetails};
 use crate::store::policy::merge_plan::BLOCK_ROWS;
 use crate::store::policy::variants::VariantSelector;
 use crate::store::rewrite::BlockRewriter;
+use crate::store::rollups::RollupStore;
 use crate::store::span_codec::SpanCodec;
 use crate::store::usage::UsageMeter;
 use crate::store::wal::sync_markers::SyncMarkerWriter;
@@ -72,6 +73,7 @@ pub(crate) struct StoreInner {
     pub(crate) expiry: ExpiryWorker,
     pub(crate) eraser: Arc<Eraser>,
     pub(crate) usage: UsageMeter,
+    pub(crate) rollups: Arc<RollupStore>,
     pub(crate) maintenance_signal: WorkerSignal,
 
     pub(crate) erasures: Arc<ErasureControl>,
@@ -108,6 +110,7 @@ impl StoreInner {
         chunks: Arc<ChunkStore>,
         corruption: Arc<CorruptionTracker>,
         recovered: RecoveredStore,
+        rollups: Arc<RollupStore>,
     ) -> Self {
         let limits = HeadLimits {
             rows: BLOCK_ROWS as usize,
@@ -228,6 +231,7 @@ impl StoreInner {
             expiry,
             eraser,
             usage,
+            rollups,
             maintenance_signal: WorkerSignal::default(),
             erasures,
             variants,

@@ -12,7 +12,7 @@ use std::collections::HashSet;
 use std::hash::Hash;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use vtstorage_format::block::{BlockHeader, BlockId, PageCache};
+use vtstorage_format::block::{BlockHeader, BlockId, BlockLocation, PageCache};
 
 /// Cold blocks get their ids when their manifest is read. The ids are far above those of any local store, and are never
 /// reused.
@@ -45,6 +45,8 @@ pub(super) struct OpenObject {
     pub(super) first_block_id: BlockId,
     /// Position of the object in its run.
     number: usize,
+    /// Identifies the run also after a restart.
+    run_key: u64,
     local_index: LocalRunIndex,
     slots: Arc<RunSlots>,
 }
@@ -72,6 +74,15 @@ impl OpenObject {
     /// Reads a piece of the object's index from the local copy, if there is one. Does blocking I/O.
     pub(super) fn read_local_piece(&self, piece: ObjectPiece) -> Option<Bytes> {
         self.local_index.piece(self.number, &self.entry, piece)
+    }
+
+    /// Returns the location of one of the object's blocks.
+    pub(super) fn location(&self, block: BlockId) -> BlockLocation {
+        BlockLocation::Cold {
+            run: self.run_key,
+            object: self.number as u32,
+            block: (block.0 - self.first_block_id.0) as u32,
+        }
     }
 
     pub(super) fn cache_key(&self, piece: ObjectPiece) -> BucketCacheKey {
@@ -182,6 +193,7 @@ impl BucketCaches {
                 entry,
                 number,
                 local_index: local_index.clone(),
+                run_key: BlockLocation::run_key(&name),
                 slots: run_slots.clone(),
             })
         };

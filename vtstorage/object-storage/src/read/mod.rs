@@ -157,6 +157,22 @@ impl BucketStore {
             .boxed())
     }
 
+    /// Returns the cold partitions that [`Self::query_within`] would add to its view, for a background job. Reading
+    /// them has no request limit, and does not fill the caches of queries.
+    ///
+    /// # Errors
+    /// If a manifest cannot be read.
+    pub async fn cold_partitions_for_job(
+        &self,
+        engine: &Engine,
+        query: BucketQuery,
+        extent: &Extent,
+    ) -> Result<ColdPartitions, QueryError> {
+        let query = retain_visible_runs(engine, query);
+        let slots = Some(extent.slots_at(COLD_EPOCH));
+        Ok(self.for_background_job().prepare_cold_partitions(query, slots).await?.0)
+    }
+
     /// Records the start of a purely local query, so that work on cold partitions yields the CPUs to it.
     pub fn record_recent_query(&self) {
         self.reader.throttle.record_recent_query(Instant::now());
@@ -213,10 +229,12 @@ impl BucketStore {
             pool: is_cold.then(|| self.reader.pool.clone()),
         };
         // With many traces, these shapes search all blocks for the traces' other spans instead of using the index.
-        let reads_all = matches!(
+        let searches_all = matches!(
             plan.shape,
             QueryShape::Summaries(_) | QueryShape::SpanGroups(_) | QueryShape::Calls | QueryShape::ServiceGraph(_)
         );
+        // A rollup is used only if all of its blocks are in the view, including those outside the time range.
+        let needs_all = searches_all || matches!(plan.shape, QueryShape::Aggregate(_));
         match &plan.shape {
             // The trace index provides the blocks.
             QueryShape::TracesById(_) => {}
@@ -234,11 +252,11 @@ impl BucketStore {
                 };
                 return Ok((cold_partitions, Some(names.query(plan.tenant, catalog_query))));
             }
-            _ if is_cold || reads_all => {
+            _ if is_cold || searches_all => {
                 let range = plan.range;
                 cold_partitions.blocks = self
                     .client
-                    .run_blocking(move || source.blocks(range, reads_all))
+                    .run_blocking(move || source.blocks(range, needs_all))
                     .await?;
             }
             _ => {}

@@ -66,7 +66,8 @@ impl ColdBlockSource {
     fn stored_block(self: &Arc<Self>, block: BlockInObject<'_>) -> Arc<StoredBlock> {
         let day = block.object.day;
         let summary = block.entry.summary();
-        Arc::new(StoredBlock::from_summary(block.id, day, summary, self.clone()))
+        let stored = StoredBlock::from_summary(block.id, day, summary, self.clone());
+        Arc::new(stored.with_location(block.object.location(block.id)))
     }
 
     /// Returns the result of [`Self::names`] if it is cached.

@@ -204,6 +204,7 @@ impl TieringService {
         bucket
             .evict_all_except(&runs_of_all_variants(tiering, |_| true, None))
             .await?;
+        self.engine.purge_cold_rollups(tiering).await?;
         self.run_while_owner(bucket, Box::pin(gc.collect(bucket, &own_folder, is_leader)))
             .await?;
         (gc.collected_state, gc.may_have_garbage) = (Some(tiering.clone()), false);

@@ -319,8 +319,9 @@ impl TieringService {
     /// partition is gone.
     async fn run_round_without_bucket(&self) -> Result<(), TieringError> {
         let tiering = self.engine.cold_partitions();
-        // The indexes contain service and operation names, which erasures must also remove.
+        // The indexes and rollups contain service and operation names, which erasures must also remove.
         if tiering.generation > 0 && tiering.days.is_empty() && self.index_dir.exists() {
+            self.engine.purge_cold_rollups(&tiering).await?;
             let removed = tokio::fs::remove_dir_all(&self.index_dir).await;
             removed.map_err(|error| StorageError::Directory(format!("{}: {error}", self.index_dir.display())))?;
         }

@@ -16,7 +16,7 @@ use common_plan::query::{QueryPlan, QueryShape};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use std::sync::Arc;
 use std::time::Duration;
-use vtstorage_engine::leaf::Leaf;
+use vtstorage_engine::leaf::{ColdPartitions, Leaf};
 use vtstorage_object_storage::{BucketQuery, BucketStore, RunDescriptor};
 
 /// Maximum number of attempts of a query while partitions are being released from disk or rewritten.
@@ -146,6 +146,45 @@ impl TieringService {
         let extent = Some(extent);
         let results = self.execute(&TieredQuery { plan, extent, context }).await?;
         Ok(results.map_err(unavailable_to_storage_error).boxed())
+    }
+
+    /// Returns the cold partitions that a query with this plan and extent would see, for a background job. Returns
+    /// `None` if there are none.
+    pub(crate) async fn cold_partitions_for_job(
+        &self,
+        plan: &QueryPlan,
+        extent: &Extent,
+        context: &QueryContext,
+    ) -> Result<Option<ColdPartitions>, QueryError> {
+        let state = self
+            .metadata
+            .store
+            .state()
+            .filter(|state| !state.tiering.days.is_empty());
+        let (Some(state), Some(bucket)) = (state, &self.bucket) else {
+            return Ok(None);
+        };
+        let query = TieredQuery {
+            plan: plan.clone(),
+            extent: Some(extent.clone()),
+            context: context.clone(),
+        };
+        let first_local_day = state.tiering.read_before;
+        let query = BucketQuery {
+            runs: self.select_runs(&query, &state.tiering, first_local_day),
+            first_local_day,
+            plan: query.plan,
+            context: query.context,
+        };
+        bucket
+            .cold_partitions_for_job(&self.engine, query, extent)
+            .await
+            .map(Some)
+    }
+
+    /// True while this node has cold partitions that its cluster does not know yet.
+    pub(crate) fn has_pending_import(&self) -> bool {
+        self.metadata.has_pending_import()
     }
 
     async fn execute(&self, query: &TieredQuery) -> Result<NodeResponseStream, QueryError> {

@@ -128,7 +128,7 @@ impl ExtentReader {
             plan,
             tasks: JoinSet::new(),
         };
-        reader.dispatch(PendingExtent::new(extent))?;
+        reader.start(PendingExtent::new(extent))?;
         while let Some(event) = reader.tasks.join_next().await {
             match event {
                 Ok(ExtentReadEvent::AttemptFinished(attempt, pending, outcome)) => {
@@ -141,15 +141,44 @@ impl ExtentReader {
         Ok(())
     }
 
+    /// Starts the first attempts.
+    fn start(&mut self, pending: PendingExtent) -> Result<(), QueryError> {
+        let state = self.fanout.state()?;
+        let are_all_usable = state.members.keys().all(|id| self.fanout.is_usable(&state, *id));
+        let may_use_rollups = matches!(self.plan.shape, QueryShape::Aggregate(_) | QueryShape::ServiceGraph(_));
+        if are_all_usable || !may_use_rollups {
+            return self.dispatch(pending);
+        }
+        // A node has rollups for exactly the extent that it is asked for while all nodes are up. So it is asked for
+        // that extent now too, and separately for its share of the others.
+        let usual = self.plan_reads(&state, &pending.extent, |_| true);
+        let mut reassigned = usual.missing;
+        for (id, extent) in usual.nodes {
+            if self.fanout.is_usable(&state, id) {
+                self.spawn_attempt(&state, id, pending.with_extent(extent), LastResort(false));
+            } else {
+                reassigned.ranges.extend(extent.ranges);
+            }
+        }
+        if reassigned.is_empty() {
+            return Ok(());
+        }
+        self.dispatch(pending.with_extent(reassigned))
+    }
+
+    fn plan_reads(&self, state: &Arc<ClusterState>, extent: &Extent, usable: impl Fn(NodeId) -> bool) -> ReadPlan {
+        if self.requires_whole_traces() || self.prefers_whole_traces() {
+            plan_whole_trace_reads(state, extent, usable)
+        } else {
+            self.fanout.plans.plan_for_extent(state, extent, usable)
+        }
+    }
+
     /// Assigns the pending extent to nodes and starts an attempt on each.
     fn dispatch(&mut self, pending: PendingExtent) -> Result<(), QueryError> {
         let state = self.fanout.state()?;
         let usable = |id| !pending.failed_on(id) && self.fanout.is_usable(&state, id);
-        let mut plan = if self.requires_whole_traces() || self.prefers_whole_traces() {
-            plan_whole_trace_reads(&state, &pending.extent, usable)
-        } else {
-            self.fanout.plans.plan_for_extent(&state, &pending.extent, usable)
-        };
+        let mut plan = self.plan_reads(&state, &pending.extent, usable);
         let mut split_reads = ReadPlan::default();
         if self.prefers_whole_traces() && !plan.missing.is_empty() {
             // During rebalancing, calls between spans that are stored on different nodes are not detected.

@@ -54,6 +54,11 @@ impl GroupAccumulator {
         }
     }
 
+    /// Returns an accumulator for the same query, without any groups.
+    pub(super) fn empty_copy(&self) -> Self {
+        Self::with_groups(self.groups.select(&[]), self.initial_states.clone())
+    }
+
     /// Returns the index of the group with this key, and inserts the group if it is new.
     pub(super) fn get_or_insert_group(&mut self, key: &[u8]) -> usize {
         self.groups.get_or_insert(key, &self.initial_states)
@@ -89,7 +94,7 @@ impl GroupAccumulator {
         if weight == 1 {
             return add(self);
         }
-        let mut unscaled = Self::with_groups(self.groups.select(&[]), self.initial_states.clone());
+        let mut unscaled = self.empty_copy();
         add(&mut unscaled)?;
         unscaled.groups.scale(weight);
         Ok(self.merge(unscaled)?)

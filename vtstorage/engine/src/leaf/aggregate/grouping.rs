@@ -155,7 +155,7 @@ pub(super) struct CodeTuples {
     /// Number of rows with each tuple.
     pub(super) counts: Vec<u64>,
     /// For each tuple, the position of the first row that has it.
-    first_positions: Vec<usize>,
+    pub(super) first_positions: Vec<usize>,
 }
 
 impl CodeTuples {

@@ -27,6 +27,7 @@ use computed::ComputedCondition;
 use cost::FilterCost;
 use eval::RowFilterEvaluator;
 use predicate::ColumnPredicate;
+pub(super) use value::matching_int_range;
 use value::{IntPredicate, ValuePredicate};
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::rows::{RowSet, RowSource};

@@ -142,4 +142,4 @@ fn round_outward(bound: i128, step: fn(f64) -> f64) -> f64 {
 }
 
 /// Integers of smaller magnitude are represented exactly as doubles.
-const EXACT_INT_LIMIT: f64 = (1u64 << 53) as f64;
+pub(super) const EXACT_INT_LIMIT: f64 = (1u64 << 53) as f64;

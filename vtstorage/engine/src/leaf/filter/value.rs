@@ -1,11 +1,13 @@
 //! A predicate compiled for evaluation on values of each type.
 
 use super::field::FieldPredicate;
+use super::predicate::EXACT_INT_LIMIT;
 use super::string::{ExactMatchSet, StringPredicate, canonical_id};
 use super::typed::TypedPredicate;
 use common_model::value::AttrValue;
 use common_plan::contract::QueryError;
 use common_plan::query::{Column, Predicate};
+use std::ops::RangeInclusive;
 
 /// A compiled [`Predicate`].
 #[derive(Clone, Debug)]
@@ -185,6 +187,20 @@ impl ValuePredicate {
             }
             (Self::Number { .. } | Self::Int { .. }, _) => false,
         }
+    }
+}
+
+/// Returns the integers that a predicate on `column` matches, if they form one range.
+pub(in crate::leaf) fn matching_int_range(column: &Column, predicate: &Predicate) -> Option<RangeInclusive<i128>> {
+    // Between these and infinity, several integers round to the same double.
+    let is_exact = |bound: f64| bound.is_infinite() || bound.abs() < EXACT_INT_LIMIT;
+    match ValuePredicate::new(column, predicate).ok()?.for_ints() {
+        IntPredicate::Always => Some(i128::MIN..=i128::MAX),
+        IntPredicate::Within(min, max) => Some(min..=max),
+        IntPredicate::WithinDoubles(min, max) if is_exact(min) && is_exact(max) => {
+            Some(min.ceil() as i128..=max.floor() as i128)
+        }
+        _ => None,
     }
 }
 

@@ -8,6 +8,7 @@
 //!     format          version of the layout
 //!     incarnation     random id of this data: a new one means that the disk was lost or replaced
 //!     damage          corrupt data, if any: see `corruption_record`
+//!     rollups/        precomputed span metrics, which can be rebuilt: see `rollups`
 //!     witness         the last synced WAL position: see `wal::sync_markers`
 //! ```
 

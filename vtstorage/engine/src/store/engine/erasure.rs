@@ -57,7 +57,13 @@ impl Engine {
     /// On a disk error, or if queries keep reading the data for too long.
     pub async fn purge_erased(&self) -> Result<(), StorageError> {
         let inner = self.inner.clone();
-        background::run(move || inner.eraser.purge_erased()).await
+        background::run(move || {
+            // The blocks that had erased data are replaced by now. This comes first, because the next call reports the
+            // erasure as complete.
+            inner.rollups.purge_local(&inner.heads.partitions())?;
+            inner.eraser.purge_erased()
+        })
+        .await
     }
 
     /// Deletes erasure lists and removes their tombstones.

@@ -6,6 +6,7 @@ mod corruption;
 mod erasure;
 mod open;
 mod replica;
+mod rollups;
 mod standalone;
 mod tenants;
 mod tiering;
@@ -330,6 +331,7 @@ fn stop(inner: &StoreInner, threads: Vec<JoinHandle<()>>) {
     inner.maintenance_signal.stop();
     inner.expiry.stop();
     inner.usage.stop();
+    inner.rollups.cancel_builds();
     inner.syncer.stop();
     inner.blocks.corruption().signal.stop();
     for thread in threads {

@@ -10,6 +10,7 @@ use crate::store::disk::wal_open::WalIntegrity;
 use crate::store::inner::StoreInner;
 use crate::store::policy::cache_budget::CacheBudget;
 use crate::store::recovery::{self, WalReplay};
+use crate::store::rollups::RollupStore;
 use crate::store::setup::config::StorageConfig;
 use crate::store::setup::environment::StoreEnvironment;
 use crate::store::wal::sync_markers::{SyncMarkerWriter, possible_loss_since};
@@ -20,6 +21,7 @@ use common_plan::query::scalar::format_rfc3339;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 use vtstorage_disk::sync_marker_file::SyncMarkerFile;
+use vtstorage_format::block::BlockId;
 
 /// Opens the directory and recovers all acknowledged writes. No background thread runs yet.
 pub(super) fn open(config: &StorageConfig, environment: &StoreEnvironment) -> Result<Arc<StoreInner>, StorageError> {
@@ -64,8 +66,17 @@ fn open_directory(
     )
     .map_err(explain_fatal_corruption)?;
     let flushed = recovered.flushed;
+    let next_block = BlockId(recovered.next_block);
+    let rollups = RollupStore::open(&rocks.directory().data, config.rollups.clone(), next_block)?.into();
     let context = Arc::new(StoreContext::new(config, environment, rocks));
-    let inner = StoreInner::new(context, opened.sync_markers, chunks, corruption.clone(), recovered);
+    let inner = StoreInner::new(
+        context,
+        opened.sync_markers,
+        chunks,
+        corruption.clone(),
+        recovered,
+        rollups,
+    );
     inner.writer.deduplicator().recover_epoch_groups();
     let replay = WalReplay::new(&inner.context, &inner.heads, &corruption, &inner.writer, flushed);
     let is_wal_corrupt = replay.run().map_err(explain_fatal_corruption)?;

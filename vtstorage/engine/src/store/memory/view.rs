@@ -243,6 +243,11 @@ impl StoreView {
                 .any(|batch| is_on_day(batch.min_start) || is_on_day(batch.max_start))
     }
 
+    /// Excludes the spans that are not in blocks yet.
+    pub(crate) fn remove_heads(&mut self) {
+        self.heads.clear();
+    }
+
     /// Excludes the spans of earlier days.
     pub(crate) fn retain_from(&mut self, day: Date) {
         self.first_start = self.first_start.max(day.start().0);

@@ -1,6 +1,7 @@
 //! The flags of the storage engine. They are independent of the flags of other roles.
 
 use super::cache_size::CacheSize;
+use super::rollup_config::RollupConfig;
 use common_base::config::{ByteSize, EffectiveFlags, Period};
 use std::path::PathBuf;
 use vtstorage_disk::error::ConfigError;
@@ -162,6 +163,9 @@ pub struct StorageConfig {
     /// all partitions, so the cost of these queries grows with the retention
     #[arg(long = "storage.maxTraceDuration", default_value = "1d")]
     pub storage_max_trace_duration: Period,
+
+    #[command(flatten)]
+    pub rollups: RollupConfig,
 
     /// Stops the process at a named step of writing, for tests of recovery: name, or name:hits.
     #[arg(long = "debug.failpoint", hide = true)]

@@ -6,3 +6,4 @@ pub(super) mod disk_space;
 pub(super) mod disk_watchdog;
 pub(super) mod environment;
 pub(super) mod failpoint;
+pub(super) mod rollup_config;

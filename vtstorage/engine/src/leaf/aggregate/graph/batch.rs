@@ -293,7 +293,7 @@ fn select_in_target(graph: &RunningGraphQuery, target: SourceId) -> Result<Optio
             hashes: graph.heads.hashes().to_vec(),
         }));
     };
-    let matching = query.read_block(block, |rows| local::matching_rows(query, rows).map(Some))?;
+    let matching = query.read_block(block, |rows| local::matching_rows(graph, block, rows).map(Some))?;
     let matching = match matching {
         None => return Ok(None),
         Some(None) => return Ok(Some(TargetSelection::default())),

@@ -1,22 +1,28 @@
 //! Groups calls by key and adds them to the aggregate states of their groups.
 
-use super::SourceCalls;
 use super::spans::{GraphSpanList, SpanCallStats};
 use super::values::{MISSING_CODE, UNKNOWN_CALLER_CODE, ValueInterner};
+use super::{RunningGraphQuery, SourceCalls};
 use crate::leaf::aggregate::accumulator::GroupAccumulator;
 use crate::leaf::aggregate::grouping::RowGrouping;
+use crate::leaf::aggregate::rollup::{CallRollupBuilder, CallSeries};
 use crate::leaf::weights::{self, MAX_DISTINCT_WEIGHTS, RowWeight};
+use common_model::time::UnixNanos;
 use common_plan::query::KeyList;
 use common_plan::query::graph::{
     CallFunction, CallMeasurement, CallSide, ConnectionType, PairedCall, ServiceGraphQuery, message_wait_nanos,
 };
 use common_plan::query::states::StateMut;
 use hashbrown::HashMap;
+use hashbrown::hash_map::Entry;
+use parking_lot::Mutex;
 use vtstorage_disk::error::StorageError;
 
 /// Collects the calls between a set of spans.
 pub(super) struct CallCollector<'s> {
     graph_query: &'s ServiceGraphQuery,
+    /// If set, it receives the calls instead of the groups.
+    rollup: Option<&'s Mutex<CallRollupBuilder>>,
     /// The values that the codes in the spans refer to.
     values: &'s ValueInterner,
     /// Maps the codes of a key's components to the group number.
@@ -25,6 +31,8 @@ pub(super) struct CallCollector<'s> {
     calls: Vec<GroupedCall>,
     /// The calls that have a weight above 1, with their weights.
     weighted: Vec<(GroupedCall, RowWeight)>,
+    /// The calls for `rollup`, with their series and start times.
+    for_rollup: Vec<(GroupedCall, CallSeries, UnixNanos)>,
     /// Scratch buffer for the current key.
     key_buffer: Vec<u32>,
 }
@@ -36,14 +44,16 @@ struct GroupedCall {
 }
 
 impl<'s> CallCollector<'s> {
-    pub(super) fn new(graph_query: &'s ServiceGraphQuery, values: &'s ValueInterner) -> Self {
+    pub(super) fn new(graph: &'s RunningGraphQuery, values: &'s ValueInterner) -> Self {
         Self {
-            graph_query,
+            graph_query: &graph.graph_query,
+            rollup: graph.rollup.as_ref(),
             values,
             groups: HashMap::new(),
             keys: KeyList::default(),
             calls: Vec::new(),
             weighted: Vec::new(),
+            for_rollup: Vec::new(),
             key_buffer: Vec::new(),
         }
     }
@@ -98,7 +108,12 @@ impl<'s> CallCollector<'s> {
                 has_server_span: server_stats.is_some(),
             },
         };
-        if call_stats.weight == RowWeight::ONE {
+        if self.rollup.is_some() {
+            let is_to_address = call.connection == ConnectionType::ToOutside
+                && node(client).is_some_and(|client| client.peer_is_address);
+            let series = CallSeries::new(&grouped.measurement, is_to_address, call_stats.weight);
+            self.for_rollup.push((grouped, series, call_stats.start));
+        } else if call_stats.weight == RowWeight::ONE {
             self.calls.push(grouped);
         } else {
             self.weighted.push((grouped, call_stats.weight));
@@ -126,6 +141,9 @@ impl<'s> CallCollector<'s> {
 
     /// Adds the calls to the states of their groups.
     pub(super) fn add_to(self, target: &mut SourceCalls) -> Result<(), StorageError> {
+        if let Some(rollup) = self.rollup {
+            return self.add_to_rollup(&mut rollup.lock());
+        }
         let call_weights = self.weighted.iter().map(|(_, weight)| *weight);
         target.max_weight = call_weights.fold(target.max_weight, RowWeight::max_by_cause);
         for (factor, calls) in weights::split_by_factor(&self.weighted, MAX_DISTINCT_WEIGHTS, Vec::new, Vec::push) {
@@ -135,6 +153,18 @@ impl<'s> CallCollector<'s> {
             })?;
         }
         self.add_once(&self.calls, &mut target.groups);
+        Ok(())
+    }
+
+    fn add_to_rollup(&self, rollup: &mut CallRollupBuilder) -> Result<(), StorageError> {
+        let mut series_numbers = HashMap::new();
+        for (call, series, start) in &self.for_rollup {
+            let number = match series_numbers.entry((call.group, *series)) {
+                Entry::Occupied(known) => *known.get(),
+                Entry::Vacant(new) => *new.insert(series.number(self.keys.get(call.group as usize), rollup)?),
+            };
+            CallSeries::add_call(number, *start, &call.measurement, rollup);
+        }
         Ok(())
     }
 

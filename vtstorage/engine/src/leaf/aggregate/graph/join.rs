@@ -61,7 +61,7 @@ impl FragmentJoin {
     }
 
     fn add_calls(&self, traces: &Range<u32>) -> Result<(), StorageError> {
-        let new_calls = |_| CallCollector::new(&self.graph.graph_query, &self.values);
+        let new_calls = |_| CallCollector::new(&self.graph, &self.values);
         let mut calls: Vec<CallCollector<'_>> = (0..self.targets.len()).map(new_calls).collect();
         let mut matcher = CallMatcher::default();
         let mut trace = JoinedTrace::default();

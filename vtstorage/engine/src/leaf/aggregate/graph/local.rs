@@ -4,17 +4,26 @@
 use super::calls::CallCollector;
 use super::spans::GraphSpanList;
 use super::{MEMORY_PURPOSE, RunningGraphQuery, SourceCalls, TRACES_PER_YIELD, shared_ids};
-use crate::leaf::query::LeafQuery;
 use common_plan::query::graph::{CallMatcher, ParentRef};
 use common_plan::schedule::maybe_yield;
 use std::ops::Range;
 use vtstorage_disk::error::StorageError;
+use vtstorage_format::block::StoredBlock;
 use vtstorage_format::block::{BlockParentIndex, BlockRows};
 use vtstorage_format::rows::{RowSet, RowSource as _};
 
-/// Returns the rows of a block that match the filter and the time range, or `None` if there are none.
-pub(super) fn matching_rows(query: &LeafQuery, rows: &mut BlockRows<'_>) -> Result<Option<RowSet>, StorageError> {
-    let matching = query.filter.select(rows, query.tenant(), &[query.start_time_bound()])?;
+/// Returns the rows of a block that match the filter and the time range and that no rollup has counted, or
+/// `None` if there are none.
+pub(super) fn matching_rows(
+    graph: &RunningGraphQuery,
+    block: &StoredBlock,
+    rows: &mut BlockRows<'_>,
+) -> Result<Option<RowSet>, StorageError> {
+    let query = &graph.query;
+    let mut matching = query.filter.select(rows, query.tenant(), &[query.start_time_bound()])?;
+    if let Some(matching) = &mut matching {
+        graph.coverage.remove_counted(block, rows, matching)?;
+    }
     let matching = matching.filter(|matching| !matching.is_empty());
     if matching.is_some() {
         query.record_block_scanned();
@@ -48,7 +57,7 @@ pub(super) fn add_calls(
     spans.mark_matching(0, &rows_to_load, matching);
 
     let mut matcher = CallMatcher::default();
-    let mut calls = CallCollector::new(&graph.graph_query, &spans.values);
+    let mut calls = CallCollector::new(graph, &spans.values);
     let mut first = 0;
     for (index, trace) in traces.iter().enumerate() {
         if index % TRACES_PER_YIELD == 0 {

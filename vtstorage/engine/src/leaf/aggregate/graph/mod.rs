@@ -33,7 +33,8 @@ mod values;
 
 use super::PageCacheAdmission;
 use super::accumulator::GroupAccumulator;
-use crate::leaf::fanout;
+use super::rollup::{self, CallRollupBuilder, RollupCoverage};
+use crate::leaf::fanout::map_in_parallel;
 use crate::leaf::query::LeafQuery;
 use crate::leaf::weights::RowWeight;
 use cache::{CachedCalls, CallCacheKeys};
@@ -41,8 +42,9 @@ use common_plan::query::AggregateGroups;
 use common_plan::query::graph::ServiceGraphQuery;
 use directory::TraceDirectory;
 use parking_lot::Mutex;
+pub(super) use partners::CHILD_SEARCH_MARGIN;
 use partners::{PartnerGraph, SourceId};
-use std::ops::ControlFlow;
+pub(super) use spans::for_each_int;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{CachePolicy, StoredBlock};
@@ -61,38 +63,38 @@ pub(in crate::leaf) fn service_graph(
     query: &Arc<LeafQuery>,
     graph_query: &ServiceGraphQuery,
 ) -> Result<(AggregateGroups, usize), StorageError> {
-    let blocks = query.candidate_blocks()?;
-    let heads = Arc::new(TraceDirectory::from_heads(query));
+    let mut blocks = query.candidate_blocks()?;
+    let mut total = GroupAccumulator::with_groups(graph_query.empty_groups(), graph_query.new_states());
+    let coverage = rollup::add_rollups(query, rollup::plan_for_calls(query, graph_query), &mut total)?;
+    blocks.retain(|block| coverage.needs_scan(block));
+    let targets = (!coverage.is_empty()).then_some(blocks.as_slice());
     let graph = Arc::new(RunningGraphQuery {
-        query: query.clone(),
-        graph_query: graph_query.clone(),
-        cache_keys: CallCacheKeys::new(query, graph_query)?,
-        partners: PartnerGraph::find(query, &heads)?,
-        heads,
-        idle: Mutex::default(),
+        coverage,
+        ..RunningGraphQuery::new(query, graph_query, targets)?
     });
-
-    let cache_admission = PageCacheAdmission::new(&blocks, ESTIMATED_COLUMN_COUNT + graph_query.by.len());
-    let shared = graph.clone();
-    let indexed_blocks = blocks.into_iter().enumerate().collect();
-    let pending = map_in_parallel(query, indexed_blocks, move |(index, block)| {
-        shared.add_without_join(&block, cache_admission.policy_for(index))
-    })?;
-    let mut pending: Vec<SourceId> = pending.into_iter().flatten().collect();
-    // Blocks that are close in time share most of their partners.
-    pending.sort_by_key(|source| graph.partners.block(*source).map(|block| block.summary.max_start));
-    if query.candidate_heads().next().is_some() {
-        pending.push(SourceId::HEADS);
-    }
-    batch::add_calls(&graph, &pending)?;
-
-    let mut accumulators = std::mem::take(&mut *graph.idle.lock()).into_iter();
-    let mut total = accumulators.next().unwrap_or_else(|| graph.new_accumulator());
-    for other in accumulators {
+    graph.add_sources(blocks)?;
+    for other in std::mem::take(&mut *graph.idle.lock()) {
         total.merge(other)?;
     }
     total.update_reservation(&query.context)?;
     Ok(total.into_groups())
+}
+
+/// Adds the calls of `blocks` to a rollup. Returns it, and the partners of these blocks.
+pub(super) fn roll_up_calls(
+    query: &Arc<LeafQuery>,
+    blocks: Vec<Arc<StoredBlock>>,
+    builder: CallRollupBuilder,
+) -> Result<(CallRollupBuilder, Vec<Arc<StoredBlock>>), StorageError> {
+    let graph = Arc::new(RunningGraphQuery {
+        rollup: Some(Mutex::new(builder)),
+        ..RunningGraphQuery::new(query, &ServiceGraphQuery::details(), None)?
+    });
+    let partners = graph.partners.partners_of_blocks(&blocks);
+    graph.add_sources(blocks)?;
+    let take = |builder: &Mutex<_>| std::mem::replace(&mut *builder.lock(), CallRollupBuilder::new(0));
+    let builder = graph.rollup.as_ref().map(take).ok_or(StorageError::Closed)?;
+    Ok((builder, partners))
 }
 
 /// The state that all threads of one query share.
@@ -104,6 +106,10 @@ struct RunningGraphQuery {
     heads: Arc<TraceDirectory>,
     /// Partial totals that no thread is using.
     idle: Mutex<Vec<GroupAccumulator>>,
+    /// The rows whose calls were taken from rollups.
+    coverage: RollupCoverage,
+    /// If set, it receives the calls instead of the totals.
+    rollup: Option<Mutex<CallRollupBuilder>>,
 }
 
 /// The calls that belong to one source.
@@ -116,6 +122,50 @@ struct SourceCalls {
 }
 
 impl RunningGraphQuery {
+    /// `targets` are the blocks whose calls are needed, or `None` for all blocks in the time range.
+    fn new(
+        query: &Arc<LeafQuery>,
+        graph_query: &ServiceGraphQuery,
+        targets: Option<&[Arc<StoredBlock>]>,
+    ) -> Result<Self, StorageError> {
+        let heads = Arc::new(TraceDirectory::from_heads(query));
+        Ok(Self {
+            query: query.clone(),
+            graph_query: graph_query.clone(),
+            cache_keys: CallCacheKeys::new(query, graph_query)?,
+            partners: PartnerGraph::find(query, &heads, targets)?,
+            heads,
+            idle: Mutex::default(),
+            coverage: RollupCoverage::default(),
+            rollup: None,
+        })
+    }
+
+    /// Adds the calls of `blocks` and of the heads.
+    fn add_sources(self: &Arc<Self>, blocks: Vec<Arc<StoredBlock>>) -> Result<(), StorageError> {
+        let cache_admission = PageCacheAdmission::new(&blocks, ESTIMATED_COLUMN_COUNT + self.graph_query.by.len());
+        let shared = self.clone();
+        let indexed_blocks = blocks.into_iter().enumerate().collect();
+        let pending = map_in_parallel(&self.query, indexed_blocks, move |(index, block)| {
+            shared.add_without_join(&block, cache_admission.policy_for(index))
+        })?;
+        let mut pending: Vec<SourceId> = pending.into_iter().flatten().collect();
+        // Blocks that are close in time share most of their partners.
+        pending.sort_by_key(|source| self.partners.block(*source).map(|block| block.summary.max_start));
+        if self.query.candidate_heads().next().is_some() {
+            pending.push(SourceId::HEADS);
+        }
+        batch::add_calls(self, &pending)
+    }
+
+    /// Returns the key under which all calls of a block are cached, or `None` if this query does not compute those.
+    fn cache_key(&self, block: &StoredBlock) -> Option<u128> {
+        if self.rollup.is_some() || self.coverage.includes(block) {
+            return None;
+        }
+        self.cache_keys.key_for_block(&self.query, block, &self.partners)
+    }
+
     /// Adds the calls of a block if they are cached or if it has no partners. Otherwise returns the block, which needs
     /// a join.
     fn add_without_join(
@@ -123,7 +173,7 @@ impl RunningGraphQuery {
         block: &StoredBlock,
         cache_policy: CachePolicy,
     ) -> Result<Option<SourceId>, StorageError> {
-        let key = self.cache_keys.key_for_block(&self.query, block, &self.partners);
+        let key = self.cache_key(block);
         if let Some(cached) = key.and_then(|key| block.cached::<CachedCalls>(key)) {
             cached.max_weight.flag(&self.query.context);
             self.add_to_total(GroupAccumulator::with_groups(
@@ -137,7 +187,7 @@ impl RunningGraphQuery {
         }
         let mut calls = self.new_source_calls();
         calls.is_complete = self.query.read_block_with(block, cache_policy, |rows| {
-            if let Some(matching) = local::matching_rows(&self.query, rows)? {
+            if let Some(matching) = local::matching_rows(self, block, rows)? {
                 local::add_calls(self, rows, &matching, &mut calls)?;
             }
             Ok(true)
@@ -151,7 +201,7 @@ impl RunningGraphQuery {
         calls.max_weight.flag(&self.query.context);
         if calls.is_complete
             && let Some(block) = block
-            && let Some(key) = self.cache_keys.key_for_block(&self.query, block, &self.partners)
+            && let Some(key) = self.cache_key(block)
         {
             cache::store_calls(block, key, calls.groups.groups(), calls.max_weight);
         }
@@ -178,27 +228,4 @@ impl RunningGraphQuery {
             is_complete: true,
         }
     }
-}
-
-/// Applies `work` to all items on the threads of the query's pool. The results are in the order of the items.
-fn map_in_parallel<I: Send + 'static, T: Send + 'static>(
-    query: &LeafQuery,
-    items: Vec<I>,
-    work: impl Fn(I) -> Result<T, StorageError> + Send + Sync + 'static,
-) -> Result<Vec<T>, StorageError> {
-    let count = items.len();
-    let queue = Mutex::new(items.into_iter().enumerate());
-    let results = Arc::new(Mutex::new(Vec::with_capacity(count)));
-    let shared = results.clone();
-    fanout::for_each(&query.pool, query.pool.threads(), count, move |_| {
-        let next = queue.lock().next();
-        if let Some((index, item)) = next {
-            let result = work(item)?;
-            shared.lock().push((index, result));
-        }
-        Ok(ControlFlow::Continue(()))
-    })?;
-    let mut results = std::mem::take(&mut *results.lock());
-    results.sort_unstable_by_key(|(index, _)| *index);
-    Ok(results.into_iter().map(|(_, result)| result).collect())
 }

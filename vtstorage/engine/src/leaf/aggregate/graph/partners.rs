@@ -10,6 +10,7 @@ use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryContext;
 use common_plan::schedule::maybe_yield;
 use hashbrown::HashMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use vtstorage_disk::error::StorageError;
@@ -17,7 +18,7 @@ use vtstorage_format::block::{BlockId, StoredBlock};
 
 /// Spans that start up to this long before or after the time range are considered as children of spans in it. Parents
 /// are found at any distance.
-const CHILD_SEARCH_MARGIN: Duration = Duration::from_secs(600);
+pub(in crate::leaf::aggregate) const CHILD_SEARCH_MARGIN: Duration = Duration::from_secs(600);
 
 /// A trace in more blocks than this, such as that of an endless loop, would link each of these blocks to all others.
 /// Its fragments are therefore joined only with those that are close in time, and with the earliest one, which has the
@@ -58,8 +59,12 @@ pub(super) struct PartnerGraph {
 }
 
 impl PartnerGraph {
-    /// Finds the partners of all sources in the query's time range.
-    pub(super) fn find(query: &Arc<LeafQuery>, heads: &TraceDirectory) -> Result<Self, StorageError> {
+    /// Finds the partners of the heads and of `targets`, or of all blocks in the query's time range if that is `None`.
+    pub(super) fn find(
+        query: &Arc<LeafQuery>,
+        heads: &TraceDirectory,
+        targets: Option<&[Arc<StoredBlock>]>,
+    ) -> Result<Self, StorageError> {
         let mut partners = Self {
             sources: vec![LinkedSource {
                 block: None,
@@ -69,6 +74,13 @@ impl PartnerGraph {
             memory: query.context.scoped(),
         };
         let mut blocks = query.blocks_near(CHILD_SEARCH_MARGIN);
+        if let Some(targets) = targets {
+            let starts = targets.iter().map(|block| start_range(block));
+            retain_near(
+                &mut blocks,
+                starts.chain(head_starts(query, query.plan.range)).collect(),
+            );
+        }
         blocks.sort_by_key(|block| block.summary.max_start);
         let finder = NeighborFinder::new(query, distance_from_range(query.plan.range, &blocks));
 
@@ -116,6 +128,14 @@ impl PartnerGraph {
     pub(super) fn partners_of(&self, source: SourceId) -> &[SourceId] {
         let source = self.sources.get(source.0 as usize);
         source.map_or(&[], |source| &source.partners)
+    }
+
+    /// Returns the blocks that are partners of any of `blocks`.
+    pub(super) fn partners_of_blocks(&self, blocks: &[Arc<StoredBlock>]) -> Vec<Arc<StoredBlock>> {
+        let sources = blocks.iter().filter_map(|block| self.source_id(block));
+        let partners: BTreeSet<&SourceId> = sources.flat_map(|source| self.partners_of(source)).collect();
+        let block = |source: &SourceId| self.sources.get(source.0 as usize)?.block.clone();
+        partners.into_iter().filter_map(block).collect()
     }
 
     /// Links sources to their neighbors, and to the other sources of their unresolved traces. A source of `None` means
@@ -233,6 +253,23 @@ pub(super) fn fitting_prefix_len(sizes: impl Iterator<Item = usize>, limit: usiz
         *index == 0 || total <= limit
     });
     fitting.count()
+}
+
+/// Keeps the blocks that are within [`CHILD_SEARCH_MARGIN`] of any of the ranges.
+fn retain_near(blocks: &mut Vec<Arc<StoredBlock>>, mut ranges: Vec<TimeRange>) {
+    ranges.sort_by_key(|range| range.start);
+    // Each range is extended to the latest end so far, so that a binary search can find an overlap.
+    let mut latest_end = UnixNanos(0);
+    for range in &mut ranges {
+        latest_end = latest_end.max(range.end);
+        range.end = latest_end;
+    }
+    blocks.retain(|block| {
+        let starts = start_range(block);
+        let next = ranges.partition_point(|range| range.end.saturating_add(CHILD_SEARCH_MARGIN) < starts.start);
+        let is_near = |range: &TimeRange| range.start.saturating_sub(CHILD_SEARCH_MARGIN) <= starts.end;
+        ranges.get(next).is_some_and(is_near)
+    });
 }
 
 /// Returns the maximum distance between `range` and a span start in `blocks`, but at least [`CHILD_SEARCH_MARGIN`].

@@ -200,7 +200,11 @@ pub(super) fn unbucketed_key(column: Column) -> GroupKey {
 }
 
 /// Calls `set` with the position and value of each row of an integer column.
-pub(super) fn for_each_int(loaded: Option<&LoadedColumn>, matched: &MatchedRows<'_>, mut set: impl FnMut(usize, i64)) {
+pub(in crate::leaf::aggregate) fn for_each_int(
+    loaded: Option<&LoadedColumn>,
+    matched: &MatchedRows<'_>,
+    mut set: impl FnMut(usize, i64),
+) {
     let Some(LoadedColumn { rows, values }) = loaded else {
         return;
     };

@@ -1,0 +1,291 @@
+//! Adds the cells of rollups to the groups of a query.
+
+use super::durations::BucketRange;
+use super::plan::{CellFunction, KeyPart, MatchedSeries, RollupPlan, write_nanos};
+use super::read::{LoadedRollup, LoadedTable};
+use crate::leaf::aggregate::accumulator::GroupAccumulator;
+use common_model::span::Span;
+use common_model::time::UnixNanos;
+use common_plan::contract::{QueryContext, QueryError};
+use common_plan::query::natural_order::OrderKey;
+use common_plan::query::states::StateMut;
+use common_plan::schedule::maybe_yield;
+use hashbrown::HashMap;
+use std::rc::Rc;
+use vtstorage_format::rollup::{DurationSummary, buckets};
+
+/// Evaluates one plan on many rollups.
+pub(super) struct CellEvaluator<'p> {
+    plan: &'p RollupPlan,
+    context: &'p QueryContext,
+    groups_by_duration: bool,
+    /// By the key of the series. Most rollups have the same series, so each is matched only once.
+    series: HashMap<Box<[u8]>, Option<Rc<MatchedSeries>>>,
+    // Buffers that are reused for each cell.
+    key: Vec<u8>,
+    histogram: CellHistogram,
+    values: Vec<(i64, u64)>,
+}
+
+/// One cell of a matching series.
+#[derive(Clone, Copy)]
+struct Cell<'t> {
+    table: &'t LoadedTable,
+    index: usize,
+    series: &'t MatchedSeries,
+    /// The earliest start in the cell's interval.
+    interval_start: UnixNanos,
+}
+
+impl Cell<'_> {
+    fn count(self) -> u64 {
+        self.table.counts.get(self.index).copied().map_or(0, u64::from)
+    }
+
+    fn summary(self, measure: usize) -> Option<DurationSummary> {
+        self.table.measures.get(measure)?.summaries.get(self.index).copied()
+    }
+
+    fn histogram(self, measure: usize) -> impl Iterator<Item = (u16, u32)> {
+        let measure = self.table.measures.get(measure);
+        buckets::decode_histogram(measure.map_or(&[], |measure| measure.histograms.get(self.index)))
+    }
+}
+
+/// One histogram of the current cell. It is decoded on first use, and serves all counts of that cell.
+#[derive(Default)]
+struct CellHistogram {
+    /// `None` if nothing of the current cell is decoded yet.
+    measure: Option<usize>,
+    /// The non-empty buckets, each with the number of rows in it and before it.
+    cumulative: Vec<(u16, u64)>,
+}
+
+impl CellHistogram {
+    fn decode(&mut self, cell: Cell<'_>, measure: usize) -> &[(u16, u64)] {
+        if self.measure.replace(measure) != Some(measure) {
+            let mut total = 0;
+            self.cumulative.clear();
+            self.cumulative.extend(cell.histogram(measure).map(|(bucket, count)| {
+                total += u64::from(count);
+                (bucket, total)
+            }));
+        }
+        &self.cumulative
+    }
+
+    /// Returns the number of rows in a range of buckets.
+    fn count(&mut self, cell: Cell<'_>, measure: usize, range: BucketRange) -> u64 {
+        if range == BucketRange::ALL {
+            return cell.count();
+        }
+        let cumulative = self.decode(cell, measure);
+        let rows_before = |end: u16| {
+            let last = cumulative.partition_point(|(bucket, _)| *bucket < end).checked_sub(1);
+            last.and_then(|last| cumulative.get(last)).map_or(0, |(_, rows)| *rows)
+        };
+        rows_before(range.end).saturating_sub(rows_before(range.start))
+    }
+
+    /// Returns the buckets of the first power of two, from bucket `from` on, that has rows.
+    fn next_power_of_two(&mut self, cell: Cell<'_>, from: u16) -> Option<BucketRange> {
+        let cumulative = self.decode(cell, 0);
+        let (start, _) = *cumulative.get(cumulative.partition_point(|(bucket, _)| *bucket < from))?;
+        let end = match start {
+            0 => 1,
+            _ => buckets::bucket_of(buckets::start(start).checked_next_power_of_two()?) + 1,
+        };
+        Some(BucketRange { start, end })
+    }
+}
+
+impl<'p> CellEvaluator<'p> {
+    pub(super) fn new(plan: &'p RollupPlan, context: &'p QueryContext) -> Self {
+        Self {
+            plan,
+            context,
+            groups_by_duration: plan.groups_by_duration(),
+            series: HashMap::new(),
+            key: Vec::new(),
+            histogram: CellHistogram::default(),
+            values: Vec::new(),
+        }
+    }
+
+    pub(super) fn add(&mut self, rollup: &LoadedRollup, groups: &mut GroupAccumulator) -> Result<(), QueryError> {
+        let series: Vec<_> = rollup.series.iter().map(|key| self.match_series(key)).collect();
+        // The group of each series in the current time bucket.
+        let mut group_of_series = vec![None; series.len()];
+        let mut time_key = Vec::new();
+        let mut rows = 0;
+        for table in &rollup.tables {
+            maybe_yield()?;
+            for (starts, cells) in &table.intervals {
+                let previous_key = std::mem::replace(&mut time_key, self.plan.time_key(starts.start));
+                if previous_key != time_key {
+                    group_of_series.fill(None);
+                }
+                let counts = table.counts.get(cells.clone()).unwrap_or_default();
+                rows += counts.iter().copied().map(u64::from).sum::<u64>();
+                for (index, number) in cells.clone().zip(table.series.get(cells.clone()).unwrap_or_default()) {
+                    let number = *number as usize;
+                    if let (Some(Some(series)), Some(group)) = (series.get(number), group_of_series.get_mut(number)) {
+                        let cell = Cell {
+                            table,
+                            index,
+                            series,
+                            interval_start: starts.start,
+                        };
+                        self.add_cell(cell, group, groups);
+                    }
+                }
+            }
+            groups.record_added_spans(table.counts.len());
+            groups.update_reservation(self.context)?;
+        }
+        self.context.rollup_rows().add(rows);
+        Ok(())
+    }
+
+    fn match_series(&mut self, key: &[u8]) -> Option<Rc<MatchedSeries>> {
+        if let Some(known) = self.series.get(key) {
+            return known.clone();
+        }
+        // Bounds the memory if every rollup has different series.
+        if self.series.len() >= MAX_REMEMBERED_SERIES {
+            self.series.clear();
+        }
+        let series = (self.plan.match_series)(key).map(Rc::new);
+        self.series.insert(key.into(), series.clone());
+        series
+    }
+
+    /// `known_group` caches the group of the cell's series and time bucket.
+    fn add_cell(&mut self, cell: Cell<'_>, known_group: &mut Option<usize>, groups: &mut GroupAccumulator) {
+        self.histogram.measure = None;
+        if !self.groups_by_duration {
+            return self.add_rows(cell, self.plan.durations, known_group, groups);
+        }
+        let mut from = 0;
+        while let Some(range) = self.histogram.next_power_of_two(cell, from) {
+            self.add_rows(cell, range.intersection(self.plan.durations), &mut None, groups);
+            from = range.end;
+        }
+    }
+
+    /// Adds the rows of a cell that are in a range of buckets. They must belong to one group.
+    fn add_rows(
+        &mut self,
+        cell: Cell<'_>,
+        range: BucketRange,
+        known_group: &mut Option<usize>,
+        groups: &mut GroupAccumulator,
+    ) {
+        // A scan returns no empty groups.
+        if self.histogram.count(cell, 0, range) == 0 {
+            return;
+        }
+        cell.series.weight.flag(self.context);
+        let group = *known_group.get_or_insert_with(|| groups.get_or_insert_group(self.group_key(cell, range)));
+        let group = [group];
+        for (index, function) in self.plan.functions.iter().enumerate() {
+            if cell.series.is_included.get(index) == Some(&true)
+                && let Some(state) = groups.states(index, &group).get(0)
+            {
+                self.update_state(state, *function, cell, range);
+            }
+        }
+    }
+
+    fn group_key(&mut self, cell: Cell<'_>, range: BucketRange) -> &[u8] {
+        self.key.clear();
+        let mut series_values = cell.series.key_values.iter();
+        for part in &self.plan.keys {
+            match part {
+                KeyPart::Series => self.key.extend(series_values.next().into_iter().flatten()),
+                KeyPart::Start(key) => write_nanos(key, cell.interval_start.0, &mut self.key),
+                KeyPart::Duration(key) => write_nanos(key, buckets::start(range.start), &mut self.key),
+            }
+        }
+        &self.key
+    }
+
+    /// Returns `None` if the cell lacks a column that the function needs, which a file with valid checksums never does.
+    fn update_state(
+        &mut self,
+        state: StateMut<'_>,
+        function: CellFunction,
+        cell: Cell<'_>,
+        range: BucketRange,
+    ) -> Option<()> {
+        let weight = u64::from(cell.series.weight.total());
+        match (function, state) {
+            (CellFunction::Count(measure, buckets), StateMut::Count(count)) => {
+                count.add(self.histogram.count(cell, measure, buckets.intersection(range)) * weight);
+            }
+            (CellFunction::Sum(measure), StateMut::Sum(sum)) => {
+                let total = cell.summary(measure)?.sum.cast_signed();
+                sum.update_total(total.saturating_mul(weight.into()), cell.count() * weight);
+            }
+            (CellFunction::Min(measure), StateMut::Extreme(min)) => {
+                min.update_i64(cell.summary(measure)?.min.cast_signed());
+            }
+            (CellFunction::Max(measure), StateMut::Extreme(max)) => {
+                max.update_i64(cell.summary(measure)?.max.cast_signed());
+            }
+            (CellFunction::Quantile(measure), StateMut::Quantile(quantile)) => {
+                approximate_durations(
+                    cell.histogram(measure),
+                    cell.summary(measure)?,
+                    weight,
+                    &mut self.values,
+                );
+                quantile.update_counted(&self.values);
+            }
+            (CellFunction::Exemplar, StateMut::PickedSpan(picked)) => {
+                let duration = cell.summary(0)?.max;
+                let key = OrderKey::integer(duration.cast_signed());
+                if picked.would_pick(&key) {
+                    let exemplar = cell.table.exemplars.get(cell.index)?;
+                    let start = cell.interval_start.0.saturating_add(exemplar.start_offset);
+                    let span = Span {
+                        trace_id: exemplar.trace,
+                        start: UnixNanos(start),
+                        end: UnixNanos(start.saturating_add(duration)),
+                        ..Span::default()
+                    };
+                    picked.offer(key, span, 0);
+                }
+            }
+            _ => {}
+        }
+        Some(())
+    }
+}
+
+const MAX_REMEMBERED_SERIES: usize = 50_000;
+
+/// Fills `values` with durations that stand for those of a cell, in ascending order, each with its weighted count. The
+/// shortest and the longest are exact.
+fn approximate_durations(
+    histogram: impl Iterator<Item = (u16, u32)>,
+    summary: DurationSummary,
+    weight: u64,
+    values: &mut Vec<(i64, u64)>,
+) {
+    values.clear();
+    values.push((summary.min.cast_signed(), weight));
+    // The rows for which the minimum and the maximum stand are taken from the first and the last bucket.
+    let mut taken = 1;
+    for (bucket, count) in histogram {
+        let rows = u64::from(count).saturating_sub(std::mem::take(&mut taken));
+        if rows > 0 {
+            let duration = buckets::midpoint(bucket).max(summary.min).min(summary.max);
+            values.push((duration.cast_signed(), rows * weight));
+        }
+    }
+    if let [_, .., (_, times)] = values.as_mut_slice() {
+        *times -= weight;
+        values.push((summary.max.cast_signed(), weight));
+    }
+}

@@ -1,0 +1,386 @@
+//! Keeps a node's rollups up to date. Each round deletes the rollups that are no longer valid, and builds the missing
+//! ones, newest first. It acts only on the current blocks, so it also serves after an upgrade, a restore or a crash.
+
+use super::schedule::{PartitionBlocks, TimedBlock, group_blocks};
+use super::validity::{self, BlockResolver, block_version};
+use super::{CallRollupBuilder, spans};
+use crate::leaf::aggregate::graph::{self, CHILD_SEARCH_MARGIN};
+use crate::leaf::query::LeafQuery;
+use crate::leaf::{ColdPartitions, CorruptionFlag};
+use crate::store::{BuildTicket, Engine, RollupStore, background};
+use async_trait::async_trait;
+use common_cluster::{Extent, SlotSet};
+use common_model::date::Date;
+use common_model::ids::{Epoch, TenantId};
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::contract::{QueryContext, QueryError};
+use common_plan::query::graph::ServiceGraphQuery;
+use common_plan::query::{QueryPlan, QueryShape, SpanFilter};
+use common_plan::schedule::QueryThreadPool;
+use hashbrown::{HashMap, HashSet};
+use metrics::{counter, describe_counter, describe_gauge, gauge};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::block::{BlockId, StoredBlock};
+use vtstorage_format::rollup::{BlockVersion, RollupBuilder, RollupKind, RollupScope, TraceContext};
+
+/// A round starts no further build after this long, so that a long backlog does not hold up the newest blocks.
+const MAX_BUILD_TIME_PER_ROUND: Duration = Duration::from_secs(30);
+/// Without a backlog, the pause after a round is this many times as long as the search for work took.
+const IDLE_FACTOR: u32 = 100;
+/// Limits for one search for work or one build.
+const TIME_LIMIT: Duration = Duration::from_secs(3_600);
+const MEMORY_LIMIT: usize = 256 << 20;
+/// Calls are rolled up once the store has spans that are this much newer, so that few spans arrive late for them.
+const CALL_DELAY: Duration = CHILD_SEARCH_MARGIN.saturating_add(Duration::from_secs(300));
+
+/// What a node knows about its data beyond its local store.
+#[async_trait]
+pub trait RollupSources: Sync {
+    /// Returns the extent that this node is queried for while all nodes are up.
+    fn extent(&self, kind: RollupKind) -> Extent;
+
+    /// Returns the number of spans that each tenant has in object storage.
+    fn cold_spans(&self) -> BTreeMap<TenantId, u64>;
+
+    /// Returns the partitions in object storage that a query with this plan and extent would see.
+    async fn cold_partitions(
+        &self,
+        plan: &QueryPlan,
+        extent: &Extent,
+        context: &QueryContext,
+    ) -> Result<Option<ColdPartitions>, QueryError>;
+}
+
+/// A block that lacks a rollup. If any of this changes, its `--rollups.delay` starts again.
+#[derive(PartialEq, Eq, Hash)]
+struct UncoveredBlock {
+    tenant: TenantId,
+    kind: RollupKind,
+    block: BlockVersion,
+    slots: Option<SlotSet>,
+}
+
+/// A rollup to build.
+struct BuildTask {
+    tenant: TenantId,
+    kind: RollupKind,
+    blocks: Vec<TimedBlock>,
+}
+
+/// The result of a search for work.
+#[derive(Default)]
+struct Backlog {
+    tasks: Vec<BuildTask>,
+    /// When each block was first seen without a rollup.
+    uncovered_since: HashMap<UncoveredBlock, Instant>,
+}
+
+/// The state that is kept between rounds.
+pub struct RollupMaintenance {
+    engine: Arc<Engine>,
+    /// One thread, so that builds never take more than one CPU.
+    pool: Arc<QueryThreadPool>,
+    uncovered_since: Arc<HashMap<UncoveredBlock, Instant>>,
+}
+
+impl RollupMaintenance {
+    /// Returns `None` if rollups are disabled.
+    pub fn new(engine: Arc<Engine>) -> Result<Option<Self>, StorageError> {
+        describe_gauge!("vt_rollup_bytes", "Disk space used by rollups");
+        describe_gauge!(
+            "vt_rollup_pending_blocks",
+            "Blocks that are waiting for a rollup, counted once per tenant and kind of rollup"
+        );
+        describe_counter!(
+            "vt_rollup_builds_total",
+            "Rollups built. The result is `skipped` if the blocks have too many series, so that queries scan them"
+        );
+        if engine.rollups().config.rollups_disable {
+            return Ok(None);
+        }
+        let pool = QueryThreadPool::new("vt-rollup", 1).map_err(background::thread_spawn_error)?;
+        Ok(Some(Self {
+            engine,
+            pool: pool.into(),
+            uncovered_since: Arc::default(),
+        }))
+    }
+
+    /// Runs one round, and returns how long to pause before the next.
+    pub async fn run_round(&mut self, sources: &dyn RollupSources) -> Result<Duration, QueryError> {
+        let started = Instant::now();
+        // Taken before the views, so that every block before it is in them, or was replaced by one that is.
+        let first_unseen_block = self.engine.first_unseen_block();
+        let mut backlog = Backlog::default();
+        let mut outcome = Ok(());
+        for tenant in self.tenants(sources) {
+            for kind in [RollupKind::Spans, RollupKind::Calls] {
+                // Here and below, unreadable data in one place must not stop the work on the rest.
+                outcome = outcome.and(self.find_work(tenant, kind, sources, &mut backlog).await);
+            }
+        }
+        let store = self.engine.rollups().clone();
+        if outcome.is_ok() {
+            let store = store.clone();
+            background::blocking(move || store.set_checked_before(first_unseen_block)).await?;
+        }
+        gauge!("vt_rollup_bytes").set(store.bytes() as f64);
+        gauge!("vt_rollup_pending_blocks").set(backlog.uncovered_since.len() as f64);
+        let mut pause = started.elapsed() * IDLE_FACTOR;
+        if !backlog.uncovered_since.is_empty() {
+            pause = pause.min(store.config.rollups_delay.as_duration());
+        }
+        self.uncovered_since = backlog.uncovered_since.into();
+
+        let mut tasks = backlog.tasks;
+        tasks.sort_by_key(|task| task.blocks.last().map(|(last_start, _)| *last_start));
+        let started = Instant::now();
+        while let Some(task) = tasks.pop().filter(|_| !self.engine.is_read_only()) {
+            outcome = outcome.and(self.build(task, sources).await);
+            if started.elapsed() > MAX_BUILD_TIME_PER_ROUND {
+                return outcome.map(|()| Duration::ZERO);
+            }
+        }
+        outcome.map(|()| pause)
+    }
+
+    /// Returns the tenants that have rollups, or enough spans to get some.
+    fn tenants(&self, sources: &dyn RollupSources) -> BTreeSet<TenantId> {
+        let mut spans = sources.cold_spans();
+        for block in self.engine.view().blocks() {
+            for (tenant, rows) in block.summary.tenants.iter().zip(&block.summary.tenant_rows) {
+                *spans.entry(*tenant).or_default() += u64::from(*rows);
+            }
+        }
+        let store = self.engine.rollups();
+        spans.retain(|_, spans| *spans >= store.config.rollups_min_spans);
+        let index = store.index();
+        spans.keys().chain(index.by_tenant.keys()).copied().collect()
+    }
+
+    /// Runs `work` with a query that sees what a client's query for this range would see.
+    async fn with_query<T: Send + 'static>(
+        &self,
+        (tenant, kind): (TenantId, RollupKind),
+        range: TimeRange,
+        sources: &dyn RollupSources,
+        work: impl FnOnce(LeafQuery, &CorruptionFlag) -> Result<T, StorageError> + Send + 'static,
+    ) -> Result<T, QueryError> {
+        let plan = QueryPlan {
+            tenant,
+            range,
+            filter: SpanFilter::All,
+            shape: QueryShape::ServiceGraph(ServiceGraphQuery::details()),
+        };
+        let context = QueryContext::new(TIME_LIMIT, MEMORY_LIMIT);
+        // A series records its sampling weight, and each query decides whether to apply it.
+        context.set_extrapolates();
+        let _cancel_guard = context.cancel_on_drop();
+        let extent = sources.extent(kind);
+        let cold = sources.cold_partitions(&plan, &extent, &context).await?;
+        let (view, _) = self.engine.tenant_view(tenant, range, Some(&extent));
+        let index = Arc::new(self.engine.block_finder());
+        let corruption = CorruptionFlag::default();
+        let query = LeafQuery::new(plan, context.clone(), view, index, self.pool.clone())?;
+        let mut query = query.restrict(extent, corruption.clone());
+        if let Some(cold) = cold {
+            ColdPartitions { pool: None, ..cold }.add_to(&mut query);
+        }
+        let outcome = self.pool.execute(tenant, &context, move || {
+            background::lower_thread_priority();
+            work(query, &corruption)
+        });
+        Ok(outcome.await??)
+    }
+
+    async fn find_work(
+        &self,
+        tenant: TenantId,
+        kind: RollupKind,
+        sources: &dyn RollupSources,
+        backlog: &mut Backlog,
+    ) -> Result<(), QueryError> {
+        let search = WorkSearch {
+            store: self.engine.rollups().clone(),
+            kind,
+            uncovered_since: self.uncovered_since.clone(),
+            now: self.engine.now().latest,
+        };
+        let run = move |query: LeafQuery, _: &CorruptionFlag| search.run(&query);
+        let found = self.with_query((tenant, kind), TimeRange::ALL, sources, run).await?;
+        backlog.tasks.extend(found.tasks);
+        backlog.uncovered_since.extend(found.uncovered_since);
+        Ok(())
+    }
+
+    async fn build(&self, task: BuildTask, sources: &dyn RollupSources) -> Result<(), QueryError> {
+        let Some((_, first)) = task.blocks.first() else {
+            return Ok(());
+        };
+        let day = first.day.time_range();
+        let build = RollupBuild {
+            store: self.engine.rollups().clone(),
+            ticket: self.engine.rollups().build_ticket(),
+            first_unseen_block: self.engine.first_unseen_block(),
+            kind: task.kind,
+            blocks: task.blocks.iter().map(|(_, block)| *block).collect(),
+        };
+        let run = move |query, corruption: &CorruptionFlag| build.run(query, corruption);
+        self.with_query((task.tenant, task.kind), day, sources, run).await
+    }
+}
+
+/// The search for work on one kind of rollups of one tenant.
+struct WorkSearch {
+    store: Arc<RollupStore>,
+    kind: RollupKind,
+    uncovered_since: Arc<HashMap<UncoveredBlock, Instant>>,
+    now: UnixNanos,
+}
+
+impl WorkSearch {
+    fn run(&self, query: &LeafQuery) -> Result<Backlog, StorageError> {
+        let index = self.store.index();
+        let valid = validity::valid_rollups(query, &index, self.kind)?;
+        let all = index.by_tenant.get(&query.tenant()).into_iter().flatten();
+        let of_kind = all.filter(|rollup| rollup.scope.kind == self.kind);
+        let mut obsolete: BTreeSet<u64> = of_kind.map(|rollup| rollup.number).collect();
+        let mut partitions: BTreeMap<(Date, Epoch), PartitionBlocks> = BTreeMap::new();
+        let mut covered = HashSet::new();
+        for valid in &valid {
+            let scope = &valid.rollup.scope;
+            obsolete.remove(&valid.rollup.number);
+            covered.extend(valid.blocks.iter().map(|block| block.location));
+            let last_starts = valid.blocks.iter().map(|block| block.summary.max_start);
+            let partition = partitions.entry((scope.starts.start.day(), scope.epoch)).or_default();
+            partition
+                .covered
+                .push(last_starts.zip(scope.blocks.iter().copied()).collect());
+        }
+        self.store.remove(&obsolete)?;
+
+        let mut backlog = Backlog::default();
+        for block in self
+            .eligible_blocks(query)
+            .filter(|block| !covered.contains(&block.location))
+        {
+            let uncovered = UncoveredBlock {
+                tenant: query.tenant(),
+                kind: self.kind,
+                block: block_version(query, block),
+                slots: query.slot_subset(block.epoch()),
+            };
+            if uncovered.slots.as_ref().is_some_and(SlotSet::is_empty) {
+                continue;
+            }
+            let since = self
+                .uncovered_since
+                .get(&uncovered)
+                .copied()
+                .unwrap_or_else(Instant::now);
+            let partition = partitions.entry((block.day, block.epoch())).or_default();
+            if since.elapsed() < self.store.config.rollups_delay.as_duration() {
+                partition.is_growing = true;
+            } else {
+                partition.ready.push((block.summary.max_start, uncovered.block));
+            }
+            backlog.uncovered_since.insert(uncovered, since);
+        }
+
+        let is_receiving = query.heads().next().is_some() || partitions.values().any(|partition| partition.is_growing);
+        if self.kind == RollupKind::Calls && is_receiving {
+            let last_ready = self.newest_start(query).saturating_sub(CALL_DELAY);
+            for partition in partitions.values_mut() {
+                partition.ready.retain(|(last_start, _)| *last_start <= last_ready.0);
+            }
+        }
+        let groups = partitions.into_values().flat_map(group_blocks);
+        backlog.tasks.extend(groups.map(|blocks| BuildTask {
+            tenant: query.tenant(),
+            kind: self.kind,
+            blocks,
+        }));
+        Ok(backlog)
+    }
+
+    /// Returns the tenant's blocks in the partitions that are large enough for rollups.
+    fn eligible_blocks<'q>(&self, query: &'q LeafQuery) -> impl Iterator<Item = &'q Arc<StoredBlock>> {
+        let min_spans = self.store.config.rollups_min_spans;
+        let rows = |block: &Arc<StoredBlock>| u64::from(block.summary.rows_of(query.tenant()));
+        let partitions = query.view.partitions();
+        let large = partitions.filter(move |partition| partition.blocks.iter().map(rows).sum::<u64>() >= min_spans);
+        let blocks = large.flat_map(|partition| &partition.blocks);
+        blocks.filter(|block| query.has_tenant_rows(block))
+    }
+
+    /// Returns the latest start in the tenant's blocks. A sender with a wrong clock cannot move it beyond the present.
+    fn newest_start(&self, query: &LeafQuery) -> UnixNanos {
+        let blocks = query.view.blocks().filter(|block| query.has_tenant_rows(block));
+        let newest = blocks.map(|block| block.summary.max_start).max();
+        UnixNanos(newest.unwrap_or_default()).min(self.now)
+    }
+}
+
+/// The build of one rollup.
+struct RollupBuild {
+    store: Arc<RollupStore>,
+    ticket: BuildTicket,
+    first_unseen_block: BlockId,
+    kind: RollupKind,
+    blocks: Vec<BlockVersion>,
+}
+
+impl RollupBuild {
+    fn run(self, mut query: LeafQuery, corruption: &CorruptionFlag) -> Result<(), StorageError> {
+        // If the blocks have changed since the search, the next round finds their successors.
+        let blocks = BlockResolver::new(&query).find_all(&self.blocks).unwrap_or_default();
+        let first_start = blocks.iter().map(|block| block.summary.min_start).min();
+        let last_start = blocks.iter().map(|block| block.summary.max_start).max();
+        let (Some(block), Some(first_start), Some(last_start)) = (blocks.first(), first_start, last_start) else {
+            return Ok(());
+        };
+        let config = &self.store.config;
+        let mut scope = RollupScope {
+            kind: self.kind,
+            tenant: query.tenant(),
+            epoch: block.epoch(),
+            slots: query.slot_subset(block.epoch()),
+            starts: TimeRange::new(UnixNanos(first_start), UnixNanos(last_start)),
+            dimensions: config.rollups_dimensions.clone(),
+            blocks: self.blocks,
+            context: None,
+        };
+        query.plan.range = scope.starts;
+        // Spans in the heads have no lasting identity. Queries treat them as late spans.
+        query.view.remove_heads();
+        let query = Arc::new(query);
+        let (header, file) = match self.kind {
+            RollupKind::Spans => {
+                let mut builder = RollupBuilder::new(config.rollups_max_series);
+                spans::add_blocks(&query, &blocks, &config.rollups_dimensions, &mut builder)?;
+                builder.finish(scope)?
+            }
+            RollupKind::Calls => {
+                let builder = CallRollupBuilder::new(config.rollups_max_series);
+                let (builder, partners) = graph::roll_up_calls(&query, blocks, builder)?;
+                let mut partners: Vec<_> = partners.iter().map(|block| block_version(&query, block)).collect();
+                partners.retain(|partner| !scope.blocks.contains(partner));
+                scope.context = Some(TraceContext {
+                    partners,
+                    first_unseen_block: self.first_unseen_block,
+                    adjacent_partitions: validity::adjacent_partitions(&query, scope.starts),
+                });
+                builder.finish(scope)?
+            }
+        };
+        if corruption.is_set() {
+            return Err(StorageError::corrupt("block", "a rollup would lack its spans"));
+        }
+        let result = if header.contents.is_some() { "built" } else { "skipped" };
+        counter!("vt_rollup_builds_total", "result" => result).increment(1);
+        self.store.publish(self.ticket, header, &file)
+    }
+}

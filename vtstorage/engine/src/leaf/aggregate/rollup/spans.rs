@@ -1,0 +1,332 @@
+//! Rollups of spans: their series, how they are built, and which aggregations they can answer.
+
+use super::durations::{BucketRange, split_filter};
+use super::plan::{CellFunction, KeyPart, MatchedSeries, RollupPlan};
+use crate::leaf::aggregate::coded::CodedColumn;
+use crate::leaf::aggregate::columns::ColumnWithValues;
+use crate::leaf::aggregate::graph::for_each_int;
+use crate::leaf::aggregate::grouping::CodeTuples;
+use crate::leaf::aggregate::matched_rows::MatchedRows;
+use crate::leaf::query::LeafQuery;
+use crate::leaf::weights::{RowWeight, weighted_rows};
+use common_model::ids::SpanId;
+use common_model::span::{Resource, Span, SpanKind, StatusCode};
+use common_model::time::UnixNanos;
+use common_model::value::{AttrValue, Attribute};
+use common_plan::query::eval::{self, CompiledFilter};
+use common_plan::query::scalar::BucketSize;
+use common_plan::query::states::{MinOrMax, PickStrategy};
+use common_plan::query::text_filter::TextFilter;
+use common_plan::query::{
+    AggregateFunction, AggregateQuery, AttrLevel, Column, FunctionKind, GroupKey, KeyTable, Predicate, SpanField,
+    SpanFilter,
+};
+use hashbrown::HashMap;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::block::{CachePolicy, StoredBlock};
+use vtstorage_format::rollup::{RollupBuilder, RollupKind};
+use vtstorage_format::rows::{LoadedColumn, LoadedColumns, LoadedValues, RowSet, RowSource};
+
+const DURATION: Column = Column::Field(SpanField::Duration);
+
+/// The properties that all spans of a series share. Changing this type changes the format of rollups.
+#[derive(Serialize, Deserialize)]
+struct SpanSeries {
+    /// The value of each of the [`dimensions`].
+    values: Vec<Option<AttrValue>>,
+    is_root: bool,
+    /// Lets all functions, not only counts, exclude spans without a duration.
+    has_duration: bool,
+    weight: RowWeight,
+}
+
+/// Returns the columns that plans may filter and group by.
+fn dimensions(configured: &[Column]) -> Vec<Column> {
+    let fields = [SpanField::Name, SpanField::Kind, SpanField::StatusCode].map(Column::Field);
+    let builtin = std::iter::once(Column::service()).chain(fields);
+    builtin.chain(configured.iter().cloned()).collect()
+}
+
+impl SpanSeries {
+    /// Returns a span that a filter on the dimensions cannot tell from the spans of the series.
+    fn representative(self, dimensions: &[Column]) -> Span {
+        let mut span = Span {
+            parent_span_id: (!self.is_root).then_some(SpanId([1; 8])),
+            ..Span::default()
+        };
+        let mut resource = Resource::default();
+        for (column, value) in dimensions.iter().zip(self.values) {
+            match (column, value) {
+                (Column::Field(SpanField::Name), Some(AttrValue::Str(name))) => span.name = name,
+                (Column::Field(SpanField::Kind), Some(AttrValue::Int(kind))) => span.kind = SpanKind(kind as i32),
+                (Column::Field(SpanField::StatusCode), Some(AttrValue::Int(code))) => {
+                    span.status_code = StatusCode(code as i32);
+                }
+                (Column::Attr { level, key }, Some(value)) => {
+                    let attributes = match level {
+                        AttrLevel::Resource => &mut resource.attributes,
+                        _ => &mut span.attributes,
+                    };
+                    let key = key.clone();
+                    attributes.push(Attribute { key, value });
+                }
+                _ => {}
+            }
+        }
+        span.resource = resource.into();
+        span
+    }
+}
+
+/// A filter that selects whole series.
+struct SeriesFilter {
+    filter: CompiledFilter,
+    requires_duration: bool,
+}
+
+impl SeriesFilter {
+    /// Splits a filter into a condition on series and one on the buckets of a cell. Returns `None` if it needs other
+    /// properties of a span.
+    fn split(filter: &SpanFilter, dimensions: &[Column]) -> Option<(Self, BucketRange)> {
+        let (durations, rest) = split_filter(filter)?;
+        let requires_duration = durations == BucketRange::POSITIVE;
+        let series_filter = Self {
+            filter: depends_only_on(&rest, dimensions).then(|| rest.compile().ok())??,
+            requires_duration,
+        };
+        let durations = if requires_duration { BucketRange::ALL } else { durations };
+        Some((series_filter, durations))
+    }
+
+    fn matches(&self, span: &Span, has_duration: bool) -> bool {
+        (has_duration || !self.requires_duration) && eval::matches(&self.filter, span)
+    }
+}
+
+fn depends_only_on(filter: &SpanFilter, dimensions: &[Column]) -> bool {
+    match filter {
+        SpanFilter::And(filters) | SpanFilter::Or(filters) => {
+            filters.iter().all(|filter| depends_only_on(filter, dimensions))
+        }
+        SpanFilter::Not(filter) => depends_only_on(filter, dimensions),
+        // A series records only whether there is a parent.
+        SpanFilter::Test(Column::Field(SpanField::ParentSpanId), predicate) => match predicate {
+            Predicate::Exists => true,
+            Predicate::Field(TextFilter::Prefix(text) | TextFilter::Exact(text)) => text.is_empty(),
+            _ => false,
+        },
+        other => {
+            let mut are_dimensions = true;
+            other.for_each_column(&mut |column| are_dimensions &= dimensions.contains(column));
+            are_dimensions
+        }
+    }
+}
+
+/// Returns the plan for an aggregation, or `None` if rollups cannot answer it.
+pub(in crate::leaf::aggregate) fn plan_for_spans(
+    query: &LeafQuery,
+    aggregation: &AggregateQuery,
+) -> Option<RollupPlan> {
+    let dimensions = dimensions(&query.rollups.as_ref()?.config.rollups_dimensions);
+    let (filter, durations) = SeriesFilter::split(&query.plan.filter, &dimensions)?;
+    let keys = aggregation.by.iter().map(|key| key_part(key, &dimensions));
+    let keys: Vec<KeyPart> = keys.collect::<Option<_>>()?;
+    let functions = (aggregation.functions.iter()).map(|function| cell_function(query, function, &dimensions));
+    let (functions, conditions): (Vec<CellFunction>, Vec<SeriesFilter>) = functions.collect::<Option<_>>()?;
+
+    let mut series_keys = aggregation.by.clone();
+    series_keys.retain(|key| dimensions.contains(&key.column));
+    let extrapolates = query.context.extrapolates();
+    let match_series = move |key: &[u8]| {
+        let series: SpanSeries = postcard::from_bytes(key).ok()?;
+        let weight = series.weight.for_query(extrapolates);
+        let has_duration = series.has_duration;
+        let span = series.representative(&dimensions);
+        let key_value = |key: &GroupKey| {
+            let mut bytes = Vec::new();
+            key.write_for_span(&span, &mut bytes);
+            bytes
+        };
+        let matches = |filter: &SeriesFilter| filter.matches(&span, has_duration);
+        matches(&filter).then(|| MatchedSeries {
+            key_values: series_keys.iter().map(key_value).collect(),
+            is_included: conditions.iter().map(matches).collect(),
+            weight,
+        })
+    };
+    let plan = RollupPlan {
+        kind: RollupKind::Spans,
+        keys,
+        functions,
+        durations,
+        match_series: Box::new(match_series),
+    };
+    // Of a part of a cell, only the number of spans is known.
+    let splits_cells = durations != BucketRange::ALL || plan.groups_by_duration();
+    let only_counts = (plan.functions.iter()).all(|function| matches!(function, CellFunction::Count(..)));
+    (only_counts || !splits_cells).then_some(plan)
+}
+
+fn key_part(key: &GroupKey, dimensions: &[Column]) -> Option<KeyPart> {
+    if dimensions.contains(&key.column) {
+        Some(KeyPart::Series)
+    } else if key.column == DURATION && key.bucket?.size == BucketSize::Doubling {
+        Some(KeyPart::Duration(key.clone()))
+    } else {
+        KeyPart::time_bucket(key)
+    }
+}
+
+fn cell_function(
+    query: &LeafQuery,
+    function: &AggregateFunction,
+    dimensions: &[Column],
+) -> Option<(CellFunction, SeriesFilter)> {
+    let condition = function.condition.as_ref().unwrap_or(&SpanFilter::All);
+    let (condition, durations) = SeriesFilter::split(condition, dimensions)?;
+    let cell_function = match &function.kind {
+        FunctionKind::Count if function.columns.is_empty() => CellFunction::Count(0, durations),
+        _ if function.columns != [DURATION] || durations != BucketRange::ALL => return None,
+        FunctionKind::Count => CellFunction::Count(0, durations),
+        FunctionKind::Sum => CellFunction::Sum(0),
+        FunctionKind::Min => CellFunction::Min(0),
+        FunctionKind::Max => CellFunction::Max(0),
+        FunctionKind::Quantile { .. } => CellFunction::Quantile(0),
+        FunctionKind::PickSpan(PickStrategy::By(MinOrMax::Greatest)) if query.context.picks_exemplars() => {
+            CellFunction::Exemplar
+        }
+        _ => return None,
+    };
+    Some((cell_function, condition))
+}
+
+/// Adds the spans of `blocks` that `query` sees.
+pub(super) fn add_blocks(
+    query: &LeafQuery,
+    blocks: &[Arc<StoredBlock>],
+    configured_dimensions: &[Column],
+    builder: &mut RollupBuilder<1>,
+) -> Result<(), StorageError> {
+    let dimensions = dimensions(configured_dimensions);
+    for block in blocks {
+        if builder.is_abandoned() {
+            break;
+        }
+        query.read_block_with(block, CachePolicy::NoFill, |source| {
+            match query.filter.select(source, query.tenant(), &[])? {
+                Some(rows) if !rows.is_empty() => add_rows(query, source, &rows, &dimensions, builder),
+                _ => Ok(()),
+            }
+        })?;
+    }
+    Ok(())
+}
+
+fn add_rows(
+    query: &LeafQuery,
+    source: &mut dyn RowSource,
+    rows: &RowSet,
+    dimensions: &[Column],
+    builder: &mut RollupBuilder<1>,
+) -> Result<(), StorageError> {
+    let matched = MatchedRows::new(rows);
+    let mut load_nanos = |field| {
+        let mut nanos = vec![0; matched.len];
+        let loaded = source.load(&Column::Field(field), rows)?;
+        for_each_int(loaded.as_ref(), &matched, |position, value| {
+            nanos[position] = value.cast_unsigned();
+        });
+        Ok::<_, StorageError>(nanos)
+    };
+    let starts = load_nanos(SpanField::Start)?;
+    let durations = load_nanos(SpanField::Duration)?;
+    let series = series_numbers(query, source, &matched, dimensions, &durations, builder)?;
+    for (trace, run) in source.trace_runs(query.tenant(), rows)? {
+        for position in matched.positions(&run) {
+            let start = UnixNanos(starts[position]);
+            builder.add(series[position], start, [durations[position]], Some(trace));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the series of each matched row.
+fn series_numbers(
+    query: &LeafQuery,
+    source: &mut dyn RowSource,
+    matched: &MatchedRows<'_>,
+    dimensions: &[Column],
+    durations: &[u64],
+    builder: &mut RollupBuilder<1>,
+) -> Result<Vec<u32>, StorageError> {
+    let loaded = LoadedColumns::load(source, dimensions, matched.rows)?;
+    let roots = source.root_rows(matched.rows)?;
+    let weights: HashMap<u32, RowWeight> = weighted_rows(query, source, matched.rows)?.into_iter().collect();
+    let row_numbers: Vec<u32> = matched.rows.iter().collect();
+    let properties = |position: usize| {
+        let row = row_numbers[position];
+        let weight = weights.get(&row).copied().unwrap_or_default();
+        (roots.contains(row), durations[position] > 0, weight)
+    };
+
+    let mut coded = Vec::with_capacity(dimensions.len() + 1);
+    for (column, values) in loaded.iter() {
+        coded.push(exact_codes(column, values, matched)?);
+    }
+    let mut property_codes = HashMap::new();
+    let mut by_properties = CodedColumn::without_values(matched.len);
+    for (position, code) in by_properties.codes.iter_mut().enumerate() {
+        *code = *property_codes.entry(properties(position)).or_insert_with(|| {
+            by_properties.values.push(&[]);
+            by_properties.values.len() as u32 - 1
+        });
+    }
+    coded.push(by_properties);
+
+    let tuples = CodeTuples::new(&coded, matched.len);
+    let mut numbers = Vec::with_capacity(tuples.first_positions.len());
+    for position in tuples.first_positions {
+        let row = loaded.row(row_numbers[position]);
+        let (is_root, has_duration, weight) = properties(position);
+        let series = SpanSeries {
+            values: dimensions.iter().map(|column| row.first(column)).collect(),
+            is_root,
+            has_duration,
+            weight,
+        };
+        numbers.push(builder.series_number(&encode(&series)?));
+    }
+    Ok(tuples.row_tuples.iter().map(|tuple| numbers[*tuple as usize]).collect())
+}
+
+/// Assigns codes so that rows with the same code have identical values. Group keys do not guarantee that: they treat a
+/// map or an empty value as missing, and an array as text.
+fn exact_codes(
+    column: &Column,
+    loaded: Option<&LoadedColumn>,
+    matched: &MatchedRows<'_>,
+) -> Result<CodedColumn, StorageError> {
+    let mut coded = CodedColumn::without_values(matched.len);
+    match loaded.map(|loaded| (&loaded.rows, &loaded.values)) {
+        Some((rows, LoadedValues::Const { count, .. })) => {
+            coded.values.push(&[]);
+            matched.for_each_index(rows, *count, |position, _| coded.codes[position] = 1);
+        }
+        Some((rows, LoadedValues::Mixed(values))) => {
+            let mut distinct = KeyTable::default();
+            let code = |value| Ok(distinct.get_or_insert(&encode(value)?) as u32 + 1);
+            let codes: Vec<u32> = values.iter().map(code).collect::<Result<_, StorageError>>()?;
+            distinct.list().iter().for_each(|value| coded.values.push(value));
+            matched.for_each_value(rows, &codes, |position, code| coded.codes[position] = *code);
+        }
+        _ => coded = CodedColumn::from_values(ColumnWithValues { column, loaded }, matched),
+    }
+    Ok(coded)
+}
+
+pub(super) fn encode(value: &impl Serialize) -> Result<Vec<u8>, StorageError> {
+    postcard::to_stdvec(value).map_err(|error| StorageError::encode("rollup", error))
+}

@@ -1,0 +1,131 @@
+//! Finds the rollups that were computed from exactly the data that a query sees.
+
+use super::late_spans;
+use crate::leaf::aggregate::graph::CHILD_SEARCH_MARGIN;
+use crate::leaf::query::LeafQuery;
+use crate::store::{Rollup, RollupIndex};
+use common_model::date::Date;
+use common_model::time::TimeRange;
+use hashbrown::{HashMap, HashSet};
+use std::cell::OnceCell;
+use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::block::{BlockLocation, StoredBlock};
+use vtstorage_format::rollup::{BlockVersion, RollupKind, RollupScope};
+use xxhash_rust::xxh3::xxh3_64;
+
+/// A rollup, and its blocks in a query's view.
+#[derive(Clone)]
+pub(super) struct ValidRollup {
+    pub(super) rollup: Arc<Rollup>,
+    pub(super) blocks: Vec<Arc<StoredBlock>>,
+}
+
+/// Returns the valid rollups that overlap the query's time range. No two of them cover the same block.
+pub(super) fn valid_rollups(
+    query: &LeafQuery,
+    index: &RollupIndex,
+    kind: RollupKind,
+) -> Result<Vec<ValidRollup>, StorageError> {
+    let finder = BlockResolver::new(query);
+    let mut covered = HashSet::new();
+    let mut valid = Vec::new();
+    for rollup in index.by_tenant.get(&query.tenant()).into_iter().flatten() {
+        let scope = &rollup.scope;
+        // A node stores more slots than it is queried for. If it is asked for others, it scans the blocks.
+        let is_candidate = scope.kind == kind
+            && query.plan.range.overlaps(scope.starts.start, scope.starts.end)
+            && scope.slots == query.slot_subset(scope.epoch);
+        if is_candidate
+            && let Some(blocks) = finder.find_all(&scope.blocks)
+            && has_same_context(query, &finder, scope)
+            // A rollup is published before those that it replaces are deleted.
+            && !scope.blocks.iter().any(|block| covered.contains(block))
+        {
+            covered.extend(scope.blocks.iter().copied());
+            let rollup = rollup.clone();
+            valid.push(ValidRollup { rollup, blocks });
+        }
+    }
+    if kind == RollupKind::Calls && !valid.is_empty() {
+        let outdated = late_spans::outdated_rollups(query, &valid, index.checked_before)?;
+        valid.retain(|valid| !outdated.contains(&valid.rollup.number));
+    }
+    Ok(valid)
+}
+
+fn has_same_context(query: &LeafQuery, finder: &BlockResolver<'_>, scope: &RollupScope) -> bool {
+    scope.context.as_ref().is_none_or(|context| {
+        finder.find_all(&context.partners).is_some()
+            && context.adjacent_partitions == adjacent_partitions(query, scope.starts)
+    })
+}
+
+/// Returns the time range in which other spans of the traces in `starts` are expected.
+pub(super) fn with_margin(starts: TimeRange) -> TimeRange {
+    TimeRange::new(
+        starts.start.saturating_sub(CHILD_SEARCH_MARGIN),
+        starts.end.saturating_add(CHILD_SEARCH_MARGIN),
+    )
+}
+
+/// Returns a hash of the state of the other partitions close to `starts`. It changes when spans appear in them
+/// without a new local block: after a restore from the trash, an undone downsampling or a change in object storage.
+pub(super) fn adjacent_partitions(query: &LeafQuery, starts: TimeRange) -> u64 {
+    let own_day = starts.start.day();
+    let mut states: Vec<(Date, u64)> = Vec::new();
+    for partition in query.view.partitions_within(with_margin(starts)) {
+        if partition.day == own_day {
+            continue;
+        }
+        for block in partition.blocks.iter().filter(|block| query.has_tenant_rows(block)) {
+            let state = match block.location {
+                BlockLocation::Local(_) => block.epoch().is_downsampled().into(),
+                BlockLocation::Cold { run, .. } => run,
+            };
+            if !states.contains(&(partition.day, state)) {
+                states.push((partition.day, state));
+            }
+        }
+    }
+    // A sum, because the order of cold blocks differs between processes.
+    let hash = |(day, state): &(Date, u64)| xxh3_64([day.0.into(), *state].map(u64::to_le_bytes).as_flattened());
+    states.iter().map(hash).fold(0, u64::wrapping_add)
+}
+
+pub(super) fn block_version(query: &LeafQuery, block: &StoredBlock) -> BlockVersion {
+    let visible = query.view.current_rows_of_block(block);
+    BlockVersion::new(block, visible.as_ref().map_or(&[], |rows| rows.words()))
+}
+
+/// Finds block versions in a query's view.
+pub(super) struct BlockResolver<'q> {
+    query: &'q LeafQuery,
+    cold: OnceCell<HashMap<BlockLocation, &'q Arc<StoredBlock>>>,
+}
+
+impl<'q> BlockResolver<'q> {
+    pub(super) fn new(query: &'q LeafQuery) -> Self {
+        Self {
+            query,
+            cold: OnceCell::new(),
+        }
+    }
+
+    /// Returns `None` if any of the blocks is gone or has changed.
+    pub(super) fn find_all(&self, versions: &[BlockVersion]) -> Option<Vec<Arc<StoredBlock>>> {
+        versions.iter().map(|version| self.find(version).cloned()).collect()
+    }
+
+    fn find(&self, version: &BlockVersion) -> Option<&'q Arc<StoredBlock>> {
+        let view = &self.query.view;
+        let block = match version.location {
+            BlockLocation::Local(id) => view.block(version.day, id)?,
+            location => {
+                let by_location = || view.blocks().map(|block| (block.location, block)).collect();
+                *self.cold.get_or_init(by_location).get(&location)?
+            }
+        };
+        (block_version(self.query, block) == *version).then_some(block)
+    }
+}

@@ -1,0 +1,293 @@
+//! Keeps the rollup files in `data/rollups`, and their headers in memory. `leaf::aggregate::rollup` builds and reads
+//! them, and decides which are still valid.
+//!
+//! Rollups are plain files because they are derived data: snapshots leave them out, and deleting one needs no
+//! compaction. Their contents are never synced. A file that fails its checksums is deleted and rebuilt.
+
+use super::disk::directory::file_error;
+use super::memory::view::PartitionMap;
+use super::setup::rollup_config::RollupConfig;
+use common_model::ids::TenantId;
+use parking_lot::Mutex;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::block::{BlockId, BlockLocation};
+use vtstorage_format::rollup::{
+    BlockVersion, RollupContents, RollupHeader, RollupScope, Section, TRAILER_BYTES, header_section,
+};
+
+const DIRECTORY: &str = "rollups";
+/// Holds [`RollupIndex::checked_before`] as a decimal number.
+const CHECKED_FILE: &str = "checked";
+
+/// A rollup file.
+#[derive(Debug)]
+pub(crate) struct Rollup {
+    pub(crate) scope: RollupScope,
+    pub(crate) contents: Option<RollupContents>,
+    /// The name of the file. Numbers are not reused while the process runs.
+    pub(crate) number: u64,
+    bytes: u64,
+}
+
+impl Rollup {
+    /// Returns all blocks that the rollup has data from.
+    fn sources(&self) -> impl Iterator<Item = &BlockVersion> {
+        let partners = self.scope.context.iter().flat_map(|context| &context.partners);
+        self.scope.blocks.iter().chain(partners)
+    }
+}
+
+/// A snapshot of the existing rollups. Some may be outdated.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RollupIndex {
+    pub(crate) by_tenant: BTreeMap<TenantId, Vec<Arc<Rollup>>>,
+    /// No local block with a lower id has late spans of the traces in these rollups.
+    pub(crate) checked_before: BlockId,
+}
+
+/// Taken before a build reads its blocks. An erasure invalidates it, so that the erased data cannot be stored again.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct BuildTicket(u64);
+
+#[derive(Debug, Default)]
+struct WriterState {
+    next_number: u64,
+    ticket: BuildTicket,
+}
+
+/// The rollups of one node.
+#[derive(Debug)]
+pub(crate) struct RollupStore {
+    directory: PathBuf,
+    pub(crate) config: RollupConfig,
+    /// Held while files are written or deleted. Acquired before `index`.
+    writer: Mutex<WriterState>,
+    index: Mutex<Arc<RollupIndex>>,
+}
+
+impl RollupStore {
+    /// Loads the headers, and deletes the files that cannot be used. `next_block` is the id of the store's next block.
+    pub(crate) fn open(data: &Path, config: RollupConfig, next_block: BlockId) -> Result<Self, StorageError> {
+        let directory = data.join(DIRECTORY);
+        let checked = fs::read_to_string(directory.join(CHECKED_FILE));
+        let checked_before = BlockId(checked.ok().and_then(|text| text.parse().ok()).unwrap_or_default());
+        // After a power failure, the ids of lost blocks are used again. Such blocks must not count as checked.
+        let is_rolled_back = checked_before > next_block;
+        let is_usable = |scope: &RollupScope| {
+            let first_unseen = scope.context.as_ref().map(|context| context.first_unseen_block);
+            !config.rollups_disable && scope.dimensions == config.rollups_dimensions && first_unseen <= Some(next_block)
+        };
+        let mut index = RollupIndex::default();
+        let mut writer = WriterState::default();
+        for entry in fs::read_dir(&directory).into_iter().flatten().flatten() {
+            let path = entry.path();
+            if entry.file_name() == CHECKED_FILE && !is_rolled_back {
+                index.checked_before = checked_before;
+            } else if let Some(rollup) = load(&path).filter(|rollup| is_usable(&rollup.scope)) {
+                writer.next_number = writer.next_number.max(rollup.number.saturating_add(1));
+                let rollups = index.by_tenant.entry(rollup.scope.tenant).or_default();
+                rollups.push(rollup.into());
+            } else {
+                remove_file(&path)?;
+            }
+        }
+        Ok(Self {
+            directory,
+            config,
+            writer: Mutex::new(writer),
+            index: Mutex::new(index.into()),
+        })
+    }
+
+    pub(crate) fn index(&self) -> Arc<RollupIndex> {
+        self.index.lock().clone()
+    }
+
+    /// Returns the total size of the files.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.index()
+            .by_tenant
+            .values()
+            .flatten()
+            .map(|rollup| rollup.bytes)
+            .sum()
+    }
+
+    fn path(&self, rollup: &Rollup) -> PathBuf {
+        self.directory.join(rollup.number.to_string())
+    }
+
+    pub(crate) fn open_file(&self, rollup: &Rollup) -> Result<RollupFile, StorageError> {
+        RollupFile::open(self.path(rollup))
+    }
+
+    pub(crate) fn build_ticket(&self) -> BuildTicket {
+        self.writer.lock().ticket
+    }
+
+    /// Keeps running builds from storing their results.
+    pub(crate) fn cancel_builds(&self) {
+        self.writer.lock().ticket.0 += 1;
+    }
+
+    /// Stores a rollup in place of those of the same kind that cover any of its blocks. Does nothing if there was an
+    /// erasure since `ticket` was taken.
+    pub(crate) fn publish(&self, ticket: BuildTicket, header: RollupHeader, file: &[u8]) -> Result<(), StorageError> {
+        let mut writer = self.writer.lock();
+        if writer.ticket != ticket {
+            return Ok(());
+        }
+        let rollup = Arc::new(Rollup {
+            scope: header.scope,
+            contents: header.contents,
+            number: writer.next_number,
+            bytes: file.len() as u64,
+        });
+        writer.next_number += 1;
+        let path = self.path(&rollup);
+        if let Err(error) = fs::create_dir_all(&self.directory).and_then(|()| fs::write(&path, file)) {
+            // An erasure would not find a file that is not in the index.
+            remove_file(&path)?;
+            return Err(file_error(&path, &error));
+        }
+        let new = &rollup.scope;
+        self.update_index(|index| index.by_tenant.entry(new.tenant).or_default().push(rollup.clone()));
+        self.remove_locked(&writer, |old| {
+            (old.scope.tenant, old.scope.kind) == (new.tenant, new.kind)
+                && old.number != rollup.number
+                && old.scope.blocks.iter().any(|block| new.blocks.contains(block))
+        })
+    }
+
+    /// Deletes the rollups with these numbers.
+    pub(crate) fn remove(&self, numbers: &BTreeSet<u64>) -> Result<(), StorageError> {
+        self.remove_locked(&self.writer.lock(), |rollup| numbers.contains(&rollup.number))
+    }
+
+    /// Durably deletes every rollup with data from a block that no longer exists, including one that is being built.
+    fn purge(&self, exists: impl Fn(&BlockVersion) -> bool) -> Result<(), StorageError> {
+        self.cancel_builds();
+        self.remove_locked(&self.writer.lock(), |rollup| !rollup.sources().all(&exists))
+    }
+
+    /// Like [`Self::purge`], for the local blocks that are in none of these partitions.
+    pub(crate) fn purge_local(&self, partitions: &PartitionMap) -> Result<(), StorageError> {
+        self.purge(|block| match block.location {
+            BlockLocation::Local(id) => partitions.get(&block.day).is_some_and(|day| day.block(id).is_some()),
+            BlockLocation::Cold { .. } => true,
+        })
+    }
+
+    /// Like [`Self::purge`], for the blocks in object storage that are in none of these runs.
+    pub(crate) fn purge_cold(&self, run_keys: &BTreeSet<u64>) -> Result<(), StorageError> {
+        self.purge(|block| match block.location {
+            BlockLocation::Local(_) => true,
+            BlockLocation::Cold { run, .. } => run_keys.contains(&run),
+        })
+    }
+
+    fn remove_locked(&self, _: &WriterState, is_obsolete: impl Fn(&Rollup) -> bool) -> Result<(), StorageError> {
+        let index = self.index();
+        let obsolete = index.by_tenant.values().flatten().filter(|rollup| is_obsolete(rollup));
+        let mut numbers = BTreeSet::new();
+        // The files go first, so that a failed deletion is tried again.
+        for rollup in obsolete {
+            remove_file(&self.path(rollup))?;
+            numbers.insert(rollup.number);
+        }
+        if numbers.is_empty() {
+            return Ok(());
+        }
+        // A power failure must not bring back erased data, or a rollup that a checked block has made outdated.
+        let synced = File::open(&self.directory).and_then(|directory| directory.sync_all());
+        ignore_not_found(synced).map_err(|error| file_error(&self.directory, &error))?;
+        self.update_index(|index| {
+            index.by_tenant.retain(|_, rollups| {
+                rollups.retain(|rollup| !numbers.contains(&rollup.number));
+                !rollups.is_empty()
+            });
+        });
+        Ok(())
+    }
+
+    /// Advances [`RollupIndex::checked_before`]. The rollups that these blocks have made outdated must be deleted first.
+    pub(crate) fn set_checked_before(&self, block: BlockId) -> Result<(), StorageError> {
+        let _writer = self.writer.lock();
+        if block <= self.index().checked_before {
+            return Ok(());
+        }
+        self.update_index(|index| index.checked_before = block);
+        // A torn write leaves a smaller number, and blocks are then only checked again. Without the directory, there
+        // are no rollups.
+        let path = self.directory.join(CHECKED_FILE);
+        ignore_not_found(fs::write(&path, block.0.to_string())).map_err(|error| file_error(&path, &error))
+    }
+
+    fn update_index(&self, update: impl FnOnce(&mut RollupIndex)) {
+        update(Arc::make_mut(&mut self.index.lock()));
+    }
+}
+
+/// Reads the header of a file. Returns `None` if it is not a complete rollup in the current format.
+fn load(path: &Path) -> Option<Rollup> {
+    let number = path.file_name()?.to_str()?.parse().ok()?;
+    let file = RollupFile::open(path.to_owned()).ok()?;
+    let bytes = file.file.metadata().ok()?.len();
+    let trailer_offset = bytes.checked_sub(TRAILER_BYTES as u64)?;
+    let mut trailer = [0; TRAILER_BYTES];
+    file.file.read_exact_at(&mut trailer, trailer_offset).ok()?;
+    let RollupHeader { scope, contents } = file.read(header_section(trailer, trailer_offset)?).ok()?;
+    Some(Rollup {
+        scope,
+        contents,
+        number,
+        bytes,
+    })
+}
+
+/// Distinguishes a missing or truncated file from an error that may pass, such as too many open files.
+fn read_error(path: &Path, error: &io::Error) -> StorageError {
+    match error.kind() {
+        ErrorKind::NotFound | ErrorKind::UnexpectedEof => StorageError::corrupt("rollup", error.to_string()),
+        _ => file_error(path, error),
+    }
+}
+
+fn remove_file(path: &Path) -> Result<(), StorageError> {
+    ignore_not_found(fs::remove_file(path)).map_err(|error| file_error(path, &error))
+}
+
+fn ignore_not_found(outcome: io::Result<()>) -> io::Result<()> {
+    outcome.or_else(|error| match error.kind() {
+        ErrorKind::NotFound => Ok(()),
+        _ => Err(error),
+    })
+}
+
+/// An open rollup file. It stays readable if it is deleted.
+pub(crate) struct RollupFile {
+    path: PathBuf,
+    file: File,
+}
+
+impl RollupFile {
+    fn open(path: PathBuf) -> Result<Self, StorageError> {
+        let file = File::open(&path).map_err(|error| read_error(&path, &error))?;
+        Ok(Self { path, file })
+    }
+
+    pub(crate) fn read<T: Serialize + DeserializeOwned>(&self, section: Section<T>) -> Result<T, StorageError> {
+        let mut bytes = vec![0; section.length as usize];
+        let read = self.file.read_exact_at(&mut bytes, section.offset);
+        read.map_err(|error| read_error(&self.path, &error))?;
+        section.decode(&bytes)
+    }
+}
