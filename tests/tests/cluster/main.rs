@@ -31,6 +31,7 @@ mod removed_while_partitioned;
 mod replication_factor;
 mod rolling_restart;
 mod rolling_upgrade;
+mod rollups;
 mod secret;
 mod split_brain;
 mod standalone_to_cluster;
