@@ -57,7 +57,8 @@ impl SlidingWindows {
         let TimeRange { start, end } = self.range();
         let interval_count = |length: u64| (end.0 - start.0) / length;
         let interval = self.interval_length();
-        if interval_count(interval) <= MAX_INTERVALS {
+        // Prefer the keys that give fewer intervals. They also let storage use longer intervals of its rollups.
+        if self.step / interval <= 2 && interval_count(interval) <= MAX_INTERVALS {
             return Ok(vec![interval_key(self.first_start(), interval)]);
         }
         if interval_count(self.step.max(1)) <= MAX_INTERVALS / 2 {
@@ -180,7 +181,17 @@ impl<'q> WindowQuantiles<'q> {
         self.0.sort_by_key(|(windows, _)| (windows.start, windows.end));
         let bytes = self.peak_values().saturating_mul(BYTES_PER_VALUE);
         let reserved = context.reserve(bytes, "computing quantiles");
-        let result = reserved.and_then(|()| self.slide(count, fraction));
+        let result = reserved.and_then(|()| {
+            if self
+                .0
+                .iter()
+                .all(|(windows, _)| windows.len() <= MAX_WINDOWS_WITHOUT_SLIDING)
+            {
+                self.compute_each(count, fraction)
+            } else {
+                self.slide(count, fraction)
+            }
+        });
         // A failed reservation is counted too, so it must be released.
         context.release(bytes);
         result
@@ -200,6 +211,17 @@ impl<'q> WindowQuantiles<'q> {
             peak = peak.max(held);
         }
         peak
+    }
+
+    /// Computes the quantile of each window from its own intervals.
+    fn compute_each(self, count: usize, fraction: f64) -> Result<Vec<Option<f64>>, QueryError> {
+        let mut parts = vec![Vec::new(); count];
+        for (windows, values) in self.0 {
+            let containing = parts.get_mut(windows).into_iter().flatten();
+            containing.for_each(|parts| parts.push(values));
+        }
+        let quantile = |parts: Vec<&Quantile>| maybe_yield().map(|()| Quantile::of_all(&parts, fraction));
+        parts.into_iter().map(quantile).collect()
     }
 
     /// Slides over the windows and computes the quantile of each.
@@ -224,6 +246,10 @@ impl<'q> WindowQuantiles<'q> {
         Ok(quantiles)
     }
 }
+
+/// If no interval is in more windows than this, it is faster to merge the sketches of each window than to slide over
+/// their numbers. That is the usual case for long ranges, where the window is about one step.
+const MAX_WINDOWS_WITHOUT_SLIDING: usize = 2;
 
 /// Memory per value while sliding: the value and its count, in a deque that may be half empty.
 const BYTES_PER_VALUE: usize = 4 * size_of::<u64>();

@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::Xxh3Default;
 /// the error of the sketch that the buckets are added to.
 const BUCKETS_PER_DECADE: u32 = 18 * 11;
 
-/// Maximum relative distance between a duration and the [`midpoint`] of its bucket, for durations above a microsecond.
+/// Maximum relative distance between a duration and the [midpoint](midpoints) of its bucket, for durations above a microsecond.
 pub const RELATIVE_ERROR: f64 = 0.006;
 
 /// These numbers, multiplied by any power of ten, are buckets of their own.
@@ -30,6 +30,7 @@ static TABLE: LazyLock<BucketTable> = LazyLock::new(BucketTable::new);
 struct BucketTable {
     /// The smallest duration of each bucket, in ascending order. Bucket 0 holds only the duration 0.
     starts: Vec<u64>,
+    midpoints: Vec<u64>,
     /// For each value of [`leading_bits`], a bucket that is not after the bucket of any such duration, and close to it.
     first_candidates: Vec<u16>,
 }
@@ -55,7 +56,13 @@ impl BucketTable {
                 .saturating_sub(1)
         };
         let first_candidates = (0..=leading_bits(u64::MAX)).map(|bits| first_candidate(bits) as u16);
+        let ends = starts.iter().skip(1).map(|next| next - 1).chain([u64::MAX]);
         Self {
+            midpoints: starts
+                .iter()
+                .zip(ends)
+                .map(|(start, end)| start.midpoint(end))
+                .collect(),
             first_candidates: first_candidates.collect(),
             starts,
         }
@@ -83,9 +90,9 @@ pub fn start(bucket: u16) -> u64 {
     TABLE.starts.get(usize::from(bucket)).copied().unwrap_or(u64::MAX)
 }
 
-/// Returns the duration that stands for all durations in a bucket.
-pub fn midpoint(bucket: u16) -> u64 {
-    start(bucket).midpoint(start(bucket.saturating_add(1)).saturating_sub(1))
+/// Returns, for each bucket, the duration that stands for all durations in it.
+pub fn midpoints() -> &'static [u64] {
+    &TABLE.midpoints
 }
 
 /// A hash of all boundaries. It is part of the format version, because `powf` may round differently on other platforms.
@@ -98,6 +105,10 @@ pub(super) fn fingerprint() -> u64 {
     hasher.digest()
 }
 
+/// In a histogram, each non-empty bucket takes one byte: four bits for its distance from the previous one, and four for
+/// its count. This value means that the number follows as a varint.
+const ESCAPE: u32 = 15;
+
 /// Appends the non-empty buckets, which must be in ascending order, with their counts.
 pub(super) fn encode_histogram(
     counts: impl Iterator<Item = (u16, u32)>,
@@ -105,19 +116,31 @@ pub(super) fn encode_histogram(
 ) -> Result<Vec<u8>, postcard::Error> {
     let mut previous = 0;
     for (bucket, count) in counts {
-        out = postcard::to_extend(&(bucket - previous, count), out)?;
+        let distance = u32::from(bucket - previous);
+        out.push((distance.min(ESCAPE) << 4 | count.min(ESCAPE)) as u8);
+        for number in [distance, count] {
+            if number >= ESCAPE {
+                out = postcard::to_extend(&number, out)?;
+            }
+        }
         previous = bucket;
     }
     Ok(out)
 }
 
 /// Returns the non-empty buckets of a histogram in ascending order, with their counts.
+#[inline]
 pub fn decode_histogram(mut bytes: &[u8]) -> impl Iterator<Item = (u16, u32)> {
     let mut bucket: u16 = 0;
     std::iter::from_fn(move || {
-        let ((distance, count), rest) = postcard::take_from_bytes::<(u16, u32)>(bytes).ok()?;
-        bytes = rest;
-        bucket = bucket.checked_add(distance)?;
-        Some((bucket, count))
+        let byte = u32::from(*bytes.split_off_first()?);
+        let mut unescape = |mut number: u32| {
+            if number == ESCAPE {
+                (number, bytes) = postcard::take_from_bytes(bytes).ok()?;
+            }
+            Some(number)
+        };
+        bucket = bucket.wrapping_add(unescape(byte >> 4)? as u16);
+        Some((bucket, unescape(byte & ESCAPE)?))
     })
 }

@@ -8,8 +8,8 @@ use super::{
 use common_model::ids::TraceId;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::KeyTable;
-use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
+use hashbrown::{HashMap, HashSet};
 use vtstorage_disk::error::StorageError;
 
 /// Limits the memory of a builder. Beyond it, the shortest intervals are given up.
@@ -17,6 +17,8 @@ const MAX_CELLS: usize = 400_000;
 
 /// A level with fewer rows per cell is not stored: it would be about as large as the rows, and no faster to read.
 const MIN_ROWS_PER_CELL: usize = 4;
+/// A further level is stored only if it divides the number of cells by at least this.
+const MIN_CELL_REDUCTION: usize = 3;
 
 /// Identifies an interval by the first time that it can contain. See [`RollupInterval`].
 type IntervalStart = u64;
@@ -139,13 +141,31 @@ impl<const N: usize> RollupBuilder<N> {
         cell.add(start.0, durations, trace);
         self.rows += 1;
         if self.cells.len() > MAX_CELLS {
-            self.fold();
+            self.fold(self.level + 1);
         }
     }
 
-    /// Merges the cells into those of the next level.
-    fn fold(&mut self) {
-        self.level += 1;
+    /// Returns the levels that are worth their size, in ascending order.
+    fn levels_to_store(&self) -> Vec<usize> {
+        let mut levels = Vec::new();
+        let mut max_cells = self.rows / MIN_ROWS_PER_CELL;
+        let mut keys: HashSet<(IntervalStart, u32)> = self.cells.keys().copied().collect();
+        for (level, length) in INTERVAL_NANOS.into_iter().enumerate().skip(self.level) {
+            let at_this_level = |(interval, series)| (interval_start(interval, length), series);
+            keys = keys.into_iter().map(at_this_level).collect();
+            if keys.len() <= max_cells {
+                levels.push(level);
+                max_cells = keys.len() / MIN_CELL_REDUCTION;
+            }
+        }
+        levels
+    }
+
+    /// Merges the cells into those of a higher level.
+    fn fold(&mut self, level: usize) {
+        if std::mem::replace(&mut self.level, level) == level {
+            return;
+        }
         let cells = std::mem::take(&mut self.cells);
         let Some(length) = INTERVAL_NANOS.get(self.level) else {
             return;
@@ -165,11 +185,11 @@ impl<const N: usize> RollupBuilder<N> {
             details: HashMap::new(),
             bucket_counts: vec![0; buckets::count().into()],
         };
-        while !self.is_abandoned() {
-            if self.cells.len() * MIN_ROWS_PER_CELL <= self.rows {
-                writer.write_level(&self.cells, INTERVAL_NANOS.get(self.level + 1).copied())?;
-            }
-            self.fold();
+        let mut levels = self.levels_to_store().into_iter().peekable();
+        while let Some(level) = levels.next() {
+            self.fold(level);
+            let parent_length = levels.peek().map(|parent| INTERVAL_NANOS[*parent]);
+            writer.write_level(&self.cells, parent_length)?;
         }
         let mut file = writer.file;
         let mut series = ByteList::default();
@@ -205,7 +225,7 @@ struct TableWriter {
 }
 
 impl TableWriter {
-    /// Writes one table for each interval of the next level, or the root table if there is no such level.
+    /// Writes one table for each interval of the next stored level, or the root table if there is no such level.
     fn write_level<const N: usize>(
         &mut self,
         cells: &HashMap<(IntervalStart, u32), Cell<N>>,

@@ -1,6 +1,6 @@
 //! The format of rollups: counts and duration distributions of the spans, or of the calls, in a set of blocks.
 //!
-//! A rollup is a tree of tables. The root table has one *interval* per hour. An interval may have a table of details
+//! A rollup is a tree of tables. The root table has the longest *intervals*, up to a day. An interval may have a table of details
 //! with shorter intervals, down to minutes. Each interval has one *cell* per *series* that occurs in it. To this
 //! module, a series is an opaque key.
 //!
@@ -31,7 +31,8 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3Default;
 
 /// Lengths of the intervals at each level of the tree, in nanoseconds, shortest first. Each divides the next.
-pub const INTERVAL_NANOS: [u64; 3] = [60_000_000_000, 300_000_000_000, 3_600_000_000_000];
+pub const INTERVAL_NANOS: [u64; 5] = [MINUTE, 5 * MINUTE, 60 * MINUTE, 6 * 60 * MINUTE, 24 * 60 * MINUTE];
+const MINUTE: u64 = 60_000_000_000;
 
 /// What a rollup counts.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
@@ -127,7 +128,7 @@ pub struct RollupTable {
     pub exemplars: Option<Section<Vec<Exemplar>>>,
 }
 
-/// The rows that start within one hour, five minutes or one minute. Rows that start in the first nanosecond of that
+/// The rows that start within one period of [`INTERVAL_NANOS`]. Rows that start in the first nanosecond of that
 /// period have an interval of their own, because the time buckets of some APIs exclude their start.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct RollupInterval {

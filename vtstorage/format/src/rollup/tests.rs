@@ -4,7 +4,6 @@ use super::*;
 use common_model::time::UnixNanos;
 use proptest::prelude::*;
 
-const MINUTE: u64 = INTERVAL_NANOS[0];
 const HOUR: u64 = INTERVAL_NANOS[2];
 
 proptest! {
@@ -13,9 +12,16 @@ proptest! {
         let nanos = bits >> shift;
         let bucket = buckets::bucket_of(nanos);
         prop_assert!(buckets::start(bucket) <= nanos && nanos < buckets::start(bucket + 1));
-        let error = buckets::midpoint(bucket).abs_diff(nanos) as f64;
+        let error = buckets::midpoints()[usize::from(bucket)].abs_diff(nanos) as f64;
         prop_assert!(error <= (nanos as f64 * buckets::RELATIVE_ERROR).max(6.0), "{nanos}");
     }
+}
+
+#[test]
+fn histograms_round_trip() {
+    let counts = [(0, 1), (14, 14), (29, 15), (30, 16), (3_000, u32::MAX)];
+    let bytes = buckets::encode_histogram(counts.into_iter(), Vec::new()).unwrap();
+    assert!(buckets::decode_histogram(&bytes).eq(counts));
 }
 
 #[test]
@@ -54,7 +60,8 @@ fn read<T: Serialize + serde::de::DeserializeOwned>(file: &[u8], section: Sectio
 fn each_level_has_all_rows_and_the_first_nanosecond_is_separate() {
     let mut builder = RollupBuilder::<1>::new(10);
     let series = builder.series_number(b"a");
-    for start in [HOUR, HOUR + 1, HOUR + MINUTE, HOUR + 7 * MINUTE + 5] {
+    let in_each_minute = (0..30).map(|minute| HOUR + minute * MINUTE + 1);
+    for start in in_each_minute.chain([HOUR, HOUR + MINUTE]) {
         for duration in 1..=10 {
             builder.add(
                 series,
@@ -67,26 +74,23 @@ fn each_level_has_all_rows_and_the_first_nanosecond_is_separate() {
     let (_, file) = builder.finish(scope()).unwrap();
     let (body, trailer) = file.split_last_chunk().unwrap();
     let header = read(&file, header_section(*trailer, body.len() as u64).unwrap());
+    // Longer intervals would save too few cells.
     let hours = read(&file, header.contents.unwrap().root);
-    assert_eq!(hours.counts, [10, 30]);
+    assert_eq!(hours.counts, [10, 310]);
     let summary = DurationSummary {
-        sum: 165,
+        sum: 31 * 55,
         min: 1,
         max: 10,
     };
     assert_eq!(read(&file, hours.measures[0].summaries)[1], summary);
     assert_eq!(read(&file, hours.exemplars.unwrap())[1].trace, TraceId([10; 16]));
-    let histogram: Vec<_> = buckets::decode_histogram(read(&file, hours.measures[0].histograms).get(1)).collect();
-    assert_eq!(histogram, (1..=10).map(|bucket| (bucket, 3)).collect::<Vec<_>>());
+    let histograms = read(&file, hours.measures[0].histograms);
+    assert!(buckets::decode_histogram(histograms.get(1)).eq((1..=10).map(|bucket| (bucket, 31))));
     let five_minutes = read(&file, hours.intervals[1].details.unwrap());
-    assert_eq!(five_minutes.counts, [20, 10]);
+    assert_eq!(five_minutes.counts, [60, 50, 50, 50, 50, 50]);
     let minutes = read(&file, five_minutes.intervals[0].details.unwrap());
-    let starts: Vec<u64> = minutes
-        .intervals
-        .iter()
-        .map(|interval| interval.starts.start.0)
-        .collect();
-    assert_eq!(starts, [HOUR + 1, HOUR + MINUTE]);
+    let starts = minutes.intervals.iter().map(|interval| interval.starts.start.0 - HOUR);
+    assert!(starts.take(3).eq([1, MINUTE, MINUTE + 1]));
 }
 
 #[test]

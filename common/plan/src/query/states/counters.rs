@@ -97,6 +97,12 @@ impl BucketCounters {
         with_list!(self, list => add(list, indexes, times));
     }
 
+    /// Adds each count to the counter at its index.
+    #[inline]
+    pub(super) fn add_counts(&mut self, counts: impl Iterator<Item = (usize, u64)>) {
+        with_list!(self, list => counts.for_each(|(index, count)| add(list, std::iter::once(index), count)));
+    }
+
     /// Adds the counters of `other` to those from `offset` on.
     pub(super) fn merge(&mut self, offset: usize, other: &Self) {
         with_list!(self, list => with_list!(other, other => merge(list, offset, other)));

@@ -84,7 +84,7 @@ impl Quantile {
             self.ints.extend(values.iter().flat_map(copies));
             self.spill_if_needed();
         } else {
-            self.spill().add_counted(values);
+            self.spill().add_counted(values, total);
         }
     }
 
@@ -178,6 +178,43 @@ impl Quantile {
         exact.chain(self.spilled.iter().flat_map(|spilled| spilled.all_numbers()))
     }
 
+    /// Returns the `fraction` quantile of the [numbers](Self::numbers) of all `parts`, or `None` if they have none. It
+    /// is exact if all parts are.
+    pub fn of_all(parts: &[&Self], fraction: f64) -> Option<f64> {
+        let rank_among = |count: u64| Some(((fraction * count as f64) as u64).min(count.checked_sub(1)?));
+        let mut exact = Vec::new();
+        let mut sketch = QuantileSketch::default();
+        let mut least = f64::INFINITY;
+        let mut greatest = f64::NEG_INFINITY;
+        for part in parts {
+            exact.extend(
+                part.ints
+                    .iter()
+                    .map(|int| *int as f64)
+                    .chain(part.floats.iter().copied()),
+            );
+            if let Some(spilled) = &part.spilled {
+                sketch.merge(spilled.numbers.clone());
+                least = least.min(spilled.least.text().parse().unwrap_or(f64::NEG_INFINITY));
+                greatest = greatest.max(spilled.greatest.text().parse().unwrap_or(f64::INFINITY));
+            }
+        }
+        if sketch.count() == 0 {
+            let rank = rank_among(exact.len() as u64)?;
+            return Some(*exact.select_nth_unstable_by(rank as usize, f64::total_cmp).1);
+        }
+        for number in exact {
+            sketch.add(number, 1);
+            least = least.min(number);
+            greatest = greatest.max(number);
+        }
+        Some(match rank_among(sketch.count())? {
+            0 if least.is_finite() => least,
+            rank if rank + 1 == sketch.count() && greatest.is_finite() => greatest,
+            rank => sketch.value_at_rank(rank).max(least).min(greatest),
+        })
+    }
+
     /// Returns a close upper bound on the number of items that [`Self::numbers`] yields.
     pub fn number_count(&self) -> usize {
         let approximate = self.spilled.as_ref();
@@ -269,16 +306,14 @@ impl ApproximateDistribution {
         self.numbers.add_ints(values, (*least, *greatest));
     }
 
-    fn add_counted(&mut self, ascending: &[(i64, u64)]) {
+    fn add_counted(&mut self, ascending: &[(i64, u64)], total: u64) {
         let (Some((least, _)), Some((greatest, _))) = (ascending.first(), ascending.last()) else {
             return;
         };
         self.forms.ints = true;
         self.least.update_i64(*least);
         self.greatest.update_i64(*greatest);
-        for (value, times) in ascending {
-            self.numbers.add(*value as f64, *times);
-        }
+        self.numbers.add_counted(ascending, total);
     }
 
     fn add_float(&mut self, value: f64) {

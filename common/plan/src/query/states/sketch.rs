@@ -97,6 +97,18 @@ impl QuantileSketch {
         }
     }
 
+    /// Adds each integer the given number of times. They must be in ascending order, and `total` must be their count.
+    pub(super) fn add_counted(&mut self, ascending: &[(i64, u64)], total: u64) {
+        let (Some((least @ 1.., _)), Some((greatest, _))) = (ascending.first(), ascending.last()) else {
+            return (ascending.iter()).for_each(|(value, times)| self.add(*value as f64, *times));
+        };
+        let buckets = &mut self.positive;
+        buckets.reserve_range(bucket_index(*least as f64), bucket_index(*greatest as f64), total);
+        let first = buckets.first;
+        let at_index = |(value, times): &(i64, u64)| (bucket_index(*value as f64).wrapping_sub(first), *times);
+        buckets.hits.add_counts(ascending.iter().map(at_index));
+    }
+
     /// The memory that a sketch of these numbers would need, without building it.
     pub(super) fn bytes_for(numbers: impl Iterator<Item = f64>) -> usize {
         // The lowest and highest bucket of the negative numbers, and of the positive ones.

@@ -277,10 +277,11 @@ fn approximate_durations(
     values.push((summary.min.cast_signed(), weight));
     // The rows for which the minimum and the maximum stand are taken from the first and the last bucket.
     let mut taken = 1;
+    let midpoints = buckets::midpoints();
     for (bucket, count) in histogram {
         let rows = u64::from(count).saturating_sub(std::mem::take(&mut taken));
-        if rows > 0 {
-            let duration = buckets::midpoint(bucket).max(summary.min).min(summary.max);
+        if let Some(midpoint) = midpoints.get(usize::from(bucket)).filter(|_| rows > 0) {
+            let duration = (*midpoint).max(summary.min).min(summary.max);
             values.push((duration.cast_signed(), rows * weight));
         }
     }
