@@ -51,7 +51,7 @@ export function toSentence(text) {
   );
 }
 
-/** A banner that is shown while the page has numbers from sampled spans or downsampled partitions. */
+/** A banner that is shown while the view has numbers from sampled spans or downsampled partitions. */
 export function estimatesNote() {
   const note = make('p', { class: 'note estimates', role: 'status' });
   note.hidden = true;
