@@ -44,6 +44,7 @@ pod() {
       --otlpGRPCListenAddr=*) flag=--otlpGRPCListenAddr=$receiver ;;
       --storageDataPath=*) flag=--storageDataPath=$dir/$name ;;
       --selectNode=*) flag=--selectNode=${select[0]},${select[1]} ;;
+      --cluster.bootstrapExpect=*) flag=--cluster.bootstrapExpect=${#storage[@]} ;;
       --cluster.secretFile=*) flag=--cluster.secretFile=$dir/secret ;;
       # The pod's own name, and the service name, which resolves to all pods.
       --*="\$(POD_NAME).$service") flag=${flag%%=*}=$addr ;;
