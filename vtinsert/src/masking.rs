@@ -16,8 +16,8 @@ use std::path::{Path, PathBuf};
 #[command(next_help_heading = "Masking")]
 pub struct MaskConfig {
     /// TOML file with rules that mask, hash or drop secrets and personal data before spans are stored. The line builtin
-    /// = "all" masks card numbers, email addresses, bearer tokens, private keys and passwords in URLs. The file is
-    /// reloaded when it changes
+    /// = "all" masks card numbers, email addresses, bearer tokens, private keys, passwords, and values whose names
+    /// refer to credentials. The file is reloaded when it changes
     #[arg(long = "mask.config", value_name = "FILE")]
     pub mask_config: Option<PathBuf>,
     /// File with the secret key for hashing rules: a string of at least 16 characters, the same on all insert nodes.

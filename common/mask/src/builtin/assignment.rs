@@ -6,7 +6,7 @@ use super::placeholder::{is_expression, is_in_sql, is_placeholder};
 use super::quoted::{braced_length, quoted_range};
 use super::secret_name::{SecretKind, SecretName, is_name_byte, trailing_name};
 use super::{MatchCallback, ends_url, last, leading, split, trailing};
-use memchr::{memchr3_iter, memmem};
+use memchr::{memchr3_iter, memmem, memrchr2};
 use std::ops::Range;
 
 /// Number of bytes that decide whether a value is secret. The limit keeps the search linear, because a harmless value is
@@ -14,6 +14,9 @@ use std::ops::Range;
 const MAX_EXAMINED_VALUE_LEN: usize = 256;
 /// Maximum number of spaces on each side of an operator.
 const MAX_PADDING: usize = 32;
+/// Maximum length of an XML start tag with attributes.
+const MAX_START_TAG_LEN: usize = 384;
+const CDATA_START: &[u8] = b"<![CDATA[";
 
 /// The syntax that connects a name to its value.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -73,6 +76,9 @@ impl<'a> Assignment<'a> {
             [b':', ..] => (AssignmentSyntax::Colon, 1),
             _ => (AssignmentSyntax::XmlElement, 1),
         };
+        if syntax == AssignmentSyntax::XmlElement && matches!(before, [.., b'"' | b'\'']) {
+            return Self::at_tag_with_attributes(before);
+        }
         let left_padding = trailing(last(before, MAX_PADDING), is_blank);
         let before = split(before, offset - left_padding.len()).0;
         let closing = trailing(last(before, 8), |byte| b"\"'`]\\".contains(&byte));
@@ -102,6 +108,20 @@ impl<'a> Assignment<'a> {
             AssignmentSyntax::Colon | AssignmentSyntax::CommandOption => true,
         };
         is_valid.then_some(assignment)
+    }
+
+    /// `text` ends with the last attribute of a start tag, as in `<wsse:Password Type="…"`.
+    fn at_tag_with_attributes(text: &'a [u8]) -> Option<Self> {
+        let recent = last(text, MAX_START_TAG_LEN);
+        let tag = split(recent, memrchr2(b'<', b'>', recent)?).1.strip_prefix(b"<")?;
+        let name = leading(tag, |byte| is_name_byte(byte) || byte == b':');
+        let before = split(text, text.len() - tag.len() + name.len()).0;
+        Some(Self {
+            name: SecretName::parse(before)?,
+            syntax: AssignmentSyntax::XmlElement,
+            before,
+            value_start: text.len() + 1,
+        })
     }
 
     fn at_option(bytes: &'a [u8], offset: usize) -> Option<Self> {
@@ -136,9 +156,8 @@ impl<'a> Assignment<'a> {
         let skipped = self.wrapper_length(rest);
         let rest = split(rest, skipped).1;
         let range = if self.syntax == AssignmentSyntax::XmlElement {
-            let text = leading(rest, |byte| byte != b'<' && byte >= b' ');
-            let is_closed = split(rest, text.len()).1.starts_with(b"</") || text.len() == MAX_EXAMINED_VALUE_LEN;
-            secret_start(self.name, text).filter(|_| is_closed)?..text.len()
+            let text = element_text(rest)?;
+            text.start + secret_start(self.name, rest.get(text.clone())?)?..text.end
         } else if let Some(quoted) = quoted_range(rest) {
             self.quoted_secret(rest, quoted)?
         } else {
@@ -151,12 +170,14 @@ impl<'a> Assignment<'a> {
         Some(skipped + range.start..skipped + range.end)
     }
 
-    /// Returns the length of the bracket in `Cookie:[…]`, or of the SQL function in `password = crypt('…')`.
+    /// Returns the length of the bracket in `Cookie:[…]`, of the variant in `password: Some("…")`, or of the SQL
+    /// function in `password = crypt('…')`.
     fn wrapper_length(&self, rest: &[u8]) -> usize {
         let function = leading(split(rest, 32).0, |byte| byte.is_ascii_alphanumeric() || byte == b'_');
         match split(rest, function.len()) {
             ([], [b'[', b'"' | b'\'' | b'\\', ..]) => 1,
             ([], [b'[', ..]) if self.syntax == AssignmentSyntax::Colon => 1,
+            (b"Some" | b"Optional", [b'(', b'"' | b'\\', ..]) => function.len() + 1,
             ([_, ..], [b'(', ..]) if !self.is_url_parameter() && is_in_sql(self.before) => function.len() + 1,
             _ => 0,
         }
@@ -179,7 +200,8 @@ impl<'a> Assignment<'a> {
         let value = self.unquoted_value(rest);
         let is_parameter = self.is_url_parameter() || self.is_in_connection_string();
         let is_directory = value.starts_with(b"/") && super::ends_with(self.before, b"pwd");
-        if is_placeholder(value) || is_directory || (!is_parameter && is_expression(self.before, value)) {
+        let is_code = || is_expression(self.before, value) || self.starts_with_bind_parameter(value);
+        if is_placeholder(value) || is_directory || (!is_parameter && is_code()) {
             return None;
         }
         let is_secret = match (self.syntax, self.name.kind) {
@@ -199,6 +221,11 @@ impl<'a> Assignment<'a> {
             _ => !is_flag_or_count(value),
         };
         is_secret.then_some(start..start + value.len())
+    }
+
+    /// True for SQL without spaces, as Hibernate writes it: `set password=?,name=?`.
+    fn starts_with_bind_parameter(&self, value: &[u8]) -> bool {
+        is_placeholder(leading(value, |byte| byte != b',')) && is_in_sql(self.before)
     }
 
     fn unquoted_value<'r>(&self, rest: &'r [u8]) -> &'r [u8] {
@@ -253,6 +280,17 @@ impl<'a> Assignment<'a> {
         let is_secret = (is_known_scheme || looks_generated(value)) && !is_placeholder(word) && !is_placeholder(value);
         (is_secret && !is_expression(self.before, word)).then_some(start..start + value.len())
     }
+}
+
+/// Returns the range of the text at the start of `content`, if the end tag of an element follows it.
+fn element_text(content: &[u8]) -> Option<Range<usize>> {
+    if let Some(text) = content.strip_prefix(CDATA_START) {
+        let length = memmem::find(text, b"]]>").unwrap_or(text.len());
+        return Some(CDATA_START.len()..CDATA_START.len() + length);
+    }
+    let text = leading(content, |byte| byte != b'<' && byte >= b' ');
+    let is_closed = split(content, text.len()).1.starts_with(b"</") || text.len() == MAX_EXAMINED_VALUE_LEN;
+    is_closed.then_some(0..text.len())
 }
 
 /// Returns the length of a list such as `theme=dark; sid="17"`, or of a single generated value.

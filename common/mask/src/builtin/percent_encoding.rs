@@ -11,11 +11,12 @@ pub(super) struct PercentDecoded {
 }
 
 impl PercentDecoded {
-    /// Returns `None` unless `encoded` contains an encoded `=`, `:` or `%`, without which nothing is nested in it.
+    /// Returns `None` unless `encoded` contains an encoded `=`, `:`, `%` or `]`. Without them, it hides neither a nested
+    /// value nor the end of a name such as `user[password]`.
     pub(super) fn new(encoded: &str) -> Option<Self> {
         let bytes = encoded.as_bytes();
         let escapes = || memchr::memchr_iter(b'%', bytes).filter_map(|at| Some((at, punctuation_at(bytes, at)?)));
-        escapes().find(|(_, byte)| b"=:%".contains(byte))?;
+        escapes().find(|(_, byte)| b"=:%]".contains(byte))?;
         let mut text = String::with_capacity(encoded.len());
         let mut decoded_offsets = Vec::new();
         let mut copied_to = 0;

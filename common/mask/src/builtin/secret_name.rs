@@ -45,8 +45,20 @@ const KEYWORDS: [(&str, SecretKind); 16] = [
     ("cookie", SecretKind::Cookie),
 ];
 
-/// Words that may follow a keyword, as in `password_confirmation`, `SecretString` and gRPC's `token-bin`.
-const NEUTRAL_SUFFIXES: [&str; 7] = ["confirmation", "confirm", "hash", "value", "string", "header", "bin"];
+/// Words that may follow a keyword, as in `password_confirmation`, `SecretString`, Rails' `secret_key_base` and
+/// gRPC's `token-bin`.
+const NEUTRAL_SUFFIXES: [&str; 10] = [
+    "confirmation",
+    "confirm",
+    "hash",
+    "value",
+    "string",
+    "header",
+    "bin",
+    "new",
+    "old",
+    "base",
+];
 
 /// Words that make a key a credential. Most keys, such as `cache.key` and `partition_key`, are identifiers.
 const SECRET_KEY_QUALIFIERS: [&str; 13] = [

@@ -26,6 +26,7 @@ fn value_of_a_credential_key_is_masked_in_attributes_arrays_maps_and_json() {
         ("PGPASSWORD", "", "hunter"),
         ("new_password2", "", "hunter"),
         ("password_confirmation", "", "hunter"),
+        ("secret_key_base", "", "abcdef"),
         ("db.pass", "", "hunter2"),
         ("clientSecret", "", "abcdef"),
         ("SecretString", "", "abcdef"),
