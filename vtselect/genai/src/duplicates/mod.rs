@@ -16,6 +16,7 @@ pub use matching::{DuplicateSpan, find_duplicates};
 
 use super::expr::constant;
 use super::{GenAiField, GenAiRole};
+use common_model::ids::{SpanId, TraceId};
 use common_plan::query::{Column, ComputedColumn, Predicate, QueryPlan, SpanExpr, SpanField, SpanFilter, TextMatch};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,6 +24,10 @@ use std::sync::Arc;
 /// Maximum number of spans that a filter lists by id. Each column of a plan repeats the list, and a plan must fit into
 /// one message between nodes.
 pub const MAX_LISTED_SPANS: usize = 5_000;
+
+/// Up to this many distinct span ids are each paired with their own traces, because some senders number the spans of
+/// every trace from 1. More ids than that are random, so one list of spans and one of traces identify them.
+const MAX_PAIRED_SPAN_IDS: usize = 64;
 
 /// Maximum number of reporters that a filter excludes as a whole.
 const MAX_EXCLUDED_REPORTERS: usize = 200;
@@ -85,19 +90,19 @@ impl DuplicateFilter {
     }
 
     fn listing_refs(duplicates: &[&DuplicateSpan]) -> Self {
-        let is_one_of = |field, id: fn(&DuplicateSpan) -> String| {
-            let listed = duplicates.iter().take(MAX_LISTED_SPANS);
-            let ids: BTreeSet<Arc<str>> = listed.map(|duplicate| id(duplicate).into()).collect();
-            SpanFilter::Test(
-                Column::Field(field),
-                Predicate::Text(TextMatch::In(ids.into_iter().collect())),
-            )
-        };
-        let filter = if duplicates.is_empty() {
+        let listed = duplicates.get(..MAX_LISTED_SPANS).unwrap_or(duplicates);
+        let mut traces_by_span = BTreeMap::<SpanId, Vec<TraceId>>::new();
+        for duplicate in listed {
+            traces_by_span.entry(duplicate.span).or_default().push(duplicate.trace);
+        }
+        let has_span_id = has_id(SpanField::SpanId, traces_by_span.keys());
+        let filter = if listed.is_empty() {
             SpanFilter::None
+        } else if traces_by_span.len() <= MAX_PAIRED_SPAN_IDS {
+            let pair = |(span, traces)| has_id(SpanField::SpanId, [span]).and(has_id(SpanField::TraceId, traces));
+            has_span_id.and(SpanFilter::any(traces_by_span.into_iter().map(pair).collect()))
         } else {
-            is_one_of(SpanField::SpanId, |duplicate| duplicate.span.to_string())
-                .and(is_one_of(SpanField::TraceId, |duplicate| duplicate.trace.to_string()))
+            has_span_id.and(has_id(SpanField::TraceId, traces_by_span.values().flatten()))
         };
         Self {
             filter,
@@ -140,6 +145,14 @@ impl DuplicateFilter {
             None => column.clone(),
         }
     }
+}
+
+fn has_id(field: SpanField, ids: impl IntoIterator<Item = impl ToString>) -> SpanFilter {
+    let ids: BTreeSet<Arc<str>> = ids.into_iter().map(|id| id.to_string().into()).collect();
+    SpanFilter::Test(
+        Column::Field(field),
+        Predicate::Text(TextMatch::In(ids.into_iter().collect())),
+    )
 }
 
 fn affected_field(column: &ComputedColumn) -> Option<GenAiField> {

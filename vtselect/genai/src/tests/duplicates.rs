@@ -159,6 +159,29 @@ fn a_tool_call_counts_once_but_a_subagent_may_call_the_same_tool() {
 }
 
 #[test]
+fn span_id_of_a_duplicate_still_counts_in_another_trace() {
+    let call = |trace: u8, outer: u8, inner: u8| {
+        let spans = [
+            report((outer, 0), 10..20, "framework", CALL, "in=9"),
+            report((inner, outer), 11..19, "client", CALL, "in=9"),
+        ];
+        spans.map(|span| Span {
+            trace_id: TraceId([trace; 16]),
+            ..span
+        })
+    };
+    let traces = [call(1, 1, 2), call(2, 2, 3)];
+    let duplicates: Vec<_> = traces.iter().flat_map(|spans| find(spans)).collect();
+    let tokens = DuplicateFilter::listing(&duplicates).column(&GenAiField::InputTokens.computed());
+    for [outer, inner] in &traces {
+        assert_eq!(
+            (tokens.evaluate(outer), tokens.evaluate(inner)),
+            (None, Some(9i64.into()))
+        );
+    }
+}
+
+#[test]
 fn too_many_duplicates_are_excluded_by_their_reporter() {
     let outer = report((1, 0), 10..20, "framework", CALL, "in=9");
     let inner = report((2, 1), 11..19, "client", CALL, "in=9");
