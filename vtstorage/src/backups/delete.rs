@@ -35,6 +35,11 @@ impl BackupService {
             result.deleted.push(name.clone());
         } else {
             result.deleted = expired_backups(&records, &deployment, policy);
+            for (name, _) in records.iter().filter(|(_, record)| record.is_from_the_future()) {
+                result.warnings.push(format!(
+                    "backup {name} is dated in the future, so it does not expire: check the clocks, or delete it by name"
+                ));
+            }
             let is_foreign = |record: &BackupRecord| record.is_committed() && record.deployment != deployment;
             let foreign = records.iter().filter(|(_, record)| is_foreign(record)).count();
             if foreign > 0 && policy.is_some() {
@@ -82,11 +87,12 @@ impl ExpiryPolicy {
 ///
 /// Ages count from the deployment's newest complete backup, not from the clock, so nothing expires while backups fail.
 /// Backups of other deployments never expire: a node that has lost its disk must not replace them with empty ones.
+/// Backups from the future are ignored, or each new backup would expire as soon as it is complete.
 fn expired_backups(records: &[(&str, &BackupRecord)], deployment: &str, policy: Option<ExpiryPolicy>) -> Vec<String> {
     let mut newest_complete_ms = None;
     let mut newer_complete = 0;
     let mut expired = Vec::new();
-    for (name, record) in records.iter().rev() {
+    for (name, record) in records.iter().rev().filter(|(_, record)| !record.is_from_the_future()) {
         let is_own = record.deployment == deployment;
         if let Some(newest_ms) = newest_complete_ms {
             let age_ms = u64::saturating_sub(newest_ms, record.created_unix_ms);
@@ -164,6 +170,13 @@ mod tests {
         assert_eq!(expired(&records, Some((2, 0))), "1 3");
         assert_eq!(expired(&records, None), "3");
         assert_eq!(expired(&records[5..], Some((0, 0))), "");
+    }
+
+    #[test]
+    fn backup_from_the_future_neither_expires_nor_displaces_others() {
+        let records = [1, 2, 3, 1_000_000].map(|day| record("own", day, Complete));
+        assert_eq!(expired(&records, Some((0, 1))), "1");
+        assert_eq!(expired(&records, Some((1, 0))), "1 2");
     }
 
     #[test]

@@ -35,6 +35,11 @@ pub(super) enum BackupError {
          nodes do not share one backup location"
     )]
     NotInProgress { name: String, url: String },
+    #[error(
+        "cannot tell which backup is the newest, because {0} is dated in the future: check this node's clock, or give \
+         the name of a backup"
+    )]
+    FromTheFuture(String),
     #[error("another process has changed backup {0} at the same time")]
     Conflict(String),
     #[error("the snapshots of the nodes are not from one moment of this deployment: create the backup again")]

@@ -44,6 +44,12 @@ pub(super) struct BackedUpNode {
 }
 
 impl BackupRecord {
+    /// True if the clock was wrong when the backup was made, or is wrong now. Its place among the others is then unknown.
+    pub(super) fn is_from_the_future(&self) -> bool {
+        const MAX_CLOCK_SKEW_MS: u64 = 60_000;
+        self.created_unix_ms > UnixNanos::now().0 / 1_000_000 + MAX_CLOCK_SKEW_MS
+    }
+
     pub(super) fn is_committed(&self) -> bool {
         !self.nodes.is_empty()
     }

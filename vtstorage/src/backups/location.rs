@@ -103,7 +103,10 @@ impl BackupLocation {
     pub(super) async fn find_committed(&self, name: &str) -> Result<StoredBackup, BackupError> {
         if name == LATEST_BACKUP {
             let newest = self.catalog().await?.complete().next().cloned();
-            return newest.ok_or_else(|| BackupError::NoCompleteBackup(self.url()));
+            return match newest {
+                Some(backup) if backup.record.is_from_the_future() => Err(BackupError::FromTheFuture(backup.name)),
+                newest => newest.ok_or_else(|| BackupError::NoCompleteBackup(self.url())),
+            };
         }
         match self.read_record(name).await? {
             Some(backup) if backup.record.is_committed() => Ok(backup),

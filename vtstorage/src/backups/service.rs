@@ -103,7 +103,10 @@ impl BackupService {
     pub(super) async fn refresh_catalog(&self) -> Result<BackupCatalog, BackupError> {
         let deployment = self.deployment()?;
         let catalog = self.location()?.catalog().await?;
-        let newest = catalog.complete().find(|backup| backup.record.deployment == deployment);
+        // A date in the future would silence the alert until then.
+        let newest = catalog
+            .complete()
+            .find(|backup| backup.record.deployment == deployment && !backup.record.is_from_the_future());
         let created_unix_ms = newest.map_or(0, |backup| backup.record.created_unix_ms);
         gauge!("vt_backup_last_success_timestamp_seconds").set((created_unix_ms / 1_000) as f64);
         Ok(catalog)

@@ -343,3 +343,22 @@ fn flag_errors_name_the_backup_flags() {
     assert!(error_for(Some("backups"), None).starts_with("--backup.url: expected s3://"));
     assert!(error_for(None, Some("http://127.0.0.1:1")).starts_with("--backup.endpoint requires a --backup.url"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn latest_is_refused_while_a_backup_is_dated_in_the_future() {
+    let fixture = BackupFixture::new();
+    fixture.write(0, 100).await;
+    fixture.back_up("future").await;
+    let location = fixture.service.location().unwrap();
+    let stored = location.find_committed("future").await.unwrap();
+    let mut record = stored.record.clone();
+    record.created_unix_ms *= 2;
+    location.write_record("future", &record, Some(&stored)).await.unwrap();
+    fixture.back_up("present").await;
+
+    let result = fixture.verify("latest").await;
+    assert!(matches!(result, Err(BackupError::FromTheFuture(name)) if name == "future"));
+    assert!(fixture.delete(None).await.warnings[0].contains("dated in the future"));
+    fixture.delete(Some("future")).await;
+    fixture.assert_restores("latest", 100).await;
+}
