@@ -90,6 +90,10 @@ pub(crate) fn describe() {
         "gen_ai.* events rejected because they refer to no span or exceed a limit"
     );
     record_genai_events(0, 0);
+    describe_counter!(
+        "vt_insert_requests_lost_total",
+        "insert requests rejected permanently for their credentials, size, syntax or path"
+    );
     describe_counter!("vt_rows_ingested_total", "spans stored and acknowledged");
     describe_counter!(
         "vt_bytes_ingested_total",

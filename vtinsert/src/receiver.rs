@@ -27,7 +27,7 @@ use common_model::ids::TenantId;
 use common_model::time::UnixNanos;
 use common_model::today::CurrentTimeBounds;
 use common_plan::contract::{BatchWrite, SpanSink, WriteError};
-use common_server::http::{GrpcServices, PeerAddr, ServerLifecycle};
+use common_server::http::{GrpcServices, PeerAddr, ServerLifecycle, count_lost_request};
 use common_server::tenancy::{TenantLimiter, tenant_from_headers};
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -128,12 +128,13 @@ impl SpanReceiver {
         self.admission.new_reservation()
     }
 
-    /// Logs why a request was rejected as a whole. `extensions` provides the client address.
+    /// Logs and counts why a request was rejected as a whole. `extensions` provides the client address.
     pub(crate) fn log_error(&self, extensions: &Extensions, path: &str, error: &InsertError) {
         if !error.is_reportable() {
             return;
         }
         let rejection = error.to_rejection();
+        count_lost_request(rejection.http);
         if rejection.is_permanent() {
             self.loss_log
                 .log_rejected(PeerAddr::from_extensions(extensions), path, error);
@@ -147,6 +148,7 @@ impl SpanReceiver {
 
     /// Logs that spans were sent to a path that does not accept them.
     pub(crate) fn log_wrong_path(&self, extensions: &Extensions, path: &str, rejection: &RequestRejection) {
+        count_lost_request(rejection.http);
         self.loss_log
             .log_wrong_path(PeerAddr::from_extensions(extensions), path, &rejection.message);
     }

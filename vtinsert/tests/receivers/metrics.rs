@@ -26,6 +26,7 @@ fn requests_rows_bytes_and_drops_are_counted() {
         r#"vt_http_requests_total{path="/v1/traces",format="protobuf"} 3"#.to_owned(),
         r#"vt_http_requests_total{path="/v1/traces",format="json"} 1"#.to_owned(),
         r#"vt_http_errors_total{path="/v1/traces"} 1"#.to_owned(),
+        r#"vt_insert_requests_lost_total{reason="malformed"} 1"#.to_owned(),
         r#"vt_http_request_duration_seconds_count{path="/v1/traces"} 4"#.to_owned(),
         "vt_concurrent_insert_capacity 64".to_owned(),
         "vt_concurrent_insert_current 0".to_owned(),

@@ -15,7 +15,7 @@ pub(super) struct StatusCounters {
     pub(super) spans_taken: Option<u64>,
     /// Rejected spans by reason
     pub(super) rejected: Vec<RejectedSpanCount>,
-    /// Insert requests that were rejected as a whole, by limit. Their spans are not counted
+    /// Insert requests that were rejected as a whole, by limit or other reason. Their spans are not counted
     pub(super) rejected_requests: Vec<RejectedRequestCount>,
     pub(super) queries_running: u64,
     /// Queries that timed out waiting for a concurrency slot
@@ -61,11 +61,12 @@ impl<'a> MetricSample<'a> {
         labels.find_map(|label| label.strip_prefix(name)?.strip_prefix("=\"")?.split('"').next())
     }
 
-    /// Returns the name of the limit if this sample counts rejected insert requests.
+    /// Returns the name of the limit, or another reason, if this sample counts rejected insert requests.
     fn insert_limit(&self) -> Option<&'a str> {
         match self.name {
             TENANT_LIMIT_METRIC => self.label("limit").filter(|limit| *limit != TENANT_QUERY_LIMIT),
             "vt_concurrent_insert_limit_timeout_total" => Some("overload"),
+            "vt_insert_requests_lost_total" => self.label("reason"),
             _ => None,
         }
     }
@@ -144,7 +145,8 @@ mod tests {
         let text = r#"vt_tenant_limit_reached_total{tenant="1:0",limit="stored bytes"} 2
 vt_tenant_limit_reached_total{tenant="11:0",limit="stored bytes"} 3
 vt_tenant_limit_reached_total{tenant="1:0",limit="concurrent queries"} 7
-vt_concurrent_insert_limit_timeout_total 4"#;
+vt_concurrent_insert_limit_timeout_total 4
+vt_insert_requests_lost_total{reason="credentials"} 6"#;
         let count = |limit: &str, requests| RejectedRequestCount {
             limit: limit.to_owned(),
             requests,
@@ -152,7 +154,7 @@ vt_concurrent_insert_limit_timeout_total 4"#;
         assert_eq!(tenant_rejections(text, TenantId::new(1, 0)), [count("stored bytes", 2)]);
         assert_eq!(
             StatusCounters::parse(text).rejected_requests,
-            [count("overload", 4), count("stored bytes", 5)]
+            [count("credentials", 6), count("overload", 4), count("stored bytes", 5)]
         );
     }
 }

@@ -45,5 +45,6 @@ pub(crate) use openapi::openapi_router;
 pub use operational::{OPERATIONAL_REQUIRED_PERMISSIONS, OperationalState, health_router, operational_router};
 pub use path::{PathPrefix, PathPrefixError, redirect_into_directory};
 pub use peer::{DisplayPeer, PeerAddr};
+pub use rejections::count_lost_request;
 pub use serve::{HttpListener, serve};
 pub use servers::ServerGroup;

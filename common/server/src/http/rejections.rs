@@ -11,6 +11,19 @@ use common_base::telemetry::LogThrottle;
 /// The metric label for paths that match no route.
 const UNKNOWN_PATH_LABEL: &str = "*";
 
+/// Counts an insert request that was rejected with `status`, if its sender will not retry it. Quotas and other limits
+/// have metrics of their own.
+pub fn count_lost_request(status: StatusCode) {
+    let reason = match status {
+        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => "credentials",
+        StatusCode::PAYLOAD_TOO_LARGE => "too large",
+        StatusCode::BAD_REQUEST | StatusCode::UNSUPPORTED_MEDIA_TYPE => "malformed",
+        StatusCode::NOT_FOUND => "wrong path",
+        _ => return,
+    };
+    metrics::counter!("vt_insert_requests_lost_total", "reason" => reason).increment(1);
+}
+
 /// The log of rejected requests. It reports each sender at most once a minute per status code.
 #[derive(Default)]
 pub(super) struct RejectedRequestLog(LogThrottle);
@@ -23,10 +36,13 @@ impl RejectedRequestLog {
             return;
         };
         let path = request.uri().path();
-        let label = permissions.and_then(|permissions| permissions.longest_match(path));
-        let label = label.filter(|(prefix, requirement)| {
-            *requirement == AccessRequirement::Permission(Permission::Insert) && prefix.len() > 1
-        });
+        let insert_route = permissions
+            .and_then(|permissions| permissions.longest_match(path))
+            .filter(|(_, requirement)| *requirement == AccessRequirement::Permission(Permission::Insert));
+        if insert_route.is_some() && request.method() == Method::POST {
+            count_lost_request(rejection.http);
+        }
+        let label = insert_route.filter(|(prefix, _)| prefix.len() > 1);
         let label = label.map_or(UNKNOWN_PATH_LABEL, |(prefix, _)| prefix);
         metrics::counter!("vt_http_requests_total", "path" => label).increment(1);
         metrics::counter!("vt_http_errors_total", "path" => label).increment(1);
