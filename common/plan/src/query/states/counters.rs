@@ -91,6 +91,11 @@ impl BucketCounters {
         (0..self.len()).map(move |index| with_list!(self, list => list.get(index).map_or(0, |count| count.to_count())))
     }
 
+    /// Returns the first index at which the running total exceeds `rank`, or the length if there is none.
+    pub(super) fn index_of_rank(&self, rank: u64) -> usize {
+        with_list!(self, list => index_of_rank(list, rank))
+    }
+
     /// Adds `times` to the counter at each of the indexes.
     #[inline]
     pub(super) fn add(&mut self, indexes: impl Iterator<Item = usize>, times: u64) {
@@ -133,6 +138,15 @@ fn add<T: CounterInt>(list: &mut [T], indexes: impl Iterator<Item = usize>, time
             *count += times;
         }
     }
+}
+
+fn index_of_rank<T: CounterInt>(list: &[T], rank: u64) -> usize {
+    let mut total = 0;
+    let exceeds_rank = |count: &T| {
+        total += count.to_count();
+        total > rank
+    };
+    list.iter().position(exceeds_rank).unwrap_or(list.len())
 }
 
 fn merge<T: CounterInt, U: CounterInt>(list: &mut [T], offset: usize, other: &[U]) {

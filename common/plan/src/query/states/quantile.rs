@@ -6,6 +6,7 @@ use super::sample::StringSample;
 use super::sketch::QuantileSketch;
 use super::{Extreme, MergeableState, MinOrMax, SharedStr};
 use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
 
 /// Quantiles of up to this many non-empty values are exact and keep the values' original form, unless the query runs
 /// low on memory ([`Quantile::compact`]).
@@ -183,7 +184,8 @@ impl Quantile {
     pub fn of_all(parts: &[&Self], fraction: f64) -> Option<f64> {
         let rank_among = |count: u64| Some(((fraction * count as f64) as u64).min(count.checked_sub(1)?));
         let mut exact = Vec::new();
-        let mut sketch = QuantileSketch::default();
+        // Most windows have a single part, whose sketch need not be copied.
+        let mut sketch = Cow::<QuantileSketch>::default();
         let mut least = f64::INFINITY;
         let mut greatest = f64::NEG_INFINITY;
         for part in parts {
@@ -194,7 +196,11 @@ impl Quantile {
                     .chain(part.floats.iter().copied()),
             );
             if let Some(spilled) = &part.spilled {
-                sketch.merge(spilled.numbers.clone());
+                if sketch.count() == 0 {
+                    sketch = Cow::Borrowed(&spilled.numbers);
+                } else {
+                    sketch.to_mut().merge(spilled.numbers.clone());
+                }
                 least = least.min(spilled.least.text().parse().unwrap_or(f64::NEG_INFINITY));
                 greatest = greatest.max(spilled.greatest.text().parse().unwrap_or(f64::INFINITY));
             }
@@ -204,7 +210,7 @@ impl Quantile {
             return Some(*exact.select_nth_unstable_by(rank as usize, f64::total_cmp).1);
         }
         for number in exact {
-            sketch.add(number, 1);
+            sketch.to_mut().add(number, 1);
             least = least.min(number);
             greatest = greatest.max(number);
         }

@@ -217,14 +217,7 @@ impl SketchBuckets {
     }
 
     fn value_at_rank(&self, rank: u64) -> f64 {
-        let mut below = 0;
-        for (bucket, hits) in (self.first..).zip(self.hits.iter()) {
-            below += hits;
-            if rank < below {
-                return midpoint(bucket);
-            }
-        }
-        self.first.checked_add(self.hits.len()).map_or(0.0, midpoint)
+        midpoint(self.first + self.hits.index_of_rank(rank))
     }
 }
 

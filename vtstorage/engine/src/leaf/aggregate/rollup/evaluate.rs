@@ -1,6 +1,7 @@
 //! Adds the cells of rollups to the groups of a query.
 
 use super::durations::BucketRange;
+use super::merged_histogram::MergedHistogram;
 use super::plan::{CellFunction, KeyPart, MatchedSeries, RollupPlan, write_nanos};
 use super::read::{LoadedRollup, LoadedTable};
 use crate::leaf::aggregate::accumulator::GroupAccumulator;
@@ -19,12 +20,13 @@ pub(super) struct CellEvaluator<'p> {
     plan: &'p RollupPlan,
     context: &'p QueryContext,
     groups_by_duration: bool,
+    has_quantiles: bool,
     /// By the key of the series. Most rollups have the same series, so each is matched only once.
     series: HashMap<Box<[u8]>, Option<Rc<MatchedSeries>>>,
     // Buffers that are reused for each cell.
     key: Vec<u8>,
     histogram: CellHistogram,
-    values: Vec<(i64, u64)>,
+    merged: MergedHistogram,
 }
 
 /// One cell of a matching series.
@@ -40,6 +42,15 @@ struct Cell<'t> {
 impl Cell<'_> {
     fn count(self) -> u64 {
         self.table.counts.get(self.index).copied().map_or(0, u64::from)
+    }
+
+    fn weight(self) -> u64 {
+        self.series.weight.total().into()
+    }
+
+    /// True if the cell meets the condition of a function.
+    fn is_included(self, function: usize) -> bool {
+        self.series.is_included.get(function) == Some(&true)
     }
 
     fn summary(self, measure: usize) -> Option<DurationSummary> {
@@ -105,10 +116,14 @@ impl<'p> CellEvaluator<'p> {
             plan,
             context,
             groups_by_duration: plan.groups_by_duration(),
+            has_quantiles: plan
+                .functions
+                .iter()
+                .any(|function| matches!(function, CellFunction::Quantile(_))),
             series: HashMap::new(),
             key: Vec::new(),
             histogram: CellHistogram::default(),
-            values: Vec::new(),
+            merged: MergedHistogram::default(),
         }
     }
 
@@ -117,6 +132,8 @@ impl<'p> CellEvaluator<'p> {
         // The group of each series in the current time bucket.
         let mut group_of_series = vec![None; series.len()];
         let mut time_key = Vec::new();
+        // The cells whose durations are not in their groups' quantiles yet.
+        let mut pending = Vec::new();
         let mut rows = 0;
         for table in &rollup.tables {
             maybe_yield()?;
@@ -124,6 +141,9 @@ impl<'p> CellEvaluator<'p> {
                 let previous_key = std::mem::replace(&mut time_key, self.plan.time_key(starts.start));
                 if previous_key != time_key {
                     group_of_series.fill(None);
+                    self.update_quantiles(&mut pending, groups);
+                } else if pending.len() > MAX_PENDING_CELLS {
+                    self.update_quantiles(&mut pending, groups);
                 }
                 let counts = table.counts.get(cells.clone()).unwrap_or_default();
                 rows += counts.iter().copied().map(u64::from).sum::<u64>();
@@ -137,14 +157,40 @@ impl<'p> CellEvaluator<'p> {
                             interval_start: starts.start,
                         };
                         self.add_cell(cell, group, groups);
+                        pending.extend(group.filter(|_| self.has_quantiles).map(|group| (group, cell)));
                     }
                 }
             }
             groups.record_added_spans(table.counts.len());
             groups.update_reservation(self.context)?;
         }
+        self.update_quantiles(&mut pending, groups);
         self.context.rollup_rows().add(rows);
-        Ok(())
+        groups.update_reservation(self.context)
+    }
+
+    /// Adds the durations of the cells to the quantiles of their groups, and clears the list.
+    fn update_quantiles(&mut self, cells: &mut Vec<(usize, Cell<'_>)>, groups: &mut GroupAccumulator) {
+        cells.sort_unstable_by_key(|(group, _)| *group);
+        for (index, function) in self.plan.functions.iter().enumerate() {
+            let CellFunction::Quantile(measure) = *function else {
+                continue;
+            };
+            for cells in cells.chunk_by(|a, b| a.0 == b.0) {
+                for (_, cell) in cells {
+                    if let Some(summary) = cell.summary(measure).filter(|_| cell.is_included(index)) {
+                        self.merged.add(cell.histogram(measure), summary, cell.weight());
+                    }
+                }
+                let durations = self.merged.take_durations();
+                if let Some((group, _)) = cells.first()
+                    && let Some(StateMut::Quantile(quantile)) = groups.states(index, &[*group]).get(0)
+                {
+                    quantile.update_counted(durations);
+                }
+            }
+        }
+        cells.clear();
     }
 
     fn match_series(&mut self, key: &[u8]) -> Option<Rc<MatchedSeries>> {
@@ -189,7 +235,7 @@ impl<'p> CellEvaluator<'p> {
         let group = *known_group.get_or_insert_with(|| groups.get_or_insert_group(self.group_key(cell, range)));
         let group = [group];
         for (index, function) in self.plan.functions.iter().enumerate() {
-            if cell.series.is_included.get(index) == Some(&true)
+            if cell.is_included(index)
                 && let Some(state) = groups.states(index, &group).get(0)
             {
                 self.update_state(state, *function, cell, range);
@@ -211,6 +257,7 @@ impl<'p> CellEvaluator<'p> {
     }
 
     /// Returns `None` if the cell lacks a column that the function needs, which a file with valid checksums never does.
+    /// Quantiles are left to [`Self::update_quantiles`].
     fn update_state(
         &mut self,
         state: StateMut<'_>,
@@ -218,7 +265,7 @@ impl<'p> CellEvaluator<'p> {
         cell: Cell<'_>,
         range: BucketRange,
     ) -> Option<()> {
-        let weight = u64::from(cell.series.weight.total());
+        let weight = cell.weight();
         match (function, state) {
             (CellFunction::Count(measure, buckets), StateMut::Count(count)) => {
                 count.add(self.histogram.count(cell, measure, buckets.intersection(range)) * weight);
@@ -232,15 +279,6 @@ impl<'p> CellEvaluator<'p> {
             }
             (CellFunction::Max(measure), StateMut::Extreme(max)) => {
                 max.update_i64(cell.summary(measure)?.max.cast_signed());
-            }
-            (CellFunction::Quantile(measure), StateMut::Quantile(quantile)) => {
-                approximate_durations(
-                    cell.histogram(measure),
-                    cell.summary(measure)?,
-                    weight,
-                    &mut self.values,
-                );
-                quantile.update_counted(&self.values);
             }
             (CellFunction::Exemplar, StateMut::PickedSpan(picked)) => {
                 let duration = cell.summary(0)?.max;
@@ -264,29 +302,4 @@ impl<'p> CellEvaluator<'p> {
 }
 
 const MAX_REMEMBERED_SERIES: usize = 50_000;
-
-/// Fills `values` with durations that stand for those of a cell, in ascending order, each with its weighted count. The
-/// shortest and the longest are exact.
-fn approximate_durations(
-    histogram: impl Iterator<Item = (u16, u32)>,
-    summary: DurationSummary,
-    weight: u64,
-    values: &mut Vec<(i64, u64)>,
-) {
-    values.clear();
-    values.push((summary.min.cast_signed(), weight));
-    // The rows for which the minimum and the maximum stand are taken from the first and the last bucket.
-    let mut taken = 1;
-    let midpoints = buckets::midpoints();
-    for (bucket, count) in histogram {
-        let rows = u64::from(count).saturating_sub(std::mem::take(&mut taken));
-        if let Some(midpoint) = midpoints.get(usize::from(bucket)).filter(|_| rows > 0) {
-            let duration = (*midpoint).max(summary.min).min(summary.max);
-            values.push((duration.cast_signed(), rows * weight));
-        }
-    }
-    if let [_, .., (_, times)] = values.as_mut_slice() {
-        *times -= weight;
-        values.push((summary.max.cast_signed(), weight));
-    }
-}
+const MAX_PENDING_CELLS: usize = 50_000;

@@ -9,7 +9,7 @@
 //! | `validity`, `late_spans` | Which rollups match a query's view |
 //! | `spans`, `calls` | The series of each kind of rollup, and which plans it can answer |
 //! | `plan`, `durations` | A plan in terms of cells and histogram buckets |
-//! | `read`, `evaluate` | Choose the intervals that a query can use, and add their cells to its groups |
+//! | `read`, `evaluate`, `merged_histogram` | Choose the intervals that a query can use, and add their cells to its groups |
 //! | `coverage` | The rows that are left to scan |
 //! | `schedule`, `maintenance` | Which rollups to build, and the background work that does it |
 
@@ -19,6 +19,7 @@ mod durations;
 mod evaluate;
 mod late_spans;
 mod maintenance;
+mod merged_histogram;
 mod plan;
 mod read;
 mod schedule;
