@@ -10,7 +10,7 @@ use common_plan::query::states::{Quantile, StateList};
 use common_plan::query::{AggregateGroups, GroupKeyValue};
 use common_plan::schedule::maybe_yield;
 use promql_parser::label::Matcher;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use vtselect_runner::query::windows::{WindowQuantiles, WindowSums};
 
 /// A label set with one value per step. `None` means no value at that step.
@@ -35,6 +35,38 @@ pub(super) fn label_value<'l>(labels: &'l SeriesLabels, name: &str) -> &'l str {
 enum SeriesAccumulator<'g> {
     Sums(WindowSums),
     Quantiles(WindowQuantiles<'g>),
+}
+
+/// The series that are being built.
+#[derive(Default)]
+struct SeriesTable<'g> {
+    /// The position of each series in `accumulators`.
+    indexes: BTreeMap<SeriesLabels, usize>,
+    accumulators: Vec<SeriesAccumulator<'g>>,
+}
+
+impl<'g> SeriesTable<'g> {
+    fn get_or_insert(
+        &mut self,
+        labels: SeriesLabels,
+        planned: &PlannedSelection,
+        context: &QueryContext,
+    ) -> Result<usize, QueryError> {
+        let index = *self.indexes.entry(labels).or_insert(self.accumulators.len());
+        if index == self.accumulators.len() {
+            let bytes = SERIES_OVERHEAD_BYTES + planned.selection.windows.count * size_of::<(i128, Option<f64>)>();
+            context.reserve(bytes, "computing series")?;
+            self.accumulators.push(planned.new_accumulator());
+        }
+        Ok(index)
+    }
+
+    /// Returns the series in the order of their labels.
+    fn into_sorted(self) -> impl Iterator<Item = (SeriesLabels, SeriesAccumulator<'g>)> {
+        let mut accumulators: Vec<_> = self.accumulators.into_iter().map(Some).collect();
+        let indexes = self.indexes.into_iter();
+        indexes.filter_map(move |(labels, index)| Some((labels, accumulators.get_mut(index)?.take()?)))
+    }
 }
 
 /// The result of one aggregate function for one group.
@@ -73,41 +105,45 @@ impl PlannedSelection {
         frequent: Option<&FrequentSpanNames>,
         context: &QueryContext,
     ) -> Result<Vec<PromqlSeries>, QueryError> {
-        let mut found: BTreeMap<SeriesLabels, SeriesAccumulator<'_>> = BTreeMap::new();
+        let mut table = SeriesTable::default();
+        // A series has one group per time bucket. Its labels are expensive, so they are built only for the first.
+        let mut series_by_key = HashMap::<Vec<u8>, Vec<Option<usize>>>::new();
+        let mut key = Vec::new();
+        let mut label_key = Vec::new();
         for group in 0..groups.len() {
             if group % GROUPS_PER_YIELD == 0 {
                 maybe_yield()?;
             }
-            let Some((labels, time_key)) = self.group_labels(groups, group) else {
-                continue;
-            };
-            let windows = self.selection.windows.windows_containing(time_key);
-            if windows.is_empty() {
+            key.clear();
+            key.extend(groups.key(group));
+            let (label_values, time_key) = key.split_at(key.len().saturating_sub(self.time_key_count));
+            let windows = self.selection.windows.windows_containing(time_key.iter().copied());
+            let values = self.group_values(groups, group);
+            if windows.is_empty() || values.is_empty() {
                 continue;
             }
-            for (bucket, computed) in self.group_values(groups, group) {
-                let mut labels = labels.clone();
-                if let Some(bucket) = bucket {
-                    labels.insert(BUCKET_LABEL.into(), bucket.to_owned());
+            label_key.clear();
+            label_values.iter().for_each(|value| value.write(&mut label_key));
+            if !series_by_key.contains_key(&label_key) {
+                let labels = self.group_labels(groups, group).map(|(labels, _)| labels);
+                let indexes = values.iter().map(|(bucket, _)| {
+                    let labels = labels
+                        .clone()
+                        .and_then(|labels| self.series_labels(labels, *bucket, frequent));
+                    labels
+                        .map(|labels| table.get_or_insert(labels, self, context))
+                        .transpose()
+                });
+                series_by_key.insert(label_key.clone(), indexes.collect::<Result<_, _>>()?);
+            }
+            for (index, (_, computed)) in series_by_key.get(&label_key).into_iter().flatten().zip(values) {
+                if let Some(accumulator) = index.and_then(|index| table.accumulators.get_mut(index)) {
+                    accumulate(accumulator, windows.clone(), computed);
                 }
-                if !self.matches(&labels) {
-                    continue;
-                }
-                // Drop and fold labels after matching, because matchers refer to the real names.
-                let mut labels = self.retain_kept_labels(labels);
-                if let Some(frequent) = frequent {
-                    frequent.fold(&mut labels);
-                }
-                if !found.contains_key(&labels) {
-                    let bytes = SERIES_OVERHEAD_BYTES + self.selection.windows.count * size_of::<(i128, Option<f64>)>();
-                    context.reserve(bytes, "computing series")?;
-                }
-                let values = found.entry(labels).or_insert_with(|| self.new_accumulator());
-                accumulate(values, windows.clone(), computed);
             }
         }
-        let mut series = Vec::with_capacity(found.len());
-        for (labels, values) in found {
+        let mut series = Vec::with_capacity(table.accumulators.len());
+        for (labels, values) in table.into_sorted() {
             maybe_yield()?;
             let values = self.finish(values, context)?;
             if values.iter().any(Option::is_some) {
@@ -115,6 +151,27 @@ impl PlannedSelection {
             }
         }
         Ok(series)
+    }
+
+    /// Returns the final labels of a series, given those of its group, or `None` if it does not match the selector.
+    fn series_labels(
+        &self,
+        mut labels: SeriesLabels,
+        bucket: Option<&str>,
+        frequent: Option<&FrequentSpanNames>,
+    ) -> Option<SeriesLabels> {
+        if let Some(bucket) = bucket {
+            labels.insert(BUCKET_LABEL.into(), bucket.to_owned());
+        }
+        if !self.matches(&labels) {
+            return None;
+        }
+        // Drop and fold labels after matching, because matchers refer to the real names.
+        let mut labels = self.retain_kept_labels(labels);
+        if let Some(frequent) = frequent {
+            frequent.fold(&mut labels);
+        }
+        Some(labels)
     }
 
     /// True if the series count spans and have their names as a label.
