@@ -99,7 +99,7 @@ fn describe(own_backup: &BackupIdentity, mismatch: &BackupMismatch) -> String {
          the --storageDataPath of each node with the wrong snapshot, and restore it from the same backup as the \
          others. If that snapshot is lost, start the node empty and without --storage.restoreFrom: it copies its data \
          from the other replicas. If the nodes are meant to be separate clusters, correct --cluster.peers. See \
-         docs/operate/backup.md",
+         docs/operate/snapshots.md",
         mismatch.addrs.join(", "),
         mismatch.backup
     )
