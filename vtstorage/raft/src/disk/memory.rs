@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::Bound;
 use std::time::Duration;
+use tokio::sync::watch;
 
 type RecordMap = BTreeMap<(MetaFamily, Vec<u8>), Vec<u8>>;
 
@@ -31,14 +32,16 @@ pub struct MemoryDisk {
     contents: Mutex<MemoryDiskContents>,
     /// Duration of a sync.
     sync_delay: Duration,
+    /// The column family whose writes do not complete.
+    hanging: watch::Sender<Option<MetaFamily>>,
 }
 
 impl MemoryDisk {
     /// Creates a disk whose syncs take `delay`, so that a crash can occur between a write and its sync.
     pub fn with_delay(delay: Duration) -> Self {
         Self {
-            contents: Mutex::default(),
             sync_delay: delay,
+            ..Self::default()
         }
     }
 
@@ -64,13 +67,26 @@ impl MemoryDisk {
         };
         Self {
             contents: Mutex::new(contents),
-            sync_delay: self.sync_delay,
+            ..Self::with_delay(self.sync_delay)
         }
     }
 
     /// Makes all further writes fail, or succeed again.
     pub fn set_failing(&self, failing: bool) {
         self.contents.lock().failing = failing;
+    }
+
+    /// Makes writes to `family` hang, or with `None`, lets them complete.
+    pub fn set_hanging(&self, family: Option<MetaFamily>) {
+        self.hanging.send_replace(family);
+    }
+}
+
+impl MetaBatch {
+    fn writes_to(&self, family: MetaFamily) -> bool {
+        self.changes.iter().any(|change| match change {
+            MetaChange::Put(changed, ..) | MetaChange::DeleteRange(changed, ..) => *changed == family,
+        })
     }
 }
 
@@ -131,6 +147,9 @@ impl MetaDisk for MemoryDisk {
     }
 
     async fn commit(&self, batch: MetaBatch) -> io::Result<()> {
+        let mut hanging = self.hanging.subscribe();
+        let proceeds = |family: &Option<MetaFamily>| family.is_none_or(|family| !batch.writes_to(family));
+        hanging.wait_for(proceeds).await.map(drop).map_err(io::Error::other)?;
         let number = {
             let mut contents = self.contents.lock();
             contents.check()?;

@@ -233,6 +233,8 @@ impl RaftConsensus {
     /// # Errors
     /// Fails if no quorum confirms the leadership.
     pub(crate) async fn confirm_leadership(&self) -> Result<(), ConsensusError> {
+        // See `send_heartbeat`.
+        self.machine.wait_while_stalled().await;
         let confirmed = self.raft.ensure_linearizable().await;
         confirmed.map(|_| ()).map_err(|error| match error {
             RaftError::Fatal(fatal) => ConsensusError::Stopped(fatal.to_string()),
@@ -245,6 +247,9 @@ impl RaftConsensus {
 
     /// On the leader: sends a heartbeat to all voters and learners.
     pub(crate) async fn send_heartbeat(&self) {
+        // A leader whose disk hangs must fall silent, so that the others elect a new one. openraft stops by itself when
+        // a log write hangs, but not when applying an entry does.
+        self.machine.wait_while_stalled().await;
         // This only fails if Raft has stopped, which another task detects.
         let _ = self.raft.trigger().heartbeat().await;
     }

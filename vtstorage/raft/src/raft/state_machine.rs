@@ -15,9 +15,14 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::io::{self, Cursor};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 pub(super) const APPLIED_KEY: &[u8] = b"applied";
+
+/// A write that takes longer than this is stalled.
+const MAX_WRITE_DURATION: Duration = Duration::from_secs(1);
 
 /// The last applied log entry, and the Raft membership at that point.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -32,6 +37,8 @@ pub(crate) struct ClusterStateMachine {
     disk: Arc<dyn MetaDisk>,
     inner: Arc<Mutex<StateMachineInner>>,
     states: watch::Sender<Option<Arc<ClusterState>>>,
+    /// When the write in progress started.
+    write_started_at: watch::Sender<Option<Instant>>,
 }
 
 #[derive(Default)]
@@ -67,8 +74,12 @@ impl ClusterStateMachine {
         }
         inner.current.state = decode_state(records)?.map(Arc::new);
         let states = watch::Sender::new(inner.current.state.clone());
-        let inner = Arc::new(Mutex::new(inner));
-        Ok(Self { disk, inner, states })
+        Ok(Self {
+            disk,
+            inner: Arc::new(Mutex::new(inner)),
+            states,
+            write_started_at: watch::Sender::default(),
+        })
     }
 
     /// Subscribes to the applied state, which is `None` before the cluster is bootstrapped.
@@ -82,6 +93,13 @@ impl ClusterStateMachine {
         (state, applied)
     }
 
+    /// Returns immediately, unless a write is stalled. In that case, waits until it completes.
+    pub(super) async fn wait_while_stalled(&self) {
+        let is_progressing = |start: &Option<Instant>| start.is_none_or(|start| start.elapsed() < MAX_WRITE_DURATION);
+        // This cannot fail, because `self` has the sender.
+        let _ = self.write_started_at.subscribe().wait_for(is_progressing).await;
+    }
+
     /// Persists `next`, and only then makes it visible.
     async fn commit(&self, next: DurableMachineState, state_changed: bool) -> io::Result<()> {
         let mut batch = MetaBatch::default();
@@ -91,7 +109,10 @@ impl ClusterStateMachine {
             let before = self.inner.lock().current.state.clone();
             put_changes(before.as_deref(), next.state.as_deref(), &mut batch)?;
         }
-        self.disk.commit(batch).await?;
+        self.write_started_at.send_replace(Some(Instant::now()));
+        let written = self.disk.commit(batch).await;
+        self.write_started_at.send_replace(None);
+        written?;
         let state = next.state.clone();
         self.inner.lock().current = next;
         if state_changed {

@@ -4,6 +4,7 @@ mod address_changes;
 mod disk_rollback;
 mod forced_recovery;
 mod harness;
+mod hung_disk;
 mod large_state;
 mod net;
 mod quorum_loss;
