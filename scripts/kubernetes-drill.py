@@ -184,6 +184,18 @@ class Installation:
         run(*self.helm, "install", *self.chart_arguments(values), "--wait", self.timeout)
         run(*self.helm, "test", RELEASE, "--logs", self.timeout)
 
+    def delete_namespace(self) -> None:
+        run(*self.kubectl, "delete", "namespace", self.namespace, "--wait=false")
+        deadline = time.monotonic() + self.options.timeout
+        while run(*self.kubectl, "get", "namespace", self.namespace, "--ignore-not-found"):
+            if time.monotonic() > deadline:
+                die(f"the namespace {self.namespace} is still terminating")
+            time.sleep(5)
+            # While pods stop, Kubernetes checks again only after half their grace period, which is hours, or when the namespace changes.
+            annotate = [*self.kubectl, "annotate", "namespace", self.namespace, f"recheck={time.time()}", "--overwrite"]
+            # This fails if the namespace is gone by now.
+            subprocess.run(annotate, capture_output=True, check=False)
+
     def vtctl(self, *command: str) -> str:
         return run(*self.kubectl, "exec", f"{RELEASE}-{self.components.storage}-0", "--", "vtctl", *command)
 
@@ -222,7 +234,7 @@ def installation(options: argparse.Namespace, context: str, namespace: str) -> I
             report(f"The namespace is kept. To remove it: kubectl --context={context} delete namespace {namespace}")
             raise
         report(f"Deleting the namespace {namespace}")
-        run(*created.kubectl, "delete", "namespace", namespace, created.timeout)
+        created.delete_namespace()
 
 
 def load_and_back_up(source: Installation) -> list[str]:
