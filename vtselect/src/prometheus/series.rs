@@ -9,8 +9,9 @@ use common_plan::query::graph::CallGroup;
 use common_plan::query::states::{Quantile, StateList};
 use common_plan::query::{AggregateGroups, GroupKeyValue};
 use common_plan::schedule::maybe_yield;
+use hashbrown::HashMap;
 use promql_parser::label::Matcher;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use vtselect_runner::query::windows::{WindowQuantiles, WindowSums};
 
 /// A label set with one value per step. `None` means no value at that step.

@@ -140,17 +140,41 @@ fn add<T: CounterInt>(list: &mut [T], indexes: impl Iterator<Item = usize>, time
     }
 }
 
-fn index_of_rank<T: CounterInt>(list: &[T], rank: u64) -> usize {
-    let mut total = 0;
-    let exceeds_rank = |count: &T| {
-        total += count.to_count();
-        total > rank
-    };
-    list.iter().position(exceeds_rank).unwrap_or(list.len())
+fn index_of_rank<T: CounterInt>(list: &[T], mut rank: u64) -> usize {
+    // Summing a chunk is vectorized, so skipping whole chunks is much faster than comparing after each counter.
+    let mut index = 0;
+    for chunk_len in [64, 1] {
+        for chunk in list.get(index..).unwrap_or_default().chunks_exact(chunk_len) {
+            let Some(rest) = rank.checked_sub(chunk.iter().map(|count| count.to_count()).sum()) else {
+                break;
+            };
+            rank = rest;
+            index += chunk_len;
+        }
+    }
+    index
 }
 
 fn merge<T: CounterInt, U: CounterInt>(list: &mut [T], offset: usize, other: &[U]) {
     for (count, more) in list.iter_mut().skip(offset).zip(other) {
         *count += T::from_count(more.to_count());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn finds_the_index_of_every_rank() {
+        let counts: Vec<u64> = (0..200).map(|index| index % 3).collect();
+        let indexes = counts.iter().enumerate();
+        let mut expected: Vec<usize> = indexes
+            .flat_map(|(index, count)| vec![index; *count as usize])
+            .collect();
+        let counters = BucketCounters::new(counts.iter().copied(), expected.len() as u64);
+        expected.push(counts.len());
+        let actual = (0..expected.len() as u64).map(|rank| counters.index_of_rank(rank));
+        assert_eq!(actual.collect::<Vec<_>>(), expected);
     }
 }

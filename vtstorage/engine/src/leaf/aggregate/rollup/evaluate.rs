@@ -248,7 +248,7 @@ impl<'p> CellEvaluator<'p> {
         let mut series_values = cell.series.key_values.iter();
         for part in &self.plan.keys {
             match part {
-                KeyPart::Series => self.key.extend(series_values.next().into_iter().flatten()),
+                KeyPart::Series => self.key.extend(series_values.next().map_or(&[][..], Vec::as_slice)),
                 KeyPart::Start(key) => write_nanos(key, cell.interval_start.0, &mut self.key),
                 KeyPart::Duration(key) => write_nanos(key, buckets::start(range.start), &mut self.key),
             }
