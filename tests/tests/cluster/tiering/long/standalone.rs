@@ -187,7 +187,8 @@ fn retention_deletes_cold_partitions_via_the_trash_and_a_disk_limit_does_not() {
     };
     let all = count_spans(server).unwrap();
     let oldest_partition_spans = u64::from(3 * TRACES_PER_DAY);
-    run_admin_command(server, "settings retention=7d");
+    // The oldest traces end eight days ago. In the first hour of a day, a retention of 7d would still include that day.
+    run_admin_command(server, "settings retention=6d");
     eventually(|| {
         ensure(
             count_spans(server) == Ok(all - oldest_partition_spans),
@@ -199,12 +200,12 @@ fn retention_deletes_cold_partitions_via_the_trash_and_a_disk_limit_does_not() {
     eventually(|| ensure(count_spans(server) == Ok(all), count_spans(server)));
     store.check();
 
-    run_admin_command(server, "tenants 2 retention=7d");
+    run_admin_command(server, "tenants 2 retention=6d");
     run_admin_command(server, "settings bin=empty");
     eventually(|| ensure(spans_in_bucket() == oldest_partition_spans, spans_in_bucket()));
     assert_eq!(count_spans(&second_tenant_client(server)), Ok(0));
     store.check();
-    run_admin_command(server, "settings retention=7d");
+    run_admin_command(server, "settings retention=6d");
     run_admin_command(server, "settings bin=empty");
     eventually(|| ensure(spans_in_bucket() == 0, spans_in_bucket()));
     eventually(|| fixture.check_garbage_collected(server));
