@@ -43,28 +43,13 @@ impl MergedHistogram {
         let has_max = take_row(counts.last_mut());
         self.values.clear();
         self.values.extend(has_min.then_some((min.cast_signed(), 1)));
-        for index in non_zero_indexes(counts) {
-            if let (Some(count), Some(midpoint)) = (counts.get(index), midpoints.get(index)) {
-                self.values.push(((*midpoint).max(min).min(max).cast_signed(), *count));
-            }
+        for (count, midpoint) in counts.iter_mut().zip(midpoints).filter(|(count, _)| **count > 0) {
+            let duration = (*midpoint).max(min).min(max);
+            self.values.push((duration.cast_signed(), std::mem::take(count)));
         }
-        counts.fill(0);
         self.values.extend(has_max.then_some((max.cast_signed(), 1)));
         &self.values
     }
-}
-
-/// Empty and non-empty buckets alternate unpredictably, so a branch for each would take longer than this bit mask.
-fn non_zero_indexes(counts: &[u64]) -> impl Iterator<Item = usize> {
-    counts.chunks(64).enumerate().flat_map(|(number, chunk)| {
-        let bits = chunk.iter().rev().map(|count| u64::from(*count > 0));
-        let mut mask = bits.fold(0, |mask, bit| mask << 1 | bit);
-        std::iter::from_fn(move || {
-            let offset = mask.trailing_zeros() as usize;
-            mask &= mask.checked_sub(1)?;
-            Some(number * 64 + offset)
-        })
-    })
 }
 
 /// Returns false if the bucket is empty.
