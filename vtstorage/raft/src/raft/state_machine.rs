@@ -21,7 +21,8 @@ use tokio::time::Instant;
 
 pub(super) const APPLIED_KEY: &[u8] = b"applied";
 
-/// A write that takes longer than this is stalled.
+/// A write that takes longer than this is stalled. This is close to the election timeout. The storage engine's disk
+/// watchdog reacts much later, and client writes would time out by then.
 const MAX_WRITE_DURATION: Duration = Duration::from_secs(1);
 
 /// The last applied log entry, and the Raft membership at that point.

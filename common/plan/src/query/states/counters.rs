@@ -141,7 +141,7 @@ fn add<T: CounterInt>(list: &mut [T], indexes: impl Iterator<Item = usize>, time
 }
 
 fn index_of_rank<T: CounterInt>(list: &[T], mut rank: u64) -> usize {
-    // Summing a chunk is vectorized, so skipping whole chunks is much faster than comparing after each counter.
+    // Skip 64 counters at a time first, because their sum is vectorized. Then continue one by one.
     let mut index = 0;
     for chunk_len in [64, 1] {
         for chunk in list.get(index..).unwrap_or_default().chunks_exact(chunk_len) {
