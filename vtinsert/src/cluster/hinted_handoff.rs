@@ -223,7 +223,8 @@ impl HintedHandoff<'_> {
                     remaining.extend(&outcome.slots);
                 }
                 Err(WriteError::StaleEpoch(_)) => {
-                    self.sink.view.refresh(state.version);
+                    // A prompt retry would otherwise use the same epoch, fail again, and mark more owners as stale.
+                    self.sink.wait_until_sealed(self.epoch, &state).await;
                     return Err(epoch_sealed_error());
                 }
                 Err(_) => {

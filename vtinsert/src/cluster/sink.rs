@@ -218,9 +218,25 @@ impl ReplicatedSink {
     /// Waits for an epoch newer than that of `old`, and returns true if one appeared. The wait is bounded because the
     /// node that rejected the epoch may itself have outdated state.
     async fn wait_for_newer_epoch(&self, old: &ClusterState, timeout: Duration) -> bool {
+        self.wait_for_state(old, timeout, |state| state.epoch > old.epoch).await
+    }
+
+    /// Waits briefly until this node knows that `epoch` is sealed. From then on, it no longer writes under that epoch.
+    pub(super) async fn wait_until_sealed(&self, epoch: Epoch, old: &ClusterState) {
+        self.wait_for_state(old, NEW_EPOCH_TIMEOUT, |state| state.sealed >= epoch)
+            .await;
+    }
+
+    /// Fetches states newer than `old` until one satisfies the condition. Returns false on timeout.
+    async fn wait_for_state(
+        &self,
+        old: &ClusterState,
+        timeout: Duration,
+        is_met: impl Fn(&ClusterState) -> bool,
+    ) -> bool {
         let deadline = Instant::now() + timeout;
         loop {
-            if self.view.state().is_some_and(|state| state.epoch > old.epoch) {
+            if self.view.state().is_some_and(|state| is_met(&state)) {
                 return true;
             }
             if Instant::now() >= deadline {

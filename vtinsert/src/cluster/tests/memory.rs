@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// The fault injected into a call.
 #[derive(Clone, Debug)]
@@ -63,6 +64,8 @@ pub(super) struct MemoryCluster {
     pub nodes: BTreeMap<NodeId, Arc<MockStorageNode>>,
     /// If set, the view returns this outdated state until it is refreshed.
     pub frozen: Mutex<Option<Arc<ClusterState>>>,
+    /// If set, a refresh before this time has no effect.
+    pub frozen_until: Mutex<Option<Instant>>,
 }
 
 pub(super) const SLOTS: u16 = 64;
@@ -76,6 +79,7 @@ impl MemoryCluster {
                 .map(|id| (NodeId(id), Arc::new(MockStorageNode::new(id, cluster.clone()))))
                 .collect(),
             frozen: Mutex::default(),
+            frozen_until: Mutex::default(),
         })
     }
 
@@ -187,7 +191,9 @@ impl ClusterView for MemoryCluster {
     }
 
     fn refresh(&self, _: u64) {
-        *self.frozen.lock() = None;
+        if self.frozen_until.lock().is_none_or(|until| until <= Instant::now()) {
+            *self.frozen.lock() = None;
+        }
     }
 }
 
@@ -250,6 +256,9 @@ impl MockStorageNode {
 
     fn store_hint(&self, target: NodeId, generation: u64, write: &ReplicaWrite) -> Result<(), WriteError> {
         let cluster = self.cluster.upgrade().unwrap();
+        if write.epoch <= cluster.state.lock().sealed {
+            return Err(WriteError::StaleEpoch(write.epoch.0));
+        }
         let mark = cluster.state.lock().members[&target].stale_marker;
         if mark.is_none_or(|mark| mark.closing || mark.generation != generation) {
             return Err(WriteError::Unavailable("the mark takes no hints".into()));

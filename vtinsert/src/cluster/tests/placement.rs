@@ -8,6 +8,7 @@ use common_model::ids::Epoch;
 use common_plan::contract::{SpanSink as _, WriteError};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
 
 #[tokio::test(start_paused = true)]
 async fn write_to_a_closed_epoch_is_retried_under_the_next() {
@@ -97,6 +98,25 @@ async fn rejecting_hints_of_a_sealed_epoch_does_not_mark_the_holder() {
     let error = sink(&cluster).write(batch(1, 100)).await.unwrap_err();
     assert!(matches!(error, WriteError::Unavailable(_)), "{error}");
     assert!(cluster.state.lock().in_sync(NodeId(3)), "it has all that it was given");
+}
+
+#[tokio::test(start_paused = true)]
+async fn immediate_retry_after_a_sealed_epoch_uses_the_next() {
+    let cluster = MemoryCluster::new(3, 2);
+    let sink = sink(&cluster);
+    *cluster.frozen.lock() = Some(Arc::new(cluster.state.lock().clone()));
+    *cluster.frozen_until.lock() = Some(Instant::now() + Duration::from_millis(500));
+    cluster.next_epoch();
+    cluster.update_state(|state| state.sealed = Epoch(1));
+    for node in cluster.nodes.values() {
+        *node.closed_epoch.lock() = Epoch(1);
+    }
+    // This node may have stored its slots, so the first attempt cannot route them again.
+    cluster.mock_node(3).set_fault(down());
+    let batch = batch(1, 100);
+    sink.write(batch.clone()).await.unwrap_err();
+    sink.write(batch.clone()).await.unwrap();
+    assert_eq!(cluster.check_acknowledged(batch.request_id, &batch.otlp), 2);
 }
 
 #[tokio::test(start_paused = true)]
