@@ -14,12 +14,15 @@ fn signal(cluster: &Cluster, node: usize, name: &str) {
     assert!(sent.expect("run kill").success(), "kill {name} {pid}");
 }
 
-/// Waits until every span is fully replicated, so that any node may be stopped.
+/// Waits until every span is fully replicated, so that any node may be stopped. It asks each node, because a node only
+/// confirms this once it has the reports of the others, which also contain the positions that reveal a rollback.
 fn wait_until_fully_replicated(cluster: &Cluster) {
-    cluster.wait("every span has all its copies", || {
-        let response = cluster.storage[0].try_get("/cluster/in_sync?wait=1s");
-        response.is_some_and(|(status, _)| status == 200)
-    });
+    for node in &cluster.storage {
+        cluster.wait("every span has all its copies", || {
+            let response = node.try_get("/cluster/in_sync?wait=1s");
+            response.is_some_and(|(status, _)| status == 200)
+        });
+    }
 }
 
 #[test]
