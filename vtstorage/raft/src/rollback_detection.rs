@@ -65,6 +65,7 @@ pub(super) async fn check_for_rollback(
     locate_restored_members(peers, discovery, info, &local, &mut located).await;
     let others = probe_own_cluster(peers, &located, &local).await;
     if others.is_empty() {
+        tracing::info!("no other member responds yet: the check for a disk rollback is repeated until one does");
         let own_id = local.node;
         write(disk, move |disk, batch| raft::put_next_vote(disk, own_id, None, batch)).await?;
         return Ok(RollbackCheck::Inconclusive);
