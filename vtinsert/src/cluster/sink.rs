@@ -22,7 +22,7 @@ use tokio::time::Instant;
 /// Requests up to this size are split on the async task instead of a blocking thread.
 const MAX_INLINE_SPLIT_BYTES: usize = 1 << 20;
 
-/// Time to wait for a newer epoch before retrying under the same one.
+/// Time to wait for a newer cluster state after a storage node has rejected the epoch of a write.
 const NEW_EPOCH_TIMEOUT: Duration = Duration::from_secs(1);
 const EPOCH_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
