@@ -22,6 +22,7 @@ CASES = [
     ("vt-cluster", "../released/0.1.0/vt-cluster-values.yaml"),
     ("vt-cluster", "../released/0.2.0/vt-cluster-values.yaml"),
     ("vt-cluster", "../released/0.3.0/vt-cluster-values.yaml"),
+    ("vt-cluster", "../released/0.4.0/vt-cluster-values.yaml"),
     ("vt-single", None),
     ("vt-single", "single-everything.yaml"),
     ("vt-single", "single-victoriatraces.yaml"),
@@ -30,6 +31,7 @@ CASES = [
     ("vt-single", "../released/0.1.0/vt-single-values.yaml"),
     ("vt-single", "../released/0.2.0/vt-single-values.yaml"),
     ("vt-single", "../released/0.3.0/vt-single-values.yaml"),
+    ("vt-single", "../released/0.4.0/vt-single-values.yaml"),
 ]
 # Custom resources, which have no schema here.
 CUSTOM_RESOURCES = {"VMServiceScrape", "ServiceMonitor", "HTTPRoute", "Certificate", "Issuer", "PrometheusRule"}

@@ -1,10 +1,18 @@
 //! Data directories written by earlier releases. The current binaries must open them and return the same responses.
 //! `tests/released` holds them and explains how to record another one.
 
+mod backups;
 pub(crate) mod deployment;
+mod exports;
+mod lease;
 mod lifecycle;
+pub(crate) mod releases;
+mod rollups;
+
+pub(crate) use releases::test_releases_since;
 
 use super::under_load;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -211,25 +219,6 @@ fn unpack(archive: &Path) -> tempfile::TempDir {
     folder
 }
 
-/// Returns the folders of all recorded releases.
-fn releases() -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(released_dir()).expect("tests/released");
-    let folders: Vec<PathBuf> = entries
-        .map(|entry| entry.expect("an entry").path())
-        .filter(|path| path.is_dir())
-        .collect();
-    assert!(!folders.is_empty());
-    folders
-}
-
-/// Returns the releases that have this file. Earlier releases lack the features that it covers.
-pub(crate) fn releases_with(file: &str) -> Vec<PathBuf> {
-    let mut folders = releases();
-    folders.retain(|folder| folder.join(file).exists());
-    assert!(!folders.is_empty(), "no release has {file}");
-    folders
-}
-
 /// The commit that `VT_RELEASE` names, for the tests that record a release.
 pub(crate) struct RecordedRelease {
     pub(crate) commit: String,
@@ -252,53 +241,53 @@ impl RecordedRelease {
     }
 }
 
-#[test]
-fn a_single_node_opens_released_data() {
-    for release in releases() {
-        let data = unpack(&release.join("single.tar.zst"));
-        let server = ServerOptions::default()
-            .data_dir(data.path())
-            .flag(LONG_RETENTION)
-            .start();
-        check_responses(&server, &release.join("single.json.zst"));
-        check_usage(&server);
-        let (status, body) = server.post("/internal/force_merge", "text/plain", b"");
-        assert_eq!(status, 200, "{body}");
-        check_responses(&server, &release.join("single.json.zst"));
-    }
+fn a_single_node_opens_released_data(release: &Path) {
+    let data = unpack(&release.join("single.tar.zst"));
+    let server = ServerOptions::default()
+        .data_dir(data.path())
+        .flag(LONG_RETENTION)
+        .start();
+    check_responses(&server, &release.join("single.json.zst"));
+    check_usage(&server);
+    let (status, body) = server.post("/internal/force_merge", "text/plain", b"");
+    assert_eq!(status, 200, "{body}");
+    check_responses(&server, &release.join("single.json.zst"));
 }
+test_releases_since!(v0_1_0, a_single_node_opens_released_data);
 
 /// This is often the case for a backup.
-#[test]
-fn data_older_than_the_retention_can_be_read() {
-    for release in releases() {
-        let data = unpack(&release.join("single.tar.zst"));
-        let options = ServerOptions::default().data_dir(data.path());
-        let server = options.flag("--retentionPeriod=7d").start();
-        // Some of the data is still in the WAL.
-        flush(&server);
-        check_responses(&server, &release.join("single.json.zst"));
-    }
+fn data_older_than_the_retention_can_be_read(release: &Path) {
+    let data = unpack(&release.join("single.tar.zst"));
+    let options = ServerOptions::default().data_dir(data.path());
+    let server = options.flag("--retentionPeriod=7d").start();
+    // Some of the data is still in the WAL.
+    flush(&server);
+    check_responses(&server, &release.join("single.json.zst"));
 }
+test_releases_since!(v0_1_0, data_older_than_the_retention_can_be_read);
 
 /// The nodes now have different addresses. One of them was down at the end of the recording, so the others hold hints
 /// for it.
-#[test]
-fn a_cluster_opens_released_data() {
+fn a_cluster_opens_released_data(release: &Path) {
     let _turn = under_load::acquire_cluster_permit();
-    for release in releases() {
-        let data = unpack(&release.join("cluster.tar.zst"));
-        let cluster = layout(data.path()).start();
-        // Nodes that were killed on another machine assume a power loss, and fetch from each other whatever their WALs
-        // may have lost. Until then, responses are marked as partial.
-        cluster.wait_in_sync();
-        let lacks_nothing = |node: &Server| node.get("/internal/digest").0 == 200;
-        cluster.wait("no node lacks spans", || cluster.storage.iter().all(lacks_nothing));
-        let is_complete = || !cluster.select[0].is_partial("/select/jaeger/api/services");
-        cluster.wait("the select node reaches all spans", is_complete);
-        check_responses(&cluster.select[0], &release.join("cluster.json.zst"));
-        cluster.wait_for_equal_digests();
-    }
+    let data = unpack(&release.join("cluster.tar.zst"));
+    let cluster = layout(data.path()).start();
+    // Nodes that were killed on another machine assume a power loss, and fetch from each other whatever their WALs
+    // may have lost. Until then, responses are marked as partial.
+    cluster.wait_in_sync();
+    let lacks_nothing = |node: &Server| node.get("/internal/digest").0 == 200;
+    cluster.wait("no node lacks spans", || cluster.storage.iter().all(lacks_nothing));
+    let is_complete = || !cluster.select[0].is_partial("/select/jaeger/api/services");
+    cluster.wait("the select node reaches all spans", is_complete);
+    check_responses(&cluster.select[0], &release.join("cluster.json.zst"));
+    cluster.wait_for_equal_digests();
+}
+test_releases_since!(v0_1_0, a_cluster_opens_released_data);
+
+/// Reads the JSON file that [`write_archives`] has written.
+fn read_record<T: DeserializeOwned>(release: &Path, name: &str) -> T {
+    let file = release.join(format!("{name}.json.zst"));
+    serde_json::from_slice(&read_zstd(&file)).expect("a record")
 }
 
 fn write_archives(release: &Path, name: &str, data: &Path, responses: &impl Serialize) {

@@ -12,8 +12,13 @@ fn nodes_of_two_releases_serve_together() {
 }
 
 #[test]
-fn nodes_of_the_last_release_serve_with_current_nodes() {
+fn nodes_of_release_0_3_0_serve_with_current_nodes() {
     upgrade_from("f98425a6");
+}
+
+#[test]
+fn nodes_of_the_last_release_serve_with_current_nodes() {
+    upgrade_from("5fe604ee");
 }
 
 /// Upgrades a cluster from `commit`, so that nodes of that release and of the current build are members side by side.

@@ -2,8 +2,9 @@
 //! well.
 
 use super::{InterfaceItems, PublicInterface};
-use crate::released_data::{RecordedRelease, released_dir, releases_with};
+use crate::released_data::{RecordedRelease, released_dir, test_releases_since};
 use regex::Regex;
+use std::path::Path;
 use std::process::Command;
 use tests::process::Client;
 
@@ -58,12 +59,10 @@ pub(super) fn record_declared(release: &RecordedRelease) {
     metrics.write(&release.folder.join(DECLARED));
 }
 
-#[test]
-fn the_released_metrics_are_declared() {
+fn the_released_metrics_are_declared(release: &Path) {
     let declared = declared(None);
-    for release in releases_with(DECLARED) {
-        let mut missing = PublicInterface::read(&release.join(DECLARED));
-        missing.retain(|_, metric| !declared.contains(metric));
-        missing.assert_nothing_is_missing(&release);
-    }
+    let mut missing = PublicInterface::read(&release.join(DECLARED));
+    missing.retain(|_, metric| !declared.contains(metric));
+    missing.assert_nothing_is_missing(release);
 }
+test_releases_since!(v0_3_0, the_released_metrics_are_declared);

@@ -8,7 +8,7 @@ use super::responses::{self, FieldDetail};
 use super::routes::{ALL_SOCKETS, LOG_ROUTES, sockets};
 use super::{InterfaceItems, PublicInterface, metrics};
 use crate::released_data::deployment::{Deployment, StartOptions, Topology, eventually};
-use crate::released_data::{RecordedRelease, released_dir, releases_with};
+use crate::released_data::{RecordedRelease, released_dir, test_releases_since};
 use crate::under_load;
 use regex::Regex;
 use std::path::{Path, PathBuf};
@@ -29,7 +29,7 @@ fn start(release: &Path, topology: Topology, bin_dir: Option<PathBuf>) -> Deploy
     let options = StartOptions {
         bin_dir,
         flags,
-        restore: false,
+        restore: None,
     };
     let deployment = Deployment::open(release, topology, &options);
     let profile = TenantProfile {
@@ -126,31 +126,29 @@ pub(super) fn record(release: &RecordedRelease, topology: Topology) {
     assert!(failed.is_empty(), "no response in JSON: {failed:#?}");
 }
 
-fn check(topology: Topology) {
-    for release in releases_with(&file_name(topology)) {
-        let mut missing = PublicInterface::read(&release.join(file_name(topology)));
-        let deployment = start(&release, topology, None);
-        eventually(|| {
-            let mut found = PublicInterface::default();
-            for heading in missing.0.keys() {
-                found.add(heading, observe(&deployment, heading, FieldDetail::All));
-            }
-            missing.retain(|heading, item| !found.contains(heading, item));
-            if missing.0.is_empty() {
-                return Ok(());
-            }
-            Err(format!("{} had this, and it is gone:\n{missing}", release.display()))
-        });
-    }
+fn check(release: &Path, topology: Topology) {
+    let mut missing = PublicInterface::read(&release.join(file_name(topology)));
+    let deployment = start(release, topology, None);
+    eventually(|| {
+        let mut found = PublicInterface::default();
+        for heading in missing.0.keys() {
+            found.add(heading, observe(&deployment, heading, FieldDetail::All));
+        }
+        missing.retain(|heading, item| !found.contains(heading, item));
+        if missing.0.is_empty() {
+            return Ok(());
+        }
+        Err(format!("{} had this, and it is gone:\n{missing}", release.display()))
+    });
 }
 
-#[test]
-fn a_single_node_has_the_released_routes_fields_and_metrics() {
-    check(Topology::Single);
+fn a_single_node_has_the_released_routes_fields_and_metrics(release: &Path) {
+    check(release, Topology::Single);
 }
+test_releases_since!(v0_3_0, a_single_node_has_the_released_routes_fields_and_metrics);
 
-#[test]
-fn a_cluster_has_the_released_routes_fields_and_metrics() {
+fn a_cluster_has_the_released_routes_fields_and_metrics(release: &Path) {
     let _turn = under_load::acquire_cluster_permit();
-    check(Topology::Cluster);
+    check(release, Topology::Cluster);
 }
+test_releases_since!(v0_3_0, a_cluster_has_the_released_routes_fields_and_metrics);

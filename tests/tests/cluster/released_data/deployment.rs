@@ -1,7 +1,7 @@
-//! A single node or a cluster whose data directories and bucket are all below one folder, so that one archive holds
-//! them.
+//! A single node or a cluster whose data directories, bucket and backup location are all below one folder, so that
+//! one archive holds them.
 
-use super::{NODES, unpack};
+use super::{NODES, RecordedRelease, unpack};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -12,6 +12,8 @@ use tests::vtctl::vtctl_json;
 
 /// The name of the snapshot in each data directory.
 pub(super) const SNAPSHOT: &str = "release";
+/// The name of the backup in the backup location.
+pub(super) const BACKUP: &str = "release";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Topology {
@@ -33,6 +35,14 @@ impl Topology {
     }
 }
 
+#[derive(Clone, Copy)]
+pub(crate) enum RestoreSource {
+    /// [`SNAPSHOT`] of each node.
+    Snapshot,
+    /// [`BACKUP`].
+    Backup,
+}
+
 /// Options for starting the processes.
 #[derive(Clone, Default)]
 pub(crate) struct StartOptions {
@@ -40,8 +50,17 @@ pub(crate) struct StartOptions {
     pub(crate) bin_dir: Option<PathBuf>,
     /// Additional flags for all processes.
     pub(crate) flags: Vec<String>,
-    /// If true, start with empty data directories and restore [`SNAPSHOT`].
-    pub(crate) restore: bool,
+    /// If set, start with empty data directories and restore this.
+    pub(crate) restore: Option<RestoreSource>,
+}
+
+impl StartOptions {
+    pub(super) fn for_recording(release: &RecordedRelease) -> Self {
+        Self {
+            bin_dir: Some(release.bin_dir.clone()),
+            ..Self::default()
+        }
+    }
 }
 
 enum DeploymentProcesses {
@@ -69,6 +88,10 @@ pub(crate) fn eventually<T>(mut check: impl FnMut() -> Result<T, String>) -> T {
     }
 }
 
+pub(super) fn ensure(condition: bool, message: impl std::fmt::Display) -> Result<(), String> {
+    if condition { Ok(()) } else { Err(message.to_string()) }
+}
+
 /// The URL differs from the one in the stored state, as after an operator has copied the bucket. A store accepts that
 /// if the copy is up to date.
 fn bucket_flags(root: &Path) -> Vec<String> {
@@ -76,6 +99,8 @@ fn bucket_flags(root: &Path) -> Vec<String> {
         format!("--bucket.url=file://{}", root.join("bucket").display()),
         "--bucket.after=8d".to_owned(),
         "--bucket.localCopyPeriod=0s".to_owned(),
+        // Every test that opens a recording waits this long for its lease to expire.
+        "--bucket.leasePeriod=1s".to_owned(),
     ]
 }
 
@@ -84,12 +109,21 @@ impl Deployment {
     /// spans are sent.
     pub(super) fn empty(topology: Topology, options: &StartOptions) -> Self {
         let root = tempfile::tempdir().expect("a temporary directory");
-        Self::start(topology, root, options, Vec::new())
+        let deployment = Self::start(topology, root, options, Vec::new());
+        eventually(|| {
+            let settings = deployment.storage()[0].get_json("/cluster/settings");
+            ensure(!settings["today"].is_null(), settings)
+        });
+        deployment
     }
 
     /// Starts on a copy of the lifecycle state of a release, and waits until queries return complete responses.
     pub(crate) fn open(release: &Path, topology: Topology, options: &StartOptions) -> Self {
-        let root = unpack(&release.join(topology.archive()));
+        Self::open_unpacked(unpack(&release.join(topology.archive())), topology, options)
+    }
+
+    /// Starts on the contents of an archive, and waits until queries return complete responses.
+    pub(super) fn open_unpacked(root: TempDir, topology: Topology, options: &StartOptions) -> Self {
         let flags = bucket_flags(root.path());
         let deployment = Self::start(topology, root, options, flags);
         let query = "/select/logsql/query?query=*%7Ccount()&allow_partial_response=0";
@@ -102,13 +136,20 @@ impl Deployment {
 
     fn start(topology: Topology, root: TempDir, options: &StartOptions, mut storage_flags: Vec<String>) -> Self {
         storage_flags.push("--retentionPeriod=30d".to_owned());
+        let backups = root.path().join("backups");
+        std::fs::create_dir_all(&backups).expect("a folder");
+        let backup_url = format!("file://{}", backups.display());
+        storage_flags.push(format!("--backup.url={backup_url}"));
         storage_flags.extend(options.flags.clone());
         let directories = (1..=NODES).map(|node| root.path().join(node.to_string()));
         let mut data: Vec<PathBuf> = directories.collect();
         let mut restore_from = Vec::new();
-        if options.restore {
-            let snapshots = data.drain(..).map(|data| data.join("snapshots").join(SNAPSHOT));
-            restore_from = snapshots.collect();
+        if let Some(source) = options.restore {
+            let sources = data.drain(..).map(|data| match source {
+                RestoreSource::Snapshot => data.join("snapshots").join(SNAPSHOT),
+                RestoreSource::Backup => format!("{backup_url}/{BACKUP}").into(),
+            });
+            restore_from = sources.collect();
         }
         let processes = match topology {
             Topology::Single => {
@@ -117,7 +158,7 @@ impl Deployment {
                     single = single.binary_dir(bin_dir);
                 }
                 single = match restore_from.first() {
-                    Some(snapshot) => single.flag(format!("--storage.restoreFrom={}", snapshot.display())),
+                    Some(source) => single.flag(format!("--storage.restoreFrom={}", source.display())),
                     None => single.data_dir(&data[0]),
                 };
                 DeploymentProcesses::Single(Box::new(single.start()))
@@ -142,10 +183,20 @@ impl Deployment {
 
     pub(super) fn restart_with_bucket(&mut self) {
         std::fs::create_dir(self.bucket()).expect("a folder");
-        let flags = bucket_flags(self.root());
+        self.restart_with_flags(&bucket_flags(self.root()));
+    }
+
+    pub(super) fn restart_with_flags(&mut self, flags: &[String]) {
         for node in self.storage_mut() {
             assert!(node.stop().success(), "{}", node.log());
-            node.start_again_with_flags(&flags);
+            node.start_again_with_flags(flags);
+        }
+    }
+
+    pub(super) fn stop_storage(&mut self) {
+        self.storage().iter().for_each(Server::terminate);
+        for node in self.storage_mut() {
+            assert!(node.wait().success(), "{}", node.log());
         }
     }
 

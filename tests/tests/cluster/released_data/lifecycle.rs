@@ -4,10 +4,10 @@
 //! The tests pass on any later date, because a store counts ages from its persisted current date. That date follows the
 //! clock immediately only when it advances by one day, and no partition below is within a day of a limit.
 
-use super::deployment::{Deployment, SNAPSHOT, StartOptions, Topology, eventually};
+use super::deployment::{Deployment, RestoreSource, SNAPSHOT, StartOptions, Topology, ensure, eventually};
 use super::{
-    RecordedRelease, RecordedResponse, as_tenant, flush, list_matches, query_lines, query_paths, read_zstd,
-    record_responses, releases_with, request, write_archives,
+    RecordedRelease, RecordedResponse, as_tenant, flush, list_matches, query_lines, query_paths, read_record,
+    record_responses, request, test_releases_since, write_archives,
 };
 use crate::under_load;
 use common_model::date::Date;
@@ -20,13 +20,13 @@ use std::path::{Path, PathBuf};
 // The partitions, by their age in days when they were written.
 /// In the bucket, and moved to the trash by the global retention.
 const IN_TRASH: u32 = 20;
-const FULL_IN_BUCKET: u32 = 14;
+pub(super) const FULL_IN_BUCKET: u32 = 14;
 const DOWNSAMPLED_IN_BUCKET: u32 = 13;
 /// Downsampled, but the full copy still exists.
 const UNDOABLE_IN_BUCKET: u32 = 12;
 const DOWNSAMPLED_ON_DISK: u32 = 5;
 const UNDOABLE_ON_DISK: u32 = 4;
-const WRITABLE: u32 = 0;
+pub(super) const WRITABLE: u32 = 0;
 
 const IN_BUCKET: [u32; 4] = [IN_TRASH, FULL_IN_BUCKET, DOWNSAMPLED_IN_BUCKET, UNDOABLE_IN_BUCKET];
 const ON_DISK: [u32; 3] = [DOWNSAMPLED_ON_DISK, UNDOABLE_ON_DISK, WRITABLE];
@@ -40,20 +40,24 @@ rest = { full = "2d", one_in = 3 }
 
 /// The day on which the state was written.
 #[derive(Clone, Copy, Serialize, Deserialize)]
-struct RecordingDay(Date);
+pub(super) struct RecordingDay(Date);
 
 impl RecordingDay {
-    fn date(self, age: u32) -> String {
+    pub(super) fn now() -> Self {
+        Self(UnixNanos::now().day())
+    }
+
+    pub(super) fn date(self, age: u32) -> String {
         (self.0 - age).to_string()
     }
 
     /// Returns the start time of the spans of a partition, in nanoseconds.
-    fn start(self, age: u32) -> u64 {
+    pub(super) fn start(self, age: u32) -> u64 {
         (self.0 - age).start().0
     }
 
     /// Returns the id that [`request`] gives to a trace of the first tenant.
-    fn trace_id(self, age: u32, number: u64) -> String {
+    pub(super) fn trace_id(self, age: u32, number: u64) -> String {
         format!("{:016x}{number:016x}", self.start(age) / 1_000_000_000)
     }
 
@@ -70,10 +74,10 @@ impl RecordingDay {
 
 /// The responses of the release, and the details of the state that the tests need.
 #[derive(Serialize, Deserialize)]
-struct LifecycleRecord {
-    today: RecordingDay,
+pub(super) struct LifecycleRecord {
+    pub(super) today: RecordingDay,
     /// The store's folder in the bucket.
-    folder: String,
+    pub(super) folder: String,
     #[serde(rename = "answers")]
     responses: Vec<RecordedResponse>,
     /// The responses before the retentions were shortened.
@@ -82,18 +86,13 @@ struct LifecycleRecord {
 }
 
 impl LifecycleRecord {
-    fn read(release: &Path, topology: Topology) -> Self {
-        let file = release.join(format!("{}-lifecycle.json.zst", topology.name()));
-        serde_json::from_slice(&read_zstd(&file)).expect("a record")
+    pub(super) fn read(release: &Path, topology: Topology) -> Self {
+        read_record(release, &format!("{}-lifecycle", topology.name()))
     }
 }
 
-fn ensure(condition: bool, message: impl std::fmt::Display) -> Result<(), String> {
-    if condition { Ok(()) } else { Err(message.to_string()) }
-}
-
 /// Returns the lines of a response, or an error if it is not complete.
-fn try_query(deployment: &Deployment, tenant: usize, path: &str) -> Result<Vec<Value>, String> {
+pub(super) fn try_query(deployment: &Deployment, tenant: usize, path: &str) -> Result<Vec<Value>, String> {
     let separator = if path.contains('?') { '&' } else { '?' };
     let path = format!("{path}{separator}allow_partial_response=0");
     match as_tenant(deployment.select(), tenant).try_get(&path) {
@@ -103,7 +102,7 @@ fn try_query(deployment: &Deployment, tenant: usize, path: &str) -> Result<Vec<V
 }
 
 /// Waits for complete responses, and compares them with those of the release.
-fn compare(deployment: &Deployment, released: &[RecordedResponse]) -> Result<(), String> {
+pub(super) fn compare(deployment: &Deployment, released: &[RecordedResponse]) -> Result<(), String> {
     assert!(!released.is_empty());
     for RecordedResponse { tenant, path, lines } in released {
         let found = eventually(|| try_query(deployment, *tenant, path));
@@ -220,7 +219,7 @@ fn check_folder_is_owned(deployment: &Deployment, record: &LifecycleRecord) {
 }
 
 /// Runs the checks that apply both to a data directory and to a restored snapshot.
-fn check_state(deployment: &Deployment, record: &LifecycleRecord) {
+pub(super) fn check_state(deployment: &Deployment, record: &LifecycleRecord) {
     compare(deployment, &record.responses).unwrap_or_else(|error| panic!("{error}"));
     wait_for_partition_states(deployment, record.today);
     check_tenant_retention(deployment, record.today);
@@ -228,54 +227,46 @@ fn check_state(deployment: &Deployment, record: &LifecycleRecord) {
     check_erased_trace_is_rejected(deployment, record.today);
 }
 
-fn check_data_directories(topology: Topology) {
-    for release in releases_with(&topology.archive()) {
-        let record = LifecycleRecord::read(&release, topology);
-        let deployment = Deployment::open(&release, topology, &StartOptions::default());
-        check_state(&deployment, &record);
-        check_downsampling_is_undone(&deployment, record.today);
-        check_folder_is_owned(&deployment, &record);
-    }
+fn check_data_directories(release: &Path, topology: Topology) {
+    let record = LifecycleRecord::read(release, topology);
+    let deployment = Deployment::open(release, topology, &StartOptions::default());
+    check_state(&deployment, &record);
+    check_downsampling_is_undone(&deployment, record.today);
+    check_folder_is_owned(&deployment, &record);
 }
 
-fn check_snapshots(topology: Topology) {
+fn check_snapshots(release: &Path, topology: Topology) {
     let options = StartOptions {
-        restore: true,
+        restore: Some(RestoreSource::Snapshot),
         ..StartOptions::default()
     };
-    for release in releases_with(&topology.archive()) {
-        let deployment = Deployment::open(&release, topology, &options);
-        check_state(&deployment, &LifecycleRecord::read(&release, topology));
-    }
+    let deployment = Deployment::open(release, topology, &options);
+    check_state(&deployment, &LifecycleRecord::read(release, topology));
 }
 
-#[test]
-fn a_single_node_keeps_the_state() {
-    check_data_directories(Topology::Single);
+fn a_single_node_keeps_the_state(release: &Path) {
+    check_data_directories(release, Topology::Single);
 }
+test_releases_since!(v0_3_0, a_single_node_keeps_the_state);
 
-#[test]
-fn a_cluster_keeps_the_state() {
+fn a_cluster_keeps_the_state(release: &Path) {
     let _turn = under_load::acquire_cluster_permit();
-    check_data_directories(Topology::Cluster);
+    check_data_directories(release, Topology::Cluster);
 }
+test_releases_since!(v0_3_0, a_cluster_keeps_the_state);
 
-#[test]
-fn the_snapshot_of_a_single_node_is_restored() {
-    check_snapshots(Topology::Single);
+fn the_snapshot_of_a_single_node_is_restored(release: &Path) {
+    check_snapshots(release, Topology::Single);
 }
+test_releases_since!(v0_3_0, the_snapshot_of_a_single_node_is_restored);
 
-#[test]
-fn the_snapshots_of_a_cluster_are_restored() {
+fn the_snapshots_of_a_cluster_are_restored(release: &Path) {
     let _turn = under_load::acquire_cluster_permit();
-    check_snapshots(Topology::Cluster);
+    check_snapshots(release, Topology::Cluster);
 }
+test_releases_since!(v0_3_0, the_snapshots_of_a_cluster_are_restored);
 
 fn fill(deployment: &Deployment, today: RecordingDay) {
-    eventually(|| {
-        let settings = deployment.storage()[0].get_json("/cluster/settings");
-        ensure(!settings["today"].is_null(), settings)
-    });
     for age in IN_BUCKET.into_iter().chain(ON_DISK) {
         for tenant in [0, 1] {
             let request = request(tenant as u64 * 10, today.start(age));
@@ -285,12 +276,12 @@ fn fill(deployment: &Deployment, today: RecordingDay) {
     deployment.storage().iter().for_each(flush);
 }
 
-fn move_to_bucket(deployment: &mut Deployment, today: RecordingDay) {
+pub(super) fn move_to_bucket(deployment: &mut Deployment, today: RecordingDay, ages: &[u32]) {
     deployment.restart_with_bucket();
     eventually(|| {
         let report = deployment.storage()[0].get_json("/cluster/bucket");
         let is_evicted = |age: &u32| partition(&report, &today.date(*age))["on_disks"] == false;
-        ensure(IN_BUCKET.iter().all(is_evicted), &report)
+        ensure(ages.iter().all(is_evicted), &report)
     });
 }
 
@@ -339,16 +330,13 @@ fn fill_trash(deployment: &Deployment, today: RecordingDay) {
 #[ignore = "records the release that VT_RELEASE names: see tests/released/README.md"]
 fn record_release_lifecycle_state() {
     let release = RecordedRelease::from_environment();
-    let options = StartOptions {
-        bin_dir: Some(release.bin_dir),
-        ..StartOptions::default()
-    };
+    let options = StartOptions::for_recording(&release);
     for topology in [Topology::Single, Topology::Cluster] {
-        let today = RecordingDay(UnixNanos::now().day());
+        let today = RecordingDay::now();
         let paths = query_paths(today.start(IN_TRASH), today.start(WRITABLE));
         let mut deployment = Deployment::empty(topology, &options);
         fill(&deployment, today);
-        move_to_bucket(&mut deployment, today);
+        move_to_bucket(&mut deployment, today, &IN_BUCKET);
         downsample(&deployment, today);
         erase(&deployment, today);
         // These stay in the write-ahead log.

@@ -1,0 +1,128 @@
+//! Rollups that a release has built for a local and a cold partition. The current build answers queries from them.
+//! The partitions are far smaller than the default `--rollups.minSpans`, so it cannot replace them with its own.
+
+use super::deployment::{Deployment, StartOptions, Topology, ensure, eventually};
+use super::lifecycle::{FULL_IN_BUCKET, RecordingDay, WRITABLE, compare, move_to_bucket, try_query};
+use super::{
+    RecordedRelease, RecordedResponse, as_tenant, flush, read_record, record_responses, test_releases_since, unpack,
+    write_archives,
+};
+use crate::under_load;
+use serde_json::{Value, json};
+use std::path::Path;
+use url::form_urlencoded::Serializer;
+
+const SECOND: u64 = 1_000_000_000;
+/// The partitions, by their age in days when they were written.
+const AGES: [u32; 2] = [FULL_IN_BUCKET, WRITABLE];
+/// Per tenant and partition. A rollup needs at least four rows per series on each node.
+const TRACES: u64 = 120;
+
+const SPAN_METRICS: &str = r#"* | stats by (_time:1h, "resource_attr:service.name", name, kind, status_code) count(),
+    sum(duration), min(duration), max(duration), quantile(0.9, duration)"#;
+
+fn fixture_name(topology: Topology) -> String {
+    format!("{}-rollups", topology.name())
+}
+
+/// Returns the path of each query, and the number of spans or calls that it covers.
+fn queries() -> [(String, u64); 2] {
+    let path = |endpoint: &str, query: &str| {
+        let parameters = Serializer::new(String::new()).append_pair("query", query).finish();
+        format!("/select/logsql/{endpoint}?{parameters}&start=2020-01-01T00:00:00Z&end=2100-01-01T00:00:00Z")
+    };
+    let calls = TRACES * AGES.len() as u64;
+    [(path("query", SPAN_METRICS), 2 * calls), (path("calls", "*"), calls)]
+}
+
+/// Waits until the queries take all their rows from rollups. A cluster scans some slots until all nodes are in sync.
+fn wait_until_rollups_are_used(deployment: &Deployment) {
+    for tenant in [0, 1] {
+        for (path, rows) in queries() {
+            eventually(|| {
+                let report = &try_query(deployment, tenant, &format!("{path}&explain=1"))?[0];
+                ensure(
+                    report["rows_from_rollups"] == rows,
+                    format!("{path}: expected {rows} rows from rollups: {report}"),
+                )
+            });
+        }
+    }
+}
+
+fn check_rollups(release: &Path, topology: Topology) {
+    let name = fixture_name(topology);
+    let root = unpack(&release.join(format!("{name}.tar.zst")));
+    let deployment = Deployment::open_unpacked(root, topology, &StartOptions::default());
+    for node in deployment.storage() {
+        // The gauge appears after the first maintenance round, which deletes the rollups that it finds invalid.
+        let bytes = eventually(|| node.metric("vt_rollup_bytes").ok_or_else(|| node.log()));
+        assert!(bytes > 0.0, "{}", node.log());
+    }
+    wait_until_rollups_are_used(&deployment);
+    let released: Vec<RecordedResponse> = read_record(release, &name);
+    compare(&deployment, &released).unwrap_or_else(|error| panic!("{error}"));
+    for node in deployment.storage() {
+        let builds = node.metric(r#"vt_rollup_builds_total{result="built"}"#);
+        assert_eq!(builds.unwrap_or(0.0), 0.0, "the rollups were rebuilt");
+    }
+}
+
+fn a_single_node_uses_the_rollups(release: &Path) {
+    check_rollups(release, Topology::Single);
+}
+test_releases_since!(v0_4_0, a_single_node_uses_the_rollups);
+
+fn a_cluster_uses_the_rollups(release: &Path) {
+    let _turn = under_load::acquire_cluster_permit();
+    check_rollups(release, Topology::Cluster);
+}
+test_releases_since!(v0_4_0, a_cluster_uses_the_rollups);
+
+/// Returns a request with one trace per second, in which `shop` calls `cart`. Every fourth call fails.
+fn calls(today: RecordingDay, age: u32, tenant: usize) -> Value {
+    let resource_spans = |service: &str, kind: u8, id: u64| {
+        let span = |trace: u64| {
+            let start = today.start(age) + trace * SECOND + id * 1_000;
+            let duration = (1 + trace % 10) * 10_000_000 / id;
+            json!({
+                "traceId": today.trace_id(age, trace),
+                "spanId": format!("{id:016x}"),
+                "parentSpanId": if id == 1 { "" } else { "0000000000000001" },
+                "name": format!("operation {tenant}"),
+                "kind": kind,
+                "startTimeUnixNano": start.to_string(),
+                "endTimeUnixNano": (start + duration).to_string(),
+                "status": {"code": if trace.is_multiple_of(4) { 2 } else { 0 }},
+            })
+        };
+        json!({
+            "resource": {"attributes": [{"key": "service.name", "value": {"stringValue": service}}]},
+            "scopeSpans": [{"spans": (0..TRACES).map(span).collect::<Value>()}],
+        })
+    };
+    json!({"resourceSpans": [resource_spans("shop", 3, 1), resource_spans("cart", 2, 2)]})
+}
+
+#[test]
+#[ignore = "records the release that VT_RELEASE names: see tests/released/README.md"]
+fn record_release_rollups() {
+    let release = RecordedRelease::from_environment();
+    for topology in [Topology::Single, Topology::Cluster] {
+        let today = RecordingDay::now();
+        let mut deployment = Deployment::empty(topology, &StartOptions::for_recording(&release));
+        for age in AGES {
+            for tenant in [0, 1] {
+                as_tenant(deployment.insert(), tenant).send_otlp_json(&calls(today, age, tenant));
+            }
+        }
+        deployment.storage().iter().for_each(flush);
+        move_to_bucket(&mut deployment, today, &[FULL_IN_BUCKET]);
+        deployment.restart_with_flags(&["--rollups.minSpans=1", "--rollups.delay=1s"].map(str::to_owned));
+        wait_until_rollups_are_used(&deployment);
+        let responses = record_responses(deployment.select(), &queries().map(|(path, _)| path));
+        // Killed nodes would repair each other on another machine, which can invalidate rollups.
+        deployment.stop_storage();
+        write_archives(&release.folder, &fixture_name(topology), deployment.root(), &responses);
+    }
+}
