@@ -36,8 +36,8 @@ pub(super) fn write(path: &Path, saved: &[SavedProbability]) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::adaptive::TenantService;
     use super::*;
+    use crate::sampling::adaptive::TenantService;
     use common_model::ids::TenantId;
 
     #[test]

@@ -144,12 +144,12 @@ mod tests {
     fn spans_are_grouped_by_resource() {
         let attribute = |service: &[u8]| {
             let mut resource = MessageWriter::default();
-            super::super::write_attributes(
+            crate::translate::write_attributes(
                 &mut resource,
                 1,
-                &[super::super::BorrowedTag {
+                &[crate::translate::BorrowedTag {
                     key: b"service.name",
-                    value: super::super::BorrowedTagValue::Text(service),
+                    value: crate::translate::BorrowedTagValue::Text(service),
                 }],
             );
             resource.finish()

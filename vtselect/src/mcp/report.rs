@@ -135,8 +135,8 @@ impl From<QueryApiError<PlainTextFormat>> for ToolError {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tools::TOOLS;
     use super::*;
+    use crate::mcp::tools::TOOLS;
     use proptest::prelude::*;
 
     proptest! {

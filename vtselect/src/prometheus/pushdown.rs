@@ -69,10 +69,10 @@ fn to_text_filter(matcher: &Matcher) -> Option<TextFilter> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::label::{AttributeLabels, label_source};
-    use super::super::metric::SpanMetricFamily;
-    use super::super::parser::parse_query;
     use super::*;
+    use crate::prometheus::label::{AttributeLabels, label_source};
+    use crate::prometheus::metric::SpanMetricFamily;
+    use crate::prometheus::parser::parse_query;
     use common_plan::query::{AttrLevel, SpanField};
     use promql_parser::parser::Expr;
 

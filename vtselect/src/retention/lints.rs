@@ -170,8 +170,8 @@ fn level_plural(level: AttrLevel) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use super::super::rules_file::parse;
     use super::*;
+    use crate::retention::rules_file::parse;
     use vtselect_genai::ModelPrices;
 
     fn rules(search: &str, extra_fields: &str) -> RetentionRules {

@@ -126,8 +126,8 @@ fn split_by_literal(predicate: &Predicate) -> Vec<(String, Predicate)> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::search::{compile_logsql, compile_traceql};
     use super::*;
+    use crate::retention::search::{compile_logsql, compile_traceql};
 
     #[test]
     fn literals_are_collected_from_all_positive_conditions() {

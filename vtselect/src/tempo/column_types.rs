@@ -85,8 +85,8 @@ fn convert_to_string(value: &mut AnyValue) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::message::Span;
     use super::*;
+    use crate::tempo::message::Span;
 
     fn trace(attributes: &[(&str, Value)]) -> TraceSearchMetadata {
         let attribute = |(key, value): &(&str, Value)| KeyValue {

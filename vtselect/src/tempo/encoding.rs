@@ -79,8 +79,8 @@ impl Write for BudgetedJsonWriter<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::message::{QueryRangeResponse, Sample, TimeSeries};
     use super::*;
+    use crate::tempo::message::{QueryRangeResponse, Sample, TimeSeries};
     use std::time::Duration;
 
     fn message(samples: usize) -> QueryRangeResponse {

@@ -46,8 +46,8 @@ fn split_by_size<M: Message>(items: Vec<M>) -> Vec<Vec<M>> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::message::{Span, SpanSet, TraceSearchMetadata};
     use super::*;
+    use crate::tempo::message::{Span, SpanSet, TraceSearchMetadata};
 
     #[test]
     fn large_responses_are_split_into_several_messages() {

@@ -81,8 +81,8 @@ impl EffectiveFlags {
 
 #[cfg(test)]
 mod tests {
-    use super::super::EffectiveFlag;
     use super::*;
+    use crate::config::EffectiveFlag;
 
     fn flags(set: &[(&str, &str)]) -> EffectiveFlags {
         let given = set.iter().map(|(name, value)| (*name, *value, FlagSource::CommandLine));

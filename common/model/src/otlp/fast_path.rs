@@ -80,8 +80,8 @@ fn is_ascii(bytes: &[u8]) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::view::{AttrView, ValueView};
     use super::*;
+    use crate::otlp::view::{AttrView, ValueView};
     use proptest::prelude::*;
 
     fn assert_matches_full_parser(message: &[u8]) {

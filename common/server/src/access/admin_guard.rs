@@ -282,8 +282,8 @@ fn write_token_file(path: &Path, token: &AdminToken) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::permissions::Permission;
     use super::*;
+    use crate::access::permissions::Permission;
     use axum::http::Method;
     use std::os::unix::fs::PermissionsExt as _;
 

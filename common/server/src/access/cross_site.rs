@@ -59,8 +59,8 @@ pub fn is_cross_site(request: &Request) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::permissions::{AccessRequirement, Permission};
     use super::*;
+    use crate::access::permissions::{AccessRequirement, Permission};
     use axum::body::Body;
 
     fn is_allowed(method: &str, path: &str, headers: &[(&str, &str)]) -> bool {

@@ -258,8 +258,8 @@ pub(super) fn now() -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use super::super::user::AuthSource;
     use super::*;
+    use crate::access::user::AuthSource;
 
     fn user(name: &str, password: &str) -> AuthUser {
         let auth_source = AuthSource::File {

@@ -6,8 +6,8 @@ use vtselect_logsql::exec::filters::RowFilter;
 use vtselect_logsql::parse_filter;
 use vtselect_logsql::value::format_rfc3339;
 
-use super::super::CaseOutcome;
 use super::{CONTEXT, CaseFields, with_fields};
+use crate::conformance::CaseOutcome;
 
 /// Every row belongs to this stream.
 const STREAM: [(&str, &str); 2] = [("instance", "host1:234"), ("job", "foobar")];

@@ -2,9 +2,9 @@
 
 use common_plan::query::text_filter::TextFilter;
 
-use super::super::CaseOutcome;
 use super::CaseFields;
 use super::tables::TableRunners;
+use crate::conformance::CaseOutcome;
 
 pub(super) const TABLES: TableRunners = &[
     ("TestMatchPhrase", |args| {

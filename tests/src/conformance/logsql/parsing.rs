@@ -5,8 +5,8 @@ use std::fmt::Display;
 use vtselect_logsql::LogsqlParseError;
 use vtselect_logsql::parse::{parse_pipe, parse_query, parse_stats_func};
 
-use super::super::CaseOutcome;
 use super::{CONTEXT, with_fields};
+use crate::conformance::CaseOutcome;
 
 /// `{"query","canonical"}` or `{"query","error":true}`.
 pub(super) fn query(line: &str) -> CaseOutcome {

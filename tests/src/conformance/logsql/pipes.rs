@@ -8,9 +8,9 @@ use vtselect_logsql::quote_if_needed;
 
 use common_plan::contract::QueryContext;
 
-use super::super::CaseOutcome;
 use super::tables::TableRunners;
 use super::{CONTEXT, CaseFields, with_fields};
+use crate::conformance::CaseOutcome;
 
 type Row = Vec<(String, String)>;
 

@@ -9,9 +9,9 @@ use vtselect_logsql::rewrite::{StatsColumns, StatsQueryError};
 use vtselect_logsql::value::parse_rfc3339;
 use vtselect_logsql::{parse_filter, parse_query};
 
-use super::super::CaseOutcome;
 use super::tables::TableRunners;
 use super::{CONTEXT, CaseFields, same_number};
+use crate::conformance::CaseOutcome;
 
 pub(super) const TABLES: TableRunners = &[
     ("TestLexer", |args| {

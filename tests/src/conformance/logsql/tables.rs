@@ -3,8 +3,8 @@
 
 use serde_json::value::RawValue;
 
-use super::super::CaseOutcome;
 use super::{CaseFields, matches, pipes, queries, skip_unimplemented, values, with_fields};
+use crate::conformance::CaseOutcome;
 
 /// Table names, each with the function that runs one of its rows.
 pub(super) type TableRunners = &'static [(&'static str, fn(&CaseFields<'_>) -> CaseOutcome)];

@@ -3,9 +3,9 @@
 
 use vtselect_logsql::value::*;
 
-use super::super::CaseOutcome;
 use super::tables::TableRunners;
 use super::{CaseFields, same_number};
+use crate::conformance::CaseOutcome;
 
 pub(super) const TABLES: TableRunners = &[
     ("TestTryParseUint64_Success", |args| {

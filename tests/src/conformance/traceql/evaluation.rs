@@ -1,6 +1,6 @@
 //! Evaluates queries on the spans of a trace, through the HTTP API of an in-memory store.
 
-use super::super::CaseOutcome;
+use crate::conformance::CaseOutcome;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;

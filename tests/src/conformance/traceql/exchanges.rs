@@ -1,8 +1,8 @@
 //! Replays recorded calls to Tempo's HTTP API about one trace, which the recording also contains. vt's responses must
 //! be equivalent.
 
-use super::super::{CaseOutcome, FileReport};
 use super::evaluation::{RUNTIME, get, post, router};
+use crate::conformance::{CaseOutcome, FileReport};
 use common_model::otlp::json::to_protobuf;
 use common_model::time::UnixNanos;
 use serde::Deserialize;

@@ -1,8 +1,8 @@
 //! TraceQL metrics cases: queries over the spans of a case, and tables for the underlying steps, intervals, buckets,
 //! powers and durations.
 
-use super::super::CaseOutcome;
 use super::evaluation::{RUNTIME, get, router, typed_value};
+use crate::conformance::CaseOutcome;
 use common_model::ids::{SpanId, TraceId};
 use common_model::otlp::encode::protobuf;
 use common_model::span::{Resource, Span};

@@ -1,7 +1,7 @@
 //! Full partitions move to the bucket, and retention rules that are set later downsample them there.
 
 mod long {
-    use super::super::*;
+    use crate::downsampling::*;
     use common_cluster::TieringReport;
     use common_model::date::Date;
     use std::path::PathBuf;

@@ -1,5 +1,5 @@
-use super::super::routing::RoutingTable;
 use super::{RequestPiece, split_by_slot, split_with_size_limit};
+use crate::cluster::routing::RoutingTable;
 use common_cluster::{
     ClusterId, ClusterSettings, ClusterState, Incarnation, NewMember, NodeId, Placement, Slot, SlotSet,
 };

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::super::quote::{AlwaysQuoted, MaybeQuoted};
+use crate::quote::{AlwaysQuoted, MaybeQuoted};
 
 /// A single field (`name`), all fields with a prefix (`prefix*`), or all fields (`*`).
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -68,7 +68,7 @@ impl fmt::Display for FieldPattern {
 }
 
 /// Displays items separated by `, `.
-pub(in super::super) struct CommaSeparated<'a, T>(pub(in super::super) &'a [T]);
+pub(crate) struct CommaSeparated<'a, T>(pub(crate) &'a [T]);
 
 impl<T: fmt::Display> fmt::Display for CommaSeparated<'_, T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -77,7 +77,7 @@ impl<T: fmt::Display> fmt::Display for CommaSeparated<'_, T> {
 }
 
 /// Writes `items` with `separator` between them.
-pub(in super::super) fn write_separated<T: fmt::Display>(
+pub(crate) fn write_separated<T: fmt::Display>(
     f: &mut fmt::Formatter<'_>,
     items: impl IntoIterator<Item = T>,
     separator: &str,

@@ -5,17 +5,17 @@ use std::net::Ipv6Addr;
 
 pub use common_plan::query::text_filter::PatternAnchor;
 
-use super::super::quote::MaybeQuoted;
-use super::super::regexp::FilterRegexp;
-use super::super::value::format_ipv4;
 use super::field::write_separated;
 use super::{
     AddressRange, DayRange, FilterValues, LengthRange, NumberRange, StreamIdFilter, StreamSelector, StringRange,
     TimeFilter, WeekRange,
 };
+use crate::quote::MaybeQuoted;
+use crate::regexp::FilterRegexp;
+use crate::value::format_ipv4;
 
 /// The field that a filter applies to if it names none.
-pub(in super::super) const MESSAGE: &str = "_msg";
+pub(crate) const MESSAGE: &str = "_msg";
 
 /// A condition on a row.
 #[derive(Debug, Clone, PartialEq)]
@@ -100,7 +100,7 @@ pub enum FieldTest {
 
 impl LogsqlFilter {
     /// Creates a filter on `field`, which defaults to `_msg`. A `*` without a field matches every row.
-    pub(in super::super) fn field(field: Option<&str>, test: FieldTest) -> Self {
+    pub(crate) fn field(field: Option<&str>, test: FieldTest) -> Self {
         let field = field.unwrap_or(MESSAGE);
         match test {
             FieldTest::Prefix(prefix) if field == MESSAGE && prefix.is_empty() => Self::Any,

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use super::super::quote::VerbatimValue;
 use super::LogsqlFilter;
 use super::field::write_separated;
+use crate::quote::VerbatimValue;
 
 /// The options of a query. A subquery inherits them from the enclosing query unless it sets its own.
 #[derive(Debug, Clone, PartialEq, Default)]

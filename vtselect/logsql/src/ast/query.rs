@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use super::super::quote::MaybeQuoted;
 use super::field::write_separated;
 use super::{LogsqlFilter, LogsqlQueryOptions, Pipe};
+use crate::quote::MaybeQuoted;
 
 /// `options(...) filter | pipe | pipe`.
 #[derive(Debug, Clone, PartialEq)]

@@ -4,7 +4,7 @@
 use super::{LogsqlFilter, LogsqlQuery, Pipe, StreamSelector};
 
 /// Rewrites a query and all its subqueries to canonical form.
-pub(in super::super) fn simplify(query: &mut LogsqlQuery) {
+pub(crate) fn simplify(query: &mut LogsqlQuery) {
     query.for_each_query(&mut |query| {
         merge_pipes(&mut query.pipes);
         if let Some(Pipe::Filter(_)) = query.pipes.first()
@@ -111,7 +111,7 @@ fn min_limit(a: u64, b: u64) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::{ParseContext, parse_query};
+    use crate::{ParseContext, parse_query};
 
     fn canonical(s: &str) -> String {
         parse_query(s, &ParseContext::at(0)).map_or_else(|error| error.to_string(), |query| query.to_string())

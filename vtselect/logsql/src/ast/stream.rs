@@ -2,10 +2,10 @@
 
 use std::fmt;
 
-use super::super::quote::{AlwaysQuoted, MaybeQuoted};
-use super::super::regexp::FilterRegexp;
 use super::ValueSubquery;
 use super::field::write_separated;
+use crate::quote::{AlwaysQuoted, MaybeQuoted};
+use crate::regexp::FilterRegexp;
 use vtselect_go_formats::quote::unquote_prefix;
 
 /// Selects the streams that satisfy any of the alternatives. A selector without conditions matches every stream.

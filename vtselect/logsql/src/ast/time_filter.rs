@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::super::value::{DAY, LogsqlTimeRange, WEEK};
+use crate::value::{DAY, LogsqlTimeRange, WEEK};
 
 /// `_time:5m`, `_time:[a, b) offset 1h`: a time range. Relative times are resolved when the query is parsed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -113,9 +113,9 @@ impl fmt::Display for WeekRange {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::{ParseContext, parse_filter};
-    use super::super::LogsqlFilter;
     use super::*;
+    use crate::ast::LogsqlFilter;
+    use crate::{ParseContext, parse_filter};
     use common_plan::query::scalar::{HOUR, parse_rfc3339};
 
     fn matches(filter: &str, time: &str) -> bool {

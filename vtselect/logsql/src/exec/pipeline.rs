@@ -7,8 +7,8 @@ use common_plan::contract::QueryContext;
 use common_plan::schedule::maybe_yield;
 use std::sync::Arc;
 
-use super::super::ast::{self, LogsqlQuery};
 use super::{ExecError, RowBlock, pipes};
+use crate::ast::{self, LogsqlQuery};
 
 /// Maximum number of pipes in a query. Each pipe uses stack space while rows are pushed through it.
 const MAX_PIPES: usize = 256;

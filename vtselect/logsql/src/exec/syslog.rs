@@ -1,7 +1,7 @@
 //! Parses syslog messages (RFC 3164 and RFC 5424) into fields. Input that does not match the format becomes the
 //! `message` field.
 
-use super::super::value::{SECOND, format_rfc3339, parse_rfc3339};
+use crate::value::{SECOND, format_rfc3339, parse_rfc3339};
 
 /// The current time and time zone, used to interpret timestamps that have no year or zone.
 #[derive(Debug, Clone, Copy)]

@@ -5,7 +5,7 @@ use common_plan::query::{ComputedColumn, attribute_text};
 use vtselect_genai::duplicates::DuplicateFilter;
 use vtselect_genai::{GenAiField, ModelPrices, PREFIX};
 
-use super::super::exec::{ArcStr, RowBlock};
+use crate::exec::{ArcStr, RowBlock};
 
 /// Returns the columns of all `genai:` fields.
 pub fn genai_columns(prices: &ModelPrices, duplicates: &DuplicateFilter) -> Vec<ComputedColumn> {

@@ -5,8 +5,8 @@ use common_plan::query::AttrLevel;
 use hashbrown::HashMap;
 use std::sync::Arc;
 
-use super::super::exec::json;
 use super::names::{column_rank, level_prefix};
+use crate::exec::json;
 
 /// The location of an attribute: a level, or the event or link at an index.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -31,7 +31,7 @@ impl AttrLocation {
 macro_rules! own {
     ($($constant:ident = $number:literal, $name:literal;)+) => {
         pub(super) mod own {
-            $(pub(in super::super) const $constant: u32 = $number;)+
+            $(pub(in crate::fields) const $constant: u32 = $number;)+
         }
         const OWN: &[&str] = &[$($name),+];
     };

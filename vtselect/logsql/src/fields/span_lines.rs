@@ -9,13 +9,13 @@ use hashbrown::HashMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use super::super::exec::{ArcStr, json};
-use super::super::value::write_rfc3339;
 use super::NO_MESSAGE;
 use super::flatten::flatten;
 use super::name_table::{AttrLocation, FieldNameTable, own};
 use super::span_rows::shared_text;
 use super::stream::StreamNameCache;
+use crate::exec::{ArcStr, json};
+use crate::value::write_rfc3339;
 
 /// The value of one field of the current span.
 #[derive(Clone, Copy)]

@@ -6,13 +6,13 @@ use common_plan::query::{AttrLevel, EMPTY_TEXT, attribute_text};
 use hashbrown::HashMap;
 use std::sync::Arc;
 
-use super::super::exec::rows::RowColumn;
-use super::super::exec::{ArcStr, RowBlock};
-use super::super::value::format_rfc3339;
 use super::flatten::flatten;
 use super::name_table::AttrLocation;
 use super::names::column_rank;
 use super::{MESSAGE, NO_MESSAGE, STREAM, STREAM_ID, StreamNameCache, TIME};
+use crate::exec::rows::RowColumn;
+use crate::exec::{ArcStr, RowBlock};
+use crate::value::format_rfc3339;
 
 /// A column index and its value in one row.
 type ColumnCell = (usize, ArcStr);

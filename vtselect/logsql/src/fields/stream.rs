@@ -5,9 +5,9 @@ use common_plan::query::{Column, SpanField};
 use hashbrown::HashMap;
 use xxhash_rust::xxh64::{Xxh64, xxh64};
 
-use super::super::ast::LogStreamId;
-use super::super::exec::ArcStr;
-use super::super::quote::AlwaysQuoted;
+use crate::ast::LogStreamId;
+use crate::exec::ArcStr;
+use crate::quote::AlwaysQuoted;
 
 const NAME: &str = "name";
 /// The field that holds the service name.

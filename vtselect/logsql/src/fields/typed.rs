@@ -2,8 +2,8 @@
 
 use common_plan::query::{Column, EventField, LinkField, SpanField};
 
-use super::super::value::{format_float, parse_int, parse_number, parse_quantity, parse_rfc3339};
 use super::LogsqlField;
+use crate::value::{format_float, parse_int, parse_number, parse_quantity, parse_rfc3339};
 
 const STATUSES: [(&str, &str); 3] = [("unset", ""), ("ok", "1"), ("error", "2")];
 const KINDS: [(&str, &str); 6] = [

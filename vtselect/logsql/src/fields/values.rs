@@ -3,8 +3,8 @@
 use common_model::value::AttrValue;
 use common_plan::query::{Column, ColumnRows, EMPTY_TEXT, RowValues, displays_zero_values, field_text};
 
-use super::super::exec::ArcStr;
-use super::super::value::format_rfc3339;
+use crate::exec::ArcStr;
+use crate::value::format_rfc3339;
 
 /// Returns the column at `index` as one string per row. Missing values are empty.
 pub fn column_strings(column: &Column, rows: &ColumnRows, index: usize) -> Vec<ArcStr> {

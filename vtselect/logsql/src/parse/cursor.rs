@@ -2,12 +2,12 @@
 
 use std::borrow::Cow;
 
-use super::super::LogsqlParseError;
-use super::super::ast::LogsqlQueryOptions;
 use super::lexer::{LogsqlToken, LogsqlTokenKind, is_typographic_quote, tokenize};
 use super::row_kind::RowKind;
 use super::typo::TypoDiagnostic;
 use super::{ParseContext, Result, operators};
+use crate::LogsqlParseError;
+use crate::ast::LogsqlQueryOptions;
 
 /// Maximum nesting depth of parentheses, negations and subqueries.
 const MAX_DEPTH: u32 = 100;

@@ -1,13 +1,13 @@
 //! Grammar rules that many pipes share: field names, field lists and counts.
 
-use super::super::ast::FieldPattern;
-use super::super::value::{is_number_prefix, parse_length, parse_number_or_unit, parse_uint};
 use super::Result;
 use super::cursor::{LogsqlCursor, PART_END};
 use super::lexer::LogsqlTokenKind;
+use crate::ast::FieldPattern;
+use crate::value::{is_number_prefix, parse_length, parse_number_or_unit, parse_uint};
 
 /// The field that an empty name refers to.
-pub(super) use super::super::ast::MESSAGE;
+pub(super) use crate::ast::MESSAGE;
 
 /// Parses a field name or a `prefix*`.
 pub(super) fn pattern(c: &mut LogsqlCursor<'_>) -> Result<FieldPattern> {

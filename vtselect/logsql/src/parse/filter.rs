@@ -1,12 +1,12 @@
 //! Parses filter expressions: `or`, `and`, negation, and their operands.
 
-use super::super::ast::{FieldTest, LogsqlFilter};
 use super::cursor::{LogsqlCursor, NAME_END, PHRASE_END};
 use super::fields::complete_genai_name;
 use super::lexer::LogsqlTokenKind;
 use super::row_kind::RowKind;
 use super::typo::{TypoDiagnostic, byte_range};
 use super::{Result, filters, is_pipe_word, is_stats_word, stream, time_filter, typos};
+use crate::ast::{FieldTest, LogsqlFilter};
 
 /// Tokens that may directly precede a parenthesis, without whitespace.
 const ALLOWED_BEFORE_PAREN: [&str; 6] = [":", "(", "!", "-", "not", "|"];

@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use super::super::chars::is_token_char;
+use crate::chars::is_token_char;
 use vtselect_go_formats::quote::unquote_prefix;
 
 /// The kind of a token.

@@ -1,7 +1,5 @@
 //! Parses queries, query options, and subqueries that produce a list of values.
 
-use super::super::ast::{LogsqlFilter, LogsqlQuery, LogsqlQueryOptions, Pipe, ValueSubquery};
-use super::super::value::{parse_duration, parse_uint};
 use super::Result;
 use super::cursor::{LogsqlCursor, VALUE_END};
 use super::filter::filter;
@@ -9,6 +7,8 @@ use super::pipes::{self, pipe};
 use super::row_kind::RowKind;
 use super::typos;
 use super::unknown_fields::KnownRowFields;
+use crate::ast::{LogsqlFilter, LogsqlQuery, LogsqlQueryOptions, Pipe, ValueSubquery};
+use crate::value::{parse_duration, parse_uint};
 
 /// Upper bound of the `concurrency` option. Larger values are clamped.
 const MAX_CONCURRENCY: u64 = 1_024;

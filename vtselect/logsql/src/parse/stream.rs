@@ -1,12 +1,12 @@
 //! Parses stream selectors and stream ids.
 
-use super::super::ast::{LogStreamId, StreamIdFilter, StreamMatch, StreamSelector, StreamTest};
-use super::super::regexp::{self, FilterRegexp};
 use super::Result;
 use super::cursor::{ARGUMENT_END, LogsqlCursor};
 use super::fields::in_parens;
 use super::query::subquery;
 use super::typos;
+use crate::ast::{LogStreamId, StreamIdFilter, StreamMatch, StreamSelector, StreamTest};
+use crate::regexp::{self, FilterRegexp};
 
 /// Symbols that end the name of a label.
 const LABEL_END: &[&str] = &["=", "!=", "=~", "!~", ",", "{", "}", "'", "\"", "`"];

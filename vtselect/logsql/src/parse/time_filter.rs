@@ -1,9 +1,9 @@
 //! Parses the filter after `_time:`.
 
-use super::super::ast::{DayRange, LogsqlFilter, TimeFilter, WeekRange};
-use super::super::value::{LogsqlTimeRange, ParsedTime, parse_clock_time, parse_duration, parse_quantity, parse_time};
 use super::Result;
 use super::cursor::LogsqlCursor;
+use crate::ast::{DayRange, LogsqlFilter, TimeFilter, WeekRange};
+use crate::value::{LogsqlTimeRange, ParsedTime, parse_clock_time, parse_duration, parse_quantity, parse_time};
 
 const WEEKDAY_NAMES: [(&str, &str); 7] = [
     ("sun", "sunday"),

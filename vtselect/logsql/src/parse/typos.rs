@@ -2,18 +2,18 @@
 //! spans, so the query would silently return nothing. Each mistake is recorded with a suggested correction, and the
 //! query is rejected if a user may have typed it.
 
-use super::super::ast::{StreamMatch, StreamTest};
-use super::super::fields::{
-    LogsqlField, StreamLabels, guess_attribute_field, is_http_status_mixup, suggest_field, unknown_genai_field_error,
-};
-use super::super::quote::{AlwaysQuoted, MaybeQuoted};
-use super::super::value::parse_quantity;
 use super::cursor::{CursorMark, LogsqlCursor, VALUE_END};
 use super::is_pipe_word;
 use super::lexer::{LogsqlToken, LogsqlTokenKind};
 use super::operators::{canonical_operator, is_operator_symbol, source_text, split_operator};
 use super::row_kind::RowKind;
 use super::typo::{TypoDiagnostic, byte_range};
+use crate::ast::{StreamMatch, StreamTest};
+use crate::fields::{
+    LogsqlField, StreamLabels, guess_attribute_field, is_http_status_mixup, suggest_field, unknown_genai_field_error,
+};
+use crate::quote::{AlwaysQuoted, MaybeQuoted};
+use crate::value::parse_quantity;
 
 /// An attribute name starts with one of these prefixes and a colon.
 const ATTRIBUTE_PREFIXES: [&str; 6] = ["resource_attr", "scope_attr", "span_attr", "event", "link", "genai"];

@@ -1,12 +1,12 @@
 //! Detects field names in pipes that no span has, such as `service` in `stats by (service)`. Such a name would silently
 //! put all rows into one group, or yield no number.
 
-use super::super::ast::pipes::MathExpr;
-use super::super::ast::{FieldPattern, Pipe};
-use super::super::exec::stats::build_function;
-use super::super::fields::{LogsqlField, suggest_field, unknown_genai_field_error};
-use super::super::quote::MaybeQuoted;
 use super::cursor::{CursorMark, LogsqlCursor};
+use crate::ast::pipes::MathExpr;
+use crate::ast::{FieldPattern, Pipe};
+use crate::exec::stats::build_function;
+use crate::fields::{LogsqlField, suggest_field, unknown_genai_field_error};
+use crate::quote::MaybeQuoted;
 
 /// Tracks which fields the input rows of a pipe are known to have.
 pub(super) struct KnownRowFields {
@@ -145,7 +145,7 @@ fn collect_operand_fields(expression: &MathExpr, names: &mut Vec<String>) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::{ParseContext, parse_user_query};
+    use crate::{ParseContext, parse_user_query};
 
     fn rejection_message(query: &str) -> Option<String> {
         let error = parse_user_query(query, &ParseContext::at(0)).err();

@@ -4,10 +4,10 @@ use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::text_filter::TextFilter;
 use common_plan::query::{Column, Predicate, SpanField, SpanFilter};
 
-use super::super::ast::{FieldTest, LogsqlFilter, StreamMatch, StreamSelector, StreamTest};
-use super::super::exec::filters::text_filter;
-use super::super::fields::{LogsqlField, StreamLabels};
-use super::super::value;
+use crate::ast::{FieldTest, LogsqlFilter, StreamMatch, StreamSelector, StreamTest};
+use crate::exec::filters::text_filter;
+use crate::fields::{LogsqlField, StreamLabels};
+use crate::value;
 
 /// A filter split into a time range and two parts that must both match.
 #[derive(Debug, Clone, PartialEq)]

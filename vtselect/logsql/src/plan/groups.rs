@@ -7,13 +7,13 @@ use common_plan::query::{
     AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKey, SpanField,
 };
 
-use super::super::ast::pipes::{StatsGroupBy, StatsPipe};
-use super::super::ast::{FieldPattern, StatsFunc};
-use super::super::exec::pipes::CountedTuples;
-use super::super::exec::stats::{StatsFunction, build_function};
-use super::super::exec::{ArcStr, RowBlock};
-use super::super::fields::{LogsqlField, StreamNameCache, TIME, column_name, format_time_field, span_rows};
 use super::filter;
+use crate::ast::pipes::{StatsGroupBy, StatsPipe};
+use crate::ast::{FieldPattern, StatsFunc};
+use crate::exec::pipes::CountedTuples;
+use crate::exec::stats::{StatsFunction, build_function};
+use crate::exec::{ArcStr, RowBlock};
+use crate::fields::{LogsqlField, StreamNameCache, TIME, column_name, format_time_field, span_rows};
 
 /// Number of groups converted to rows at a time.
 const GROUPS_PER_BATCH: usize = 1_024;

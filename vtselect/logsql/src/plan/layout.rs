@@ -5,9 +5,9 @@ use common_plan::contract::QueryContext;
 use common_plan::query::sampling::{row_weight, weight_columns};
 use common_plan::query::{Column, ColumnRows, ResultRowBatch, RowProjection, RowValues};
 
-use super::super::exec::{ArcStr, ExecError, RowBlock};
-use super::super::fields::{LogsqlField, StreamNameCache, column_strings, format_time_field, span_rows};
 use super::NeededFields;
+use crate::exec::{ArcStr, ExecError, RowBlock};
+use crate::fields::{LogsqlField, StreamNameCache, column_strings, format_time_field, span_rows};
 
 /// The columns to request from storage, and how to derive fields from them.
 #[derive(Debug, Clone, PartialEq)]

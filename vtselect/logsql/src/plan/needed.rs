@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::super::ast::pipes::{FieldListPipe, MathExpr, SortField, StatsGroupBy, StatsPipe};
-use super::super::ast::{FieldPattern, FieldTest, LogsqlFilter, Pipe};
-use super::super::exec::stats::build_function;
-use super::super::fields::{STREAM, STREAM_ID, TIME};
+use crate::ast::pipes::{FieldListPipe, MathExpr, SortField, StatsGroupBy, StatsPipe};
+use crate::ast::{FieldPattern, FieldTest, LogsqlFilter, Pipe};
+use crate::exec::stats::build_function;
+use crate::fields::{STREAM, STREAM_ID, TIME};
 
 /// Fields that must be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -153,8 +153,7 @@ fn needed_by_stats(stats: &StatsPipe) -> NeededFields {
     let mut needed = NeededFields::from_names(stats.by.iter().map(|by: &StatsGroupBy| by.field.clone()));
     for call in &stats.calls {
         let fields = build_function(&call.func).fields();
-        let counts_rows =
-            matches!(&call.func, super::super::ast::StatsFunc::Count(count) if has_wildcard(&count.fields));
+        let counts_rows = matches!(&call.func, crate::ast::StatsFunc::Count(count) if has_wildcard(&count.fields));
         if !counts_rows {
             needed.add_all(&fields);
         }

@@ -2,10 +2,10 @@
 
 use common_plan::query::{Column, RowOrder, SpanField};
 
-use super::super::ast::Pipe;
-use super::super::ast::pipes::SortPipe;
-use super::super::fields::LogsqlField;
 use super::groups::start_time_column;
+use crate::ast::Pipe;
+use crate::ast::pipes::SortPipe;
+use crate::fields::LogsqlField;
 
 /// Returns the order and limit that `pipes` impose on their input rows.
 pub fn order_and_limit(pipes: &[Pipe]) -> (RowOrder, Option<usize>) {

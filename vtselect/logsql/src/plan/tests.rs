@@ -7,9 +7,9 @@ use common_plan::query::{
     AggregateGroups, Column, FunctionKind, Predicate, QueryShape, RowOrder, RowProjection, SpanField,
 };
 
-use super::super::fields::StreamNameCache;
-use super::super::{ParseContext, parse_query};
 use super::*;
+use crate::fields::StreamNameCache;
+use crate::{ParseContext, parse_query};
 
 fn query(text: &str) -> LogsqlQuery {
     parse_query(text, &ParseContext::at(0)).expect(text)

@@ -1,9 +1,9 @@
 //! The `time_offset` option, which runs a query at an earlier time, for example to compare with yesterday.
 
-use super::super::ast::pipes::TimeAddPipe;
-use super::super::ast::{LogsqlFilter, LogsqlQuery, Pipe};
-use super::super::fields::TIME;
 use super::needed_fields;
+use crate::ast::pipes::TimeAddPipe;
+use crate::ast::{LogsqlFilter, LogsqlQuery, Pipe};
+use crate::fields::TIME;
 
 /// Rewrites a query with `time_offset` so that it reads earlier rows and shifts their times into the requested range.
 /// Returns `None` if the option is not set.
@@ -45,8 +45,8 @@ fn shift_time_filters(filter: &mut LogsqlFilter, offset: i64) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::{ParseContext, parse_query};
     use super::*;
+    use crate::{ParseContext, parse_query};
 
     const HOUR: i64 = 3_600_000_000_000;
 

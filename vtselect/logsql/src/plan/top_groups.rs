@@ -7,10 +7,10 @@ use common_plan::query::natural_order::OrderKey;
 use common_plan::query::states::StateList;
 use std::cmp::Ordering;
 
-use super::super::ast::pipes::{SortField, SortPipe};
-use super::super::exec::{ExecError, MemoryReservation};
-use super::super::fields::LogsqlField;
 use super::AggregatePushdown;
+use crate::ast::pipes::{SortField, SortPipe};
+use crate::exec::{ExecError, MemoryReservation};
+use crate::fields::LogsqlField;
 
 impl AggregatePushdown {
     /// Returns the groups that pass `sort`, in their original order. Returns all groups if that cannot be decided

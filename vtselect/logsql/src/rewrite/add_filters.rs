@@ -1,8 +1,8 @@
 //! Extends a query with the parts that a request adds: a time range, extra filters, and the pipes that count hits.
 
-use super::super::ast::pipes::{SortField, SortPipe, StatsCall, StatsGroupBy, StatsPipe};
-use super::super::ast::{LogsqlFilter, LogsqlQuery, Pipe, StatsFunc, TimeFilter, stats};
-use super::super::value::{LogsqlTimeRange, format_duration, format_rfc3339, parse_rfc3339, parse_time};
+use crate::ast::pipes::{SortField, SortPipe, StatsCall, StatsGroupBy, StatsPipe};
+use crate::ast::{LogsqlFilter, LogsqlQuery, Pipe, StatsFunc, TimeFilter, stats};
+use crate::value::{LogsqlTimeRange, format_duration, format_rfc3339, parse_rfc3339, parse_time};
 
 impl TimeFilter {
     /// Creates `_time:[start, end]` from Unix nanoseconds. The end covers the whole unit of its text, so a whole second
@@ -97,8 +97,8 @@ impl LogsqlQuery {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::{ParseContext, parse_filter, parse_query};
     use super::*;
+    use crate::{ParseContext, parse_filter, parse_query};
 
     const SECOND: i64 = 1_000_000_000;
 

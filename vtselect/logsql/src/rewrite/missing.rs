@@ -1,7 +1,7 @@
 //! Makes the stats functions that select a single value ignore rows without a value.
 
-use super::super::ast::pipes::StatsCall;
-use super::super::ast::{FieldPattern, FieldTest, FilterValues, LogsqlFilter, LogsqlQuery, Pipe, StatsFunc};
+use crate::ast::pipes::StatsCall;
+use crate::ast::{FieldPattern, FieldTest, FilterValues, LogsqlFilter, LogsqlQuery, Pipe, StatsFunc};
 
 /// Fields that every span has.
 const ALWAYS_PRESENT_FIELDS: [&str; 9] = [
@@ -57,7 +57,7 @@ fn has_value_filter(field: &FieldPattern) -> LogsqlFilter {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::{ParseContext, parse_query};
+    use crate::{ParseContext, parse_query};
 
     #[test]
     fn only_functions_of_one_field_get_a_condition() {

@@ -80,7 +80,7 @@ fn make_row_preserving(pipe: &mut Pipe) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{ParseContext, parse_query};
+    use crate::{ParseContext, parse_query};
 
     #[test]
     fn row_preserving_pipes_are_kept() {

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use super::super::ast::pipes::{FieldListPipe, FieldMappingPipe, StatsGroupBy, StatsPipe};
-use super::super::ast::{FieldPattern, LogsqlQuery, Pipe, StatsFunc};
-use super::super::value::format_duration;
 use super::TIME;
+use crate::ast::pipes::{FieldListPipe, FieldMappingPipe, StatsGroupBy, StatsPipe};
+use crate::ast::{FieldPattern, LogsqlQuery, Pipe, StatsFunc};
+use crate::value::format_duration;
 
 /// The result columns of a stats query.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -283,8 +283,8 @@ impl StatsColumns {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::{ParseContext, parse_query};
     use super::*;
+    use crate::{ParseContext, parse_query};
 
     fn columns(s: &str) -> Result<(Vec<String>, Vec<String>), StatsQueryError> {
         let query = parse_query(s, &ParseContext::at(0)).expect(s);

@@ -1,7 +1,7 @@
 //! Determines the time range of a query.
 
-use super::super::ast::{LogsqlFilter, LogsqlQuery, TimeFilter};
-use super::super::value::{LogsqlTimeRange, parse_duration};
+use crate::ast::{LogsqlFilter, LogsqlQuery, TimeFilter};
+use crate::value::{LogsqlTimeRange, parse_duration};
 
 impl LogsqlFilter {
     /// Returns the range outside which no row can match, based on the top-level `_time` filters. It may be empty.
@@ -55,7 +55,7 @@ fn is_relative(time: &TimeFilter) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::{ParseContext, parse_query};
+    use crate::{ParseContext, parse_query};
 
     #[test]
     fn consecutive_evaluations_neither_overlap_nor_leave_gaps() {

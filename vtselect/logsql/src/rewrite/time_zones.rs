@@ -1,9 +1,9 @@
 //! Time zone handling for `stats by (_time:1d offset 2h)`.
 
-use super::super::ast::pipes::StatsGroupBy;
-use super::super::ast::{LogsqlQuery, Pipe};
-use super::super::value::DAY;
 use super::TIME;
+use crate::ast::pipes::StatsGroupBy;
+use crate::ast::{LogsqlQuery, Pipe};
+use crate::value::DAY;
 
 impl LogsqlQuery {
     /// Interprets the offset of time buckets as a time zone, as the LogsQL documentation specifies: with `offset 2h`,
@@ -31,8 +31,8 @@ fn treat_offset_as_time_zone(by: &mut StatsGroupBy) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::{ParseContext, parse_query};
     use super::*;
+    use crate::{ParseContext, parse_query};
     use common_plan::query::scalar::{format_rfc3339, parse_rfc3339};
 
     #[test]

@@ -1,8 +1,8 @@
 //! Normalizes the values that users compare intrinsic span fields with: upper-case ids, `5ms` for a number of
 //! nanoseconds, `error` for a status.
 
-use super::super::ast::{FieldTest, FilterValues, LogsqlFilter, LogsqlQuery, Pipe, PipeChild};
-use super::super::fields::{
+use crate::ast::{FieldTest, FilterValues, LogsqlFilter, LogsqlQuery, Pipe, PipeChild};
+use crate::fields::{
     SPAN_STATUS_HINT, expected_value_hint, is_http_status_mixup, is_numeric, stored_values_by_name, to_stored_prefix,
     to_stored_value,
 };
@@ -136,7 +136,7 @@ fn resolve_enum_names(field: &str, test: &mut FieldTest, matches: impl Fn(&str) 
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::{ParseContext, parse_query};
+    use crate::{ParseContext, parse_query};
 
     fn normalize(text: &str) -> Result<String, String> {
         let mut query = parse_query(text, &ParseContext::at(0)).expect(text);

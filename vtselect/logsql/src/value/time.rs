@@ -183,8 +183,8 @@ fn parse_unix(s: &str) -> Option<i64> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::format_rfc3339;
     use super::*;
+    use crate::value::format_rfc3339;
 
     fn range(s: &str) -> (String, String) {
         let time = parse_time(s, 1_000_000_000_000_000_000, HOUR).expect(s);

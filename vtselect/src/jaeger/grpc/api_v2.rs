@@ -1,7 +1,5 @@
 //! `jaeger.api_v2.QueryService`, used by older clients. It returns spans in Jaeger's own data model.
 
-use super::super::envelope::JaegerApiError;
-use super::super::handlers::JaegerApiCall;
 use super::message::api_v2::query_service_server::{QueryService, QueryServiceServer};
 use super::message::api_v2::{
     ArchiveTraceResponse, DependencyLink, FindTracesRequest, GetDependenciesRequest, GetDependenciesResponse,
@@ -11,6 +9,8 @@ use super::message::api_v2::{
 use super::message::storage::Dependency;
 use super::model;
 use super::shared::{self, GrpcResponseStream, JaegerGrpcSearch, SharedJaegerApi, search_shape};
+use crate::jaeger::envelope::JaegerApiError;
+use crate::jaeger::handlers::JaegerApiCall;
 use async_trait::async_trait;
 use common_model::span::Trace;
 use common_plan::query::QueryPlan;

@@ -1,8 +1,5 @@
 //! `jaeger.api_v3.QueryService`, which returns traces as OTLP.
 
-use super::super::envelope::JaegerApiError;
-use super::super::handlers::JaegerApiCall;
-use super::super::ids::parse_trace_id;
 use super::message::api_v3::capabilities_server::{Capabilities, CapabilitiesServer};
 use super::message::api_v3::query_service_server::{QueryService, QueryServiceServer};
 use super::message::api_v3::{
@@ -17,6 +14,9 @@ use super::shared::{
     self, GrpcResponseStream, JaegerGrpcSearch, SharedJaegerApi, root_service_and_operation, saturating_i32,
     search_shape, service_summaries, summaries_shape,
 };
+use crate::jaeger::envelope::JaegerApiError;
+use crate::jaeger::handlers::JaegerApiCall;
+use crate::jaeger::ids::parse_trace_id;
 use async_trait::async_trait;
 use common_plan::query::traces::TraceSummary as StoredTraceSummary;
 use common_plan::query::{QueryPlan, QueryShape};

@@ -1,9 +1,9 @@
-//! Converts spans to Jaeger's protobuf data model, with the same mapping as [`render`](super::super::render).
+//! Converts spans to Jaeger's protobuf data model, with the same mapping as [`render`](crate::jaeger::render).
 
-use super::super::render::{is_child_of, is_link_to_parent, is_warnings_attribute, warnings};
-use super::super::service::display_name;
 use super::message::api_v2::{self, KeyValue, Log, Process, SpanRef, SpanRefType, ValueType};
 use super::message::storage::Time;
+use crate::jaeger::render::{is_child_of, is_link_to_parent, is_warnings_attribute, warnings};
+use crate::jaeger::service::display_name;
 use common_model::span::{SERVICE_NAME, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
 use common_model::value::{AttrValue, Attribute, find};
 

@@ -1,16 +1,16 @@
 //! Code shared by the three gRPC APIs: translates search parameters to query plans and traces to response messages.
 
-use super::super::envelope::JaegerApiError;
-use super::super::expression::{LEVELS, OPERATORS};
-use super::super::handlers::{JaegerApiCall, find_dependencies, find_operations, find_services};
-use super::super::search::{DEFAULT_LIMIT, JaegerSearchConditions};
-use super::super::service::display_name;
-use super::super::{JaegerApi, adjust};
 use super::message::expression::Call as FilterExpression;
 use super::message::storage::{
     Dependency, FilterCapabilities, GetCapabilitiesResponse, Operation, SearchCapabilities, ServiceSummary, Time,
     TracesData,
 };
+use crate::jaeger::envelope::JaegerApiError;
+use crate::jaeger::expression::{LEVELS, OPERATORS};
+use crate::jaeger::handlers::{JaegerApiCall, find_dependencies, find_operations, find_services};
+use crate::jaeger::search::{DEFAULT_LIMIT, JaegerSearchConditions};
+use crate::jaeger::service::display_name;
+use crate::jaeger::{JaegerApi, adjust};
 use common_model::ids::TraceId;
 use common_model::otlp::encode::{group_by_origin, protobuf};
 use common_model::span::{Span, SpanKind, Trace};

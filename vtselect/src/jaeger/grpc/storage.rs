@@ -1,7 +1,6 @@
 //! `jaeger.storage.v2`: the remote storage API that a Jaeger binary calls when its `jaeger_storage` points to this
 //! address.
 
-use super::super::handlers::JaegerApiCall;
 use super::message::storage::capabilities_server::{Capabilities, CapabilitiesServer};
 use super::message::storage::dependency_reader_server::{DependencyReader, DependencyReaderServer};
 use super::message::storage::trace_reader_server::{TraceReader, TraceReaderServer};
@@ -15,6 +14,7 @@ use super::shared::{
     self, GrpcResponseStream, JaegerGrpcSearch, SharedJaegerApi, root_service_and_operation, saturating_i32,
     search_shape, service_summaries, summaries_shape,
 };
+use crate::jaeger::handlers::JaegerApiCall;
 use async_trait::async_trait;
 use common_model::otlp::decode::any_value;
 use common_plan::query::traces::TraceSummary as StoredTraceSummary;

@@ -1,7 +1,7 @@
 //! `POST /api/archive/{traceID}`: always fails, because there is no archive storage.
 
-use super::super::envelope::JaegerApiError;
-use super::super::ids::parse_trace_id;
+use crate::jaeger::envelope::JaegerApiError;
+use crate::jaeger::ids::parse_trace_id;
 use axum::extract::Path;
 
 pub(crate) async fn archive(Path(id): Path<String>) -> JaegerApiError {

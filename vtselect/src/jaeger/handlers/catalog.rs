@@ -1,10 +1,10 @@
 //! Lists services and their operations from the catalog.
 
-use super::super::JaegerApi;
-use super::super::envelope::{JaegerApiError, JaegerEnvelope, close_list, json_response};
-use super::super::service::{display_name, stored_names};
 use super::page_not_found;
 use super::request::JaegerApiCall;
+use crate::jaeger::JaegerApi;
+use crate::jaeger::envelope::{JaegerApiError, JaegerEnvelope, close_list, json_response};
+use crate::jaeger::service::{display_name, stored_names};
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse as _, Response};
 use common_model::span::SpanKind;

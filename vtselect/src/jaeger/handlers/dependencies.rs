@@ -1,10 +1,10 @@
 //! `GET /api/dependencies`: calls between services. Databases and uninstrumented peers do not count as services here.
 
-use super::super::JaegerApi;
-use super::super::envelope::{JaegerApiError, JaegerEnvelope, close_list, json_response};
-use super::super::params;
-use super::super::service::display_name;
 use super::request::JaegerApiCall;
+use crate::jaeger::JaegerApi;
+use crate::jaeger::envelope::{JaegerApiError, JaegerEnvelope, close_list, json_response};
+use crate::jaeger::params;
+use crate::jaeger::service::display_name;
 use axum::extract::State;
 use axum::response::Response;
 use common_model::time::{TimeRange, UnixNanos};

@@ -1,7 +1,7 @@
 //! Encodes traces as JSON. Large results are encoded on several threads.
 
-use super::super::render::{BYTES_PER_SPAN, JaegerTraceWriter};
-use super::super::{JaegerApi, adjust};
+use crate::jaeger::render::{BYTES_PER_SPAN, JaegerTraceWriter};
+use crate::jaeger::{JaegerApi, adjust};
 use bytes::Bytes;
 use common_model::ids::{TenantId, TraceId};
 use common_model::otlp::encode::{self, OtlpJsonStyle};

@@ -1,11 +1,11 @@
 //! `GET /api/metrics/*`, which backs the Monitor tab of the Jaeger UI: call rates, error rates and latencies of
 //! services, computed from stored spans.
 
-use super::super::JaegerApi;
-use super::super::envelope::{JaegerApiError, JaegerEnvelope, close_list, json_response};
-use super::super::params;
-use super::super::service;
 use super::request::JaegerApiCall;
+use crate::jaeger::JaegerApi;
+use crate::jaeger::envelope::{JaegerApiError, JaegerEnvelope, close_list, json_response};
+use crate::jaeger::params;
+use crate::jaeger::service;
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};

@@ -1,8 +1,8 @@
 //! Extracts the request data that every Jaeger handler needs.
 
-use super::super::JaegerApi;
-use super::super::envelope::JaegerApiError;
-use super::super::params;
+use crate::jaeger::JaegerApi;
+use crate::jaeger::envelope::JaegerApiError;
+use crate::jaeger::params;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use common_model::ids::TenantId;

@@ -1,14 +1,14 @@
 //! Handlers for trace search and lookup by id.
 
-use super::super::JaegerApi;
-use super::super::adjust;
-use super::super::envelope::{JaegerApiError, JaegerEnvelope, MissingTrace, close_list, json_response};
-use super::super::ids::parse_trace_id;
-use super::super::params;
-use super::super::render::with_warning;
-use super::super::search::{self, JaegerSearchTarget};
 use super::encoding::{TraceEncodingOptions, encode_traces};
 use super::request::JaegerApiCall;
+use crate::jaeger::JaegerApi;
+use crate::jaeger::adjust;
+use crate::jaeger::envelope::{JaegerApiError, JaegerEnvelope, MissingTrace, close_list, json_response};
+use crate::jaeger::ids::parse_trace_id;
+use crate::jaeger::params;
+use crate::jaeger::render::with_warning;
+use crate::jaeger::search::{self, JaegerSearchTarget};
 use axum::extract::{Path, State};
 use axum::response::Response;
 use bytes::Bytes;

@@ -1,11 +1,11 @@
 //! `POST /api/transform`: converts a trace file to Jaeger's format. Nothing is stored, and the only adjustment is to
 //! break reference cycles.
 
-use super::super::JaegerApi;
-use super::super::adjust::remove_cycles;
-use super::super::envelope::{JaegerApiError, JaegerEnvelope, JsonResponseBody, close_list, json_response};
-use super::super::render::JaegerTraceWriter;
 use super::request::JaegerApiCall;
+use crate::jaeger::JaegerApi;
+use crate::jaeger::adjust::remove_cycles;
+use crate::jaeger::envelope::{JaegerApiError, JaegerEnvelope, JsonResponseBody, close_list, json_response};
+use crate::jaeger::render::JaegerTraceWriter;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::Response;

@@ -1,8 +1,8 @@
 //! Renders the `processes` of a trace: each distinct resource once, numbered in order of first use.
 
-use super::super::envelope::close_list;
-use super::super::service;
 use super::value::write_tag;
+use crate::jaeger::envelope::close_list;
+use crate::jaeger::service;
 use common_model::span::{Resource, SERVICE_NAME};
 use common_model::value::Attribute;
 use hashbrown::{DefaultHashBuilder, HashMap};

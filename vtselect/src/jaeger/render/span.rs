@@ -1,9 +1,9 @@
 //! Renders a single span as Jaeger v1 JSON.
 
-use super::super::envelope::close_list;
-use super::super::ids::write_trace_id;
 use super::WARNINGS;
 use super::value::{write_string_tag, write_tag};
+use crate::jaeger::envelope::close_list;
+use crate::jaeger::ids::write_trace_id;
 use common_model::ids::SpanId;
 use common_model::span::{Span, SpanEvent, SpanKind, SpanLink, StatusCode};
 use common_model::time::UnixNanos;

@@ -1,7 +1,7 @@
 //! Reports the supported search features, for clients that check them before searching.
 
-use super::super::grpc::capabilities as supported;
 use super::response::{JaegerV3Error, success};
+use crate::jaeger::grpc::capabilities as supported;
 use axum::response::Response;
 use serde::Serialize;
 

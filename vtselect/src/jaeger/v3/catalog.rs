@@ -1,9 +1,9 @@
 //! Lists services and their operations from the catalog.
 
-use super::super::JaegerApi;
-use super::super::handlers::{JaegerApiCall, find_operations, find_services};
 use super::params;
 use super::response::{JaegerV3Error, success};
+use crate::jaeger::JaegerApi;
+use crate::jaeger::handlers::{JaegerApiCall, find_operations, find_services};
 use axum::extract::State;
 use axum::response::Response;
 use serde::Serialize;

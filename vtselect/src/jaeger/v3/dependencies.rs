@@ -1,9 +1,9 @@
 //! Calls between services. Jaeger documents this HTTP path but serves it only over gRPC.
 
-use super::super::JaegerApi;
-use super::super::handlers::{JaegerApiCall, find_dependencies};
 use super::params;
 use super::response::{JaegerV3Error, success};
+use crate::jaeger::JaegerApi;
+use crate::jaeger::handlers::{JaegerApiCall, find_dependencies};
 use axum::extract::State;
 use axum::response::Response;
 use serde::Serialize;

@@ -1,11 +1,11 @@
 //! Parses the parameters of the v3 API. Each has a camelCase name from protobuf's JSON mapping and an older snake_case
 //! name.
 
-use super::super::envelope::JaegerApiError;
-use super::super::grpc::message::expression::Call as FilterExpression;
-use super::super::params::{go_bool, string_map};
-use super::super::search::{DEFAULT_LIMIT, JaegerSearchConditions};
 use super::page::PageRequest;
+use crate::jaeger::envelope::JaegerApiError;
+use crate::jaeger::grpc::message::expression::Call as FilterExpression;
+use crate::jaeger::params::{go_bool, string_map};
+use crate::jaeger::search::{DEFAULT_LIMIT, JaegerSearchConditions};
 use common_model::ids::TenantId;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::scalar::parse_rfc3339_url_param;

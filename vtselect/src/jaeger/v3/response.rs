@@ -1,8 +1,8 @@
 //! Responses of the v3 API. Results have no envelope, and errors use the gRPC gateway format:
 //! `{"error":{"httpCode":404,"message":"…"}}`.
 
-use super::super::envelope::{JaegerApiError, JsonResponseBody, json_response};
 use crate::api_error::{ApiErrorFormat, QueryApiError};
+use crate::jaeger::envelope::{JaegerApiError, JsonResponseBody, json_response};
 use axum::response::Response;
 use serde::Serialize;
 use vtselect_runner::http::json;

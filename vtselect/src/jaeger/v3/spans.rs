@@ -1,11 +1,11 @@
 //! Span search. Returns only the matching spans, not their whole traces, so Jaeger's adjustments are not applied.
 
-use super::super::JaegerApi;
-use super::super::envelope::{JaegerApiError, JsonResponseBody, json_response, pretty_print};
-use super::super::handlers::JaegerApiCall;
 use super::page::PageCursor;
 use super::params;
 use super::response::JaegerV3Error;
+use crate::jaeger::JaegerApi;
+use crate::jaeger::envelope::{JaegerApiError, JsonResponseBody, json_response, pretty_print};
+use crate::jaeger::handlers::JaegerApiCall;
 use axum::extract::State;
 use axum::response::Response;
 use common_model::otlp::encode::{OtlpJsonStyle, protobuf, resource_spans_json};

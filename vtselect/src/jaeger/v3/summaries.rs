@@ -1,13 +1,13 @@
 //! Trace summaries for the UI's search result list. Storage nodes evaluate and count the traces, so no spans are
 //! transferred.
 
-use super::super::JaegerApi;
-use super::super::envelope::JaegerApiError;
-use super::super::handlers::JaegerApiCall;
-use super::super::service::display_name;
 use super::page::PageCursor;
 use super::params;
 use super::response::{JaegerV3Error, success};
+use crate::jaeger::JaegerApi;
+use crate::jaeger::envelope::JaegerApiError;
+use crate::jaeger::handlers::JaegerApiCall;
+use crate::jaeger::service::display_name;
 use axum::extract::State;
 use axum::response::Response;
 use common_plan::query::traces::{

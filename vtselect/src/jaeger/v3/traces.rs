@@ -1,13 +1,13 @@
 //! Trace search and lookup by id, returned as OTLP/JSON. All traces of a response are in one array.
 
-use super::super::JaegerApi;
-use super::super::envelope::{
-    JaegerApiError, JsonResponseBody, append_encoded, close_list, json_response, pretty_print,
-};
-use super::super::handlers::{EncodedTraces, JaegerApiCall, TraceEncodingOptions, fetch_encoded_traces};
-use super::super::ids::parse_trace_id;
 use super::params;
 use super::response::JaegerV3Error;
+use crate::jaeger::JaegerApi;
+use crate::jaeger::envelope::{
+    JaegerApiError, JsonResponseBody, append_encoded, close_list, json_response, pretty_print,
+};
+use crate::jaeger::handlers::{EncodedTraces, JaegerApiCall, TraceEncodingOptions, fetch_encoded_traces};
+use crate::jaeger::ids::parse_trace_id;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use common_plan::query::{QueryPlan, QueryShape, TraceOrder};

@@ -10,10 +10,10 @@ use serde::Serialize;
 use std::sync::Arc;
 use utoipa::ToSchema;
 
-use super::super::run::LogsqlEngine;
 use super::LogsqlApi;
 use super::arguments::{LogsqlArgs, LogsqlFilterParams};
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
+use crate::logsql::run::LogsqlEngine;
 use vtselect_findings::service_graph_neighborhood;
 use vtselect_logsql::ast::LogsqlQuery;
 use vtselect_logsql::exec::ExecError;

@@ -10,12 +10,12 @@ use serde::Serialize;
 use std::sync::Arc;
 use utoipa::{IntoParams, ToSchema};
 
-use super::super::run::LogsqlEngine;
 use super::LogsqlApi;
 use super::arguments::{LogsqlArgs, LogsqlFilterParams};
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
 use super::findings::with_reader;
 use super::slow;
+use crate::logsql::run::LogsqlEngine;
 use vtselect_logsql::ast::LogsqlQuery;
 use vtselect_logsql::exec::ExecError;
 use vtselect_logsql::fields::column_name;

@@ -7,10 +7,10 @@ use common_plan::contract::CancelOnDrop;
 use std::time::Instant;
 use tokio::runtime::Handle;
 
-use super::super::run::{LogsqlEngine, LogsqlRequestContext};
 use super::LogsqlApi;
 use super::arguments::LogsqlRequest;
 use super::error::LogsqlApiError;
+use crate::logsql::run::{LogsqlEngine, LogsqlRequestContext};
 use vtselect_logsql::ast::LogsqlQuery;
 use vtselect_logsql::exec::ExecError;
 use vtselect_runner::http::mark_partial;

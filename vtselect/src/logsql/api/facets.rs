@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use super::super::run::LogsqlEngine;
 use super::LogsqlApi;
 use super::arguments::LogsqlArgs;
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
+use crate::logsql::run::LogsqlEngine;
 use vtselect_logsql::ast::{LogsqlQuery, Pipe, pipes};
 use vtselect_logsql::exec::{ArcStr, ExecError, RowDemand, json};
 

@@ -12,7 +12,6 @@ use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::super::run::LogsqlEngine;
 use super::LogsqlApi;
 use super::arguments::{LogsqlArgs, LogsqlFilterParams};
 use super::differences::{SpanSelectionParams, filter_with_range, parse_selection};
@@ -22,6 +21,7 @@ use super::findings_json::{
     TraceDifferencesResponse, timestamp_string,
 };
 use super::traces::parse_order;
+use crate::logsql::run::LogsqlEngine;
 use vtselect_findings::trace::TraceReader;
 use vtselect_findings::{AnalysisReader, AnomalySymptom, DetectionDepth, ErrorSummaryQuery, TimeBreakdownQuery};
 use vtselect_logsql::ast::LogsqlQuery;

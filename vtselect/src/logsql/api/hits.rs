@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use super::super::run::LogsqlEngine;
 use super::LogsqlApi;
 use super::arguments::LogsqlArgs;
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
 use super::window::StepGrid;
+use crate::logsql::run::LogsqlEngine;
 use vtselect_logsql::ast::LogsqlQuery;
 use vtselect_logsql::exec::{ExecError, RowBlock, RowDemand, json};
 use vtselect_logsql::fields::TIME;

@@ -16,13 +16,13 @@ use std::time::Instant;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 
-use super::super::run::LogsqlEngine;
 use super::LogsqlApi;
 use super::arguments::{LogsqlArgs, LogsqlRequest};
 use super::csv::CsvWriter;
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
 use super::execute::AdmittedQuery;
 use super::ndjson::NdjsonWriter;
+use crate::logsql::run::LogsqlEngine;
 use vtselect_logsql::ast::pipes::{RowCountPipe, SortField, SortPipe};
 use vtselect_logsql::ast::{LogsqlQuery, Pipe};
 use vtselect_logsql::exec::{ExecError, RowBlock, RowDemand};

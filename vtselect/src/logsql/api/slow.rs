@@ -4,7 +4,7 @@
 use common_plan::query::{QueryShape, SpanFilter};
 use std::fmt::Write as _;
 
-use super::super::run::LogsqlEngine;
+use crate::logsql::run::LogsqlEngine;
 use vtselect_logsql::ast::LogsqlQuery;
 use vtselect_logsql::exec::{ExecError, RowDemand};
 use vtselect_logsql::parse::parse_pipe;

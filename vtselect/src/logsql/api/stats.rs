@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use super::super::run::LogsqlEngine;
 use super::LogsqlApi;
 use super::arguments::LogsqlArgs;
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
 use super::window::StepGrid;
+use crate::logsql::run::LogsqlEngine;
 use vtselect_logsql::ast::{LogsqlQuery, Pipe};
 use vtselect_logsql::exec::stats::metric_value;
 use vtselect_logsql::exec::{ArcStr, ExecError, RowBlock, RowDemand, json};

@@ -23,11 +23,11 @@ use tokio::time::{Interval, MissedTickBehavior, interval};
 use vtselect_runner::query::QueryRunner;
 use xxhash_rust::xxh64::xxh64;
 
-use super::super::run::{LogsqlEngine, LogsqlRequestContext};
 use super::LogsqlApi;
 use super::arguments::LogsqlArgs;
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
 use super::ndjson::NdjsonWriter;
+use crate::logsql::run::{LogsqlEngine, LogsqlRequestContext};
 use vtselect_logsql::ast::{FieldTest, LogsqlFilter, LogsqlQuery, NumberRange, Pipe};
 use vtselect_logsql::exec::{ExecError, RowBlock, RowDemand};
 use vtselect_logsql::fields::TIME;

@@ -12,11 +12,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use utoipa::ToSchema;
 
-use super::super::run::LogsqlEngine;
 use super::LogsqlApi;
 use super::arguments::{LogsqlArgs, LogsqlFilterParams};
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
 use super::pagination::{MAX_LISTED_TRACES, TraceListCursor};
+use crate::logsql::run::LogsqlEngine;
 use vtselect_logsql::ast::LogsqlQuery;
 use vtselect_logsql::exec::{ExecError, RowBlock};
 use vtselect_logsql::plan::{NeededFields, RowLayout};

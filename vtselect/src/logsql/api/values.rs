@@ -6,10 +6,10 @@ use common_plan::query::Column;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use super::super::run::LogsqlEngine;
 use super::LogsqlApi;
 use super::arguments::LogsqlArgs;
 use super::error::{LogsqlApiError, LogsqlErrorStyle};
+use crate::logsql::run::LogsqlEngine;
 use vtselect_logsql::ast::{FieldTest, LogsqlFilter, LogsqlQuery, Pipe, pipes};
 use vtselect_logsql::exec::{ArcStr, ExecError, RowDemand, json};
 use vtselect_logsql::fields::{LogsqlField, STREAM, STREAM_ID, StreamLabels};

@@ -2,8 +2,8 @@
 //! recommend: problems, differences, one trace. Each call is the first suggestion of the previous response. The known
 //! cause is only used to grade the responses.
 
-use super::super::render::{format_bounds, format_service_and_name};
 use super::*;
+use crate::mcp::render::{format_bounds, format_service_and_name};
 use common_model::time::TimeRange;
 use std::time::Duration;
 use vtselect_findings::testing::incidents::{InjectedIncident, injected_incidents};

@@ -1,16 +1,16 @@
 //! The `compare_spans` tool. Reports what distinguishes the selected spans from the rest: their own attribute values,
 //! values elsewhere in their traces, and where their traces spend time.
 
-use super::super::empty_result;
-use super::super::render::{
+use super::explain_trace;
+use crate::mcp::empty_result;
+use crate::mcp::render::{
     self, MAX_NAME_BYTES, format_duration, format_number, format_percent, format_period, format_service_and_name,
     pluralize, quoted,
 };
-use super::super::report::{ToolError, ToolReport, ToolResult};
-use super::super::selection::ToolSpanSelection;
-use super::super::tool::{END, McpTool, OPERATION, SERVICE, START, ToolParameter, ToolParameterType, WHERE};
-use super::super::tool_call::McpToolCall;
-use super::explain_trace;
+use crate::mcp::report::{ToolError, ToolReport, ToolResult};
+use crate::mcp::selection::ToolSpanSelection;
+use crate::mcp::tool::{END, McpTool, OPERATION, SERVICE, START, ToolParameter, ToolParameterType, WHERE};
+use crate::mcp::tool_call::McpToolCall;
 use crate::tempo::metrics::column_to_attribute;
 use common_model::ids::TraceId;
 use common_model::time::{TimeRange, UnixNanos};
@@ -22,7 +22,7 @@ use vtselect_findings::{
 };
 use vtselect_runner::query::ResultKind;
 
-pub(in super::super) static TOOL: McpTool = McpTool {
+pub(in crate::mcp) static TOOL: McpTool = McpTool {
     name: "compare_spans",
     description: "Why are some spans slow or failing? Lists attribute values (version, host, customer …) that are more frequent in the \
      selected spans and their traces than in the rest, and where those traces spend more time.",

@@ -1,12 +1,12 @@
 //! The `explain_trace` tool. Reports the likely causes, time breakdown, failures and repeated calls of one trace.
 
-use super::super::render::{
+use super::{find_traces, read_spans};
+use crate::mcp::render::{
     self, MAX_NAME_BYTES, MAX_VALUE_BYTES, format_percent, format_service_and_name, format_time, pluralize, quoted,
 };
-use super::super::report::{ToolError, ToolReport, ToolResult};
-use super::super::tool::{McpTool, TRACE_ID, ToolParameter, ToolParameterType};
-use super::super::tool_call::McpToolCall;
-use super::{find_traces, read_spans};
+use crate::mcp::report::{ToolError, ToolReport, ToolResult};
+use crate::mcp::tool::{McpTool, TRACE_ID, ToolParameter, ToolParameterType};
+use crate::mcp::tool_call::McpToolCall;
 use common_model::ids::{SpanId, TraceId};
 use common_model::span::Span;
 use common_model::time::UnixNanos;
@@ -23,7 +23,7 @@ use vtselect_findings::trace::{
 };
 use vtselect_runner::query::ResultKind;
 
-pub(in super::super) static TOOL: McpTool = McpTool {
+pub(in crate::mcp) static TOOL: McpTool = McpTool {
     name: "explain_trace",
     description: "Explains one trace of any size: its time breakdown against the baseline, the first error, and repeated calls. Use it \
      instead of reading spans.",

@@ -1,16 +1,16 @@
 //! The `find_problems` tool. Reports the operations that are worse than their baseline and since when, the kinds of
 //! errors, and new service versions.
 
-use super::super::empty_result;
-use super::super::render::{
+use super::{compare_spans, explain_trace, find_traces, show_calls};
+use crate::mcp::empty_result;
+use crate::mcp::render::{
     self, MAX_NAME_BYTES, MAX_VALUE_BYTES, format_duration, format_number, format_percent, format_period, format_share,
     format_time, operation_conditions, pluralize, quoted,
 };
-use super::super::report::{ToolReport, ToolResult};
-use super::super::selection::ToolSpanSelection;
-use super::super::tool::{END, McpTool, SERVICE, START, WHERE};
-use super::super::tool_call::McpToolCall;
-use super::{compare_spans, explain_trace, find_traces, show_calls};
+use crate::mcp::report::{ToolReport, ToolResult};
+use crate::mcp::selection::ToolSpanSelection;
+use crate::mcp::tool::{END, McpTool, SERVICE, START, WHERE};
+use crate::mcp::tool_call::McpToolCall;
 use crate::tempo::metrics::column_to_attribute;
 use common_model::time::TimeRange;
 use common_plan::contract::QueryError;
@@ -24,7 +24,7 @@ use vtselect_findings::{
 use vtselect_logsql::exec::pipes::collapse_numbers;
 use vtselect_runner::query::ResultKind;
 
-pub(in super::super) static TOOL: McpTool = McpTool {
+pub(in crate::mcp) static TOOL: McpTool = McpTool {
     name: "find_problems",
     description: "Start here if something is slow or failing. Lists operations that got worse than in the preceding hours: since when, \
      for which version, host or customer, and the affected callers. Causes come first. Also lists errors and new versions.",

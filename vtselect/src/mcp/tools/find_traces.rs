@@ -1,12 +1,12 @@
 //! The `find_traces` tool. Lists example traces, one per line.
 
-use super::super::empty_result;
-use super::super::render::{format_duration, format_period, format_service_and_name, format_time, pluralize};
-use super::super::report::{ToolReport, ToolResult};
-use super::super::selection::ToolSpanSelection;
-use super::super::tool::{END, McpTool, OPERATION, SERVICE, START, ToolParameter, ToolParameterType};
-use super::super::tool_call::McpToolCall;
 use super::explain_trace;
+use crate::mcp::empty_result;
+use crate::mcp::render::{format_duration, format_period, format_service_and_name, format_time, pluralize};
+use crate::mcp::report::{ToolReport, ToolResult};
+use crate::mcp::selection::ToolSpanSelection;
+use crate::mcp::tool::{END, McpTool, OPERATION, SERVICE, START, ToolParameter, ToolParameterType};
+use crate::mcp::tool_call::McpToolCall;
 use crate::tempo::find_trace_summaries;
 use common_model::value::AttrValue;
 use common_plan::query::traces::{SummariesQuery, TraceSummary};
@@ -14,7 +14,7 @@ use common_plan::query::{Column, TraceOrder};
 use vtselect_runner::query::ResultKind;
 use vtselect_traceql::ast::{TraceQlBody, TraceQlLiteral, TraceQlQuery};
 
-pub(in super::super) static TOOL: McpTool = McpTool {
+pub(in crate::mcp) static TOOL: McpTool = McpTool {
     name: "find_traces",
     description: "Finds example traces with a span that matches all conditions, one line each.",
     parameters: &[

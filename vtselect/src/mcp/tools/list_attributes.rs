@@ -1,12 +1,12 @@
 //! The `list_attributes` tool. Lists attribute names, or the values of one attribute.
 
-use super::super::empty_result::{self, is_unknown_attribute, suggest_attribute};
-use super::super::render::{self, MAX_VALUE_BYTES, format_period, pluralize};
-use super::super::report::{ToolError, ToolReport, ToolResult};
-use super::super::selection::{ToolSpanSelection, comparison};
-use super::super::tool::{END, McpTool, SERVICE, START, ToolParameter, ToolParameterType, WHERE};
-use super::super::tool_call::McpToolCall;
 use super::measure::{self, format_label_value, is_missing};
+use crate::mcp::empty_result::{self, is_unknown_attribute, suggest_attribute};
+use crate::mcp::render::{self, MAX_VALUE_BYTES, format_period, pluralize};
+use crate::mcp::report::{ToolError, ToolReport, ToolResult};
+use crate::mcp::selection::{ToolSpanSelection, comparison};
+use crate::mcp::tool::{END, McpTool, SERVICE, START, ToolParameter, ToolParameterType, WHERE};
+use crate::mcp::tool_call::McpToolCall;
 use crate::tempo::metrics::{MetricsIntervals, column_to_attribute};
 use common_model::time::TimeRange;
 use common_model::value::AttrValue;
@@ -20,7 +20,7 @@ use vtselect_traceql::ast::{FieldOperator, MetricsFunction, TraceQlLiteral};
 use vtselect_traceql::attribute::{AttributeName, TraceQlAttribute};
 use vtselect_traceql::{TraceQlType, parse_attribute, suggest_attribute_name};
 
-pub(in super::super) static TOOL: McpTool = McpTool {
+pub(in crate::mcp) static TOOL: McpTool = McpTool {
     name: "list_attributes",
     description: "Lists attribute names or, with name, its top values (resource.service.name lists services, name lists operations). \
      Call it before you filter by something you have not seen.",
@@ -61,7 +61,7 @@ pub(super) fn parse_attribute_argument(argument: &str, name: &str) -> Result<Tra
 }
 
 /// Returns the attributes of the matching spans with their span counts, most frequent first.
-pub(in super::super) fn count_attributes(
+pub(in crate::mcp) fn count_attributes(
     call: &McpToolCall,
     range: TimeRange,
     filter: SpanFilter,
@@ -90,7 +90,7 @@ pub(in super::super) fn count_attributes(
 }
 
 /// Returns the `limit` most frequent values of an attribute with their span counts, and whether there are more.
-pub(in super::super) fn top_values(
+pub(in crate::mcp) fn top_values(
     call: &McpToolCall,
     selection: &ToolSpanSelection,
     attribute: &TraceQlAttribute,

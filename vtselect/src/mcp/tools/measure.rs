@@ -1,17 +1,17 @@
 //! The `measure` tool. Returns span counts, error rates and durations, grouped by attributes and over time. Each of
 //! them is computed by a TraceQL metrics query.
 
-use super::super::empty_result;
-use super::super::render::{
+use super::list_attributes::{parse_attribute_argument, reject_misspelled_attribute};
+use super::{compare_spans, find_traces};
+use crate::mcp::empty_result;
+use crate::mcp::render::{
     self, MAX_NAME_BYTES, SECOND_NANOS, equality_condition, format_duration, format_number, format_percent,
     format_period, format_time, quoted,
 };
-use super::super::report::{ToolError, ToolReport, ToolResult};
-use super::super::selection::{ArgumentCondition, ToolSpanSelection, comparison};
-use super::super::tool::{END, McpTool, OPERATION, SERVICE, START, ToolParameter, ToolParameterType, WHERE};
-use super::super::tool_call::McpToolCall;
-use super::list_attributes::{parse_attribute_argument, reject_misspelled_attribute};
-use super::{compare_spans, find_traces};
+use crate::mcp::report::{ToolError, ToolReport, ToolResult};
+use crate::mcp::selection::{ArgumentCondition, ToolSpanSelection, comparison};
+use crate::mcp::tool::{END, McpTool, OPERATION, SERVICE, START, ToolParameter, ToolParameterType, WHERE};
+use crate::mcp::tool_call::McpToolCall;
 use crate::tempo::metrics::{MetricsIntervals, MetricsSeriesSet};
 use common_model::span::StatusCode;
 use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
@@ -27,7 +27,7 @@ use vtselect_traceql::ast::{
 use vtselect_traceql::attribute::TraceQlAttribute;
 use vtselect_traceql::{TraceQlParseError, TraceQlType, parse, parse_attribute, suggest_metrics_query};
 
-pub(in super::super) static TOOL: McpTool = McpTool {
+pub(in crate::mcp) static TOOL: McpTool = McpTool {
     name: "measure",
     description: "Returns span counts, error rates or durations, grouped by attributes, and as a time series with step.",
     parameters: &[

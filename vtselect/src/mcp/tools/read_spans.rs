@@ -1,13 +1,13 @@
 //! The `read_spans` tool. Returns the attributes, events and links of a few spans. Long strings are truncated, and can
 //! be read in pages.
 
-use super::super::render::{
+use super::explain_trace::{self, trace_id_argument, trace_not_found};
+use crate::mcp::render::{
     self, MAX_NAME_BYTES, format_duration, format_service_and_name, format_time, quote_prefix, quoted,
 };
-use super::super::report::{ToolError, ToolReport, ToolResult};
-use super::super::tool::{McpTool, TRACE_ID, ToolParameter, ToolParameterType};
-use super::super::tool_call::McpToolCall;
-use super::explain_trace::{self, trace_id_argument, trace_not_found};
+use crate::mcp::report::{ToolError, ToolReport, ToolResult};
+use crate::mcp::tool::{McpTool, TRACE_ID, ToolParameter, ToolParameterType};
+use crate::mcp::tool_call::McpToolCall;
 use common_model::ids::{SpanId, TraceId};
 use common_model::span::Span;
 use common_model::value::{self, AttrValue};
@@ -16,7 +16,7 @@ use vtselect_runner::query::ResultKind;
 use vtselect_traceql::attribute::{AttributeName, AttributeScope, TraceQlAttribute};
 use vtselect_traceql::{kind_name, parse_attribute, status_name};
 
-pub(in super::super) static TOOL: McpTool = McpTool {
+pub(in crate::mcp) static TOOL: McpTool = McpTool {
     name: "read_spans",
     description: "Returns attributes and events of a few spans named by explain_trace. Long values are truncated.",
     parameters: &[

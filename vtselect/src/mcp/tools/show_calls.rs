@@ -1,12 +1,12 @@
 //! The `show_calls` tool. Lists the edges of the service graph.
 
-use super::super::empty_result;
-use super::super::render::{MAX_NAME_BYTES, format_duration, format_percent, format_period, pluralize, quoted};
-use super::super::report::{ToolReport, ToolResult};
-use super::super::selection::ToolSpanSelection;
-use super::super::tool::{END, McpTool, SERVICE, START, ToolParameter, ToolParameterType};
-use super::super::tool_call::McpToolCall;
 use super::compare_spans;
+use crate::mcp::empty_result;
+use crate::mcp::render::{MAX_NAME_BYTES, format_duration, format_percent, format_period, pluralize, quoted};
+use crate::mcp::report::{ToolReport, ToolResult};
+use crate::mcp::selection::ToolSpanSelection;
+use crate::mcp::tool::{END, McpTool, SERVICE, START, ToolParameter, ToolParameterType};
+use crate::mcp::tool_call::McpToolCall;
 use common_plan::contract::QueryError;
 use common_plan::query::graph::{ConnectionType, ServiceEdge, ServiceGraphQuery};
 use common_plan::query::{QueryResult, QueryShape, SpanFilter};
@@ -14,7 +14,7 @@ use serde_json::json;
 use vtselect_findings::service_graph_neighborhood;
 use vtselect_runner::query::ResultKind;
 
-pub(in super::super) static TOOL: McpTool = McpTool {
+pub(in crate::mcp) static TOOL: McpTool = McpTool {
     name: "show_calls",
     description: "Lists a service's callers and dependencies, including databases and queues, with errors and durations. Without a \
      service: all calls.",

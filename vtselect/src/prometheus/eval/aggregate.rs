@@ -1,10 +1,10 @@
 //! Aggregation operators, which combine groups of series.
 
-use super::super::label::SeriesLabels;
-use super::super::program::{AggregatorKind, SeriesAggregation};
-use super::super::response::PromFloatDisplay;
-use super::super::series::{PromqlSeries, SERIES_OVERHEAD_BYTES};
 use super::statistics::{quantile, variance};
+use crate::prometheus::label::SeriesLabels;
+use crate::prometheus::program::{AggregatorKind, SeriesAggregation};
+use crate::prometheus::response::PromFloatDisplay;
+use crate::prometheus::series::{PromqlSeries, SERIES_OVERHEAD_BYTES};
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::states::MinOrMax;
 use common_plan::schedule::maybe_yield;

@@ -1,11 +1,11 @@
 //! Binary operators between scalars, vectors, or one of each.
 
-use super::super::error::PromApiError;
-use super::super::label::SeriesLabels;
-use super::super::metric::NAME_LABEL;
-use super::super::program::{BinaryOperation, LabelGrouping, MatchCardinality, OperatorKind, PromqlCompareOp};
-use super::super::series::PromqlSeries;
 use super::PromqlValue;
+use crate::prometheus::error::PromApiError;
+use crate::prometheus::label::SeriesLabels;
+use crate::prometheus::metric::NAME_LABEL;
+use crate::prometheus::program::{BinaryOperation, LabelGrouping, MatchCardinality, OperatorKind, PromqlCompareOp};
+use crate::prometheus::series::PromqlSeries;
 use common_plan::schedule::maybe_yield;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -246,7 +246,7 @@ impl OperatorKind {
     }
 
     /// Applies the operator to two numbers. `kept` is the value that a filtering comparison returns if it holds.
-    pub(in super::super) fn apply(self, a: f64, b: f64, kept: f64) -> Option<f64> {
+    pub(in crate::prometheus) fn apply(self, a: f64, b: f64, kept: f64) -> Option<f64> {
         Some(match self {
             Self::Add => a + b,
             Self::Subtract => a - b,

@@ -1,10 +1,10 @@
 //! Functions that are applied to each value separately.
 
-use super::super::error::PromApiError;
-use super::super::lower::EvalSteps;
-use super::super::program::{DatePart, ElementwiseFunction};
-use super::super::series::PromqlSeries;
 use super::{PromqlValue, map_values};
+use crate::prometheus::error::PromApiError;
+use crate::prometheus::lower::EvalSteps;
+use crate::prometheus::program::{DatePart, ElementwiseFunction};
+use crate::prometheus::series::PromqlSeries;
 use common_model::calendar::CalendarDate;
 
 const DAY_SECS: i64 = 86_400;

@@ -1,10 +1,10 @@
 //! The `*_over_time` functions over subquery results.
 
-use super::super::lower::EvalSteps;
-use super::super::metric::NAME_LABEL;
-use super::super::program::{OverTimeExpr, OverTimeFunction};
-use super::super::series::PromqlSeries;
 use super::statistics::{quantile, variance};
+use crate::prometheus::lower::EvalSteps;
+use crate::prometheus::metric::NAME_LABEL;
+use crate::prometheus::program::{OverTimeExpr, OverTimeFunction};
+use crate::prometheus::series::PromqlSeries;
 use common_plan::contract::QueryError;
 use common_plan::schedule::maybe_yield;
 use std::ops::Range;

@@ -1,9 +1,9 @@
 //! The functions `label_replace` and `label_join`.
 
-use super::super::error::PromApiError;
-use super::super::label::SeriesLabels;
-use super::super::program::RelabelRule;
-use super::super::series::{PromqlSeries, label_value};
+use crate::prometheus::error::PromApiError;
+use crate::prometheus::label::SeriesLabels;
+use crate::prometheus::program::RelabelRule;
+use crate::prometheus::series::{PromqlSeries, label_value};
 use common_plan::schedule::maybe_yield;
 use std::collections::BTreeSet;
 

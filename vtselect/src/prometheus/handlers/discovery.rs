@@ -1,21 +1,21 @@
 //! The `series`, `labels` and `label/…/values` endpoints, which query editors use for autocompletion.
 
-use super::super::PrometheusApi;
-use super::super::error::PromApiError;
-use super::super::label::{AttributeLabels, SeriesLabels, builtin_labels};
-use super::super::metric::{
+use crate::prometheus::PrometheusApi;
+use crate::prometheus::error::PromApiError;
+use crate::prometheus::label::{AttributeLabels, SeriesLabels, builtin_labels};
+use crate::prometheus::metric::{
     BUCKET_LABEL, DurationHistogramSpec, MetricValueKind, NAME_LABEL, SPAN_METRICS, SpanMetricDef, SpanMetricFamily,
     advertised_metrics,
 };
-use super::super::parser::parse_query;
-use super::super::quiet_series::QuietSeriesLookback;
-use super::super::request::PromApiRequest;
-use super::super::response::{self, success, write_array};
-use super::super::selection::{KeptLabels, MetricSelection, SelectionWindowFunction};
-use super::super::selector::{MatchedMetric, resolve_match_param};
-use super::super::series::label_value;
-use super::super::session::PromqlSession;
-use super::super::usage::USAGE_METRICS;
+use crate::prometheus::parser::parse_query;
+use crate::prometheus::quiet_series::QuietSeriesLookback;
+use crate::prometheus::request::PromApiRequest;
+use crate::prometheus::response::{self, success, write_array};
+use crate::prometheus::selection::{KeptLabels, MetricSelection, SelectionWindowFunction};
+use crate::prometheus::selector::{MatchedMetric, resolve_match_param};
+use crate::prometheus::series::label_value;
+use crate::prometheus::session::PromqlSession;
+use crate::prometheus::usage::USAGE_METRICS;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use common_model::time::UnixNanos;
@@ -65,7 +65,7 @@ fn latest_selection((metric, matchers): MatchedMetric, labels: KeptLabels, windo
 }
 
 /// Lists the series that match the `match[]` parameters, of which there must be at least one.
-pub(in super::super) async fn series(
+pub(in crate::prometheus) async fn series(
     State(api): State<Arc<PrometheusApi>>,
     request: PromApiRequest,
 ) -> Result<Response, PromApiError> {
@@ -92,7 +92,7 @@ pub(in super::super) async fn series(
 
 /// Lists the label names of the matched metrics, or of all metrics: their built-in labels, and those derived from the
 /// attributes of their spans.
-pub(in super::super) async fn labels(
+pub(in crate::prometheus) async fn labels(
     State(api): State<Arc<PrometheusApi>>,
     request: PromApiRequest,
 ) -> Result<Response, PromApiError> {
@@ -135,7 +135,7 @@ fn label_names(metric: &SpanMetricDef, attributes: &AttributeLabels) -> Vec<Stri
 }
 
 /// Lists the values of a label in the matched metrics or, without `match[]`, in the metrics that have the label.
-pub(in super::super) async fn label_values(
+pub(in crate::prometheus) async fn label_values(
     State(api): State<Arc<PrometheusApi>>,
     Path(name): Path<String>,
     request: PromApiRequest,

@@ -1,15 +1,15 @@
 //! The `query_exemplars` endpoint, which links the points of a chart to traces.
 
-use super::super::PrometheusApi;
-use super::super::error::PromApiError;
-use super::super::exemplars::{ExemplarSpan, find_exemplars};
-use super::super::label::SeriesLabels;
-use super::super::lower::{EvalSteps, lower};
-use super::super::parser::parse_query;
-use super::super::request::PromApiRequest;
-use super::super::response::{success, write_array, write_labels, write_number};
-use super::super::selection::{KeptLabels, MetricSelection};
-use super::super::session::PromqlSession;
+use crate::prometheus::PrometheusApi;
+use crate::prometheus::error::PromApiError;
+use crate::prometheus::exemplars::{ExemplarSpan, find_exemplars};
+use crate::prometheus::label::SeriesLabels;
+use crate::prometheus::lower::{EvalSteps, lower};
+use crate::prometheus::parser::parse_query;
+use crate::prometheus::request::PromApiRequest;
+use crate::prometheus::response::{success, write_array, write_labels, write_number};
+use crate::prometheus::selection::{KeptLabels, MetricSelection};
+use crate::prometheus::session::PromqlSession;
 use axum::extract::State;
 use axum::response::Response;
 use common_model::time::UnixNanos;
@@ -22,7 +22,7 @@ use vtselect_runner::http::json;
 const EXEMPLAR_TIME_BUCKETS: u64 = 50;
 
 /// Returns the slowest spans that the query's selectors match in the time range, grouped by series.
-pub(in super::super) async fn exemplars(
+pub(in crate::prometheus) async fn exemplars(
     State(api): State<Arc<PrometheusApi>>,
     request: PromApiRequest,
 ) -> Result<Response, PromApiError> {

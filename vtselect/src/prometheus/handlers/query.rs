@@ -1,13 +1,13 @@
 //! The `query` and `query_range` endpoints.
 
-use super::super::PrometheusApi;
-use super::super::error::PromApiError;
-use super::super::eval::PromqlValue;
-use super::super::lower::{EvalSteps, lower};
-use super::super::parser::parse_query;
-use super::super::request::PromApiRequest;
-use super::super::response::{success_with_warnings, write_instant_result, write_range_result};
-use super::super::session::PromqlSession;
+use crate::prometheus::PrometheusApi;
+use crate::prometheus::error::PromApiError;
+use crate::prometheus::eval::PromqlValue;
+use crate::prometheus::lower::{EvalSteps, lower};
+use crate::prometheus::parser::parse_query;
+use crate::prometheus::request::PromApiRequest;
+use crate::prometheus::response::{success_with_warnings, write_instant_result, write_range_result};
+use crate::prometheus::session::PromqlSession;
 use axum::extract::State;
 use axum::response::Response;
 use common_model::time::UnixNanos;
@@ -26,7 +26,7 @@ const TOO_MANY_LINKS_WARNING: &str =
     "the number of message links exceeds --search.maxLinks: values for the busiest services are estimated";
 
 /// Evaluates an instant query. The time defaults to now.
-pub(in super::super) async fn query(
+pub(in crate::prometheus) async fn query(
     State(api): State<Arc<PrometheusApi>>,
     request: PromApiRequest,
 ) -> Result<Response, PromApiError> {
@@ -43,7 +43,7 @@ pub(in super::super) async fn query(
 }
 
 /// Evaluates a range query.
-pub(in super::super) async fn query_range(
+pub(in crate::prometheus) async fn query_range(
     State(api): State<Arc<PrometheusApi>>,
     request: PromApiRequest,
 ) -> Result<Response, PromApiError> {

@@ -1,17 +1,17 @@
 //! Endpoints that do not read spans.
 
-use super::super::error::PromApiError;
-use super::super::metric::{LEGACY_METRICS, advertised_metrics};
-use super::super::parser::prettify_query;
-use super::super::request::PromApiRequest;
-use super::super::response::success;
-use super::super::usage::USAGE_METRICS;
+use crate::prometheus::error::PromApiError;
+use crate::prometheus::metric::{LEGACY_METRICS, advertised_metrics};
+use crate::prometheus::parser::prettify_query;
+use crate::prometheus::request::PromApiRequest;
+use crate::prometheus::response::success;
+use crate::prometheus::usage::USAGE_METRICS;
 use axum::response::Response;
 use std::collections::BTreeMap;
 use vtselect_runner::http::json;
 
 /// Returns the type and help text of all metrics, or of the requested one.
-pub(in super::super) async fn metadata(request: PromApiRequest) -> Result<Response, PromApiError> {
+pub(in crate::prometheus) async fn metadata(request: PromApiRequest) -> Result<Response, PromApiError> {
     let requested = request.params.get("metric");
     let limit = request.limit()?;
     let legacy = LEGACY_METRICS.iter().filter(|_| requested.is_some());
@@ -43,27 +43,27 @@ pub(in super::super) async fn metadata(request: PromApiRequest) -> Result<Respon
 }
 
 /// Always returns an empty list: rules are evaluated by external tools that query this API.
-pub(in super::super) async fn rules() -> Response {
+pub(in crate::prometheus) async fn rules() -> Response {
     success(false, |out| out.extend_from_slice(b"{\"groups\":[]}"))
 }
 
-pub(in super::super) async fn alerts() -> Response {
+pub(in crate::prometheus) async fn alerts() -> Response {
     success(false, |out| out.extend_from_slice(b"{\"alerts\":[]}"))
 }
 
 /// Pretty-prints a query.
-pub(in super::super) async fn format_query(request: PromApiRequest) -> Result<Response, PromApiError> {
+pub(in crate::prometheus) async fn format_query(request: PromApiRequest) -> Result<Response, PromApiError> {
     let text = prettify_query(request.required("query")?)?;
     Ok(success(false, |out| json::string(out, &text)))
 }
 
 /// For clients that check the data source before they send queries. It does not check storage, which is the job of the
 /// probes.
-pub(in super::super) async fn healthy() -> &'static str {
+pub(in crate::prometheus) async fn healthy() -> &'static str {
     "vt is healthy.\n"
 }
 
-pub(in super::super) async fn build_info() -> Response {
+pub(in crate::prometheus) async fn build_info() -> Response {
     success(false, |out| {
         out.extend_from_slice(b"{\"version\":");
         json::string(out, env!("CARGO_PKG_VERSION"));
@@ -71,6 +71,6 @@ pub(in super::super) async fn build_info() -> Response {
     })
 }
 
-pub(in super::super) async fn unsupported_endpoint() -> PromApiError {
+pub(in crate::prometheus) async fn unsupported_endpoint() -> PromApiError {
     PromApiError::not_found("unsupported endpoint: see docs/query/span-metrics.md for the supported ones")
 }

@@ -1,14 +1,14 @@
 //! Lowers PromQL function calls.
 
-use super::super::error::PromApiError;
-use super::super::label::SeriesLabels;
-use super::super::metric::NAME_LABEL;
-use super::super::program::{
+use super::{PromqlLowering, expect_label_name, expect_number, expect_string, strip_parens};
+use crate::prometheus::error::PromApiError;
+use crate::prometheus::label::SeriesLabels;
+use crate::prometheus::metric::NAME_LABEL;
+use crate::prometheus::program::{
     AggregatorKind, DatePart, ElementwiseFunction, LabelGrouping, LoweredExpr, OverTimeFunction, RelabelRule,
     SeriesAggregation,
 };
-use super::super::selection::{KeptLabels, SelectionWindowFunction};
-use super::{PromqlLowering, expect_label_name, expect_number, expect_string, strip_parens};
+use crate::prometheus::selection::{KeptLabels, SelectionWindowFunction};
 use common_plan::query::regexp::CaptureRegexp;
 use promql_parser::label::MatchOp;
 use promql_parser::parser::{Call, Expr, VectorSelector};

@@ -1,8 +1,8 @@
 //! Tracks what the enclosing operators test a subexpression for. This decides how far its selections look back for
 //! series whose traffic has stopped.
 
-use super::super::program::{OperatorKind, PromqlCompareOp};
-use super::super::quiet_series::QuietSeriesLookback;
+use crate::prometheus::program::{OperatorKind, PromqlCompareOp};
+use crate::prometheus::quiet_series::QuietSeriesLookback;
 use std::time::Duration;
 
 /// The way in which a query depends on a subexpression.

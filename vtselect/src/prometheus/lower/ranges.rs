@@ -1,11 +1,11 @@
 //! Lowers selectors and the expressions that look back in time: rates, duration quantiles and subqueries.
 
-use super::super::error::PromApiError;
-use super::super::metric::{BUCKET_LABEL, MetricValueKind};
-use super::super::program::{ElementwiseFunction, LoweredExpr, OverTimeExpr, OverTimeFunction};
-use super::super::selection::{KeptLabels, MetricSelection, SelectionWindowFunction};
-use super::super::selector::resolve_selector;
 use super::{EvalSteps, PromqlLowering, strip_parens};
+use crate::prometheus::error::PromApiError;
+use crate::prometheus::metric::{BUCKET_LABEL, MetricValueKind};
+use crate::prometheus::program::{ElementwiseFunction, LoweredExpr, OverTimeExpr, OverTimeFunction};
+use crate::prometheus::selection::{KeptLabels, MetricSelection, SelectionWindowFunction};
+use crate::prometheus::selector::resolve_selector;
 use common_model::time::UnixNanos;
 use promql_parser::parser::token::T_SUM;
 use promql_parser::parser::{AtModifier, Expr, LabelModifier, SubqueryExpr, VectorSelector};

@@ -289,7 +289,7 @@ async fn full_queue_drops_its_oldest_requests() {
 #[test]
 fn counters_reset_daily_and_are_not_written_while_idle() {
     let mut totals = CounterTotals::default();
-    let labels: super::super::label::SeriesLabels = [("a".into(), "b".to_owned())].into();
+    let labels: crate::prometheus::label::SeriesLabels = [("a".into(), "b".to_owned())].into();
     let mut add = |end: i64, value: Option<f64>| {
         let increases = value.map(|value| (labels.clone(), value)).into_iter().collect();
         let samples = totals.add("x", increases, (end, 60_000)).into_iter();

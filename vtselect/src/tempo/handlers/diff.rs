@@ -1,10 +1,10 @@
 //! The endpoint that compares two traces.
 
-use super::super::TempoApi;
-use super::super::error::TempoApiError;
-use super::super::request::TempoCall;
-use super::super::trace::{TraceDiffWarning, diff_traces, summarize_diff};
 use super::traces::{TraceResponseFormat, encode_response_on_pool, fetch_trace};
+use crate::tempo::TempoApi;
+use crate::tempo::error::TempoApiError;
+use crate::tempo::request::TempoCall;
+use crate::tempo::trace::{TraceDiffWarning, diff_traces, summarize_diff};
 use axum::extract::State;
 use axum::response::Response;
 use common_model::span::Trace;
@@ -44,7 +44,7 @@ enum TraceDiffFormat {
 }
 
 /// `POST /api/v2/traces/diff`
-pub(in super::super) async fn diff(
+pub(in crate::tempo) async fn diff(
     State(api): State<Arc<TempoApi>>,
     call: TempoCall,
     body: String,

@@ -1,16 +1,16 @@
 //! The trace search endpoint.
 
-use super::super::TempoApi;
-use super::super::encoding;
-use super::super::error::TempoApiError;
-use super::super::request::TempoCall;
-use super::super::search_execution::{MAX_INLINE_TRACES, RunningTempoSearch, SearchDelivery};
+use crate::tempo::TempoApi;
+use crate::tempo::encoding;
+use crate::tempo::error::TempoApiError;
+use crate::tempo::request::TempoCall;
+use crate::tempo::search_execution::{MAX_INLINE_TRACES, RunningTempoSearch, SearchDelivery};
 use axum::extract::State;
 use axum::response::Response;
 use std::sync::Arc;
 
 /// `GET /api/search?q=` with TraceQL, or `?tags=`.
-pub(in super::super) async fn search(
+pub(in crate::tempo) async fn search(
     State(api): State<Arc<TempoApi>>,
     call: TempoCall,
 ) -> Result<Response, TempoApiError> {

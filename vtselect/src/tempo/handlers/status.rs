@@ -1,17 +1,17 @@
 //! Health check and version endpoints.
 
-use super::super::error::TempoApiError;
+use crate::tempo::error::TempoApiError;
 use axum::Json;
 use axum::http::Uri;
 use serde_json::{Value, json};
 
 /// `GET /api/echo`: Grafana's connection test for a data source.
-pub(in super::super) async fn echo() -> &'static str {
+pub(in crate::tempo) async fn echo() -> &'static str {
     "echo\n"
 }
 
 /// `GET /ready`
-pub(in super::super) async fn ready() -> &'static str {
+pub(in crate::tempo) async fn ready() -> &'static str {
     "ready\n"
 }
 
@@ -19,7 +19,7 @@ pub(in super::super) async fn ready() -> &'static str {
 const API_VERSION: &str = "3.0.2";
 
 /// `GET /api/status/buildinfo`
-pub(in super::super) async fn build_info() -> Json<Value> {
+pub(in crate::tempo) async fn build_info() -> Json<Value> {
     Json(json!({
         "version": API_VERSION,
         "revision": concat!("vt ", env!("CARGO_PKG_VERSION")),
@@ -31,7 +31,7 @@ pub(in super::super) async fn build_info() -> Json<Value> {
 }
 
 /// Fallback handler for all other paths.
-pub(in super::super) async fn unknown_endpoint(uri: Uri) -> TempoApiError {
+pub(in crate::tempo) async fn unknown_endpoint(uri: Uri) -> TempoApiError {
     unsupported_endpoint_error(&uri)
 }
 

@@ -1,11 +1,11 @@
 //! Endpoints that list attribute names.
 
-use super::super::TempoApi;
-use super::super::error::TempoApiError;
-use super::super::message::{SearchTagsResponse, SearchTagsV2Response, SearchTagsV2Scope};
-use super::super::request::TempoCall;
-use super::super::response::{TempoQueryProgress, encode_response};
 use super::tag_values::suggestion_filter;
+use crate::tempo::TempoApi;
+use crate::tempo::error::TempoApiError;
+use crate::tempo::message::{SearchTagsResponse, SearchTagsV2Response, SearchTagsV2Scope};
+use crate::tempo::request::TempoCall;
+use crate::tempo::response::{TempoQueryProgress, encode_response};
 use axum::extract::State;
 use axum::response::Response;
 use common_plan::contract::QueryContext;
@@ -20,7 +20,7 @@ use vtselect_traceql::attribute::{AttributeScope, IntrinsicField};
 const INTRINSIC_SCOPE: &str = "intrinsic";
 
 /// `GET /api/search/tags`: all names in one list.
-pub(in super::super) async fn tags(
+pub(in crate::tempo) async fn tags(
     State(api): State<Arc<TempoApi>>,
     call: TempoCall,
 ) -> Result<Response, TempoApiError> {
@@ -29,7 +29,7 @@ pub(in super::super) async fn tags(
 }
 
 /// `GET /api/v2/search/tags`: names grouped by scope.
-pub(in super::super) async fn tags_v2(
+pub(in crate::tempo) async fn tags_v2(
     State(api): State<Arc<TempoApi>>,
     call: TempoCall,
 ) -> Result<Response, TempoApiError> {
@@ -38,7 +38,7 @@ pub(in super::super) async fn tags_v2(
 }
 
 /// Returns all names in one list, and whether the result is partial.
-pub(in super::super) async fn list_tag_names(
+pub(in crate::tempo) async fn list_tag_names(
     api: &TempoApi,
     call: &TempoCall,
 ) -> Result<(SearchTagsResponse, bool), TempoApiError> {
@@ -57,7 +57,7 @@ pub(in super::super) async fn list_tag_names(
 }
 
 /// Returns the names grouped by scope, and whether the result is partial.
-pub(in super::super) async fn list_tag_names_by_scope(
+pub(in crate::tempo) async fn list_tag_names_by_scope(
     api: &TempoApi,
     call: &TempoCall,
 ) -> Result<(SearchTagsV2Response, bool), TempoApiError> {

@@ -1,12 +1,12 @@
 //! Endpoints that list the values of an attribute, most frequent first. If there are more values than requested, only
 //! the newest spans are read.
 
-use super::super::TempoApi;
-use super::super::error::TempoApiError;
-use super::super::message::{SearchTagValuesResponse, SearchTagValuesV2Response, TagValue};
-use super::super::request::TempoCall;
-use super::super::response::{TempoQueryProgress, encode_response};
 use super::status::unsupported_endpoint_error;
+use crate::tempo::TempoApi;
+use crate::tempo::error::TempoApiError;
+use crate::tempo::message::{SearchTagValuesResponse, SearchTagValuesV2Response, TagValue};
+use crate::tempo::request::TempoCall;
+use crate::tempo::response::{TempoQueryProgress, encode_response};
 use axum::extract::{Path, State};
 use axum::http::Uri;
 use axum::response::Response;
@@ -34,7 +34,7 @@ const MAX_EVENTS_OR_LINKS: u32 = 4;
 const MAX_CATALOG_SERVICES: usize = 100;
 
 /// `GET /api/search/tag/{tag}/values`: the values of an unscoped attribute key, as strings.
-pub(in super::super) async fn tag_values(
+pub(in crate::tempo) async fn tag_values(
     State(api): State<Arc<TempoApi>>,
     Path(tag): Path<TagPathParams>,
     uri: Uri,
@@ -45,7 +45,7 @@ pub(in super::super) async fn tag_values(
 }
 
 /// `GET /api/v2/search/tag/{tag}/values`: the typed values of an attribute given by its TraceQL name.
-pub(in super::super) async fn tag_values_v2(
+pub(in crate::tempo) async fn tag_values_v2(
     State(api): State<Arc<TempoApi>>,
     Path(tag): Path<TagPathParams>,
     uri: Uri,
@@ -56,7 +56,7 @@ pub(in super::super) async fn tag_values_v2(
 }
 
 /// Returns the values of an unscoped attribute key as strings, and whether the result is partial.
-pub(in super::super) async fn list_tag_values(
+pub(in crate::tempo) async fn list_tag_values(
     api: &TempoApi,
     call: &TempoCall,
     key: &str,
@@ -71,7 +71,7 @@ pub(in super::super) async fn list_tag_values(
 }
 
 /// Returns the typed values of an attribute given by its TraceQL name, and whether the result is partial.
-pub(in super::super) async fn list_typed_tag_values(
+pub(in crate::tempo) async fn list_typed_tag_values(
     api: &TempoApi,
     call: &TempoCall,
     name: &str,
@@ -83,7 +83,7 @@ pub(in super::super) async fn list_typed_tag_values(
 
 /// The path segments that hold the attribute name, which precedes `/values`.
 #[derive(Deserialize)]
-pub(in super::super) struct TagPathParams {
+pub(in crate::tempo) struct TagPathParams {
     tag: String,
     /// Everything after the first `/` in the name, including the trailing `/values`.
     rest: Option<String>,

@@ -1,10 +1,10 @@
 //! Endpoints that fetch a trace by id.
 
-use super::super::TempoApi;
-use super::super::error::TempoApiError;
-use super::super::message::{PartialStatus, TraceByIdMetrics, TraceByIdResponse};
-use super::super::request::{TempoCall, parse_traceql};
-use super::super::trace::{TraceSubsetFilter, to_llm_json};
+use crate::tempo::TempoApi;
+use crate::tempo::error::TempoApiError;
+use crate::tempo::message::{PartialStatus, TraceByIdMetrics, TraceByIdResponse};
+use crate::tempo::request::{TempoCall, parse_traceql};
+use crate::tempo::trace::{TraceSubsetFilter, to_llm_json};
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
@@ -22,7 +22,7 @@ use vtselect_runner::http::mark_partial;
 use vtselect_traceql::plan::TraceQlSearch;
 
 /// `GET /api/traces/{id}`: returns OTLP `TracesData`. A time range in the request is only a hint, and is ignored.
-pub(in super::super) async fn trace(
+pub(in crate::tempo) async fn trace(
     State(api): State<Arc<TempoApi>>,
     Path(id): Path<String>,
     call: TempoCall,
@@ -57,7 +57,7 @@ async fn not_found_response(api: &TempoApi, id: &str) -> Response {
 /// `GET /api/v2/traces/{id}?q=`: returns `tempopb.TraceByIDResponse`, with an empty trace if none is found. Grafana
 /// always sends `span_pruning=true`, which lets servers that cannot return large traces merge similar spans. This is
 /// ignored, and all spans are returned.
-pub(in super::super) async fn trace_v2(
+pub(in crate::tempo) async fn trace_v2(
     State(api): State<Arc<TempoApi>>,
     Path(id): Path<String>,
     call: TempoCall,

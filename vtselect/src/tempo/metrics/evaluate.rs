@@ -1,22 +1,22 @@
 //! Evaluates a metrics query and converts the storage results to Tempo's messages. There can be many long series, so
 //! all of this runs on the query thread pool.
 
-use super::super::TempoApi;
-use super::super::error::TempoApiError;
-use super::super::links;
-use super::super::message::any_value::Value;
-use super::super::message::{
-    AnyValue, Exemplar, InstantSeries, KeyValue, PartialStatus, QueryInstantResponse, QueryRangeResponse, Sample,
-    TimeSeries,
-};
-use super::super::request::TempoCall;
-use super::super::response::TempoQueryProgress;
-use super::super::session::TempoSession;
 use super::MetricsIntervals;
 use super::combine::{cmp_by_labels, combine_series};
 use super::function_result::MetricsFunctionResult;
 use super::request::{MetricsQueryKind, TempoMetricsRequest};
 use super::series::{self, SeriesLabel, SeriesLabelValue, TraceQlSeries, keep_largest, magnitude};
+use crate::tempo::TempoApi;
+use crate::tempo::error::TempoApiError;
+use crate::tempo::links;
+use crate::tempo::message::any_value::Value;
+use crate::tempo::message::{
+    AnyValue, Exemplar, InstantSeries, KeyValue, PartialStatus, QueryInstantResponse, QueryRangeResponse, Sample,
+    TimeSeries,
+};
+use crate::tempo::request::TempoCall;
+use crate::tempo::response::TempoQueryProgress;
+use crate::tempo::session::TempoSession;
 use common_model::ids::TenantId;
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::ScanStats;

@@ -1,7 +1,5 @@
 //! Fetches the storage results for each function of a metrics query, and converts them to series.
 
-use super::super::error::TempoApiError;
-use super::super::session::TempoSession;
 use super::compare::CompareFunction;
 use super::exemplars::ExemplarFinder;
 use super::function::{MetricsFunctionCall, MetricsKeyPart, OverTimeFunction};
@@ -9,6 +7,8 @@ use super::groups::ReserveMemoryFn;
 use super::request::TempoMetricsRequest;
 use super::series::TraceQlSeries;
 use super::value_counts::CompareValueCounts;
+use crate::tempo::error::TempoApiError;
+use crate::tempo::session::TempoSession;
 use common_model::ids::TenantId;
 use common_plan::contract::QueryError;
 use common_plan::query::{AggregateGroups, Column, QueryPlan, QueryResult, QueryShape, ScanStats, TrackedFieldValues};

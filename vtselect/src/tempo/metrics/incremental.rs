@@ -5,17 +5,17 @@
 //! query that consists of a single function is therefore split: the result of ranking, filtering or arithmetic in an
 //! interval depends on series that may only appear in later subranges.
 
-use super::super::TempoApi;
-use super::super::error::TempoApiError;
-use super::super::message::QueryRangeResponse;
-use super::super::message_split;
-use super::super::request::TempoCall;
-use super::super::response::TempoQueryProgress;
-use super::super::session::TempoSession;
 use super::MetricsIntervals;
 use super::evaluate::{MetricsQueryResult, begin_metrics_query, evaluate_request};
 use super::request::{MetricsQueryKind, TempoMetricsRequest};
 use super::series::{SeriesLabel, TraceQlSeries, keep_largest, magnitude};
+use crate::tempo::TempoApi;
+use crate::tempo::error::TempoApiError;
+use crate::tempo::message::QueryRangeResponse;
+use crate::tempo::message_split;
+use crate::tempo::request::TempoCall;
+use crate::tempo::response::TempoQueryProgress;
+use crate::tempo::session::TempoSession;
 use common_model::ids::TenantId;
 use common_plan::contract::QueryError;
 use common_plan::query::ScanStats;
@@ -31,7 +31,7 @@ const SUBRANGE_COUNT: usize = 4;
 const SERIES_OVERFETCH_FACTOR: usize = 4;
 
 /// A streaming range query in progress.
-pub(in super::super) struct StreamingRangeQuery {
+pub(in crate::tempo) struct StreamingRangeQuery {
     session: TempoSession,
     tenant: TenantId,
     request: TempoMetricsRequest,
@@ -55,7 +55,7 @@ struct SentSeriesState {
 }
 
 impl StreamingRangeQuery {
-    pub(in super::super) async fn begin(api: &TempoApi, call: &TempoCall) -> Result<Self, TempoApiError> {
+    pub(in crate::tempo) async fn begin(api: &TempoApi, call: &TempoCall) -> Result<Self, TempoApiError> {
         let (request, session) = begin_metrics_query(api, call, MetricsQueryKind::Range).await?;
         let (subrange_count, fill_value) = match &request.metrics {
             MetricsExpr::Function { function, .. } => match function {
@@ -88,7 +88,7 @@ impl StreamingRangeQuery {
     }
 
     /// Evaluates the next subrange. Returns its messages and the remaining query, or `None` when finished.
-    pub(in super::super) async fn next(mut self) -> Result<Option<(Vec<QueryRangeResponse>, Self)>, TempoApiError> {
+    pub(in crate::tempo) async fn next(mut self) -> Result<Option<(Vec<QueryRangeResponse>, Self)>, TempoApiError> {
         let Some(intervals) = self.subranges.pop() else {
             self.session.finish();
             return Ok(None);

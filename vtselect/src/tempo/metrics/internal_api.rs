@@ -1,14 +1,14 @@
 //! TraceQL metrics for other modules, which need the series rather than a Tempo response.
 
-use super::super::error::TempoApiError;
-use super::super::links;
-use super::super::session::TempoSession;
 use super::MetricsIntervals;
 use super::evaluate::{MetricsQueryResult, evaluate_request};
 use super::request::{TempoMetricsRequest, is_hint_enabled, max_attributes_from_hints};
 use super::series::{NAME_LABEL, SeriesLabelValue, TraceQlSeries};
 use super::span_selection::MetricsSpanSelection;
 use crate::api_error::{PlainTextFormat, QueryApiError};
+use crate::tempo::error::TempoApiError;
+use crate::tempo::links;
+use crate::tempo::session::TempoSession;
 use common_model::ids::TenantId;
 use common_model::value::AttrValue;
 use common_plan::query::SpanFilter;

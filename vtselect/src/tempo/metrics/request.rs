@@ -1,8 +1,8 @@
 //! Parses the parameters of a metrics request: the query, the time range and the limits.
 
-use super::super::error::TempoApiError;
-use super::super::request::{TempoCall, parse_duration_nanos, parse_traceql};
 use super::{MetricsIntervals, default_step};
+use crate::tempo::error::TempoApiError;
+use crate::tempo::request::{TempoCall, parse_duration_nanos, parse_traceql};
 use common_model::time::UnixNanos;
 use common_plan::query::scalar::parse_rfc3339_url_param;
 use vtselect_traceql::ast::{MetricsExpr, MetricsFunction, TraceQlBody, TraceQlHint, TraceQlLiteral};

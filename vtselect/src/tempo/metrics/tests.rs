@@ -5,7 +5,7 @@ mod exemplars;
 mod random;
 mod sampling;
 
-use super::super::message::QueryRangeResponse;
+use crate::tempo::message::QueryRangeResponse;
 use crate::{SelectConfig, http_router};
 use axum::Router;
 use axum::body::{Body, to_bytes};

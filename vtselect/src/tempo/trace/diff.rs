@@ -19,7 +19,7 @@ const MAX_TOTAL_PATH_LEN: usize = 1 << 20;
 
 /// The list of changes between two traces, in the `trace-patch-v0` format.
 #[derive(Serialize, Debug)]
-pub(in super::super) struct TracePatch {
+pub(in crate::tempo) struct TracePatch {
     version: &'static str,
     base: DiffedTraceInfo,
     compare: DiffedTraceInfo,
@@ -27,7 +27,7 @@ pub(in super::super) struct TracePatch {
     pub(super) modified: Vec<ModifiedSpan>,
     pub(super) added: Vec<UnmatchedSpan>,
     pub(super) removed: Vec<UnmatchedSpan>,
-    pub(in super::super) warnings: Vec<TraceDiffWarning>,
+    pub(in crate::tempo) warnings: Vec<TraceDiffWarning>,
 }
 
 #[derive(Serialize, Debug)]
@@ -112,13 +112,13 @@ pub(super) struct DiffSpanSnapshot {
 
 /// A caveat about the comparison, such as a partial trace.
 #[derive(Serialize, Debug)]
-pub(in super::super) struct TraceDiffWarning {
-    pub(in super::super) code: &'static str,
-    pub(in super::super) message: String,
+pub(in crate::tempo) struct TraceDiffWarning {
+    pub(in crate::tempo) code: &'static str,
+    pub(in crate::tempo) message: String,
 }
 
 /// Returns the changes from `base` to `other`.
-pub(in super::super) fn diff_traces(base: &Trace, other: &Trace) -> TracePatch {
+pub(in crate::tempo) fn diff_traces(base: &Trace, other: &Trace) -> TracePatch {
     let before = DiffSpanForest::new(base);
     let after = DiffSpanForest::new(other);
     let pairs = match_spans(&before, &after);

@@ -41,7 +41,7 @@ struct ServiceDiffSummary {
 }
 
 /// Returns the summary in the `trace-summary-v0-native` format.
-pub(in super::super) fn summarize_diff(base: &Trace, other: &Trace, patch: &TracePatch) -> Value {
+pub(in crate::tempo) fn summarize_diff(base: &Trace, other: &Trace, patch: &TracePatch) -> Value {
     let before = trace_totals(base);
     let after = trace_totals(other);
     let services = changed_services(base, other, patch);

@@ -9,7 +9,7 @@ use std::sync::Arc;
 const NANOS_PER_MILLI: f64 = 1e6;
 
 /// Returns the `trace` member of the response.
-pub(in super::super) fn to_llm_json(spans: &[Span]) -> Value {
+pub(in crate::tempo) fn to_llm_json(spans: &[Span]) -> Value {
     let Some(first) = spans.first() else {
         return json!({});
     };

@@ -11,7 +11,7 @@ use std::collections::HashSet;
 use vtselect_traceql::plan::TraceQlSearch;
 
 /// Selects a subset of the spans of a trace.
-pub(in super::super) struct TraceSubsetFilter {
+pub(in crate::tempo) struct TraceSubsetFilter {
     compiled_query: CompiledTraceQuery,
     /// Number of ancestor levels to keep for each matching span.
     ancestor_depth: usize,
@@ -22,7 +22,7 @@ pub(in super::super) struct TraceSubsetFilter {
 impl TraceSubsetFilter {
     /// # Errors
     /// Fails if a regular expression is invalid or there are too many conditions.
-    pub(in super::super) fn new(
+    pub(in crate::tempo) fn new(
         search: &TraceQlSearch,
         ancestor_depth: usize,
         descendant_depth: usize,
@@ -40,7 +40,7 @@ impl TraceSubsetFilter {
     }
 
     /// Removes all other spans from `trace`.
-    pub(in super::super) fn apply(&self, trace: &mut Trace) {
+    pub(in crate::tempo) fn apply(&self, trace: &mut Trace) {
         let summary = self.compiled_query.summarize_trace(trace, TimeRange::ALL);
         let sets = summary.into_iter().flat_map(|summary| summary.sets);
         let found: HashSet<SpanId> = sets.flat_map(|set| set.spans).map(|span| span.span_id).collect();

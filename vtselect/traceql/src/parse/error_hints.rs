@@ -1,7 +1,7 @@
 //! Hints for an unexpected word, which is often syntax from another language or a string without quotes.
 
-use super::super::ast::TraceQlLiteral;
-use super::super::lexer::TraceQlToken;
+use crate::ast::TraceQlLiteral;
+use crate::lexer::TraceQlToken;
 
 /// Returns a hint on how to write `word`, which follows the tokens in `before`, or `None` if the intent is unclear.
 pub(super) fn hint_for_word(before: &[(usize, TraceQlToken)], word: &str) -> Option<String> {

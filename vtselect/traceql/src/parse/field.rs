@@ -1,10 +1,10 @@
 //! Parses field expressions: the span-level conditions and values inside braces and function arguments.
 
-use super::super::ast::{FieldExpr, FieldOperator, TraceQlLiteral};
-use super::super::error::RawParseError;
-use super::super::lexer::TraceQlToken;
-use super::super::types::check_binary_op;
 use super::TraceQlParser;
+use crate::ast::{FieldExpr, FieldOperator, TraceQlLiteral};
+use crate::error::RawParseError;
+use crate::lexer::TraceQlToken;
+use crate::types::check_binary_op;
 use common_plan::query::{ArithmeticOp, CompareOp};
 
 /// An infix operator in a field expression.

@@ -1,14 +1,12 @@
 //! Parses metrics functions and the operations on their results.
 
-use super::super::ast::{
-    FieldExpr, MetricsExpr, MetricsFunction, SpansetScalarExpr, TraceQlAggregateOp, TraceQlLiteral,
-};
-use super::super::attribute::TraceQlAttribute;
-use super::super::error::{OperandError, RawParseError};
-use super::super::lexer::TraceQlToken;
 use super::TraceQlParser;
 use super::field::{PREC_SUM, arithmetic_op, comparison_op};
 use super::pipeline::PipelineFragment;
+use crate::ast::{FieldExpr, MetricsExpr, MetricsFunction, SpansetScalarExpr, TraceQlAggregateOp, TraceQlLiteral};
+use crate::attribute::TraceQlAttribute;
+use crate::error::{OperandError, RawParseError};
+use crate::lexer::TraceQlToken;
 use common_model::value::AttrValue;
 use common_plan::query::ArithmeticOp;
 use common_plan::query::eval::ColumnValue;

@@ -1,15 +1,15 @@
 //! Parses pipelines: the stages between `|` and the operators that join their operands. A parenthesized operand can be
 //! of any kind, so the meaning of an operator is only decided once both operands are parsed.
 
-use super::super::ast::{
+use super::TraceQlParser;
+use super::field::{PREC_COMPARISON, PREC_LOGICAL, PREC_SUM, arithmetic_op, comparison_op};
+use crate::ast::{
     FieldExpr, LinkDirection, LinkedSides, MetricsExpr, MetricsFunction, SpansetExpr, SpansetOp, SpansetScalarExpr,
     TraceQlAggregate, TraceQlAggregateOp, TraceQlBody, TraceQlHint, TraceQlLiteral, TraceQlQuery, TraceQlStage,
 };
-use super::super::attribute::TraceQlAttribute;
-use super::super::error::{OperandError, RawParseError};
-use super::super::lexer::TraceQlToken;
-use super::TraceQlParser;
-use super::field::{PREC_COMPARISON, PREC_LOGICAL, PREC_SUM, arithmetic_op, comparison_op};
+use crate::attribute::TraceQlAttribute;
+use crate::error::{OperandError, RawParseError};
+use crate::lexer::TraceQlToken;
 use common_plan::query::traces::{RelationMode, SpanRelation};
 use common_plan::query::{ArithmeticOp, CompareOp};
 

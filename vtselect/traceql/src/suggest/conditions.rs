@@ -1,9 +1,9 @@
 //! Translates conditions written in the style of other query languages to TraceQL.
 
-use super::super::ast::TraceQlLiteral;
-use super::super::attribute::AttributeScope;
-use super::super::{parse, parse_attribute};
 use super::lenient_lexer::{LenientToken, LenientTokenKind};
+use crate::ast::TraceQlLiteral;
+use crate::attribute::AttributeScope;
+use crate::{parse, parse_attribute};
 
 const COMPARISON_OPERATORS: [&str; 15] = [
     "=", "==", "!=", "<>", "=~", "!~", "<", "<=", ">", ">=", "is", "in", "like", "contains", "matches",

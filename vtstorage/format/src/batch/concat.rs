@@ -190,8 +190,8 @@ impl MergedOrigins {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{DecodeLimits, SpanReader};
     use super::*;
+    use crate::batch::{DecodeLimits, SpanReader};
     use common_model::ids::{Epoch, TenantId};
     use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
     use opentelemetry_proto::tonic::common::v1::{AnyValue, InstrumentationScope, KeyValue, any_value::Value};

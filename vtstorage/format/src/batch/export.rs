@@ -191,8 +191,8 @@ fn sign_extended(value: i32) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{DecodeLimits, SpanReader};
     use super::*;
+    use crate::batch::{DecodeLimits, SpanReader};
     use crate::testing::request;
     use common_model::ids::{Epoch, TenantId};
     use common_model::span::Span;

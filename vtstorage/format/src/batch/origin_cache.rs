@@ -102,9 +102,9 @@ mod tests {
     /// the name.
     fn group(name: &[u8]) -> Vec<u8> {
         let mut scope = Vec::new();
-        super::super::spans::write_bytes(1, name, &mut scope);
+        crate::batch::spans::write_bytes(1, name, &mut scope);
         let mut group = Vec::new();
-        super::super::spans::write_bytes(1, &scope, &mut group);
+        crate::batch::spans::write_bytes(1, &scope, &mut group);
         group
     }
 

@@ -126,8 +126,8 @@ impl GroupedUsage {
 
 #[cfg(test)]
 mod tests {
-    use super::super::usage_items::BlockTable;
     use super::*;
+    use crate::block::usage_items::BlockTable;
 
     #[test]
     fn record_round_trips_and_other_versions_are_ignored() {

@@ -364,8 +364,8 @@ fn little_endian(bytes: &[u8]) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use super::super::PageSegment;
     use super::*;
+    use crate::codec::PageSegment;
     use proptest::prelude::*;
 
     fn round_trip(kind: IntKind, role: IntRole, values: &[u64]) {

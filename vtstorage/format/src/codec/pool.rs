@@ -381,7 +381,7 @@ mod tests {
                 pieces,
                 6,
                 None,
-                &mut super::super::PageCompressor::new()?,
+                &mut crate::codec::PageCompressor::new()?,
                 &mut Vec::new(),
             )
         };

@@ -197,8 +197,8 @@ fn read_ends(raw: &[u8], n: usize) -> Option<(Vec<u32>, usize)> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::PageSegment;
     use super::*;
+    use crate::codec::PageSegment;
     use proptest::prelude::*;
 
     fn round_trip(values: &[Vec<u8>]) {

@@ -86,9 +86,9 @@ pub(crate) fn to_record(state: &ClusterState) -> io::Result<MetaRecord> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::state_machine::ClusterStateMachine;
     use super::*;
     use crate::disk::{MemoryDisk, MetaDisk};
+    use crate::raft::state_machine::ClusterStateMachine;
     use crate::testing;
     use common_cluster::PartitionOrigin;
 

@@ -250,7 +250,7 @@ impl<'t> Re2Translator<'t> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::FilterRegexp;
+    use crate::query::regexp::FilterRegexp;
 
     fn matches(pattern: &str, value: &str) -> bool {
         FilterRegexp::unanchored(pattern)

@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 
-use super::super::natural_order::OrderKey;
-use super::super::scalar::format_float;
 use super::{MergeableState, SharedStr};
+use crate::query::natural_order::OrderKey;
+use crate::query::scalar::format_float;
 
 /// Selects the minimum or the maximum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,7 +1,7 @@
 //! The state that picks one span per group: an arbitrary one, or the one with the minimum or maximum value in a column.
 
-use super::super::natural_order::OrderKey;
 use super::{MergeableState, MinOrMax};
+use crate::query::natural_order::OrderKey;
 use common_model::span::Span;
 use serde::{Deserialize, Serialize};
 

@@ -1,10 +1,10 @@
 //! Quantiles in natural order. They are exact for few values, and have a bounded relative error for many.
 
-use super::super::natural_order::OrderKey;
-use super::super::scalar::{format_duration, format_float, parse_canonical_int};
 use super::sample::StringSample;
 use super::sketch::QuantileSketch;
 use super::{Extreme, MergeableState, MinOrMax, SharedStr};
+use crate::query::natural_order::OrderKey;
+use crate::query::scalar::{format_duration, format_float, parse_canonical_int};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 

@@ -4,8 +4,8 @@
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::super::natural_order::OrderKey;
 use super::{MergeableState, SharedStr};
+use crate::query::natural_order::OrderKey;
 
 /// Minimum number of strings kept from a large input. At most twice as many are kept.
 const SAMPLE_SIZE: usize = 4_096;

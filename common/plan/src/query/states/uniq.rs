@@ -1,8 +1,8 @@
 //! The state of distinct counts.
 
-use super::super::scalar::parse_canonical_int;
 use super::MergeableState;
 use super::key_set::DistinctHashes;
+use crate::query::scalar::parse_canonical_int;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 

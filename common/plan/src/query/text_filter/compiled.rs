@@ -2,8 +2,6 @@
 
 use std::net::Ipv6Addr;
 
-use super::super::regexp::FilterRegexp;
-use super::super::scalar::{parse_ipv4, parse_ipv6, parse_number_or_unit};
 use super::any_case::CaseInsensitive;
 use super::common_case;
 use super::json_array;
@@ -12,6 +10,8 @@ use super::phrase::{PhraseMatcher, PrefixMatcher};
 use super::phrase_set::{AllPhrases, AnyPhrase};
 use super::value_set::ValueSet;
 use super::{TextFilter, ValueType};
+use crate::query::regexp::FilterRegexp;
+use crate::query::scalar::{parse_ipv4, parse_ipv6, parse_number_or_unit};
 use memchr::memmem::Finder;
 
 /// A [`TextFilter`] compiled for matching many strings.

@@ -1,7 +1,7 @@
 //! Patterns with placeholders for numbers and number-based formats (`<N> <UUID> <IP4> <TIME> <DATE> <DATETIME>`), and
 //! `<W>` for a word or a quoted string. Anything else in angle brackets is literal.
 
-use super::super::chars::is_word_char;
+use crate::query::chars::is_word_char;
 use serde::{Deserialize, Serialize};
 
 /// The ends of the value at which a pattern is anchored.

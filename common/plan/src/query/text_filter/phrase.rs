@@ -2,7 +2,7 @@
 
 use memchr::memmem::Finder;
 
-use super::super::chars::is_word_char;
+use crate::query::chars::is_word_char;
 
 /// Matches a non-empty phrase.
 #[derive(Debug, Clone)]

@@ -2,8 +2,8 @@
 
 use proptest::prelude::*;
 
-use super::super::chars::is_word_char;
 use super::*;
+use crate::query::chars::is_word_char;
 
 fn check(filter: &TextFilter, matching: &[&str], non_matching: &[&str]) {
     let compiled = filter.compile();

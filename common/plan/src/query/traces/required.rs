@@ -135,8 +135,8 @@ fn stages_requirement(stages: &[SpanSetStage]) -> TraceRequirement {
 
 #[cfg(test)]
 mod tests {
-    use super::super::SpanRelation;
     use super::*;
+    use crate::query::traces::SpanRelation;
     use crate::query::{Column, SpanField, TraceField};
 
     fn is(expr: impl Into<SpanExpr>, text: &str) -> SpanFilter {

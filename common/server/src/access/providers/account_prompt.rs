@@ -1,7 +1,7 @@
 //! Makes the provider ask for an account. It would otherwise reuse its own session, so a user who logs out, or whose
 //! account has no grant, could never switch to another account. A short-lived cookie carries this to the next login.
 
-use super::super::sessions::find_cookie;
+use crate::access::sessions::find_cookie;
 use axum::http::HeaderMap;
 
 const COOKIE_NAME: &str = "vt_prompt_login";

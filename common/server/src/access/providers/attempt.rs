@@ -2,9 +2,9 @@
 //! holds a cookie, and `state`, `nonce` and the PKCE verifier are signatures of that cookie. Any node with the session
 //! key can therefore finish a login that another node started.
 
-use super::super::sessions::{SessionSigner, find_cookie, now};
 use super::error::ProviderError;
 use super::jwt::BASE64;
+use crate::access::sessions::{SessionSigner, find_cookie, now};
 use axum::http::HeaderMap;
 use base64::Engine as _;
 use ring::digest::{SHA256, digest};

@@ -1,8 +1,8 @@
 //! The HTTP client for requests to a provider. All requests block and are limited in time and size. Redirects are not
 //! followed.
 
-use super::super::UsersFileError;
 use super::error::{ProviderDataError, ProviderError};
+use crate::access::UsersFileError;
 use common_base::config::redact_secrets;
 use common_base::telemetry::LogThrottle;
 use std::fmt::Display;

@@ -1,9 +1,6 @@
 //! The `[[provider]]` and `[[grant]]` sections of the users file: their TOML schema, and their validation and
 //! conversion into [`IdentityProviders`].
 
-use super::super::sessions::{MAX_SESSION_TTL, now};
-use super::super::user::PermissionGrant;
-use super::super::{Permission, UsersFileError};
 use super::IdentityProviders;
 use super::client::{TrustSettings, read_ca_certificates};
 use super::login::{ClientRegistration, ClientSecret, CodeExchangeLimiter};
@@ -11,6 +8,9 @@ use super::oauth_clients::{DeviceLoginOption, McpOAuthSettings};
 use super::provider::IdentityProvider;
 use super::remote::{KeySource, ProviderOrigin, RemoteProviderRegistry};
 use super::rules::GrantRules;
+use crate::access::sessions::{MAX_SESSION_TTL, now};
+use crate::access::user::PermissionGrant;
+use crate::access::{Permission, UsersFileError};
 use axum::http::HeaderName;
 use axum::http::header::{AUTHORIZATION, COOKIE};
 use common_base::config::Period;

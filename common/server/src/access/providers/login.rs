@@ -1,8 +1,5 @@
 //! Browser login through the OpenID Connect authorization code flow with PKCE (RFC 7636), and the resulting session.
 
-use super::super::UsersFileError;
-use super::super::revocations::{SessionGroup, SignedSession};
-use super::super::sessions::{SessionCookie, SessionSigner, SessionTicket};
 use super::attempt::LoginAttempt;
 use super::claims::JwtClaims;
 use super::client::{ProviderClient, read_file};
@@ -12,6 +9,9 @@ use super::jwt::ParsedJwt;
 use super::provider::{IdentityProvider, SsoIdentity, wrong_audience, wrong_issuer};
 use super::rotation::TokenSource;
 use super::{account_prompt, ticket, userinfo};
+use crate::access::UsersFileError;
+use crate::access::revocations::{SessionGroup, SignedSession};
+use crate::access::sessions::{SessionCookie, SessionSigner, SessionTicket};
 use axum::http::HeaderMap;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

@@ -1,6 +1,5 @@
 //! A single identity provider: recognizes its tokens and maps their claims to a user.
 
-use super::super::user::{AuthSource, AuthUser};
 use super::claims::JwtClaims;
 use super::error::ProviderError;
 use super::jwt::ParsedJwt;
@@ -9,6 +8,7 @@ use super::oauth_clients::{DeviceLoginOption, McpOAuthSettings};
 use super::remote::RemoteProvider;
 use super::rotation::TokenSource;
 use super::rules::{ClaimHash, GrantRules};
+use crate::access::user::{AuthSource, AuthUser};
 use axum::http::HeaderName;
 use common_base::telemetry::LogThrottle;
 use std::collections::{BTreeSet, HashSet};

@@ -1,7 +1,6 @@
 //! The cached keys and endpoints of a provider, and their sources. The cache survives reloads of the users file, which
 //! may happen while the provider is unavailable.
 
-use super::super::UsersFileError;
 use super::cache::{FAILURE_BACKOFF, RefreshingCache};
 use super::client::{ProviderClient, TrustSettings, read_file};
 use super::discovery::{self, OidcEndpoints};
@@ -9,6 +8,7 @@ use super::error::{ProviderDataError, ProviderError};
 use super::jwt::ParsedJwt;
 use super::keys::{JwkSet, SignatureAlgorithm, SignatureCheck};
 use super::rotation::{RotatingKeys, TokenSource};
+use crate::access::UsersFileError;
 use common_base::reload::HotReloaded;
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;

@@ -1,11 +1,11 @@
 //! Verifies signatures against a key set that the provider may rotate at any time. Exporters drop their spans on 401,
 //! so a token with an unknown key is rejected only by a key set that is newer than the token.
 
-use super::super::sessions::now;
 use super::cache::{RefreshThrottle, RefreshingCache};
 use super::error::ProviderError;
 use super::jwt::{MAX_CLOCK_SKEW_SECS, ParsedJwt};
 use super::keys::{JwkSet, SignatureAlgorithm, SignatureCheck};
+use crate::access::sessions::now;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;

@@ -1,9 +1,9 @@
 //! Maps claims to grants. A session stores only hashes of the claim values that a rule mentions, so that it fits in a
 //! cookie. The grants are looked up on every request.
 
-use super::super::user::PermissionGrant;
 use super::claims::JwtClaims;
 use super::error::quoted;
+use crate::access::user::PermissionGrant;
 use ring::digest::{SHA256, digest};
 use std::collections::{BTreeSet, HashSet};
 

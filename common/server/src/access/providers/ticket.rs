@@ -1,10 +1,10 @@
 //! The encoding of an SSO identity in a session cookie: a byte of flags, a nonce, the length and bytes of the subject,
 //! and the claim hashes. The cookies of earlier releases have only the flags and the hashes.
 
-use super::super::sessions::{SessionNonce, new_nonce};
 use super::error::ProviderError;
 use super::provider::SsoIdentity;
 use super::rules::ClaimHash;
+use crate::access::sessions::{SessionNonce, new_nonce};
 
 const GROUPS_TRUNCATED: u8 = 1;
 const HAS_SUBJECT: u8 = 2;

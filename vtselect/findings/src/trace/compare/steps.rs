@@ -1,8 +1,8 @@
 //! Merges several traces into one call tree. Children are matched by operation and kind under the same parent, and
 //! repeated calls are summed. If a consumer's parent is its producer, the queue wait becomes a separate step.
 
-use super::super::analysis::AnalyzedTrace;
-use super::super::baseline::upper_median;
+use crate::trace::analysis::AnalyzedTrace;
+use crate::trace::baseline::upper_median;
 use common_model::ids::{SpanId, TraceId};
 use common_model::span::SpanKind;
 use common_plan::contract::QueryError;
@@ -143,7 +143,7 @@ impl<'a> StepTreeBuilder<'a> {
 }
 
 /// Merges the traces and returns all steps, each before its children.
-pub(in super::super) fn merge(
+pub(in crate::trace) fn merge(
     subject: &AnalyzedTrace,
     others: &[AnalyzedTrace],
 ) -> Result<Vec<ComparisonStep>, QueryError> {
@@ -194,7 +194,7 @@ fn median(sides: &[StepStats], trace_count: usize) -> StepStats {
 }
 
 /// Returns the step indexes, sorted by descending difference in self time.
-pub(in super::super) fn by_difference(steps: &[ComparisonStep]) -> Vec<usize> {
+pub(in crate::trace) fn by_difference(steps: &[ComparisonStep]) -> Vec<usize> {
     let mut indexes: Vec<usize> = (0..steps.len()).collect();
     indexes.sort_by_key(|index| Reverse(steps[*index].difference()));
     indexes

@@ -1,7 +1,7 @@
 //! Attributes whose values differ between the two sides of a step, such as the version of a service.
 
-use super::super::read::{TraceReader, id_filter};
 use super::steps::ComparisonStep;
+use crate::trace::read::{TraceReader, id_filter};
 use common_model::ids::{SpanId, TraceId};
 use common_model::span::{Span, SpanKind};
 use common_model::time::TimeRange;

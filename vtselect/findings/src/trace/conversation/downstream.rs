@@ -1,9 +1,9 @@
 //! Summarizes the work below a tool call: a few of its descendant spans, and the span in which its failure originated.
 
-use super::super::outline::TraceOutline;
-use super::super::tree::OutlineTree;
 use super::content::{MAX_NAME_BYTES, strip_stack_trace};
 use super::excerpt::ellipsize;
+use crate::trace::outline::TraceOutline;
+use crate::trace::tree::OutlineTree;
 use common_model::span::SpanKind;
 use common_plan::query::{Column, SpanField};
 use serde::Serialize;

@@ -1,11 +1,11 @@
 //! Reads the data for a transcript from storage: full model, tool and agent spans, and the outline of all other spans.
 
-use super::super::read::{TraceReader, id_filter};
 use super::content::{ConversationContent, extract_content};
 use super::downstream::remark_columns;
 use super::excerpt::text_hash;
 use super::walk::build_transcript;
 use super::{ConversationTranscript, TranscriptDetail};
+use crate::trace::read::{TraceReader, id_filter};
 use common_model::ids::{SpanId, TraceId};
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{QueryContext, QueryError};

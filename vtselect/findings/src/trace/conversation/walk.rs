@@ -1,8 +1,6 @@
 //! Builds a transcript by walking each trace in tree order. This keeps the entries of agents that run concurrently from
 //! being interleaved.
 
-use super::super::outline::TraceOutline;
-use super::super::tree::OutlineTree;
 use super::content::{ConversationContent, InternedPart, MAX_NAME_BYTES, SpanContent, TraceContent};
 use super::downstream::{DownstreamSpans, failure_origins};
 use super::excerpt::{TextExcerpt, ellipsize, fit_to_budget};
@@ -11,6 +9,8 @@ use super::tools::{ToolCallMatcher, ToolCallMention, ToolCallStage, omit_duplica
 use super::{
     ConversationTranscript, MAX_ENTRIES, ModelCall, ToolCall, TranscriptEntry, TranscriptEvent, TranscriptTurn,
 };
+use crate::trace::outline::TraceOutline;
+use crate::trace::tree::OutlineTree;
 use common_model::span::SpanKind;
 use common_plan::contract::QueryError;
 use common_plan::schedule::maybe_yield;

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use common_plan::query::scalar::parse_int;
 use common_plan::query::text_filter::{CompiledTextFilter, ValueType};
 
-use super::super::super::ast::StreamSelector;
-use super::super::{ArcStr, RowBlock};
 use super::fields::FieldComparison;
 use super::time::RowTimePredicate;
+use crate::ast::StreamSelector;
+use crate::exec::{ArcStr, RowBlock};
 
 /// A node of an executable filter.
 #[derive(Debug, Clone)]

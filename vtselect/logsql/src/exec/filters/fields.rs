@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use common_plan::query::scalar::{parse_int, parse_number_or_unit};
 
-use super::super::{ArcStr, RowBlock};
+use crate::exec::{ArcStr, RowBlock};
 
 /// The required relation between the values of two fields.
 #[derive(Debug, Clone)]

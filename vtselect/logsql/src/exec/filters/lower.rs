@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use common_plan::query::text_filter::{TextFilter, ValueType};
 
-use super::super::super::ast::{FieldTest, FilterValues, LogsqlFilter, StreamIdFilter, StreamSelector};
-use super::super::ExecError;
 use super::evaluate::LogsqlFilterNode;
 use super::fields::{FieldComparison, FieldRelation};
 use super::time::RowTimePredicate;
+use crate::ast::{FieldTest, FilterValues, LogsqlFilter, StreamIdFilter, StreamSelector};
+use crate::exec::ExecError;
 
 /// Name of the field that holds a row's stream id.
 const STREAM_ID_FIELD: &str = "_stream_id";

@@ -15,8 +15,8 @@ mod time;
 pub use lower::text_filter;
 pub use subqueries::resolve_subqueries;
 
-use super::super::ast::LogsqlFilter;
 use super::{ExecError, RowBlock};
+use crate::ast::LogsqlFilter;
 use evaluate::LogsqlFilterNode;
 
 /// A compiled filter that can be applied to many blocks of rows.

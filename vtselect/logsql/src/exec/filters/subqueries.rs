@@ -1,8 +1,8 @@
 //! Replaces the subqueries of a filter with their results, so that the filter is self-contained and can be evaluated
 //! here or on a storage node.
 
-use super::super::super::ast::{FieldTest, FilterValues, LogStreamId, LogsqlFilter, StreamIdFilter, ValueSubquery};
-use super::super::ExecError;
+use crate::ast::{FieldTest, FilterValues, LogStreamId, LogsqlFilter, StreamIdFilter, ValueSubquery};
+use crate::exec::ExecError;
 
 /// Returns the filter with each subquery replaced by its values. `run` executes a subquery and returns the distinct
 /// values of its field.

@@ -2,8 +2,8 @@
 
 use proptest::prelude::*;
 
-use super::super::super::{ParseContext, parse_filter};
 use super::*;
+use crate::{ParseContext, parse_filter};
 
 fn parse(filter: &str) -> LogsqlFilter {
     parse_filter(filter, &ParseContext::at(0)).unwrap_or_else(|error| panic!("{error}"))

@@ -1,7 +1,7 @@
 //! Filters on a row's timestamp, which is an RFC 3339 string or Unix nanoseconds.
 
-use super::super::super::ast::{DayRange, WeekRange};
-use super::super::super::value::{LogsqlTimeRange, parse_int, parse_rfc3339};
+use crate::ast::{DayRange, WeekRange};
+use crate::value::{LogsqlTimeRange, parse_int, parse_rfc3339};
 
 /// A condition on a row's timestamp.
 #[derive(Debug, Clone)]

@@ -8,7 +8,7 @@ mod tests;
 
 use std::fmt::Write;
 
-use super::super::ast::MESSAGE;
+use crate::ast::MESSAGE;
 use reader::{JsonNode, LenientJsonParser};
 
 /// Maximum length in bytes of an unpacked field name. An object that would produce a longer name is kept as JSON.

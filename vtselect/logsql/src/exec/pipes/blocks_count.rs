@@ -1,7 +1,7 @@
 //! `blocks_count`: counts the input blocks. The block size depends on the row source.
 
-use super::super::super::ast::pipes::NamedResultPipe;
-use super::super::{ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand};
+use crate::ast::pipes::NamedResultPipe;
+use crate::exec::{ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand};
 
 pub(super) struct BlocksCountExec {
     result: String,

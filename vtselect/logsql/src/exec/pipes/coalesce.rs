@@ -1,8 +1,8 @@
 //! `coalesce`: selects the first non-empty value.
 
-use super::super::super::ast::{FieldPattern, pipes};
-use super::super::{ArcStr, RowBlock};
 use super::BlockTransform;
+use crate::ast::{FieldPattern, pipes};
+use crate::exec::{ArcStr, RowBlock};
 
 pub(super) struct CoalesceExec {
     fields: Vec<FieldPattern>,

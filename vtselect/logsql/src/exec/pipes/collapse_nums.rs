@@ -2,11 +2,11 @@
 
 use std::borrow::Cow;
 
-use super::super::super::ast::pipes;
-use super::super::super::is_word_char;
-use super::super::RowBlock;
 use super::per_block::update_column;
 use super::{BlockTransform, PipeCondition};
+use crate::ast::pipes;
+use crate::exec::RowBlock;
+use crate::is_word_char;
 
 pub(super) struct CollapseNumsExec {
     args: pipes::CollapseNumsPipe,

@@ -2,9 +2,9 @@
 
 use std::collections::HashSet;
 
-use super::super::super::ast::{LogsqlFilter, ValueSubquery};
-use super::super::filters::{RowFilter, resolve_subqueries};
-use super::super::{ExecContext, ExecError, MemoryReservation, RowBlock, RowDemand};
+use crate::ast::{LogsqlFilter, ValueSubquery};
+use crate::exec::filters::{RowFilter, resolve_subqueries};
+use crate::exec::{ExecContext, ExecError, MemoryReservation, RowBlock, RowDemand};
 
 /// The compiled `if` condition of a pipe. Without a condition, every row is modified.
 pub(super) struct PipeCondition(Option<RowFilter>);

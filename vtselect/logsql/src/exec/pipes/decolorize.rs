@@ -2,11 +2,11 @@
 
 use std::borrow::Cow;
 
-use super::super::super::ast::pipes;
-use super::super::RowBlock;
 use super::BlockTransform;
 use super::condition::ConditionMask;
 use super::per_block::update_column;
+use crate::ast::pipes;
+use crate::exec::RowBlock;
 
 const ESCAPE_PREFIX: &str = "\u{1b}[";
 

@@ -1,8 +1,8 @@
 //! `delete`: removes columns.
 
-use super::super::super::ast::pipes;
-use super::super::RowBlock;
 use super::BlockTransform;
+use crate::ast::pipes;
+use crate::exec::RowBlock;
 
 pub(super) struct DeleteExec {
     fields: pipes::FieldListPipe,

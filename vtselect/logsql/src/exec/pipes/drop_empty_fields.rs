@@ -1,7 +1,7 @@
 //! `drop_empty_fields`: drops rows that have no values. Empty fields already count as absent.
 
-use super::super::RowBlock;
 use super::BlockTransform;
+use crate::exec::RowBlock;
 
 pub(super) struct DropEmptyFieldsExec;
 

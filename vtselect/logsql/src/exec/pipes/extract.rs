@@ -1,10 +1,10 @@
 //! `extract`: extracts fields from a string using a pattern of literals and placeholders.
 
-use super::super::super::ast::pipes;
-use super::super::super::pattern::PatternStep;
-use super::super::{ArcStr, RowBlock};
 use super::overwrite::resolve_overwrite;
 use super::{BlockTransform, PipeCondition};
+use crate::ast::pipes;
+use crate::exec::{ArcStr, RowBlock};
+use crate::pattern::PatternStep;
 use vtselect_go_formats::logfmt::parse_quoted;
 
 pub(super) struct ExtractExec {

@@ -1,9 +1,9 @@
 //! `extract_regexp`: extracts fields from a string using the named groups of a regular expression.
 
-use super::super::super::ast::pipes;
-use super::super::{ArcStr, RowBlock};
 use super::extract::extract_columns;
 use super::{BlockTransform, PipeCondition};
+use crate::ast::pipes;
+use crate::exec::{ArcStr, RowBlock};
 
 pub(super) struct ExtractRegexpExec {
     args: pipes::ExtractRegexpPipe,

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use hashbrown::HashMap;
 
-use super::super::super::ast::pipes;
-use super::super::groups::is_trace_id_field;
-use super::super::{ArcStr, ExecContext, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
+use crate::ast::pipes;
+use crate::exec::groups::is_trace_id_field;
+use crate::exec::{ArcStr, ExecContext, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
 use common_plan::query::natural_order::compare_values;
 
 /// Builds facets from precomputed value counts.

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::super::super::ast::pipes::NamedResultPipe;
-use super::super::{ArcStr, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
+use crate::ast::pipes::NamedResultPipe;
+use crate::exec::{ArcStr, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
 
 pub(super) struct FieldNamesExec {
     args: NamedResultPipe,

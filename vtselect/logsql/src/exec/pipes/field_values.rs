@@ -1,8 +1,8 @@
 //! `field_values`: returns the values of a field with their row counts.
 
-use super::super::super::ast::pipes;
-use super::super::MemoryReservation;
 use super::uniq::UniqExec;
+use crate::ast::pipes;
+use crate::exec::MemoryReservation;
 
 pub(super) fn new(args: &pipes::FieldValuesPipe, memory: MemoryReservation) -> UniqExec {
     let hits = Some(hits_field(args).to_owned());

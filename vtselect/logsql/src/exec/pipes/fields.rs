@@ -1,8 +1,8 @@
 //! `fields`: keeps the listed columns, in the listed order.
 
-use super::super::super::ast::{FieldPattern, pipes};
-use super::super::RowBlock;
 use super::BlockTransform;
+use crate::ast::{FieldPattern, pipes};
+use crate::exec::RowBlock;
 
 pub(super) struct KeepFieldsExec {
     fields: Vec<FieldPattern>,

@@ -1,9 +1,9 @@
 //! `filter`: keeps the rows that match.
 
-use super::super::super::ast::pipes;
-use super::super::filters::RowFilter;
-use super::super::{ExecContext, ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand};
 use super::condition::compile_filter;
+use crate::ast::pipes;
+use crate::exec::filters::RowFilter;
+use crate::exec::{ExecContext, ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand};
 
 pub(super) struct FilterExec {
     filter: RowFilter,

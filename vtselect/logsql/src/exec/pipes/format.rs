@@ -5,15 +5,13 @@ use std::fmt::Write;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-use super::super::super::ast::pipes;
-use super::super::super::value::{
-    format_duration, format_float, format_ipv4, format_rfc3339, parse_duration, parse_int, parse_uint,
-};
-use super::super::groups::ColumnSlice;
-use super::super::{ArcStr, RowBlock, json};
 use super::overwrite::resolve_overwrite;
 use super::unix_time::parse_unix_time;
 use super::{BlockTransform, PipeCondition};
+use crate::ast::pipes;
+use crate::exec::groups::ColumnSlice;
+use crate::exec::{ArcStr, RowBlock, json};
+use crate::value::{format_duration, format_float, format_ipv4, format_rfc3339, parse_duration, parse_int, parse_uint};
 
 pub(super) struct FormatExec {
     args: pipes::FormatPipe,

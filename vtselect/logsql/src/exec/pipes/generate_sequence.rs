@@ -1,7 +1,7 @@
 //! `generate_sequence`: discards the input and emits rows numbered from 0.
 
-use super::super::super::ast::{MESSAGE, pipes};
-use super::super::{ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand};
+use crate::ast::{MESSAGE, pipes};
+use crate::exec::{ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand};
 
 const OUTPUT_BLOCK_ROWS: u64 = 1_024;
 

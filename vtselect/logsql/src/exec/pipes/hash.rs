@@ -2,10 +2,10 @@
 
 use xxhash_rust::xxh64::xxh64;
 
-use super::super::super::ast::pipes::FieldFunctionPipe;
-use super::super::RowBlock;
 use super::BlockTransform;
 use super::per_block::derive_column;
+use crate::ast::pipes::FieldFunctionPipe;
+use crate::exec::RowBlock;
 
 pub(super) struct HashExec(FieldFunctionPipe);
 

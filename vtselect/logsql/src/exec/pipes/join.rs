@@ -1,10 +1,10 @@
 //! `join`: a hash join that adds the fields of a subquery's rows to the input rows with the same key.
 
-use super::super::super::ast::pipes;
-use super::super::groups::{ColumnSlice, GroupKeyTable};
-use super::super::row_store::RowStore;
-use super::super::rows::RowColumn;
-use super::super::{ArcStr, ExecContext, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
+use crate::ast::pipes;
+use crate::exec::groups::{ColumnSlice, GroupKeyTable};
+use crate::exec::row_store::RowStore;
+use crate::exec::rows::RowColumn;
+use crate::exec::{ArcStr, ExecContext, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
 
 /// Number of rows per output block.
 const OUTPUT_BLOCK_ROWS: usize = 1_024;

@@ -1,9 +1,9 @@
 //! `json_array_concat`: joins the items of a JSON array into one string.
 
-use super::super::super::ast::pipes;
-use super::super::{RowBlock, json};
 use super::BlockTransform;
 use super::per_block::derive_column;
+use crate::ast::pipes;
+use crate::exec::{RowBlock, json};
 
 pub(super) struct JsonArrayConcatExec(pipes::JsonArrayConcatPipe);
 

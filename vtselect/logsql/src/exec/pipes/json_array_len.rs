@@ -1,9 +1,9 @@
 //! `json_array_len`: returns the length of a JSON array, or 0 for any other value.
 
-use super::super::super::ast::pipes::FieldFunctionPipe;
-use super::super::{RowBlock, json};
 use super::BlockTransform;
 use super::per_block::derive_column;
+use crate::ast::pipes::FieldFunctionPipe;
+use crate::exec::{RowBlock, json};
 
 pub(super) struct JsonArrayLenExec(FieldFunctionPipe);
 

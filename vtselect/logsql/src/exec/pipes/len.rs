@@ -1,9 +1,9 @@
 //! `len`: returns the length of a value in bytes.
 
-use super::super::super::ast::pipes::FieldFunctionPipe;
-use super::super::RowBlock;
 use super::BlockTransform;
 use super::per_block::derive_column;
+use crate::ast::pipes::FieldFunctionPipe;
+use crate::exec::RowBlock;
 
 pub(super) struct LenExec(FieldFunctionPipe);
 

@@ -1,7 +1,7 @@
 //! `limit`: keeps the first N rows.
 
-use super::super::super::ast::pipes::RowCountPipe;
-use super::super::{ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand};
+use crate::ast::pipes::RowCountPipe;
+use crate::exec::{ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand};
 
 pub(super) struct LimitExec {
     remaining: u64,

@@ -3,10 +3,10 @@
 //! An exact source name that no row has clears its target. A prefix pattern applies only to the fields a row has: where
 //! the row has no source value, the target is unchanged.
 
-use super::super::super::ast::{FieldPattern, pipes};
-use super::super::rows::RowColumn;
-use super::super::{ArcStr, RowBlock};
 use super::BlockTransform;
+use crate::ast::{FieldPattern, pipes};
+use crate::exec::rows::RowColumn;
+use crate::exec::{ArcStr, RowBlock};
 
 type FieldMappings = Vec<(FieldPattern, FieldPattern)>;
 

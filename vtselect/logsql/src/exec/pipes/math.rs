@@ -1,10 +1,10 @@
 //! `math`: evaluates arithmetic on the fields of a row. Non-numeric values are NaN.
 
-use super::super::super::ast::pipes::{self, MathExpr, MathFunc};
-use super::super::{ArcStr, RowBlock};
 use super::BlockTransform;
 use super::number::MathNumber;
 use super::random::SamplingRng;
+use crate::ast::pipes::{self, MathExpr, MathFunc};
+use crate::exec::{ArcStr, RowBlock};
 
 pub(super) struct MathExec {
     args: pipes::MathPipe,

@@ -54,8 +54,8 @@ pub use collapse_nums::collapse_numbers;
 pub use condition::distinct_subquery_values;
 pub use facets::FacetsBuilder;
 
-use super::super::ast::Pipe as PipeNode;
 use super::{ExecContext, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink};
+use crate::ast::Pipe as PipeNode;
 use condition::PipeCondition;
 use per_block::{BlockTransform, PerBlockExec};
 

@@ -4,10 +4,8 @@
 use std::cmp::Ordering;
 use std::fmt;
 
-use super::super::super::ast::pipes::MathOp;
-use super::super::super::value::{
-    format_float, parse_duration, parse_int, parse_number_or_unit, parse_rfc3339, truncate_f64,
-};
+use crate::ast::pipes::MathOp;
+use crate::value::{format_float, parse_duration, parse_int, parse_number_or_unit, parse_rfc3339, truncate_f64};
 
 /// Integers below this magnitude are exact in an `f64`.
 const F64_EXACT_LIMIT: i128 = 1 << 53;

@@ -1,7 +1,7 @@
 //! `offset`: skips the first N rows.
 
-use super::super::super::ast::pipes::RowCountPipe;
-use super::super::{ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand};
+use crate::ast::pipes::RowCountPipe;
+use crate::exec::{ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand};
 
 pub(super) struct OffsetExec {
     remaining: u64,

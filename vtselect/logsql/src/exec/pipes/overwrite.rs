@@ -2,8 +2,8 @@
 
 use hashbrown::HashMap;
 
-use super::super::super::ast::pipes::OverwriteMode;
-use super::super::{ArcStr, RowBlock};
+use crate::ast::pipes::OverwriteMode;
+use crate::exec::{ArcStr, RowBlock};
 
 /// Chooses between the original and the new value.
 pub(super) fn resolve_overwrite(overwrite: OverwriteMode, original: &ArcStr, new: ArcStr) -> ArcStr {

@@ -1,9 +1,9 @@
 //! `pack_json`, `pack_logfmt`: serialize the fields of a row into one string.
 
-use super::super::super::ast::pipes;
-use super::super::rows::RowColumn;
-use super::super::{RowBlock, json, logfmt};
 use super::BlockTransform;
+use crate::ast::pipes;
+use crate::exec::rows::RowColumn;
+use crate::exec::{RowBlock, json, logfmt};
 
 pub(super) struct PackExec {
     args: pipes::PackPipe,

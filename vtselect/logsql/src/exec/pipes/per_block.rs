@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use super::super::{ArcStr, ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand};
 use super::condition::ConditionMask;
+use crate::exec::{ArcStr, ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand};
 
 /// An in-place transformation that depends only on the current block.
 pub(super) trait BlockTransform: Send {

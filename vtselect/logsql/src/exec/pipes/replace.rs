@@ -2,10 +2,10 @@
 
 use std::borrow::Cow;
 
-use super::super::super::ast::pipes;
-use super::super::RowBlock;
 use super::per_block::update_column;
 use super::{BlockTransform, PipeCondition};
+use crate::ast::pipes;
+use crate::exec::RowBlock;
 
 pub(super) struct ReplaceExec {
     args: pipes::ReplacePipe,

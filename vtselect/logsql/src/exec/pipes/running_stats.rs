@@ -2,12 +2,12 @@
 
 use std::cmp::Ordering;
 
-use super::super::super::ast::pipes::{self, RunningFunc};
-use super::super::super::value::{format_float, parse_number, parse_rfc3339};
-use super::super::groups::{ColumnSlice, GroupKeyTable, is_trace_id_field};
-use super::super::row_store::RowStore;
-use super::super::rows::RowColumn;
-use super::super::{ArcStr, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
+use crate::ast::pipes::{self, RunningFunc};
+use crate::exec::groups::{ColumnSlice, GroupKeyTable, is_trace_id_field};
+use crate::exec::row_store::RowStore;
+use crate::exec::rows::RowColumn;
+use crate::exec::{ArcStr, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
+use crate::value::{format_float, parse_number, parse_rfc3339};
 use common_plan::query::natural_order::compare_values;
 
 const TIME_FIELD: &str = "_time";

@@ -1,9 +1,9 @@
 //! `sample`: keeps each row with a given probability.
 
-use super::super::super::ast::pipes;
-use super::super::RowBlock;
 use super::BlockTransform;
 use super::random::SamplingRng;
+use crate::ast::pipes;
+use crate::exec::RowBlock;
 
 pub(super) struct SampleExec {
     one_in: u64,

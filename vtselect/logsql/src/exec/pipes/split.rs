@@ -1,9 +1,9 @@
 //! `split`: splits a string into a JSON array.
 
-use super::super::super::ast::pipes;
-use super::super::{RowBlock, json};
 use super::BlockTransform;
 use super::per_block::derive_column;
+use crate::ast::pipes;
+use crate::exec::{RowBlock, json};
 
 pub(super) struct SplitExec(pipes::SplitPipe);
 

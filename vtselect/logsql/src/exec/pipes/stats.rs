@@ -1,13 +1,13 @@
 //! `stats`: groups rows and aggregates each group.
 
-use super::super::super::ast::pipes::{self, StatsGroupBy};
-use super::super::super::value::{format_rfc3339, parse_rfc3339};
-use super::super::groups::{ColumnSlice, GroupKeyTable, is_trace_id_field};
-use super::super::stats::{State, StatsFunction, StatsInputColumns, build_function};
-use super::super::{ArcStr, ExecContext, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
 use super::PipeCondition;
 use super::condition::ConditionMask;
 use super::per_block::MemoizedFn;
+use crate::ast::pipes::{self, StatsGroupBy};
+use crate::exec::groups::{ColumnSlice, GroupKeyTable, is_trace_id_field};
+use crate::exec::stats::{State, StatsFunction, StatsInputColumns, build_function};
+use crate::exec::{ArcStr, ExecContext, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
+use crate::value::{format_rfc3339, parse_rfc3339};
 
 /// Number of groups per output block.
 const OUTPUT_BLOCK_ROWS: usize = 1_024;

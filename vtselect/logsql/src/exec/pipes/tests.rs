@@ -7,9 +7,9 @@ use common_plan::contract::QueryContext;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::super::super::ast::LogsqlQuery;
-use super::super::super::parse::{ParseContext, parse_pipe, parse_query};
-use super::super::{ExecContext, ExecError, LogsqlPipeline, RowBlock, RowBlockSink, RowDemand, SubqueryRunner};
+use crate::ast::LogsqlQuery;
+use crate::exec::{ExecContext, ExecError, LogsqlPipeline, RowBlock, RowBlockSink, RowDemand, SubqueryRunner};
+use crate::parse::{ParseContext, parse_pipe, parse_query};
 
 const NOW: i64 = 1_700_000_000_000_000_000;
 const FIELDS: [&str; 6] = ["_time", "_msg", "a", "ab", "b", "x"];

@@ -2,12 +2,12 @@
 
 use std::borrow::Cow;
 
-use super::super::super::ast::pipes;
-use super::super::super::value::{format_rfc3339, parse_rfc3339};
-use super::super::RowBlock;
 use super::BlockTransform;
 use super::condition::ConditionMask;
 use super::per_block::update_column;
+use crate::ast::pipes;
+use crate::exec::RowBlock;
+use crate::value::{format_rfc3339, parse_rfc3339};
 
 pub(super) struct TimeAddExec(pipes::TimeAddPipe);
 

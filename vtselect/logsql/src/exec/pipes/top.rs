@@ -3,10 +3,10 @@
 use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
 
-use super::super::super::ast::pipes;
-use super::super::groups::{ColumnSlice, GroupKeyTable, is_trace_id_field};
-use super::super::{ArcStr, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
 use super::CountedTuples;
+use crate::ast::pipes;
+use crate::exec::groups::{ColumnSlice, GroupKeyTable, is_trace_id_field};
+use crate::exec::{ArcStr, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
 use common_plan::query::natural_order::{OrderKey, compare_values};
 
 pub(super) struct TopExec {

@@ -1,7 +1,7 @@
 //! `union`: emits the rows of a subquery after the input rows.
 
-use super::super::super::ast::{LogsqlQuery, pipes};
-use super::super::{ExecContext, ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand};
+use crate::ast::{LogsqlQuery, pipes};
+use crate::exec::{ExecContext, ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand};
 
 pub(super) struct UnionExec {
     query: LogsqlQuery,

@@ -1,9 +1,9 @@
 //! `uniq`: returns the distinct values of the given fields, in order of first appearance.
 
-use super::super::super::ast::pipes;
-use super::super::groups::{ColumnSlice, GroupKeyTable, is_trace_id_field};
-use super::super::{ArcStr, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
 use super::CountedTuples;
+use crate::ast::pipes;
+use crate::exec::groups::{ColumnSlice, GroupKeyTable, is_trace_id_field};
+use crate::exec::{ArcStr, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
 
 /// Number of rows per output block.
 const OUTPUT_BLOCK_ROWS: usize = 1_024;

@@ -1,10 +1,10 @@
 //! `unpack_json`, `unpack_logfmt`, `unpack_syslog`: parse a string and add its fields to the row.
 
-use super::super::super::ast::{FieldPattern, pipes};
-use super::super::syslog::{self, SyslogClock};
-use super::super::{ArcStr, RowBlock, json, logfmt};
 use super::overwrite::RowFieldWriter;
 use super::{BlockTransform, PipeCondition};
+use crate::ast::{FieldPattern, pipes};
+use crate::exec::syslog::{self, SyslogClock};
+use crate::exec::{ArcStr, RowBlock, json, logfmt};
 
 pub(super) struct UnpackExec {
     args: pipes::UnpackPipe,

@@ -2,11 +2,11 @@
 
 use std::collections::HashSet;
 
-use super::super::super::ast::pipes;
-use super::super::super::is_word_char;
-use super::super::{RowBlock, json};
 use super::BlockTransform;
 use super::per_block::derive_column;
+use crate::ast::pipes;
+use crate::exec::{RowBlock, json};
+use crate::is_word_char;
 
 pub(super) struct UnpackWordsExec(pipes::UnpackWordsPipe);
 

@@ -1,9 +1,9 @@
 //! `unroll`: expands JSON arrays into one row per item. Several arrays are zipped.
 
-use super::super::super::ast::pipes;
-use super::super::rows::RowColumn;
-use super::super::{ArcStr, ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand, json};
 use super::PipeCondition;
+use crate::ast::pipes;
+use crate::exec::rows::RowColumn;
+use crate::exec::{ArcStr, ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand, json};
 
 /// Approximate number of rows per output block.
 const OUTPUT_BLOCK_ROWS: usize = 1_024;

@@ -2,9 +2,9 @@
 
 use common_plan::query::states::PickStrategy;
 
-use super::super::super::ast::FieldPattern;
 use super::states::PickedRowState;
 use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
+use crate::ast::FieldPattern;
 
 /// Returns a non-empty value, if there is one.
 pub(super) struct AnyFunction(pub(super) String);

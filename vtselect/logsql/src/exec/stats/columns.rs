@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use common_plan::query::scalar::parse_number;
 
-use super::super::super::ast::FieldPattern;
-use super::super::{ArcStr, RowBlock};
+use crate::ast::FieldPattern;
+use crate::exec::{ArcStr, RowBlock};
 
 /// The columns of one block that a function reads.
 #[derive(Debug, Clone)]

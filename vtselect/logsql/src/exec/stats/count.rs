@@ -2,8 +2,8 @@
 
 use common_plan::query::states::Count;
 
-use super::super::super::ast::FieldPattern;
 use super::{ArcStr, StatsInputColumns, TypedStatsFunction, format_count};
+use crate::ast::FieldPattern;
 
 /// Counts rows with a value in at least one of the fields. With `*`, counts every row.
 pub(super) struct CountFunction(pub(super) Vec<FieldPattern>);

@@ -2,9 +2,9 @@
 
 use common_plan::query::states::Uniq;
 
-use super::super::super::ast::FieldPattern;
-use super::super::super::parse::stats::CountUniqArgs;
 use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
+use crate::ast::FieldPattern;
+use crate::parse::stats::CountUniqArgs;
 
 /// Counts distinct values or tuples.
 pub(super) struct CountUniqFunction(pub CountUniqArgs);

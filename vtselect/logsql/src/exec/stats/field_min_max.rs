@@ -2,10 +2,10 @@
 
 use common_plan::query::states::{MinOrMax, PickStrategy};
 
-use super::super::super::ast::FieldPattern;
-use super::super::super::parse::stats::FieldMinMaxArgs;
 use super::states::PickedRowState;
 use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
+use crate::ast::FieldPattern;
+use crate::parse::stats::FieldMinMaxArgs;
 
 /// Returns one field of the selected row.
 pub(super) struct FieldMinMaxFunction(pub(super) FieldMinMaxArgs, pub(super) MinOrMax);

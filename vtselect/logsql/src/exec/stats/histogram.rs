@@ -4,9 +4,9 @@ use std::fmt::Write;
 
 use common_plan::query::natural_order::compare_natural;
 
-use super::super::super::ast::FieldPattern;
 use super::states::LogHistogramState;
 use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
+use crate::ast::FieldPattern;
 
 /// Builds a histogram of a field's values that are numbers, durations or sizes.
 pub(super) struct HistogramFunction(pub(super) String);

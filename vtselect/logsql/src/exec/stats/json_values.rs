@@ -2,11 +2,11 @@
 
 use common_plan::query::natural_order::OrderKey;
 
-use super::super::super::ast::FieldPattern;
-use super::super::super::parse::stats;
-use super::super::json;
 use super::states::{JsonRow, JsonRowsState};
 use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
+use crate::ast::FieldPattern;
+use crate::exec::json;
+use crate::parse::stats;
 
 /// Collects the fields of rows, in input order or sorted.
 pub(super) struct JsonValuesFunction(pub(super) stats::JsonValuesArgs);

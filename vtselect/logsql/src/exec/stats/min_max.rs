@@ -2,8 +2,8 @@
 
 use common_plan::query::states::{Extreme, MinOrMax};
 
-use super::super::super::ast::FieldPattern;
 use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
+use crate::ast::FieldPattern;
 
 /// Returns the minimum or maximum value.
 pub(super) struct MinMaxFunction(pub(super) Vec<FieldPattern>, pub(super) MinOrMax);

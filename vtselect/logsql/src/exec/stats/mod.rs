@@ -26,9 +26,9 @@ mod values;
 
 use common_plan::query::states::{Count, MinOrMax, PickStrategy};
 
-use super::super::ast::{FieldPattern, StatsFunc};
-use super::super::parse::stats::RowMinMaxArgs;
 use super::{ArcStr, RowBlock};
+use crate::ast::{FieldPattern, StatsFunc};
+use crate::parse::stats::RowMinMaxArgs;
 pub use columns::StatsInputColumns;
 pub use metric_value::metric_value;
 pub use states::State;

@@ -2,8 +2,8 @@
 
 use common_plan::query::states::Quantile;
 
-use super::super::super::ast::FieldPattern;
 use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
+use crate::ast::FieldPattern;
 
 /// Returns the value below which the given fraction of all values lies.
 pub(super) struct QuantileFunction(pub(super) Vec<FieldPattern>, pub(super) f64);

@@ -3,8 +3,8 @@
 use common_plan::query::scalar::format_float;
 use common_plan::query::states::Count;
 
-use super::super::super::ast::FieldPattern;
 use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
+use crate::ast::FieldPattern;
 
 /// Computes rows per second.
 pub(super) struct RateFunction;

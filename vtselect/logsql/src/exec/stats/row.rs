@@ -2,10 +2,10 @@
 
 use common_plan::query::states::PickStrategy;
 
-use super::super::super::ast::FieldPattern;
-use super::super::json;
 use super::states::PickedRowState;
 use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
+use crate::ast::FieldPattern;
+use crate::exec::json;
 
 /// Selects one row and returns its fields as JSON.
 pub(super) struct PickRowFunction {

@@ -2,9 +2,9 @@
 
 use common_plan::query::scalar::format_float;
 
-use super::super::super::ast::FieldPattern;
 use super::states::StddevState;
 use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
+use crate::ast::FieldPattern;
 
 /// Computes the population standard deviation.
 pub(super) struct StddevFunction(pub(super) Vec<FieldPattern>);

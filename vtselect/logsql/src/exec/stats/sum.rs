@@ -3,8 +3,8 @@
 use common_plan::query::scalar::format_float;
 use common_plan::query::states::Sum;
 
-use super::super::super::ast::FieldPattern;
 use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
+use crate::ast::FieldPattern;
 
 /// Computes the sum.
 pub(super) struct SumFunction(pub(super) Vec<FieldPattern>);

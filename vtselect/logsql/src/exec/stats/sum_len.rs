@@ -2,8 +2,8 @@
 
 use common_plan::query::states::Count;
 
-use super::super::super::ast::FieldPattern;
 use super::{ArcStr, StatsInputColumns, TypedStatsFunction, format_count};
+use crate::ast::FieldPattern;
 
 /// Computes the total length.
 pub(super) struct SumLenFunction(pub(super) Vec<FieldPattern>);

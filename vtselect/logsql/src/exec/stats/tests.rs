@@ -2,10 +2,10 @@
 
 use proptest::prelude::*;
 
-use super::super::super::ParseContext;
-use super::super::super::ast::StatsFunc;
-use super::super::super::parse::parse_stats_func;
 use super::*;
+use crate::ParseContext;
+use crate::ast::StatsFunc;
+use crate::parse::parse_stats_func;
 
 type TestRow = Vec<(&'static str, String)>;
 

@@ -1,10 +1,10 @@
 //! `uniq_values`: returns the distinct values as a JSON array.
 
-use super::super::super::ast::FieldPattern;
-use super::super::super::parse::stats::CollectValuesArgs;
-use super::super::json;
 use super::states::UniqValuesState;
 use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
+use crate::ast::FieldPattern;
+use crate::exec::json;
+use crate::parse::stats::CollectValuesArgs;
 
 /// Collects the distinct non-empty values, sorted in natural order.
 pub(super) struct UniqValuesFunction(pub(super) CollectValuesArgs);

@@ -1,10 +1,10 @@
 //! `values`: returns all values as a JSON array.
 
-use super::super::super::ast::FieldPattern;
-use super::super::super::parse::stats::CollectValuesArgs;
-use super::super::json;
 use super::states::ValueListState;
 use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
+use crate::ast::FieldPattern;
+use crate::exec::json;
+use crate::parse::stats::CollectValuesArgs;
 
 /// Collects the values of the named fields in input order, including empty ones.
 pub(super) struct ValuesFunction(pub(super) CollectValuesArgs);

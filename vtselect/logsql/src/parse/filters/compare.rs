@@ -1,16 +1,16 @@
 //! Parses comparisons (`> < >= <= = != ~ !~`) and `range(...)`.
 
-use super::super::super::ast::{FieldTest, LogsqlFilter, NumberRange, StringRange};
-use super::super::super::quote::{QuotedIfNumeric, VerbatimValue};
-use super::super::super::value::{parse_int, parse_quantity, parse_rfc3339, parse_time};
-use super::super::Result;
-use super::super::cursor::{ARGUMENT_END, LogsqlCursor};
-use super::super::fields::number;
-use super::super::typos;
 use super::function::regexp_test;
+use crate::ast::{FieldTest, LogsqlFilter, NumberRange, StringRange};
+use crate::parse::Result;
+use crate::parse::cursor::{ARGUMENT_END, LogsqlCursor};
+use crate::parse::fields::number;
+use crate::parse::typos;
+use crate::quote::{QuotedIfNumeric, VerbatimValue};
+use crate::value::{parse_int, parse_quantity, parse_rfc3339, parse_time};
 
 /// Parses a filter that starts with a comparison operator.
-pub(in super::super) fn comparison(c: &mut LogsqlCursor<'_>, field: Option<&str>) -> Result<LogsqlFilter> {
+pub(in crate::parse) fn comparison(c: &mut LogsqlCursor<'_>, field: Option<&str>) -> Result<LogsqlFilter> {
     if field.is_none() {
         typos::check_comparison_without_field(c);
     }

@@ -1,12 +1,12 @@
 //! Parses the arguments of filter functions.
 
-use super::super::super::ast::{AddressRange, FieldTest, FilterValues, LengthRange, StringRange};
-use super::super::super::quote::MaybeQuoted;
-use super::super::super::regexp::FilterRegexp;
-use super::super::super::value::{parse_ipv4, parse_ipv4_cidr, parse_ipv6_cidr, parse_length};
-use super::super::Result;
-use super::super::cursor::{ARGUMENT_END, CursorMark, LogsqlCursor};
-use super::super::query::subquery;
+use crate::ast::{AddressRange, FieldTest, FilterValues, LengthRange, StringRange};
+use crate::parse::Result;
+use crate::parse::cursor::{ARGUMENT_END, CursorMark, LogsqlCursor};
+use crate::parse::query::subquery;
+use crate::quote::MaybeQuoted;
+use crate::regexp::FilterRegexp;
+use crate::value::{parse_ipv4, parse_ipv4_cidr, parse_ipv6_cidr, parse_length};
 
 /// Maximum number of uppercase letters in an argument of the common-case functions. Each one doubles the number of
 /// spellings to match.
@@ -20,7 +20,7 @@ enum FilterFunctionArgument {
 
 /// Parses `(a, "b c", *)`.
 fn arguments(c: &mut LogsqlCursor<'_>) -> Result<Vec<FilterFunctionArgument>> {
-    super::super::fields::in_parens(c, |c| {
+    crate::parse::fields::in_parens(c, |c| {
         if c.eat("*") {
             Ok(FilterFunctionArgument::Star)
         } else {

@@ -3,11 +3,11 @@
 mod compare;
 mod function;
 
-use super::super::ast::{FieldTest, LogsqlFilter, PatternAnchor};
 use super::Result;
 use super::cursor::LogsqlCursor;
 use super::filter::{negation, phrase};
 use super::lexer::LogsqlTokenKind;
+use crate::ast::{FieldTest, LogsqlFilter, PatternAnchor};
 pub(super) use compare::comparison;
 
 /// Parses the arguments after the function name. The current token is the opening bracket.

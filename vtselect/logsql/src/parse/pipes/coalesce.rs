@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-use super::super::super::ast::{CommaSeparated, FieldPattern};
-use super::super::super::quote::MaybeQuoted;
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::{MESSAGE, name_after, patterns_in_parens};
 use super::{PipeSyntax, write_name};
+use crate::ast::{CommaSeparated, FieldPattern};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::{MESSAGE, name_after, patterns_in_parens};
+use crate::quote::MaybeQuoted;
 
 /// Selects the first non-empty value among the given fields.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-use super::super::super::ast::{LogsqlFilter, PipeChild};
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::{MESSAGE, name_after};
-use super::super::filter::condition;
 use super::{PipeSyntax, visit_condition, write_condition, write_name};
+use crate::ast::{LogsqlFilter, PipeChild};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::{MESSAGE, name_after};
+use crate::parse::filter::condition;
 
 /// Replaces numbers with placeholders.
 #[derive(Debug, Clone, PartialEq)]

@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use super::super::super::quote::MaybeQuoted;
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::{MESSAGE, name};
 use super::PipeSyntax;
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::{MESSAGE, name};
+use crate::quote::MaybeQuoted;
 
 /// Removes ANSI color sequences from a field.
 #[derive(Debug, Clone, PartialEq, Eq)]

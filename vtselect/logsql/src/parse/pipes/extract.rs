@@ -2,15 +2,15 @@
 
 use std::fmt;
 
-use super::super::super::ast::{LogsqlFilter, PipeChild};
-use super::super::super::pattern::{PatternStep, parse_pattern};
-use super::super::super::quote::MaybeQuoted;
-use super::super::super::regexp::CaptureRegexp;
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::{MESSAGE, name_after};
-use super::super::filter::condition;
 use super::{PipeSyntax, visit_condition, write_condition, write_name};
+use crate::ast::{LogsqlFilter, PipeChild};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::{MESSAGE, name_after};
+use crate::parse::filter::condition;
+use crate::pattern::{PatternStep, parse_pattern};
+use crate::quote::MaybeQuoted;
+use crate::regexp::CaptureRegexp;
 
 /// How a pipe treats an output field that already exists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

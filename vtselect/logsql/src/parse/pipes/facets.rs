@@ -2,10 +2,10 @@
 
 use std::fmt;
 
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::{at_number, integer_at_least};
 use super::PipeSyntax;
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::{at_number, integer_at_least};
 
 /// Returns the most frequent values of every field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use super::super::super::ast::{CommaSeparated, FieldPattern};
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::patterns;
 use super::PipeSyntax;
+use crate::ast::{CommaSeparated, FieldPattern};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::patterns;
 
 /// The fields to keep (in this order) or to remove.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use super::super::super::quote::MaybeQuoted;
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::{limit, name_maybe_in_parens};
 use super::{PipeSyntax, write_limit};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::{limit, name_maybe_in_parens};
+use crate::quote::MaybeQuoted;
 
 /// Returns the distinct values of a field.
 #[derive(Debug, Clone, PartialEq, Eq)]

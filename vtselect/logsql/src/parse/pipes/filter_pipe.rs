@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use super::super::super::ast::{LogsqlFilter, PipeChild};
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::filter::filter;
 use super::PipeSyntax;
+use crate::ast::{LogsqlFilter, PipeChild};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::filter::filter;
 
 /// Keeps the rows that match.
 #[derive(Debug, Clone, PartialEq)]

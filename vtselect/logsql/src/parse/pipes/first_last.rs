@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::{at_any_or_end, decimal};
 use super::sort::{SortField, SortPipe, partition, rank, sort_fields, write_rank};
 use super::{PipeSyntax, quoted, write_by};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::{at_any_or_end, decimal};
 
 /// Returns the first rows in a sort order. `last` reverses the order.
 #[derive(Debug, Clone, PartialEq, Eq)]

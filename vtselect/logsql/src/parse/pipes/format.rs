@@ -2,13 +2,13 @@
 
 use std::fmt;
 
-use super::super::super::ast::{LogsqlFilter, PipeChild};
-use super::super::super::pattern::{PatternStep, parse_template};
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::{MESSAGE, name_after};
-use super::super::filter::condition;
 use super::{OverwriteMode, PipeSyntax, QuotedIfKeyword, visit_condition, write_condition, write_name};
+use crate::ast::{LogsqlFilter, PipeChild};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::{MESSAGE, name_after};
+use crate::parse::filter::condition;
+use crate::pattern::{PatternStep, parse_template};
 
 /// Builds a string from fields using a template.
 #[derive(Debug, Clone, PartialEq)]

@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use super::super::super::quote::MaybeQuoted;
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::{MESSAGE, name_maybe_in_parens, result_name};
 use super::{PipeSyntax, write_name};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::{MESSAGE, name_maybe_in_parens, result_name};
+use crate::quote::MaybeQuoted;
 
 /// Applies a function to one field.
 #[derive(Debug, Clone, PartialEq, Eq)]

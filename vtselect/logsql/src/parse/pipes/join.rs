@@ -2,13 +2,13 @@
 
 use std::fmt;
 
-use super::super::super::ast::{LogsqlQuery, PipeChild};
-use super::super::super::quote::MaybeQuoted;
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::non_empty_names_in_parens;
-use super::super::query::query_in_parens;
 use super::{PipeSyntax, quoted, write_by};
+use crate::ast::{LogsqlQuery, PipeChild};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::non_empty_names_in_parens;
+use crate::parse::query::query_in_parens;
+use crate::quote::MaybeQuoted;
 
 /// Joins the input with the rows of a subquery.
 #[derive(Debug, Clone, PartialEq)]

@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use super::super::super::ast::{FieldPattern, write_separated};
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::pattern;
 use super::PipeSyntax;
+use crate::ast::{FieldPattern, write_separated};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::pattern;
 
 /// The fields to copy or rename, with their target names.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,14 +2,14 @@
 
 use std::fmt;
 
-use super::super::super::ast::write_separated;
-use super::super::super::quote::{AlwaysQuoted, MaybeQuoted};
-use super::super::super::value::{is_number_prefix, parse_number_or_unit};
-use super::super::Result;
-use super::super::cursor::{CursorMark, LogsqlCursor};
-use super::super::fields::{MESSAGE, in_parens, name};
-use super::super::lexer::LogsqlTokenKind;
 use super::PipeSyntax;
+use crate::ast::write_separated;
+use crate::parse::Result;
+use crate::parse::cursor::{CursorMark, LogsqlCursor};
+use crate::parse::fields::{MESSAGE, in_parens, name};
+use crate::parse::lexer::LogsqlTokenKind;
+use crate::quote::{AlwaysQuoted, MaybeQuoted};
+use crate::value::{is_number_prefix, parse_number_or_unit};
 
 /// Symbols that end an operand.
 const OPERAND_END: &[&str] = &["=", "+", "-", "*", "/", "%", "^", ",", "(", ")", "|", "!"];
@@ -268,7 +268,7 @@ impl fmt::Display for MathEntry {
 impl fmt::Display for MathExpr {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Number(_, text) if text.chars().all(super::super::super::chars::is_token_char) => f.write_str(text),
+            Self::Number(_, text) if text.chars().all(crate::chars::is_token_char) => f.write_str(text),
             Self::Number(_, text) => AlwaysQuoted(text).fmt(f),
             Self::Field(name) if FUNCTIONS.contains(&name.to_lowercase().as_str()) => AlwaysQuoted(name).fmt(f),
             Self::Field(name) => MaybeQuoted(name).fmt(f),
@@ -303,7 +303,7 @@ impl fmt::Display for ParenthesizedOperand<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::{ParseContext, parse_pipe};
+    use crate::parse::{ParseContext, parse_pipe};
 
     fn canonical(s: &str) -> String {
         parse_pipe(s, &ParseContext::at(0)).map_or_else(|error| error.to_string(), |pipe| pipe.to_string())

@@ -42,9 +42,9 @@ mod unroll;
 
 use std::fmt;
 
-use super::super::ast::PipeChild;
 use super::cursor::LogsqlCursor;
 use super::{Result, typos};
+use crate::ast::PipeChild;
 
 pub use coalesce::CoalescePipe;
 pub use collapse_nums::CollapseNumsPipe;
@@ -221,7 +221,7 @@ pipes! {
 }
 
 /// True if the lowercase word is reserved: it names a pipe in any position.
-pub(in super::super) fn is_reserved(word: &str) -> bool {
+pub(crate) fn is_reserved(word: &str) -> bool {
     word == "by" || WORDS.iter().any(|&(name, reserved)| reserved && name == word)
 }
 
@@ -265,7 +265,7 @@ fn write_name(f: &mut fmt::Formatter<'_>, keyword: &str, name: &str, default: &s
     if name == default {
         Ok(())
     } else {
-        write!(f, " {keyword} {}", super::super::quote::MaybeQuoted(name))
+        write!(f, " {keyword} {}", crate::quote::MaybeQuoted(name))
     }
 }
 
@@ -275,13 +275,13 @@ fn write_by<T: fmt::Display>(f: &mut fmt::Formatter<'_>, by: &str, items: impl I
     if items.is_empty() {
         Ok(())
     } else {
-        write!(f, " {by} ({})", super::super::ast::CommaSeparated(&items))
+        write!(f, " {by} ({})", crate::ast::CommaSeparated(&items))
     }
 }
 
 /// Wraps names so that they are displayed with quotes where needed.
-fn quoted(names: &[String]) -> impl Iterator<Item = super::super::quote::MaybeQuoted<'_>> {
-    names.iter().map(|name| super::super::quote::MaybeQuoted(name))
+fn quoted(names: &[String]) -> impl Iterator<Item = crate::quote::MaybeQuoted<'_>> {
+    names.iter().map(|name| crate::quote::MaybeQuoted(name))
 }
 
 /// Displays a value, and also quotes it if it equals one of the words that are keywords at this position.
@@ -293,7 +293,7 @@ impl fmt::Display for QuotedIfKeyword<'_> {
         if is_keyword {
             write!(f, "\"{}\"", self.0)
         } else {
-            super::super::quote::MaybeQuoted(self.0).fmt(f)
+            crate::quote::MaybeQuoted(self.0).fmt(f)
         }
     }
 }

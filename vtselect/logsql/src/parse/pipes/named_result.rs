@@ -2,10 +2,10 @@
 
 use std::fmt;
 
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::result_name;
 use super::{PipeSyntax, write_name};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::result_name;
 
 /// A pipe whose only argument is the name of its result column.
 #[derive(Debug, Clone, PartialEq, Eq)]

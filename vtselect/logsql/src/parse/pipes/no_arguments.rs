@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
 use super::PipeSyntax;
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
 
 /// A pipe that has no arguments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use super::super::super::ast::FieldPattern;
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::{MESSAGE, patterns_in_parens, result_name};
 use super::{PipeSyntax, write_by, write_name};
+use crate::ast::FieldPattern;
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::{MESSAGE, patterns_in_parens, result_name};
 
 /// Packs several fields into one.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,14 +2,14 @@
 
 use std::fmt;
 
-use super::super::super::ast::{LogsqlFilter, PipeChild};
-use super::super::super::quote::MaybeQuoted;
-use super::super::super::regexp::CaptureRegexp;
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::{MESSAGE, limit, name_after};
-use super::super::filter::condition;
 use super::{PipeSyntax, visit_condition, write_condition, write_limit, write_name};
+use crate::ast::{LogsqlFilter, PipeChild};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::{MESSAGE, limit, name_after};
+use crate::parse::filter::condition;
+use crate::quote::MaybeQuoted;
+use crate::regexp::CaptureRegexp;
 
 /// Replaces a substring.
 #[derive(Debug, Clone, PartialEq)]

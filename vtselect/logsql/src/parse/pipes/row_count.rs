@@ -2,10 +2,10 @@
 
 use std::fmt;
 
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::count;
 use super::PipeSyntax;
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::count;
 
 /// Number of rows that `limit` keeps if no number is given.
 const DEFAULT_LIMIT: u64 = 10;

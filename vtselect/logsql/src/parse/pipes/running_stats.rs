@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-use super::super::super::ast::{CommaSeparated, FieldPattern, write_separated};
-use super::super::super::quote::MaybeQuoted;
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::{decimal, in_parens, name, names_in_parens, patterns_in_parens};
 use super::{PipeSyntax, quoted, write_by};
+use crate::ast::{CommaSeparated, FieldPattern, write_separated};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::{decimal, in_parens, name, names_in_parens, patterns_in_parens};
+use crate::quote::MaybeQuoted;
 
 /// Adds running aggregates to each row or, for `total_stats`, aggregates over the whole group.
 #[derive(Debug, Clone, PartialEq, Eq)]

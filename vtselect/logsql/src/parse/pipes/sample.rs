@@ -2,10 +2,10 @@
 
 use std::fmt;
 
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::{count, integer_at_least};
 use super::PipeSyntax;
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::{count, integer_at_least};
 
 /// Keeps each row with probability 1 / `one_in`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-use super::super::super::ast::{FieldPattern, LogsqlFilter, PipeChild};
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::patterns;
-use super::super::filter::condition;
 use super::{PipeSyntax, visit_condition, write_condition};
+use crate::ast::{FieldPattern, LogsqlFilter, PipeChild};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::patterns;
+use crate::parse::filter::condition;
 
 /// Sets the stream labels from the given fields.
 #[derive(Debug, Clone, PartialEq)]

@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-use super::super::super::quote::MaybeQuoted;
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::{decimal, in_parens, name, names_in_parens};
-use super::super::lexer::LogsqlTokenKind;
 use super::{PipeSyntax, quoted, write_by, write_limit, write_name};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::{decimal, in_parens, name, names_in_parens};
+use crate::parse::lexer::LogsqlTokenKind;
+use crate::quote::MaybeQuoted;
 
 /// Sorts rows.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -96,7 +96,7 @@ impl PipeSyntax for SortPipe {
 }
 
 /// Parses `(a desc, b)`.
-pub(in super::super) fn sort_fields(c: &mut LogsqlCursor<'_>) -> Result<Vec<SortField>> {
+pub(in crate::parse) fn sort_fields(c: &mut LogsqlCursor<'_>) -> Result<Vec<SortField>> {
     if let [field] = c.adjacent_tokens(0)
         && matches!(field.kind, LogsqlTokenKind::Word | LogsqlTokenKind::Quoted)
     {

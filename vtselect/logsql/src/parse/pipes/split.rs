@@ -2,10 +2,10 @@
 
 use std::fmt;
 
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::{MESSAGE, at_any_or_end, name};
 use super::{PipeSyntax, QuotedIfKeyword, write_name};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::{MESSAGE, at_any_or_end, name};
 
 /// Splits a string.
 #[derive(Debug, Clone, PartialEq, Eq)]

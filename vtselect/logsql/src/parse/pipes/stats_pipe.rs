@@ -2,16 +2,16 @@
 
 use std::fmt;
 
-use super::super::super::ast::{LogsqlFilter, PipeChild, StatsFunc, write_separated};
-use super::super::super::fields::TIME;
-use super::super::super::quote::MaybeQuoted;
-use super::super::super::value::{BucketSize, BucketSpec, parse_duration, parse_int, parse_quantity};
-use super::super::Result;
-use super::super::cursor::{LogsqlCursor, NAME_END};
-use super::super::fields::{MESSAGE, complete_genai_name, in_parens, name};
-use super::super::filter::condition;
-use super::super::stats::function;
 use super::{PipeSyntax, visit_condition, write_by, write_condition};
+use crate::ast::{LogsqlFilter, PipeChild, StatsFunc, write_separated};
+use crate::fields::TIME;
+use crate::parse::Result;
+use crate::parse::cursor::{LogsqlCursor, NAME_END};
+use crate::parse::fields::{MESSAGE, complete_genai_name, in_parens, name};
+use crate::parse::filter::condition;
+use crate::parse::stats::function;
+use crate::quote::MaybeQuoted;
+use crate::value::{BucketSize, BucketSpec, parse_duration, parse_int, parse_quantity};
 
 /// Aggregates groups of rows.
 #[derive(Debug, Clone, PartialEq)]

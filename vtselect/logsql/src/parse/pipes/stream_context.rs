@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use super::super::super::value::{HOUR, format_duration, parse_duration};
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::integer_at_least;
 use super::PipeSyntax;
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::integer_at_least;
+use crate::value::{HOUR, format_duration, parse_duration};
 
 /// Adds the surrounding rows of each row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use super::super::super::value::parse_duration;
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::name_after;
 use super::{PipeSyntax, write_name};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::name_after;
+use crate::value::parse_duration;
 
 /// Adds a duration to a timestamp.
 #[derive(Debug, Clone, PartialEq, Eq)]

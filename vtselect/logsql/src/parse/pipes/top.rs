@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-use super::super::super::quote::VerbatimValue;
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::{at_any_or_end, at_number, integer_at_least, name, non_empty_names};
 use super::sort::{rank, write_rank};
 use super::{PipeSyntax, quoted, write_by, write_name};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::{at_any_or_end, at_number, integer_at_least, name, non_empty_names};
+use crate::quote::VerbatimValue;
 
 /// Number of values that `top` returns if no number is given.
 const DEFAULT_LIMIT: u64 = 10;

@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use super::super::super::ast::{LogsqlQuery, PipeChild};
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::query::query_in_parens;
 use super::PipeSyntax;
+use crate::ast::{LogsqlQuery, PipeChild};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::query::query_in_parens;
 
 /// Appends the rows of a subquery.
 #[derive(Debug, Clone, PartialEq)]

@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::limit;
 use super::top::{by_fields, unique_name};
 use super::{PipeSyntax, quoted, write_by, write_limit};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::limit;
 
 /// Returns the distinct values of the given fields.
 #[derive(Debug, Clone, PartialEq, Eq)]

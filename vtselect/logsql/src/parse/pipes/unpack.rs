@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-use super::super::super::ast::{FieldPattern, LogsqlFilter, PipeChild};
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::{MESSAGE, at_any_or_end, name, patterns_in_parens};
-use super::super::filter::condition;
 use super::{OverwriteMode, PipeSyntax, visit_condition, write_by, write_condition, write_name};
+use crate::ast::{FieldPattern, LogsqlFilter, PipeChild};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::{MESSAGE, at_any_or_end, name, patterns_in_parens};
+use crate::parse::filter::condition;
 
 /// Unpacks the fields that are encoded in a string.
 #[derive(Debug, Clone, PartialEq)]

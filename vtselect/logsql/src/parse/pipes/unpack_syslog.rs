@@ -2,14 +2,14 @@
 
 use std::fmt;
 
-use super::super::super::ast::{LogsqlFilter, PipeChild};
-use super::super::super::value::parse_duration;
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::MESSAGE;
-use super::super::filter::condition;
 use super::unpack::{result_prefix, source_field};
 use super::{PipeSyntax, visit_condition, write_condition, write_name};
+use crate::ast::{LogsqlFilter, PipeChild};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::MESSAGE;
+use crate::parse::filter::condition;
+use crate::value::parse_duration;
 
 /// Unpacks the parts of a syslog message.
 #[derive(Debug, Clone, PartialEq)]

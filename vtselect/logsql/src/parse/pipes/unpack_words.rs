@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::{MESSAGE, at_any_or_end, name};
 use super::unpack::source_field;
 use super::{PipeSyntax, write_name};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::{MESSAGE, at_any_or_end, name};
 
 /// Splits a string into words.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-use super::super::super::ast::{LogsqlFilter, PipeChild};
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::non_empty_names;
-use super::super::filter::condition;
 use super::{PipeSyntax, quoted, visit_condition, write_by, write_condition};
+use crate::ast::{LogsqlFilter, PipeChild};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::non_empty_names;
+use crate::parse::filter::condition;
 
 /// Produces one row per array item. Several arrays are zipped.
 #[derive(Debug, Clone, PartialEq)]

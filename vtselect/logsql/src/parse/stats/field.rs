@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use super::super::super::quote::MaybeQuoted;
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::name;
 use super::StatsArgsSyntax;
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::name;
+use crate::quote::MaybeQuoted;
 
 /// The argument of a function that reads a single field.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use super::super::super::ast::{CommaSeparated, FieldPattern};
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::patterns_in_parens;
 use super::StatsArgsSyntax;
+use crate::ast::{CommaSeparated, FieldPattern};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::patterns_in_parens;
 
 /// The fields that a function reads.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,13 +2,13 @@
 
 use std::fmt;
 
-use super::super::super::ast::CommaSeparated;
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::limit;
-use super::super::pipes::{SortField, sort_fields};
 use super::limited::write_limit;
 use super::{FieldListArgs, StatsArgsSyntax};
+use crate::ast::CommaSeparated;
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::limit;
+use crate::parse::pipes::{SortField, sort_fields};
 
 /// Specifies which fields to encode as JSON, and optionally a row order and a limit.
 #[derive(Debug, Clone, PartialEq, Eq)]

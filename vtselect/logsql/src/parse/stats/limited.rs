@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-use super::super::super::ast::CommaSeparated;
-use super::super::super::quote::MaybeQuoted;
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::{limit, non_empty_names_in_parens};
 use super::{FieldListArgs, StatsArgsSyntax};
+use crate::ast::CommaSeparated;
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::{limit, non_empty_names_in_parens};
+use crate::quote::MaybeQuoted;
 
 /// The fields to read and the maximum number of values to collect.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -12,9 +12,9 @@ mod row_min_max;
 
 use std::fmt;
 
-use super::super::LogsqlParseError;
 use super::Result;
 use super::cursor::LogsqlCursor;
+use crate::LogsqlParseError;
 
 pub use field::{FieldMinMaxArgs, SingleFieldArgs};
 pub use fields::FieldListArgs;
@@ -127,6 +127,6 @@ fn unknown_function_error(c: &LogsqlCursor<'_>) -> LogsqlParseError {
 }
 
 /// True if the lowercase word is reserved: it names a function in any position.
-pub(in super::super) fn is_reserved(word: &str) -> bool {
+pub(crate) fn is_reserved(word: &str) -> bool {
     PARSERS.iter().any(|&(name, reserved, _)| reserved && name == word)
 }

@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-use super::super::super::ast::{CommaSeparated, FieldPattern};
-use super::super::super::value::parse_float;
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::patterns_in_parens;
 use super::StatsArgsSyntax;
+use crate::ast::{CommaSeparated, FieldPattern};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::patterns_in_parens;
+use crate::value::parse_float;
 
 /// Specifies a quantile of the values of the given fields.
 #[derive(Debug, Clone, PartialEq)]

@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-use super::super::super::ast::{CommaSeparated, FieldPattern};
-use super::super::super::quote::MaybeQuoted;
-use super::super::Result;
-use super::super::cursor::LogsqlCursor;
-use super::super::fields::patterns_in_parens;
 use super::StatsArgsSyntax;
+use crate::ast::{CommaSeparated, FieldPattern};
+use crate::parse::Result;
+use crate::parse::cursor::LogsqlCursor;
+use crate::parse::fields::patterns_in_parens;
+use crate::quote::MaybeQuoted;
 
 /// Specifies the field that selects a row, and the fields to return from it.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,12 +1,12 @@
 //! Detects word searches in the message. Log lines have a message in `_msg`, but spans do not, so such a search matches
 //! nothing and its negation excludes nothing.
 
-use super::super::super::ast::{FieldTest, LogsqlFilter, MESSAGE};
-use super::super::super::exec::filters::text_filter;
-use super::super::super::fields::NO_MESSAGE;
-use super::super::cursor::{CursorMark, LogsqlCursor};
-use super::super::operators::source_text;
-use super::super::row_kind::RowKind;
+use crate::ast::{FieldTest, LogsqlFilter, MESSAGE};
+use crate::exec::filters::text_filter;
+use crate::fields::NO_MESSAGE;
+use crate::parse::cursor::{CursorMark, LogsqlCursor};
+use crate::parse::operators::source_text;
+use crate::parse::row_kind::RowKind;
 
 /// Maximum length in characters of a filter that is repeated in an error message.
 const MAX_ECHOED_FILTER_CHARS: usize = 50;
@@ -15,7 +15,7 @@ const MAX_ECHOED_FILTER_CHARS: usize = 50;
 const FAILURE_WORDS: [&str; 6] = ["error", "errors", "failed", "failure", "failures", "exception"];
 
 /// Checks a filter, parsed starting at `mark`, that names no field or names `_msg`.
-pub(in super::super) fn check_message_search(
+pub(in crate::parse) fn check_message_search(
     c: &mut LogsqlCursor<'_>,
     mark: CursorMark,
     field: Option<&str>,

@@ -1,6 +1,6 @@
 //! Tests of typo detection: which queries are rejected, with which suggestion, and which are accepted.
 
-use super::super::super::{ParseContext, corrected_query, parse_filter, parse_user_query};
+use crate::{ParseContext, corrected_query, parse_filter, parse_user_query};
 use proptest::prelude::*;
 
 fn rejection_reason(query: &str) -> Option<String> {

@@ -90,7 +90,7 @@ impl PreviousSpan {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{DecodeLimits, OriginCache, SpanBatch, SpanReader};
+    use crate::batch::{DecodeLimits, OriginCache, SpanBatch, SpanReader};
     use crate::testing::{fixed_request, request};
     use common_model::ids::{Epoch, TenantId};
     use common_model::otlp::view::MAX_VALUE_DEPTH;

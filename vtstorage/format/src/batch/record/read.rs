@@ -1,13 +1,13 @@
 //! Deserializes a batch from a WAL record. Validates everything that other code relies on: column indexes, string
 //! bounds and string encoding.
 
-use super::super::origin_cache::{OriginCache, OriginKind};
-use super::super::{
+use super::varint::{RecordInput, corrupt_record, zigzag_decode};
+use super::{ArenaCursor, FIELDS_BY_TAG, PreviousSpan, RECENT_CACHE_SLOTS, RecentSliceCache, span_bits};
+use crate::batch::origin_cache::{OriginCache, OriginKind};
+use crate::batch::{
     ArenaSlice, BatchCell, CellColumn, CellKind, CellTable, CellValue, EncodedOrigin, EventRow, LinkRow, SpanBatch,
     SpanRow,
 };
-use super::varint::{RecordInput, corrupt_record, zigzag_decode};
-use super::{ArenaCursor, FIELDS_BY_TAG, PreviousSpan, RECENT_CACHE_SLOTS, RecentSliceCache, span_bits};
 use common_model::ids::{SpanId, TraceId};
 use common_model::otlp::fast_path;
 use common_model::otlp::view::{GroupView, MAX_VALUE_DEPTH, ValueView};

@@ -1,8 +1,8 @@
 //! Serializes a batch as a WAL record.
 
-use super::super::{ArenaSlice, BatchCell, CellColumn, CellTable, EncodedOrigin, SpanBatch, SpanRow};
 use super::varint::{write as write_varint, zigzag_encode};
 use super::{ArenaCursor, FIELDS_BY_TAG, PreviousSpan, RECENT_CACHE_SLOTS, RecentSliceCache, span_bits};
+use crate::batch::{ArenaSlice, BatchCell, CellColumn, CellTable, EncodedOrigin, SpanBatch, SpanRow};
 
 /// Number of preceding resources or scopes that each one is compared with for deduplication.
 const RECENT_ORIGINS: usize = 64;

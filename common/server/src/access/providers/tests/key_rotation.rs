@@ -1,10 +1,10 @@
 //! Tests which tokens are rejected, and which may be retried, while a provider rotates its keys.
 
-use super::super::error::ProviderError;
-use super::super::jwt::ParsedJwt;
-use super::super::keys::{JwkSet, SignatureAlgorithm, SignatureCheck};
-use super::super::rotation::{RotatingKeys, TokenSource};
 use super::{claims, jwk, new_key, signed};
+use crate::access::providers::error::ProviderError;
+use crate::access::providers::jwt::ParsedJwt;
+use crate::access::providers::keys::{JwkSet, SignatureAlgorithm, SignatureCheck};
+use crate::access::providers::rotation::{RotatingKeys, TokenSource};
 use crate::access::sessions::now;
 use parking_lot::Mutex;
 use ring::signature::EcdsaKeyPair;

@@ -1,9 +1,9 @@
 //! Sorting without a limit.
 
-use super::super::super::row_store::RowStore;
-use super::super::super::{ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
 use super::SortOutputOptions;
 use super::key::{RowSortSpec, SortKeyPart};
+use crate::exec::row_store::RowStore;
+use crate::exec::{ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
 
 /// Buffers all rows until the end of the input.
 pub(super) struct FullSortExec {

@@ -2,10 +2,10 @@
 
 use std::cmp::Ordering;
 
-use super::super::super::super::ast::pipes::SortField;
-use super::super::super::groups::ColumnSlice;
-use super::super::super::rows::RowColumn;
-use super::super::super::{ArcStr, RowBlock, json};
+use crate::ast::pipes::SortField;
+use crate::exec::groups::ColumnSlice;
+use crate::exec::rows::RowColumn;
+use crate::exec::{ArcStr, RowBlock, json};
 use common_plan::query::natural_order::OrderKey;
 
 /// The sort fields and their directions. With no fields, whole rows are compared.

@@ -2,11 +2,11 @@
 
 use std::collections::BinaryHeap;
 
-use super::super::super::groups::{ColumnSlice, GroupKeyTable};
-use super::super::super::row_store::RowStore;
-use super::super::super::{ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
 use super::SortOutputOptions;
 use super::key::{RowSortSpec, SortKeyPart};
+use crate::exec::groups::{ColumnSlice, GroupKeyTable};
+use crate::exec::row_store::RowStore;
+use crate::exec::{ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
 
 /// Buffers the first `offset + limit` rows of each partition.
 pub(super) struct LimitedSortExec {

@@ -7,8 +7,8 @@ mod full;
 mod key;
 mod limited;
 
-use super::super::super::ast::pipes;
-use super::super::{ArcStr, MemoryReservation, PipeExec, RowBlock};
+use crate::ast::pipes;
+use crate::exec::{ArcStr, MemoryReservation, PipeExec, RowBlock};
 use full::FullSortExec;
 use key::RowSortSpec;
 use limited::LimitedSortExec;

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use common_plan::query::natural_order::OrderKey;
 
-use super::super::ArcStr;
+use crate::exec::stats::ArcStr;
 
 /// A JSON-encoded row with its sort keys.
 #[derive(Debug, Clone, PartialEq)]

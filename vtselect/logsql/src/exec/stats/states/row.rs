@@ -3,7 +3,7 @@
 use common_plan::query::natural_order::OrderKey;
 use common_plan::query::states::PickStrategy;
 
-use super::super::ArcStr;
+use crate::exec::stats::ArcStr;
 
 /// Holds the requested non-empty fields of the row selected so far.
 #[derive(Debug, Clone, PartialEq)]

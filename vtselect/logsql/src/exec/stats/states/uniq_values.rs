@@ -4,7 +4,7 @@ use hashbrown::HashSet;
 
 use common_plan::query::natural_order::OrderKey;
 
-use super::super::ArcStr;
+use crate::exec::stats::ArcStr;
 
 /// Approximate memory overhead per entry, excluding the string's bytes.
 const ENTRY_BYTES: usize = 40;

@@ -1,6 +1,6 @@
 //! The state of `values`: all values in input order.
 
-use super::super::ArcStr;
+use crate::exec::stats::ArcStr;
 
 /// Collects up to `limit` values. A limit of 0 means unlimited.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,9 +1,9 @@
 //! Accumulates the value counts of all fields across sources. Fields with too many distinct values are dropped.
 
-use super::super::coded::CodedColumn;
-use super::super::grouping;
 use super::FieldCounter;
 use super::tally::FieldTally;
+use crate::leaf::aggregate::coded::CodedColumn;
+use crate::leaf::aggregate::grouping;
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::states::{State, StateMut};
 use common_plan::query::{AggregateGroups, Column, DifferencesQuery, GroupKeyValue, KeyList, TrackedFieldValues};

@@ -1,9 +1,9 @@
 //! Counts how many matched rows of one source have each value of a field. The cost is proportional to the number of
 //! values of the field in the source, no matter how many spans lack it.
 
-use super::super::coded::CodedColumn;
-use super::super::columns::ColumnWithValues;
-use super::super::matched_rows::MatchedRows;
+use crate::leaf::aggregate::coded::CodedColumn;
+use crate::leaf::aggregate::columns::ColumnWithValues;
+use crate::leaf::aggregate::matched_rows::MatchedRows;
 use common_model::value::find_path;
 use common_plan::query::{Column, DifferencesQuery, GroupKeyValue, KeyList, present_keys};
 use hashbrown::HashMap;

@@ -1,11 +1,11 @@
 //! Counts all values per time interval. The most frequent values are known only after all sources have been counted.
 //! Until then every value keeps a time series, in dense tables without keys, so that spans are read only once.
 
-use super::super::coded::CodedColumn;
-use super::super::grouping;
 use super::FieldCounter;
 use super::counts::{FieldCounts, MAX_GROUPS_PER_FIELD, group_cost};
 use super::tally::{FieldTally, TallyEntry};
+use crate::leaf::aggregate::coded::CodedColumn;
+use crate::leaf::aggregate::grouping;
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::{Column, DifferencesQuery, GroupKeyValue, KeyList, KeyTable};
 use common_plan::schedule::maybe_yield;

@@ -1,8 +1,8 @@
 //! Finds the root spans of many traces across sources. Nearly every trace has at most one span without a parent, so its
 //! other spans do not have to be read.
 
-use super::super::coded::CodedColumn;
-use super::super::matched_rows::MatchedRows;
+use crate::leaf::aggregate::coded::CodedColumn;
+use crate::leaf::aggregate::matched_rows::MatchedRows;
 use crate::leaf::filter::RowFilter;
 use crate::leaf::query::LeafQuery;
 use crate::leaf::scan;

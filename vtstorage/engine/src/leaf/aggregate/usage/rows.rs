@@ -1,11 +1,11 @@
 //! Computes the usage of a block from its rows. The rows are grouped as for any aggregate, and the block's bytes are
 //! divided among the groups.
 
-use super::super::coded::CodedColumn;
-use super::super::columns::{AggregateColumns, ColumnWithValues, DisplayValue};
-use super::super::grouping::RowGrouping;
-use super::super::matched_rows::MatchedRows;
 use super::{INDEX_PART_NAME, PreparedUsageQuery, add_part};
+use crate::leaf::aggregate::coded::CodedColumn;
+use crate::leaf::aggregate::columns::{AggregateColumns, ColumnWithValues, DisplayValue};
+use crate::leaf::aggregate::grouping::RowGrouping;
+use crate::leaf::aggregate::matched_rows::MatchedRows;
 use crate::leaf::filter::ColumnReuse;
 use common_plan::query::{Column, KeyList, SpanField};
 use common_plan::schedule::reserve_memory;

@@ -1,11 +1,11 @@
 //! Tests that whole-trace queries run in slices and within a window, so that memory does not grow with the time range
 //! and cost does not grow with the retention.
 
-use super::super::PreparedSpanGroups;
-use super::super::slices::SourceSlice;
-use super::super::window::SMALL_STORE_BLOCKS;
 use super::roots::{self, canonical_string, expected, grouped, root_is};
 use crate::leaf::execute;
+use crate::leaf::summaries::PreparedSpanGroups;
+use crate::leaf::summaries::slices::SourceSlice;
+use crate::leaf::summaries::window::SMALL_STORE_BLOCKS;
 use crate::leaf::testing::{NOON, TENANT, batch, blocks, filter};
 use crate::leaf::tests::{POOL, layouts, plan, query, ranges, view};
 use crate::store::{PartitionCatalog, StoreView};
