@@ -7,8 +7,8 @@ groups:
         # Fires if a known target is down, or if a component has no targets left, as when its only pod cannot be scheduled.
         # It does not fire for a pod that was replaced.
         expr: |
-          (max without (version) (last_over_time(vt_app_version[7d])) and on (job, instance) up == 0)
-          or (max without (version) (vt_app_version offset 10m) unless on (job, namespace, app) vt_app_version)
+          (max without (version, commit) (last_over_time(vt_app_version[7d])) and on (job, instance) up == 0)
+          or (max without (version, commit) (vt_app_version offset 10m) unless on (job, namespace, app) vt_app_version)
         for: 1m
         labels: {severity: critical}
         annotations:

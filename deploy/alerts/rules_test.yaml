@@ -52,7 +52,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'vt_app_version{job="vt",instance="i1",app="vtinsert",version="1"}', values: '1x10 _x200'}
-      - {series: 'vt_app_version{job="vt",instance="i1",app="vtinsert",version="2"}', values: '_x10 1x10 _x200'}
+      - {series: 'vt_app_version{job="vt",instance="i1",app="vtinsert",version="2",commit="1a2b3c4d"}', values: '_x10 1x10 _x200'}
       - {series: 'up{job="vt",instance="i1"}', values: '1x20 0x200'}
       - {series: 'vt_app_version{job="pods",namespace="a",instance="10.0.0.1:1",app="vtinsert",version="1"}', values: '1x10 _x200'}
       - {series: 'vt_app_version{job="pods",namespace="a",instance="10.0.0.2:1",app="vtinsert",version="1"}', values: '_x9 1x200'}

@@ -29,7 +29,7 @@ const SHARED_FLAGS_NOTE: &str =
 /// `vtctl COMMAND --help` explains a command and its output. Flags can appear anywhere on the command line. Those listed here,
 /// except --yes, can also be set as environment variables, such as VTCTL_ADDR or VTCTL_CLUSTER_SECRETFILE.
 #[derive(Parser, Debug)]
-#[command(name = "vtctl", version, about)]
+#[command(name = "vtctl", version = common_base::version::with_commit(), about)]
 pub(crate) struct CliArguments {
     #[command(subcommand)]
     pub(crate) command: CliCommand,

@@ -85,6 +85,7 @@ enum CliError {
 }
 
 fn main() -> ExitCode {
+    common_base::version::set_commit(common_base::build_commit!());
     let variables: Vec<_> = std::env::vars_os().collect();
     // Invalid arguments exit the process with status 2.
     let arguments =

@@ -8,6 +8,7 @@ use vtselect::node::{SelectNodeConfig, command, run};
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
+    common_base::version::set_commit(common_base::build_commit!());
     common_server::process::main(
         "vtselect",
         WorkerThreads::HalfOfCores,

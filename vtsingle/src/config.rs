@@ -63,7 +63,7 @@ pub struct SingleConfig {
 /// Returns the clap command with name, version and description, but without flags.
 pub fn command() -> Command {
     Command::new("vtsingle")
-        .version(env!("CARGO_PKG_VERSION"))
+        .version(common_base::version::with_commit())
         .about("The vt distributed tracing backend in a single process: receives spans, stores them on disk and serves queries")
 }
 

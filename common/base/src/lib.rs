@@ -10,3 +10,4 @@ pub mod reload;
 pub mod rpc_status;
 pub mod telemetry;
 pub mod tls;
+pub mod version;

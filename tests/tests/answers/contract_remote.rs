@@ -81,6 +81,7 @@ impl StorageServiceHost for MemoryNode {
         NodeHandshake {
             protocol: PROTOCOL_VERSION,
             release: String::new(),
+            commit: String::new(),
             node: NodeId(1),
             zone: String::new(),
             incarnation: Incarnation(1),

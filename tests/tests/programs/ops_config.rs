@@ -1,6 +1,8 @@
 //! Configuration of the real binary: flags, environment variables, the config file, and the error messages for
 //! mistakes.
 
+use std::process::Command;
+use tests::process::binary_path;
 use tests::process::{Server, ServerOptions};
 
 fn flag_value<'a>(flags: &'a str, name: &str) -> &'a str {
@@ -128,7 +130,30 @@ fn help_and_version_are_printed() {
     }
     let version = ServerOptions::default().flag("-version").run();
     assert!(version.status.success());
-    assert_eq!(version.stdout.trim(), concat!("vtsingle ", env!("CARGO_PKG_VERSION")));
+    assert!(
+        version
+            .stdout
+            .starts_with(concat!("vtsingle ", env!("CARGO_PKG_VERSION"), " ("))
+    );
+}
+
+#[test]
+fn all_binaries_the_metric_and_the_status_report_the_commit() {
+    let stdout = |command: &mut Command| String::from_utf8(command.output().unwrap().stdout).unwrap();
+    let head = stdout(Command::new("git").args(["rev-parse", "--short=8", "HEAD"]));
+    let commit = option_env!("VT_COMMIT").unwrap_or(head.trim());
+    let version = env!("CARGO_PKG_VERSION");
+    for name in ["vtsingle", "vtstorage", "vtinsert", "vtselect", "vtctl"] {
+        let printed = stdout(Command::new(binary_path(name)).env_clear().arg("--version"));
+        assert_eq!(printed, format!("{name} {version} ({commit})\n"));
+    }
+
+    let server = ServerOptions::default().start();
+    let series = format!(r#"vt_app_version{{app="vtsingle",version="{version}",commit="{commit}"}} 1"#);
+    assert!(server.get("/metrics").text().contains(&series));
+    let status = server.get("/select/ui/status").json();
+    assert_eq!(status["commit"], commit);
+    assert_eq!(status["nodes"][0]["commit"], commit);
 }
 
 #[test]

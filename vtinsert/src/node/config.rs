@@ -62,7 +62,7 @@ pub struct InsertNodeConfig {
 
 /// Returns the clap command with the binary's name, version and description, but no flags.
 pub fn command() -> Command {
-    Command::new("vtinsert").version(env!("CARGO_PKG_VERSION")).about(
+    Command::new("vtinsert").version(common_base::version::with_commit()).about(
         "Insert node of the vt distributed tracing backend: receives spans and replicates them to the storage nodes",
     )
 }

@@ -46,7 +46,7 @@ pub struct SelectNodeConfig {
 /// Returns the clap command, without any flags added.
 pub fn command() -> Command {
     Command::new("vtselect")
-        .version(env!("CARGO_PKG_VERSION"))
+        .version(common_base::version::with_commit())
         .about("Select node of the vt distributed tracing backend: serves queries over the data on the storage nodes")
 }
 

@@ -26,6 +26,7 @@ const MAX_RATE_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Serialize)]
 pub(super) struct UiStatusResponse {
     version: &'static str,
+    commit: &'static str,
     /// Ingestion rate; `null` while no store can distinguish new spans from those it fetches from other nodes
     spans_per_second: Option<f64>,
     #[serde(flatten)]
@@ -106,6 +107,7 @@ pub(super) async fn status(
     });
     Json(UiStatusResponse {
         version: env!("CARGO_PKG_VERSION"),
+        commit: common_base::version::commit(),
         spans_per_second,
         counters: StatusCounters::parse(&api.process.render_metrics()),
         retention_days: api.process.retention(None).map(to_days),

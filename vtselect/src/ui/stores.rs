@@ -24,6 +24,8 @@ pub(super) struct UiNodeStatus {
     pub(super) name: String,
     pub(super) zone: String,
     pub(super) release: Option<String>,
+    /// `None` if the node does not respond, or runs a release before 0.5.0
+    pub(super) commit: Option<String>,
     /// True if the node responds
     pub(super) is_live: bool,
     /// True if the node has all acknowledged writes
@@ -65,6 +67,7 @@ pub(super) fn to_days(period: Duration) -> f64 {
 fn local_node(store: StoreStats, retention: f64) -> UiNodeStatus {
     UiNodeStatus {
         release: Some(env!("CARGO_PKG_VERSION").to_owned()),
+        commit: Some(common_base::version::commit().to_owned()),
         is_live: true,
         is_in_sync: true,
         state: "active",
@@ -99,7 +102,10 @@ fn cluster_snapshot(
                 MemberState::Draining => "draining",
                 MemberState::Down => "away",
             },
-            release: handshake.map(|handshake| handshake.release),
+            release: handshake.as_ref().map(|handshake| handshake.release.clone()),
+            commit: handshake
+                .map(|handshake| handshake.commit)
+                .filter(|commit| !commit.is_empty()),
             store,
             days_until_full: store.and_then(|store| store.days_until_full(retention)),
             share: ingestion_share(state, member.id).filter(|_| is_in_sync),
@@ -142,6 +148,7 @@ mod tests {
         NodeHandshake {
             protocol: 1,
             release: "1.2.3".to_owned(),
+            commit: "1a2b3c4d".to_owned(),
             node,
             zone: String::new(),
             incarnation: Incarnation(1),

@@ -72,7 +72,7 @@ function draw(body, status, retention, spanRate) {
       'div',
       { class: 'line head' },
       make('h1', {}, 'Status'),
-      make('span', { class: 'second' }, `vt ${status.version}, updated at ${formatDateTime(fromMs(Date.now()))}`),
+      make('span', { class: 'second' }, `vt ${status.version} (${status.commit}), updated at ${formatDateTime(fromMs(Date.now()))}`),
     ),
     allWarnings.length ? warnings(allWarnings) : verdict(status),
     make(
@@ -236,7 +236,7 @@ function row(node, isStandalone) {
           ),
         ]
       : make('td', { colspan: '7', class: 'second' }, 'No data reported'),
-    !isStandalone && make('td', { class: 'second' }, node.release ?? ''),
+    !isStandalone && make('td', { class: 'second' }, node.commit ? `${node.release} (${node.commit})` : (node.release ?? '')),
   );
 }
 

@@ -1,6 +1,7 @@
 /** `/select/ui/status`. */
 export interface Status {
   version: string;
+  commit: string;
   /** `null` while no node can distinguish new spans from those fetched by repair. */
   spans_per_second: number | null;
   /** Since the process started; `null` if this process does not ingest spans. */
@@ -29,6 +30,7 @@ export interface StoreNode {
   name: string;
   zone: string;
   release: string | null;
+  commit: string | null;
   is_live: boolean;
   is_in_sync: boolean;
   state: 'active' | 'draining' | 'away';

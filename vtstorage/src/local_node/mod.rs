@@ -419,6 +419,7 @@ impl StorageServiceHost for LocalNode {
         NodeHandshake {
             protocol: PROTOCOL_VERSION,
             release: env!("CARGO_PKG_VERSION").to_owned(),
+            commit: common_base::version::commit().to_owned(),
             node: introduction.member.id,
             zone: introduction.member.zone,
             incarnation: introduction.member.incarnation,

@@ -72,7 +72,7 @@ fn parse_slots(text: &str) -> Result<u16, InvalidSlotCount> {
 
 /// Returns the command definition of the binary, without its flags.
 pub fn command() -> Command {
-    Command::new("vtstorage").version(env!("CARGO_PKG_VERSION")).about(
+    Command::new("vtstorage").version(common_base::version::with_commit()).about(
         "Storage node of vt, a distributed tracing backend: stores spans on disk and replicates them within a cluster",
     )
 }

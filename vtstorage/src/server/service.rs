@@ -173,6 +173,7 @@ impl Storage for StorageService {
         let NodeHandshake {
             protocol,
             release,
+            commit,
             node,
             zone,
             incarnation,
@@ -184,6 +185,7 @@ impl Storage for StorageService {
         Ok(Response::new(HelloResponse {
             protocol,
             release,
+            commit,
             node: node.0,
             incarnation: messages::id_to_bytes(incarnation.0),
             cluster: cluster

@@ -105,13 +105,15 @@ impl MetricsRegistry {
         // Writing to a String cannot fail.
         let _ = write!(
             text,
-            "# HELP vt_app_version Component name and version; always 1\n\
-             # TYPE vt_app_version gauge\nvt_app_version{{app=\"{}\",version=\"{}\"}} 1\n\
+            "# HELP vt_app_version Component name, version and commit; always 1\n\
+             # TYPE vt_app_version gauge\nvt_app_version{{app=\"{}\",version=\"{}\",commit=\"{}\"}} 1\n\
              # HELP process_start_time_seconds When the process started, in seconds since 1970\n\
              # TYPE process_start_time_seconds gauge\nprocess_start_time_seconds {started:.3}\n\
              # HELP vt_app_uptime_seconds How long the process has run\n\
              # TYPE vt_app_uptime_seconds gauge\nvt_app_uptime_seconds {uptime:.3}\n",
-            self.app, self.version
+            self.app,
+            self.version,
+            crate::version::commit()
         );
     }
 }
@@ -150,7 +152,7 @@ mod tests {
             "vt_test_size_bytes_bucket{le=\"1024\"} 1",
             "vt_test_rows_bucket{le=\"10\"} 1",
             "vt_test_total{type=\"a\"} 2",
-            "vt_app_version{app=\"test\",version=\"1.2.3\"} 1",
+            "vt_app_version{app=\"test\",version=\"1.2.3\",commit=\"unknown\"} 1",
         ] {
             assert!(text.lines().any(|other| other == line), "{line} is missing in:\n{text}");
         }

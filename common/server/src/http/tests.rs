@@ -50,7 +50,7 @@ async fn operational_endpoints_respond() {
     assert!(flags.contains("-http.shutdownDelay=\"0s\" # default\n"), "{flags}");
     let (_, metrics) = send(&app, Method::GET, "/metrics").await;
     assert!(
-        metrics.contains("vt_app_version{app=\"test\",version=\"1.2.3\"} 1\n"),
+        metrics.contains("vt_app_version{app=\"test\",version=\"1.2.3\",commit=\"unknown\"} 1\n"),
         "{metrics}"
     );
 }

@@ -111,7 +111,11 @@ impl WorkerThreads {
 }
 
 fn log_start(name: &str, flags: &EffectiveFlags) {
-    tracing::info!(version = env!("CARGO_PKG_VERSION"), "starting {name}");
+    tracing::info!(
+        version = env!("CARGO_PKG_VERSION"),
+        commit = common_base::version::commit(),
+        "starting {name}"
+    );
     for flag in flags.iter().filter(|flag| flag.source != FlagSource::Default) {
         tracing::info!(flag = flag.name, value = flag.value, source = %flag.source, "flag set");
     }

@@ -67,6 +67,8 @@ pub struct NodeHandshake {
     pub protocol: u32,
     /// Version of its binary.
     pub release: String,
+    /// Commit of its binary. Empty before 0.5.0.
+    pub commit: String,
     pub node: NodeId,
     pub zone: String,
     pub incarnation: Incarnation,
@@ -230,6 +232,7 @@ fn handshake_from_proto(hello: HelloResponse) -> Result<NodeHandshake, Status> {
     Ok(NodeHandshake {
         protocol: hello.protocol,
         release: hello.release,
+        commit: hello.commit,
         node: NodeId(hello.node),
         zone: hello.zone,
         incarnation: Incarnation(id(&hello.incarnation)?),

@@ -167,6 +167,7 @@ impl StorageServiceHost for FakeStorageNode {
         NodeHandshake {
             protocol: PROTOCOL_VERSION,
             release: "1.2.3".to_owned(),
+            commit: "1a2b3c4d".to_owned(),
             node: NodeId(u64::MAX),
             zone: "z".to_owned(),
             incarnation: Incarnation(3),
