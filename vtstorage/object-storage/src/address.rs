@@ -68,20 +68,9 @@ impl BucketAddress {
                 ))),
             },
             Self::Cloud { cloud, bucket, prefix } => {
-                let store = open_cloud(*cloud, bucket, prefix, config)?;
+                let store = crate::clouds::open(*cloud, bucket, prefix, config)?;
                 Ok(Arc::new(PrefixStore::new(store, prefix.clone())))
             }
         }
     }
-}
-
-#[cfg(feature = "clouds")]
-use super::clouds::open as open_cloud;
-
-#[cfg(not(feature = "clouds"))]
-fn open_cloud(_: CloudProvider, _: &str, _: &Path, _: &BucketConfig) -> Result<Arc<dyn ObjectStore>, BucketError> {
-    Err(BucketError::Config(
-        "--bucket.url: this binary supports only file://, because it was built without the `clouds` feature (as for the demo)"
-            .into(),
-    ))
 }

@@ -26,7 +26,6 @@
 
 mod address;
 mod client;
-#[cfg(feature = "clouds")]
 mod clouds;
 mod config;
 mod downsample;

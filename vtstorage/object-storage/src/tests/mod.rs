@@ -1,12 +1,10 @@
 //! Test fixture with a local store and a bucket. The contract suite checks that all kinds of queries return correct
 //! results.
 
-#[cfg(feature = "clouds")]
 mod clouds;
 mod flags;
 mod partitions;
 mod runs;
-#[cfg(feature = "clouds")]
 mod server;
 
 use super::*;
