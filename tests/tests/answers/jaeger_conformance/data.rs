@@ -16,13 +16,18 @@ pub struct ConformanceData {
 }
 
 impl ConformanceData {
-    /// Returns `None`, and reports the test as skipped, if the data set is not available.
+    /// Returns `None`, and reports the test as skipped, unless `CONFORMANCE_DIR` is set.
     pub fn find() -> Option<Self> {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/conformance/jaeger");
-        if !folder.is_dir() {
-            common_testing::skip::skip_test(&format!("needs Jaeger's conformance cases in {}", folder.display()));
+        let Some(root) = std::env::var_os("CONFORMANCE_DIR").filter(|root| !root.is_empty()) else {
+            common_testing::skip::skip_test("needs conformance cases in CONFORMANCE_DIR");
             return None;
-        }
+        };
+        // Tests run in their crate's folder, but users give paths relative to the repository.
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("..")
+            .join(root)
+            .join("jaeger");
+        assert!(folder.is_dir(), "CONFORMANCE_DIR: {} is not a folder", folder.display());
         let now = SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .expect("a clock after 1970");

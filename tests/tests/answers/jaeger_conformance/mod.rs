@@ -1,4 +1,4 @@
-//! Runs Jaeger's own integration cases (`../shared/conformance/jaeger`) over real HTTP: 27 searches, whole traces,
+//! Runs Jaeger's own integration cases (`$CONFORMANCE_DIR/jaeger`) over real HTTP: 27 searches, whole traces,
 //! services and operations, translations, and the cases that Jaeger builds in code. It also tests edge cases of the API
 //! that no data set covers. API v3 and the gRPC services run the same cases ([`api`]). Every target runs all cases; the
 //! differences between targets are in [`target`].
