@@ -62,7 +62,7 @@ impl MemoryCgroup {
     /// # Panics
     /// If the kernel does not report it.
     pub fn oom_kills(&self) -> u64 {
-        let events = fs::read_to_string(self.file("memory.oom_control", "memory.events")).expect("events of the group");
+        let events = fs::read_to_string(self.file("memory.oom_control", "memory.events")).expect("the cgroup's events");
         let killed = events.lines().find_map(|line| line.strip_prefix("oom_kill "));
         killed.and_then(|killed| killed.parse().ok()).expect("a number")
     }

@@ -288,7 +288,7 @@ impl Cluster {
     pub fn admin_request(&self, path: &str, body: &Value) -> Value {
         let (status, response) = self.storage[0].admin_request(path, "application/json", body.to_string().as_bytes());
         assert_eq!(status, 200, "{path}: {response}");
-        serde_json::from_str(&response).expect("an answer in JSON")
+        serde_json::from_str(&response).expect("a JSON response")
     }
 
     /// Waits until rebalancing is complete: all spans are on the owners of their slots and on no other node.
@@ -296,13 +296,13 @@ impl Cluster {
     /// # Panics
     /// If that takes longer than [`TEST_TIMEOUT`].
     pub fn wait_until_rebalanced(&self) {
-        self.wait("all is moved", || {
+        self.wait("rebalancing is complete", || {
             let transfers = self.status("/cluster/transfers");
             let left = transfers["slots_left"].as_u64();
             let epochs = (transfers["epoch"].as_u64(), transfers["sealed"].as_u64());
             left == Some(0) && epochs.0 == epochs.1.map(|sealed| sealed + 1)
         });
-        self.wait("nobody holds what is not his", || {
+        self.wait("each node stores only the slots that it owns", || {
             let digests: BTreeMap<String, Value> = self.storage.iter().map(digest).collect();
             let placement = self.status("/cluster/slots");
             let slots = placement["slots"].as_array().cloned().unwrap_or_default();
@@ -345,7 +345,7 @@ impl Cluster {
         let mut responses = responses.filter(|(status, _)| *status == 200);
         let (_, body) = responses
             .next()
-            .unwrap_or_else(|| panic!("no storage node answers {path}"));
+            .unwrap_or_else(|| panic!("no storage node responds to {path}"));
         serde_json::from_str(&body).unwrap_or_else(|error| panic!("{path}: {error}: {body}"))
     }
 
@@ -369,7 +369,7 @@ impl Cluster {
     /// # Panics
     /// If that takes longer than [`TEST_TIMEOUT`].
     pub fn wait_for_equal_digests(&self) {
-        self.wait("replicas hold the same", || {
+        self.wait("the replicas have equal digests", || {
             let digests: BTreeMap<String, Value> = self.storage.iter().map(digest).collect();
             let placement = self.status("/cluster/slots");
             let slots = placement["slots"].as_array().expect("slots");
@@ -391,7 +391,11 @@ impl Cluster {
         let deadline = Instant::now() + TEST_TIMEOUT;
         while !condition() {
             let status = || self.status("/cluster/members");
-            assert!(Instant::now() < deadline, "not so in time: {description}: {}", status());
+            assert!(
+                Instant::now() < deadline,
+                "timed out waiting until {description}: {}",
+                status()
+            );
             thread::sleep(Duration::from_millis(50));
         }
     }
@@ -412,7 +416,7 @@ impl Cluster {
     /// If that takes longer than [`TEST_TIMEOUT`].
     pub fn wait_for_leader(&self) -> usize {
         let mut leader = None;
-        self.wait("a node leads", || {
+        self.wait("a leader is elected", || {
             leader = self.leader();
             leader.is_some()
         });

@@ -73,7 +73,7 @@ impl IsolatedNetwork {
                 enter(&namespace);
                 action()
             });
-            handle.join().expect("what runs on the host")
+            handle.join().expect("the host's thread does not panic")
         })
     }
 
@@ -173,7 +173,7 @@ mod tests {
             let wait = || {
                 let deadline = std::time::Instant::now() + Duration::from_secs(30);
                 while !is_reachable() {
-                    assert!(std::time::Instant::now() < deadline, "not reached");
+                    assert!(std::time::Instant::now() < deadline, "the host is still unreachable");
                 }
             };
             wait();

@@ -53,7 +53,7 @@ impl SeaweedFs {
             }
             log = server.log();
         }
-        panic!("SeaweedFS ends at its start:\n{log}");
+        panic!("SeaweedFS exited during startup:\n{log}");
     }
 
     fn spawn() -> Option<Self> {
@@ -106,7 +106,7 @@ impl SeaweedFs {
                     return true;
                 }
             }
-            assert!(Instant::now() < deadline, "SeaweedFS stores nothing");
+            assert!(Instant::now() < deadline, "SeaweedFS did not become writable");
             std::thread::sleep(Duration::from_millis(100));
         }
         false
@@ -161,7 +161,7 @@ impl SeaweedFs {
         curl.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = curl.spawn().expect("run curl");
         child.stdin.take().expect("piped").write_all(body).expect("curl reads");
-        let output = child.wait_with_output().expect("curl ends");
+        let output = child.wait_with_output().expect("curl exits");
         let summary = String::from_utf8_lossy(&output.stderr);
         let (status, etag) = summary.split_once(' ').unwrap_or_default();
         S3Response {

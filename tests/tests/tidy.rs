@@ -234,7 +234,7 @@ fn targets_with_disabled_tests_have_none() {
         for target in package["targets"].as_array().expect("targets") {
             let path = as_str(&target["src_path"]);
             if target["kind"][0] == "bin" && target["test"] == false {
-                let may_have_some = test.is_match(&std::fs::read_to_string(path).expect("a program"));
+                let may_have_some = test.is_match(&std::fs::read_to_string(path).expect("a binary"));
                 violations.extend(may_have_some.then(|| format!("{path} may have tests, which are not run")));
             }
             if target["kind"][0] == "lib" && target["doctest"] == false {
@@ -450,7 +450,7 @@ fn packages() -> Vec<Value> {
 }
 
 fn output(command: &mut Command) -> String {
-    let output = command.current_dir(root()).output().expect("the program starts");
+    let output = command.current_dir(root()).output().expect("the process starts");
     assert!(
         output.status.success(),
         "{command:?}: {}",
@@ -469,7 +469,7 @@ fn read(path: &str) -> Option<String> {
 }
 
 fn as_str(value: &Value) -> &str {
-    value.as_str().expect("a text")
+    value.as_str().expect("a string")
 }
 
 fn contains_word(list: &str, word: &str) -> bool {

@@ -20,7 +20,7 @@ async fn calls(harness: &StoreHarness, range: TimeRange) -> Vec<(String, String,
             .into_iter()
             .map(|(edge, calls)| (edge.parent.to_string(), edge.child.to_string(), calls))
             .collect(),
-        other => panic!("calls were asked for, got {other:?}"),
+        other => panic!("expected calls, got {other:?}"),
     }
 }
 
@@ -118,7 +118,7 @@ pub async fn service_graph_pairs_clients_and_servers(harness: &StoreHarness) {
     };
     let edges = async |from| match harness.query(graph(from)).await {
         QueryResult::Groups { groups, .. } => ServiceEdge::all(&groups),
-        other => panic!("a graph was asked for, got {other:?}"),
+        other => panic!("expected a graph, got {other:?}"),
     };
     let summarize = |edges: Vec<ServiceEdge>| -> Vec<_> {
         let to_tuple = |edge: ServiceEdge| {

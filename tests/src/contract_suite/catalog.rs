@@ -14,14 +14,14 @@ async fn operations(harness: &StoreHarness, service: &str, kind: Option<SpanKind
         .await
     {
         QueryResult::Operations(found) => found.into_iter().map(|o| (o.name.to_string(), o.kind.0)).collect(),
-        other => panic!("operations were asked for, got {other:?}"),
+        other => panic!("expected operations, got {other:?}"),
     }
 }
 
 async fn services(harness: &StoreHarness) -> Vec<String> {
     match harness.catalog(CatalogQuery::Services).await {
         QueryResult::Services(found) => found.into_iter().map(|name| name.to_string()).collect(),
-        other => panic!("services were asked for, got {other:?}"),
+        other => panic!("expected services, got {other:?}"),
     }
 }
 
@@ -114,7 +114,7 @@ pub async fn attribute_names_by_level(harness: &StoreHarness) {
     harness.write(&[one]).await;
     harness.write(&[two]).await;
     let QueryResult::AttributeNames(names) = harness.catalog(CatalogQuery::AttributeNames).await else {
-        panic!("attribute names were asked for");
+        panic!("expected attribute names");
     };
     let expected = [
         (AttrLevel::Resource, "service.name"),

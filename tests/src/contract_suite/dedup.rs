@@ -24,7 +24,7 @@ async fn number_of_calls(harness: &StoreHarness) -> u64 {
     };
     match harness.query(plan).await {
         QueryResult::Calls { edges, .. } => edges.values().sum(),
-        other => panic!("calls were asked for, got {other:?}"),
+        other => panic!("expected calls, got {other:?}"),
     }
 }
 

@@ -125,7 +125,7 @@ impl StoreHarness {
     pub async fn traces(&self, plan: QueryPlan) -> Vec<Trace> {
         match self.query(plan).await {
             QueryResult::Traces { found, .. } => found.into_iter().map(|found| found.trace).collect(),
-            other => panic!("traces were asked for, got {other:?}"),
+            other => panic!("expected traces, got {other:?}"),
         }
     }
 

@@ -14,7 +14,7 @@ async fn round_trip(harness: &StoreHarness, trace: u128, spans: Vec<Span>) {
 
 async fn assert_reads_back(harness: &StoreHarness, trace: u128, spans: Vec<Span>) {
     let got = harness.by_id(&[trace_id(trace)]).await;
-    assert_eq!(got.len(), 1, "the trace is there");
+    assert_eq!(got.len(), 1, "the trace must be found");
     assert_same_spans(&got[0].spans, &Trace::new(trace_id(trace), spans).spans);
 }
 

@@ -128,7 +128,7 @@ pub async fn uninstrumented_peers_are_named_by_address(harness: &StoreHarness) {
     assert_eq!(
         harness.get(&path).await["data"]["result"],
         json!([]),
-        "addresses are no series"
+        "addresses must not create series"
     );
 }
 

@@ -29,7 +29,7 @@ async fn summaries(
     };
     match harness.query(plan).await {
         QueryResult::Summaries { found, .. } => found,
-        other => panic!("summaries were asked for, got {other:?}"),
+        other => panic!("expected summaries, got {other:?}"),
     }
 }
 
@@ -99,7 +99,7 @@ pub async fn summary_includes_matching_spans(harness: &StoreHarness) {
     let query = SummariesQuery::new(10, TraceOrder::Slowest, 5, columns);
     let found = summaries(harness, is_named("select"), TimeRange::ALL, query).await;
     let [trace] = found.as_slice() else {
-        panic!("one trace has it: {found:?}")
+        panic!("expected one matching trace: {found:?}")
     };
     let root = RootSpan {
         service: "shop".into(),

@@ -64,7 +64,7 @@ pub async fn tenants_see_only_their_own_spans(harness: &StoreHarness) {
 
         let QueryResult::Services(services) = harness.query(QueryPlan::catalog(*tenant, CatalogQuery::Services)).await
         else {
-            panic!("services were asked for");
+            panic!("expected services");
         };
         assert_eq!(
             services,
@@ -76,7 +76,7 @@ pub async fn tenants_see_only_their_own_spans(harness: &StoreHarness) {
             .into()
         );
         let QueryResult::Calls { edges, .. } = harness.query(plan(QueryShape::Calls)).await else {
-            panic!("calls were asked for")
+            panic!("expected calls")
         };
         let edges: Vec<_> = edges
             .iter()

@@ -23,7 +23,7 @@ impl Workload {
                 RequestState::Acknowledged | RequestState::Found => {
                     assert_eq!(present, total, "spans of request {key:x} ({:?})", entry.state);
                 }
-                RequestState::Absent => assert_eq!(present, 0, "spans of request {key:x}, which was not there before"),
+                RequestState::Absent => assert_eq!(present, 0, "spans of request {key:x}, which was absent before"),
                 RequestState::Sent if present == total => entry.state = RequestState::Found,
                 RequestState::Sent => {
                     assert_eq!(
@@ -34,8 +34,15 @@ impl Workload {
                 }
             }
         }
-        assert_eq!(found.len(), stored_spans(&history), "spans by id that nobody sent");
-        assert!(found == self.found_by_search(server), "search finds other spans");
+        assert_eq!(
+            found.len(),
+            stored_spans(&history),
+            "a lookup by id found spans that were never sent"
+        );
+        assert!(
+            found == self.found_by_search(server),
+            "the search returned different spans"
+        );
         check_one(server, &history);
         self.check_service(server, !found.is_empty());
     }
@@ -55,7 +62,7 @@ impl Workload {
                 "spans of request {key:x}"
             );
         }
-        assert_eq!(found.len(), stored_spans(&history), "spans that nobody sent");
+        assert_eq!(found.len(), stored_spans(&history), "found spans that were never sent");
     }
 
     /// Like [`Self::check`], for a workload that retention may have dropped entirely. Returns true if it was dropped.

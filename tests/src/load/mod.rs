@@ -273,7 +273,7 @@ impl Workload {
                 return;
             }
             let left = deadline.saturating_duration_since(Instant::now());
-            assert!(!left.is_zero(), "{requests} requests are not acknowledged in time");
+            assert!(!left.is_zero(), "timed out waiting for {requests} acknowledgements");
             history = self.progress.wait_timeout(history, left).expect("ledger").0;
         }
     }
@@ -303,7 +303,7 @@ impl Workload {
                 match post(&agent, &url, &request.body) {
                     ExportOutcome::Stored => break self.acknowledge(request.key),
                     ExportOutcome::RetryLater => std::thread::sleep(Duration::from_millis(20)),
-                    ExportOutcome::Failed(reason) => panic!("no answer: {reason}"),
+                    ExportOutcome::Failed(reason) => panic!("no response: {reason}"),
                 }
             }
         }
@@ -351,7 +351,7 @@ impl Workload {
     fn assert_exit_expected(&self, reason: &str) {
         assert!(
             self.exit_expected.load(Ordering::SeqCst),
-            "the server went away: {reason}"
+            "the server became unreachable: {reason}"
         );
     }
 

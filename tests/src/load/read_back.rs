@@ -33,7 +33,7 @@ struct JaegerSpan {
 pub(super) fn query_traces(server: &Client, query: &str) -> JaegerResponse {
     let body = server
         .try_get_complete(&format!("/select/jaeger/api/traces?{query}"))
-        .expect("an answer");
+        .expect("a response");
     serde_json::from_str(&body).unwrap_or_else(|error| panic!("{query}: {error}"))
 }
 
@@ -56,7 +56,7 @@ pub(super) fn collect(response: JaegerResponse, found: &mut HashMap<u64, u128>) 
             let id = u64::from_str_radix(&span.id, 16).expect("a span id");
             assert_eq!(span.operation_name, span_name(id), "the name of span {id:x}");
             let trace = u128::from_str_radix(&trace.id, 16).expect("a trace id");
-            assert_eq!(found.insert(id, trace), None, "span {id:x} is there twice");
+            assert_eq!(found.insert(id, trace), None, "span {id:x} is duplicated");
         }
     }
 }

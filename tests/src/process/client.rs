@@ -69,13 +69,13 @@ impl Client {
         let partial = response.headers().contains_key("x-partial-response");
         let (status, body) = read(Ok(response));
         assert_eq!(status, 200, "GET {path}: {body}");
-        assert!(!partial, "GET {path} is answered in part: {body}");
+        assert!(!partial, "GET {path} returned a partial response: {body}");
         Some(body)
     }
 
     /// True if a GET request returns status 200 and is marked as partial.
     pub fn is_partial(&self, path: &str) -> bool {
-        let response = self.get_request(path).call().expect("an answer");
+        let response = self.get_request(path).call().expect("a response");
         response.status() == 200 && response.headers().contains_key("x-partial-response")
     }
 
@@ -106,7 +106,7 @@ impl Client {
         let request = request.header("Content-Type", "application/x-protobuf");
         let headers = self.headers.iter();
         let request = headers.fold(request, |request, (name, value)| request.header(name, value));
-        let mut response = request.send(body).expect("an answer");
+        let mut response = request.send(body).expect("a response");
         let body = response.body_mut().read_to_vec().expect("a body");
         (response.status().as_u16(), String::from_utf8_lossy(&body).into_owned())
     }
@@ -145,7 +145,7 @@ fn tls_config_for_ca(pem: &str) -> ureq::tls::TlsConfig {
 }
 
 fn read(response: Result<ureq::http::Response<ureq::Body>, ureq::Error>) -> (u16, String) {
-    try_read(response.expect("an answer")).expect("a body")
+    try_read(response.expect("a response")).expect("a body")
 }
 
 fn try_read(mut response: ureq::http::Response<ureq::Body>) -> Result<(u16, String), ureq::Error> {

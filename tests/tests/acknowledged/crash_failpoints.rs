@@ -79,7 +79,7 @@ fn crash_at_failpoint(point: &str, hits: u32, seed: u64) {
     println!("{point}:{hits}: {}", load.summary());
     let dropped = old.each_ref().map(|load| load.check_complete_or_dropped(&server));
     if point.contains("drop") {
-        assert!(dropped.contains(&true), "{point}:{hits}: no day was dropped");
+        assert!(dropped.contains(&true), "{point}:{hits}: no partition was dropped");
     }
     let kept = || {
         old.iter()
@@ -121,7 +121,7 @@ fn run_until_abort(server: &mut Server, load: &Workload, label: &str) {
             assert!(accepted.is_none_or(|status| status == 200), "{accepted:?}");
         });
         let _stop = load.stop_on_drop();
-        println!("{label}: waiting for the end");
+        println!("{label}: waiting for the process to exit");
         server.wait()
     });
     assert_eq!(status.signal(), Some(SIGABRT), "{label}: {status}\n{}", server.log());

@@ -25,7 +25,7 @@ fn acknowledged_spans_are_stored_exactly_once_after_kills() {
     for round in 1..=rounds {
         let load = Workload::new(
             seed,
-            u16::try_from(round).expect("fewer rounds"),
+            u16::try_from(round).expect("the round fits in 16 bits"),
             &[0, 0, 0, 0, 0, 1, 2],
         );
         run_and_kill(&mut server, &load, &mut random);

@@ -12,5 +12,5 @@ fn assert_log_is_clean(server: &Server) {
     let log = server.log();
     let bad = ["ERROR", "WARN", "panicked"];
     let line = log.lines().find(|line| bad.iter().any(|text| line.contains(text)));
-    assert_eq!(line, None, "in the log");
+    assert_eq!(line, None, "unexpected log line");
 }

@@ -134,7 +134,9 @@ impl SpanSource for RemoteTestStore {
         let results = parts.filter_map(|part| async move {
             match part {
                 Ok(NodeResponsePart::Part(result)) => Some(Ok(result)),
-                Ok(NodeResponsePart::Encoded(part)) => panic!("connections decode: {} bytes", part.len()),
+                Ok(NodeResponsePart::Encoded(part)) => {
+                    panic!("the client must decode each part, but {} bytes are encoded", part.len())
+                }
                 Ok(NodeResponsePart::End { in_sync }) => {
                     assert!(in_sync);
                     None

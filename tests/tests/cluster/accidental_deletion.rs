@@ -50,7 +50,7 @@ fn settings(cluster: &Cluster) -> Value {
 /// Waits until this many flags need confirmation. The first node may learn of them a moment later than the restarted
 /// one.
 fn wait_for_pending_changes(cluster: &Cluster, count: usize) {
-    cluster.wait("so many flags wait", || {
+    cluster.wait("the expected number of changes is pending", || {
         settings(cluster)["waiting"].as_array().map(Vec::len) == Some(count)
     });
 }
@@ -85,7 +85,9 @@ fn a_shorter_retention_set_by_flag_needs_confirmation() {
     );
     assert_eq!(pending[0]["addrs"], json!([cluster.storage[2].http_addr().to_string()]));
     cluster.storage.iter().for_each(|node| {
-        cluster.wait("the metric tells", || node.metric("vt_settings_waiting") == Some(2.0));
+        cluster.wait("the metric reports the pending changes", || {
+            node.metric("vt_settings_waiting") == Some(2.0)
+        });
     });
     // Correct one of the two mistyped flags.
     restart_last_node(&mut cluster, &["--retentionPeriod=5d", "--replicationFactor=3"]);
@@ -96,7 +98,7 @@ fn a_shorter_retention_set_by_flag_needs_confirmation() {
         (&updated["retention_seconds"], &updated["waiting"]),
         (&json!(5 * 86_400), &json!([]))
     );
-    cluster.wait("old days are deleted", || {
+    cluster.wait("old partitions are deleted", || {
         let count = "/select/logsql/query?query=*%20%7C%20stats%20count()%20n";
         let response = cluster.select[0].get_json(count);
         let remaining = response["n"].as_str().and_then(|n| n.parse::<usize>().ok());

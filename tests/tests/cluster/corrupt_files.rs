@@ -34,8 +34,12 @@ fn corrupt_blocks_are_detected_and_repaired() {
     truncate_wal(cluster.storage[2].data_dir());
     cluster.storage[2].start_again();
     let metric = |name: &str| cluster.storage[2].metric(name);
-    assert_eq!(metric("vt_log_losses_total"), Some(1.0), "it is noticed");
-    cluster.wait("what the log has lost is fetched", || {
+    assert_eq!(
+        metric("vt_log_losses_total"),
+        Some(1.0),
+        "the WAL loss must be detected"
+    );
+    cluster.wait("the spans lost from the WAL are repaired", || {
         metric("vt_damaged_blocks") == Some(0.0)
     });
     cluster.wait_in_sync();
@@ -45,8 +49,12 @@ fn corrupt_blocks_are_detected_and_repaired() {
 
 fn wait_until_repaired(cluster: &Cluster, node: usize) {
     let metric = |name: &str| cluster.storage[node].metric(name);
-    cluster.wait("damage is found", || metric("vt_damaged_blocks_total") > Some(0.0));
-    cluster.wait("damage is repaired", || metric("vt_damaged_blocks") == Some(0.0));
+    cluster.wait("the corruption is detected", || {
+        metric("vt_damaged_blocks_total") > Some(0.0)
+    });
+    cluster.wait("the corruption is repaired", || {
+        metric("vt_damaged_blocks") == Some(0.0)
+    });
     cluster.wait("repairs are counted", || {
         metric("vt_repaired_blocks_total") > Some(0.0) && metric("vt_refilled_spans_total") > Some(0.0)
     });
@@ -74,11 +82,11 @@ fn truncate_wal(data_dir: &Path) {
     let files = std::fs::read_dir(data_dir.join("data")).expect("the data directory");
     let files = files.map(|file| file.expect("an entry").path());
     let wal_files = files.filter(|path| path.extension().is_some_and(|extension| extension == "log"));
-    let wal = wal_files.max().expect("a log");
+    let wal = wal_files.max().expect("a WAL file");
     let length = wal.metadata().expect("a size").len();
     let file = std::fs::OpenOptions::new()
         .write(true)
         .open(&wal)
-        .expect("a log that can be written");
-    file.set_len(length.saturating_sub(300_000)).expect("a shorter log");
+        .expect("a writable WAL file");
+    file.set_len(length.saturating_sub(300_000)).expect("truncate the WAL");
 }

@@ -15,11 +15,13 @@ fn writes_continue_and_the_drain_completes() {
         cluster.admin_request("/cluster/transfers/pause", &Value::Null);
         let draining_addr = cluster.storage[2].http_addr().to_string();
         cluster.admin_request("/cluster/drain", &json!({ "node": draining_addr }));
-        cluster.wait("others own its slots", || owns_no_slots(cluster, &draining_addr));
+        cluster.wait("other nodes own the draining node's slots", || {
+            owns_no_slots(cluster, &draining_addr)
+        });
 
         let request = json!({ "node": cluster.storage[1].http_addr().to_string() }).to_string();
         let (status, body) = cluster.storage[0].admin_request("/cluster/drain", "application/json", request.as_bytes());
-        assert_eq!(status, 409, "nobody would take its spans: {body}");
+        assert_eq!(status, 409, "no node could take over the spans: {body}");
         assert!(body.contains("replication_factor=1"), "{body}");
 
         let crashed = find_other_voter(cluster, &draining_addr);

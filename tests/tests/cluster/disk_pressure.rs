@@ -28,10 +28,12 @@ fn disk_pressure_on_one_node_deletes_no_partition() {
     }
     // Without the spans the disk would be just below the limit.
     disks[0].fill_to(0.902);
-    cluster.wait("the others have its slots", || first_node_slot_count(&cluster) == 0);
+    cluster.wait("the node's slots have moved to other nodes", || {
+        first_node_slot_count(&cluster) == 0
+    });
     let end = Instant::now() + RETENTION_CHECK_INTERVAL * 2;
     while Instant::now() < end {
-        assert!(load.check_count(&cluster.select[0]), "a complete answer");
+        assert!(load.check_count(&cluster.select[0]), "the response must be complete");
         std::thread::sleep(Duration::from_secs(2));
     }
     load.check(&cluster.select[0]);

@@ -18,7 +18,7 @@ fn signal(cluster: &Cluster, node: usize, name: &str) {
 /// confirms this once it has the reports of the others, which also contain the positions that reveal a rollback.
 fn wait_until_fully_replicated(cluster: &Cluster) {
     for node in &cluster.storage {
-        cluster.wait("every span has all its copies", || {
+        cluster.wait("every span is fully replicated", || {
             let response = node.try_get("/cluster/in_sync?wait=1s");
             response.is_some_and(|(status, _)| status == 200)
         });
@@ -51,7 +51,10 @@ fn a_rolled_back_follower_or_leader_recovers_all_spans() {
             load.wait_for_more(50);
             wait_until_fully_replicated(cluster);
             let log = cluster.storage[node].log();
-            assert!(log.contains("disk rollback detected"), "its log says so:\n{log}");
+            assert!(
+                log.contains("disk rollback detected"),
+                "the rollback must be logged:\n{log}"
+            );
         }
     });
     load.check(&cluster.select[0]);
@@ -92,7 +95,7 @@ fn a_node_that_restores_its_snapshot_again_notices_the_rollback_before_it_votes(
     cluster.storage[leader].wipe_disk();
     cluster.storage[leader].start_again();
     let log = cluster.storage[leader].log();
-    let before_serving = log.split("ready to serve").next().expect("a log");
+    let before_serving = log.split("ready to serve").next().expect("a WAL file");
     assert!(
         before_serving.contains("disk rollback detected: this node fetches"),
         "{log}"

@@ -61,7 +61,7 @@ fn the_remaining_nodes_replace_a_dead_node() {
         load.wait_for_acknowledged(100);
         let dead = cluster.storage[2].http_addr();
         cluster.storage.remove(2).kill();
-        cluster.wait("the node is missed", || {
+        cluster.wait("the node is reported as down", || {
             let members = cluster.status("/cluster/members");
             let members = members["members"].as_array().cloned().unwrap_or_default();
             members.iter().any(|member| member["live"] == false)
@@ -129,7 +129,7 @@ fn spans_written_after_losing_two_of_three_disks_are_kept() {
     for lost in [1, 2] {
         cluster.storage[lost].start_again();
     }
-    cluster.wait("all are members", || addrs(&cluster).len() == 3);
+    cluster.wait("all nodes are members", || addrs(&cluster).len() == 3);
     // Half of the older spans had no other replica.
     operator.run(&manual.commands("Accept lost spans").concat());
     operator.run(&commands[1]);
@@ -153,7 +153,7 @@ fn a_cluster_grows_and_shrinks_and_is_restarted() {
         operator(cluster, 0).run(&format!("LEAVING={leaving}\n{remove}"));
         operator(cluster, 0).run(&manual.commands("Rebalancing").concat());
         let remaining = addrs(cluster);
-        assert_eq!(remaining.len(), 3, "one has left: {remaining:?}");
+        assert_eq!(remaining.len(), 3, "one node must have left: {remaining:?}");
         let drained = cluster
             .storage
             .iter()

@@ -116,7 +116,7 @@ fn assert_each_span_counts_once(writer: &Server, reader: &Server, storage: &[&Se
     assert_eq!(expected["spans"]["n"], spans.len().to_string());
 
     let mut mixture = UnreliableSender::new(now);
-    println!("the seed of the mixture is {now}");
+    println!("random seed: {now}");
     for (number, chunk) in spans.chunks(25).enumerate() {
         send(&tenant_client(writer, "2"), &mixture.request(chunk.to_vec()));
         if number % 6 == 5 {

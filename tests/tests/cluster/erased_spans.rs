@@ -47,7 +47,7 @@ impl LeakySender {
         let spans: Vec<Span> = spans.map(|(trace, number)| self.span(trace, number)).collect();
         for spans in spans.chunks(per_request) {
             let body = request_for_service("leaky", spans.to_vec()).encode_to_vec();
-            cluster.wait("the request is taken", || {
+            cluster.wait("the request is accepted", || {
                 cluster.insert[0].try_post("/v1/traces", "application/x-protobuf", &body) == Some(200)
             });
         }
@@ -203,7 +203,9 @@ fn erased_spans_never_reappear() {
         cluster.storage[2].start_again();
         sender.assert_gone(&cluster.select[0]);
         cluster.wait_in_sync();
-        cluster.wait("the node that was away has erased", || all_erasures_done(cluster));
+        cluster.wait("the node that was down has applied the erasure", || {
+            all_erasures_done(cluster)
+        });
         sender.send(cluster, 0..3 * TRACES_PER_SECRET, 31);
         cluster.wait_until_rebalanced();
     });

@@ -46,7 +46,9 @@ fn check_exports_continue(replication_factor: u8, tag: u16) {
         disk.fill();
         let first = time_requests(&load, 10);
         println!("many requests in {before:?}; once the disk is full, a twentieth of them in {first:?}");
-        cluster.wait("the others have its slots", || first_node_slot_count(cluster) == 0);
+        cluster.wait("the node's slots have moved to other nodes", || {
+            first_node_slot_count(cluster) == 0
+        });
         let after = time_requests(&load, 200);
         println!("then as many as at first in {after:?}");
         assert!(
@@ -58,12 +60,14 @@ fn check_exports_continue(replication_factor: u8, tag: u16) {
     // Restart the node, as a supervisor would. RocksDB fails permanently if a sync is in progress when a write runs out
     // of space.
     if cluster.storage[0].has_exited() {
-        println!("the node has ended");
+        println!("the node has exited");
         cluster.storage[0].wait();
         cluster.storage[0].start_again();
     }
     disk.free_space();
-    cluster.wait("it gets its share again", || first_node_slot_count(&cluster) > 0);
+    cluster.wait("the node receives its share of writes again", || {
+        first_node_slot_count(&cluster) > 0
+    });
     cluster.wait_in_sync();
     load.check(&cluster.select[0]);
 }

@@ -89,7 +89,7 @@ fn events_are_joined_on_all_replicas_including_one_that_was_down() {
     cluster.wait_in_sync();
     for node in &cluster.insert {
         // This message belongs to a span that is never sent.
-        cluster.wait("all nodes are known to be of this release", || {
+        cluster.wait("all nodes are known to run this release", || {
             send_message(node, u8::MAX, "hello").0 == 200
         });
     }
@@ -102,7 +102,7 @@ fn events_are_joined_on_all_replicas_including_one_that_was_down() {
     cluster.wait_in_sync();
     cluster.wait_for_equal_digests();
     cluster.storage[1].stop();
-    cluster.wait("the others answer", || {
+    cluster.wait("the other nodes respond", || {
         cluster.select[0]
             .try_get_complete("/select/logsql/query?query=*")
             .is_some()

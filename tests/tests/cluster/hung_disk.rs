@@ -41,18 +41,14 @@ fn all_nodes_report_a_hung_disk_and_its_node_exits_on_sigterm() {
         let hang = disk.hang();
         let addr = cluster.storage[0].http_addr().to_string();
         let readiness = |cluster: &Cluster| cluster.storage[0].get("/-/ready");
-        cluster.wait("the node is not ready, and says why", || {
+        cluster.wait("the node reports why it is not ready", || {
             let (status, body) = readiness(cluster);
             status == 503 && body.contains("has not responded for")
         });
         let path = disk.path().join("vt");
         let path = path.display().to_string();
-        assert!(readiness(cluster).1.contains(&path), "it names the disk");
-        assert_eq!(
-            cluster.storage[0].get("/health").0,
-            200,
-            "to start it again would not help"
-        );
+        assert!(readiness(cluster).1.contains(&path), "the reason must name the disk");
+        assert_eq!(cluster.storage[0].get("/health").0, 200, "a restart would not help");
         let line = cluster.storage[0].wait_for_log("the disk is not responding");
         assert!(line.contains("ERROR") && line.contains(&path), "{line}");
         let (_, metrics) = cluster.storage[0].get("/metrics");
@@ -65,20 +61,20 @@ fn all_nodes_report_a_hung_disk_and_its_node_exits_on_sigterm() {
         );
         let note = fetch_json(cluster, 0, "/cluster/status")["note"].to_string();
         assert!(note.contains("has not responded for"), "{note}");
-        cluster.wait("the others say which disk it is", || {
+        cluster.wait("the other nodes report the hung disk", || {
             let reasons = fetch_json(cluster, 1, "/cluster/status")["reasons"].to_string();
             reasons.contains(&format!("the disk of {addr} is not responding"))
         });
         load.wait_for_more(200);
 
         cluster.storage[0].terminate();
-        cluster.wait("the process ends", || cluster.storage[0].has_exited());
-        assert!(TcpStream::connect(&addr).is_err(), "it takes no more connections");
+        cluster.wait("the process exits", || cluster.storage[0].has_exited());
+        assert!(TcpStream::connect(&addr).is_err(), "the node must refuse connections");
         drop(hang);
         cluster.storage[0].wait();
         cluster.storage[0].start_again();
         cluster.wait_in_sync();
-        cluster.wait("it is ready again", || readiness(cluster).0 == 200);
+        cluster.wait("the node is ready again", || readiness(cluster).0 == 200);
     });
     load.check(&cluster.select[0]);
     cluster.wait_for_equal_digests();

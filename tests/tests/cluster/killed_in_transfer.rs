@@ -17,7 +17,7 @@ pub fn slow_transfer_layout() -> ClusterLayout {
 
 /// Waits until a transfer to the most recently joined node is running.
 pub fn wait_for_transfer(cluster: &Cluster) {
-    cluster.wait("a transfer is under way", || {
+    cluster.wait("a transfer is in progress", || {
         let transfers = cluster.status("/cluster/transfers");
         let mut running = transfers["transfers"].as_array().into_iter().flatten();
         running.any(|transfer| transfer["attempt"].as_u64() > Some(0))

@@ -11,7 +11,7 @@ fn a_new_leader_is_elected_and_ingestion_continues() {
     under_load::run(&mut cluster, &load, |cluster| {
         let first = cluster.wait_for_leader();
         cluster.storage[first].kill();
-        cluster.wait("another node leads", || {
+        cluster.wait("a new leader is elected", || {
             cluster.leader().is_some_and(|leader| leader != first)
         });
         load.wait_for_more(100);

@@ -34,18 +34,18 @@ fn without_replicas_its_slots_are_reported_as_unavailable() {
     under_load::run(&mut cluster, &load, |_| {});
     load.check(&cluster.select[0]);
     cluster.storage[0].kill();
-    cluster.wait("an operator is told why no other node may be stopped", || {
+    cluster.wait("the status explains why no other node may be stopped", || {
         let reasons = cluster.status("/cluster/status")["reasons"].to_string();
         reasons.contains("is unreachable") && reasons.contains("loses its quorum")
     });
     let service = load.service();
-    cluster.wait("searches say that they are partial", || {
+    cluster.wait("searches are marked as partial", || {
         cluster.select[0].is_partial(&format!("/select/jaeger/api/traces?service={service}&limit=10"))
     });
     let (status, body) = cluster.select[0].get(&load.count_path("stats_query"));
-    assert_eq!(status, 502, "a number must be right: {body}");
+    assert_eq!(status, 502, "an aggregate must not be partial: {body}");
     cluster.storage[0].start_again();
-    cluster.wait("its slots are read again", || {
+    cluster.wait("the node's slots are readable again", || {
         cluster.select[0].get(&load.count_path("stats_query")).0 == 200
     });
     load.check(&cluster.select[0]);

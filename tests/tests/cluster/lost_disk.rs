@@ -24,17 +24,17 @@ fn disks_are_replaced_as_soon_as_the_cluster_is_in_sync_and_no_span_is_lost() {
             let is_repaired = || cluster.span_counts()[node] >= before;
             assert!(
                 status == 503 || is_repaired(),
-                "others have the only copy of some spans: {body}"
+                "other nodes have the only replica of some spans: {body}"
             );
             // Poll without the `wait` parameter, so that a single premature "in sync" response is enough to lose spans.
-            cluster.wait("the cluster says that it is in sync", || {
+            cluster.wait("the cluster reports that it is in sync", || {
                 cluster.storage[0].get("/cluster/in_sync").0 == 200
             });
             assert!(cluster.span_counts()[node] >= before);
             let transfers = cluster.status("/cluster/transfers");
             assert_eq!(transfers["slots_left"], 0, "{transfers}");
         }
-        cluster.wait("the refilled nodes are ready", || {
+        cluster.wait("the repaired nodes are ready", || {
             cluster.storage.iter().all(|node| node.get("/-/ready").0 == 200)
         });
     });

@@ -28,7 +28,7 @@ fn one_restarted_node_restores_service_and_rejected_requests_take_no_effect() {
     assert_eq!(status, 503, "{body}");
     assert!(
         down_addrs.iter().all(|addr| body.contains(addr)),
-        "it names who is away: {body}"
+        "the error must name the unreachable nodes: {body}"
     );
     let request = json!({ "node": down_addrs[0] }).to_string();
     let (status, body) =
@@ -36,13 +36,13 @@ fn one_restarted_node_restores_service_and_rejected_requests_take_no_effect() {
     assert_eq!(status, 503, "{body}");
     assert!(
         down_addrs.iter().all(|addr| body.contains(addr)),
-        "it names who is away: {body}"
+        "the error must name the unreachable nodes: {body}"
     );
     let (status, body) = cluster.select[0].get(&old.count_path("stats_query"));
     assert_eq!(status, 502, "{body}");
     assert!(
         down_addrs.iter().any(|addr| body.contains(addr)),
-        "it names who is away: {body}"
+        "the error must name the unreachable nodes: {body}"
     );
     let service = old.service();
     cluster.wait("the log names the query that failed", || {

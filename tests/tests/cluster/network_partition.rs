@@ -57,13 +57,13 @@ fn a_select_node_on_the_minority_side_never_reports_partial_results_as_complete(
         network.disconnect(ISOLATED_HOST);
         let path = format!("/select/jaeger/api/traces?service={}&limit=10", load.service());
         let query = |path: &str| network.run_on(ISOLATED_HOST, || cluster.select[1].get(path));
-        cluster.wait("its answers are marked", || {
+        cluster.wait("the isolated node's responses are marked as partial", || {
             network.run_on(ISOLATED_HOST, || cluster.select[1].is_partial(&path))
         });
         let (status, body) = query(&load.count_path("stats_query"));
-        assert_eq!(status, 502, "a number must be right: {body}");
+        assert_eq!(status, 502, "an aggregate must not be partial: {body}");
         assert!(body.contains("this vtselect is cut off"), "{body}");
-        cluster.wait("the node knows that it is cut off", || {
+        cluster.wait("the isolated node reports that it has no quorum", || {
             let (status, body) = network.run_on(ISOLATED_HOST, || cluster.storage[2].get("/-/ready"));
             status == 503 && body.contains("cannot reach a quorum")
         });

@@ -26,7 +26,7 @@ fn a_drained_node_hands_over_all_spans_and_leaves() {
             members["members"].as_array().is_some_and(|members| members.len() == 3)
         });
         let mut drained = cluster.storage.remove(3);
-        cluster.wait("who operates it is told to stop it", || {
+        cluster.wait("the node tells the operator to stop it", || {
             let departed = &cluster.status("/cluster/status")["left"];
             let drained_status = drained.get("/cluster/status").1;
             let advice = "you can stop and disable its service";
@@ -35,7 +35,9 @@ fn a_drained_node_hands_over_all_spans_and_leaves() {
         drained.kill();
         cluster.wait_until_rebalanced();
         // Spans keep arriving while the nodes are counted one after another.
-        cluster.wait("the others hold about as much", || is_balanced(&cluster.span_counts()));
+        cluster.wait("the remaining nodes are balanced", || {
+            is_balanced(&cluster.span_counts())
+        });
         drained.start_again();
         cluster.storage.push(drained);
         cluster.wait_in_sync();
@@ -45,5 +47,9 @@ fn a_drained_node_hands_over_all_spans_and_leaves() {
     cluster.wait_for_equal_digests();
     let spans = cluster.span_counts();
     assert!(is_balanced(&spans), "{spans:?}");
-    assert_eq!(cluster.status("/cluster/status")["left"], json!([]), "it is back");
+    assert_eq!(
+        cluster.status("/cluster/status")["left"],
+        json!([]),
+        "the node must have rejoined"
+    );
 }

@@ -30,14 +30,14 @@ fn writes_are_relayed_through_the_other_storage_nodes() {
             cluster.wait_in_sync();
             let stale_marks = cluster.insert[0].metric("vt_insert_marks_total");
             let after = time_requests(300);
-            println!("requests in {before:?}, then as many in {after:?}, {stale_marks:?} marks");
+            println!("requests in {before:?}, then as many in {after:?}, {stale_marks:?} stale markers");
             assert!(
                 after < before * 2 + Duration::from_secs(2),
                 "{before:?}, then {after:?}"
             );
             assert_eq!(cluster.insert[0].metric("vt_insert_marks_total"), stale_marks);
             network.unblock_traffic(INSERT_HOST, 2);
-            cluster.wait("it is reached again", || {
+            cluster.wait("the storage node is reachable again", || {
                 let up = format!("vt_insert_node_up{{node=\"{}\"}}", cluster.storage[2].http_addr());
                 cluster.insert[0].metric(&up) == Some(1.0)
             });

@@ -18,15 +18,15 @@ fn lost_spans_are_reported_as_missing_until_the_loss_is_accepted() {
     cluster.wait_in_sync();
     let service = lost.service();
     let search = format!("/select/jaeger/api/traces?service={service}&limit=10");
-    cluster.wait("searches say that they are partial", || {
+    cluster.wait("searches are marked as partial", || {
         cluster.select[0].is_partial(&search)
     });
     let (status, body) = cluster.select[0].get(&lost.count_path("stats_query"));
-    assert_eq!(status, 502, "a number must be right: {body}");
+    assert_eq!(status, 502, "an aggregate must not be partial: {body}");
 
     let response = cluster.admin_request("/cluster/repair", &json!({ "accept_loss": true }));
     assert_eq!(response["changed"], true);
-    cluster.wait("what is left counts as all there is", || {
+    cluster.wait("queries treat the remaining spans as complete", || {
         !cluster.select[0].is_partial(&search) && cluster.select[0].get(&lost.count_path("stats_query")).0 == 200
     });
     let after = under_load::load(45);
@@ -51,11 +51,11 @@ fn spans_written_after_the_only_replica_was_lost_are_kept() {
     cluster.storage[1].wipe_disk();
     let load = under_load::load(46);
     load.run(0, &cluster.insert_urls()[0], 100);
-    cluster.wait("others keep what it misses", || has_hints(&cluster));
+    cluster.wait("other nodes store hints for the stopped node", || has_hints(&cluster));
     cluster.storage[1].start_again();
-    cluster.wait("it has that", || !has_hints(&cluster));
+    cluster.wait("the hints are delivered", || !has_hints(&cluster));
     cluster.admin_request("/cluster/repair", &json!({ "accept_loss": true }));
-    cluster.wait("what is left counts as all there is", || {
+    cluster.wait("queries treat the remaining spans as complete", || {
         cluster.select[0].get(&load.count_path("stats_query")).0 == 200
     });
     load.check(&cluster.select[0]);

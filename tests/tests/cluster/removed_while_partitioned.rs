@@ -36,10 +36,10 @@ fn the_node_rejoins_without_a_restart() {
                 .admin_request(path, "application/json", request.as_bytes())
                 .0
         };
-        cluster.wait("the node is missed, and others take its place", || {
+        cluster.wait("the unreachable node is replaced", || {
             send_admin_request("/cluster/repair") == 200
         });
-        cluster.wait("it is removed", || {
+        cluster.wait("the node is removed", || {
             send_admin_request("/cluster/remove");
             member_count(&cluster) == 2
         });
@@ -48,7 +48,7 @@ fn the_node_rejoins_without_a_restart() {
         let pid = cluster.storage[2].pid();
         network.reconnect(ISOLATED_HOST);
         cluster.storage[2].wait_for_log("removed from the cluster while it was unreachable");
-        cluster.wait("it is a member again", || member_count(&cluster) == 3);
+        cluster.wait("the node has rejoined", || member_count(&cluster) == 3);
         cluster.wait_in_sync();
         assert_eq!(cluster.storage[2].pid(), pid);
         load.check(&cluster.select[0]);

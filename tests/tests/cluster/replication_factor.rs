@@ -19,7 +19,7 @@ fn replicas_are_created_and_dropped() {
         load.expect_rebalancing();
         for factor in [2, 3, 2] {
             cluster.admin_request("/cluster/settings", &json!({ "replication_factor": factor }));
-            cluster.wait("new spans go to so many nodes", || {
+            cluster.wait("new spans are written with the new replication factor", || {
                 let slots = cluster.status("/cluster/slots");
                 let mut slots = slots["slots"].as_array().into_iter().flatten();
                 slots.all(|slot| slot["replicas"].as_array().map(Vec::len) == Some(factor))
@@ -61,10 +61,12 @@ fn a_lagging_node_does_not_revert_other_settings() {
     stream.write_all((head + &body).as_bytes()).expect("a sent request");
     signal("-CONT");
     let mut response = String::new();
-    stream.read_to_string(&mut response).expect("an answer");
+    stream.read_to_string(&mut response).expect("a response");
     assert!(response.starts_with("HTTP/1.1 200 "), "{response}");
     let settings = || leader.get_json("/cluster/settings");
-    cluster.wait("all know of it", || settings()["replication_factor"] == 3);
+    cluster.wait("the new replication factor is applied", || {
+        settings()["replication_factor"] == 3
+    });
     assert_eq!(settings()["retention_seconds"], 30 * 86_400);
 }
 

@@ -47,7 +47,7 @@ fn rebalancing_completes_despite_restarts() {
             // `/cluster/in_sync` also waits for rebalancing, so an upgrade during rebalancing has to go by readiness.
             cluster.wait("the node is ready", || cluster.storage[node].get("/-/ready").0 == 200);
         }
-        cluster.wait("everything is where it belongs", || {
+        cluster.wait("the cluster is rebalanced and in sync", || {
             cluster.storage[0].get("/cluster/in_sync").0 == 200
         });
         cluster.wait_until_rebalanced();

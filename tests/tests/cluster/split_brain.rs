@@ -35,7 +35,7 @@ fn both_sides_rejoin_with_all_accepted_spans() {
 
         network.run_on(ISOLATED_HOST, || {
             let request = br#"{"majority":true}"#;
-            cluster.wait("it can go on alone", || {
+            cluster.wait("forced recovery succeeds", || {
                 let node = &cluster.storage[2];
                 let response = node.admin_request("/cluster/repair", "application/json", request);
                 response.0 == 200
@@ -45,7 +45,7 @@ fn both_sides_rejoin_with_all_accepted_spans() {
         cluster.storage[2].wait();
         cluster.storage[2].start_again();
         network.run_on(ISOLATED_HOST, || {
-            cluster.wait("it takes spans alone", || {
+            cluster.wait("the isolated node accepts spans", || {
                 let first = sample::trace(&format!("{:032x}", 1), "first", 1).to_string();
                 let response = cluster.insert[1].post("/v1/traces", "application/json", first.as_bytes());
                 response.0 == 200
@@ -60,7 +60,7 @@ fn both_sides_rejoin_with_all_accepted_spans() {
         cluster.wait_in_sync();
         for select in 0..2 {
             for load in [&before, &majority_load, &minority_load] {
-                cluster.wait("all slots are read", || {
+                cluster.wait("all slots are readable", || {
                     cluster.select[select].get(&load.count_path("stats_query")).0 == 200
                 });
                 load.check(&cluster.select[select]);

@@ -226,7 +226,7 @@ impl TenantHarness {
         eventually(|| {
             let listing = self.list_tenants();
             bytes = third_tenant(&listing)["bytes"].as_u64().unwrap_or_default();
-            ensure_eq("a doubt", &listing["note"], &Value::Null)?;
+            ensure_eq("the listing's note", &listing["note"], &Value::Null)?;
             ensure_eq("spans", &third_tenant(&listing)["spans"], &json!(self.spans_within(90)))
         });
         let wait_for_response = |status: u16, part: &str| {
@@ -340,7 +340,7 @@ fn a_single_node_applies_tenant_retention_and_keeps_it_after_becoming_a_cluster(
         let (_, listing) = server.get("/cluster/tenants");
         let listing = serde_json::from_str::<Value>(&listing).unwrap_or_default();
         ensure_eq(
-            "its spans",
+            "the tenant's spans",
             &listing["tenants"][2]["spans"],
             &json!(store.spans_within(90)),
         )
@@ -356,7 +356,7 @@ fn a_cluster_applies_tenant_retention_while_nodes_crash_join_and_leave() {
     let _turn = under_load::acquire_cluster_permit();
     let layout = fast_rebalancing_layout();
     let mut cluster = layout.clone().start();
-    cluster.wait("the cluster has a day", || {
+    cluster.wait("the cluster has agreed on the day", || {
         !cluster.status("/cluster/settings")["today"].is_null()
     });
     let store = TenantHarness::new(&cluster.insert[0], &cluster.select[0], &cluster.storage[0]);
@@ -373,7 +373,7 @@ fn a_cluster_applies_tenant_retention_while_nodes_crash_join_and_leave() {
 
     // A node is down while the others delete, and later receives hints for partitions that are gone by then.
     cluster.storage[2].kill();
-    cluster.wait("the others have a leader", || {
+    cluster.wait("the other nodes have elected a leader", || {
         cluster.leader().is_some_and(|leader| leader != 2)
     });
     eventually(|| ensure_eq("status", store.send(1, &[8, 90]).0, 200));

@@ -43,7 +43,7 @@ fn start_cluster_with_spans(flags: &[&str]) -> (ClusterLayout, Cluster, NewAndOl
     layout.storage_flags.extend(flags.map(|flag| (*flag).to_owned()));
     let cluster = layout.clone().start();
     // The cluster has a date once its nodes have established that all of them support the trash.
-    cluster.wait("the cluster has a day", || {
+    cluster.wait("the cluster has agreed on the day", || {
         !cluster.status("/cluster/settings")["today"].is_null()
     });
     let loads = NewAndOldLoads::send_to(&cluster.insert[0].url(""));
@@ -54,7 +54,7 @@ fn start_cluster_with_spans(flags: &[&str]) -> (ClusterLayout, Cluster, NewAndOl
 fn set_retention(cluster: &Cluster, days: u64) {
     cluster.admin_request("/cluster/settings", &json!({ "retention": format!("{days}d") }));
     for node in &cluster.storage {
-        cluster.wait("all nodes know it", || {
+        cluster.wait("all nodes have applied the retention", || {
             let has_trash = node.metric("vt_bin_spans").is_some_and(|spans| spans > 0.0);
             let is_set = node.get_json("/cluster/settings")["retention_seconds"] == days * 86_400;
             is_set && (days == 1 || !has_trash)
@@ -75,7 +75,7 @@ fn response_lines(server: &Client, now: u64) -> Vec<String> {
         "/select/logsql/query?query=*%20%7C%20sort%20by%20(trace_id,span_id)",
         "/select/jaeger/api/services",
     ];
-    let bodies = paths.map(|path| server.try_get_complete(path).expect("an answer"));
+    let bodies = paths.map(|path| server.try_get_complete(path).expect("a response"));
     let start = now - 31 * 86_400;
     let end = now + 86_400;
     let names = server.get_json(&format!(
@@ -106,7 +106,7 @@ fn trash_is_restored_after_a_leader_change_a_join_a_drain_and_restarts() {
     assert_eq!(response.0, 200, "{}", response.1);
     cluster.storage[down_node].start_again();
     cluster.wait_in_sync();
-    cluster.wait("the old days are out of sight", || {
+    cluster.wait("the old partitions are hidden from queries", || {
         loads.old_spans_are_hidden(&cluster.select[0])
     });
 
@@ -134,7 +134,7 @@ fn trash_is_restored_after_a_leader_change_a_join_a_drain_and_restarts() {
         }
     });
     cluster.wait_in_sync();
-    cluster.wait("they are still out of sight", || {
+    cluster.wait("the old partitions are still hidden", || {
         loads.old_spans_are_hidden(&cluster.select[0])
     });
     let spans_in_trash = || {
@@ -160,13 +160,13 @@ fn trash_is_restored_after_a_leader_change_a_join_a_drain_and_restarts() {
 /// Waits until no node has the old partitions, and checks that restoring the former retention brings none back.
 fn assert_deleted(cluster: &Cluster, loads: &NewAndOldLoads) {
     for node in &cluster.storage {
-        cluster.wait("the days are deleted", || {
+        cluster.wait("the partitions are deleted", || {
             node.metric("vt_partitions_dropped_total") >= Some(3.0)
         });
     }
     set_retention(cluster, 30);
     assert_eq!(cluster.status("/cluster/settings")["bin"], json!([]));
-    cluster.wait("the old days stay away", || {
+    cluster.wait("the old partitions do not reappear", || {
         loads.old_spans_are_hidden(&cluster.select[0])
     });
     loads.new.check(&cluster.select[0]);

@@ -46,7 +46,7 @@ pub fn run(cluster: &mut Cluster, load: &Workload, action: impl FnOnce(&mut Clus
             while load.is_running() {
                 let started = Instant::now();
                 let responded = selects.iter().any(|select| load.check_count(select));
-                assert!(responded, "no select node answers");
+                assert!(responded, "no select node responds");
                 throttle(started.elapsed(), EXPORT_PAUSE * 3);
             }
         });

@@ -64,7 +64,7 @@ fn bytes(row: &Value) -> f64 {
 fn assert_near(found: f64, expected: f64, tolerance: f64) {
     assert!(
         (found - expected).abs() <= expected * tolerance,
-        "{found} for {expected}"
+        "found {found}, expected {expected}"
     );
 }
 
@@ -231,7 +231,7 @@ fn a_cluster_counts_bytes_per_replica_and_spans_once() {
         }
     };
     let query_usage = |query: &str| query_until(query, &|status, _| status == 200);
-    cluster.wait("both copies are in blocks", || {
+    cluster.wait("both replicas are flushed to blocks", || {
         cluster.storage.iter().for_each(|node| flush(node));
         let total = &query_usage("by=service")["total"];
         total["spans"] == 1_500 && total["spans_in_log"] == 0
@@ -239,11 +239,11 @@ fn a_cluster_counts_bytes_per_replica_and_spans_once() {
     let stored = bytes(&query_usage("by=service")["total"]);
     assert_near(stored, 2.0 * 1_500.0 * 30.0 * 32.0, 0.2);
     assert_near(bytes(&query_usage("by=tenant")["total"]), stored, 0.005);
-    cluster.wait("the tables are the spans", || {
+    cluster.wait("the size of the SST files matches the reported usage", || {
         let files: f64 = cluster.storage.iter().map(|node| sst_bytes(node.data_dir())).sum();
         (files - stored).abs() < 0.03 * files
     });
-    cluster.wait("queries for a service take some of its time", || {
+    cluster.wait("query time is attributed to the service", || {
         query_usage("by=service&where=service=reports")["rows"][0]["query_cpu_seconds"].as_f64() > Some(0.0)
     });
 

@@ -98,7 +98,7 @@ fn protected_routes(server: &Server) -> BTreeSet<String> {
             match unauthenticated_status(addr, method, &path) {
                 404 | 405 => {}
                 401 => _ = protected.insert(route.clone()),
-                other => panic!("{method} {route} is answered with {other} to who shows nothing"),
+                other => panic!("{method} {route} returned {other} without credentials"),
             }
         }
     }
@@ -184,7 +184,10 @@ fn wait_for_member_key(server: &Server) {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let deadline = Instant::now() + TEST_TIMEOUT;
     while runtime.block_on(call_unauthenticated(server, "Raft/Forward")) != Code::Unauthenticated {
-        assert!(Instant::now() < deadline, "the members demand no key of each other");
+        assert!(
+            Instant::now() < deadline,
+            "calls between members do not require authentication"
+        );
         std::thread::sleep(Duration::from_millis(50));
     }
 }

@@ -122,7 +122,7 @@ fn snapshots_are_listed_and_deleted_and_invalid_names_are_rejected() {
     let kept = fs::read_dir(node.data_dir().join("snapshots"))
         .expect("a directory")
         .count();
-    assert_eq!(kept, 2, "nothing half made is left");
+    assert_eq!(kept, 2, "no partial result may remain");
 }
 
 /// Returns the slot digests of each storage node, by node id.
@@ -200,7 +200,7 @@ fn a_backup_is_restored_at_other_addresses_beside_the_running_cluster() {
     };
     let mut restored = layout.start();
     let id = |cluster: &Cluster| cluster.status("/cluster/status")["cluster"].clone();
-    assert_ne!(id(&restored), id(&old), "it is another cluster");
+    assert_ne!(id(&restored), id(&old), "the restored cluster must have a new id");
     assert_eq!(digests(&restored), before);
     load.check(&restored.select[0]);
     // The restored cluster accepts writes and new members.
@@ -215,6 +215,6 @@ fn a_backup_is_restored_at_other_addresses_beside_the_running_cluster() {
     for node in old.storage.iter().chain(&restored.storage) {
         let log = node.log();
         let errors: Vec<&str> = log.lines().filter(|line| line.contains(" ERROR ")).collect();
-        assert!(errors.is_empty(), "nothing was wrong: {errors:?}");
+        assert!(errors.is_empty(), "unexpected errors: {errors:?}");
     }
 }

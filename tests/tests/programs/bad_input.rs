@@ -31,7 +31,7 @@ fn send(server: &Server, headers: &[(&str, &str)], body: SendBody) -> ExportRepl
     let request = headers
         .iter()
         .fold(request, |request, (name, value)| request.header(*name, *value));
-    let mut response = request.send(body).expect("an answer");
+    let mut response = request.send(body).expect("a response");
     let retry_after = response.headers().get("retry-after");
     ExportReply {
         status: response.status().as_u16(),
@@ -59,7 +59,7 @@ pub(super) fn post_spans(server: &Server, spans: &[Span], rejections: &[&str]) {
     for rejection in rejections {
         assert!(
             reply.text.contains(rejection),
-            "{rejection:?} is not said: {:?}",
+            "the response lacks {rejection:?}: {:?}",
             reply.text
         );
     }
@@ -68,7 +68,11 @@ pub(super) fn post_spans(server: &Server, spans: &[Span], rejections: &[&str]) {
 
 pub(super) fn assert_reply(reply: &ExportReply, status: u16, text: &str) {
     assert_eq!(reply.status, status, "{}", reply.text);
-    assert!(reply.text.contains(text), "{text:?} is not said: {:?}", reply.text);
+    assert!(
+        reply.text.contains(text),
+        "the response lacks {text:?}: {:?}",
+        reply.text
+    );
 }
 
 /// Returns a valid span that is the only one in its trace.
@@ -131,7 +135,7 @@ pub(super) fn assert_log_is_clean(server: &Server) {
     let line = log
         .lines()
         .find(|line| line.contains("ERROR") || line.contains("panicked"));
-    assert_eq!(line, None, "in the log");
+    assert_eq!(line, None, "unexpected log line");
 }
 
 fn peak_memory_kib(server: &Server) -> u64 {
@@ -184,7 +188,11 @@ fn truncated_and_non_otlp_bodies_are_rejected() {
         let reply = send(&server, &headers, SendBody::from_reader(&mut &b"no archive"[..]));
         assert_reply(&reply, 400, &format!("cannot decompress the {encoding} body"));
     }
-    assert_eq!(post(&server, PROTOBUF, b"").status, 200, "nothing is an empty request");
+    assert_eq!(
+        post(&server, PROTOBUF, b"").status,
+        200,
+        "an empty body is an empty request"
+    );
     assert_healthy(server, &[]);
 }
 

@@ -19,7 +19,7 @@ fn a_forty_megabyte_span_is_stored() {
     large.attributes = vec![attribute("large", Value::StringValue("x".repeat(40 * MIB)))];
     post_spans(&server, &[large], &[]);
     let spans = stored_spans(&server, 1);
-    let text = spans[0]["tags"][0]["value"].as_str().expect("a text");
+    let text = spans[0]["tags"][0]["value"].as_str().expect("a string");
     assert_eq!(text.len(), 40 * MIB);
     assert_eq!(server.get("/health").0, 200);
     assert_log_is_clean(&server);

@@ -63,5 +63,5 @@ fn a_new_server_gets_its_share_of_exporters_that_stay_connected() {
     });
     assert!(received(&servers[0]) > 0.0);
     let both: f64 = servers.iter().map(received).sum();
-    assert_eq!(both, sent as f64, "each span came once");
+    assert_eq!(both, sent as f64, "each span must arrive once");
 }

@@ -30,7 +30,10 @@ fn nothing_is_lost_on_a_healthy_server() {
     let mut progress = Vec::new();
     let report = run(&options(&server, &server), &mut progress);
     assert!(report.is_success() && report.checked > 0, "{report:?}");
-    assert!(report.checked < report.acknowledged, "a sample: {report:?}");
+    assert!(
+        report.checked < report.acknowledged,
+        "only a sample must be checked: {report:?}"
+    );
     let progress = String::from_utf8(progress).expect("text");
     assert!(
         progress.contains("sending") && progress.contains("0 lost"),

@@ -71,10 +71,10 @@ fn run_concurrent_queries(client: &Client, queries: usize, distinct_values: u64)
         let handles: Vec<_> = (0..queries).map(|_| scope.spawn(run_query)).collect();
         handles
             .into_iter()
-            .map(|handle| handle.join().expect("an answer"))
+            .map(|handle| handle.join().expect("a response"))
             .collect()
     });
-    println!("statuses with {distinct_values} texts: {statuses:?}");
+    println!("statuses with {distinct_values} distinct strings: {statuses:?}");
     statuses.into_iter().filter(|status| *status == 200).count()
 }
 
@@ -82,7 +82,7 @@ fn run_concurrent_queries(client: &Client, queries: usize, distinct_values: u64)
 fn run_heavy_queries(insert: &Client, select: &Client) {
     send_spans(insert, 0..FITTING_SPANS);
     let succeeded = run_concurrent_queries(select, QUERIES, FITTING_SPANS);
-    assert!(succeeded > QUERIES / 2, "{succeeded} of {QUERIES} were answered");
+    assert!(succeeded > QUERIES / 2, "{succeeded} of {QUERIES} queries succeeded");
     send_spans(insert, FITTING_SPANS..TOTAL_SPANS);
     run_concurrent_queries(select, tests::short_or_long(8, QUERIES), TOTAL_SPANS);
 }

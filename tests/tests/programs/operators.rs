@@ -229,7 +229,7 @@ fn without_yes_an_admin_command_shows_its_effect_or_why_it_is_rejected() {
     let drain_only_node = vtctl(&["drain", &addr], &variables);
     assert!(
         !drain_only_node.stderr.contains("with --yes"),
-        "nobody could take its spans: {drain_only_node:?}"
+        "no node could take over the spans: {drain_only_node:?}"
     );
     let members = vtctl(&["members"], &variables).stdout;
     assert!(members.contains("active"), "{members}");

@@ -88,7 +88,7 @@ fn check_exposition(text: &str) -> BTreeSet<String> {
         }
         let (series, value) = line.rsplit_once(' ').expect(line);
         value.parse::<f64>().unwrap_or_else(|error| panic!("{line}: {error}"));
-        assert!(samples.insert(series.to_owned()), "stands twice: {line}");
+        assert!(samples.insert(series.to_owned()), "duplicate series: {line}");
         let name = series.split('{').next().expect("a name");
         let suffixes: &[&str] = if current.1 == "histogram" {
             &["_bucket", "_sum", "_count"]

@@ -92,7 +92,7 @@ fn wait_for<T>(description: &str, mut poll: impl FnMut() -> Option<T>) -> T {
         if let Some(value) = poll() {
             return value;
         }
-        assert!(Instant::now() < deadline, "waited in vain until {description}");
+        assert!(Instant::now() < deadline, "timed out waiting until {description}");
         std::thread::sleep(Duration::from_millis(100));
     }
 }
@@ -112,7 +112,7 @@ fn store_old_partition(insert: &Client, stores: &[&Server]) -> String {
         request_for_service("shop", vec![current_span]).encode_to_vec(),
     ]
     .concat();
-    wait_for("the spans are taken", || {
+    wait_for("the spans are accepted", || {
         (insert.try_post("/v1/traces", "application/x-protobuf", &body) == Some(200)).then_some(())
     });
     for store in stores {
@@ -166,7 +166,7 @@ impl<'a> DownsamplingCli<'a> {
 
     /// Waits until the partition is in the state `kept` with this many spans, and returns its row.
     fn wait_for_row(&self, kept: &str, spans: u64) -> Value {
-        wait_for(&format!("the day is {kept}"), || {
+        wait_for(&format!("the partition is {kept}"), || {
             let (_, overview) = (self.select.try_get("/select/retention")).filter(|(status, _)| *status == 200)?;
             let overview: Value = serde_json::from_str(&overview).unwrap();
             let row = overview["days"].as_array()?.iter().find(|row| row["day"] == self.day)?;
@@ -259,7 +259,7 @@ fn downsample_permanently(cli: &DownsamplingCli<'_>, predicted_bytes: f64) -> Va
     cli.wait_for_row("thinned", count_traces(is_kept) * SPANS_PER_TRACE);
     cli.json(&["confirm", &cli.day, "--yes"]);
     wait_for(
-        &format!("the day takes {predicted_bytes} bytes, as was foretold"),
+        &format!("the partition has the predicted size of {predicted_bytes} bytes"),
         || {
             let row = cli.wait_for_row("thinned", count_traces(is_kept) * SPANS_PER_TRACE);
             let is_near = (predicted_bytes / row["disk_bytes"].as_f64()? - 1.0).abs() < 0.05;
@@ -295,7 +295,7 @@ fn a_single_node_keeps_the_spans_that_a_trial_predicts() {
     cli.json(&["off", "--yes"]);
     cli.assert_fails(&["rules"], &["no retention rules are set"]);
 
-    let lines = wait_for("all orders are logged", || {
+    let lines = wait_for("all admin requests are logged", || {
         Some(audited_changes(&log)).filter(|lines| lines.len() >= 5)
     });
     let actions: Vec<&Value> = lines.iter().map(|line| &line["event"]["action"]).collect();

@@ -283,7 +283,7 @@ fn a_hanging_provider_blocks_only_its_own_tokens() {
     let client = server.with_headers(&[("authorization", &format!("Bearer {token}"))]);
     thread::scope(|scope| {
         let waiting: Vec<_> = (0..16).map(|_| scope.spawn(|| client.get(SERVICES).0)).collect();
-        wait_until("nobody asks the provider", || {
+        wait_until("the provider received no request", || {
             provider
                 .state
                 .lock()
@@ -297,7 +297,7 @@ fn a_hanging_provider_blocks_only_its_own_tokens() {
     });
     server.wait_for_log("timeout");
     provider.state.lock().hanging = None;
-    wait_until("the provider is not asked again", || {
+    wait_until("the request to the provider was not retried", || {
         status_with_token(&server, &token) == 200
     });
 }

@@ -69,7 +69,9 @@ async fn call(addr: SocketAddr, client: &StorageNodeTlsConfig) -> Status {
     let credentials = NodeCredentials::default().with_tls(client.client().unwrap());
     let node = StorageNodeClient::new(&addr.to_string(), credentials).unwrap();
     let response = tokio::time::timeout(TEST_TIMEOUT, node.hello()).await;
-    response.expect("an answer in time").expect_err("no call is known")
+    response
+        .expect("a response before the timeout")
+        .expect_err("the server implements no call")
 }
 
 /// True if the call reached the node, which then reports it as unimplemented.
@@ -161,7 +163,7 @@ async fn a_node_resolved_by_host_name_may_present_a_certificate_for_that_name() 
             .unwrap();
         assert!(found.contains(&addr.to_string()), "{found:?}");
         let node = StorageNodeClient::new(&addr.to_string(), credentials).unwrap();
-        let status = node.hello().await.expect_err("no call is known");
+        let status = node.hello().await.expect_err("the server implements no call");
         assert!(is_reached(&status), "{host}: {status}");
     }
 }
@@ -171,7 +173,7 @@ async fn clients_that_stay_idle_after_the_handshake_are_disconnected() {
     let fixture = CertificateFixture::new();
     let config = server_config(&fixture.issue("server", CertificateValidity::Valid));
     let addr = start_with(&config, None, Duration::from_millis(10)).await;
-    let client = fixture.client().client().unwrap().expect("TLS is switched on");
+    let client = fixture.client().client().unwrap().expect("TLS is enabled");
     let mut stream = client.connect("localhost", addr.port()).await.unwrap();
     let end = tokio::time::timeout(TEST_TIMEOUT, stream.read_u8()).await;
     assert!(end.expect("the connection stays open").is_err());
@@ -278,16 +280,16 @@ async fn certificates_are_reloaded_when_they_change() {
     let credentials = NodeCredentials::default().with_tls(old.client().unwrap());
     let running = StorageNodeClient::new(&addr.to_string(), credentials).unwrap();
     fs::write(&server.key, "half a file").unwrap();
-    assert!(is_reached(&call(addr, &old).await), "a bad key is not taken");
+    assert!(is_reached(&call(addr, &old).await), "an invalid key must be ignored");
     next.issue(fixture.dir.path(), "server", CertificateValidity::Valid);
     let deadline = Instant::now() + TEST_TIMEOUT;
     while !is_reached(&call(addr, &new).await) {
-        assert!(Instant::now() < deadline, "the new certificate is not shown");
+        assert!(Instant::now() < deadline, "the new certificate is not served");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     next.write(fixture.dir.path(), "ca.crt");
-    while !is_reached(&running.hello().await.expect_err("no call is known")) {
-        assert!(Instant::now() < deadline, "the new authority is not trusted");
+    while !is_reached(&running.hello().await.expect_err("the server implements no call")) {
+        assert!(Instant::now() < deadline, "the new CA is not trusted");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
@@ -303,7 +305,7 @@ async fn invalid_files_are_reported_at_startup() {
             key: key.to_owned(),
         };
         let error = server_config(&files).server(None).err();
-        error.expect("bad files").to_string()
+        error.expect("invalid files are rejected").to_string()
     };
     let missing = fixture.dir.path().join("missing");
     assert!(load_error(&missing, &good.key).contains("missing"));

@@ -29,6 +29,6 @@ fn idle_connections_do_not_exhaust_file_descriptors() {
     let log = server.log();
     assert!(
         !log.contains("cannot accept a connection"),
-        "there were files left: {log}"
+        "the server ran out of file descriptors: {log}"
     );
 }

@@ -219,7 +219,7 @@ impl SimWorkload {
             }
             Err(WriteError::Invalid(reason)) => self
                 .history
-                .record_violation(format!("a request is refused as invalid: {reason}")),
+                .record_violation(format!("a request is rejected as invalid: {reason}")),
             Err(_) => {
                 self.history.write_failed();
                 sleep(Duration::from_millis(300)).await;
@@ -288,7 +288,7 @@ async fn read(host: &str, history: &History, source: &ClusterSource, allow_parti
         Ok(Ok(spans)) => history.check_result(host, &required, &spans, context.is_partial()),
         Ok(Err(QueryError::Unavailable(_))) => history.query_unavailable(),
         Ok(Err(error)) => history.record_violation(format!("{host} got an error: {error}")),
-        Err(_) => history.record_violation(format!("{host} waited for an answer for {QUERY_TIMEOUT:?}")),
+        Err(_) => history.record_violation(format!("{host} got no response within {QUERY_TIMEOUT:?}")),
     }
 }
 
@@ -308,7 +308,7 @@ async fn query_all_spans(source: &ClusterSource, context: QueryContext) -> Resul
     let mut spans = Vec::new();
     while let Some(result) = results.next().await {
         let QueryResult::Rows { parts, .. } = result? else {
-            return Err(QueryError::Storage("an answer of another shape".into()));
+            return Err(QueryError::Storage("unexpected result shape".into()));
         };
         spans.extend(parts.into_iter().flat_map(|part| match part {
             ResultRowBatch::Spans(spans) => spans,

@@ -115,11 +115,11 @@ impl History {
         if unknown > 0 {
             state
                 .violations
-                .push(format!("{host} found {unknown} spans that nobody sent"));
+                .push(format!("{host} found {unknown} spans that were never sent"));
         }
         if missing > 0 && !partial {
             state.violations.push(format!(
-                "{host} missed {missing} of {} acknowledged spans in an answer that is not marked as partial",
+                "{host} missed {missing} of {} acknowledged spans in a response that is not marked as partial",
                 required.len()
             ));
         }
@@ -146,7 +146,7 @@ impl History {
         if first != node {
             state
                 .violations
-                .push(format!("{first} and {node} both lead in term {term}"));
+                .push(format!("{first} and {node} are both leaders in term {term}"));
         }
     }
 

@@ -61,7 +61,7 @@ const OUTCOME_PREFIX: &str = "outcome of seed ";
 
 fn env_number(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;
-    Some(text.parse().unwrap_or_else(|_| panic!("{name}={text} is no number")))
+    Some(text.parse().unwrap_or_else(|_| panic!("{name}={text} is not a number")))
 }
 
 /// Runs a seed in this process.
@@ -81,7 +81,7 @@ fn run_in_process(seed: u64) {
 
 /// Runs a seed in a child process. Returns its outcome line, or all its output if it fails.
 fn run_in_child_process(seed: u64) -> Result<String, String> {
-    let mut command = Command::new(std::env::current_exe().expect("this program"));
+    let mut command = Command::new(std::env::current_exe().expect("the path of this binary"));
     command.args(["no_fault_breaks_a_promise", "--exact", "--nocapture"]);
     let output = command
         .env(SEED_VARIABLE, seed.to_string())

@@ -116,7 +116,7 @@ impl SimNetwork {
         while timeout(KEEPALIVE_TIMEOUT, stream.read_u8()).await?? != DONE {}
         let boxed_response = self.0.lock().responses.remove(&ticket);
         let response = boxed_response.and_then(|boxed_response| boxed_response.downcast().ok());
-        Ok(*response.expect("an answer to this call"))
+        Ok(*response.expect("a response to this call"))
     }
 
     /// Serves calls to this host.

@@ -213,7 +213,7 @@ impl SimCluster {
             };
             let context = QueryContext::new(WAIT_TIMEOUT, 1 << 30);
             let calls = self
-                .calls_during(async { collect(&source, plan, context).await.expect("an answer") })
+                .calls_during(async { collect(&source, plan, context).await.expect("a response") })
                 .await;
             calls.keys().filter(|(_, name)| *name == "query").count() as u64
         };
@@ -363,7 +363,7 @@ fn calls_and_state_grow_no_faster_than_the_cluster() {
     let sizes = std::env::var("VT_SIM_NODES").unwrap_or_else(|_| "3,12".to_owned());
     let size = |size: &str| size.parse().ok().filter(|nodes| *nodes >= 3);
     let sizes = sizes.split(',').map(size);
-    check_sizes(sizes.map(|nodes| nodes.expect("VT_SIM_NODES has numbers from 3 on")));
+    check_sizes(sizes.map(|nodes| nodes.expect("VT_SIM_NODES lists numbers of at least 3")));
 }
 
 mod long {

@@ -64,7 +64,11 @@ pub fn run(seed: u64) -> SimOutcome {
     // With half of those seeds, an operator pauses the transfers to it.
     clients.extend((seed % 4 == 3).then(|| "operator-1".to_owned()));
     let mut simulation = Simulation::new(seed, &storage, &clients);
-    simulation.run_until("the cluster is founded", BOOTSTRAP_TIMEOUT, Simulation::is_bootstrapped)?;
+    simulation.run_until(
+        "the cluster is bootstrapped",
+        BOOTSTRAP_TIMEOUT,
+        Simulation::is_bootstrapped,
+    )?;
     simulation.start_clients(seed, &clients);
     simulation.run_faults(faults)?;
     simulation.heal();
@@ -75,13 +79,13 @@ pub fn run(seed: u64) -> SimOutcome {
         simulation.replace_disks(seed, &storage)?;
     }
     simulation.run_until(
-        "all is written and in sync, and lies where it belongs",
+        "all spans are written, in sync and rebalanced",
         RECOVERY_TIMEOUT,
         |simulation| simulation.load.is_written() && simulation.is_in_sync() && simulation.is_rebalanced(),
     )?;
     let complete = simulation.history.stats().complete;
     // The first results may belong to queries that started earlier.
-    simulation.run_until("complete answers", RECOVERY_TIMEOUT, |simulation| {
+    simulation.run_until("responses are complete", RECOVERY_TIMEOUT, |simulation| {
         simulation.history.stats().complete > complete + 4
     })?;
     // A span that is stored under two placements may be duplicated on only one of its owners.
@@ -232,7 +236,7 @@ impl Simulation<'_> {
                 return Ok(());
             }
         }
-        Err(format!("not all spans have their copies; {}", self.describe()))
+        Err(format!("some spans are under-replicated; {}", self.describe()))
     }
 
     /// True if any node reports full replication: an operator may query any of them.
@@ -251,7 +255,10 @@ impl Simulation<'_> {
         let end = self.sim.elapsed() + timeout;
         while !is_met(self) {
             if self.sim.elapsed() > end {
-                return Err(format!("not within {timeout:?}: {description}; {}", self.describe()));
+                return Err(format!(
+                    "timed out after {timeout:?} waiting until {description}; {}",
+                    self.describe()
+                ));
             }
             self.step()?;
         }
@@ -314,7 +321,7 @@ impl Simulation<'_> {
             let id = node.id();
             let in_sync = self.machines[host].status.is_in_sync();
             format!(
-                "{host} {id} in sync {in_sync} marks {stale_markers:?} {:?}",
+                "{host} {id} in sync {in_sync} stale markers {stale_markers:?} {:?}",
                 node.consensus()
             )
         });

@@ -185,6 +185,6 @@ async fn every_route_and_grpc_method_has_a_reader() {
     covered.extend(covered_elsewhere.map(|route| (*route).to_owned()));
     let uncovered: Vec<_> = served.difference(&covered).collect();
     let unknown: Vec<_> = covered.difference(&served).collect();
-    assert!(uncovered.is_empty(), "no file in `readers` asks for {uncovered:#?}");
-    assert!(unknown.is_empty(), "there is no {unknown:#?}");
+    assert!(uncovered.is_empty(), "no file in `readers` requests {uncovered:#?}");
+    assert!(unknown.is_empty(), "unknown routes: {unknown:#?}");
 }

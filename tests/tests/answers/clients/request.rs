@@ -82,7 +82,7 @@ impl ClientRequestCase {
                     .header("content-type", "application/grpc")
                     .body(framed.into())
             }
-            other => panic!("{other} is no way to ask"),
+            other => panic!("unknown request type {other}"),
         };
         router.clone().oneshot(request.unwrap()).await.unwrap()
     }
@@ -103,7 +103,7 @@ impl ClientRequestCase {
             return parsed
                 .err()
                 .map(drop)
-                .ok_or_else(|| "it is read, though the client refuses it".to_owned());
+                .ok_or_else(|| "the response was parsed, but the real client rejects it".to_owned());
         }
         parsed?;
         for expected in &self.expected {
@@ -115,7 +115,7 @@ impl ClientRequestCase {
             } else {
                 found == number
             }) {
-                return Err(format!("{expected} is expected, and there are {found}"));
+                return Err(format!("expected {expected}, found {found}"));
             }
         }
         Ok(())

@@ -84,7 +84,7 @@ impl SchemaType {
 
 impl MessageField {
     fn new(text: &str) -> Self {
-        let (name, type_text) = text.split_once('=').unwrap_or_else(|| panic!("{text} is no field"));
+        let (name, type_text) = text.split_once('=').unwrap_or_else(|| panic!("invalid field: {text}"));
         let (number, name) = name
             .split_once('.')
             .map_or((None, name), |(number, name)| (number.parse().ok(), name));
@@ -106,7 +106,7 @@ impl ClientSchema {
             if let Some((name, type_text)) = line.split_once(" = ") {
                 return (name.to_owned(), SchemaType::new(type_text));
             }
-            let (head, fields) = line.split_once(':').unwrap_or_else(|| panic!("{line} is no type"));
+            let (head, fields) = line.split_once(':').unwrap_or_else(|| panic!("invalid type: {line}"));
             let (name, modifiers) = head.split_once(' ').unwrap_or((head, ""));
             let message = MessageType {
                 fields: fields.split_whitespace().map(MessageField::new).collect(),

@@ -100,7 +100,7 @@ pub fn read(language: &str) -> Vec<ExampleFileItem> {
     let mut reader = ExampleFileParser::default();
     for (line, text) in (1..).zip(read_repo_file(&format!("tests/languages/{language}.txt")).lines()) {
         let is_valid = reader.parse_line(line, text).is_some();
-        assert!(is_valid, "{language}.txt:{line}: this cannot stand here: {text}");
+        assert!(is_valid, "{language}.txt:{line}: unexpected line: {text}");
     }
     for example in entries(&reader.paragraphs).flat_map(|entry| &entry.examples) {
         let has_result_or_error = example.expected_lines.is_empty() == example.error.is_some();

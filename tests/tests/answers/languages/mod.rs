@@ -23,7 +23,7 @@ async fn write_example_spans(store: &impl SpanSink) {
         request_id: RequestId(1),
         otlp: protobuf(group_by_origin(&spans::spans())).into(),
     };
-    store.write(batch).await.expect("the store takes the spans");
+    store.write(batch).await.expect("the store accepts the spans");
 }
 
 async fn check_all_examples(store: Arc<dyn SpanSource>) {
@@ -54,11 +54,7 @@ async fn check_all_examples(store: Arc<dyn SpanSource>) {
             }
         }
     }
-    assert!(
-        failures.is_empty(),
-        "other answers than these:\n{}",
-        failures.join("\n")
-    );
+    assert!(failures.is_empty(), "unexpected results:\n{}", failures.join("\n"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

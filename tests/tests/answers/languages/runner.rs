@@ -114,7 +114,7 @@ async fn get(router: &Router, path: &str, (name, query): (&str, &str)) -> Result
     let query: String = url::form_urlencoded::byte_serialize(query.as_bytes()).collect();
     let request = Request::get(format!("/select/{path}&{name}={query}")).body(Body::empty());
     let response = router.clone().oneshot(request.expect("a request")).await;
-    let (head, body) = response.expect("an answer").into_parts();
+    let (head, body) = response.expect("a response").into_parts();
     let body = String::from_utf8_lossy(&to_bytes(body, usize::MAX).await.expect("a body")).into_owned();
     if head.status.is_success() { Ok(body) } else { Err(body) }
 }

@@ -37,7 +37,7 @@ fn span(row: &str) -> Span {
         _,
     ] = cells[..]
     else {
-        panic!("other columns than expected: {row}");
+        panic!("unexpected columns: {row}");
     };
     let seconds = start.split(':').fold(0.0, |sum, part| sum * 60.0 + number(part));
     let start = (DAY_START * 1_000 + (seconds * 1e3).round() as u64) * NANOS_PER_MILLI;
@@ -53,7 +53,7 @@ fn span(row: &str) -> Span {
             "" => StatusCode::UNSET,
             "ok" => StatusCode::OK,
             "error" => StatusCode::ERROR,
-            other => panic!("{other} is no status"),
+            other => panic!("unknown status {other}"),
         },
         ..Span::default()
     };
@@ -90,7 +90,7 @@ fn set_field(span: &mut Span, name: &str, value: &str) {
         ("scope", _) => Arc::make_mut(&mut span.scope).attributes.push(attribute),
         ("event", _) => span.events[0].attributes.push(attribute),
         ("link", _) => span.links[0].attributes.push(attribute),
-        _ => panic!("a span has no {name}"),
+        _ => panic!("unknown span field {name}"),
     }
 }
 

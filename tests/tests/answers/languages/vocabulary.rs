@@ -33,7 +33,7 @@ fn extract_keywords(file: &str, pattern: &str) -> Vec<String> {
     let text = read_repo_file(&format!("vtselect/{file}"));
     let pattern = Regex::new(pattern).unwrap();
     let words: Vec<String> = pattern.captures_iter(&text).map(|found| found[1].to_owned()).collect();
-    assert!(words.len() > 3, "{file} has no table that {pattern} finds any more");
+    assert!(words.len() > 3, "{file} has no table that matches {pattern}");
     words
 }
 

@@ -386,7 +386,7 @@ pub fn tail_sends_new_spans(target: &LogsqlTarget) {
             ("offset", "0s"),
         ])
         .call()
-        .expect("an answer");
+        .expect("a response");
     assert_eq!(response.status().as_u16(), 200);
     let mut lines = BufReader::new(response.body_mut().as_reader()).lines();
     let mut next = || lines.next().expect("a line").expect("text");

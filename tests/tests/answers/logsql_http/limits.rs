@@ -115,7 +115,7 @@ pub fn tenants_see_only_their_own_spans(target: &LogsqlTarget) {
         .get(target.url("query?query=*"))
         .header("AccountID", "shop")
         .call()
-        .expect("an answer");
+        .expect("a response");
     assert_eq!(rejected.status().as_u16(), 400);
 }
 

@@ -105,7 +105,7 @@ impl EndlessQueryServer {
     fn get(&self, path: &str) -> LogsqlReply {
         let agent: ureq::Agent = ureq::Agent::config_builder().http_status_as_error(false).build().into();
         let url = format!("http://{}/select/logsql/{path}", self.address);
-        reply(agent.get(url).call().expect("an answer"))
+        reply(agent.get(url).call().expect("a response"))
     }
 
     fn next_event(&mut self) -> QueryLifecycleEvent {

@@ -76,7 +76,7 @@ impl TargetBackend for ClusterBackend {
         let url = self.cluster.insert[0].url("/insert/opentelemetry/v1/traces");
         let request = agent().post(url).header("AccountID", account.to_string());
         let response = request.content_type("application/x-protobuf").send(&otlp[..]);
-        assert_eq!(response.expect("an answer").status(), 200);
+        assert_eq!(response.expect("a response").status(), 200);
     }
 
     fn flush(&self) {
@@ -222,7 +222,7 @@ impl LogsqlTarget {
     /// Sends a `POST` request, with the parameters encoded into the URL.
     pub fn post(&self, path: &str, params: &[(&str, &str)], content_type: &str, body: &str) -> LogsqlReply {
         let request = self.agent.post(self.url(path)).query_pairs(params.iter().copied());
-        reply(request.content_type(content_type).send(body).expect("an answer"))
+        reply(request.content_type(content_type).send(body).expect("a response"))
     }
 
     /// Runs a query without a time range and returns its lines, sorted.

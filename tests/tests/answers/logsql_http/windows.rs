@@ -45,7 +45,7 @@ pub fn steps_are_complete_and_respect_the_time_zone_offset(target: &LogsqlTarget
         whole,
         json!([{"fields": {}, "timestamps": times, "values": [2, 2], "total": 4}])
     );
-    assert_eq!(hits(&[("query", "*")])[0]["total"], 1, "nobody asked for steps");
+    assert_eq!(hits(&[("query", "*")])[0]["total"], 1, "no steps were requested");
     for (offset, midnight) in [("8h", "2026-11-19T16:00:00Z"), ("-5h30m", "2026-11-19T05:30:00Z")] {
         let days = hits(&[("query", "*"), ("step", "1d"), ("offset", offset)]);
         assert_eq!(days[0]["timestamps"], json!([midnight]), "{offset}");

@@ -56,7 +56,7 @@ fn server() -> Server {
 async fn searches_are_served_over_grpc_on_the_http_port() {
     let server = server();
     let found: Vec<GrafanaSearchResponse> = search(&server, &[], "{ status = error }", 20).await.unwrap();
-    assert!(found.len() > 1, "it sends what it has: {found:?}");
+    assert!(found.len() > 1, "results must be streamed in several parts: {found:?}");
     let traces: Vec<_> = found.iter().flat_map(|part| &part.traces).collect();
     let ids: Vec<&str> = traces.iter().map(|trace| trace.trace_id.as_str()).collect();
     let newest_first: Vec<String> = (1..=5).map(|number| format!("{number:032x}")).collect();

@@ -17,9 +17,7 @@ async fn partial_response_is_marked_as_partial() {
     assert!(metrics.additional.is_empty() && metrics.completed_jobs == metrics.total_jobs);
     cluster.storage[0].kill();
     let path = "/select/tempo/api/search?limit=100&q=%7Bstatus%3Derror%7D";
-    cluster.wait("searches say that they are partial", || {
-        cluster.select[0].is_partial(path)
-    });
+    cluster.wait("searches are marked as partial", || cluster.select[0].is_partial(path));
     let select = &cluster.select[0];
     // Over HTTP, Grafana rejects unknown fields.
     let metrics = select.get_json(path)["metrics"].clone();

@@ -31,7 +31,7 @@ mod long {
     }
 
     fn wait_for_single_variant(cluster: &Cluster, bucket: &Path, day: Date) {
-        cluster.wait("the bucket has one edition and nothing else", || {
+        cluster.wait("the bucket holds only one copy of the partition", || {
             let objects = objects(cluster, bucket, day).into_iter();
             let stored: u64 = objects.filter_map(|path| Some(path.metadata().ok()?.len())).sum();
             (tiering_report(cluster).days.get(&day)).is_some_and(|size| (size.bytes, size.hidden_bytes) == (stored, 0))
@@ -53,7 +53,7 @@ mod long {
             cluster.storage[node].start_again_with_flags(&[&flags(bucket)[..], extra_flags].concat());
             cluster.wait_in_sync();
         }
-        cluster.wait("the days have moved", || {
+        cluster.wait("the partitions are in object storage", || {
             fixture.check(&cluster);
             tiering_report(&cluster).first_day_on_disk > fixture.first_day + 2
         });
@@ -128,7 +128,7 @@ mod long {
         for change in ["retention=1d", "bin=empty"] {
             vtctl_json(&["settings", change, "--yes", "--addr", &other]);
         }
-        restored.wait("its days are gone", || {
+        restored.wait("the restored cluster has dropped its cold partitions", || {
             let report = tiering_report(&restored);
             report.days.is_empty() && report.folder.is_some() && report.folder != tiering_report(&cluster).folder
         });
@@ -144,11 +144,11 @@ mod long {
         assert!(output.contains(&format!(" of the {spans} spans of {date}")), "{output}");
         vtctl_json(&["repair", "bucket", &date, "--addr", &addr, "--yes"]);
         let remaining_spans = || tiering_report(&cluster).days[&fixture.first_day].spans;
-        cluster.wait("the object is given up", || remaining_spans() < spans);
+        cluster.wait("the lost object is discarded", || remaining_spans() < spans);
         assert!(
             remaining_spans() > 0 && output.contains(&format!("{} of the", spans - remaining_spans())),
             "{output}"
         );
-        cluster.wait("answers are complete", || query_visible_traces(&cluster).is_some());
+        cluster.wait("responses are complete", || query_visible_traces(&cluster).is_some());
     }
 }

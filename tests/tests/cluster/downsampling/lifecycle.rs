@@ -51,7 +51,7 @@ fn a_short_trash_period_on_one_node_does_not_end_undo_and_undone_partitions_reop
     });
     let mut expected = fixture.expected(&[]);
     expected.insert(TRACES, (3, 1));
-    cluster.wait("it is stored", || {
+    cluster.wait("the late trace is stored", || {
         query_visible_traces(&cluster).as_ref() == Some(&expected)
     });
 }

@@ -77,7 +77,7 @@ impl DownsamplingFixture {
 
     fn send(&self, cluster: &Cluster) {
         let body = self.request(0..TRACES);
-        cluster.wait("the request is taken", || {
+        cluster.wait("the request is accepted", || {
             cluster.insert[0].try_post("/v1/traces", "application/x-protobuf", &body) == Some(200)
         });
     }
@@ -115,7 +115,7 @@ impl DownsamplingFixture {
     }
 
     fn wait_for(&self, cluster: &Cluster, downsampled_days: &[Date]) {
-        cluster.wait("the editions are shown", || {
+        cluster.wait("queries return the expected full or downsampled copies", || {
             self.check(cluster) == Some(self.expected(downsampled_days))
         });
     }
@@ -132,7 +132,7 @@ fn query_visible_traces(cluster: &Cluster) -> Option<VisibleTraces> {
             .as_str()
             .map_or(1, |value| value.parse().unwrap());
         let entry = visible.entry(trace).or_insert((0, weight));
-        assert_eq!(entry.1, weight, "trace {trace} is of two editions");
+        assert_eq!(entry.1, weight, "trace {trace} mixes the full and downsampled copies");
         entry.0 += 1;
     }
     Some(visible)
@@ -172,7 +172,9 @@ fn call_node<T>(node: &Server, call: impl AsyncFnOnce(StorageNodeClient) -> T) -
 
 fn send_admin_request(cluster: &Cluster, request: &DownsamplingRequest) {
     let is_accepted = |node: &Server| call_node(node, async |node| node.submit(request.clone()).await).is_ok();
-    cluster.wait("the order is taken", || cluster.storage.iter().any(is_accepted));
+    cluster.wait("the admin request is accepted", || {
+        cluster.storage.iter().any(is_accepted)
+    });
 }
 
 fn report(node: &Server) -> Option<DownsamplingReport> {
@@ -185,7 +187,7 @@ fn wait_for_variants(cluster: &Cluster, day: Date, variants: (bool, bool)) {
         let stored = report.days.get(&day).copied().unwrap_or_default();
         (stored.full.spans > 0, stored.downsampled.spans > 0) == variants
     };
-    cluster.wait("the editions are stored", || {
+    cluster.wait("all nodes store the expected full or downsampled copies", || {
         cluster.storage.iter().all(|node| {
             // Transferred spans are counted only once they are in blocks.
             node.try_post("/internal/force_flush", "text/plain", b"") == Some(200)
@@ -254,7 +256,9 @@ fn diverged_replicas_downsample_identically_even_if_the_leader_is_killed() {
     store_on_one_replica(&cluster, &fixture);
     send_admin_request(&cluster, &set_rules_request());
     let has_started = |node: &Server| report(node).is_some_and(|report| report.downsampling.attempts > 1);
-    cluster.wait("a day with spans is begun", || cluster.storage.iter().any(has_started));
+    cluster.wait("downsampling starts on a non-empty partition", || {
+        cluster.storage.iter().any(has_started)
+    });
     let leader = cluster.wait_for_leader();
     cluster.storage[leader].kill();
     cluster.storage[leader].start_again();

@@ -215,7 +215,7 @@ fn rollups_equal_scans_throughout_the_life_of_a_partition() {
             server.start_again();
         }
         comparison.run(&server);
-        wait_until("the damaged rollups are rebuilt", || {
+        wait_until("the corrupt rollups are rebuilt", || {
             let [spans_now, calls_now] = rows_from_rollups(&server);
             spans_now >= spans && calls_now >= calls
         });

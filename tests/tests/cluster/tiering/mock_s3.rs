@@ -77,7 +77,7 @@ pub(super) fn assert_only_cold_queries_fail(fixture: &TieringFixture, s3: &S3, s
             // Rows from disk may already have been sent, in which case the response is aborted.
             threads.spawn(move || match select.try_get(&path) {
                 Some((status, body)) => assert!(status >= 500 && body.contains("bucket"), "{path}: {status}: {body}"),
-                None => assert!(path.starts_with(rows), "{path} has no answer"),
+                None => assert!(path.starts_with(rows), "no response for {path}"),
             });
         }
         threads.spawn(|| assert!(select.is_partial(&format!("{rows}&allow_partial_response=1"))));

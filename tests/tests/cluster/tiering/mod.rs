@@ -182,7 +182,7 @@ impl TieringFixture {
     /// Succeeds if the partitions due for eviction are in the bucket and on none of these nodes.
     fn check_tiered(&self, nodes: &[&Server]) -> Result<(), String> {
         nodes.iter().try_for_each(|node| {
-            let (_, report) = node.try_get("/cluster/bucket").ok_or("no answer")?;
+            let (_, report) = node.try_get("/cluster/bucket").ok_or("no response")?;
             let report: Value = serde_json::from_str(&report).unwrap();
             let days = report["days"].as_array().cloned().unwrap_or_default();
             let date = (self.today - 4).to_string();
@@ -314,7 +314,7 @@ fn erase_command() -> String {
 }
 
 fn check_erasure_done(select: &Server) -> Result<(), String> {
-    let (_, record) = select.try_get("/select/erase/1").ok_or("no answer")?;
+    let (_, record) = select.try_get("/select/erase/1").ok_or("no response")?;
     ensure(
         serde_json::from_str::<Value>(&record).unwrap()["state"] == "done",
         &record,

@@ -136,7 +136,12 @@ mod long {
         let folder = bucket_folder(&original);
         let options = ServerOptions::default().data_dir(volume.path());
         let clone = flags.into_iter().fold(options, ServerOptions::flag).start();
-        eventually(|| ensure(bucket_folder(&clone) != folder, "it waits for the lease"));
+        eventually(|| {
+            ensure(
+                bucket_folder(&clone) != folder,
+                "the clone is still waiting for the lease",
+            )
+        });
         eventually(|| fixture.check(&clone, &baseline));
         assert_eq!(bucket_folder(&original), folder);
 

@@ -180,18 +180,22 @@ impl SocketCheck<'_> {
             Some(pattern) if !pattern.is_match(&owner_response.bytes) => {
                 self.record_failure(
                     probe,
-                    &format!("it tests nothing, as the owner finds no {pattern}"),
+                    &format!("the probe is ineffective: the owner finds no {pattern}"),
                     &owner_response,
                 );
             }
             None if String::from_utf8_lossy(&owner_response.bytes).contains(HIDDEN_TENANT.marker) => {
-                self.record_failure(probe, "it does show something of a tenant", &owner_response);
+                self.record_failure(probe, "the route unexpectedly returns tenant data", &owner_response);
             }
             _ => {}
         }
         let reader_response = self.send_as(&reader(), probe).await;
         if reader_response.status == 401 {
-            self.record_failure(probe, "it tests nothing, as the reader is not known", &reader_response);
+            self.record_failure(
+                probe,
+                "the probe is ineffective: the reader is not authenticated",
+                &reader_response,
+            );
         }
         let with_url_tenant = Probe {
             parameters: probe.parameters.clone() + TENANT_URL_PARAMETERS,
@@ -203,7 +207,7 @@ impl SocketCheck<'_> {
         for user in [with_other_tenant_headers(&reader()), vec![guest, sender(), Vec::new()]].concat() {
             let response = self.send_as(&user, probe).await;
             if probe.expected_pattern.is_some() && !response.is_access_denied() && response.status != 400 {
-                self.record_failure(probe, &format!("{user:?} is not refused"), &response);
+                self.record_failure(probe, &format!("{user:?} is not rejected"), &response);
             }
         }
         if probe.method == "ENDLESS" {
@@ -243,7 +247,7 @@ async fn check_sockets(
     let mut failures = Vec::new();
     let parameter = Regex::new("\\{[^}]*\\}").unwrap();
     let sockets = sockets(server);
-    assert!(!sockets.is_empty(), "the program has not logged its routes");
+    assert!(!sockets.is_empty(), "the server has not logged its routes");
     for socket in &sockets {
         let endpoint = Endpoint::from_shared(format!("http://{}", socket.addr)).unwrap();
         let mut check = SocketCheck {
@@ -304,11 +308,11 @@ fn check_isolation(servers: &[&Server], users: &TestUsers, erasure_list: &str) {
         .iter()
         .enumerate()
         .filter(|(index, probe)| probe.expected_pattern.is_some() && !matched.contains(index));
-    failures.extend(unmatched.map(|(_, probe)| format!("no route answers {probe}")));
+    failures.extend(unmatched.map(|(_, probe)| format!("no route matches {probe}")));
     failures.extend(tools_without_probe(servers[0], &probes));
     assert!(
         failures.is_empty(),
-        "{} faults:\n{}",
+        "{} failures:\n{}",
         failures.len(),
         failures.join("\n")
     );

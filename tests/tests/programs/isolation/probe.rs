@@ -92,7 +92,7 @@ impl Probe {
                 let framed = [&[0][..], &(message.len() as u32).to_be_bytes(), &message].concat();
                 (post("application/grpc"), framed)
             }
-            other => panic!("{other} is no way to ask"),
+            other => panic!("unknown request type {other}"),
         };
         let with = |request: axum::http::request::Builder, (name, value): &(&str, String)| request.header(*name, value);
         headers.iter().fold(request, with).body(body.into()).unwrap()
@@ -114,7 +114,7 @@ impl Probe {
                 // A server that rejects a request before reading its body may reset the stream.
                 Ok(_) => break,
                 Err(_) if may_end => break,
-                Err(_) => panic!("{self} is not answered"),
+                Err(_) => panic!("no response to {self}"),
             }
         }
         bytes.extend(format!("\n{:?}", head.headers).bytes());

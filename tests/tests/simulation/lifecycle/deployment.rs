@@ -117,7 +117,7 @@ impl Deployment {
     pub fn assert_no_crash(&self) {
         let stateless_nodes = self.cluster.insert.iter().chain(&self.cluster.select);
         for node in self.running_nodes().into_iter().chain(stateless_nodes) {
-            assert!(!node.has_exited(), "{} has exited by itself", node.http_addr());
+            assert!(!node.has_exited(), "{} has exited unexpectedly", node.http_addr());
         }
     }
 

@@ -29,7 +29,7 @@ fn a_hundred_kills_leave_no_orphaned_objects() {
         server.kill();
         s3.set_fault(MockBucketFault::UnresponsiveAfter(puts));
         server.start_again_with(with_bucket());
-        eventually(|| ensure(s3.is_hanging(), "nothing is written"));
+        eventually(|| ensure(s3.is_hanging(), "no upload has started"));
     }
     server.kill();
     s3.set_fault(MockBucketFault::None);

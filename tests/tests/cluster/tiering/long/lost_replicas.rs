@@ -27,12 +27,15 @@ fn partitions_in_the_bucket_outlive_the_only_replica() {
     cluster.storage[1].kill();
     cluster.storage[1].wipe_disk();
     cluster.storage[1].start_again();
-    cluster.wait("the loss is known", || {
+    cluster.wait("the data loss is detected", || {
         cluster.status("/cluster/status")["lost_slots"].as_u64() > Some(0)
     });
     let is_complete = || cluster.select[0].get(&tiered) == expected;
     cluster.wait("the partitions in the bucket are complete", is_complete);
-    assert!(count_spans(&cluster.select[0]).is_err(), "later partitions are not");
+    assert!(
+        count_spans(&cluster.select[0]).is_err(),
+        "later partitions must be incomplete"
+    );
     assert_eq!(cluster.status("/cluster/status")["slots_to_copy"], 0);
 
     let addr = cluster.storage[0].http_addr().to_string();

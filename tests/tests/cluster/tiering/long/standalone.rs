@@ -240,7 +240,7 @@ fn another_server_adopts_cold_partitions_without_changing_them() {
     let output = tests::vtctl::vtctl(&command.split(' ').collect::<Vec<_>>(), &[]);
     assert!(
         output.stderr.contains(&folder),
-        "it says where the spans still are: {output:?}"
+        "the output must say where the spans remain: {output:?}"
     );
     assert!(check_erasure_done(&server).is_err() && output.stderr.contains("vtctl bucket take-over"));
     assert_eq!(count_spans(&server), Ok(spans - 3));
@@ -249,7 +249,7 @@ fn another_server_adopts_cold_partitions_without_changing_them() {
     eventually(|| {
         ensure(
             server.get_json("/cluster/bucket")["days"] == serde_json::json!([]),
-            "days are left",
+            "some partitions remain",
         )
     });
     eventually(|| store.fixture.check_garbage_collected(&server));
