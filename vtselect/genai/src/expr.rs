@@ -31,7 +31,7 @@ pub(super) fn number_column(name: &str, keys: impl IntoIterator<Item = &'static 
     Column::Computed(ComputedColumn::first_number(name, SpanExpr::Any(values.collect())))
 }
 
-/// The value of a column, if it is a plausible number.
+/// The value of a column, if it is a number from `min` to [`MAX_PLAUSIBLE_VALUE`].
 pub(super) fn plausible(column: Column, min: f64) -> SpanExpr {
     SpanExpr::when(is_plausible(column.clone(), min), column.into())
 }

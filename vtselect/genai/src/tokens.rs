@@ -33,7 +33,8 @@ pub(super) fn output() -> SpanExpr {
     ]);
     SpanExpr::First(vec![
         add(plausible(reported_output(), 0.0), separate_reasoning),
-        // The response may have ended before the model finished reasoning.
+        // The response may have ended before the model finished reasoning. The reasoning tokens are then the
+        // whole output. The minimum is 1, so that a reasoning count of 0 does not turn an unknown output into 0.
         plausible(reported_reasoning(), 1.0),
     ])
 }

@@ -14,7 +14,7 @@ import { joinTerms } from '../filter/parse.js';
  * @property {string} filter LogsQL for all counted spans
  * @property {string} typed The user's filter, without the span type
  * @property {string} pipes The pipes after the filter, as typed
- * @property {SpanType} of
+ * @property {SpanType} of The type of the counted spans, named after its URL parameter
  * @property {TimeRange} range
  * @property {Selection | null} select
  * @property {string} only An additional LogsQL filter for the trace list

@@ -21,7 +21,9 @@ export function createSpanTypeDetector(signal) {
     if (getParam('of')) return;
     const requestSignal = AbortSignal.any([signal, controller.signal]);
     const detect = async () => {
-      const hidesTraces = await (query.of === 'roots' ? lacksRoots : hidesRuns)(query, total, requestSignal);
+      const spanType = query.of;
+      const check = spanType === 'roots' ? lacksRoots : hasNonRequestRoots;
+      const hidesTraces = await check(query, total, requestSignal);
       if (hidesTraces && !requestSignal.aborted && !getParam('of')) setParams({ of: 'runs' }, { replace: true });
     };
     // Explore works without this check.
@@ -51,12 +53,14 @@ async function lacksRoots(query, roots, signal) {
 }
 
 /**
- * Runs of agents, jobs and scripts do not start with a request. They count if there are LLM spans, or if no request matches.
+ * True if the user's filter matches a root span that is not a request (a server or consumer span), as in runs of agents, jobs and
+ * scripts. This is checked only if there are LLM spans, or if no request matches.
  * @param {ExploreQuery} query
  * @param {number} requests
  * @param {AbortSignal} signal
  */
-async function hidesRuns(query, requests, signal) {
+async function hasNonRequestRoots(query, requests, signal) {
   if (requests > 0 && !(await hasMatch('genai:operation:*', query, signal))) return false;
-  return hasMatch(allOf(query.typed, SPAN_TYPES.roots.filter, '!kind:in(2,5)'), query, signal);
+  const userFilter = query.typed;
+  return hasMatch(allOf(userFilter, SPAN_TYPES.roots.filter, '!kind:in(2,5)'), query, signal);
 }

@@ -17,6 +17,10 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The state of tiered storage.
+///
+/// A partition is first uploaded, then read from object storage, and finally evicted from the disks. So the boundaries
+/// advance in this order: `first_day_on_disk <= read_before <= moved_before`. `bucket_only_before` is not one of these
+/// steps: when replicas are lost, it and `read_before` both jump to `moved_before`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct TieringState {
     #[serde(rename = "home")]

@@ -3,6 +3,9 @@
 //! Requests are slow and cost money. So the data by which blocks are skipped is kept on the node's disk, and many
 //! requests run concurrently.
 //!
+//! A cold partition consists of *runs* ([`RunDescriptor`]). Each run is a set of objects, listed in one manifest, that
+//! holds some of the partition's slots.
+//!
 //! | Module | Purpose |
 //! |---|---|
 //! | `source`, `objects` | The bucket as the engine sees it during one query |

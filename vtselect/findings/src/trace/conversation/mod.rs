@@ -146,5 +146,5 @@ pub struct ToolCall {
     pub duration: Option<i64>,
     pub failure: Option<Arc<str>>,
     #[serde(flatten)]
-    pub behind: DownstreamSpans,
+    pub downstream: DownstreamSpans,
 }

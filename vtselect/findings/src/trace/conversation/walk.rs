@@ -144,7 +144,7 @@ impl<'a> TraceWalk<'a> {
         for (span, (entry, descendants)) in std::mem::take(&mut self.tools) {
             let downstream = DownstreamSpans::new(self.outline, span, &descendants, origins[span]);
             if let Some(tool) = self.tool_at(entry) {
-                tool.behind = downstream;
+                tool.downstream = downstream;
             }
         }
         Ok(())

@@ -26,7 +26,7 @@ impl BucketRange {
     /// Returns the buckets that hold exactly these durations, if there are such buckets.
     pub(super) fn exactly(nanos: RangeInclusive<i128>) -> Option<Self> {
         let boundary = |nanos: i128| match i64::try_from(nanos.max(0)) {
-            // A rollup has no longer durations.
+            // Rollups never contain a duration above `i64::MAX`, so this bound is past their last bucket.
             Err(_) => Some(u16::MAX),
             Ok(nanos) => {
                 let bucket = buckets::bucket_of(nanos.cast_unsigned());
