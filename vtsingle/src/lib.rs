@@ -21,7 +21,7 @@ use tokio::net::TcpListener;
 use vtinsert::{IngestPolicy, RetentionWindow, SpanReceiver};
 use vtselect::{DownsamplingClient, ErasureClient, QueryApis, UiProcessInfo, UiStorageBackend};
 use vtstorage::admin::{
-    INTERNAL_REQUIRED_PERMISSIONS, StandaloneSettingsApi, internal_router, standalone_openapi, track_disk_readiness,
+    INTERNAL_REQUIRED_PERMISSIONS, SettingsApi, internal_router, standalone_openapi, track_disk_readiness,
 };
 use vtstorage::backups::{BackupService, ConfiguredBackups, hide_restored_erasures};
 use vtstorage::lifecycle::{ConfiguredBucket, LifecycleServices, LocalMetadataStore};
@@ -78,7 +78,7 @@ pub async fn run(
     }
     let addr = frontend.http.as_ref().and_then(|listener| listener.local_addr().ok());
     let metadata = LocalMetadataStore::new(engine.clone());
-    let settings = StandaloneSettingsApi::new(engine.clone(), metadata.clone(), addr);
+    let settings = SettingsApi::new(engine.clone(), metadata.clone(), addr);
     let snapshots = Arc::new(SnapshotManager::new(path, engine.clone(), None));
     let backups = BackupService::new(backups, path, engine.clone(), metadata.clone(), snapshots.clone())
         .map_err(SetupError::Io)?;

@@ -1,8 +1,8 @@
 //! `--settings.confirm`: confirms pending changes without an admin request, for deployments that are managed only
 //! through their configuration. The flag repeats the new value, so it never confirms a later, different change.
 
-use super::pending_changes::describe_change;
-use super::standalone_settings::StandaloneSettingsApi;
+use super::pending_changes::{describe_change, standalone_changes};
+use super::settings::SettingsApi;
 use crate::job::{BackgroundJob, JobRunner};
 use crate::lifecycle::{MetadataError, MetadataStore};
 use async_trait::async_trait;
@@ -60,7 +60,7 @@ fn parse_change(text: &str) -> Result<ConfirmedChange, InvalidConfirmation> {
 
 impl ConfirmationConfig {
     /// Confirms the pending changes of a standalone node, until the future is dropped.
-    pub async fn confirm_standalone(self, api: StandaloneSettingsApi) {
+    pub async fn confirm_standalone(self, api: SettingsApi) {
         self.run(ConfirmingNode::Standalone(api)).await;
     }
 
@@ -97,7 +97,7 @@ pub(super) fn confirming_command(change: PendingChange, current: &ClusterState) 
 }
 
 enum ConfirmingNode {
-    Standalone(StandaloneSettingsApi),
+    Standalone(SettingsApi),
     Member {
         metadata: Arc<dyn MetadataStore>,
         flags: ExplicitFlags,
@@ -121,10 +121,11 @@ impl BackgroundJob for ConfirmationJob {
         let is_confirmed = |change: &PendingChange| self.config.confirms(*change);
         let change = match &self.node {
             ConfirmingNode::Standalone(api) => {
-                let Some(change) = api.unconfirmed_changes().find(is_confirmed) else {
+                let Some(change) = standalone_changes(&api.engine).find(is_confirmed) else {
                     return Ok(());
                 };
-                api.confirm(change).await?;
+                let command = confirming_command(change, &api.engine.standalone_state());
+                api.execute(command).await?;
                 change
             }
             ConfirmingNode::Member { metadata, flags } => {
@@ -209,7 +210,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let open = |flag: &str| Engine::open_with_environment(config(dir.path(), &[flag]), environment()).unwrap();
         let retention_after = async |engine: &Arc<Engine>, setting: &str| {
-            let api = StandaloneSettingsApi::new(engine.clone(), LocalMetadataStore::new(engine.clone()), None);
+            let api = SettingsApi::new(engine.clone(), LocalMetadataStore::new(engine.clone()), None);
             let mut job = ConfirmationJob {
                 config: confirming(setting),
                 node: ConfirmingNode::Standalone(api),

@@ -244,6 +244,19 @@ pub(super) fn describe_state_change(
     effects.join(" ")
 }
 
+/// Describes the effect of changing the retention of a standalone node to `seconds`.
+pub(super) fn describe_standalone_retention(engine: &Engine, state: &ClusterState, seconds: u64) -> String {
+    let current = state.settings.retention_seconds;
+    let period = if current == seconds {
+        "The retention does not change.".to_owned()
+    } else {
+        describe_retention_change(current, seconds)
+    };
+    let overview = RetentionOverview::new(engine, state);
+    let days = overview.describe_first_day_change(engine.first_day_by_age(seconds).max(state.oldest_day_by_space));
+    join_sentences([Some(period), days, overview.describe_exempt_tenants()])
+}
+
 /// Describes a change of the retention. Both values are in seconds.
 pub(super) fn describe_retention_change(current: u64, next: u64) -> String {
     let next = Period::from_secs(next);

@@ -3,11 +3,11 @@
 //! | Module | Purpose |
 //! |---|---|
 //! | `status`, `in_sync`, `rebalancing` | Routes for the cluster's status and membership |
-//! | `settings`, `standalone_settings` | `/cluster/settings`, for a cluster and for a standalone store |
+//! | `settings` | `/cluster/settings`, for a cluster and for a standalone store |
 //! | `confirmation` | Confirms pending changes by a flag |
 //! | `internal` | Routes that act directly on the engine |
 //! | `effect`, `membership_effects`, `loss_estimate` | Describe what a request would do |
-//! | `lifecycle_report`, `pending_changes`, `replication_report`, `trash` | Parts of several responses |
+//! | `ineffective_flags`, `lifecycle_report`, `pending_changes`, `replication_report`, `trash` | Parts of several responses |
 //! | `ready`, `fault`, `gauges`, `disk_pressure` | Readiness, metrics and log messages |
 //! | `state`, `openapi` | The handlers' shared state; the API description |
 
@@ -17,6 +17,7 @@ mod effect;
 mod fault;
 mod gauges;
 mod in_sync;
+mod ineffective_flags;
 mod internal;
 mod lifecycle_report;
 mod loss_estimate;
@@ -27,7 +28,6 @@ mod ready;
 mod rebalancing;
 mod replication_report;
 mod settings;
-mod standalone_settings;
 mod state;
 mod status;
 mod trash;
@@ -36,12 +36,12 @@ pub use confirmation::ConfirmationConfig;
 pub(crate) use disk_pressure::DiskPressureReporter;
 pub(crate) use gauges::export_cluster_gauges;
 pub(crate) use in_sync::in_sync_router;
+pub(crate) use ineffective_flags::SettingsLogger;
 pub use internal::{INTERNAL_REQUIRED_PERMISSIONS, internal_router};
 pub(crate) use openapi::cluster_openapi;
 pub use openapi::standalone_openapi;
 pub(crate) use ready::ReadinessMonitor;
 pub use ready::track_disk_readiness;
-pub(crate) use settings::SettingsLogger;
-pub use standalone_settings::StandaloneSettingsApi;
+pub use settings::SettingsApi;
 pub(crate) use state::AdminApiState;
 pub(crate) use status::status_router;

@@ -3,8 +3,7 @@
 use super::in_sync::InSyncApiDoc;
 use super::internal::InternalApiDoc;
 use super::rebalancing::RebalancingApiDoc;
-use super::settings::SettingsApiDoc;
-use super::standalone_settings::StandaloneSettingsApiDoc;
+use super::settings::{SettingsApiDoc, StandaloneSettingsApiDoc};
 use super::status::StatusApiDoc;
 use crate::backups::BackupApiDoc;
 use crate::lifecycle::TenantsApiDoc;

@@ -4,10 +4,10 @@
 use super::confirmation::confirming_command;
 use super::effect::{self, RetentionOverview};
 use common_base::config::{ByteSize, Period};
-use common_cluster::{ClusterState, DiskLimit, PendingChange, apply};
+use common_cluster::{ClusterState, DiskLimit, NodeId, PendingChange, apply};
 use common_server::api::settings::PendingChangeInfo;
 use metrics::{describe_gauge, gauge};
-use vtstorage_engine::store::UNLIMITED_RETENTION;
+use vtstorage_engine::store::{Engine, UNLIMITED_RETENTION};
 
 /// Describes `change`, leaving its effect and the requesting nodes empty.
 pub(super) fn describe_change(change: PendingChange) -> PendingChangeInfo {
@@ -42,25 +42,43 @@ pub(super) fn describe_change(change: PendingChange) -> PendingChangeInfo {
     }
 }
 
-/// Lists all pending changes of a cluster.
-pub(super) fn list_for_cluster(state: &ClusterState, overview: &RetentionOverview<'_>) -> Vec<PendingChangeInfo> {
-    let item = |(change, nodes): (PendingChange, Vec<_>)| {
+/// Lists the changes that need confirmation, with their effect on the spans of this node.
+pub(super) fn list(state: &ClusterState, engine: &Engine) -> Vec<PendingChangeInfo> {
+    let item = |change: PendingChange, nodes: &[NodeId]| {
         let members = nodes.iter().filter_map(|node| state.member(*node));
         PendingChangeInfo {
             addrs: members.map(|member| member.addr.clone()).collect(),
-            effect: describe_effect(change, state, overview),
+            effect: describe_effect(change, state, engine),
             ..describe_change(change)
         }
     };
-    let unset_retention = (state.settings.retention_seconds == UNLIMITED_RETENTION).then(unset_retention_entry);
-    unset_retention
-        .into_iter()
-        .chain(state.pending_changes().into_iter().map(item))
-        .collect()
+    let mut items = Vec::new();
+    if state.settings.retention_seconds == UNLIMITED_RETENTION {
+        items.push(unset_retention_entry());
+    }
+    if state.is_standalone() {
+        items.extend(standalone_changes(engine).map(|change| item(change, &[])));
+    } else {
+        let changes = state.pending_changes().into_iter();
+        items.extend(changes.map(|(change, nodes)| item(change, &nodes)));
+    }
+    items
+}
+
+/// Returns the flag changes of a standalone node that need confirmation.
+pub(super) fn standalone_changes(engine: &Engine) -> impl Iterator<Item = PendingChange> + use<> {
+    let retention = engine.standalone_state().standalone_retention().pending;
+    let retention = retention.map(|seconds| PendingChange::Retention { seconds });
+    let limit = engine.pending_limit_report().filter(|pending| !pending.is_accepted);
+    let limit = limit.map(|pending| PendingChange::DiskLimit {
+        limit: pending.limit,
+        first_day_kept: pending.first_day_kept,
+    });
+    retention.into_iter().chain(limit)
 }
 
 /// Returns the entry for a store of an earlier release that was started without `--retentionPeriod`.
-pub(super) fn unset_retention_entry() -> PendingChangeInfo {
+fn unset_retention_entry() -> PendingChangeInfo {
     PendingChangeInfo {
         flag: "--retentionPeriod (not given)".into(),
         addrs: Vec::new(),
@@ -71,15 +89,20 @@ pub(super) fn unset_retention_entry() -> PendingChangeInfo {
     }
 }
 
-fn describe_effect(change: PendingChange, current: &ClusterState, overview: &RetentionOverview<'_>) -> String {
-    if let PendingChange::DiskLimit { first_day_kept, .. } = change {
-        return overview.describe_disk_limit(first_day_kept);
+fn describe_effect(change: PendingChange, current: &ClusterState, engine: &Engine) -> String {
+    let overview = RetentionOverview::new(engine, current);
+    match change {
+        PendingChange::DiskLimit { first_day_kept, .. } => return overview.describe_disk_limit(first_day_kept),
+        PendingChange::Retention { seconds } if current.is_standalone() => {
+            return effect::describe_standalone_retention(engine, current, seconds);
+        }
+        _ => {}
     }
     let command = confirming_command(change, current);
     let mut next = Some(current.clone());
     match apply(&mut next, &command) {
         Ok(_) => next.map_or_else(String::new, |next| {
-            effect::describe_state_change(current, &next, overview)
+            effect::describe_state_change(current, &next, &overview)
         }),
         Err(rejection) => rejection.to_string(),
     }

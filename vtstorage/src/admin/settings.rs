@@ -1,37 +1,45 @@
-//! `/cluster/settings`: reads and changes the cluster-wide settings.
+//! `/cluster/settings`: reads and changes the settings of a cluster or a standalone node. Both use the same commands.
+//! They have separate handlers only because their released request and response types differ.
 
-use super::effect::{self, RetentionOverview};
+use super::effect::{self, RetentionOverview, describe_standalone_retention, join_sentences};
 use super::lifecycle_report;
 use super::pending_changes::{self, PendingChangeReporter};
-use super::state::{AdminApiState, respond_with_state};
 use super::trash;
 use crate::admin_response::{error_response, json_response, not_applied_response};
-use crate::lifecycle::MetadataError;
+use crate::lifecycle::{MetadataError, MetadataStore};
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
 use axum::http::StatusCode;
+use axum::middleware::from_fn;
 use axum::response::Response;
 use axum::routing::get;
 use axum::{Json, Router};
 use common_base::config::Period;
-use common_cluster::{
-    ClusterCommand, ClusterSettings, ClusterState, CommandRejection, DiskLimit, ExplicitFlags, NodeId, PendingChange,
-};
+use common_cluster::{ClusterCommand, ClusterSettings, ClusterState, CommandRejection, DiskLimit, PendingChange};
 use common_model::date::{Date, DateError};
 use common_model::time::UnixNanos;
 use common_server::api::admin::AdminErrorResponse;
 use common_server::api::settings::{
     ClusterSettingsDryRun, ClusterSettingsInfo, ClusterSettingsOutcome, ClusterSettingsRequest,
-    ClusterSettingsResponse, PendingChangeInfo, TrashAction,
+    ClusterSettingsResponse, PendingChangeInfo, StandaloneSettingsDryRun, StandaloneSettingsOutcome,
+    StandaloneSettingsRequest, StandaloneSettingsResponse, TrashAction,
 };
 use common_server::audit::AuditContext;
+use common_server::http::count_requests;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
 use utoipa::OpenApi;
 use vtstorage_engine::store::Engine;
 use vtstorage_raft::{MAX_REPLICATION_FACTOR, ProposeError};
 
+/// Interval between two checks for changes that need confirmation.
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
+
 /// The reason why a settings request is invalid.
 #[derive(PartialEq, Debug, thiserror::Error)]
-pub(super) enum InvalidSettings {
+enum InvalidSettings {
     #[error("specify one of {0}")]
     NotExactlyOne(&'static str),
     #[error("a replication factor of {0} is more than {MAX_REPLICATION_FACTOR}")]
@@ -64,9 +72,153 @@ pub(super) enum InvalidSettings {
 #[openapi(paths(get_settings, change_settings))]
 pub(super) struct SettingsApiDoc;
 
-/// Returns the route for `/cluster/settings`.
-pub(super) fn settings_router() -> Router<AdminApiState> {
-    Router::new().route("/cluster/settings", get(get_settings).post(change_settings))
+#[derive(OpenApi)]
+#[openapi(paths(get_standalone_settings, change_standalone_settings))]
+pub(super) struct StandaloneSettingsApiDoc;
+
+/// The settings API of a storage node or a standalone node.
+#[derive(Clone)]
+pub struct SettingsApi {
+    pub(super) engine: Arc<Engine>,
+    metadata: Arc<dyn MetadataStore>,
+    /// The `--addr` flag to append to suggested `vtctl` commands, with a leading space.
+    addr_flag: String,
+}
+
+impl SettingsApi {
+    /// Creates the API. Suggested `vtctl` commands name `addr`, if it is given.
+    pub fn new(engine: Arc<Engine>, metadata: Arc<dyn MetadataStore>, addr: Option<SocketAddr>) -> Self {
+        let addr = addr.map(|addr| {
+            if addr.ip().is_unspecified() {
+                SocketAddr::from((Ipv4Addr::LOCALHOST, addr.port()))
+            } else {
+                addr
+            }
+        });
+        Self {
+            engine,
+            metadata,
+            addr_flag: addr.map_or_else(String::new, |addr| format!(" --addr {addr}")),
+        }
+    }
+
+    /// Returns the `--addr` flag with which `vtctl` reaches this process, with a leading space.
+    pub fn addr_flag(&self) -> String {
+        self.addr_flag.clone()
+    }
+
+    /// Returns the route for `/cluster/settings`.
+    pub fn router(&self) -> Router {
+        let handlers = if self.is_standalone() {
+            get(get_standalone_settings).post(change_standalone_settings)
+        } else {
+            get(get_settings).post(change_settings)
+        };
+        Router::new()
+            .route("/cluster/settings", handlers)
+            .layer(from_fn(count_requests))
+            .with_state(self.clone())
+    }
+
+    /// Reports changes that need confirmation in the log and metrics, until the future is dropped.
+    pub async fn report_pending_changes(self) {
+        let mut reporter = PendingChangeReporter::default();
+        loop {
+            if let Some(state) = self.metadata.state() {
+                reporter.report(&self.pending_changes(&state));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    fn is_standalone(&self) -> bool {
+        self.metadata.state().is_some_and(|state| state.is_standalone())
+    }
+
+    fn pending_changes(&self, state: &ClusterState) -> Vec<PendingChangeInfo> {
+        let mut items = pending_changes::list(state, &self.engine);
+        items.iter_mut().for_each(|item| item.accept.push_str(&self.addr_flag));
+        items
+    }
+
+    fn cluster_settings(&self, state: &ClusterState) -> ClusterSettingsResponse {
+        ClusterSettingsResponse {
+            settings: settings_info(state),
+            waiting: self.pending_changes(state),
+            bin: trash::describe_cluster_trash(state, &self.engine),
+        }
+    }
+
+    pub(super) fn standalone_settings(&self) -> StandaloneSettingsResponse {
+        let engine = &self.engine;
+        let state = engine.standalone_state();
+        let mut trash = trash::describe_standalone_trash(&state, engine);
+        trash.iter_mut().for_each(|batch| batch.undo.push_str(&self.addr_flag));
+        StandaloneSettingsResponse {
+            retention_seconds: state.settings.retention_seconds,
+            trash_period_seconds: engine.trash_period().as_duration().as_secs(),
+            today: state.today.map(|day| day.to_string()),
+            kept_from: state.oldest_day.to_string(),
+            read_only: lifecycle_report::read_only_status(&state.downsampling, state.today),
+            waiting: self.pending_changes(&state),
+            bin: trash,
+        }
+    }
+
+    /// Applies a request, or only describes it if it is a dry run.
+    async fn change(&self, request: ClusterSettingsRequest, audit: AuditContext) -> Response {
+        if let Err(error) = self.metadata.require_state() {
+            return error_response(StatusCode::SERVICE_UNAVAILABLE, error);
+        }
+        // Some commands carry all settings: if this node were behind, they would undo changes made through other nodes.
+        let state = match self.metadata.newest_state().await {
+            Ok(state) => state,
+            Err(error) => return error_response(StatusCode::SERVICE_UNAVAILABLE, error),
+        };
+        let PlannedChange { command, effect, next } = match plan_change(&request, &state, &self.engine) {
+            Ok(planned) => planned,
+            Err(error) => return error_response(StatusCode::BAD_REQUEST, error),
+        };
+        audit.add_detail("effect", &effect);
+        if request.dry_run {
+            audit.mark_read_only();
+            return if let Some(next) = &next {
+                let settings = settings_info(next);
+                json_response(StatusCode::OK, ClusterSettingsDryRun { settings, effect })
+            } else {
+                let settings = self.standalone_settings();
+                json_response(StatusCode::OK, StandaloneSettingsDryRun { settings, effect })
+            };
+        }
+        if state.is_standalone() {
+            // In a cluster, each node logs the change when it applies it.
+            tracing::warn!("an operator is changing the settings. {effect}");
+        }
+        match (self.execute(command).await, next) {
+            (Ok(()), Some(next)) => json_response(StatusCode::OK, self.cluster_settings(&next)),
+            (Ok(()), None) => json_response(StatusCode::OK, self.standalone_settings()),
+            (Err(MetadataError::Propose(ProposeError::Rejected(error))), Some(_)) => {
+                error_response(StatusCode::BAD_REQUEST, error)
+            }
+            (Err(MetadataError::Propose(error)), _) => {
+                not_applied_response(error, "`vtctl settings` shows the current settings")
+            }
+            (Err(error), _) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
+        }
+    }
+
+    pub(super) async fn execute(&self, command: ClusterCommand) -> Result<(), MetadataError> {
+        if !self.is_standalone() {
+            return self.metadata.commit_when_supported(command).await;
+        }
+        match command {
+            // Disk limits belong to the node. A cluster only relays the confirmation to it.
+            ClusterCommand::ConfirmDiskLimit(_) => self.engine.confirm_limits().await?,
+            command => self.metadata.commit(command).await?,
+        }
+        // The response then shows the effect on the disk.
+        Ok(self.engine.maintain().await?)
+    }
 }
 
 pub(super) fn settings_info(state: &ClusterState) -> ClusterSettingsInfo {
@@ -82,83 +234,6 @@ pub(super) fn settings_info(state: &ClusterState) -> ClusterSettingsInfo {
     }
 }
 
-/// Lists the flags that have no effect: the retention and replication flags of this node, and the lifecycle flags of
-/// any member.
-pub(super) fn ineffective_flags(flags: ExplicitFlags, state: &ClusterState) -> Vec<String> {
-    let mut all = differing_local_flags(flags, &state.settings);
-    all.extend(lifecycle_report::differing_flags(state));
-    all
-}
-
-/// Lists the flags of this node that differ from the cluster's settings.
-fn differing_local_flags(flags: ExplicitFlags, settings: &ClusterSettings) -> Vec<String> {
-    let copies = flags
-        .replication_factor
-        .filter(|copies| *copies != settings.replication_factor);
-    let copies = copies.map(|copies| {
-        format!(
-            "--replicationFactor={copies}, but the cluster's is {}",
-            settings.replication_factor
-        )
-    });
-    let retention = flags
-        .retention_seconds
-        .filter(|seconds| *seconds != settings.retention_seconds);
-    let retention = retention.map(|seconds| {
-        format!(
-            "--retentionPeriod={}, but the cluster's is {}",
-            Period::from_secs(seconds),
-            Period::from_secs(settings.retention_seconds)
-        )
-    });
-    copies.into_iter().chain(retention).collect()
-}
-
-/// Lists the changes that need confirmation, with their effect on the spans of this node.
-pub(super) fn pending_changes(api: &AdminApiState, state: &ClusterState) -> Vec<PendingChangeInfo> {
-    pending_changes::list_for_cluster(state, &RetentionOverview::new(&api.engine, state))
-}
-
-/// Logs changes of the settings. It remembers what it has logged, to avoid repetition.
-#[derive(Default)]
-pub(crate) struct SettingsLogger {
-    settings: Option<ClusterSettings>,
-    differing_flags: Vec<String>,
-    pending_reporter: PendingChangeReporter,
-}
-
-impl SettingsLogger {
-    /// Logs changed settings, flags of this node that differ from them, and changes that need confirmation.
-    pub(crate) fn log_changes(&mut self, state: &ClusterState, node: NodeId, flags: ExplicitFlags, engine: &Engine) {
-        self.pending_reporter.report(&pending_changes::list_for_cluster(
-            state,
-            &RetentionOverview::new(engine, state),
-        ));
-        let settings = &state.settings;
-        if self.settings.as_ref().is_some_and(|before| before != settings) {
-            let copies = settings.replication_factor;
-            let retention = Period::from_secs(settings.retention_seconds);
-            tracing::info!(copies, %retention, "the settings of the cluster have changed");
-        }
-        self.settings = Some(settings.clone());
-        // Until the cluster knows the flags that this node was started with, it may still adopt them.
-        let local_member = state.member(node).filter(|member| member.explicit_flags == Some(flags));
-        // Pending changes were already logged, with the command that confirms them.
-        let differing = match local_member {
-            Some(local_member) if local_member.pending.unconfirmed().next().is_none() => {
-                differing_local_flags(flags, settings)
-            }
-            _ => Vec::new(),
-        };
-        if differing != self.differing_flags {
-            for flag in &differing {
-                tracing::warn!("a flag of this node differs from the cluster settings, which take precedence: {flag}");
-            }
-            self.differing_flags = differing;
-        }
-    }
-}
-
 /// Returns the settings of the cluster.
 #[utoipa::path(
     get,
@@ -170,17 +245,116 @@ impl SettingsLogger {
         (status = 503, description = "This node has not joined a cluster yet", body = AdminErrorResponse),
     )
 )]
-async fn get_settings(State(api): State<AdminApiState>) -> Response {
-    respond_with_state(&api, |state| settings_response(&api, state))
+async fn get_settings(State(api): State<SettingsApi>) -> Response {
+    match api.metadata.require_state() {
+        Ok(state) => json_response(StatusCode::OK, api.cluster_settings(&state)),
+        Err(error) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
+    }
 }
 
-/// Returns the settings together with the pending flag changes and the contents of the trash.
-fn settings_response(api: &AdminApiState, state: &ClusterState) -> ClusterSettingsResponse {
-    ClusterSettingsResponse {
-        settings: settings_info(state),
-        waiting: pending_changes(api, state),
-        bin: trash::describe_cluster_trash(state, &api.engine),
+/// Returns the settings of this standalone node.
+#[utoipa::path(
+    get,
+    path = "/cluster/settings",
+    operation_id = "get_settings",
+    tag = "settings",
+    responses(
+        (status = 200, description = "The settings", body = StandaloneSettingsResponse),
+    )
+)]
+async fn get_standalone_settings(State(api): State<SettingsApi>) -> Response {
+    json_response(StatusCode::OK, api.standalone_settings())
+}
+
+/// Changes one setting of the cluster, or confirms a pending change.
+#[utoipa::path(
+    post,
+    path = "/cluster/settings",
+    operation_id = "change_settings",
+    tag = "settings",
+    request_body = ClusterSettingsRequest,
+    responses(
+        (status = 200, description = "The change was applied, or the dry run succeeded", body = ClusterSettingsOutcome),
+        (status = 400, description = "The request is invalid", body = AdminErrorResponse),
+        (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
+    )
+)]
+async fn change_settings(
+    State(api): State<SettingsApi>,
+    audit: AuditContext,
+    request: Result<Json<ClusterSettingsRequest>, JsonRejection>,
+) -> Response {
+    match request {
+        Ok(Json(request)) => api.change(request, audit).await,
+        Err(error) => error_response(StatusCode::BAD_REQUEST, error.body_text()),
     }
+}
+
+/// Changes one setting of this standalone node, or confirms a pending change.
+#[utoipa::path(
+    post,
+    path = "/cluster/settings",
+    operation_id = "change_settings",
+    tag = "settings",
+    request_body = StandaloneSettingsRequest,
+    responses(
+        (
+            status = 200,
+            description = "The change was applied, or the dry run succeeded",
+            body = StandaloneSettingsOutcome
+        ),
+        (status = 400, description = "The request is invalid", body = AdminErrorResponse),
+        (status = 503, description = "The storage engine could not apply the change", body = AdminErrorResponse),
+    )
+)]
+async fn change_standalone_settings(
+    State(api): State<SettingsApi>,
+    audit: AuditContext,
+    request: Result<Json<StandaloneSettingsRequest>, JsonRejection>,
+) -> Response {
+    match request {
+        Ok(Json(request)) => api.change(request.into(), audit).await,
+        Err(error) => {
+            let message = format!(
+                "{}. vtsingle has no other settings: the others apply only to a cluster",
+                error.body_text()
+            );
+            error_response(StatusCode::BAD_REQUEST, message)
+        }
+    }
+}
+
+/// A valid request that has not been applied yet.
+struct PlannedChange {
+    command: ClusterCommand,
+    effect: String,
+    /// The state of a cluster after the command. `None` for a standalone node, whose next state also depends on its
+    /// clock and its disk.
+    next: Option<ClusterState>,
+}
+
+fn plan_change(
+    request: &ClusterSettingsRequest,
+    state: &ClusterState,
+    engine: &Engine,
+) -> Result<PlannedChange, InvalidSettings> {
+    let command = to_command(request, state, UnixNanos::now().day())?;
+    if state.is_standalone() {
+        let effect = describe_standalone_command(&command, state, engine)?;
+        return Ok(PlannedChange {
+            command,
+            effect,
+            next: None,
+        });
+    }
+    let mut next = state.clone();
+    next.apply(&command)?;
+    let effect = describe_command(&command, state, &next, &RetentionOverview::new(engine, state));
+    Ok(PlannedChange {
+        command,
+        effect,
+        next: Some(next),
+    })
 }
 
 /// Converts a request to a command. `clock_day` is the current day by this node's clock.
@@ -218,6 +392,9 @@ fn to_command(
     .flatten();
     match (commands.next(), commands.next()) {
         (Some(command), None) => command,
+        _ if current.is_standalone() => Err(InvalidSettings::NotExactlyOne(
+            "retention, kept_from, bin, max_disk_usage_percent and max_disk_space_usage_bytes",
+        )),
         _ => Err(InvalidSettings::NotExactlyOne(
             "replication_factor, retention, today, kept_from, bin, max_disk_usage_percent and max_disk_space_usage_bytes",
         )),
@@ -236,7 +413,7 @@ fn replication_factor_command(copies: u8, current: &ClusterState) -> Result<Clus
 }
 
 /// Parses a retention in the format of `--retentionPeriod`.
-pub(super) fn retention_command(text: &str) -> Result<ClusterCommand, InvalidSettings> {
+fn retention_command(text: &str) -> Result<ClusterCommand, InvalidSettings> {
     let retention = Period::parse_months(text).map_err(|error| InvalidSettings::Retention(error.to_string()))?;
     if retention < Period::from_days(1) {
         return Err(InvalidSettings::RetentionTooShort(retention));
@@ -263,7 +440,7 @@ fn reference_day_command(
     }
 }
 
-pub(super) fn kept_from_command(from: &str, current: &ClusterState) -> Result<ClusterCommand, InvalidSettings> {
+fn kept_from_command(from: &str, current: &ClusterState) -> Result<ClusterCommand, InvalidSettings> {
     let from: Date = from.parse()?;
     if from > current.oldest_day {
         Err(InvalidSettings::AlreadyKept {
@@ -278,68 +455,11 @@ pub(super) fn kept_from_command(from: &str, current: &ClusterState) -> Result<Cl
 /// Confirms a disk limit that a node is waiting for. The limits themselves are set by flags.
 fn confirm_limit_command(limit: DiskLimit, current: &ClusterState) -> Result<ClusterCommand, InvalidSettings> {
     let is_pending = |change: &PendingChange| matches!(change, PendingChange::DiskLimit { limit: pending_limit, .. } if *pending_limit == limit);
-    if current.pending_changes().keys().any(is_pending) {
+    // The pending limit of a standalone node is not in its state. `describe_standalone_command` checks it.
+    if current.is_standalone() || current.pending_changes().keys().any(is_pending) {
         Ok(ClusterCommand::ConfirmDiskLimit(limit))
     } else {
         Err(InvalidSettings::LimitNotPending)
-    }
-}
-
-/// Changes one setting of the cluster, or confirms a pending change.
-#[utoipa::path(
-    post,
-    path = "/cluster/settings",
-    operation_id = "change_settings",
-    tag = "settings",
-    request_body = ClusterSettingsRequest,
-    responses(
-        (status = 200, description = "The change was applied, or the dry run succeeded", body = ClusterSettingsOutcome),
-        (status = 400, description = "The request is invalid", body = AdminErrorResponse),
-        (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
-    )
-)]
-async fn change_settings(
-    State(api): State<AdminApiState>,
-    audit: AuditContext,
-    request: Result<Json<ClusterSettingsRequest>, JsonRejection>,
-) -> Response {
-    let request = match request {
-        Ok(Json(request)) => request,
-        Err(error) => return error_response(StatusCode::BAD_REQUEST, error.body_text()),
-    };
-    if api.cluster.state().is_none() {
-        return error_response(
-            StatusCode::SERVICE_UNAVAILABLE,
-            "this node has not joined a cluster yet",
-        );
-    }
-    // Some commands carry all settings: if this node were behind, they would undo changes made through other nodes.
-    let state = match api.cluster.newest_state().await {
-        Ok(state) => state,
-        Err(error) => return error_response(StatusCode::SERVICE_UNAVAILABLE, error),
-    };
-    let command = match to_command(&request, &state, UnixNanos::now().day()) {
-        Ok(command) => command,
-        Err(error) => return error_response(StatusCode::BAD_REQUEST, error),
-    };
-    let mut next = ClusterState::clone(&state);
-    if let Err(rejection) = next.apply(&command) {
-        return error_response(StatusCode::BAD_REQUEST, rejection);
-    }
-    let effect = describe_command(&command, &state, &next, &RetentionOverview::new(&api.engine, &state));
-    audit.add_detail("effect", &effect);
-    if request.dry_run {
-        audit.mark_read_only();
-        let settings = settings_info(&next);
-        return json_response(StatusCode::OK, ClusterSettingsDryRun { settings, effect });
-    }
-    match api.metadata.commit_when_supported(command).await {
-        Ok(()) => json_response(StatusCode::OK, settings_response(&api, &next)),
-        Err(MetadataError::Propose(ProposeError::Rejected(error))) => error_response(StatusCode::BAD_REQUEST, error),
-        Err(MetadataError::Propose(error)) => {
-            not_applied_response(error, "`vtctl settings` shows the current settings")
-        }
-        Err(error) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
     }
 }
 
@@ -362,147 +482,32 @@ fn describe_command(
     overview.describe_disk_limit(first_day.max().unwrap_or_default())
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use common_cluster::apply;
-    use vtstorage_raft::testing::state_with_members;
-
-    const TODAY: Date = Date(20_807);
-    /// A month later: the cluster was shut down in between.
-    const CLOCK_DAY: Date = TODAY.saturating_add(31);
-
-    /// Returns the state of two nodes that retain spans for a week.
-    fn state() -> ClusterState {
-        let mut state = Some(state_with_members(1..=2));
-        for command in [
-            ClusterCommand::SetRetention { seconds: 7 * 86_400 },
-            ClusterCommand::SetToday {
-                day: TODAY,
-                is_jump: true,
-            },
-            ClusterCommand::SetOldestDay(TODAY - 3),
-        ] {
-            apply(&mut state, &command).unwrap();
+fn describe_standalone_command(
+    command: &ClusterCommand,
+    state: &ClusterState,
+    engine: &Engine,
+) -> Result<String, InvalidSettings> {
+    let overview = RetentionOverview::new(engine, state);
+    let effect = match *command {
+        ClusterCommand::SetRetention { seconds } => describe_standalone_retention(engine, state, seconds),
+        ClusterCommand::RestoreDaysFrom(day) => {
+            let first_day = day.max(engine.first_day_by_age(state.settings.retention_seconds));
+            let default_effect = overview.describe_first_day_change(first_day.min(overview.first_day));
+            let effect = join_sentences([default_effect, overview.describe_tenant_restore(day)]);
+            if effect.is_empty() {
+                "Nothing changes: no such partition was moved to the trash by a disk limit.".to_owned()
+            } else {
+                effect
+            }
         }
-        state.unwrap()
-    }
-
-    /// Returns the effect of a request body.
-    fn dry_run(body: &str) -> Result<String, String> {
-        dry_run_on(state(), Period::from_secs(0), body)
-    }
-
-    fn dry_run_on(before: ClusterState, trash_period: Period, body: &str) -> Result<String, String> {
-        let change: ClusterSettingsRequest = serde_json::from_str(body).map_err(|error| error.to_string())?;
-        let overview = RetentionOverview {
-            first_day: before.oldest_day,
-            trash: before.trash.clone(),
-            trash_period,
-            is_cluster: true,
-            has_bucket: false,
-            tenants: before.tenants.clone(),
-            count_spans: Box::new(|days| 17 * u64::from(days.end.days_since(days.start))),
-        };
-        let command = to_command(&change, &before, CLOCK_DAY).map_err(|error| error.to_string())?;
-        let mut after = Some(before.clone());
-        apply(&mut after, &command).map_err(|rejection| rejection.to_string())?;
-        Ok(describe_command(&command, &before, &after.unwrap(), &overview))
-    }
-
-    #[test]
-    fn dry_run_describes_what_a_change_deletes() {
-        for (body, effect) in [
-            (
-                r#"{"replication_factor":1}"#,
-                "The replication factor will be 1 instead of 2. With fewer replicas, fewer failures are enough to \
-                 lose spans.",
-            ),
-            (
-                r#"{"replication_factor":3}"#,
-                "The replication factor will be 3 instead of 2. More replicas need more disk space and take time to \
-                 create. Until there are 3 storage nodes (2 now), each node has one replica.",
-            ),
-            (r#"{"retention":"30d"}"#, "Spans will be kept for 30d instead of 7d."),
-            (
-                r#"{"retention":"1d"}"#,
-                "Spans will be kept for 1d instead of 7d. Spans that started before 2026-12-18 will be deleted on all \
-                 storage nodes immediately, 17 of them on this one. After that, only a backup can restore them.",
-            ),
-            (
-                r#"{"kept_from":"2026-12-13"}"#,
-                "Spans from 2026-12-13 on will be accepted again. Permanently deleted spans are not restored.",
-            ),
-            (
-                r#"{"today":"2026-12-20"}"#,
-                "Nothing changes: spans are kept for 7d, and 2026-12-17 is the first day that is kept.",
-            ),
-        ] {
-            assert_eq!(dry_run(body).as_deref(), Ok(effect), "{body}");
+        ClusterCommand::ConfirmDiskLimit(limit) => {
+            let pending = engine.pending_limit_report().filter(|pending| pending.limit == limit);
+            overview.describe_disk_limit(pending.ok_or(InvalidSettings::LimitNotPending)?.first_day_kept)
         }
-        let jump = dry_run(r#"{"today":"2027-01-20"}"#).unwrap();
-        assert!(jump.starts_with(
-            "The reference date for retention will be 2027-01-20. Spans that started before 2027-01-12 will"
-        ));
-    }
-
-    #[test]
-    fn dry_run_describes_the_effect_on_the_trash() {
-        let mut before = state();
-        before.trash.update_first_day(TODAY - 6, TODAY - 3, true);
-        for (body, effect) in [
-            (
-                r#"{"retention":"1d"}"#,
-                "Spans will be kept for 1d instead of 7d. Spans that started before 2026-12-18 will be deleted on all \
-                 storage nodes, 17 of them on this one. They disappear from queries immediately, and stay in the \
-                 trash for 12h unless their disk space is needed: until then, you can restore them by reverting the \
-                 setting. After that, only a backup can restore them.",
-            ),
-            (
-                r#"{"kept_from":"2026-12-13"}"#,
-                "Spans from 2026-12-13 on will be accepted again. Spans in the trash will be restored, 51 of them on \
-                 this node. Permanently deleted spans are not restored.",
-            ),
-            (
-                r#"{"bin":"empty"}"#,
-                "Spans in the trash that started before 2026-12-17 will be deleted on all storage nodes immediately, \
-                 51 of them on this one. After that, only a backup can restore them.",
-            ),
-        ] {
-            let description = dry_run_on(before.clone(), Period::from_secs(12 * 3_600), body);
-            assert_eq!(description.as_deref(), Ok(effect), "{body}");
-        }
-        assert_eq!(
-            dry_run(r#"{"bin":"empty"}"#).as_deref(),
-            Ok("Nothing changes: the trash is empty.")
-        );
-        assert!(dry_run(r#"{"bin":"full"}"#).is_err());
-    }
-
-    #[test]
-    fn invalid_requests_are_rejected_with_a_reason() {
-        for (body, part) in [
-            (r#"{"replication_factor":17}"#, "more than 16"),
-            (r#"{"replication_factor":0}"#, "at least 1"),
-            (r#"{"today":"2027-01-22"}"#, "agree that today is 2027-01-20"),
-            (r#"{"kept_from":"2026-12-18"}"#, "because a disk was full"),
-        ] {
-            let rejection = dry_run(body).unwrap_err();
-            assert!(rejection.contains(part), "{body}: {rejection}");
-        }
-    }
-
-    #[test]
-    fn one_setting_is_changed_at_a_time() {
-        for wrong in [
-            "{}",
-            r#"{"slots":5}"#,
-            r#"{"retention":"5h"}"#,
-            r#"{"retention":"long"}"#,
-            r#"{"today":"tomorrow"}"#,
-            r#"{"retention":"3d","replication_factor":3}"#,
-        ] {
-            assert!(dry_run(wrong).is_err(), "{wrong}");
-        }
-    }
+        _ => overview.describe_empty_trash(state.first_day_visible_to_all()),
+    };
+    Ok(effect)
 }
+
+#[cfg(test)]
+mod tests;

@@ -3,11 +3,13 @@
 
 use super::fault::NodeFault;
 use super::in_sync::too_few_voters_warning;
+use super::ineffective_flags::ineffective_flags;
+use super::pending_changes;
 use super::rebalancing::rebalancing_router;
 use super::replication_report::{
     bucket_warnings, cluster_warnings, lifecycle_summary, node_addr, node_id_strings, replication_summary,
 };
-use super::settings::{ineffective_flags, pending_changes, settings_info, settings_router};
+use super::settings::{SettingsApi, settings_info};
 use super::state::{AdminApiState, respond_with_state};
 use super::trash;
 use crate::admin_response::{error_response, json_response};
@@ -46,6 +48,7 @@ pub(super) struct StatusApiDoc;
 
 /// Returns the routes below `/cluster`, and `/internal/digest`.
 pub(crate) fn status_router(api: AdminApiState) -> Router {
+    let settings = SettingsApi::new(api.engine.clone(), api.metadata.clone(), None);
     Router::new()
         .route("/cluster/status", get(overview))
         .route("/cluster/members", get(members))
@@ -53,9 +56,9 @@ pub(crate) fn status_router(api: AdminApiState) -> Router {
         .route("/cluster/raft", get(raft))
         .route("/internal/digest", get(digest))
         .merge(rebalancing_router())
-        .merge(settings_router())
         .layer(from_fn(count_requests))
         .with_state(api)
+        .merge(settings.router())
 }
 
 /// The live nodes, and how reliable that information is.
@@ -189,7 +192,7 @@ async fn overview(State(api): State<AdminApiState>) -> Response {
             replication: summary,
             settings: settings_info(state),
             flags_that_differ: ineffective_flags(api.flags, state),
-            waiting: pending_changes(&api, state),
+            waiting: pending_changes::list(state, &api.engine),
             oldest_day: state.oldest_day.0,
             bin: trash::describe_cluster_trash(state, &api.engine),
             old_days: lifecycle_summary(state),

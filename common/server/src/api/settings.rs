@@ -168,6 +168,21 @@ pub struct StandaloneSettingsRequest {
     pub dry_run: bool,
 }
 
+impl From<StandaloneSettingsRequest> for ClusterSettingsRequest {
+    fn from(request: StandaloneSettingsRequest) -> Self {
+        Self {
+            replication_factor: None,
+            retention: request.retention,
+            today: None,
+            kept_from: request.kept_from,
+            bin: request.bin,
+            max_disk_usage_percent: request.max_disk_usage_percent,
+            max_disk_space_usage_bytes: request.max_disk_space_usage_bytes,
+            dry_run: request.dry_run,
+        }
+    }
+}
+
 /// The result of a dry run in a cluster, with the settings as they would be.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ClusterSettingsDryRun {
