@@ -8,12 +8,14 @@
 //! | [`otlp`] | Reads OTLP directly from bytes, without building messages, and writes it |
 //! | [`erasure`] | Lists of erased traces and spans, and their effect on a span |
 //! | [`text`], [`depth`] | Decoding of text files, and a nesting limit for untrusted values |
+//! | [`invariant`] | Debug assertions for lookups that cannot fail |
 
 pub mod calendar;
 pub mod date;
 pub mod depth;
 pub mod erasure;
 pub mod ids;
+pub mod invariant;
 pub mod otlp;
 pub mod span;
 pub mod text;

@@ -2,6 +2,7 @@
 //! width that fits all offsets. This keeps cached columns small and reduces the memory that loops over them touch. The
 //! module does not depend on the column types.
 
+use common_model::invariant::DebugUnwrap;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
@@ -126,7 +127,7 @@ impl CompactInts {
 
     /// Iterates over all integers. Hot loops should iterate over the offsets instead.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = u64> + '_ {
-        (0..self.len()).map(|index| self.get(index).unwrap_or_default())
+        (0..self.len()).map(|index| self.get(index).debug_unwrap_or_default())
     }
 
     /// Iterates over all integers as signed values.

@@ -1,5 +1,7 @@
 //! A zero-copy reader of the protobuf wire format (protobuf.dev/programming-guides/encoding).
 
+use crate::invariant::DebugUnwrap;
+
 /// An error from parsing a protobuf message. All numbers in it are 32 bits wide, like the number in [`ProtobufField`].
 /// With other widths at the same position in a `Result`, the compiler passes every field through memory, which takes
 /// longer than parsing it.
@@ -170,7 +172,7 @@ impl<'a> ProtobufReader<'a> {
             }
             value |= u64::from(byte & 0x7f) << (7 * i);
             if *byte < 0x80 {
-                self.rest = self.rest.get(i + 1..).unwrap_or_default();
+                self.rest = self.rest.get(i + 1..).debug_unwrap_or_default();
                 return Ok(value);
             }
         }

@@ -1,6 +1,8 @@
 //! Writes the protobuf wire format into a single growing buffer. Nested messages are written in place, without building
 //! them first. The writer has no schema.
 
+use crate::invariant::DebugUnwrap;
+
 /// Writes one message. Nested messages are opened and closed like brackets.
 #[derive(Debug, Default)]
 pub struct MessageWriter {
@@ -119,7 +121,7 @@ impl MessageWriter {
             return self.buf.push((value & 0x7f) as u8);
         }
         let (bytes, len) = varint(value);
-        self.buf.extend_from_slice(bytes.get(..len).unwrap_or_default());
+        self.buf.extend_from_slice(bytes.get(..len).debug_unwrap_or_default());
     }
 }
 

@@ -1,5 +1,6 @@
 //! Hash table for grouping rows. Distinct key tuples are numbered in order of first appearance.
 
+use common_model::invariant::DebugUnwrap;
 use hashbrown::{DefaultHashBuilder, HashTable};
 use std::hash::{BuildHasher, Hasher};
 use std::sync::Arc;
@@ -107,7 +108,9 @@ impl GroupKeyTable {
         let group = self.hashes.len();
         let Self { hashes, table, .. } = self;
         hashes.push(hash);
-        table.insert_unique(hash, group, |group| hashes.get(*group).copied().unwrap_or_default());
+        table.insert_unique(hash, group, |group| {
+            hashes.get(*group).copied().debug_unwrap_or_default()
+        });
         self.keys.extend(columns.iter().map(|column| column.get_cloned(row)));
         self.last_group = Some(group);
         let key_bytes: usize = columns

@@ -1,6 +1,7 @@
 //! Caches for writing spans as JSON lines. Each field name is encoded once, and the field order is computed once per
 //! combination of fields.
 
+use common_model::invariant::DebugUnwrap;
 use common_plan::query::AttrLevel;
 use hashbrown::HashMap;
 use std::sync::Arc;
@@ -159,8 +160,8 @@ impl FieldNameTable {
     pub(super) fn in_output_order(&mut self, fields: &[u32]) -> impl Iterator<Item = (&str, usize)> {
         if !self.orders.contains_key(fields) {
             let rank = |index: &u32| {
-                let field = fields.get(*index as usize).copied().unwrap_or_default();
-                self.ranks.get(field as usize).copied().unwrap_or_default()
+                let field = fields.get(*index as usize).copied().debug_unwrap_or_default();
+                self.ranks.get(field as usize).copied().debug_unwrap_or_default()
             };
             let mut indexes: Vec<u32> = (0..fields.len() as u32).collect();
             indexes.sort_by_key(rank);

@@ -2,6 +2,7 @@
 //! large exports several times faster.
 
 use common_model::ids::{SpanId, TraceId};
+use common_model::invariant::DebugUnwrap;
 use common_model::span::{Resource, SERVICE_NAME, Span, SpanEvent, SpanLink};
 use common_model::value::{AttrValue, Attribute, find_path, write_js_double};
 use common_plan::query::{AttrLevel, EMPTY_TEXT, attribute_text, has_text};
@@ -80,7 +81,7 @@ impl SpanLineWriter {
         let mut start = 0;
         let mut fields = Vec::new();
         for end in &lines.ends {
-            let cells = lines.cells.get(start..*end).unwrap_or_default();
+            let cells = lines.cells.get(start..*end).debug_unwrap_or_default();
             start = *end;
             fields.clear();
             fields.extend(cells.iter().map(|(field, _)| *field));
@@ -241,7 +242,7 @@ impl LineCells<'_> {
             }
             LineCell::Stream(number) => json::write_string(out, self.streams.get(number).map_or("", |(text, _)| text)),
             LineCell::StreamId(number) => json::write_string(out, self.streams.get(number).map_or("", |(_, id)| id)),
-            LineCell::Encoded(start, end) => out.push_str(self.encoded.get(start..end).unwrap_or_default()),
+            LineCell::Encoded(start, end) => out.push_str(self.encoded.get(start..end).debug_unwrap_or_default()),
         }
     }
 }
@@ -307,7 +308,7 @@ fn write_hex(bytes: &[u8], out: &mut String) {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     out.push('"');
     for byte in bytes {
-        let digit = |nibble: u8| char::from(DIGITS.get(usize::from(nibble)).copied().unwrap_or_default());
+        let digit = |nibble: u8| char::from(DIGITS.get(usize::from(nibble)).copied().debug_unwrap_or_default());
         out.push(digit(byte >> 4));
         out.push(digit(byte & 15));
     }

@@ -1,5 +1,6 @@
 //! Writes JSON (RFC 8259) directly to a byte buffer, without building intermediate values.
 
+use common_model::invariant::DebugUnwrap;
 use std::io::Write as _;
 
 /// Appends `text` as a JSON string.
@@ -20,7 +21,7 @@ pub fn escaped(out: &mut Vec<u8>, text: &str) {
         if is_plain_byte(*byte) {
             continue;
         }
-        out.extend_from_slice(bytes.get(copied..i).unwrap_or_default());
+        out.extend_from_slice(bytes.get(copied..i).debug_unwrap_or_default());
         copied = i + 1;
         match byte {
             b'"' => out.extend_from_slice(b"\\\""),
@@ -34,7 +35,7 @@ pub fn escaped(out: &mut Vec<u8>, text: &str) {
             }
         }
     }
-    out.extend_from_slice(bytes.get(copied..).unwrap_or_default());
+    out.extend_from_slice(bytes.get(copied..).debug_unwrap_or_default());
 }
 
 /// True if the byte needs no escaping in a string.
@@ -81,7 +82,7 @@ pub fn unsigned(out: &mut Vec<u8>, mut number: u64) {
             break;
         }
     }
-    out.extend_from_slice(digits.get(first..).unwrap_or_default());
+    out.extend_from_slice(digits.get(first..).debug_unwrap_or_default());
 }
 
 /// Appends a decimal number with its sign.

@@ -3,6 +3,7 @@
 
 use super::attribute_keys;
 use super::query::LeafQuery;
+use common_model::invariant::DebugUnwrap;
 use common_model::span::{Resource, SpanKind};
 use common_plan::query::{CatalogQuery, QueryResult, ServiceOperation};
 use common_plan::schedule::maybe_yield;
@@ -63,8 +64,11 @@ fn operations(
             .collect::<Result<_, _>>()?;
         let mut seen = hashbrown::HashSet::new();
         for row in visible_rows(query, batch) {
-            let is_match =
-                resource_matches.get(row.resource as usize).copied().unwrap_or_default() && matches_kind(row.kind);
+            let is_match = resource_matches
+                .get(row.resource as usize)
+                .copied()
+                .debug_unwrap_or_default()
+                && matches_kind(row.kind);
             if is_match && seen.insert((batch.bytes(row.name), row.kind)) {
                 all.insert(ServiceOperation {
                     name: batch.string(row.name).into(),

@@ -7,6 +7,7 @@ use super::query::LeafQuery;
 use super::stream::LeafResultSender;
 use common_model::date::Date;
 use common_model::ids::TraceId;
+use common_model::invariant::DebugUnwrap;
 use common_model::otlp::ResourceCache;
 use common_model::span::{Span, Trace};
 use common_plan::schedule::maybe_yield;
@@ -168,7 +169,7 @@ fn find_rows_in_heads<'q>(
             rows.retain(|(_, row)| current.contains(*row as u32));
         }
         if scope == TraceFetchScope::Extent {
-            let hash = |row: usize| batch.rows.get(row).map_or(0, |row| row.hash);
+            let hash = |row: usize| batch.rows.get(row).map(|row| row.hash).debug_unwrap_or_default();
             rows.retain(|(_, row)| query.is_in_extent(batch.epoch, hash(*row)));
         }
         if !rows.is_empty() {

@@ -6,6 +6,7 @@ use super::origin_cache::{OriginCache, OriginKind};
 use super::table_builder::{CellTableBuilder, DecodeLimits};
 use super::{CellColumn, EventRow, LinkRow, SpanBatch, SpanRow};
 use common_model::ids::{Epoch, TenantId};
+use common_model::invariant::DebugUnwrap;
 use common_model::otlp::decode::{span_id, trace_id};
 use common_model::otlp::fast_path;
 use common_model::otlp::view::{GroupView, resource_spans};
@@ -192,7 +193,7 @@ impl<'a> OtlpBatchDecoder<'a> {
         }
         let scope = self.intern_scope(&group)?;
         if scope != next_scope {
-            let rows = self.batch.rows.get_mut(first_row..).unwrap_or_default();
+            let rows = self.batch.rows.get_mut(first_row..).debug_unwrap_or_default();
             rows.iter_mut().for_each(|row| row.scope = scope);
         }
         Ok(())

@@ -4,6 +4,7 @@
 
 use super::arena::bytes_equal;
 use super::{ArenaSlice, CellColumn};
+use common_model::invariant::DebugUnwrap;
 use common_model::otlp::wire::ProtobufError;
 use common_model::span::weight::WEIGHT_KEY;
 use hashbrown::HashTable;
@@ -87,7 +88,7 @@ impl<'a> ColumnInterner<'a> {
                 };
                 let keys = &self.keys;
                 self.by_key.insert_unique(hash, column, |c| {
-                    rapidhash_v3(keys.get(*c as usize).map_or(&[], |k| *k))
+                    rapidhash_v3(keys.get(*c as usize).copied().debug_unwrap_or_default())
                 });
                 column
             }

@@ -35,6 +35,7 @@ pub use table_builder::DecodeLimits;
 
 use bytes::Bytes;
 use common_model::ids::{Epoch, SpanId, TenantId, TraceId};
+use common_model::invariant::DebugUnwrap;
 use common_model::span::dedup::MISSING_START_KEY;
 
 /// The meaning of a cell's column: an attribute, or an intrinsic field that most rows do not have.
@@ -140,8 +141,11 @@ impl SpanBatch {
             .checked_sub(1)
             .and_then(|r| self.rows.get(r))
             .map_or(0, |r| r.cells_end);
-        let end = self.rows.get(row).map_or(0, |r| r.cells_end);
-        self.spans.cells.get(start as usize..end as usize).unwrap_or_default()
+        let end = self.rows.get(row).map(|r| r.cells_end).debug_unwrap_or_default();
+        self.spans
+            .cells
+            .get(start as usize..end as usize)
+            .debug_unwrap_or_default()
     }
 
     /// Returns the range of `events` that belongs to a span.
@@ -150,7 +154,7 @@ impl SpanBatch {
             .checked_sub(1)
             .and_then(|r| self.rows.get(r))
             .map_or(0, |r| r.events_end);
-        start as usize..self.rows.get(row).map_or(0, |r| r.events_end) as usize
+        start as usize..self.rows.get(row).map(|r| r.events_end).debug_unwrap_or_default() as usize
     }
 
     /// Returns the range of `links` that belongs to a span.
@@ -159,7 +163,7 @@ impl SpanBatch {
             .checked_sub(1)
             .and_then(|r| self.rows.get(r))
             .map_or(0, |r| r.links_end);
-        start as usize..self.rows.get(row).map_or(0, |r| r.links_end) as usize
+        start as usize..self.rows.get(row).map(|r| r.links_end).debug_unwrap_or_default() as usize
     }
 
     /// Returns the cells of an event.
@@ -168,11 +172,11 @@ impl SpanBatch {
             .checked_sub(1)
             .and_then(|e| self.events.get(e))
             .map_or(0, |e| e.cells_end);
-        let end = self.events.get(event).map_or(0, |e| e.cells_end);
+        let end = self.events.get(event).map(|e| e.cells_end).debug_unwrap_or_default();
         self.event_cells
             .cells
             .get(start as usize..end as usize)
-            .unwrap_or_default()
+            .debug_unwrap_or_default()
     }
 
     /// Returns the cells of a link.
@@ -181,11 +185,11 @@ impl SpanBatch {
             .checked_sub(1)
             .and_then(|l| self.links.get(l))
             .map_or(0, |l| l.cells_end);
-        let end = self.links.get(link).map_or(0, |l| l.cells_end);
+        let end = self.links.get(link).map(|l| l.cells_end).debug_unwrap_or_default();
         self.link_cells
             .cells
             .get(start as usize..end as usize)
-            .unwrap_or_default()
+            .debug_unwrap_or_default()
     }
 
     /// Returns the column that flags spans received without a start time, or `None` if the batch has no such span.

@@ -5,6 +5,7 @@ use super::lookup::{AttributeLookup, count_or_zero, find_cell};
 use super::source::BatchRows;
 use super::{CellColumn, LinkRow};
 use crate::rows::{LoadedColumn, LoadedRows, LoadedValues, RowSet};
+use common_model::invariant::DebugUnwrap;
 use common_plan::query::{EventField, LinkField};
 use std::ops::Range;
 use vtstorage_disk::error::StorageError;
@@ -22,7 +23,7 @@ impl BatchRows<'_> {
         match field {
             EventField::Name => {
                 for_each_child(selection, index, events, |row, e| {
-                    let name = batch.events.get(e).map(|e| e.name).unwrap_or_default();
+                    let name = batch.events.get(e).map(|e| e.name).debug_unwrap_or_default();
                     collector.push_string(row, batch.bytes(name))
                 })?;
             }
@@ -51,7 +52,7 @@ impl BatchRows<'_> {
         let events = |row| batch.row_events(row);
         for_each_child(selection, index, events, |row, e| {
             rows.push(row);
-            times.push(batch.events.get(e).map(|e| e.time).unwrap_or_default());
+            times.push(batch.events.get(e).map(|e| e.time).debug_unwrap_or_default());
             Ok(())
         })?;
         Ok((!rows.is_empty()).then_some(LoadedColumn {
@@ -113,7 +114,10 @@ impl BatchRows<'_> {
         let batch = self.batch;
         let rows = (0..).zip(&batch.rows).filter(|_| !batch.links.is_empty());
         rows.flat_map(|(row_index, row)| {
-            let links = batch.links.get(batch.row_links(row_index as usize)).unwrap_or_default();
+            let links = batch
+                .links
+                .get(batch.row_links(row_index as usize))
+                .debug_unwrap_or_default();
             let non_parent_links = links.iter().filter(|link| link.span_id != row.parent);
             non_parent_links.map(move |_| row_index)
         })

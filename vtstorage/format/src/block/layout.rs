@@ -2,6 +2,7 @@
 //! before that page). Together they locate the values of any row without reading earlier pages.
 
 use crate::codec::{PAGE_VALUES, PageCompressor, PageDecompressor};
+use common_model::invariant::DebugUnwrap;
 use serde::{Deserialize, Serialize};
 use vtstorage_disk::error::StorageError;
 
@@ -160,7 +161,7 @@ impl ColumnCounts {
     }
 
     pub(super) fn get(&self, column: usize) -> (u32, u32) {
-        self.0.get(column).copied().unwrap_or_default()
+        self.0.get(column).copied().debug_unwrap_or_default()
     }
 }
 

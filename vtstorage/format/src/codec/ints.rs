@@ -6,6 +6,7 @@ use super::{IntKind, PAGE_VALUES, PageCompressor, PageDecompressor, SegmentWrite
 use crate::block::ChunkId;
 use crate::compact_ints::{CompactInts, CompactIntsBuilder};
 use bitpacking::{BitPacker, BitPacker4x};
+use common_model::invariant::DebugUnwrap;
 use pco::wrapped::FileDecompressor;
 use serde::{Deserialize, Serialize};
 use vtstorage_disk::error::StorageError;
@@ -132,7 +133,7 @@ impl IntDecoder {
             Self::Unsigned(chunk) => {
                 let start = out.len();
                 out.resize(start + n, 0);
-                let destination = out.get_mut(start..).unwrap_or_default();
+                let destination = out.get_mut(start..).debug_unwrap_or_default();
                 chunk
                     .page_decompressor(page, n)
                     .and_then(|mut p| p.read(destination))
@@ -291,7 +292,7 @@ fn write_packed(values: &[u64], min: u64, width: u8, out: &mut Vec<u8>) {
     let mut packed = [0u8; 4 * BitPacker4x::BLOCK_LEN];
     for group in groups {
         let size = bit_packer.compress(group, &mut packed, width);
-        out.extend_from_slice(packed.get(..size).unwrap_or_default());
+        out.extend_from_slice(packed.get(..size).debug_unwrap_or_default());
     }
     let bytes = usize::from(width).div_ceil(8);
     out.extend(rest.iter().flat_map(|v| v.to_le_bytes().into_iter().take(bytes)));

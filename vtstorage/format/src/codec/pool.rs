@@ -11,6 +11,7 @@
 //! are varints.
 
 use super::StringStream;
+use common_model::invariant::DebugUnwrap;
 use hashbrown::HashMap;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
@@ -83,7 +84,7 @@ impl TextPoolWriter {
                 .unwrap_or((rest.len(), 0..0));
             let (new, after) = rest.split_at(new);
             self.append(new, &scanned_anchors, &mut recipe);
-            rest = after.get(matched.len()..).unwrap_or_default();
+            rest = after.get(matched.len()..).debug_unwrap_or_default();
             recipe.push_reference(matched);
         }
         self.text_bytes += text.len() as u64;
@@ -175,7 +176,7 @@ fn anchors(text: &[u8]) -> impl Iterator<Item = ContentAnchor> {
     let mut hash = 0u64;
     let mut earliest = HASH_WINDOW_BYTES;
     (1..).zip(text).filter_map(move |(end, byte)| {
-        hash = (hash << 1).wrapping_add(GEAR_TABLE.get(usize::from(*byte)).copied().unwrap_or_default());
+        hash = (hash << 1).wrapping_add(GEAR_TABLE.get(usize::from(*byte)).copied().debug_unwrap_or_default());
         if hash >= ANCHOR_HASH_THRESHOLD || end < earliest {
             return None;
         }

@@ -1,5 +1,6 @@
 //! Compresses pages with zstd. Contexts are reused, because creating one costs more than processing a page.
 
+use common_model::invariant::DebugUnwrap;
 use vtstorage_disk::error::StorageError;
 
 /// The zstd compression level. At this page size, higher levels cost more CPU than they save in disk space.
@@ -17,7 +18,7 @@ impl PageCompressor {
     pub fn compress(&mut self, raw: &[u8], out: &mut Vec<u8>) -> Result<(), StorageError> {
         let start = out.len();
         out.resize(start + zstd::zstd_safe::compress_bound(raw.len()), 0);
-        let destination = out.get_mut(start..).unwrap_or_default();
+        let destination = out.get_mut(start..).debug_unwrap_or_default();
         let size = self.0.compress_to_buffer(raw, destination).map_err(zstd_error)?;
         out.truncate(start + size);
         Ok(())

@@ -4,6 +4,7 @@
 //! grid includes the rows of the web UI's heatmap, and each threshold that histograms and SLOs commonly use is a bucket
 //! of its own, which serves both `<` and `<=`. Empty buckets are not stored, so these cost nothing.
 
+use common_model::invariant::DebugUnwrap;
 use std::sync::LazyLock;
 use xxhash_rust::xxh3::Xxh3Default;
 
@@ -78,7 +79,11 @@ pub fn count() -> u16 {
 #[inline]
 pub fn bucket_of(nanos: u64) -> u16 {
     let table = &*TABLE;
-    let mut bucket = table.first_candidates.get(leading_bits(nanos)).copied().unwrap_or(0);
+    let mut bucket = table
+        .first_candidates
+        .get(leading_bits(nanos))
+        .copied()
+        .debug_unwrap_or_default();
     while (table.starts.get(usize::from(bucket) + 1)).is_some_and(|next| *next <= nanos) {
         bucket += 1;
     }

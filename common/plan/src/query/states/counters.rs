@@ -4,6 +4,7 @@
 //! 64-bit counters would waste three quarters of the memory. No counter exceeds the total, so increments need no
 //! overflow check.
 
+use common_model::invariant::DebugUnwrap;
 use std::ops::AddAssign;
 
 /// A list of counters.
@@ -144,7 +145,7 @@ fn index_of_rank<T: CounterInt>(list: &[T], mut rank: u64) -> usize {
     // Skip 64 counters at a time first, because their sum is vectorized. Then continue one by one.
     let mut index = 0;
     for chunk_len in [64, 1] {
-        for chunk in list.get(index..).unwrap_or_default().chunks_exact(chunk_len) {
+        for chunk in list.get(index..).debug_unwrap_or_default().chunks_exact(chunk_len) {
             let Some(rest) = rank.checked_sub(chunk.iter().map(|count| count.to_count()).sum()) else {
                 break;
             };

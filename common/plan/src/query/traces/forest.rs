@@ -3,6 +3,7 @@
 use super::table::TraceSpans;
 use super::{RelationMode, SpanRelation};
 use common_model::ids::SpanId;
+use common_model::invariant::DebugUnwrap;
 use std::collections::HashMap;
 
 /// Marks a span without a parent.
@@ -126,18 +127,18 @@ impl SpanForest {
         let mut sizes = vec![1u32; self.parents.len()];
         for span in self.order.iter().rev() {
             if let Some(parent) = self.parent(*span) {
-                let sum = get_or_zero(&sizes, parent) + get_or_zero(&sizes, *span);
+                let sum = number_at(&sizes, parent) + number_at(&sizes, *span);
                 set_at(&mut sizes, parent, sum);
             }
         }
         let mut depths = vec![0u32; self.parents.len()];
         for span in &self.order {
-            let depth = self.parent(*span).map_or(0, |parent| get_or_zero(&depths, parent) + 1);
+            let depth = self.parent(*span).map_or(0, |parent| number_at(&depths, parent) + 1);
             set_at(&mut depths, *span, depth);
         }
         // Parents come before their children, and children of one parent stay in their order.
         let mut order: Vec<u32> = (0..self.parents.len() as u32).collect();
-        order.sort_by_key(|span| get_or_zero(&depths, *span));
+        order.sort_by_key(|span| number_at(&depths, *span));
         let mut bounds = vec![(0, 0); self.parents.len()];
         // For each span, the left bound of its next child. The last element is the left bound of the next root.
         let root_slot = self.parents.len() as u32;
@@ -145,8 +146,8 @@ impl SpanForest {
         set_at(&mut next, root_slot, 1);
         for span in &order {
             let parent_slot = self.parent(*span).unwrap_or(root_slot);
-            let first = get_or_zero(&next, parent_slot);
-            let size = get_or_zero(&sizes, *span);
+            let first = number_at(&next, parent_slot);
+            let size = number_at(&sizes, *span);
             set_at(&mut next, parent_slot, first + 2 * size);
             set_at(&mut next, *span, first + 1);
             set_at(&mut bounds, *span, (first, first + 2 * size - 1));
@@ -184,8 +185,8 @@ fn set_at<T>(values: &mut [T], span: u32, value: T) {
     }
 }
 
-fn get_or_zero(numbers: &[u32], span: u32) -> u32 {
-    numbers.get(span as usize).copied().unwrap_or_default()
+fn number_at(numbers: &[u32], span: u32) -> u32 {
+    numbers.get(span as usize).copied().debug_unwrap_or_default()
 }
 
 /// In traces with up to this many spans, parents are found by linear search instead of a hash map.
@@ -236,16 +237,16 @@ fn topological_order(parents: &mut [u32]) -> Vec<u32> {
         while let Some(state) = states.get_mut(span as usize).filter(|state| **state == VisitState::New) {
             *state = VisitState::OnPath;
             path.push(span);
-            span = get_or_zero(parents, span);
+            span = number_at(parents, span);
         }
         if states.get(span as usize) == Some(&VisitState::OnPath) {
-            let start = path.iter().position(|other| *other == span).unwrap_or_default();
+            let start = path.iter().position(|other| *other == span).debug_unwrap_or_default();
             let cycle = path.split_off(start);
             let root = cycle.iter().copied().min().unwrap_or(span);
             set_at(parents, root, NO_PARENT);
             // Rotate the cycle so that the new root comes last. The path is then emitted in reverse, from the root
             // down.
-            let root_position = cycle.iter().position(|other| *other == root).unwrap_or_default();
+            let root_position = cycle.iter().position(|other| *other == root).debug_unwrap_or_default();
             let (above, below) = cycle.split_at(root_position + 1);
             path.extend(below.iter().chain(above));
         }

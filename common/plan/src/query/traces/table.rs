@@ -1,6 +1,7 @@
 //! The spans of a batch of traces, reduced to the data that a [`CompiledTraceQuery`](super::CompiledTraceQuery) needs.
 
 use common_model::ids::SpanId;
+use common_model::invariant::DebugUnwrap;
 use common_model::span::Span;
 use common_model::value::AttrValue;
 use std::cmp::Reverse;
@@ -174,7 +175,7 @@ impl TraceSpans<'_> {
         let row = self.row_number(span);
         let cells = self.table.cells.get(column).map_or(&[][..], Vec::as_slice);
         let first = cells.partition_point(|(cell_row, _)| *cell_row < row);
-        let cells = cells.get(first..).unwrap_or_default().iter();
+        let cells = cells.get(first..).debug_unwrap_or_default().iter();
         cells
             .take_while(move |(cell_row, _)| *cell_row == row)
             .map(|(_, value)| value)

@@ -8,6 +8,7 @@ use crate::exec::row_store::RowStore;
 use crate::exec::rows::RowColumn;
 use crate::exec::{ArcStr, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
 use crate::value::{format_float, parse_number, parse_rfc3339};
+use common_model::invariant::DebugUnwrap;
 use common_plan::query::natural_order::compare_values;
 
 const TIME_FIELD: &str = "_time";
@@ -51,7 +52,7 @@ impl RunningStatsExec {
         };
         let time = |row: &usize| times.get(*row).copied().flatten().map_or((1, 0), |ns| (0, ns));
         let sorted = |group: usize| {
-            let mut rows = self.rows_by_group.get(group).cloned().unwrap_or_default();
+            let mut rows = self.rows_by_group.get(group).cloned().debug_unwrap_or_default();
             rows.sort_by_key(time);
             rows
         };

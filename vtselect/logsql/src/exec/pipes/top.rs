@@ -7,6 +7,7 @@ use super::CountedTuples;
 use crate::ast::pipes;
 use crate::exec::groups::{ColumnSlice, GroupKeyTable, is_trace_id_field};
 use crate::exec::{ArcStr, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
+use common_model::invariant::DebugUnwrap;
 use common_plan::query::natural_order::{OrderKey, compare_values};
 
 pub(super) struct TopExec {
@@ -27,7 +28,7 @@ impl TopExec {
     }
 
     fn hits(&self, group: usize) -> u64 {
-        self.counts.get(group).copied().unwrap_or(0)
+        self.counts.get(group).copied().debug_unwrap_or_default()
     }
 
     /// Orders by descending row count, then by value.
@@ -81,7 +82,7 @@ pub(super) fn emit_from_counts(
         for (row, tuple) in block.iter().enumerate() {
             let values: Vec<ArcStr> = columns.iter().map(|column| column.get_cloned(row)).collect();
             let candidate = TopTupleCandidate {
-                hits: Reverse(counted.counts().get(*tuple).copied().unwrap_or_default()),
+                hits: Reverse(counted.counts().get(*tuple).copied().debug_unwrap_or_default()),
                 sort_keys: values.iter().map(OrderKey::new).collect(),
                 values,
             };
@@ -101,7 +102,7 @@ pub(super) fn emit_from_counts(
     for (i, name) in args.by.iter().enumerate() {
         let values = best
             .iter()
-            .map(|tuple| tuple.values.get(i).cloned().unwrap_or_default());
+            .map(|tuple| tuple.values.get(i).cloned().debug_unwrap_or_default());
         rows.set(name, values.collect());
     }
     set_hits(args, &mut rows, best.iter().map(|tuple| tuple.hits.0));

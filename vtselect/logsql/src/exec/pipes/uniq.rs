@@ -4,6 +4,7 @@ use super::CountedTuples;
 use crate::ast::pipes;
 use crate::exec::groups::{ColumnSlice, GroupKeyTable, is_trace_id_field};
 use crate::exec::{ArcStr, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
+use common_model::invariant::DebugUnwrap;
 
 /// Number of rows per output block.
 const OUTPUT_BLOCK_ROWS: usize = 1_024;
@@ -78,7 +79,7 @@ impl UniqExec {
                 if self.over_limit {
                     0
                 } else {
-                    self.counts.get(*group).copied().unwrap_or(0)
+                    self.counts.get(*group).copied().debug_unwrap_or_default()
                 }
             };
             rows.set(
@@ -118,7 +119,7 @@ pub(super) fn emit_from_counts(
                 if len > limit {
                     0
                 } else {
-                    counted.counts().get(*tuple).copied().unwrap_or_default()
+                    counted.counts().get(*tuple).copied().debug_unwrap_or_default()
                 }
             };
             rows.set(

@@ -2,6 +2,7 @@
 
 use super::columns::{ColumnWithValues, DisplayStrings};
 use super::matched_rows::MatchedRows;
+use common_model::invariant::DebugUnwrap;
 use common_plan::query::scalar::{BucketSize, BucketSpec};
 use common_plan::query::{GroupKey, GroupKeyValue, KeyList, displays_zero_values};
 use hashbrown::HashMap;
@@ -179,7 +180,7 @@ impl<'q> ColumnCoder<'q> {
         self.matched.for_each_dense_run(start, offsets, |first, offsets| {
             let rows = self.coded.codes.get_mut(first..).unwrap_or_default();
             for (row, offset) in rows.iter_mut().zip(offsets) {
-                *row = codes.get(usize::from(*offset)).copied().unwrap_or_default();
+                *row = codes.get(usize::from(*offset)).copied().debug_unwrap_or_default();
             }
         });
     }

@@ -4,6 +4,7 @@ use super::coded::CodedColumn;
 use super::columns::AggregateColumns;
 use super::matched_rows::MatchedRows;
 use super::prepared::PreparedAggregation;
+use common_model::invariant::DebugUnwrap;
 use common_plan::query::KeyList;
 use hashbrown::HashMap;
 use vtstorage_disk::error::StorageError;
@@ -220,7 +221,7 @@ impl CodeTuples {
         for position in &self.first_positions {
             keys.push_with(|bytes| {
                 for column in coded {
-                    let code = column.codes.get(*position).copied().unwrap_or_default();
+                    let code = column.codes.get(*position).copied().debug_unwrap_or_default();
                     bytes.extend_from_slice(column.values.get(code as usize));
                 }
             });

@@ -5,6 +5,7 @@ use super::accumulator::FunctionStates;
 use super::columns::{ColumnWithValues, DisplayStrings, DisplayValue};
 use super::grouping::{GroupAssignment, NO_GROUP};
 use super::update::FunctionUpdate;
+use common_model::invariant::DebugUnwrap;
 use common_plan::query::scalar::parse_number;
 use common_plan::query::states::{SharedStr, StateMut};
 use common_plan::query::{FunctionKind, displays_zero_values};
@@ -163,7 +164,7 @@ impl IntsByGroup {
         let mut missing = Vec::with_capacity(update.counts.len());
         let ranges = self.starts.iter().zip(&self.ends);
         for (group, ((start, end), row_count)) in ranges.zip(update.counts).enumerate() {
-            let numbers = self.numbers.get(*start..*end).unwrap_or_default();
+            let numbers = self.numbers.get(*start..*end).debug_unwrap_or_default();
             if let Some(state) = states.get(group) {
                 add_ints(state, numbers);
             }

@@ -6,6 +6,7 @@ use super::columns::{ColumnWithValues, DisplayStrings, DisplayValue};
 use super::grouping::{CodeTuples, GroupAssignment, NO_GROUP};
 use super::update::FunctionUpdate;
 use common_model::ids::TraceId;
+use common_model::invariant::DebugUnwrap;
 use common_plan::query::states::StateMut;
 use common_plan::query::{GroupKeyValue, displays_zero_values, double_text};
 use hashbrown::HashSet;
@@ -220,5 +221,5 @@ fn true_indexes<'f>(flags: &[bool], buffer: &'f mut [u32]) -> &'f [u32] {
         }
         count += usize::from(*is_set);
     }
-    buffer.get(..count).unwrap_or_default()
+    buffer.get(..count).debug_unwrap_or_default()
 }

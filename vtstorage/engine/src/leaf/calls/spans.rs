@@ -3,6 +3,7 @@
 use crate::leaf::query::LeafQuery;
 use crate::store::HeadBatch;
 use common_model::ids::{SpanId, TraceId};
+use common_model::invariant::DebugUnwrap;
 use common_model::value::AttrValue;
 use common_plan::query::{Column, SpanField};
 use std::collections::HashMap;
@@ -40,7 +41,7 @@ pub(super) struct CallSpanTable {
 impl CallSpanTable {
     /// Returns the name of a service, which is empty if the resource has none.
     pub(super) fn service_name(&self, service: u32) -> Arc<str> {
-        self.services.get(service as usize).cloned().unwrap_or_default()
+        self.services.get(service as usize).cloned().debug_unwrap_or_default()
     }
 
     /// Returns the index of a service name, adding the name if it is new.
@@ -57,9 +58,9 @@ impl CallSpanTable {
 
     pub(super) fn trace_spans(&self, trace: TraceId) -> &[CallSpan] {
         let first = self.spans.partition_point(|span| span.trace < trace);
-        let rest = self.spans.get(first..).unwrap_or_default();
+        let rest = self.spans.get(first..).debug_unwrap_or_default();
         let count = rest.iter().take_while(|span| span.trace == trace).count();
-        rest.get(..count).unwrap_or_default()
+        rest.get(..count).debug_unwrap_or_default()
     }
 
     /// Returns the spans for a range of block rows.
@@ -84,7 +85,7 @@ impl CallSpanTable {
             trace: r.trace_id,
             id: r.span_id,
             parent: Some(r.parent).filter(|id| !id.is_zero()),
-            service: services.get(r.resource as usize).copied().unwrap_or_default(),
+            service: services.get(r.resource as usize).copied().debug_unwrap_or_default(),
             is_match: matching.as_ref().is_some_and(|rows| rows.contains(row)),
             identity: (r.start, r.kind, xxhash_rust::xxh3::xxh3_64(batch.bytes(r.name))),
         }));

@@ -5,6 +5,7 @@ use super::field::FieldPredicate;
 use super::picker::RowPicker;
 use super::string::{format_decimal, format_hex};
 use super::value::{IdPredicate, IntPredicate, StringPredicateRef, ValuePredicate};
+use common_model::invariant::DebugUnwrap;
 use hashbrown::HashSet;
 use vtstorage_format::compact_ints::{CompactInts, OffsetInt, Offsets, with_offsets};
 use vtstorage_format::rows::{LoadedColumn, LoadedValues, RowSet, StringList};
@@ -83,7 +84,7 @@ fn select_dict(dict: &StringList, codes: &CompactInts, predicate: &ValuePredicat
     }
     let base = codes.base();
     if match_count == 1 {
-        let only = matching.iter().position(|hit| *hit).unwrap_or_default() as u64;
+        let only = matching.iter().position(|hit| *hit).debug_unwrap_or_default() as u64;
         let bounds = (i128::from(only), i128::from(only));
         let codes = IntColumn {
             numbers: codes,
@@ -262,7 +263,7 @@ fn select_ints(ints: &IntColumn<'_>, predicate: IntPredicate<'_>, picker: &RowPi
         IntPredicate::Text(text, zero) => {
             let mut buffer = [0; 20];
             picker.where_index(ints.numbers.len(), |i| {
-                let number = ints.numbers.get(i).unwrap_or_default();
+                let number = ints.numbers.get(i).debug_unwrap_or_default();
                 let negative = ints.signed && number.cast_signed() < 0;
                 let magnitude = if negative { number.wrapping_neg() } else { number };
                 match zero {

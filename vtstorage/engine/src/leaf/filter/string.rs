@@ -1,6 +1,7 @@
 //! A compiled string predicate. It operates on bytes known to be UTF-8, and precomputes which numbers have a matching
 //! string form, so that numbers need not be formatted.
 
+use common_model::invariant::DebugUnwrap;
 use common_model::value::write_double;
 use common_plan::contract::QueryError;
 use common_plan::query::{TextMatch, regexp};
@@ -181,7 +182,7 @@ pub(super) fn format_decimal(mut magnitude: u64, negative: bool, buffer: &mut [u
             *sign = b'-';
         }
     }
-    buffer.get(start..).unwrap_or_default()
+    buffer.get(start..).debug_unwrap_or_default()
 }
 
 /// Writes the lowercase hexadecimal digits of `bytes` to the start of `buffer` and returns them.
@@ -193,7 +194,7 @@ pub(super) fn format_hex<'a>(bytes: &[u8], buffer: &'a mut [u8; 32]) -> &'a [u8]
             *low = DIGITS[usize::from(byte & 15)];
         }
     }
-    buffer.get(..2 * bytes.len()).unwrap_or_default()
+    buffer.get(..2 * bytes.len()).debug_unwrap_or_default()
 }
 
 /// Returns the id that is formatted exactly as `text`.

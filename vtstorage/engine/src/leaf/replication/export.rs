@@ -7,6 +7,7 @@ use crate::store::{BlockFinder, StoreView, background};
 use common_cluster::{Extent, ReplicaWrite, RequestPart, Slot, SlotSet};
 use common_model::date::Date;
 use common_model::ids::{RequestId, TenantId};
+use common_model::invariant::DebugUnwrap;
 use common_model::otlp::write::MessageWriter;
 use common_model::time::{TimeRange, UnixNanos};
 use futures::stream::BoxStream;
@@ -136,7 +137,7 @@ impl SpanExporter {
             if let Some(current) = view.current_rows_of_head(head) {
                 kept.intersect(&current);
             }
-            let start = |row: &usize| head.batch.rows.get(*row).map_or(0, |row| row.start);
+            let start = |row: &usize| head.batch.rows.get(*row).map(|row| row.start).debug_unwrap_or_default();
             let kept = kept.iter().map(|row| row as usize);
             let kept: Vec<usize> = kept
                 .filter(|row| is_requested_day(UnixNanos(start(row)).day()))

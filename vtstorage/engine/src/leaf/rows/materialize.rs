@@ -2,6 +2,7 @@
 
 use super::source::SourceReader;
 use super::to_row_set;
+use common_model::invariant::DebugUnwrap;
 use common_model::value::AttrValue;
 use common_plan::query::{Column, ColumnRows, ResultRowBatch, RowValues};
 use std::sync::Arc;
@@ -57,10 +58,10 @@ fn row_values(loaded: &LoadedColumn, selection: &RowSet) -> RowValues {
         LoadedValues::Dict { dict, codes } => dictionary(dict, codes, &selected),
         LoadedValues::Str(strings) => selected.map_indexes(strings.len(), |i| as_str(strings.get(i)).into()),
         LoadedValues::Int(ints) => selected.map_indexes(ints.len(), |i| {
-            AttrValue::Int(ints.get(i).unwrap_or_default().cast_signed())
+            AttrValue::Int(ints.get(i).debug_unwrap_or_default().cast_signed())
         }),
         LoadedValues::UInt(ints) => selected.map_indexes(ints.len(), |i| {
-            let int = ints.get(i).unwrap_or_default();
+            let int = ints.get(i).debug_unwrap_or_default();
             i64::try_from(int).map_or_else(|_| int.to_string().into(), AttrValue::Int)
         }),
         LoadedValues::Double(doubles) => selected.map_values(doubles, |double| AttrValue::Double(*double)),

@@ -3,6 +3,7 @@
 use super::PreparedTraceQuery;
 use crate::leaf::query::LeafQuery;
 use common_model::ids::SpanId;
+use common_model::invariant::DebugUnwrap;
 use common_model::value::AttrValue;
 use common_plan::query::traces::{SpanNode, TraceSpanTable};
 use common_plan::query::{Column, ColumnAccess as _, SpanField};
@@ -115,7 +116,7 @@ impl SpanNodeBuilder {
             (SpanField::Name, _) => self.set_names(loaded),
             (_, LoadedValues::UInt(numbers) | LoadedValues::Int(numbers)) => {
                 self.for_each_value(rows, numbers.len(), |node, value_index| {
-                    set_number(node, field, numbers.get(value_index).unwrap_or_default());
+                    set_number(node, field, numbers.get(value_index).debug_unwrap_or_default());
                 })
             }
             (
@@ -141,7 +142,7 @@ impl SpanNodeBuilder {
             LoadedValues::Dict { dict, codes } => {
                 let names: Vec<u64> = dict.iter().map(SpanNode::hash_name).collect();
                 self.for_each_value(rows, codes.len(), |node, value_index| {
-                    let code = codes.get(value_index).unwrap_or_default() as usize;
+                    let code = codes.get(value_index).debug_unwrap_or_default() as usize;
                     node.name_hash = names.get(code).copied().unwrap_or_default();
                 });
             }
@@ -179,7 +180,7 @@ impl SpanNodeBuilder {
 }
 
 fn id_at(ids: &[SpanId], value_index: usize) -> SpanId {
-    ids.get(value_index).copied().unwrap_or_default()
+    ids.get(value_index).copied().debug_unwrap_or_default()
 }
 
 fn set_number(node: &mut SpanNode, field: SpanField, number: u64) {

@@ -4,6 +4,7 @@ use super::window::{BlockWithTraces, TraceWindow};
 use crate::leaf::fanout;
 use crate::leaf::query::LeafQuery;
 use common_model::ids::TraceId;
+use common_model::invariant::DebugUnwrap;
 use hashbrown::HashMap;
 use parking_lot::Mutex;
 use std::ops::{ControlFlow, Range};
@@ -85,7 +86,7 @@ impl BlockTraceParts {
     pub(super) fn parts_for(&self, traces: Range<u32>) -> &[TracePart] {
         let first = self.parts.partition_point(|part| part.trace < traces.start);
         let end = self.parts.partition_point(|part| part.trace < traces.end);
-        self.parts.get(first..end).unwrap_or_default()
+        self.parts.get(first..end).debug_unwrap_or_default()
     }
 }
 

@@ -4,6 +4,7 @@
 use crate::store::setup::disk_space::DiskSpace;
 use common_base::config::ByteSize;
 use common_model::date::Date;
+use common_model::invariant::DebugUnwrap;
 
 /// The disk usage limits; 0 means no limit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -214,7 +215,7 @@ impl<'a> DiskUsageSnapshot<'a> {
     pub(crate) fn without_trash(self) -> Self {
         let trash = self.trash();
         Self {
-            days: self.days.get(trash.len()..).unwrap_or_default(),
+            days: self.days.get(trash.len()..).debug_unwrap_or_default(),
             disk: self
                 .disk
                 .after_freeing(trash.iter().map(PartitionFileSize::reclaimable_bytes).sum()),
@@ -233,7 +234,7 @@ impl<'a> DiskUsageSnapshot<'a> {
 
     fn trash(&self) -> &'a [PartitionFileSize] {
         let trashed_count = self.days.partition_point(|size| size.day < self.first_visible_day);
-        self.days.get(..trashed_count).unwrap_or_default()
+        self.days.get(..trashed_count).debug_unwrap_or_default()
     }
 
     /// Returns the oldest trashed partitions that together free `bytes`, or all of them.
@@ -245,7 +246,7 @@ impl<'a> DiskUsageSnapshot<'a> {
             freed = freed.saturating_add(size.reclaimable_bytes());
             is_needed
         });
-        trash.get(..needed.count()).unwrap_or_default()
+        trash.get(..needed.count()).debug_unwrap_or_default()
     }
 
     fn partition_bytes(&self) -> u64 {
@@ -318,7 +319,7 @@ impl<'a> DiskUsageSnapshot<'a> {
         let past_count = self.days.partition_point(|size| size.day <= self.today);
         self.days
             .get(..past_count.saturating_sub(MIN_RETAINED_PARTITIONS))
-            .unwrap_or_default()
+            .debug_unwrap_or_default()
     }
 }
 

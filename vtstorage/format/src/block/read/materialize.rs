@@ -7,6 +7,7 @@ use crate::block::Block;
 use crate::block::header::{ColumnField, TableMeta};
 use crate::block::pages::{PageReader, prefetch};
 use common_model::ids::{SpanId, TenantId, TraceId};
+use common_model::invariant::DebugUnwrap;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use vtstorage_disk::error::StorageError;
@@ -47,7 +48,7 @@ impl PendingEvents {
         batch_events: &mut [EventRow],
     ) -> Result<(), StorageError> {
         let count = events.end.wrapping_sub(events.start);
-        let span_events = batch_events.get_mut(self.end as usize..).unwrap_or_default();
+        let span_events = batch_events.get_mut(self.end as usize..).debug_unwrap_or_default();
         let (Some(span_events), true) = (span_events.get_mut(..count as usize), events.start == self.next) else {
             return Err(StorageError::corrupt("block", "a span's events are missing"));
         };

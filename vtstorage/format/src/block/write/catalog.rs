@@ -7,6 +7,7 @@ use crate::batch::SpanBatch;
 use crate::block::CatalogEntry;
 use crate::block::header::TenantRows;
 use common_model::ids::TenantId;
+use common_model::invariant::DebugUnwrap;
 use hashbrown::HashMap;
 use std::sync::Arc;
 
@@ -45,7 +46,7 @@ pub(super) fn entries(
             let name = names
                 .and_then(|names| names.strings.get(code as usize))
                 .copied()
-                .unwrap_or_default();
+                .debug_unwrap_or_default();
             let times = seen.entry((service, name, kind)).or_insert((u64::MAX, 0));
             extend_time_range(times, first);
             extend_time_range(times, last);

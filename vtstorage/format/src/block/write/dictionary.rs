@@ -3,6 +3,7 @@
 
 use crate::batch::bytes_equal;
 use crate::codec::{PREFETCH_BATCH_SIZE, prefetch_strings};
+use common_model::invariant::DebugUnwrap;
 use hashbrown::HashTable;
 use rapidhash::v3::rapidhash_v3;
 
@@ -27,7 +28,11 @@ impl<'a> StringDictionary<'a> {
                 return None;
             }
             if i % PREFETCH_BATCH_SIZE == 0 {
-                let next = values.get(i..).unwrap_or_default().iter().take(PREFETCH_BATCH_SIZE);
+                let next = values
+                    .get(i..)
+                    .debug_unwrap_or_default()
+                    .iter()
+                    .take(PREFETCH_BATCH_SIZE);
                 prefetch_strings(next.copied().filter(|text| cache.code(text).is_none()));
             }
             if let Some(code) = cache.code(value) {
@@ -45,7 +50,9 @@ impl<'a> StringDictionary<'a> {
                 None => {
                     let code = distinct.len() as u32;
                     distinct.push((value, hash));
-                    table.insert_unique(hash, code, |c| distinct.get(*c as usize).map_or(0, |d| d.1));
+                    table.insert_unique(hash, code, |c| {
+                        distinct.get(*c as usize).map(|d| d.1).debug_unwrap_or_default()
+                    });
                     code
                 }
             };
@@ -73,7 +80,7 @@ impl<'a> StringDictionary<'a> {
             }
         }
         for code in &mut codes {
-            *code = new_codes.get(*code as usize).copied().unwrap_or_default();
+            *code = new_codes.get(*code as usize).copied().debug_unwrap_or_default();
         }
         Self {
             strings: order.into_iter().map(|(_, _, text)| text).collect(),

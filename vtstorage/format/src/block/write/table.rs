@@ -7,6 +7,7 @@ use crate::block::header::{ColumnField, TableMeta};
 use crate::block::layout::{RowShape, TableLayout};
 use crate::codec::IntKind;
 use crate::codec::ints::IntRole;
+use common_model::invariant::DebugUnwrap;
 use common_model::otlp::view::ValueView;
 use common_model::span::weight::WEIGHT_KEY;
 use hashbrown::{HashMap, HashSet, HashTable};
@@ -225,8 +226,9 @@ impl<'a> TableBuilder<'a> {
             let code = self.shapes.len() as u32;
             self.shapes.push(self.shape.clone());
             let shapes = &self.shapes;
-            self.by_shape
-                .insert_unique(hash, code, |c| shapes.get(*c as usize).map_or(0, |s| shape_hash(s)));
+            self.by_shape.insert_unique(hash, code, |c| {
+                shapes.get(*c as usize).map(|s| shape_hash(s)).debug_unwrap_or_default()
+            });
             code
         });
         self.row_shapes.push(u64::from(code));

@@ -4,6 +4,7 @@
 use crate::leaf::aggregate::coded::CodedColumn;
 use crate::leaf::aggregate::columns::ColumnWithValues;
 use crate::leaf::aggregate::matched_rows::MatchedRows;
+use common_model::invariant::DebugUnwrap;
 use common_model::value::find_path;
 use common_plan::query::{Column, DifferencesQuery, GroupKeyValue, KeyList, present_keys};
 use hashbrown::HashMap;
@@ -177,7 +178,7 @@ fn dedup_codes(coded: CodedColumn) -> CodedColumn {
         })
     };
     let codes: Vec<u32> = coded.values.iter().map(&mut code).collect();
-    let code = |old_code: &u32| codes.get(*old_code as usize).copied().unwrap_or_default();
+    let code = |old_code: &u32| codes.get(*old_code as usize).copied().debug_unwrap_or_default();
     let codes = coded.codes.iter().map(code).collect();
     CodedColumn { codes, values }
 }

@@ -12,6 +12,7 @@ use super::join::FragmentJoin;
 use super::partners::{SourceId, fitting_prefix_len};
 use super::values::ValueInterner;
 use super::{MEMORY_PURPOSE, RunningGraphQuery, SourceCalls, local, map_in_parallel};
+use common_model::invariant::DebugUnwrap;
 use common_plan::contract::QueryContext;
 use parking_lot::Mutex;
 use std::ops::Range;
@@ -192,7 +193,7 @@ impl JoinBatch {
     /// Loads the split traces with these numbers, and adds their calls to those of the targets.
     fn join(self: &Arc<Self>, traces: Range<usize>, calls: &Arc<Vec<Mutex<SourceCalls>>>) -> Result<(), StorageError> {
         let graph = &self.graph;
-        let sizes = self.split_spans.get(traces.clone()).unwrap_or_default();
+        let sizes = self.split_spans.get(traces.clone()).debug_unwrap_or_default();
         let spans: usize = sizes.iter().map(|spans| *spans as usize).sum();
         if spans == 0 {
             return Ok(());

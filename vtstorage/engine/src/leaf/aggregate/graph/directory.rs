@@ -6,6 +6,7 @@
 use super::cache::{self, CachedValueKind};
 use crate::leaf::query::LeafQuery;
 use common_model::ids::TenantId;
+use common_model::invariant::DebugUnwrap;
 use common_model::time::UnixNanos;
 use std::num::NonZeroU64;
 use std::ops::Range;
@@ -156,7 +157,7 @@ impl SortedHashes {
             return 0..0;
         };
         let start = *start as usize;
-        let candidates = self.hashes.get(start..*end as usize).unwrap_or_default();
+        let candidates = self.hashes.get(start..*end as usize).debug_unwrap_or_default();
         let first = candidates.partition_point(|candidate| *candidate < hash);
         let from_first = candidates.iter().skip(first);
         let count = from_first.take_while(|candidate| **candidate == hash).count();

@@ -5,6 +5,7 @@ use super::spans::{GraphSpanList, for_each_int, unbucketed_key};
 use crate::leaf::aggregate::matched_rows::MatchedRows;
 use crate::leaf::query::LeafQuery;
 use common_model::ids::{Epoch, SpanId};
+use common_model::invariant::DebugUnwrap;
 use common_plan::query::graph::{ParentRef, ServiceGraphQuery};
 use common_plan::query::{Column, SpanField};
 use std::ops::Range;
@@ -26,7 +27,7 @@ impl TraceFragment {
     pub(super) fn within<'f>(fragments: &'f [Self], traces: &Range<u32>) -> &'f [Self] {
         let start = fragments.partition_point(|fragment| fragment.trace < traces.start);
         let end = fragments.partition_point(|fragment| fragment.trace < traces.end);
-        fragments.get(start..end).unwrap_or_default()
+        fragments.get(start..end).debug_unwrap_or_default()
     }
 }
 
@@ -223,7 +224,7 @@ impl LoadedFragments {
     pub(super) fn recode(&mut self, codes: &[u32]) {
         self.spans.recode(codes);
         for version in self.versions.iter_mut().flatten() {
-            version.name = codes.get(version.name as usize).copied().unwrap_or_default();
+            version.name = codes.get(version.name as usize).copied().debug_unwrap_or_default();
         }
     }
 }

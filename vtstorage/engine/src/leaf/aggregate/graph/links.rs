@@ -2,6 +2,7 @@
 
 use super::spans::{GraphSpanList, unbucketed_key};
 use crate::leaf::aggregate::matched_rows::MatchedRows;
+use common_model::invariant::DebugUnwrap;
 use common_model::span::SpanKind;
 use common_plan::query::graph::{MESSAGING_OPERATION_KEYS, RECEIVE_OPERATION};
 use common_plan::query::{Column, GroupKeyValue};
@@ -30,7 +31,7 @@ pub(super) fn set_link_counts(
             .iter()
             .any(|codes| codes.get(position) == Some(&receive_code))
     };
-    let nodes = spans.nodes.get_mut(first..).unwrap_or_default();
+    let nodes = spans.nodes.get_mut(first..).debug_unwrap_or_default();
     let (rows, counts): (Vec<u32>, Vec<usize>) = link_rows
         .chunk_by(|a, b| a == b)
         .filter_map(|links| Some((*links.first()?, links.len())))

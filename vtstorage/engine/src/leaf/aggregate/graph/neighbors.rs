@@ -10,6 +10,7 @@ use super::directory::{SortedHashes, TraceDirectory};
 use super::{MEMORY_PURPOSE, map_in_parallel};
 use crate::leaf::query::LeafQuery;
 use common_model::date::Date;
+use common_model::invariant::DebugUnwrap;
 use common_model::time::{TimeRange, UnixNanos};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -225,8 +226,8 @@ impl OpenFragmentTable {
         let mut shares_traces = vec![false; self.windows.len()];
         for (trace, hash) in directory.hashes().iter().enumerate() {
             let positions = self.index.positions(*hash);
-            let fragments = self.fragments.get(positions.clone()).unwrap_or_default();
-            let has_root = self.has_root.get(positions).unwrap_or_default();
+            let fragments = self.fragments.get(positions.clone()).debug_unwrap_or_default();
+            let has_root = self.has_root.get(positions).debug_unwrap_or_default();
             for ((_, source), has_root) in fragments.iter().zip(has_root) {
                 let (Some(Some(window)), Some(shares)) = (self.windows.get(*source), shares_traces.get_mut(*source))
                 else {

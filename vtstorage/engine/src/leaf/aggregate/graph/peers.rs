@@ -4,6 +4,7 @@
 use super::spans::{GraphSpanList, unbucketed_key};
 use super::values::is_name;
 use crate::leaf::aggregate::matched_rows::MatchedRows;
+use common_model::invariant::DebugUnwrap;
 use common_model::span::SpanKind;
 use common_plan::query::graph::{
     DATABASE_KEYS, DB_NAMESPACE_KEY, GraphSpan, PEER_ADDRESS_KEY, PEER_PORT_KEY, PEER_SERVICE_KEYS, ParentRef,
@@ -74,7 +75,7 @@ fn for_each_named(
     codes: Option<Vec<u32>>,
     mut set: impl FnMut(&mut GraphSpan, u32),
 ) {
-    let nodes = spans.nodes.get_mut(first..).unwrap_or_default().iter_mut();
+    let nodes = spans.nodes.get_mut(first..).debug_unwrap_or_default().iter_mut();
     let named = nodes.zip(codes.unwrap_or_default()).filter(|(_, code)| is_name(*code));
     named.for_each(|(node, name)| set(node, name));
 }

@@ -7,6 +7,7 @@ use crate::leaf::aggregate::columns::ColumnWithValues;
 use crate::leaf::aggregate::matched_rows::MatchedRows;
 use crate::leaf::query::LeafQuery;
 use crate::leaf::weights::{self, RowWeight};
+use common_model::invariant::DebugUnwrap;
 use common_model::span::{SpanKind, StatusCode};
 use common_model::time::UnixNanos;
 use common_model::value::AttrValue;
@@ -88,7 +89,7 @@ impl GraphSpanList {
         }));
         self.stats.resize(self.nodes.len(), SpanCallStats::default());
         let services = self.load_codes(source, &matched, &service_key())?.unwrap_or_default();
-        let nodes = self.nodes.get_mut(first..).unwrap_or_default();
+        let nodes = self.nodes.get_mut(first..).debug_unwrap_or_default();
         nodes
             .iter_mut()
             .zip(services)
@@ -99,7 +100,7 @@ impl GraphSpanList {
                 node.kind = SpanKind(kind as i32);
             }
         });
-        let stats = self.stats.get_mut(first..).unwrap_or_default();
+        let stats = self.stats.get_mut(first..).debug_unwrap_or_default();
         load_stats_field(stats, source, &matched, SpanField::StatusCode, |entry, status| {
             entry.failed = status == i64::from(StatusCode::ERROR.0);
         })?;
@@ -141,7 +142,7 @@ impl GraphSpanList {
     /// Switches to the codes that [`ValueInterner::merge`] returned for [`Self::values`], so that spans of several
     /// sources can be compared.
     pub(super) fn recode(&mut self, codes: &[u32]) {
-        let recode = |code: &mut u32| *code = codes.get(*code as usize).copied().unwrap_or_default();
+        let recode = |code: &mut u32| *code = codes.get(*code as usize).copied().debug_unwrap_or_default();
         for node in &mut self.nodes {
             recode(&mut node.service);
             recode(&mut node.peer);
@@ -150,7 +151,7 @@ impl GraphSpanList {
         self.values = ValueInterner::new();
     }
 
-    /// LoadedValues a column and returns the code of each row's value, or `None` if the source has no values for it.
+    /// Loads a column and returns the code of each row's value, or `None` if the source has no values for it.
     pub(super) fn load_codes(
         &mut self,
         source: &mut dyn RowSource,
@@ -167,13 +168,13 @@ impl GraphSpanList {
         let CodedColumn { mut codes, values } = CodedColumn::from_key(key, data, matched);
         let interned: Vec<u32> = values.iter().map(|value| self.values.intern_bytes(value)).collect();
         for code in &mut codes {
-            *code = interned.get(*code as usize).copied().unwrap_or_default();
+            *code = interned.get(*code as usize).copied().debug_unwrap_or_default();
         }
         Ok(Some(codes))
     }
 }
 
-/// LoadedValues an integer field, and calls `set` with each row's statistics and value.
+/// Loads an integer field, and calls `set` with each row's statistics and value.
 fn load_stats_field(
     stats: &mut [SpanCallStats],
     source: &mut dyn RowSource,

@@ -7,6 +7,7 @@ use crate::leaf::filter::RowFilter;
 use crate::leaf::query::LeafQuery;
 use crate::leaf::scan;
 use common_model::ids::{TenantId, TraceId};
+use common_model::invariant::DebugUnwrap;
 use common_model::value::AttrValue;
 use common_plan::contract::QueryContext;
 use common_plan::query::eval::ColumnValue;
@@ -180,7 +181,7 @@ impl TraceRoots {
                 .map(|root_index| root_index.load(Ordering::Relaxed));
             if let Some(root_index) = root_index.filter(|root_index| *root_index != AMBIGUOUS_ROOT) {
                 let local_index = local_indexes.entry(root_index).or_insert_with(|| {
-                    roots.push(entries.get(root_index as usize).cloned().unwrap_or_default());
+                    roots.push(entries.get(root_index as usize).cloned().debug_unwrap_or_default());
                     roots.len() - 1
                 });
                 runs.push((rows, *local_index));
@@ -231,7 +232,7 @@ impl SourceRoots {
         let codes: Vec<u32> = self.roots.iter().map(code).collect();
         for (rows, root) in &self.runs {
             let row_codes = coded.codes.get_mut(matched.positions(rows)).unwrap_or_default();
-            row_codes.fill(codes.get(*root).copied().unwrap_or_default());
+            row_codes.fill(codes.get(*root).copied().debug_unwrap_or_default());
         }
         coded
     }
