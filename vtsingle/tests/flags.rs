@@ -19,7 +19,7 @@ fn reference_page_lists_the_flags_of_each_binary() {
         .with::<InsertNodeConfig>(vtinsert::node::command())
         .with::<SelectNodeConfig>(vtselect::node::command());
     let page = std::fs::read_to_string(FLAGS_PAGE_PATH).unwrap();
-    let (before, _) = page.split_once(TABLE_MARKER).expect("the mark before the table");
+    let (before, _) = page.split_once(TABLE_MARKER).expect("the marker before the table");
     let expected = format!("{before}{TABLE_MARKER}{}", table.markdown());
     if std::env::var_os("UPDATE_FLAGS").is_some() {
         std::fs::write(FLAGS_PAGE_PATH, expected).unwrap();

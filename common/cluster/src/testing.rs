@@ -365,7 +365,7 @@ pub(super) fn finish_rebalancing(model: &mut ClusterModel) {
             model.check_reads();
         }
     }
-    panic!("moves do not end: {:?}", model.state());
+    panic!("rebalancing did not finish: {:?}", model.state());
 }
 
 /// Creates a fully rebalanced cluster of the nodes 1 to `nodes`.

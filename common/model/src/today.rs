@@ -132,7 +132,7 @@ mod tests {
             assert_eq!(
                 tracker.advance(TODAY, clock(later), uptime),
                 None,
-                "nobody else says so"
+                "only the clock indicates the new day"
             );
         }
         assert_eq!(tracker.advance(TODAY, confirmed(later), FORWARD_JUMP_DELAY * 3), None);

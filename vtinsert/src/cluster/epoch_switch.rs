@@ -193,12 +193,20 @@ mod tests {
         };
         let first_attempt = state_at_epoch(1, 0, 3);
         assert_eq!(epoch(&first_attempt, state_at_epoch(3, 0, 3), false), 1);
-        assert_eq!(epoch(&first_attempt, state_at_epoch(3, 0, 3), true), 3, "it is closed");
-        assert_eq!(epoch(&first_attempt, state_at_epoch(3, 1, 3), false), 3, "it is sealed");
+        assert_eq!(
+            epoch(&first_attempt, state_at_epoch(3, 0, 3), true),
+            3,
+            "the epoch is closed"
+        );
+        assert_eq!(
+            epoch(&first_attempt, state_at_epoch(3, 1, 3), false),
+            3,
+            "the epoch is sealed"
+        );
         assert_eq!(
             epoch(&first_attempt, state_at_epoch(3, 0, 2), false),
             3,
-            "an owner has gone"
+            "an owner was removed"
         );
     }
 

@@ -163,7 +163,7 @@ mod tests {
         assert_eq!(
             health.decide(later, Some(4)),
             SendDecision::Skip,
-            "nor do the others reach it"
+            "other nodes cannot reach it either"
         );
         health.record_response();
         assert_eq!(health.decide(later, Some(4)), SendDecision::Send);

@@ -103,7 +103,7 @@ mod tests {
         assert!(!contains(0, now));
         unfinished.record_failure(RequestId(1), state.clone(), now + ENTRY_TTL);
         unfinished.record_failure(RequestId(2), state.clone(), now + ENTRY_TTL);
-        assert!(contains(2, now + ENTRY_TTL), "what is old makes room");
+        assert!(contains(2, now + ENTRY_TTL), "expired entries are evicted");
     }
 
     #[test]
@@ -113,7 +113,7 @@ mod tests {
         let contains = |id| unfinished.placement(RequestId(id), Instant::now()).is_some();
         unfinished.begin_attempt(RequestId(1)).record_placement(&state);
         drop(unfinished.begin_attempt(RequestId(2)));
-        assert!(contains(1) && !contains(2), "nothing was sent of the second");
+        assert!(contains(1) && !contains(2), "no part of the second request was sent");
         let retry = unfinished.begin_attempt(RequestId(1));
         retry.record_placement(&state);
         retry.mark_stored();

@@ -31,7 +31,7 @@ fn assert_rejected_or_round_trips(text: &str) {
         Ok(query) => {
             let printed = query.to_string();
             let again = parse_query(&printed, &CONTEXT)
-                .unwrap_or_else(|error| panic!("{text:?} prints as a query that is refused: {error}"));
+                .unwrap_or_else(|error| panic!("{text:?} prints as a query that is rejected: {error}"));
             assert_eq!(again.to_string(), printed, "{text:?}");
             assert!(
                 again == query,

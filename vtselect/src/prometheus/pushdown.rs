@@ -79,7 +79,7 @@ mod tests {
     /// Returns the span filter for a label matcher.
     fn filter_for(condition: &str) -> SpanFilter {
         let Ok(Expr::VectorSelector(selector)) = parse_query(&format!("m{{{condition}}}")) else {
-            panic!("{condition} is no condition");
+            panic!("{condition} is not a condition");
         };
         let matcher = &selector.matchers.matchers[0];
         let levels = [AttrLevel::Resource, AttrLevel::Span];

@@ -84,14 +84,18 @@ mod tests {
         };
         // 600 spans, each on two nodes.
         assert_eq!(rate(&[("a", 1_400), ("b", 2_400), ("c", 3_400)]), Some(60.0));
-        assert_eq!(rate(&[("a", 1_400), ("b", 2_400)]), Some(60.0), "one went away");
+        assert_eq!(rate(&[("a", 1_400), ("b", 2_400)]), Some(60.0), "one node is down");
         assert_eq!(
             rate(&[("a", 1_400), ("b", 2_400), ("c", 3_400), ("d", 9_000)]),
             Some(60.0),
-            "one came back"
+            "one node is back"
         );
-        assert_eq!(rate(&[("a", 1_400), ("b", 400)]), Some(60.0), "one dropped a day");
+        assert_eq!(
+            rate(&[("a", 1_400), ("b", 400)]),
+            Some(60.0),
+            "one node dropped a partition"
+        );
         assert_eq!(rate(&[("a", 1_000)]), Some(0.0));
-        assert_eq!(rate(&[("a", 1), ("d", 9_000)]), None, "nobody tells");
+        assert_eq!(rate(&[("a", 1), ("d", 9_000)]), None, "no node has a comparable count");
     }
 }

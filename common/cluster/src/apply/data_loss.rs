@@ -291,11 +291,14 @@ mod tests {
             let state = state.unwrap();
             let replicas = |slot| state.placement.replicas(slot, Epoch(1));
             assert_eq!(replicas(SHARED), [IN_SYNC], "{loss:?}");
-            assert!(replicas(UNREPAIRABLE).contains(&STALE), "nobody has more: {loss:?}");
+            assert!(
+                replicas(UNREPAIRABLE).contains(&STALE),
+                "no replica is more complete: {loss:?}"
+            );
             assert_eq!(
                 state.placement.owners(SHARED),
                 [STALE, IN_SYNC],
-                "it gets all again: {loss:?}"
+                "the stale replica is fully repaired: {loss:?}"
             );
             assert!(!state.member(STALE).unwrap().may_have_hints_on(HOLDER));
         }
@@ -325,7 +328,7 @@ mod tests {
             assert_eq!(
                 missing_slots(&earlier),
                 [],
-                "nodes of an earlier release come to the same state"
+                "nodes of an earlier release reach the same state"
             );
         }
     }
@@ -348,7 +351,7 @@ mod tests {
         assert_eq!(
             [SHARED, UNREPAIRABLE].map(|slot| state.placement.owners(slot).len()),
             [2, 1],
-            "it gets all again"
+            "the stale replica is fully repaired"
         );
     }
 
@@ -368,7 +371,7 @@ mod tests {
         let once = state.clone().unwrap();
         assert!(!once.in_sync(HOLDER) && !once.member(STALE).unwrap().may_have_hints_on(HOLDER));
         let replicas = [SHARED, UNREPAIRABLE].map(|slot| once.placement.replicas(slot, Epoch(1)));
-        assert_eq!(replicas, [[IN_SYNC], [IN_SYNC]], "both get all again");
+        assert_eq!(replicas, [[IN_SYNC], [IN_SYNC]], "both replicas are fully repaired");
         assert!(apply(&mut state, &rollback(1)).unwrap().events.is_empty());
         assert_eq!(state.as_ref(), Some(&once));
         apply(&mut state, &rollback(2)).unwrap();
@@ -388,10 +391,10 @@ mod tests {
         };
         assert!(
             apply(&mut state, &state_loss(1)).unwrap().events.is_empty(),
-            "it is known here"
+            "that version is already known"
         );
         let applied = apply(&mut state, &state_loss(1_000)).unwrap();
-        assert_eq!(applied.version, 1_001, "others take it for newer");
+        assert_eq!(applied.version, 1_001, "other nodes must see this state as newer");
         let missing = |state: &Option<ClusterState>| {
             let plan = plan_reads(state.as_ref().unwrap(), &Extent::all(2), |_| true);
             plan.missing.slot_set().len()

@@ -119,7 +119,7 @@ fn higher_values_apply_immediately_during_a_rolling_flag_change() {
         cluster.start_previous_release(1, 3, 30);
         assert_eq!(cluster.settings(), (3, 30));
         cluster.start_previous_release(2, 2, 7);
-        assert_eq!(cluster.settings(), (3, 30), "it has crashed before its turn");
+        assert_eq!(cluster.settings(), (3, 30), "the node crashed before it was upgraded");
         cluster.start_previous_release(2, 3, 30);
         cluster.start_previous_release(3, 3, 30);
         assert_eq!((cluster.settings(), cluster.pending()), ((3, 30), vec![]));
@@ -175,7 +175,7 @@ fn declined_change_does_not_become_pending_again() {
     cluster.start_node(1, 2, 3);
     let version = cluster.state().version;
     cluster.set_retention_days(7);
-    assert!(cluster.state().version > version, "other nodes have to hear of it");
+    assert!(cluster.state().version > version, "the decision must reach other nodes");
     assert_eq!((cluster.settings(), cluster.pending()), ((2, 7), vec![]));
     (1..=3).for_each(|node| cluster.start_node(node, 2, 3));
     assert_eq!((cluster.settings(), cluster.pending()), ((2, 7), vec![]));
@@ -183,7 +183,7 @@ fn declined_change_does_not_become_pending_again() {
     assert_eq!(
         cluster.pending(),
         [(pending_retention(4), 1)],
-        "that is another question"
+        "a different value needs a new confirmation"
     );
 }
 
@@ -205,7 +205,7 @@ fn restart_does_not_undo_operator_settings() {
         (1..=3).for_each(|node| cluster.start_previous_release(node, 2, 7));
         assert_eq!(cluster.settings(), (2, 90));
         cluster.start_previous_release(1, 3, 7);
-        assert_eq!(cluster.settings(), (3, 90), "only the other flag is another one");
+        assert_eq!(cluster.settings(), (3, 90), "only the changed flag takes effect");
         cluster.set_retention_days(60);
         (2..=3).for_each(|node| cluster.start_previous_release(node, 3, 7));
         assert_eq!((cluster.settings(), cluster.pending()), ((3, 60), vec![]));
@@ -229,7 +229,11 @@ fn an_upgrade_takes_the_longer_retention_that_the_first_release_ignored() {
     for level in [PREVIOUS_LEVEL, FeatureLevel::NEWEST] {
         let mut cluster = SettingsFixture::upgraded(3, level);
         (1..=3).for_each(|node| cluster.start_previous_release(node, 3, 30));
-        assert_eq!(cluster.settings(), (2, 30), "copies may have been set by command");
+        assert_eq!(
+            cluster.settings(),
+            (2, 30),
+            "an operator may have set the replication factor"
+        );
         let mut cluster = SettingsFixture::upgraded(3, level);
         (1..=3).for_each(|node| cluster.start_previous_release(node, 2, 3));
         assert_eq!(cluster.settings(), (2, 7), "an upgrade deletes nothing");

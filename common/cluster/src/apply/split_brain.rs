@@ -217,7 +217,7 @@ mod tests {
         assert_eq!(
             SplitBrainBranch::from_state(&initial_state(), ClusterId(9)),
             None,
-            "it has not begun anew"
+            "there was no forced recovery"
         );
     }
 }

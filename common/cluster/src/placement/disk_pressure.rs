@@ -274,7 +274,7 @@ mod tests {
         cluster.unrelated[1] = 700;
         assert!(!cluster.must_drop_days(1));
         assert_eq!(cluster.settle(), [1]);
-        assert!(!cluster.must_drop_days(1), "it is about to have none");
+        assert!(!cluster.must_drop_days(1), "the node's slots are about to move");
         cluster.unrelated[1] = 400;
         assert_eq!(cluster.settle(), [0u64; 0]);
     }
@@ -298,7 +298,7 @@ mod tests {
             full: true,
         };
         apply(&mut cluster.state, &full).unwrap();
-        assert!(must_drop(&cluster), "it cannot wait any longer");
+        assert!(must_drop(&cluster), "a full disk cannot wait for rebalancing");
     }
 
     #[test]
@@ -311,7 +311,11 @@ mod tests {
         assert_eq!(cluster.settle(), [0]);
         let drain = ClusterCommand::Drain { node: NodeId(1) };
         apply(&mut cluster.state, &drain).unwrap();
-        assert_eq!(cluster.settle(), [0u64; 0], "now it is needed");
+        assert_eq!(
+            cluster.settle(),
+            [0u64; 0],
+            "the replication factor now requires the node"
+        );
     }
 
     #[test]
@@ -338,7 +342,7 @@ mod tests {
             assert_eq!(
                 min_unrelated_permille(&state, &reports),
                 None,
-                "it may only be restarted"
+                "the node may only be restarting"
             );
             state.members.get_mut(&node).unwrap().state = MemberState::Down;
             assert_eq!(min_unrelated_permille(&state, &reports), without_it);

@@ -106,7 +106,11 @@ mod tests {
         };
         assert_eq!(action(&state, &[0], true), HintAction::Deliver);
         assert_eq!(action(&state, &[0], false), HintAction::Wait);
-        assert_eq!(action(&state, &[0, 1], true), HintAction::Deliver, "some of it is lost");
+        assert_eq!(
+            action(&state, &[0, 1], true),
+            HintAction::Deliver,
+            "some of the slots are lost"
+        );
         assert_eq!(action(&state, &[1], true), HintAction::Drop);
         apply(&mut state, &ClusterCommand::AcceptLoss).unwrap();
         assert_eq!(action(&state, &[0], true), HintAction::Drop);

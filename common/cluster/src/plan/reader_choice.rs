@@ -68,7 +68,7 @@ mod tests {
             let changes = changes(&units, &readers, nodes);
             assert!(
                 changes <= max_changes,
-                "{nodes} nodes, {replication_factor} copies: {changes}"
+                "{nodes} nodes, {replication_factor} replicas: {changes}"
             );
         }
     }

@@ -105,7 +105,7 @@ mod tests {
         let before = state.clone().unwrap();
         let next = ClusterCommand::NextEpoch { epoch: Epoch(2) };
         apply(&mut state, &next).unwrap();
-        assert!(apply(&mut state, &next).is_err(), "it is over");
+        assert!(apply(&mut state, &next).is_err(), "the epoch has already ended");
         apply(&mut state, &ClusterCommand::Seal { epoch: Epoch(2) }).unwrap();
         let after = state.unwrap();
         assert_eq!((after.epoch, after.sealed), (Epoch(3), Epoch(2)));

@@ -90,7 +90,7 @@ fn new_node_and_new_replication_factor_count_immediately() {
     let mut model = balanced_cluster(2, 1);
     assert!(
         model.replication_status().is_fully_replicated(),
-        "there is no other node to hold a copy"
+        "no other node can hold a replica"
     );
     model.step(&ModelStep::Join(2));
     let joined = model.replication_status();
@@ -147,7 +147,7 @@ fn down_stopping_and_stale_nodes_do_not_count_as_replicas() {
         let before = model.state.clone();
         model.run(&command).unwrap();
         let mut found = model.replication_status();
-        assert!(found.unreachable.is_empty(), "it runs");
+        assert!(found.unreachable.is_empty(), "the node is running");
         found.unreachable.clone_from(&down.unreachable);
         assert_eq!(found, down, "{command:?}");
         model.state = before;

@@ -75,7 +75,7 @@ mod tests {
         assert_eq!(
             after_starts(days(30), &[Some(3), Some(3)]),
             (30, Some(3)),
-            "until it is decided"
+            "until an operator decides"
         );
         assert_eq!(after_starts(days(30), &[Some(3), Some(7)]), (30, Some(7)));
     }
@@ -86,12 +86,12 @@ mod tests {
         assert_eq!(
             after_starts(days(30), &[Some(3), None]),
             (30, None),
-            "a typo that is taken back"
+            "a mistyped flag that is removed"
         );
         assert_eq!(
             after_starts(days(30), &[Some(3), None, Some(3)]),
             (30, Some(3)),
-            "it was meant"
+            "a repeated flag is intentional"
         );
         assert_eq!(
             after_starts(days(30), &[Some(3), Some(30)]),

@@ -60,7 +60,7 @@ fn stored(rules: &MaskRules, attributes: Vec<KeyValue>) -> Vec<KeyValue> {
     };
     let sent = request.encode_to_vec();
     let once = masked(rules, &sent).unwrap_or(sent);
-    assert_eq!(masked(rules, &once), None, "masking twice changes no more");
+    assert_eq!(masked(rules, &once), None, "masking is idempotent");
     let mut request = TracesData::decode(once.as_slice()).unwrap();
     request.resource_spans[0].scope_spans[0].spans.remove(0).attributes
 }

@@ -303,7 +303,7 @@ mod tests {
     #[test]
     fn oldest_and_small_queries_continue_while_large_ones_wait() {
         let [oldest, next, small] = three_queries();
-        assert!(!waits_after(&next, 200), "there is room");
+        assert!(!waits_after(&next, 200), "enough memory is free");
         assert!(!waits_after(&oldest, 300));
         assert!(waits_after(&next, 100));
         assert!(!waits_after(&small, 50));
@@ -338,7 +338,7 @@ mod tests {
         assert!(waits_after(&next, 300));
         let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
         next.wait(|| Ok(std::time::Instant::now() < deadline)).unwrap();
-        assert!(waits_after(&last, 300), "one takes its place, not all");
+        assert!(waits_after(&last, 300), "only one query replaces the stalled one");
     }
 
     #[test]

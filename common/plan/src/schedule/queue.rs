@@ -337,7 +337,11 @@ mod tests {
         }
         let started: Vec<_> = std::iter::from_fn(|| {
             let (task, ()) = fixture.queue.next()?;
-            assert!(fixture.queue.next().is_none(), "another began beside {}", task.name);
+            assert!(
+                fixture.queue.next().is_none(),
+                "another task started concurrently with {}",
+                task.name
+            );
             fixture.queue.leave(&task);
             Some(task.name)
         })

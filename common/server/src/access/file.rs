@@ -160,7 +160,10 @@ mod tests {
             &[0; 32],
             &RemoteProviderRegistry::default(),
         );
-        result.err().unwrap_or_else(|| panic!("taken: {text}")).to_string()
+        result
+            .err()
+            .unwrap_or_else(|| panic!("unexpectedly accepted: {text}"))
+            .to_string()
     }
 
     #[test]

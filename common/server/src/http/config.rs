@@ -115,7 +115,7 @@ mod tests {
     fn connections_may_be_idle_without_a_limit() {
         let args = ["test", "-http.idleConnTimeout=0"].map(OsString::from);
         let Ok(LoadOutcome::Run(config, _)) = load::<HttpConfig>(clap::Command::new("test"), args, []) else {
-            panic!("0 is taken")
+            panic!("0 must be rejected")
         };
         assert!(config.connection_limits().idle_timeout > Duration::from_secs(365 * 86_400));
     }

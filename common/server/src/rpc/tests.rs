@@ -170,10 +170,10 @@ async fn through_frames(result: &QueryResult, context: &QueryContext) -> Result<
                 return part.decode().await;
             }
             None => assert!(index < last),
-            Some(ReceivedResultItem::End { .. }) => panic!("no end was sent"),
+            Some(ReceivedResultItem::End { .. }) => panic!("unexpected end of the stream"),
         }
     }
-    panic!("no part came")
+    panic!("no part was received")
 }
 
 #[tokio::test]
@@ -217,7 +217,7 @@ async fn malformed_results_are_errors() {
         .remove(0);
     garbled.data = Bytes::from(vec![0xff; garbled.data.len()]);
     let Ok(Some(ReceivedResultItem::Part(part))) = assembler().add(garbled) else {
-        panic!("a whole part")
+        panic!("expected a complete part")
     };
     assert!(matches!(part.decode().await, Err(QueryError::Unavailable(_))));
 }

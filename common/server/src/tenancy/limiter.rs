@@ -260,6 +260,9 @@ mod tests {
             limiter.record_write(TenantId(tenant), 1_000, 0);
         }
         assert_eq!(limiter.states.lock().len(), MAX_TRACKED_TENANTS);
-        assert!(limiter.check_write(TenantId(u64::MAX)).is_err(), "shares what is left");
+        assert!(
+            limiter.check_write(TenantId(u64::MAX)).is_err(),
+            "untracked tenants share one limit"
+        );
     }
 }

@@ -61,7 +61,7 @@ async fn one_full_disk_does_not_block_writes() {
         assert_eq!(
             cluster.mock_node(1).calls.lock()[&CallKind::Write],
             write_calls,
-            "it is known to be full"
+            "a node with a full disk must be skipped"
         );
     }
 }

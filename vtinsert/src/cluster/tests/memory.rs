@@ -166,11 +166,11 @@ impl MemoryCluster {
                     .collect();
                 assert!(
                     !holders.is_empty(),
-                    "{slot:?} is missing on {owner}, and nobody keeps a hint"
+                    "{slot:?} is missing on {owner}, and no node stores a hint"
                 );
                 assert!(
                     state.members[owner].stale_marker.is_some(),
-                    "{owner} misses {slot:?} and is not marked"
+                    "{owner} misses {slot:?} and is not marked as stale"
                 );
                 replicas.extend(holders);
             }
@@ -334,7 +334,10 @@ pub(super) fn spans_by_slot(otlp: &[u8]) -> BTreeMap<Slot, SpanIdSet> {
         .flat_map(|s| s.spans)
     {
         let slot = Slot::for_trace(TraceId(span.trace_id.try_into().unwrap()), SLOTS);
-        assert!(found.entry(slot).or_default().insert(span.span_id), "a span twice");
+        assert!(
+            found.entry(slot).or_default().insert(span.span_id),
+            "a span is duplicated"
+        );
     }
     found
 }

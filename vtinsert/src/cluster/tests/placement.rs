@@ -97,7 +97,7 @@ async fn rejecting_hints_of_a_sealed_epoch_does_not_mark_the_holder() {
     });
     let error = sink(&cluster).write(batch(1, 100)).await.unwrap_err();
     assert!(matches!(error, WriteError::Unavailable(_)), "{error}");
-    assert!(cluster.state.lock().in_sync(NodeId(3)), "it has all that it was given");
+    assert!(cluster.state.lock().in_sync(NodeId(3)), "the node missed no write");
 }
 
 #[tokio::test(start_paused = true)]

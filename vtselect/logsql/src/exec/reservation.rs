@@ -115,11 +115,11 @@ mod tests {
         let mut memory = MemoryReservation::new(&query, "uniq");
         memory
             .grow(9 * RESERVATION_STEP_BYTES)
-            .expect("what was held is free again");
+            .expect("the reservation was released");
         memory.shrink(8 * RESERVATION_STEP_BYTES);
         let mut other = MemoryReservation::new(&query, "top");
         other
             .grow(8 * RESERVATION_STEP_BYTES)
-            .expect("what was given back is free again");
+            .expect("the released memory is available");
     }
 }

@@ -534,7 +534,10 @@ mod tests {
             contexts.recv().await.unwrap();
         }
         let rejected = runner.run(plan(), request()).await;
-        assert!(matches!(rejected, Err(QueryError::Overloaded(_))), "one may take long");
+        assert!(
+            matches!(rejected, Err(QueryError::Overloaded(_))),
+            "the running queries may take long"
+        );
         running.iter().for_each(|running| running.abort());
     }
 

@@ -71,7 +71,7 @@ async fn dropping_the_stream_cancels_the_query() {
     };
     let mut responses = client.search(request).await.unwrap().into_inner();
     let context = tokio::select! {
-        _ = responses.message() => panic!("there is no answer"),
+        _ = responses.message() => panic!("no response"),
         context = contexts.recv() => context.unwrap(),
     };
     assert!(context.check().is_ok());

@@ -152,7 +152,7 @@ mod tests {
         assert_eq!(
             interner.intern_attribute(b"", 9, || Ok(slice)).unwrap(),
             Some(4),
-            "an empty key is no intrinsic field"
+            "an empty key is not an intrinsic field"
         );
     }
 }

@@ -246,7 +246,7 @@ mod tests {
             assert_eq!(by_rank, members);
             assert_eq!(loaded.row(members.len()), u32::MAX);
             let LoadedRows::Set(set) = &loaded else {
-                panic!("it is a set")
+                panic!("expected a set")
             };
             let expected_rank = |row| members.iter().position(|member| *member == row);
             assert!((0..140).all(|row| set.rank(row) == expected_rank(row)));

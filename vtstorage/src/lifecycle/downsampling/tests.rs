@@ -229,7 +229,7 @@ async fn run_until_idle(service: &DownsamplingService) -> Result<(), WriteError>
             return Ok(());
         }
     }
-    panic!("it does not end: {:?}", service.engine.downsampling());
+    panic!("downsampling did not finish: {:?}", service.engine.downsampling());
 }
 
 fn assert_one_variant_visible(service: &DownsamplingService) {

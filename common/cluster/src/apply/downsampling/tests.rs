@@ -299,7 +299,7 @@ fn undone_partition_stays_full_until_it_is_redone() {
     assert_eq!(
         apply_change(&mut model, report(1, 1, 7)),
         Err(DownsamplingRejection::Aborted.into()),
-        "it is of the first attempt"
+        "the report belongs to the first attempt"
     );
 }
 

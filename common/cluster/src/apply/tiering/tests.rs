@@ -73,7 +73,7 @@ fn partition_becomes_cold_only_when_all_replicas_agree_and_one_uploaded_it() {
     assert_eq!(
         begin(&mut tiering, Date(101)),
         Err(TieringRejection::NotDueForUpload(Date(101))),
-        "days move in order"
+        "partitions are uploaded in order"
     );
     for (failures, (sum, uploads)) in (1..).zip([(8, [true, false]), (7, [false, false]), (7, [true, true])]) {
         begin(&mut tiering, Date(100)).unwrap();
@@ -93,7 +93,7 @@ fn partition_becomes_cold_only_when_all_replicas_agree_and_one_uploaded_it() {
     assert_eq!(
         begin(&mut tiering, Date(110)),
         Err(TieringRejection::NotDueForUpload(Date(110))),
-        "it is not final"
+        "the partition is not final"
     );
 }
 
@@ -199,19 +199,19 @@ fn partition_is_downsampled_only_when_due_and_by_the_current_rules() {
     assert_eq!(
         tiering.apply(&begin(Date(100)), &context_with_rules(25)),
         Err(TieringRejection::NotDueForDownsampling(Date(100))),
-        "it is too young"
+        "the partition is too recent"
     );
     assert_eq!(
         tiering.apply(&begin(Date(101)), &context_with_rules(2)),
         Err(TieringRejection::NotDueForDownsampling(Date(101))),
-        "the disks have it"
+        "the partition is still on local disks"
     );
     let mut copy = tiering.clone();
     copy.apply(&set_folder("b"), &context(20)).unwrap();
     assert_eq!(
         copy.apply(&begin(Date(100)), &context_with_rules(24)),
         Err(TieringRejection::NotDueForDownsampling(Date(100))),
-        "it is another store's"
+        "the partition belongs to another store"
     );
     tiering.apply(&begin(Date(100)), &context_with_rules(24)).unwrap();
     assert_eq!(
@@ -245,7 +245,7 @@ fn partition_is_downsampled_only_when_due_and_by_the_current_rules() {
     assert_eq!(
         downsampling.final_before(Date(100), Date(110), Some(Date(125))),
         Date(110),
-        "moves do not wait for it"
+        "uploads do not wait for the undo period"
     );
     record.stage = DownsamplingStage::Undone;
     assert!(partition.visible_runs(Some(&record)) == [run(5)] && partition.has_obsolete_variant(Some(&record)));

@@ -34,11 +34,11 @@ fn groups(entries: &[(i64, bool, u64)]) -> AggregateGroups {
 
 fn counts_by_key(groups: &AggregateGroups, format_key: impl Fn(GroupKeyValue<'_>) -> String) -> BTreeMap<String, u64> {
     let Some(StateList::Count(counts)) = groups.states(0) else {
-        panic!("it counts")
+        panic!("expected count states")
     };
     let all = (0..groups.len()).map(|group| (groups.key(group).map(&format_key).collect(), counts[group].get()));
     let all: BTreeMap<String, u64> = all.collect();
-    assert_eq!(all.len(), groups.len(), "each group is there once");
+    assert_eq!(all.len(), groups.len(), "each group appears once");
     all
 }
 

@@ -110,7 +110,11 @@ fn approximate_quantiles_keep_the_notation_of_their_values() {
     let number: i64 = mixed.text(0.5).parse().expect("an integer");
     assert!((9_900..=10_100).contains(&number), "{number}");
     let name = mixed.text(5.0 / 6.0);
-    let place: i64 = name.strip_prefix("name").expect("a name").parse().expect("its number");
+    let place: i64 = name
+        .strip_prefix("name")
+        .expect("a name")
+        .parse()
+        .expect("a numeric suffix");
     assert!((9_000..=11_000).contains(&place), "{place}");
 }
 

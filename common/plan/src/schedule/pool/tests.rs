@@ -103,7 +103,7 @@ fn blocked_job_frees_its_concurrency_slot() {
 #[test]
 fn helpers_run_in_parallel_and_their_cpu_time_is_counted() {
     let pool = Arc::new(QueryThreadPool::new("test", 2).unwrap());
-    pool.spawn_helper(|| panic!("nobody works on a query here"));
+    pool.spawn_helper(|| panic!("a helper must not run outside a query"));
     let query = light();
     let barrier = Arc::new(std::sync::Barrier::new(2));
     let inner = pool.clone();

@@ -201,7 +201,7 @@ proptest! {
         for (mut here, there) in states(&mine, many).into_iter().zip(states(&theirs, many)) {
             let groups = group(there.clone());
             let result = round_trip(&QueryResult::Groups { groups: groups.clone(), stats: stats() });
-            let QueryResult::Groups { groups: received, .. } = result else { panic!("groups were sent") };
+            let QueryResult::Groups { groups: received, .. } = result else { panic!("expected groups") };
             prop_assert_eq!(&received, &groups);
             let received = received.group_states(0).remove(0);
             let mut local = here.clone();
@@ -297,10 +297,10 @@ fn shared_resource_is_sent_once_and_shared_after_decoding() {
     let text = b"a long name of a service";
     assert_eq!(bytes.windows(text.len()).filter(|w| w == text).count(), 1);
     let Ok(QueryResult::Rows { parts, .. }) = decode_result(&bytes, WireSchema::V1) else {
-        panic!("rows were sent")
+        panic!("expected rows")
     };
     let [ResultRowBatch::Spans(spans)] = parts.as_slice() else {
-        panic!("spans were sent")
+        panic!("expected spans")
     };
     assert!(spans.iter().all(|span| Arc::ptr_eq(&span.resource, &spans[0].resource)));
 }

@@ -139,7 +139,7 @@ fn typed_keys_round_trip_and_become_strings_for_old_nodes() {
 
     let sent = encode_result(&result, WireSchema::V1).unwrap();
     let QueryResult::Groups { groups, .. } = decode_result(&sent, WireSchema::V1).unwrap() else {
-        panic!("groups were sent")
+        panic!("expected groups")
     };
     let counted = |group| {
         let texts: Vec<String> = groups.key(group).map(|value| value.text().into_owned()).collect();

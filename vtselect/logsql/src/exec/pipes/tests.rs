@@ -247,7 +247,7 @@ fn union_skips_its_subquery_once_the_limit_is_reached() {
     struct PanickingSubqueryRunner;
     impl SubqueryRunner for PanickingSubqueryRunner {
         fn run(&self, _: &LogsqlQuery, _: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
-            panic!("the rows of the subquery are of no use")
+            panic!("the subquery must not run")
         }
     }
     let context = ExecContext {

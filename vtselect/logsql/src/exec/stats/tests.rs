@@ -143,7 +143,7 @@ fn shared_values_count_once_per_row() {
         texts
             .iter()
             .find(|text| ***text == **value)
-            .expect("one of the texts")
+            .expect("one of the strings")
             .clone()
     };
     shared.set("a", values.iter().map(text).collect());

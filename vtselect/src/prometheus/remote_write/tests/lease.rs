@@ -101,7 +101,7 @@ async fn another_node_takes_over_when_the_lease_holder_dies() {
     lease.commit_progress(60_000).await;
     // No other node gets the lease while the holder is alive.
     tokio::select! {
-        () = lease.renew_until_lost() => panic!("the turn is over"),
+        () = lease.renew_until_lost() => panic!("the lease was lost"),
         _ = second.acquire() => panic!("two write"),
         () = tokio::time::sleep(Duration::from_secs(3_600)) => {}
     }

@@ -198,7 +198,7 @@ proptest! {
             let plan = QueryPlan { shape: QueryShape::Columns, ..plan };
             let columns = |result| match result {
                 QueryResult::Columns { spans, .. } => spans,
-                other => panic!("columns were asked for, not {other:?}"),
+                other => panic!("expected columns, got {other:?}"),
             };
             let (found, expected) = (assignment.merged_result(&plan, &view), unrestricted(&plan, &view));
             prop_assert_eq!(columns(found), columns(expected), "{:?}", plan);

@@ -97,7 +97,7 @@ fn rank(order: &RowOrder, span: &Span) -> String {
 pub(in crate::leaf) fn ranks(parts: Vec<ResultRowBatch>, order: &RowOrder) -> Vec<String> {
     let spans = parts.into_iter().flat_map(|part| match part {
         ResultRowBatch::Spans(spans) => spans,
-        ResultRowBatch::Columns(_) => panic!("spans were asked for"),
+        ResultRowBatch::Columns(_) => panic!("expected spans"),
     });
     let mut ranks: Vec<String> = spans.map(|span| rank(order, &span)).collect();
     ranks.sort();

@@ -384,7 +384,7 @@ mod tests {
         assert_eq!(
             [300, 240].map(&mut warns),
             [false, true],
-            "again after a day was dropped"
+            "again after a partition was dropped"
         );
     }
 

@@ -144,7 +144,7 @@ async fn merge_that_failed_on_a_full_disk_is_retried() {
     engine.maintain().await.unwrap();
     // Eight small blocks are enough to trigger a background merge.
     engine.force_flush().await.unwrap();
-    wait_until("they are one block", async || engine.stats().blocks == 1).await;
+    wait_until("the blocks are merged", async || engine.stats().blocks == 1).await;
     assert_contains_exactly(&engine.view(), spans(0, 400, 5));
 }
 

@@ -303,7 +303,7 @@ mod tests {
     fn accept(dedup: &Arc<RequestDedup>, id: u128, now: UnixNanos) -> bool {
         match dedup.claim(RequestId(id)) {
             RequestClaim::Duplicate => false,
-            RequestClaim::InFlight(_) => panic!("nobody stores it"),
+            RequestClaim::InFlight(_) => panic!("no request is in flight"),
             RequestClaim::Granted(ticket) => {
                 let bucket = dedup.bucket(now);
                 ticket.accept(bucket);

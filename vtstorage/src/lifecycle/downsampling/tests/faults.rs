@@ -29,7 +29,7 @@ async fn begin_first_day(service: &DownsamplingService) {
         }
         service.run_worker_step().await.unwrap();
     }
-    panic!("it does not begin: {:?}", service.engine.downsampling());
+    panic!("downsampling did not start: {:?}", service.engine.downsampling());
 }
 
 async fn erase_trace(engine: &Engine, span: &Span) {

@@ -86,7 +86,7 @@ async fn errors_name_the_problem_without_leaking_secrets() {
     ] {
         let error = ProviderFixture::from_users_file(&file)
             .err()
-            .unwrap_or_else(|| panic!("taken: {file}"));
+            .unwrap_or_else(|| panic!("unexpectedly accepted: {file}"));
         assert!(error.contains(expected) && !error.contains("s3cret"), "{file}: {error}");
     }
 }

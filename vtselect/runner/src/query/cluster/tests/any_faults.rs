@@ -66,7 +66,7 @@ async fn check_result(fixture: &FanoutFixture, plan: &QueryPlan) {
     let all = span_occurrences(&fixture.expected(plan));
     let (result, partial) = fixture.query(plan, true).await.unwrap();
     let found = span_occurrences(&result);
-    assert!(found.values().all(|count| *count == 1), "spans are there twice");
+    assert!(found.values().all(|count| *count == 1), "spans are duplicated");
     if partial {
         assert!(found.keys().all(|span| all.contains_key(span)))
     } else {

@@ -104,15 +104,15 @@ fn split_into_parts(result: QueryResult) -> Vec<QueryResult> {
 #[async_trait]
 impl StorageNode for FakeQueryNode {
     async fn write(&self, _: ReplicaWrite) -> Result<(), WriteError> {
-        unreachable!("nobody writes here")
+        unreachable!("these tests do not write")
     }
 
     async fn hint(&self, _: NodeId, _: u64, _: ReplicaWrite) -> Result<(), WriteError> {
-        unreachable!("nobody writes here")
+        unreachable!("these tests do not write")
     }
 
     async fn mark_stale(&self, _: NodeId) -> Result<u64, WriteError> {
-        unreachable!("nobody writes here")
+        unreachable!("these tests do not write")
     }
 
     async fn query(&self, query: NodeQuery, _: QueryContext) -> Result<NodeResponseStream, QueryError> {

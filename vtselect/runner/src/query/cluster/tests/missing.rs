@@ -121,7 +121,11 @@ async fn query_that_is_already_partial_does_not_wait_for_a_leader() {
             started.elapsed()
         );
         let stored_spans = fixture.cluster.nodes[&NodeId(1)].spans.lock().len();
-        assert_eq!(span_occurrences(&result).len(), stored_spans, "all that the node has");
+        assert_eq!(
+            span_occurrences(&result).len(),
+            stored_spans,
+            "all spans of the node are returned"
+        );
     }
 }
 

@@ -81,7 +81,7 @@ fn span_occurrences(result: &QueryResult) -> BTreeMap<String, usize> {
     match result {
         QueryResult::Rows { parts, .. } => parts.iter().for_each(|part| match part {
             ResultRowBatch::Spans(more) => spans.extend(more),
-            ResultRowBatch::Columns(_) => panic!("no columns were asked for"),
+            ResultRowBatch::Columns(_) => panic!("no columns were requested"),
         }),
         QueryResult::Traces { found, .. } => spans.extend(found.iter().flat_map(|found| &found.trace.spans)),
         other => panic!("{other:?}"),

@@ -20,7 +20,7 @@ pub(super) fn newest_rows(result: QueryResult, limit: usize) -> Vec<(u64, [u8; 8
     };
     let spans = parts.into_iter().flat_map(|part| match part {
         ResultRowBatch::Spans(spans) => spans,
-        ResultRowBatch::Columns(_) => panic!("no columns were asked for"),
+        ResultRowBatch::Columns(_) => panic!("no columns were requested"),
     });
     let mut rows: Vec<_> = spans.map(|span: Span| (span.start.0, span.span_id.0)).collect();
     rows.sort_unstable_by(|a, b| b.cmp(a));

@@ -33,7 +33,7 @@ fn five_spans(limit: usize) -> QueryPlan {
 /// Returns a plan that groups the spans of the same traces by name.
 fn groups_of_five_spans() -> QueryPlan {
     let QueryShape::Summaries(SummariesQuery { stages, .. }) = five_spans(0).shape else {
-        unreachable!("it is a plan for summaries")
+        unreachable!("expected a plan for summaries")
     };
     let name = SpanExpr::Column(Column::Field(SpanField::Name));
     let functions = vec![SpanFunction {
@@ -69,7 +69,7 @@ async fn check(fixture: &FanoutFixture, limit: usize) {
         fixture.query(&grouped, false).await.unwrap().0,
         fixture.expected(&grouped),
     ) else {
-        panic!("groups were asked for")
+        panic!("expected groups")
     };
     assert!(!groups.is_empty() && groups == expected, "{groups:?} {expected:?}");
 }
