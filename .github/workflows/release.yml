@@ -8,10 +8,24 @@ on:
 permissions: {}
 
 jobs:
+  test:
+    uses: ./.github/workflows/test.yml
+    with:
+      long: true
+    permissions:
+      contents: read
+
   # Runs the build scripts of dependencies, so it has no permission to sign or publish.
   make:
-    runs-on: ubuntu-24.04
-    container: rust:1.95-bookworm
+    needs: test
+    # Native builds, because the image takes its libraries from the build machine.
+    strategy:
+      matrix:
+        include:
+          - { arch: amd64, runner: ubuntu-24.04 }
+          - { arch: arm64, runner: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.runner }}
+    container: rust:1.95.0-bookworm
     permissions:
       contents: read
     steps:
@@ -23,9 +37,14 @@ jobs:
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           make release VT_CACHE_DIR=/cache TAG="$GITHUB_REF_NAME" REGISTRY="ghcr.io/${GITHUB_REPOSITORY_OWNER,,}"
+      - name: Install the package and check its version
+        shell: bash
+        run: |
+          dpkg --install dist/*.deb
+          test "$(vtsingle --version)" = "vtsingle ${GITHUB_REF_NAME#v} ($(git rev-parse HEAD | cut -c 1-8))"
       - uses: actions/upload-artifact@v4
         with:
-          name: dist
+          name: ${{ matrix.arch }}
           path: dist
 
   publish:
@@ -39,18 +58,35 @@ jobs:
       GH_TOKEN: ${{ github.token }}
     steps:
       - uses: actions/download-artifact@v4
-        with:
-          name: dist
-          path: dist
+      - name: Combine the architectures
+        shell: bash
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          mv amd64 dist
+          mv arm64/*arm64* dist
+          # Both builds have files with these names, but their contents depend on the architecture.
+          for suffix in .cdx.json -licenses.txt -build.txt; do
+            mv "arm64/vt-$version$suffix" "dist/vt-$version-arm64$suffix"
+          done
+          rm dist/SHA256SUMS
+          (cd dist && sha256sum -- *) >SHA256SUMS
+          mv SHA256SUMS dist
       - uses: sigstore/cosign-installer@v3
       - name: Sign the checksums
         run: cosign sign-blob --yes --bundle dist/SHA256SUMS.bundle dist/SHA256SUMS
-      - name: Push and sign the image
+      - name: Push and sign the multi-architecture image
+        shell: bash
         run: |
           image="ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/vt/vt"
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
-          skopeo copy --preserve-digests --digestfile digest "oci-archive:$(echo dist/*-image-amd64.tar)" "docker://$image:${GITHUB_REF_NAME#v}"
-          cosign sign --yes "$image@$(cat digest)"
+          version=${GITHUB_REF_NAME#v}
+          for arch in amd64 arm64; do
+            skopeo copy --preserve-digests --digestfile "$arch.digest" \
+              "oci-archive:dist/vt-$version-image-$arch.tar" "docker://$image:$version-$arch"
+          done
+          docker buildx imagetools create --tag "$image:$version" "$image@$(cat amd64.digest)" "$image@$(cat arm64.digest)"
+          skopeo inspect --raw "docker://$image:$version" >index.json
+          cosign sign --yes --recursive "$image@$(skopeo manifest-digest index.json)"
       - name: Push and sign the charts
         shell: bash
         run: |

@@ -40,6 +40,9 @@ rm -rf "$source"
 mkdir "$source"
 git -C "$root" archive HEAD | tar -xm -C "$source"
 cd "$source"
+# The copy is not a clone, so the build cannot ask Git for the commit.
+commit=$(git -C "$root" rev-parse HEAD)
+export VT_COMMIT=${commit:0:8}
 
 # Use the workspace's unified features, so that dependencies are shared with `make build`.
 build=(env LD_PRELOAD="$source/fixed_random.so" cargo build --release --locked --workspace "${binaries[@]/#/--bin=}")
@@ -61,7 +64,7 @@ fi
 
 # Record everything else that affects the output. The two paths appear in messages of dependencies and generated code.
 {
-  printf 'commit %s\n' "$(git -C "$root" rev-parse HEAD)"
+  printf 'commit %s\n' "$commit"
   printf 'CARGO_HOME %s\nCARGO_TARGET_DIR %s\n' "${CARGO_HOME:-$HOME/.cargo}" "$CARGO_TARGET_DIR"
   for tool in rustc cargo gcc g++ ${cross:+"$cross-g++"} ld ldd dpkg-deb tar gzip python3; do
     LC_ALL=C "$tool" --version | sed -n 1p

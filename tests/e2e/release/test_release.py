@@ -213,3 +213,5 @@ def test_the_workflow_builds_in_the_image_that_the_dockerfile_builds_in():
     (builder,) = re.findall(r"^FROM (\S+) AS build", (ROOT / "deploy/docker/Dockerfile").read_text(), re.MULTILINE)
     workflow = yaml.safe_load((ROOT / ".github/workflows/release.yml").read_text())
     assert workflow["jobs"]["make"]["container"] == builder
+    tests = yaml.safe_load((ROOT / ".github/workflows/test.yml").read_text())
+    assert tests["jobs"]["test"]["container"]["image"] == builder

@@ -1,0 +1,16 @@
+# Runs `make test-long` every night.
+name: test-long
+
+on:
+  schedule:
+    - cron: "23 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    uses: ./.github/workflows/test.yml
+    with:
+      long: true
