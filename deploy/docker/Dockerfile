@@ -2,9 +2,11 @@
 # One image with all binaries, for amd64 and arm64: docker build -f deploy/docker/Dockerfile -t vt/vt:0.5.0 .
 # `make release` builds a smaller one without Docker (scripts/release/image.py): keep the two in sync.
 # RocksDB and cargo's outputs stay in the builder's cache, so that a rebuild compiles only what changed.
-FROM rust:1.95-bookworm AS build
+FROM rust:1.95.0-bookworm AS build
 WORKDIR /src
 COPY . .
+# The commit that `--version` prints. The build context has no .git, so pass --build-arg VT_COMMIT="$(git rev-parse --short=8 HEAD)".
+ARG VT_COMMIT
 RUN --mount=type=cache,target=/cache,id=vt-build \
     --mount=type=cache,target=/usr/local/cargo/registry,id=vt-registry \
     VT_CACHE_DIR=/cache make build \
