@@ -14,7 +14,7 @@ use axum::routing::get;
 use common_model::otlp::encode::{group_by_origin, protobuf};
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{QueryContext, QueryError};
-use common_plan::query::scalar::parse_rfc3339;
+use common_plan::query::scalar::format_rfc3339;
 use common_plan::query::{
     QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanFilter,
 };
@@ -27,7 +27,7 @@ use std::sync::Arc;
 use utoipa::OpenApi;
 use vtselect_runner::http::UrlParams;
 use vtselect_runner::http::openapi::{PlainTextErrors, TenantHeaders};
-use vtselect_runner::query::{QueryRequest, QueryRunner, QuerySession, ResultKind};
+use vtselect_runner::query::{ParamError, QueryRequest, QueryRunner, QuerySession, ResultKind, parse_time_param};
 
 type ExportApiError = QueryApiError<PlainTextFormat>;
 
@@ -55,8 +55,8 @@ pub(crate) fn router(runner: Arc<QueryRunner>) -> Router {
     tag = "export",
     params(
         TenantHeaders,
-        ("start" = String, Query, format = DateTime, description = "Only spans that start at or after this time."),
-        ("end" = String, Query, format = DateTime, description = "Only spans that start before this time."),
+        ("start" = String, Query, description = "Only spans that start at or after this time: a date, RFC 3339, Unix seconds, or `now-1h`."),
+        ("end" = String, Query, description = "Only spans that start before this time."),
         ("q" = Option<String>, Query, description = "A TraceQL filter on single spans."),
         ("max_bytes" = Option<u64>, Query, description = "Maximum size of the response."),
     ),
@@ -72,12 +72,13 @@ async fn export(State(runner): State<Arc<QueryRunner>>, request: Request) -> Res
     let tenant = tenant_from_headers(&head.headers).map_err(|error| ExportApiError::bad_request(error.to_string()))?;
     let max_bytes = params.get("max_bytes").map_or(Ok(usize::MAX), str::parse);
     let max_bytes = max_bytes.map_err(|_| ExportApiError::bad_request("max_bytes must be a number"))?;
-    let range = parse_time_range(&params)?;
+    let range = parse_time_range(&params, UnixNanos::now())?;
     let audit = AuditContext::from_extensions(&head.extensions);
     audit.record_export();
     audit.add_detail("tenant", tenant.to_string());
-    audit.add_detail("start", params.get("start"));
-    audit.add_detail("end", params.get("end"));
+    // The parameters may be relative times, so record the resolved ones.
+    audit.add_detail("start", format_rfc3339(range.start.0.cast_signed()));
+    audit.add_detail("end", format_rfc3339(range.end.0.cast_signed() + 1));
     // The filter itself may contain personal data.
     audit.add_detail("filtered", params.get("q").is_some());
     let query_request = QueryRequest {
@@ -109,15 +110,15 @@ async fn export(State(runner): State<Arc<QueryRunner>>, request: Request) -> Res
 }
 
 /// Parses the half-open range `[start, end)`, so that the end of one request can be the start of the next.
-fn parse_time_range(params: &UrlParams) -> Result<TimeRange, ExportApiError> {
-    let time = |name: &str| {
-        let nanos = params.get(name).and_then(parse_rfc3339);
-        let nanos = nanos.and_then(|nanos| u64::try_from(nanos).ok());
-        nanos.ok_or_else(|| ExportApiError::bad_request(format!("{name} must be a time such as 2026-12-20T08:00:00Z")))
-    };
-    match (time("start")?, time("end")?) {
-        (start, end) if start < end => Ok(TimeRange::new(UnixNanos(start), UnixNanos(end - 1))),
-        _ => Err(ExportApiError::bad_request("end must be after start")),
+fn parse_time_range(params: &UrlParams, now: UnixNanos) -> Result<TimeRange, ParamError> {
+    let start = parse_time_param(params, "start", now)?;
+    let end = parse_time_param(params, "end", now)?;
+    match start.zip(end) {
+        Some((start, end)) if start < end => Ok(TimeRange::new(start, UnixNanos(end.0 - 1))),
+        Some(_) => Err(ParamError::InvalidCombination("end must be after start")),
+        None => Err(ParamError::InvalidCombination(
+            "start and end are required, such as start=now-1h&end=now",
+        )),
     }
 }
 
@@ -155,4 +156,38 @@ fn encode_spans(parts: &[ResultRowBatch], context: &QueryContext) -> Result<Vec<
         message.extend(encoded);
     }
     Ok(message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use common_model::date::Date;
+
+    fn parse(query: &str) -> Result<TimeRange, ParamError> {
+        parse_time_range(&UrlParams::parse(Some(query)), Date(2).start())
+    }
+
+    #[test]
+    fn end_is_exclusive_in_every_form() {
+        for query in [
+            "start=1970-01-02&end=1970-01-03",
+            "start=1970-01-02T00:00:00Z&end=1970-01-03T01:00:00+01:00",
+            "start=86400&end=172800",
+            "start=now-1d&end=now",
+        ] {
+            assert_eq!(parse(query).unwrap(), Date(1).time_range(), "{query}");
+        }
+    }
+
+    #[test]
+    fn invalid_ranges_are_reported() {
+        for (query, expected) in [
+            ("start=now-1h", "are required"),
+            ("start=now&end=now", "after start"),
+            ("start=yesterday&end=now", "start must be"),
+        ] {
+            let message = parse(query).unwrap_err().to_string();
+            assert!(message.contains(expected), "{query}: {message}");
+        }
+    }
 }

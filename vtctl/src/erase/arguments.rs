@@ -46,10 +46,10 @@ pub(super) enum EraseAction {
 pub(super) struct EraseSelection {
     #[command(flatten)]
     pub(super) filter: EraseFilterArguments,
-    /// Match only spans that start at or after this time: 2026-12-20T08:00:00Z, or Unix seconds
+    /// Match only spans that start at or after this time: 2026-12-20, 2026-12-20T08:00:00Z, or Unix seconds
     #[arg(long, value_name = "TIME")]
     pub(super) start: Option<String>,
-    /// Match only spans that start at or before this time
+    /// Match only spans that start at or before this time. With a date, only spans before that UTC day
     #[arg(long, value_name = "TIME")]
     pub(super) end: Option<String>,
     /// Reason for the audit record. It is stored, so do not include the data to be erased

@@ -4,9 +4,7 @@ use crate::argument_error::ArgumentError;
 use crate::tenant::TenantRef;
 use clap::{ArgGroup, Args};
 use common_base::config::ByteSize;
-use common_model::date::Date;
-use common_model::time::UnixNanos;
-use common_plan::query::scalar::parse_rfc3339;
+use common_plan::query::scalar::TimeArgument;
 use reqwest::Url;
 use std::path::PathBuf;
 
@@ -25,13 +23,12 @@ pub(crate) struct ImportArguments {
     /// Import from the VictoriaTraces at this URL, such as http://victoria-traces:10428
     #[arg(long, value_name = "URL", value_parser = parse_url, requires = "start", verbatim_doc_comment)]
     pub(super) victoriatraces: Option<Url>,
-    /// Only spans from this time on: a UTC day such as 2026-12-01, or a time such as 2026-12-01T08:00:00Z. Required
-    /// with a URL
+    /// Only spans from this time on: 2026-12-01, 2026-12-01T08:00:00Z, Unix seconds, or now-7d. Required with a URL
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
-    pub(super) start: Option<UnixNanos>,
-    /// Only spans before this time. A day means its first moment. Default with a URL: now
+    pub(super) start: Option<TimeArgument>,
+    /// Only spans before this time. A date means its first moment in UTC. Default with a URL: now
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
-    pub(super) end: Option<UnixNanos>,
+    pub(super) end: Option<TimeArgument>,
     /// The tenant that receives the spans: an id such as 1:0, or a name. Default: the user's own tenant, or 0:0
     #[arg(long, value_name = "TENANT")]
     pub(crate) tenant: Option<TenantRef>,
@@ -67,13 +64,6 @@ fn parse_url(text: &str) -> Result<Url, ArgumentError> {
         ))
 }
 
-fn parse_time(text: &str) -> Result<UnixNanos, ArgumentError> {
-    let time = match text.parse::<Date>() {
-        Ok(day) => parse_rfc3339(&format!("{day}T00:00:00Z")),
-        Err(_) => parse_rfc3339(text),
-    };
-    let time = time.and_then(|nanos| u64::try_from(nanos).ok());
-    time.map(UnixNanos).ok_or(ArgumentError::UnknownForm(
-        "a day such as 2026-12-01, or a time such as 2026-12-01T08:00:00Z",
-    ))
+fn parse_time(text: &str) -> Result<TimeArgument, ArgumentError> {
+    TimeArgument::parse(text).ok_or(ArgumentError::UnknownForm(TimeArgument::FORMS))
 }

@@ -1,5 +1,6 @@
 //! The progress of an import, which can be saved in a file so that the import can resume.
 
+use common_model::time::UnixNanos;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -50,6 +51,9 @@ pub(super) struct InputProgress {
 struct CheckpointContent {
     /// The flags that must not change between runs.
     settings: String,
+    /// Missing in the checkpoints of 0.4.0, which has no relative times.
+    #[serde(default = "UnixNanos::now")]
+    started_at: UnixNanos,
     inputs: BTreeMap<String, InputProgress>,
 }
 
@@ -61,16 +65,21 @@ pub(super) struct ImportCheckpoint {
 }
 
 impl ImportCheckpoint {
-    /// Reads the file if it exists.
-    pub(super) fn open(path: Option<&Path>, settings: String) -> Result<Self, CheckpointError> {
+    /// Reads the file if it exists. `describe_settings` receives the value of [`Self::started_at`].
+    pub(super) fn open(
+        path: Option<&Path>,
+        now: UnixNanos,
+        describe_settings: impl Fn(UnixNanos) -> String,
+    ) -> Result<Self, CheckpointError> {
         let mut content = CheckpointContent {
-            settings,
+            settings: describe_settings(now),
+            started_at: now,
             inputs: BTreeMap::new(),
         };
         if let Some(path) = path
             && let Some(saved) = read_content(path)?
         {
-            if saved.settings != content.settings {
+            if saved.settings != describe_settings(saved.started_at) {
                 return Err(CheckpointError::OtherImport(path.to_owned(), saved.settings));
             }
             content = saved;
@@ -80,6 +89,11 @@ impl ImportCheckpoint {
             content,
             saved_at: Instant::now(),
         })
+    }
+
+    /// The time of the first run. Relative times refer to it, so that a resumed import keeps its time range.
+    pub(super) fn started_at(&self) -> UnixNanos {
+        self.content.started_at
     }
 
     /// Forgets all other inputs, such as earlier versions of a file that has changed.
@@ -144,5 +158,30 @@ fn read_content(path: &Path) -> Result<Option<CheckpointContent>, CheckpointErro
             .map_err(|error| CheckpointError::Invalid(path.to_owned(), error)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(CheckpointError::Io(path.to_owned(), error)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn resumed_import_keeps_the_time_of_its_first_run() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("checkpoint");
+        let open = |now: u64, age: u64| {
+            ImportCheckpoint::open(Some(&path), UnixNanos(now), |time| format!("--start {}", time.0 - age))
+        };
+        open(100, 10).unwrap().save().unwrap();
+        assert_eq!(open(200, 10).unwrap().started_at(), UnixNanos(100));
+        assert!(matches!(open(200, 20), Err(CheckpointError::OtherImport(..))));
+    }
+
+    #[test]
+    fn checkpoint_without_a_start_time_is_accepted() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("checkpoint");
+        fs::write(&path, r#"{"settings":"--start 90","inputs":{}}"#).unwrap();
+        assert!(ImportCheckpoint::open(Some(&path), UnixNanos(200), |_| "--start 90".to_owned()).is_ok());
     }
 }

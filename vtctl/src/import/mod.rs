@@ -75,20 +75,23 @@ pub(crate) async fn run(
     arguments: &ImportArguments,
     tenant: Option<TenantId>,
 ) -> Result<ImportOutcome, ImportCommandError> {
-    let range = arguments.start.unwrap_or_default()..arguments.end.unwrap_or(UnixNanos::MAX);
-    if range.is_empty() {
-        return Err(ImportCommandError::EmptyRange);
-    }
     let tenant = tenant.map_or_else(|| "default".to_owned(), |id| id.to_string());
     let mut sorted_addrs = addrs.to_vec();
     sorted_addrs.sort();
-    let settings = format!(
-        "--addr {}, --tenant {tenant}, --start {}, --end {}",
-        sorted_addrs.join(","),
-        arguments.start.map_or_else(|| "unset".to_owned(), format_time),
-        arguments.end.map_or_else(|| "unset".to_owned(), format_time),
-    );
-    let checkpoint = ImportCheckpoint::open(arguments.checkpoint.as_deref(), settings)?;
+    let bounds = |now: UnixNanos| [arguments.start, arguments.end].map(|bound| bound.map(|time| time.resolve(now)));
+    let describe_settings = |now: UnixNanos| {
+        let [start, end] = bounds(now).map(|bound| bound.map_or_else(|| "unset".to_owned(), format_time));
+        format!(
+            "--addr {}, --tenant {tenant}, --start {start}, --end {end}",
+            sorted_addrs.join(",")
+        )
+    };
+    let checkpoint = ImportCheckpoint::open(arguments.checkpoint.as_deref(), UnixNanos::now(), describe_settings)?;
+    let [start, end] = bounds(checkpoint.started_at());
+    let range = start.unwrap_or_default()..end.unwrap_or(UnixNanos::MAX);
+    if range.is_empty() {
+        return Err(ImportCommandError::EmptyRange);
+    }
     let uploader = SpanUploader::connect(client, addrs).await?;
     let mut session = ImportSession::new(uploader, checkpoint, range);
     let result = if arguments.files.is_empty() {

@@ -9,7 +9,7 @@ use common_model::ids::{TenantId, TraceId};
 use common_model::span::SERVICE_NAME;
 use common_model::span::weight::WEIGHT_KEY;
 use common_model::time::{TimeRange, UnixNanos};
-use common_plan::query::scalar::parse_rfc3339;
+use common_plan::query::scalar::TimeArgument;
 use common_server::audit::AuditContext;
 use common_server::running_queries::QueryCaller;
 use common_server::tenancy::tenant_from_headers;
@@ -39,9 +39,11 @@ pub(super) struct ErasureForm {
     query: Option<String>,
     /// Comma-separated trace ids. Only valid with `what=traces`, and without `start` and `end`.
     trace_id: Option<String>,
-    /// The earliest start time of matching spans, in Unix seconds or RFC 3339. Default: all data, including the trash.
+    /// The earliest start time of matching spans: a date, RFC 3339 or Unix seconds. Default: all data, including
+    /// the trash.
     start: Option<String>,
-    /// The latest start time of matching spans. Whole traces include their spans outside the range.
+    /// The latest start time of matching spans. A date excludes that UTC day. Whole traces include their spans
+    /// outside the range.
     end: Option<String>,
     /// The erasure target: `traces` (whole traces with a match), `spans` (the matching spans) or `attribute` (one
     /// attribute of the matching spans).
@@ -148,11 +150,7 @@ impl ErasureParams {
                 ));
             }
         };
-        let start = parse_time(params, "start")?.unwrap_or(TimeRange::ALL.start);
-        let range = TimeRange::new(start, parse_time(params, "end")?.unwrap_or(TimeRange::ALL.end));
-        if range.is_empty() {
-            return Err(ParamError::InvalidCombination("end is before start"));
-        }
+        let range = parse_range(params)?;
         let target = parse_target(params)?;
         validate_target(&target)?;
         if matches!(filter, ErasureFilter::Ids(_)) && (target != ErasureTarget::Traces || range != TimeRange::ALL) {
@@ -176,25 +174,38 @@ fn parse_trace_ids(text: &str) -> Result<Vec<TraceId>, ParamError> {
         .map_err(|error| ParamError::unparsable("trace_id", error))
 }
 
-fn parse_time(params: &UrlParams, name: &'static str) -> Result<Option<UnixNanos>, ParamError> {
+fn parse_range(params: &UrlParams) -> Result<TimeRange, ParamError> {
+    let start = parse_absolute_time(params, "start")?.unwrap_or(TimeRange::ALL.start);
+    let end = parse_absolute_time(params, "end")?.unwrap_or(TimeRange::ALL.end);
+    if end < start {
+        return Err(ParamError::InvalidCombination("end is before start"));
+    }
+    // A date could mean the start or the end of its day. Excluding the day erases less, and selects the same spans as an
+    // export with the same dates.
+    match params.get("end").and_then(TimeArgument::parse) {
+        Some(TimeArgument::Date(_)) if end == start => Err(ParamError::InvalidCombination(
+            "the time range is empty, because a date as end excludes that day: to include it, specify the next day",
+        )),
+        Some(TimeArgument::Date(_)) => Ok(TimeRange::new(start, UnixNanos(end.0 - 1))),
+        _ => Ok(TimeRange::new(start, end)),
+    }
+}
+
+fn parse_absolute_time(params: &UrlParams, name: &'static str) -> Result<Option<UnixNanos>, ParamError> {
     let Some(text) = params.get(name) else { return Ok(None) };
-    // A timestamp in milliseconds overflows `u32`, so it is not mistaken for seconds.
-    let seconds = text
-        .parse::<u32>()
-        .ok()
-        .map(|seconds| UnixNanos::from_secs(seconds.into()));
-    let from_rfc3339 = || {
-        parse_rfc3339(text)
-            .and_then(|nanos| u64::try_from(nanos).ok())
-            .map(UnixNanos)
-    };
-    let invalid = || {
-        ParamError::invalid(
+    match TimeArgument::parse(text) {
+        Some(TimeArgument::Date(date)) => Ok(Some(date.start())),
+        Some(TimeArgument::Timestamp(time)) => Ok(Some(time)),
+        Some(TimeArgument::BeforeNow(_)) => Err(ParamError::invalid(
             name,
-            "must be a Unix timestamp in seconds, or a time such as 2026-12-20T08:00:00Z",
-        )
-    };
-    seconds.or_else(from_rfc3339).map(Some).ok_or_else(invalid)
+            "must be an absolute time such as 2026-12-20T08:00:00Z: a relative time would move between the dry run \
+             and the erasure",
+        )),
+        None => Err(ParamError::invalid(
+            name,
+            "must be a Unix timestamp in seconds, a date such as 2026-12-20, or a time such as 2026-12-20T08:00:00Z",
+        )),
+    }
 }
 
 fn parse_reason(params: &UrlParams) -> Result<String, ParamError> {
@@ -279,6 +290,20 @@ mod tests {
     }
 
     #[test]
+    fn end_includes_a_timestamp_but_excludes_a_date() {
+        let start = UnixNanos::from_secs(86_400);
+        let midnight = UnixNanos::from_secs(172_800);
+        for (form, end) in [
+            ("start=86400&end=172800", midnight),
+            ("start=1970-01-02&end=1970-01-03T00:00:00Z", midnight),
+            ("start=1970-01-02&end=1970-01-03", UnixNanos(midnight.0 - 1)),
+        ] {
+            let range = parse_range(&UrlParams::parse(Some(form))).unwrap();
+            assert_eq!(range, TimeRange::new(start, end), "{form}");
+        }
+    }
+
+    #[test]
     fn parameters_that_could_erase_too_much_are_rejected() {
         for (form, expected) in [
             ("what=traces", "one of q"),
@@ -292,6 +317,10 @@ mod tests {
                 "end must be a Unix timestamp in seconds",
             ),
             ("what=traces&q={}&start=6&end=5", "before start"),
+            ("what=traces&q={}&start=now-1h", "start must be an absolute time"),
+            ("what=traces&q={}&end=now", "end must be an absolute time"),
+            ("what=traces&q={}&start=2026-12-20&end=2026-12-20", "the next day"),
+            ("what=traces&q={}&end=1970-01-01", "the next day"),
             ("what=spans&q={}&key=password", "only valid with what=attribute"),
             ("what=attribute&q={}", "key"),
             ("what=attribute&q={}&key=a&level=trace", "level must be"),

@@ -5,7 +5,7 @@ use super::render::{self, MAX_NAME_BYTES, closest_match, quoted};
 use super::report::ToolError;
 use super::tool::{McpTool, ToolParameter, ToolParameterType};
 use common_model::time::{TimeRange, UnixNanos};
-use common_plan::query::scalar::{parse_duration, parse_rfc3339};
+use common_plan::query::scalar::{TimeArgument, parse_duration};
 use serde_json::{Map, Value};
 use std::fmt::Display;
 use std::str::FromStr;
@@ -216,19 +216,22 @@ fn parse_duration_nanos(text: &str) -> Option<i64> {
         .or_else(|| parse_duration(&text))
 }
 
+/// Parses a [`TimeArgument`], or one of the looser spellings that models use.
 fn parse_time(text: &str, now: UnixNanos) -> Option<UnixNanos> {
-    let nanos = match (text.parse::<u64>(), text.strip_prefix("now")) {
-        // A Unix timestamp. The number of digits decides between seconds, milliseconds, microseconds and nanoseconds.
-        (Ok(number), _) if text.len() >= 10 => {
-            number.checked_mul(1_000u64.pow((21 - text.len().min(21) as u32) / 3))?
+    let nanos = if let Some(before) = parse_duration_nanos(text.trim_end_matches("ago")) {
+        // A bare duration always refers to the past, whatever its sign.
+        now.0.saturating_sub(before.unsigned_abs())
+    } else if let Some(offset) = text.strip_prefix("now").and_then(parse_duration_nanos) {
+        now.0.saturating_add_signed(offset)
+    } else if let Ok(number) = text.parse::<u64>() {
+        // A short number is more likely a duration without its unit than a time in 1970.
+        if text.len() < 10 {
+            return None;
         }
-        (_, Some("")) => now.0,
-        (_, Some(offset)) => now.0.saturating_add_signed(parse_duration_nanos(offset)?),
-        _ => match parse_duration_nanos(text.trim_end_matches("ago")) {
-            // A bare duration always refers to the past, whatever its sign.
-            Some(before) => now.0.saturating_sub(before.unsigned_abs()),
-            None => u64::try_from(parse_rfc3339(text)?).ok()?,
-        },
+        // The number of digits decides between seconds, milliseconds, microseconds and nanoseconds.
+        number.checked_mul(1_000u64.pow((21 - text.len().min(21) as u32) / 3))?
+    } else {
+        TimeArgument::parse(text)?.resolve(now).0
     };
     // Storage uses signed nanoseconds, and ranges are later widened to whole steps, so leave headroom.
     (nanos < i64::MAX.cast_unsigned() / 2).then_some(UnixNanos(nanos))
@@ -260,6 +263,8 @@ mod tests {
                 "{text}"
             );
         }
+        assert_eq!(parse_time("now", now), Some(now));
+        assert_eq!(parse_time("2027-01-15", now), Some(now.day().start()));
         assert_eq!(parse_time("-100y", now), Some(UnixNanos(0)));
         for text in [
             "15",

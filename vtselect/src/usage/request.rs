@@ -4,14 +4,13 @@
 use common_base::config::Period;
 use common_model::ids::TenantId;
 use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
-use common_plan::query::scalar::parse_rfc3339;
 use common_plan::query::text_filter::TextFilter;
 use common_plan::query::usage::{SpanUsageQuery, UsageQuery};
 use common_plan::query::{Column, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter};
 use std::time::Duration;
 use utoipa::IntoParams;
 use vtselect_runner::http::UrlParams;
-use vtselect_runner::query::ParamError;
+use vtselect_runner::query::{ParamError, parse_time_param};
 
 const KNOWN_PARAMS: [&str; 7] = ["by", "where", "start", "end", "step", "limit", "allow_partial_response"];
 
@@ -39,7 +38,8 @@ pub(super) struct UsageParams {
     /// Conditions of the form `NAME=VALUE`, such as `service=shop`. `NAME` is a dimension. Not valid with `by=tenant`.
     #[param(rename = "where")]
     conditions: Option<Vec<String>>,
-    /// Only spans that start at or after this time: a date, RFC 3339 or Unix seconds.
+    /// Only spans that start at or after this time: a date, RFC 3339, Unix seconds, or a relative time such as
+    /// `now-7d`.
     start: Option<String>,
     /// Only spans that start before this time.
     end: Option<String>,
@@ -111,8 +111,8 @@ impl UsageRequest {
             by,
             filter: parse_filter(params)?,
             key: parse_key(params)?,
-            start: parse_time(params, "start")?,
-            end: parse_time(params, "end")?,
+            start: parse_time_param(params, "start", now)?,
+            end: parse_time_param(params, "end", now)?,
             times: Vec::new(),
             limit: parse_limit(params)?,
         };
@@ -248,26 +248,6 @@ fn parse_key(params: &UrlParams) -> Result<Option<String>, ParamError> {
         (key, None) => Ok(key.map(str::to_owned)),
         _ => Err(ParamError::invalid("where", "may specify at most one key")),
     }
-}
-
-fn parse_time(params: &UrlParams, name: &'static str) -> Result<Option<UnixNanos>, ParamError> {
-    let Some(text) = params.get(name) else { return Ok(None) };
-    // A timestamp in milliseconds overflows `u32`, so it is not mistaken for seconds.
-    let seconds = text
-        .parse::<u32>()
-        .ok()
-        .map(|seconds| UnixNanos::from_secs(seconds.into()));
-    let from_rfc3339 = |text: &str| Some(UnixNanos(u64::try_from(parse_rfc3339(text)?).ok()?));
-    let found = seconds
-        .or_else(|| from_rfc3339(text))
-        .or_else(|| from_rfc3339(&format!("{text}T00:00:00Z")));
-    let invalid = || {
-        ParamError::invalid(
-            name,
-            "must be a date such as 2026-12-20, a time such as 2026-12-20T08:00:00Z, or a Unix timestamp in seconds",
-        )
-    };
-    found.map(Some).ok_or_else(invalid)
 }
 
 fn parse_step(text: &str, granularity: u64) -> Result<u64, ParamError> {

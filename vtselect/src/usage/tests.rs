@@ -32,6 +32,7 @@ fn times_are_widened_to_hours_and_for_tenants_to_days() {
         (Some(midnight - 29 * DAY), Some(midnight + DAY), 30)
     );
     assert_eq!(range_and_steps("start=1970-01-03"), (Some(2 * DAY), None, 0));
+    assert_eq!(range_and_steps("by=key&step=1h&start=now-1h&end=now"), hours);
 }
 
 #[test]

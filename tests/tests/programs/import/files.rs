@@ -113,6 +113,7 @@ fn a_downsampled_partition_keeps_its_weights() {
     assert_eq!(stored_spans(&source).len(), expected.len());
     let yesterday = (UnixNanos::now().day() - 1).to_string();
     assert_counts(&run_import(&source, &[&recent, &old, "--start", &yesterday]), [2, 0, 0]);
+    assert_counts(&run_import(&source, &[&recent, &old, "--start", "now-1d"]), [2, 0, 0]);
 }
 
 #[test]

@@ -15,6 +15,7 @@ mod price;
 mod ranked;
 mod runner;
 mod session;
+mod time_param;
 pub mod windows;
 
 pub use admission::AdmissionPermit;
@@ -27,3 +28,4 @@ pub use partial::{AllowPartial, ResultKind};
 pub use price::{GigabytePrice, InvalidPrice, PRICE_FLAG};
 pub use runner::{QueryRequest, QueryRunOutput, QueryRunner, QueryRunnerOptions};
 pub use session::QuerySession;
+pub use time_param::parse_time_param;

@@ -8,6 +8,7 @@ mod duration;
 mod ipv4;
 mod number;
 mod size;
+mod time_argument;
 mod timestamp;
 
 pub use bucket::{BucketSize, BucketSpec, truncate_f64, truncate_i64, truncate_timestamp, truncate_u64};
@@ -19,6 +20,7 @@ pub use number::{
     parse_number, parse_number_or_unit, parse_uint,
 };
 pub use size::parse_size;
+pub use time_argument::TimeArgument;
 pub use timestamp::{
     format_iso8601, format_rfc3339, format_rfc3339_seconds, parse_digits, parse_fraction, parse_iso8601, parse_rfc3339,
     parse_rfc3339_url_param, parse_zone, write_rfc3339,
