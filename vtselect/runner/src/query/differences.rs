@@ -1,14 +1,11 @@
 //! Compares a selection of spans with the remaining spans. For each field, it finds the values whose relative frequency
 //! differs most between the two sets.
 
-use super::{QueryRequest, QueryRunner};
 use common_model::ids::TenantId;
 use common_model::time::TimeRange;
 use common_model::value::AttrValue;
-use common_plan::contract::QueryError;
 use common_plan::query::{
-    AggregateGroups, Column, DifferenceCategory, DifferencesQuery, GroupKeyValue, QueryPlan, QueryResult, QueryShape,
-    SpanFilter,
+    AggregateGroups, Column, DifferenceCategory, DifferencesQuery, GroupKeyValue, QueryPlan, QueryShape, SpanFilter,
 };
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -31,8 +28,6 @@ pub struct SpanSetDifferences {
     pub spans: SpanSetCounts,
     /// Sorted by largest difference first.
     pub fields: Vec<FieldDifferences>,
-    /// True if some data could not be read and is omitted.
-    pub partial: bool,
 }
 
 /// Span counts in the selection and in the rest.
@@ -97,31 +92,8 @@ impl SpanSetComparison {
             .map(|(column, values)| values.finish(column, totals, self.max_values))
             .collect();
         fields.sort_by(|a, b| b.largest_difference().total_cmp(&a.largest_difference()));
-        SpanSetDifferences {
-            spans: totals,
-            fields,
-            partial: false,
-        }
+        SpanSetDifferences { spans: totals, fields }
     }
-}
-
-/// Runs the comparison on storage.
-///
-/// # Errors
-/// Fails if the query fails.
-pub async fn find_differences(
-    runner: &QueryRunner,
-    comparison: &SpanSetComparison,
-    request: QueryRequest,
-) -> Result<SpanSetDifferences, QueryError> {
-    let output = runner.run(comparison.plan(), request).await?;
-    let QueryResult::Groups { groups, .. } = output.result else {
-        return Err(QueryError::unexpected());
-    };
-    Ok(SpanSetDifferences {
-        partial: output.partial.is_set(),
-        ..comparison.interpret(&groups)
-    })
 }
 
 impl SpanSetCounts {
@@ -213,7 +185,7 @@ mod tests {
     use common_model::span::{Span, StatusCode};
     use common_model::value::Attribute;
     use common_plan::contract::QueryContext;
-    use common_plan::query::{Predicate, SpanField};
+    use common_plan::query::{Predicate, QueryResult, SpanField};
 
     #[test]
     fn values_common_to_failed_spans_rank_first() {
