@@ -5,7 +5,7 @@ use super::spans::{SECOND, noon, service, span};
 use common_model::ids::TenantId;
 use common_model::span::{Span, SpanKind, SpanLink};
 use common_model::time::{TimeRange, UnixNanos};
-use common_plan::contract::QueryContext;
+use common_plan::contract::{PlanOptions, QueryContext};
 use common_plan::query::states::State;
 use common_plan::query::{
     AggregateFunction, AggregateQuery, FunctionKind, QueryPlan, QueryResult, QueryShape, SpanFilter,
@@ -73,10 +73,10 @@ pub async fn sampling_rates_apply_only_on_request(harness: &StoreHarness) {
         }),
     };
     for (extrapolates, expected) in [(false, 3), (true, 9)] {
-        let context = QueryContext::unlimited();
-        if extrapolates {
-            context.set_extrapolates();
-        }
+        let context = QueryContext::unlimited().with_options(PlanOptions {
+            extrapolates,
+            ..PlanOptions::default()
+        });
         let Ok(QueryResult::Groups { groups, .. }) = harness.try_query(plan.clone(), context.clone()).await else {
             panic!("no groups")
         };

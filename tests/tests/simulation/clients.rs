@@ -9,7 +9,7 @@ use common_cluster::ClusterView as _;
 use common_model::ids::{Epoch, RequestId, SpanId, TenantId, TraceId};
 use common_model::span::Span;
 use common_model::time::TimeRange;
-use common_plan::contract::{BatchWrite, QueryContext, QueryError, SpanSink as _, SpanSource, WriteError};
+use common_plan::contract::{BatchWrite, PlanOptions, QueryContext, QueryError, SpanSink as _, SpanSource, WriteError};
 use common_plan::query::{
     QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanFilter,
 };
@@ -282,8 +282,10 @@ pub async fn run_select_host(
 
 async fn read(host: &str, history: &History, source: &ClusterSource, allow_partial: bool) {
     let required = history.required_spans();
-    let context = QueryContext::new(QUERY_TIMEOUT, QUERY_MEMORY_LIMIT);
-    context.allow_partial(allow_partial);
+    let context = QueryContext::new(QUERY_TIMEOUT, QUERY_MEMORY_LIMIT).with_options(PlanOptions {
+        partial_allowed: allow_partial,
+        ..PlanOptions::default()
+    });
     match timeout(QUERY_TIMEOUT, query_all_spans(source, context.clone())).await {
         Ok(Ok(spans)) => history.check_result(host, &required, &spans, context.is_partial()),
         Ok(Err(QueryError::Unavailable(_))) => history.query_unavailable(),

@@ -33,8 +33,8 @@ impl EraseApi {
             kind: ResultKind::Numbers,
             allow_partial: Some(false),
         };
-        let session = self.runner.begin(caller.tenant, None, request).await?;
-        session.context().set_for_erasure();
+        let mut session = self.runner.begin(caller.tenant, None, request).await?;
+        session.search_for_erasure();
         Ok(session)
     }
 

@@ -60,10 +60,11 @@ pub(super) async fn run(
         &request_context.params,
     )
     .map_err(QueryApiError::<PlainTextFormat>::from)?;
-    let session = Arc::new(runner.begin(request_context.tenant, None, request).await?);
+    let mut session = runner.begin(request_context.tenant, None, request).await?;
     if tool.result_kind == ResultKind::Numbers {
         session.extrapolate();
     }
+    let session = Arc::new(session);
     // The worker thread keeps the session alive after the client disconnects, so cancel it explicitly.
     let _cancel_guard = session.cancel_guard();
     let call = McpToolCall {

@@ -9,6 +9,7 @@ use super::selection::{MetricSelection, PlannedSelection, SelectionWindowFunctio
 use super::session::PromqlSession;
 use common_model::ids::TraceId;
 use common_model::time::UnixNanos;
+use common_plan::contract::PlanHints;
 use common_plan::query::graph::{CallFunction, CallKey, CallSide};
 use common_plan::query::scalar::{BucketSize, BucketSpec, MINUTE};
 use common_plan::query::states::{MinOrMax, PickStrategy, State};
@@ -66,7 +67,6 @@ async fn slowest_spans(
     session: &mut PromqlSession,
     selection: MetricSelection,
 ) -> Result<Vec<(SeriesLabels, ExemplarSpan)>, PromApiError> {
-    session.context().set_picks_exemplars();
     let mut prepared = session.prepare(selection).await?;
     if let QueryShape::Aggregate(AggregateQuery { by, functions }) = &mut prepared.plan.shape {
         let time_keys = by.iter_mut().rev().take(prepared.time_key_count);
@@ -90,7 +90,11 @@ async fn slowest_spans(
             duration_nanos: i64::try_from(span.duration_nanos()).ok()?,
         })
     };
-    session.map_groups(prepared, picked_span).await
+    let hints = PlanHints {
+        picks_exemplars: true,
+        ..PlanHints::default()
+    };
+    session.map_groups(prepared, hints, picked_span).await
 }
 
 /// Makes long time buckets start on whole minutes, so that stores can take the exemplars from rollups.
@@ -120,7 +124,7 @@ async fn slowest_calls(
         ..selection.clone()
     };
     let prepared = with_call_durations(session.prepare(selection).await?);
-    let durations = session.map_groups(prepared, longest_call).await?;
+    let durations = session.map_groups(prepared, PlanHints::default(), longest_call).await?;
     let mut slowest: BTreeMap<(SeriesLabels, i64), i64> = BTreeMap::new();
     for (labels, (bucket_start, nanos, has_failed)) in durations {
         // With a single time bucket, the group key has no time value.
@@ -150,7 +154,7 @@ async fn slowest_calls(
     let any_pending = SpanFilter::Or(pending.iter().map(PendingCallExemplar::filter).collect());
     let prepared = with_call_spans(session.prepare(whole_range).await?, any_pending);
     let mut found = Vec::with_capacity(pending.len());
-    for (labels, (span, has_failed)) in session.map_groups(prepared, call_span).await? {
+    for (labels, (span, has_failed)) in session.map_groups(prepared, PlanHints::default(), call_span).await? {
         // One span per series and time bucket is enough.
         if (has_failed || !failed_only)
             && let Some(index) = pending.iter().position(|call| call.matches(&labels, &span))

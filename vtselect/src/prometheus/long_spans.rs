@@ -6,6 +6,7 @@
 
 use super::error::PromApiError;
 use common_model::time::{TimeRange, UnixNanos};
+use common_plan::contract::PlanHints;
 use common_plan::query::scalar::{BucketSize, BucketSpec};
 use common_plan::query::{
     AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKey, GroupKeyValue, Predicate,
@@ -40,7 +41,12 @@ impl LongSpanCounting {
     }
 
     /// Runs a plan that returns groups, over the spans that count in the plan's range.
-    pub(super) async fn run(self, session: &QuerySession, plan: &QueryPlan) -> Result<AggregateGroups, PromApiError> {
+    pub(super) async fn run(
+        self,
+        session: &QuerySession,
+        plan: &QueryPlan,
+        hints: PlanHints,
+    ) -> Result<AggregateGroups, PromApiError> {
         let window = plan.range;
         let ends_later = self.ends_within(window.end.0.saturating_add(1), u64::MAX);
         let mut rest = window;
@@ -50,7 +56,7 @@ impl LongSpanCounting {
         let split = UnixNanos(window.end.saturating_sub(RECENT_PART).0 / START_BUCKET_NANOS * START_BUCKET_NANOS);
         if split > window.start {
             let early = TimeRange::new(window.start, UnixNanos(split.0 - 1));
-            let groups = run_restricted(session, plan, early, SpanFilter::All).await?;
+            let groups = run_restricted(session, plan, hints, early, SpanFilter::All).await?;
             // The check comes second, so that it also sees the spans that arrived in the meantime.
             if locate_starts(session, plan, early, ends_later.clone())
                 .await?
@@ -71,11 +77,11 @@ impl LongSpanCounting {
                 _ => vec![earlier],
             };
             for range in ranges {
-                parts.push(run_restricted(session, plan, range, ends_inside.clone()).await?);
+                parts.push(run_restricted(session, plan, hints, range, ends_inside.clone()).await?);
             }
         }
 
-        let mut groups = run_restricted(session, plan, rest, !ends_later).await?;
+        let mut groups = run_restricted(session, plan, hints, rest, !ends_later).await?;
         let merge = move |_: &_| {
             for part in parts {
                 groups.merge(part).map_err(|_| PromApiError::unexpected())?;
@@ -100,6 +106,7 @@ impl LongSpanCounting {
 async fn run_restricted(
     session: &QuerySession,
     plan: &QueryPlan,
+    hints: PlanHints,
     range: TimeRange,
     filter: SpanFilter,
 ) -> Result<AggregateGroups, PromApiError> {
@@ -109,7 +116,7 @@ async fn run_restricted(
         filter: plan.filter.clone().and(filter),
         shape: plan.shape.clone(),
     };
-    match session.execute(restricted).await? {
+    match session.execute_with_hints(restricted, hints).await? {
         QueryResult::Groups { groups, .. } => Ok(groups),
         _ => Err(PromApiError::unexpected()),
     }
@@ -139,7 +146,7 @@ async fn locate_starts(
         }),
         ..plan.clone()
     };
-    let groups = run_restricted(session, &count_by_start, range, filter).await?;
+    let groups = run_restricted(session, &count_by_start, PlanHints::default(), range, filter).await?;
     let bucket_starts: BTreeSet<u64> = (0..groups.len())
         .filter_map(|group| match groups.key(group).next()? {
             GroupKeyValue::Int(start) => u64::try_from(start).ok(),

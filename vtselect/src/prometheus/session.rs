@@ -17,7 +17,7 @@ use super::shared_plans::{SharedPlanResult, SharedPlans};
 use super::usage::apply_price;
 use common_model::ids::TenantId;
 use common_model::time::TimeRange;
-use common_plan::contract::{QueryContext, QueryError};
+use common_plan::contract::{PlanHints, QueryContext, QueryError};
 use common_plan::query::{AggregateGroups, CatalogQuery, Column, QueryPlan, QueryResult, QueryShape, SpanFilter};
 use common_plan::schedule::maybe_yield;
 use std::collections::HashSet;
@@ -76,7 +76,7 @@ impl PromqlSession {
         timeout: Option<Duration>,
         request: QueryRequest,
     ) -> Result<Self, PromApiError> {
-        let session = api.runner.begin(tenant, timeout, request).await?;
+        let mut session = api.runner.begin(tenant, timeout, request).await?;
         session.extrapolate();
         Ok(Self {
             session,
@@ -100,21 +100,17 @@ impl PromqlSession {
             .filter(|_| selection.windows.count == 1 && !selection.metric.is_usage())
     }
 
-    /// Runs a plan and returns its complete result.
-    async fn run_plan(&self, plan: QueryPlan) -> Result<QueryResult, PromApiError> {
-        Ok(self.session.execute(plan).await?)
-    }
-
     /// Runs a plan that returns groups.
     async fn run_group_plan(
         &self,
         plan: &QueryPlan,
         long_spans: Option<LongSpanCounting>,
+        hints: PlanHints,
     ) -> Result<AggregateGroups, PromApiError> {
         if let Some(counting) = long_spans {
-            return counting.run(&self.session, plan).await;
+            return counting.run(&self.session, plan, hints).await;
         }
-        match self.run_plan(plan.clone()).await? {
+        match self.session.execute_with_hints(plan.clone(), hints).await? {
             QueryResult::Groups { groups, .. } => Ok(groups),
             _ => Err(PromApiError::unexpected()),
         }
@@ -127,7 +123,7 @@ impl PromqlSession {
         long_spans: Option<LongSpanCounting>,
     ) -> Result<Arc<SharedPlanResult>, PromApiError> {
         let execute = async {
-            let groups = self.run_group_plan(plan, long_spans).await?;
+            let groups = self.run_group_plan(plan, long_spans, PlanHints::default()).await?;
             let partial_cause = self.session.partial().cause();
             let estimated = self.is_estimated();
             Ok(SharedPlanResult {
@@ -168,7 +164,7 @@ impl PromqlSession {
             range,
             ..QueryPlan::catalog(self.tenant, CatalogQuery::AttributeNames)
         };
-        let QueryResult::AttributeNames(names) = self.run_plan(plan).await? else {
+        let QueryResult::AttributeNames(names) = self.session.execute(plan).await? else {
             return Err(PromApiError::unexpected());
         };
         let attributes = AttributeLabels::new(&names);
@@ -186,9 +182,15 @@ impl PromqlSession {
         if plan.filter == SpanFilter::All {
             return Ok(Some(self.attributes(TimeRange::ALL).await?));
         }
-        self.session.context().set_names_only();
-        let shape = QueryShape::Columns;
-        let QueryResult::Columns { spans, .. } = self.run_plan(QueryPlan { shape, ..plan }).await? else {
+        let plan = QueryPlan {
+            shape: QueryShape::Columns,
+            ..plan
+        };
+        let hints = PlanHints {
+            names_only: true,
+            ..PlanHints::default()
+        };
+        let QueryResult::Columns { spans, .. } = self.session.execute_with_hints(plan, hints).await? else {
             return Err(PromApiError::unexpected());
         };
         let names = spans.keys().filter_map(|column| match column {
@@ -319,10 +321,11 @@ impl PromqlSession {
     pub(super) async fn map_groups<T: Send + 'static>(
         &self,
         prepared: PlannedSelection,
+        hints: PlanHints,
         extract: fn(&AggregateGroups, usize) -> Option<T>,
     ) -> Result<Vec<(SeriesLabels, T)>, PromApiError> {
         let long_spans = self.long_span_counting(&prepared.selection);
-        let groups = self.run_group_plan(&prepared.plan, long_spans).await?;
+        let groups = self.run_group_plan(&prepared.plan, long_spans, hints).await?;
         self.session
             .run_on_pool(move |_| Ok(prepared.map_groups(&groups, extract)?))
             .await
@@ -339,10 +342,6 @@ impl PromqlSession {
         self.session
             .run_on_pool(move |context| evaluate(&root, &selected, &steps, context))
             .await
-    }
-
-    pub(super) fn context(&self) -> &QueryContext {
-        self.session.context()
     }
 
     /// A warning if rare span names were folded so far.

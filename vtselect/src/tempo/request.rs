@@ -10,7 +10,7 @@ use axum::http::request::Parts;
 use axum::http::{Extensions, HeaderMap};
 use common_model::ids::TenantId;
 use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
-use common_plan::contract::QueryContext;
+use common_plan::contract::PlanHints;
 use common_plan::query::scalar::parse_duration;
 use common_plan::query::{QueryPlan, QueryShape, SpanFilter};
 use common_server::running_queries::QueryCaller;
@@ -92,19 +92,19 @@ impl TempoCall {
 
     /// Runs a plan for all tenants of the call. The result can be partial if the request allows that.
     pub(super) async fn run_plan(&self, api: &TempoApi, plan: QueryPlan) -> Result<QueryRunOutput, TempoApiError> {
-        self.run_plan_with_hint(api, plan, |_| {}).await
+        self.run_plan_with_hints(api, plan, PlanHints::default()).await
     }
 
-    /// Like [`Self::run_plan`]. `hint` tells stores which work they may skip.
-    pub(super) async fn run_plan_with_hint(
+    /// Like [`Self::run_plan`]. `hints` tell stores which work they may skip.
+    pub(super) async fn run_plan_with_hints(
         &self,
         api: &TempoApi,
         plan: QueryPlan,
-        hint: impl Fn(&QueryContext) + Copy + Send,
+        hints: PlanHints,
     ) -> Result<QueryRunOutput, TempoApiError> {
         let mut merged = api
             .runner
-            .run_with_hint(plan.clone(), self.query_request()?, hint)
+            .run_with_hints(plan.clone(), self.query_request()?, hints)
             .await?;
         for tenant in &self.other_tenants.0 {
             let tenant_plan = QueryPlan {
@@ -113,7 +113,7 @@ impl TempoCall {
             };
             let output = api
                 .runner
-                .run_with_hint(tenant_plan, self.query_request()?, hint)
+                .run_with_hints(tenant_plan, self.query_request()?, hints)
                 .await?;
             merged.result.merge(output.result);
             merged.result.finish(&plan);

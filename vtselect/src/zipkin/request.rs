@@ -5,6 +5,7 @@ use super::error::ZipkinApiError;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use common_model::ids::TenantId;
+use common_plan::contract::PlanHints;
 use common_plan::query::QueryPlan;
 use common_server::running_queries::QueryCaller;
 use common_server::tenancy::tenant_from_headers;
@@ -35,10 +36,11 @@ impl ZipkinApiCall {
         groups: usize,
     ) -> Result<QueryRunOutput, ZipkinApiError> {
         let request = self.query_request()?;
-        Ok(api
-            .runner
-            .run_with_hint(plan, request, move |context| context.set_enough_groups(groups))
-            .await?)
+        let hints = PlanHints {
+            enough_groups: groups,
+            ..PlanHints::default()
+        };
+        Ok(api.runner.run_with_hints(plan, request, hints).await?)
     }
 
     /// Waits for admission and starts a session. The session keeps its permit while the response is encoded.

@@ -1,7 +1,9 @@
 //! Per-query state: deadline, cancellation, memory budget, and whether the result may be, or is, partial.
 
 use super::memory::QueryMemory;
-use super::{CostMeter, PartialResultFlag, QueryError, QueryMemoryPool, QueryUsage, RollupRowCounter};
+use super::{
+    CostMeter, PartialResultFlag, PlanHints, PlanOptions, QueryError, QueryMemoryPool, QueryUsage, RollupRowCounter,
+};
 use common_model::span::{Span, weight};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -17,22 +19,13 @@ struct QueryContextInner {
     /// Notified when the query is cancelled.
     on_cancel: Notify,
     memory: QueryMemory,
-    partial_allowed: AtomicBool,
-    for_erasure: AtomicBool,
     /// Cluster state version that the query started with; 0 if it is not set.
     first_version: AtomicU64,
     partial: PartialResultFlag,
     estimated: AtomicBool,
     downsampled: EstimateFlag,
-    extrapolates: AtomicBool,
     sampled: EstimateFlag,
-    counts_rows: AtomicBool,
-    names_only: AtomicBool,
-    picks_exemplars: AtomicBool,
     rollup_rows: RollupRowCounter,
-    /// 0 if all groups are needed.
-    enough_groups: AtomicU64,
-    weights_forbidden: AtomicBool,
     usage: QueryUsage,
     cost: CostMeter,
     /// The parent of a child context. It accounts the memory, and cancelling it cancels its children.
@@ -47,20 +40,12 @@ impl QueryContextInner {
             cancelled: AtomicBool::new(false),
             on_cancel: Notify::new(),
             memory,
-            partial_allowed: AtomicBool::new(false),
-            for_erasure: AtomicBool::new(false),
             first_version: AtomicU64::new(0),
             partial: PartialResultFlag::default(),
             estimated: AtomicBool::new(false),
             downsampled: EstimateFlag::default(),
-            extrapolates: AtomicBool::new(false),
             sampled: EstimateFlag::default(),
-            counts_rows: AtomicBool::new(false),
-            names_only: AtomicBool::new(false),
-            picks_exemplars: AtomicBool::new(false),
             rollup_rows: RollupRowCounter::default(),
-            enough_groups: AtomicU64::new(0),
-            weights_forbidden: AtomicBool::new(false),
             usage: QueryUsage::default(),
             cost: CostMeter::default(),
             parent: None,
@@ -97,9 +82,13 @@ impl EstimateFlag {
     }
 }
 
-/// The limits and state shared by all work on one query. Cheap to clone.
+/// The limits and state shared by all work on one query, and the options of one of its plans. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct QueryContext(Arc<QueryContextInner>, Option<Arc<MemoryScope>>);
+pub struct QueryContext {
+    inner: Arc<QueryContextInner>,
+    scope: Option<Arc<MemoryScope>>,
+    options: PlanOptions,
+}
 
 /// The memory that was reserved through a [scoped](QueryContext::scoped) context and not released yet.
 #[derive(Debug)]
@@ -133,14 +122,41 @@ impl QueryContext {
     /// Creates a context for a query that must finish within `timeout` and hold at most `memory_limit` bytes at a time.
     pub fn new(timeout: Duration, memory_limit: usize) -> Self {
         let memory = QueryMemory::new(memory_limit, None);
-        Self(Arc::new(QueryContextInner::new(Instant::now(), timeout, memory)), None)
+        Self::from_limits(timeout, memory)
     }
 
     /// Like `new`, but takes memory from the pool shared by all queries. The limit is the smaller of `memory_limit` and
     /// the pool's per-query limit.
     pub fn with_memory_pool(timeout: Duration, memory_limit: usize, pool: Arc<QueryMemoryPool>) -> Self {
         let memory = QueryMemory::new(memory_limit.min(pool.per_query()), Some(pool));
-        Self(Arc::new(QueryContextInner::new(Instant::now(), timeout, memory)), None)
+        Self::from_limits(timeout, memory)
+    }
+
+    fn from_limits(timeout: Duration, memory: QueryMemory) -> Self {
+        Self {
+            inner: Arc::new(QueryContextInner::new(Instant::now(), timeout, memory)),
+            scope: None,
+            options: PlanOptions::default(),
+        }
+    }
+
+    /// Returns a context for the same query with other options. Its clones, children and scopes inherit them.
+    #[must_use]
+    pub fn with_options(&self, options: PlanOptions) -> Self {
+        Self {
+            options,
+            ..self.clone()
+        }
+    }
+
+    /// Like [`Self::with_options`], but replaces only the hints.
+    #[must_use]
+    pub fn with_hints(&self, hints: PlanHints) -> Self {
+        self.with_options(PlanOptions { hints, ..self.options })
+    }
+
+    pub fn options(&self) -> PlanOptions {
+        self.options
     }
 
     /// Creates a child context, for example for one of several plans. It shares the deadline and memory of its parent,
@@ -149,12 +165,16 @@ impl QueryContext {
         let inner = QueryContextInner {
             parent: Some(self.clone()),
             ..QueryContextInner::new(
-                self.0.started,
-                self.0.timeout,
-                QueryMemory::new(self.0.memory.limit, None),
+                self.inner.started,
+                self.inner.timeout,
+                QueryMemory::new(self.inner.memory.limit, None),
             )
         };
-        Self(Arc::new(inner), self.1.clone())
+        Self {
+            inner: Arc::new(inner),
+            scope: self.scope.clone(),
+            options: self.options,
+        }
     }
 
     /// Returns a context for the same query that acts as a memory guard: everything reserved through it, its clones and
@@ -165,7 +185,11 @@ impl QueryContext {
             outer: self.clone(),
             bytes: AtomicUsize::new(0),
         };
-        Self(self.0.clone(), Some(Arc::new(scope)))
+        Self {
+            inner: self.inner.clone(),
+            scope: Some(Arc::new(scope)),
+            options: self.options,
+        }
     }
 
     /// Creates a context for work without client limits, such as tests and maintenance.
@@ -175,33 +199,33 @@ impl QueryContext {
 
     /// Returns an error if the query was cancelled or has passed its deadline. Call this between blocks.
     pub fn check(&self) -> Result<(), QueryError> {
-        if let Some(parent) = &self.0.parent {
+        if let Some(parent) = &self.inner.parent {
             parent.check()?;
         }
-        self.0.check()
+        self.inner.check()
     }
 
     /// The time left until the deadline.
     pub fn remaining(&self) -> Duration {
-        self.0.timeout.saturating_sub(self.0.started.elapsed())
+        self.inner.timeout.saturating_sub(self.inner.started.elapsed())
     }
 
     /// The time at which the query arrived.
     pub fn started(&self) -> Instant {
-        self.0.started
+        self.inner.started
     }
 
     pub fn elapsed(&self) -> Duration {
-        self.0.started.elapsed()
+        self.inner.started.elapsed()
     }
 
     /// Cancels the query. A query that has already passed its deadline keeps reporting a timeout, so that cancelling it
     /// for that reason is not attributed to the client.
     pub fn cancel(&self) {
-        if self.0.started.elapsed() <= self.0.timeout {
-            self.0.cancelled.store(true, Ordering::Relaxed);
+        if self.inner.started.elapsed() <= self.inner.timeout {
+            self.inner.cancelled.store(true, Ordering::Relaxed);
         }
-        self.0.on_cancel.notify_waiters();
+        self.inner.on_cancel.notify_waiters();
     }
 
     /// Waits until the root query is cancelled or times out, and returns the corresponding error.
@@ -222,18 +246,18 @@ impl QueryContext {
 
     /// Maximum number of bytes that the query may hold at a time.
     pub fn memory_limit(&self) -> usize {
-        self.0.memory.limit
+        self.inner.memory.limit
     }
 
     /// The query's total time limit.
     pub fn timeout(&self) -> Duration {
-        self.0.timeout
+        self.inner.timeout
     }
 
     /// Reserves `bytes` of memory; `activity` names the work in the error message. Never blocks: under memory pressure,
     /// the query's threads wait the next time they [yield](crate::schedule::maybe_yield).
     pub fn reserve(&self, bytes: usize, activity: &'static str) -> Result<(), QueryError> {
-        match &self.1 {
+        match &self.scope {
             Some(scope) => scope.reserve(bytes, activity),
             None => self.root().memory.reserve(bytes, activity),
         }
@@ -241,7 +265,7 @@ impl QueryContext {
 
     /// Releases memory reserved with [`Self::reserve`].
     pub fn release(&self, bytes: usize) {
-        match &self.1 {
+        match &self.scope {
             Some(scope) => scope.release(bytes),
             None => self.root().memory.release(bytes),
         }
@@ -284,24 +308,12 @@ impl QueryContext {
         &self.root().cost
     }
 
-    /// Sets whether the result may omit unreachable data. Otherwise such data causes [`QueryError::Unavailable`]. The
-    /// default is false.
-    pub fn allow_partial(&self, allowed: bool) {
-        self.root().partial_allowed.store(allowed, Ordering::Relaxed);
-    }
-
     pub fn is_partial_allowed(&self) -> bool {
-        self.root().partial_allowed.load(Ordering::Relaxed)
-    }
-
-    /// Marks the query as a search for spans to erase. It then also sees partitions in the trash, and its filter is
-    /// never displayed.
-    pub fn set_for_erasure(&self) {
-        self.root().for_erasure.store(true, Ordering::Relaxed);
+        self.options.partial_allowed
     }
 
     pub fn is_for_erasure(&self) -> bool {
-        self.root().for_erasure.load(Ordering::Relaxed)
+        self.options.for_erasure
     }
 
     /// Records the cluster state version that the query starts with, unless one is already set. All queried nodes use
@@ -337,14 +349,8 @@ impl QueryContext {
         &self.root().downsampled
     }
 
-    /// Makes stores also count each span by its [sampling weight](Span::sampling_weight), wherever they apply the
-    /// weights of downsampling. Stores of earlier releases ignore this.
-    pub fn set_extrapolates(&self) {
-        self.root().extrapolates.store(true, Ordering::Relaxed);
-    }
-
     pub fn extrapolates(&self) -> bool {
-        self.root().extrapolates.load(Ordering::Relaxed)
+        self.options.extrapolates
     }
 
     /// The root query's record of whether it has applied a sampling weight above 1.
@@ -365,35 +371,16 @@ impl QueryContext {
         weight::combine(downsampling, sampling)
     }
 
-    /// Declares that the caller will count the returned rows or groups, which a store cannot infer from the plan.
-    pub fn set_counts_rows(&self) {
-        self.root().counts_rows.store(true, Ordering::Relaxed);
-    }
-
     pub fn counts_rows(&self) -> bool {
-        self.root().counts_rows.load(Ordering::Relaxed)
-    }
-
-    /// The caller uses only the attribute names of [`QueryShape::Columns`](crate::query::QueryShape::Columns) results.
-    /// A store may then return any positive counts, omit the index of events and links, and omit all other columns
-    /// except the trace id, which shows that a span matched. This is a hint: a store that ignores it, as those of
-    /// earlier releases do, returns the same names.
-    pub fn set_names_only(&self) {
-        self.root().names_only.store(true, Ordering::Relaxed);
+        self.options.hints.counts_rows
     }
 
     pub fn is_names_only(&self) -> bool {
-        self.root().names_only.load(Ordering::Relaxed)
-    }
-
-    /// The caller uses only the trace id, start and end of [picked](crate::query::FunctionKind::PickSpan) spans. A
-    /// store may then omit their other fields.
-    pub fn set_picks_exemplars(&self) {
-        self.root().picks_exemplars.store(true, Ordering::Relaxed);
+        self.options.hints.names_only
     }
 
     pub fn picks_exemplars(&self) -> bool {
-        self.root().picks_exemplars.load(Ordering::Relaxed)
+        self.options.hints.picks_exemplars
     }
 
     /// The number of spans and calls that the root query has taken from rollups so far.
@@ -401,25 +388,12 @@ impl QueryContext {
         &self.root().rollup_rows
     }
 
-    /// The caller needs only a sample of [`QueryShape::Aggregate`](crate::query::QueryShape::Aggregate) results that
-    /// have more than `groups` groups. A store may then read the newest spans first and stop once it has more. Results
-    /// with fewer groups stay exact. This is a hint, and 0 clears it.
-    pub fn set_enough_groups(&self, groups: usize) {
-        self.root().enough_groups.store(groups as u64, Ordering::Relaxed);
-    }
-
     pub fn enough_groups(&self) -> Option<usize> {
-        let groups = self.root().enough_groups.load(Ordering::Relaxed);
-        usize::try_from(groups).ok().filter(|groups| *groups > 0)
-    }
-
-    /// Declares that the caller runs a release that ignores span weights and would count every span as one.
-    pub fn forbid_weights(&self) {
-        self.root().weights_forbidden.store(true, Ordering::Relaxed);
+        Some(self.options.hints.enough_groups).filter(|groups| *groups > 0)
     }
 
     pub fn are_weights_forbidden(&self) -> bool {
-        self.root().weights_forbidden.load(Ordering::Relaxed)
+        self.options.weights_forbidden
     }
 
     /// Records that some numbers in the result are estimated from a sample, which the query took to stay within its
@@ -434,35 +408,26 @@ impl QueryContext {
 
     /// Returns the state of the outermost ancestor, or of this context if it has no parent.
     fn root(&self) -> &QueryContextInner {
-        let mut inner = &*self.0;
+        let mut inner = &*self.inner;
         while let Some(parent) = &inner.parent {
-            inner = &parent.0;
+            inner = &parent.inner;
         }
         inner
     }
 
     /// Returns a guard that cancels the query when it is dropped. The result stream holds it.
     pub fn cancel_on_drop(&self) -> CancelOnDrop {
-        CancelOnDrop(Some(self.clone()))
+        CancelOnDrop(self.clone())
     }
 }
 
 /// Cancels its query when dropped.
 #[derive(Debug)]
-pub struct CancelOnDrop(Option<QueryContext>);
-
-impl CancelOnDrop {
-    /// Consumes the guard without cancelling the query.
-    pub fn disarm(mut self) {
-        self.0 = None;
-    }
-}
+pub struct CancelOnDrop(QueryContext);
 
 impl Drop for CancelOnDrop {
     fn drop(&mut self) {
-        if let Some(query) = &self.0 {
-            query.cancel();
-        }
+        self.0.cancel();
     }
 }
 
@@ -472,13 +437,33 @@ mod tests {
 
     #[test]
     fn partial_child_makes_the_root_partial() {
-        let root = QueryContext::unlimited();
+        let root = QueryContext::unlimited().with_options(PlanOptions {
+            partial_allowed: true,
+            ..PlanOptions::default()
+        });
         let first = root.child();
         let second = root.child().child();
-        root.allow_partial(true);
         assert!(second.is_partial_allowed() && !first.is_partial());
         second.mark_partial();
         assert!(root.is_partial() && first.is_partial());
+    }
+
+    #[test]
+    fn hints_apply_to_one_plan_and_keep_the_options_of_its_request() {
+        let request = QueryContext::unlimited().with_options(PlanOptions {
+            for_erasure: true,
+            ..PlanOptions::default()
+        });
+        let plan = request.child().with_hints(PlanHints {
+            enough_groups: 7,
+            ..PlanHints::default()
+        });
+        let part = plan.scoped().child();
+        assert!(part.is_for_erasure());
+        assert_eq!(part.enough_groups(), Some(7));
+        assert_eq!(request.child().enough_groups(), None);
+        request.cancel();
+        assert!(part.check().is_err());
     }
 
     #[tokio::test]

@@ -4,7 +4,7 @@ use super::proto::{self, QueryRequest};
 use bytes::Bytes;
 use common_cluster::{Extent, ExtentRange, NodeQuery, SlotSet};
 use common_model::ids::Epoch;
-use common_plan::contract::{QueryContext, QueryError, QueryMemoryPool};
+use common_plan::contract::{PlanHints, PlanOptions, QueryContext, QueryError, QueryMemoryPool};
 use common_plan::wire::{WireSchema, decode_plan, encode_plan};
 use std::sync::Arc;
 use std::time::Duration;
@@ -71,33 +71,25 @@ pub fn query_from_proto(
         memory.clone(),
     );
     context.init_first_version(request.first_version);
-    context.allow_partial(request.partial_allowed);
-    if request.for_erasure {
-        context.set_for_erasure();
-    }
-    if request.counts_rows {
-        context.set_counts_rows();
-    }
-    if request.extrapolates {
-        context.set_extrapolates();
-    }
-    if request.picks_exemplars {
-        context.set_picks_exemplars();
-    }
-    if request.names_only {
-        context.set_names_only();
-    }
-    context.set_enough_groups(usize::try_from(request.enough_groups).unwrap_or(usize::MAX));
-    if schema < WireSchema::V3 {
-        context.forbid_weights();
-    }
+    let options = PlanOptions {
+        partial_allowed: request.partial_allowed,
+        for_erasure: request.for_erasure,
+        extrapolates: request.extrapolates,
+        weights_forbidden: schema < WireSchema::V3,
+        hints: PlanHints {
+            counts_rows: request.counts_rows,
+            names_only: request.names_only,
+            picks_exemplars: request.picks_exemplars,
+            enough_groups: usize::try_from(request.enough_groups).unwrap_or(usize::MAX),
+        },
+    };
     let query = NodeQuery {
         plan,
         version: request.version,
         extent: extent_from_proto(request.scope.as_ref()).ok_or_else(|| QueryError::Invalid("no scope".to_owned()))?,
         last_resort: request.last_resort,
     };
-    Ok((query, schema, context))
+    Ok((query, schema, context.with_options(options)))
 }
 
 /// Converts an extent to its message, which the protobuf files call `Scope`.

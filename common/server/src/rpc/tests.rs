@@ -9,7 +9,7 @@ use bytes::Bytes;
 use common_cluster::*;
 use common_model::date::Date;
 use common_model::ids::{Epoch, RequestId, TenantId};
-use common_plan::contract::{QueryContext, QueryError, QueryMemoryPool, WriteError};
+use common_plan::contract::{PlanHints, QueryContext, QueryError, QueryMemoryPool, WriteError};
 use common_plan::query::{QueryPlan, QueryResult};
 use common_plan::wire::WireSchema;
 use common_testing::golden;
@@ -328,8 +328,11 @@ fn queries_round_trip() {
         10
     );
     assert_eq!((limits.is_names_only(), limits.enough_groups()), (false, None));
-    context.set_names_only();
-    context.set_enough_groups(7);
+    let context = context.with_hints(PlanHints {
+        names_only: true,
+        enough_groups: 7,
+        ..PlanHints::default()
+    });
     let hinted = messages::query_to_proto(&query, WireSchema::V1, &context.child()).unwrap();
     let (_, _, hints) = messages::query_from_proto(&hinted, &memory(10)).unwrap();
     assert_eq!((hints.is_names_only(), hints.enough_groups()), (true, Some(7)));

@@ -17,7 +17,7 @@ use common_model::span::weight::WEIGHT_KEY;
 use common_model::span::{Resource, Span, SpanKind, StatusCode};
 use common_model::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 use common_model::value::Attribute;
-use common_plan::contract::{QueryContext, QueryMemoryPool};
+use common_plan::contract::{PlanHints, QueryContext, QueryMemoryPool};
 use common_plan::query::traces::SummariesQuery;
 use common_plan::query::{Column, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter, TraceOrder};
 use common_plan::schedule::QueryThreadPool;
@@ -377,16 +377,19 @@ fn query_request_tells_the_node_about_weight_support_and_row_counting() {
     };
     let memory = Arc::new(QueryMemoryPool::new(1 << 20, 1 << 20, 1, "--flag", None));
     let caller_context = QueryContext::unlimited();
-    let on_node = |schema| {
-        let request = messages::query_to_proto(&query, schema, &caller_context).unwrap();
+    let on_node = |schema, context: &QueryContext| {
+        let request = messages::query_to_proto(&query, schema, context).unwrap();
         messages::query_from_proto(&request, &memory).unwrap().2
     };
     let all = [WireSchema::V1, WireSchema::V2, WireSchema::V3];
     assert_eq!(
-        all.map(|schema| on_node(schema).are_weights_forbidden()),
+        all.map(|schema| on_node(schema, &caller_context).are_weights_forbidden()),
         [true, true, false]
     );
-    assert!(!on_node(WireSchema::V3).counts_rows());
-    caller_context.set_counts_rows();
-    assert!(on_node(WireSchema::V3).counts_rows());
+    assert!(!on_node(WireSchema::V3, &caller_context).counts_rows());
+    let counting = caller_context.with_hints(PlanHints {
+        counts_rows: true,
+        ..PlanHints::default()
+    });
+    assert!(on_node(WireSchema::V3, &counting).counts_rows());
 }

@@ -23,13 +23,15 @@ use common_memory_store::evaluate_plan;
 use common_model::ids::TenantId;
 use common_model::span::Span;
 use common_model::time::TimeRange;
-use common_plan::contract::{QueryContext, QueryError};
+use common_plan::contract::{PlanOptions, QueryContext, QueryError};
 use common_plan::query::{QueryPlan, QueryShape, SpanFilter};
 use std::time::Duration;
 
 fn with_reader<T>(spans: &[Span], find: impl FnOnce(&AnalysisReader<'_>) -> Result<T, QueryError>) -> T {
-    let context = QueryContext::new(Duration::from_secs(3600), 1 << 30);
-    context.set_extrapolates();
+    let context = QueryContext::new(Duration::from_secs(3600), 1 << 30).with_options(PlanOptions {
+        extrapolates: true,
+        ..PlanOptions::default()
+    });
     let reader = AnalysisReader {
         execute: &|plan: QueryPlan| evaluate_plan(&plan, spans, &context),
         context: &context,

@@ -2,7 +2,7 @@
 
 use super::QuerySession;
 use common_model::time::TimeRange;
-use common_plan::contract::{QueryContext, QueryError};
+use common_plan::contract::{PlanHints, QueryContext, QueryError};
 use common_plan::query::{AggregateGroups, QueryPlan, QueryResult, SpanFilter};
 use std::sync::Arc;
 use vtselect_genai::duplicates::{
@@ -81,7 +81,7 @@ impl QuerySession {
     }
 
     async fn fetch_groups(&self, plan: QueryPlan) -> Result<AggregateGroups, QueryError> {
-        match self.collect(plan).await? {
+        match self.collect(plan, PlanHints::default()).await? {
             QueryResult::Groups { groups, .. } => Ok(groups),
             _ => Err(QueryError::unexpected()),
         }

@@ -9,7 +9,7 @@ use common_base::available_memory::{available_memory_excluding, is_memory_nearly
 use common_base::reload::HotReloaded;
 use common_model::ids::{TenantId, TraceId};
 use common_plan::contract::{
-    PartialResultFlag, QueryContext, QueryError, QueryMemoryPool, QueryWaitReason, SpanSource,
+    PartialResultFlag, PlanHints, PlanOptions, QueryContext, QueryError, QueryMemoryPool, QueryWaitReason, SpanSource,
 };
 use common_plan::query::{QueryPlan, QueryResult};
 use common_plan::schedule::QueryThreadPool;
@@ -191,34 +191,33 @@ impl QueryRunner {
 
     /// Runs `plan` and returns its merged result. Dropping the future cancels the query.
     pub async fn run(&self, plan: QueryPlan, request: QueryRequest) -> Result<QueryRunOutput, QueryError> {
-        self.run_with_hint(plan, request, |_| {}).await
+        self.run_with_hints(plan, request, PlanHints::default()).await
     }
 
     /// Like [`Self::run`], and [counts spans by their sampling rate](QuerySession::extrapolate).
     pub async fn run_extrapolated(&self, plan: QueryPlan, request: QueryRequest) -> Result<QueryRunOutput, QueryError> {
-        self.run_prepared(plan, request, QuerySession::extrapolate).await
+        let mut session = self.begin(plan.tenant, None, request).await?;
+        session.extrapolate();
+        Self::run_single_plan(&session, plan, PlanHints::default()).await
     }
 
-    /// Like [`Self::run`]. `hint` tells stores what they may omit, for example with [`QueryContext::set_names_only`].
-    pub async fn run_with_hint(
+    /// Like [`Self::run`]. `hints` tell stores what they may omit.
+    pub async fn run_with_hints(
         &self,
         plan: QueryPlan,
         request: QueryRequest,
-        hint: impl FnOnce(&QueryContext) + Send,
-    ) -> Result<QueryRunOutput, QueryError> {
-        self.run_prepared(plan, request, |session| hint(session.context()))
-            .await
-    }
-
-    async fn run_prepared(
-        &self,
-        plan: QueryPlan,
-        request: QueryRequest,
-        prepare: impl FnOnce(&QuerySession) + Send,
+        hints: PlanHints,
     ) -> Result<QueryRunOutput, QueryError> {
         let session = self.begin(plan.tenant, None, request).await?;
-        prepare(&session);
-        let result = session.execute(plan).await?;
+        Self::run_single_plan(&session, plan, hints).await
+    }
+
+    async fn run_single_plan(
+        session: &QuerySession,
+        plan: QueryPlan,
+        hints: PlanHints,
+    ) -> Result<QueryRunOutput, QueryError> {
+        let result = session.execute_with_hints(plan, hints).await?;
         session.mark_completed();
         Ok(QueryRunOutput {
             result,
@@ -258,8 +257,11 @@ impl QueryRunner {
 
     /// Creates a session without a permit and registers it as a running query. Its timeout starts now.
     fn new_session(&self, tenant: TenantId, timeout: Duration, request: QueryRequest) -> QuerySession {
-        let context = QueryContext::with_memory_pool(timeout, usize::MAX, self.memory.clone());
-        context.allow_partial(self.allow_partial.allows(request.kind, request.allow_partial));
+        let context =
+            QueryContext::with_memory_pool(timeout, usize::MAX, self.memory.clone()).with_options(PlanOptions {
+                partial_allowed: self.allow_partial.allows(request.kind, request.allow_partial),
+                ..PlanOptions::default()
+            });
         if request.allow_partial == Some(true) {
             context.partial().set_requested();
         }

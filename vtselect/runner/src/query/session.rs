@@ -6,7 +6,8 @@ use super::downsampling_client::DownsamplingClient;
 use super::duplicate_calls::DuplicateLookup;
 use common_model::ids::{TenantId, TraceId};
 use common_plan::contract::{
-    CancelOnDrop, PartialResultFlag, QueryContext, QueryError, QueryResultStream, SpanSource, collect,
+    CancelOnDrop, PartialResultFlag, PlanHints, PlanOptions, QueryContext, QueryError, QueryResultStream, SpanSource,
+    collect,
 };
 use common_plan::query::{QueryPlan, QueryResult, ScanStats};
 use common_plan::schedule::QueryThreadPool;
@@ -79,10 +80,19 @@ fn redact_scan_stats(mut result: QueryResult, hides_scan_stats: bool) -> QueryRe
 impl QuerySession {
     /// Makes all later plans count spans by the sampling rate that their senders recorded, unless
     /// `--search.ignoreSampling` is set.
-    pub fn extrapolate(&self) {
-        if !self.ignores_sampling {
-            self.context.set_extrapolates();
-        }
+    pub fn extrapolate(&mut self) {
+        self.context = self.context.with_options(PlanOptions {
+            extrapolates: !self.ignores_sampling,
+            ..self.context.options()
+        });
+    }
+
+    /// Makes all later plans [search for spans to erase](PlanOptions::for_erasure).
+    pub fn search_for_erasure(&mut self) {
+        self.context = self.context.with_options(PlanOptions {
+            for_erasure: true,
+            ..self.context.options()
+        });
     }
 
     /// True if results are returned without their [`ScanStats`]. Tenants share blocks, so the fact that a filter did
@@ -118,8 +128,13 @@ impl QuerySession {
 
     /// Runs a plan and streams its result parts. Dropping the stream cancels only this plan.
     pub async fn stream(&self, plan: QueryPlan) -> Result<QueryResultStream, QueryError> {
+        self.stream_with_hints(plan, PlanHints::default()).await
+    }
+
+    /// Like [`Self::stream`], with hints that apply only to this plan.
+    pub async fn stream_with_hints(&self, plan: QueryPlan, hints: PlanHints) -> Result<QueryResultStream, QueryError> {
         let parts = match self.complete_genai_columns(plan).await {
-            Ok(plan) => self.source.query(plan, self.context.child()).await,
+            Ok(plan) => self.source.query(plan, self.context.child().with_hints(hints)).await,
             Err(error) => Err(error),
         };
         let parts = parts.inspect_err(|error| self.running.log_failure(error))?;
@@ -131,8 +146,13 @@ impl QuerySession {
 
     /// Runs a plan and returns its merged result.
     pub async fn execute(&self, plan: QueryPlan) -> Result<QueryResult, QueryError> {
+        self.execute_with_hints(plan, PlanHints::default()).await
+    }
+
+    /// Like [`Self::execute`], with hints that apply only to this plan.
+    pub async fn execute_with_hints(&self, plan: QueryPlan, hints: PlanHints) -> Result<QueryResult, QueryError> {
         let result = match self.complete_genai_columns(plan).await {
-            Ok(plan) => self.collect(plan).await,
+            Ok(plan) => self.collect(plan, hints).await,
             Err(error) => Err(error),
         };
         let result = result.map(|result| redact_scan_stats(result, self.hides_scan_stats));
@@ -140,9 +160,9 @@ impl QuerySession {
     }
 
     /// Runs a plan as it is.
-    pub(super) async fn collect(&self, plan: QueryPlan) -> Result<QueryResult, QueryError> {
+    pub(super) async fn collect(&self, plan: QueryPlan, hints: PlanHints) -> Result<QueryResult, QueryError> {
         tokio::select! {
-            result = collect(&*self.source, plan, self.context.child()) => result,
+            result = collect(&*self.source, plan, self.context.child().with_hints(hints)) => result,
             error = self.context.ended() => Err(error),
         }
     }

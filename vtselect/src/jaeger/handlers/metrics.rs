@@ -91,7 +91,7 @@ async fn query_metric(
             functions: aggregate_functions(metric),
         }),
     };
-    let session = call.begin_session(api).await?;
+    let mut session = call.begin_session(api).await?;
     session.extrapolate();
     let chart = MonitorChart {
         windows,

@@ -78,9 +78,17 @@ pub(super) struct LogsqlRequest {
     /// The evaluation time of the query, in Unix nanoseconds.
     pub(super) eval_time: i64,
     pub(super) timeout: Option<Duration>,
+    /// True if spans are counted by their sampling rate.
+    pub(super) extrapolates: bool,
 }
 
 impl LogsqlRequest {
+    /// Counts spans by their sampling rate, even without `extrapolate=1`.
+    pub(super) fn extrapolated(mut self) -> Self {
+        self.extrapolates = true;
+        self
+    }
+
     fn with_range(mut self) -> Self {
         if !self.window.is_unbounded() {
             self.query.add_half_open_time_filter(self.window.start, self.window.end);
@@ -315,6 +323,7 @@ impl LogsqlArgs {
         }
         Ok(LogsqlRequest {
             timeout: self.timeout()?,
+            extrapolates: self.is_enabled("extrapolate"),
             args: self,
             query,
             window: RequestWindow {

@@ -100,7 +100,7 @@ pub(super) async fn calls(State(api): State<Arc<LogsqlApi>>, request: Request) -
 }
 
 async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlApiError> {
-    let request = LogsqlArgs::from_request(request).await?.into_filter()?;
+    let request = LogsqlArgs::from_request(request).await?.into_filter()?.extrapolated();
     let service = request.args.get("service").map(str::to_owned);
     let depth = match request.args.get_u64("depth")? {
         0 => DEFAULT_DEPTH,
@@ -112,7 +112,6 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlAp
         }
     };
     api.execute_json(&request, None, move |engine, query| {
-        engine.session().extrapolate();
         let mut edges = match query_edges(engine, query, ServiceGraphQuery::details()) {
             // Storage nodes of an earlier release support neither wait times nor addresses. A query that is invalid for
             // another reason fails again.

@@ -114,7 +114,7 @@ pub(super) async fn differences(State(api): State<Arc<LogsqlApi>>, request: Requ
 }
 
 async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlApiError> {
-    let request = LogsqlArgs::from_request(request).await?.into_filter()?;
+    let request = LogsqlArgs::from_request(request).await?.into_filter()?.extrapolated();
     let selection = SpanSelection::from_args(&request.args)?;
     let limit = match request.args.get_u64("limit")? {
         0 => DEFAULT_LIMIT,
@@ -122,7 +122,6 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlAp
     };
     let few = request.args.is_enabled("few");
     api.execute_json(&request, None, move |engine, query| {
-        engine.session().extrapolate();
         let base_plan = engine.plan_for_shape(query, QueryShape::Columns)?;
         let comparison = SpanSetComparison {
             tenant: base_plan.tenant,

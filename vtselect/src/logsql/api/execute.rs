@@ -32,11 +32,11 @@ impl LogsqlApi {
         request: &LogsqlRequest,
         rate_seconds: Option<f64>,
     ) -> Result<(AdmittedQuery, LogsqlEngine), LogsqlApiError> {
-        let session = self
+        let mut session = self
             .runner
             .begin(request.args.tenant, request.timeout, request.query_request()?)
             .await?;
-        if request.args.is_enabled("extrapolate") {
+        if request.extrapolates {
             session.extrapolate();
         }
         let guard = session.cancel_guard();

@@ -50,11 +50,10 @@ async fn respond<A: Send + 'static, R: Serialize + 'static>(
     analyze: fn(&AnalysisScope<'_>, A) -> Result<R, ExecError>,
 ) -> Response {
     let response = async {
-        let request = LogsqlArgs::from_request(request).await?.into_filter()?;
+        let request = LogsqlArgs::from_request(request).await?.into_filter()?.extrapolated();
         let endpoint_args = parse_args(&request.args)?;
         let now = UnixNanos(request.args.now.max(0).cast_unsigned());
         let work = move |engine: &LogsqlEngine, query: &LogsqlQuery| {
-            engine.session().extrapolate();
             let base_plan = engine.plan_for_shape(query, QueryShape::Columns)?;
             let range = bounded_range(base_plan.range, now);
             with_reader(engine, base_plan, |reader| {

@@ -2,7 +2,7 @@
 
 use common_model::ids::TenantId;
 use common_model::span::Span;
-use common_plan::contract::QueryContext;
+use common_plan::contract::{PlanHints, QueryContext};
 use common_plan::query::{AggregateGroups, QueryPlan, QueryResult, ResultRowBatch, ScanStats};
 use common_plan::schedule::while_blocked;
 use futures::StreamExt as _;
@@ -38,7 +38,11 @@ pub struct LogsqlRequestContext {
 
 /// Runs the queries of one request. Cheap to clone.
 #[derive(Clone)]
-pub struct LogsqlEngine(Arc<LogsqlEngineInner>);
+pub struct LogsqlEngine {
+    inner: Arc<LogsqlEngineInner>,
+    /// The hints for the plans that run through this handle.
+    hints: PlanHints,
+}
 
 struct LogsqlEngineInner {
     session: QuerySession,
@@ -51,35 +55,46 @@ impl LogsqlEngine {
     /// Creates an engine that waits for storage on `runtime`.
     pub fn new(session: QuerySession, runtime: Handle, request: LogsqlRequestContext) -> Self {
         let report = Mutex::default();
-        Self(Arc::new(LogsqlEngineInner {
+        let inner = Arc::new(LogsqlEngineInner {
             session,
             runtime,
             request,
             report,
-        }))
+        });
+        Self {
+            inner,
+            hints: PlanHints::default(),
+        }
+    }
+
+    fn with_hints(&self, hints: PlanHints) -> Self {
+        Self {
+            inner: self.inner.clone(),
+            hints,
+        }
     }
 
     /// Returns the query context, which holds the limits of the request.
     pub fn limits(&self) -> &QueryContext {
-        self.0.session.context()
+        self.inner.session.context()
     }
 
     /// Returns the session, for callers that query storage directly inside [`Self::wait`].
     pub fn session(&self) -> &QuerySession {
-        &self.0.session
+        &self.inner.session
     }
 
     /// Marks the request as completed.
     pub fn mark_completed(&self) {
-        self.0.session.mark_completed();
+        self.inner.session.mark_completed();
     }
 
     /// Returns the execution report of all plans so far.
     pub fn report(&self) -> ExplainReport {
         ExplainReport {
             rollup_rows: self.limits().rollup_rows().read(),
-            hides_scan_stats: self.0.session.hides_scan_stats(),
-            ..self.0.report.lock().clone()
+            hides_scan_stats: self.inner.session.hides_scan_stats(),
+            ..self.inner.report.lock().clone()
         }
     }
 
@@ -89,7 +104,7 @@ impl LogsqlEngine {
     }
 
     pub(super) fn tenant(&self) -> TenantId {
-        self.0.request.tenant
+        self.inner.request.tenant
     }
 
     /// Runs a query and passes its rows to `out`, until there are no more or `out` stops it. Blocks.
@@ -120,16 +135,19 @@ impl LogsqlEngine {
             distinct_subquery_values(subquery, &context)
         })?;
         let filter = self.resolve_stream_ids(filter)?;
-        let mut planned = plan_query(query, &filter, self.0.request.tenant)?;
-        if planned.counts_rows() {
-            self.limits().set_counts_rows();
-        }
+        let mut planned = plan_query(query, &filter, self.inner.request.tenant)?;
         if planned.counts_rows() || matches!(consumer, RowConsumer::OuterPipes) {
             planned.add_weights(self.limits().extrapolates())?;
         }
+        // The subqueries of pipes such as `union` inherit this hint, because their rows are counted too.
+        let engine = self.with_hints(PlanHints {
+            counts_rows: self.hints.counts_rows || planned.counts_rows(),
+            ..PlanHints::default()
+        });
+        let context = engine.exec_context(query);
         let mut pipeline = LogsqlPipeline::new(planned.pipes, &context)?;
         let input = PipelineInput {
-            engine: self,
+            engine: &engine,
             context: &context,
             planned: &planned,
         };
@@ -146,8 +164,8 @@ impl LogsqlEngine {
         let range_seconds = || query.time_range().length().map(|length| length as f64 / SECOND as f64);
         ExecContext {
             query: self.limits().clone(),
-            now: self.0.request.now,
-            rate_seconds: self.0.request.rate_seconds.or_else(range_seconds).unwrap_or(1.0),
+            now: self.inner.request.now,
+            rate_seconds: self.inner.request.rate_seconds.or_else(range_seconds).unwrap_or(1.0),
             subqueries: Arc::new(self.clone()),
         }
     }
@@ -187,7 +205,7 @@ impl LogsqlEngine {
     ) -> Result<(), ExecError> {
         let started = Instant::now();
         let mut stats = ScanStats::default();
-        let mut parts = self.wait(self.0.session.stream(plan.clone()))??;
+        let mut parts = self.wait(self.inner.session.stream_with_hints(plan.clone(), self.hints))??;
         while let Some(part) = self.wait(parts.next())? {
             let part = part?;
             add_stats(&mut stats, &part);
@@ -195,7 +213,7 @@ impl LogsqlEngine {
                 break;
             }
         }
-        self.0.report.lock().runs.push(PlanRun {
+        self.inner.report.lock().runs.push(PlanRun {
             plan,
             residual: annotations.residual,
             pipes: annotations.pipes,
@@ -216,7 +234,7 @@ impl LogsqlEngine {
                 error = limits.ended() => Err(error),
             }
         };
-        while_blocked(|| self.0.runtime.block_on(done)).map_err(|error| {
+        while_blocked(|| self.inner.runtime.block_on(done)).map_err(|error| {
             limits.cancel();
             error.into()
         })
@@ -373,12 +391,11 @@ impl PipelineInput<'_> {
         pipe: &Pipe,
         push: &mut RowBlockSink<'_>,
     ) -> Result<(), ExecError> {
-        // The hint applies to the whole request, and `push` may run subqueries, so it must be reset after this plan.
-        let limits = self.engine.limits();
-        limits.set_enough_groups(self.planned.enough_groups().unwrap_or(0));
-        let result = self.engine.fetch_groups(plan, self.explain());
-        limits.set_enough_groups(0);
-        let (groups, _account) = result?;
+        let hints = PlanHints {
+            enough_groups: self.planned.enough_groups().unwrap_or(0),
+            ..self.engine.hints
+        };
+        let (groups, _account) = self.engine.with_hints(hints).fetch_groups(plan, self.explain())?;
         let mut streams = self.new_stream_cache();
         emit_from_counts(
             pipe,

@@ -8,7 +8,7 @@ use crate::tempo::request::TempoCall;
 use crate::tempo::response::{TempoQueryProgress, encode_response};
 use axum::extract::State;
 use axum::response::Response;
-use common_plan::contract::QueryContext;
+use common_plan::contract::PlanHints;
 use common_plan::query::{
     AttrLevel, CatalogQuery, Column, EventField, LinkField, QueryPlan, QueryResult, QueryShape, ScanStats, SpanFilter,
 };
@@ -122,7 +122,11 @@ async fn fetch_attribute_keys(
         }
     }
     let plan = call.recent_plan(filter, QueryShape::Columns)?;
-    let output = call.run_plan_with_hint(api, plan, QueryContext::set_names_only).await?;
+    let hints = PlanHints {
+        names_only: true,
+        ..PlanHints::default()
+    };
+    let output = call.run_plan_with_hints(api, plan, hints).await?;
     progress.partial |= output.partial.is_set();
     if let QueryResult::Columns { spans, stats } = output.result {
         progress.stats = stats;

@@ -10,6 +10,7 @@ use crate::tempo::response::{TempoQueryProgress, encode_response};
 use axum::extract::{Path, State};
 use axum::http::Uri;
 use axum::response::Response;
+use common_plan::contract::PlanHints;
 use common_plan::query::states::StateList;
 use common_plan::query::{
     AggregateFunction, AggregateGroups, AggregateQuery, CatalogQuery, Column, EventField, FunctionKind, GroupKey,
@@ -163,7 +164,10 @@ async fn fetch_tag_values(
     }
     // Even with a small limit, the most frequent values must be returned, so more than the first few values have to be
     // counted.
-    let enough_groups = limit.max(DEFAULT_LIMIT);
+    let hints = PlanHints {
+        enough_groups: limit.max(DEFAULT_LIMIT),
+        ..PlanHints::default()
+    };
     for (column, column_filter) in value_columns(attribute) {
         let query = AggregateQuery {
             by: vec![GroupKey {
@@ -181,9 +185,7 @@ async fn fetch_tag_values(
             .and(column_filter)
             .and(SpanFilter::Test(column, Predicate::Exists));
         let plan = call.recent_plan(filter, QueryShape::Aggregate(query))?;
-        let output = call
-            .run_plan_with_hint(api, plan, move |query| query.set_enough_groups(enough_groups))
-            .await?;
+        let output = call.run_plan_with_hints(api, plan, hints).await?;
         progress.partial |= output.partial.is_set();
         if let QueryResult::Groups { groups, stats } = output.result {
             progress.stats.add(&stats);

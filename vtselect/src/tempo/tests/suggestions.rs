@@ -18,6 +18,7 @@ use tower::ServiceExt as _;
 struct RecordedQuery {
     plan: QueryPlan,
     is_names_only: bool,
+    counts_rows: bool,
     enough_groups: Option<usize>,
 }
 
@@ -33,6 +34,7 @@ impl SpanSource for RecordingSource {
         self.queries.lock().push(RecordedQuery {
             plan: plan.clone(),
             is_names_only: context.is_names_only(),
+            counts_rows: context.counts_rows(),
             enough_groups: context.enough_groups(),
         });
         self.store.query(plan, context).await
@@ -97,6 +99,14 @@ async fn subquery_limit_does_not_apply_to_later_subqueries() {
     let sent = recorded_queries(&format!("logsql/query?query={query}")).await;
     let hints: Vec<Option<usize>> = sent.iter().map(|query| query.enough_groups).collect();
     assert_eq!(hints, [None, Some(400), None]);
+}
+
+#[tokio::test]
+async fn counts_rows_hint_reaches_nested_subqueries_but_not_later_ones() {
+    let query = "*|union+(*|union+(*)|stats+count())|union+(*)".replace('|', "%7C");
+    let sent = recorded_queries(&format!("logsql/query?query={query}")).await;
+    let hints: Vec<bool> = sent.iter().map(|query| query.counts_rows).collect();
+    assert_eq!(hints, [false, true, true, false]);
 }
 
 #[tokio::test]

@@ -51,7 +51,7 @@ pub(super) fn top_level_keys(query: &Arc<LeafQuery>) -> Result<AttributeKeySet, 
 }
 
 /// Computes the result of a `Columns` plan for a caller that [needs names
-/// only](common_plan::contract::QueryContext::set_names_only).
+/// only](common_plan::contract::PlanHints::names_only).
 pub(super) fn list_column_names(query: &Arc<LeafQuery>) -> Result<BTreeMap<Column, u64>, StorageError> {
     let range = query.plan.range;
     // The extent is ignored for these blocks: other nodes list their other slots, so the union is the same.

@@ -110,7 +110,7 @@ impl SpanGroupsQuery {
 
 impl CompiledSpanGroupsQuery {
     /// Compiles the query. `filter` selects the initial span set of each trace. For `extrapolates`, see
-    /// [`QueryContext::set_extrapolates`].
+    /// [`crate::contract::PlanOptions::extrapolates`].
     ///
     /// # Errors
     /// Fails for an invalid regular expression, and for functions that trace-level aggregation does not support.

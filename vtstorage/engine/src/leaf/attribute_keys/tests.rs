@@ -10,7 +10,7 @@ use common_model::ids::{SpanId, TenantId, TraceId};
 use common_model::span::{Span, SpanEvent};
 use common_model::time::{NANOS_PER_DAY, TimeRange};
 use common_model::value::{AttrValue, Attribute};
-use common_plan::contract::QueryContext;
+use common_plan::contract::{PlanHints, QueryContext};
 use common_plan::query::{
     AggregateQuery, CatalogQuery, DifferencesQuery, GroupKey, QueryPlan, QueryResult, QueryShape, ScanStats,
 };
@@ -48,9 +48,10 @@ fn columns_plan() -> QueryPlan {
 }
 
 fn names_only() -> QueryContext {
-    let context = QueryContext::unlimited();
-    context.set_names_only();
-    context
+    QueryContext::unlimited().with_hints(PlanHints {
+        names_only: true,
+        ..PlanHints::default()
+    })
 }
 
 fn columns(result: QueryResult) -> (BTreeMap<Column, u64>, ScanStats) {
@@ -327,8 +328,10 @@ fn an_aggregation_stops_at_the_newest_blocks_when_it_has_enough_groups() {
     };
     let plan = plan(QueryShape::Aggregate(by_user), SpanFilter::All, TimeRange::ALL);
     let users = |enough_groups: usize| -> BTreeSet<u32> {
-        let context = QueryContext::unlimited();
-        context.set_enough_groups(enough_groups);
+        let context = QueryContext::unlimited().with_hints(PlanHints {
+            enough_groups,
+            ..PlanHints::default()
+        });
         let found = groups(run_plan(&plan, &view, context).unwrap());
         let keys = (0..found.len()).flat_map(|group| found.key(group));
         keys.map(|user| user.text().parse().unwrap()).collect()

@@ -5,7 +5,7 @@ use common_model::ids::{SpanId, TraceId};
 use common_model::span::{InstrumentationScope, Resource, Span, SpanKind};
 use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::{AttrValue, Attribute};
-use common_plan::contract::{QueryContext, QueryError};
+use common_plan::contract::{PlanOptions, QueryContext, QueryError};
 use common_plan::query::graph::{CallFunction, CallSide, ServiceGraphQuery};
 use common_plan::query::states::State;
 use common_plan::query::traces::{SpanFunction, SpanGroupsQuery};
@@ -100,8 +100,10 @@ fn weights_apply_beyond_the_column_limit_but_not_within_a_trace() {
 fn clients_without_weight_support_can_search_but_not_count() {
     let view = view(&two_spans(), IN_HEAD);
     let run = |shape: &QueryShape, range| {
-        let context = QueryContext::unlimited();
-        context.forbid_weights();
+        let context = QueryContext::unlimited().with_options(PlanOptions {
+            weights_forbidden: true,
+            ..PlanOptions::default()
+        });
         run_plan(&plan(shape.clone(), SpanFilter::All, range), &view, context)
     };
     let rows = QueryShape::Rows(RowsQuery {
@@ -215,11 +217,10 @@ fn sampling_weights_match_the_reference() {
             // The third run finds the calls of both modes in the cache.
             for extrapolates in [true, false, true] {
                 let new_context = || {
-                    let context = QueryContext::unlimited();
-                    if extrapolates {
-                        context.set_extrapolates();
-                    }
-                    context
+                    QueryContext::unlimited().with_options(PlanOptions {
+                        extrapolates,
+                        ..PlanOptions::default()
+                    })
                 };
                 for shape in &shapes {
                     let plan = plan(shape.clone(), SpanFilter::All, TimeRange::ALL);

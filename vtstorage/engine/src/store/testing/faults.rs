@@ -4,7 +4,7 @@ use super::{TestSpan, all_spans_query, copy_dir, flip_bit, message, noon, open, 
 use crate::store::engine::Engine;
 use common_model::date::Date;
 use common_model::time::NANOS_PER_DAY;
-use common_plan::contract::{QueryContext, QueryError, SpanSource};
+use common_plan::contract::{PlanOptions, QueryContext, QueryError, SpanSource};
 use common_plan::query::{QueryResult, ResultRowBatch};
 use futures::StreamExt;
 use std::collections::BTreeSet;
@@ -18,8 +18,10 @@ pub const FAST_SCRUB: &str = "--storage.scrubBytesPerSecond=1GiB";
 
 /// Queries all spans. Returns them as debug strings, and whether the result is marked as partial.
 pub async fn query_all_spans(engine: &Engine, allow_partial: bool) -> Result<(BTreeSet<String>, bool), QueryError> {
-    let context = QueryContext::unlimited();
-    context.allow_partial(allow_partial);
+    let context = QueryContext::unlimited().with_options(PlanOptions {
+        partial_allowed: allow_partial,
+        ..PlanOptions::default()
+    });
     let mut parts = engine.query(all_spans_query(), context.clone()).await?;
     let mut found = BTreeSet::new();
     while let Some(part) = parts.next().await {

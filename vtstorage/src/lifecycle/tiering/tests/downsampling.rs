@@ -2,6 +2,7 @@
 
 use super::*;
 use common_cluster::{TenantChange, TenantPolicy};
+use common_plan::contract::{PlanHints, PlanOptions};
 use vtstorage_engine::store::Failpoint;
 
 /// Returns two traces of the first day: one that is only in the full variant, and one that is in both.
@@ -30,14 +31,17 @@ async fn later_rules_downsample_cold_partitions_and_undo_restores_no_erased_span
     assert_eq!(record.spans_before, tiering.days[&FIRST_DAY].spans());
     assert!(size.spans == record.spans_after && size.spans < record.spans_before && size.hidden_bytes > 0);
 
-    let counting = QueryContext::unlimited();
-    counting.set_counts_rows();
+    let counting = QueryContext::unlimited().with_hints(PlanHints {
+        counts_rows: true,
+        ..PlanHints::default()
+    });
     store.visible_spans_with(|| counting.child()).await.unwrap();
     assert!(counting.downsampled().is_set(), "counts must be flagged as estimates");
     let for_erasure = || {
-        let context = QueryContext::unlimited();
-        context.set_for_erasure();
-        context
+        QueryContext::unlimited().with_options(PlanOptions {
+            for_erasure: true,
+            ..PlanOptions::default()
+        })
     };
     assert!(store.visible_spans_with(for_erasure).await.unwrap() == expected(&[]));
     store.erase(&traces_to_erase()).await;

@@ -1,12 +1,14 @@
 //! Tests of queries while an object is missing or corrupt.
 
 use super::*;
-use common_plan::contract::collect;
+use common_plan::contract::{PlanOptions, collect};
 
 /// Returns the traces that a search finds, and the reason if its result is partial.
 async fn search(store: &TieringFixture) -> (BTreeSet<TraceId>, Option<String>) {
-    let context = QueryContext::unlimited();
-    context.allow_partial(true);
+    let context = QueryContext::unlimited().with_options(PlanOptions {
+        partial_allowed: true,
+        ..PlanOptions::default()
+    });
     let plan = QueryPlan {
         shape: QueryShape::Search {
             limit: 1_000,

@@ -12,7 +12,7 @@ mod summaries;
 use super::ClusterSource;
 use common_model::span::Span;
 use common_model::time::TimeRange;
-use common_plan::contract::{QueryContext, QueryError, QueryMemoryPool, collect};
+use common_plan::contract::{PlanOptions, QueryContext, QueryError, QueryMemoryPool, collect};
 use common_plan::query::{
     AggregateFunction, AggregateQuery, CatalogQuery, Column, FunctionKind, GroupKey, QueryPlan, QueryResult,
     QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanField, SpanFilter, TraceOrder,
@@ -138,8 +138,10 @@ impl FanoutFixture {
 
     /// Runs a plan and returns its result and whether that is partial.
     async fn query(&self, plan: &QueryPlan, allow_partial: bool) -> Result<(QueryResult, bool), QueryError> {
-        let context = QueryContext::new(Duration::from_secs(60), 64 << 20);
-        context.allow_partial(allow_partial);
+        let context = QueryContext::new(Duration::from_secs(60), 64 << 20).with_options(PlanOptions {
+            partial_allowed: allow_partial,
+            ..PlanOptions::default()
+        });
         let result = collect(&self.source, plan.clone(), context.clone()).await?;
         Ok((result, context.is_partial()))
     }

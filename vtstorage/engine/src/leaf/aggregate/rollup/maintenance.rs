@@ -13,7 +13,7 @@ use common_cluster::{Extent, SlotSet};
 use common_model::date::Date;
 use common_model::ids::{Epoch, TenantId};
 use common_model::time::{TimeRange, UnixNanos};
-use common_plan::contract::{QueryContext, QueryError};
+use common_plan::contract::{PlanOptions, QueryContext, QueryError};
 use common_plan::query::graph::ServiceGraphQuery;
 use common_plan::query::{QueryPlan, QueryShape, SpanFilter};
 use common_plan::schedule::QueryThreadPool;
@@ -175,9 +175,11 @@ impl RollupMaintenance {
             filter: SpanFilter::All,
             shape: QueryShape::ServiceGraph(ServiceGraphQuery::details()),
         };
-        let context = QueryContext::new(TIME_LIMIT, MEMORY_LIMIT);
         // A series records its sampling weight, and each query decides whether to apply it.
-        context.set_extrapolates();
+        let context = QueryContext::new(TIME_LIMIT, MEMORY_LIMIT).with_options(PlanOptions {
+            extrapolates: true,
+            ..PlanOptions::default()
+        });
         let _cancel_guard = context.cancel_on_drop();
         let extent = sources.extent(kind);
         let cold = sources.cold_partitions(&plan, &extent, &context).await?;

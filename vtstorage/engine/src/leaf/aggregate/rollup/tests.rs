@@ -11,7 +11,7 @@ use common_model::ids::{SpanId, TenantId};
 use common_model::span::{Resource, Span, SpanKind, StatusCode};
 use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::{AttrValue, Attribute};
-use common_plan::contract::{QueryContext, QueryError};
+use common_plan::contract::{PlanHints, PlanOptions, QueryContext, QueryError};
 use common_plan::query::graph::{CallFunction, CallKey, CallSide, ServiceGraphQuery};
 use common_plan::query::scalar::{BucketSize, BucketSpec};
 use common_plan::query::states::{MinOrMax, PickStrategy, State};
@@ -147,7 +147,10 @@ async fn run(
     context: QueryContext,
     uses_rollups: bool,
 ) -> (BTreeMap<String, Vec<State>>, u64) {
-    context.set_picks_exemplars();
+    let context = context.with_hints(PlanHints {
+        picks_exemplars: true,
+        ..PlanHints::default()
+    });
     let index = Arc::new(engine.block_finder());
     let pool = engine.query_pool().clone();
     let query = LeafQuery::new(plan.clone(), context.clone(), engine.view(), index, pool).unwrap();
@@ -168,10 +171,11 @@ async fn run(
 async fn compare(engine: &Engine, plan: &QueryPlan, extent: &Extent) -> u64 {
     let mut rollup_rows = 0;
     for extrapolates in [false, true] {
-        let contexts = [(); 2].map(|()| QueryContext::unlimited());
-        if extrapolates {
-            contexts.iter().for_each(QueryContext::set_extrapolates);
-        }
+        let options = PlanOptions {
+            extrapolates,
+            ..PlanOptions::default()
+        };
+        let contexts = [(); 2].map(|()| QueryContext::unlimited().with_options(options));
         let (expected, _) = run(engine, plan, extent, contexts[0].clone(), false).await;
         let actual;
         (actual, rollup_rows) = run(engine, plan, extent, contexts[1].clone(), true).await;

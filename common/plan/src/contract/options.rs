@@ -1,0 +1,35 @@
+//! The options with which a plan runs. They are sent beside the plan, so a store of an earlier release ignores those
+//! that it does not know.
+
+/// The immutable options of one plan. Except for `hints`, they are the same for all plans of a request.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub struct PlanOptions {
+    /// The result may omit unreachable data. Otherwise such data causes [`super::QueryError::Unavailable`].
+    pub partial_allowed: bool,
+    /// The plan searches for spans to erase. It also sees partitions in the trash, and its filter is never displayed.
+    pub for_erasure: bool,
+    /// Stores also count each span by its [sampling weight](common_model::span::Span::sampling_weight), wherever they
+    /// apply the weights of downsampling.
+    pub extrapolates: bool,
+    /// The caller runs a release that ignores span weights and would count every span as one.
+    pub weights_forbidden: bool,
+    pub hints: PlanHints,
+}
+
+/// Describes how the caller uses the result of one plan, which a store cannot infer from the plan itself.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub struct PlanHints {
+    /// The caller will count the returned rows or groups.
+    pub counts_rows: bool,
+    /// The caller uses only the attribute names of a [`QueryShape::Columns`](crate::query::QueryShape::Columns) result.
+    /// A store may then return any positive counts, omit the index of events and links, and omit all other columns
+    /// except the trace id, which shows that a span matched.
+    pub names_only: bool,
+    /// The caller uses only the trace id, start and end of [picked](crate::query::FunctionKind::PickSpan) spans. A
+    /// store may then omit their other fields.
+    pub picks_exemplars: bool,
+    /// The caller needs only a sample of a [`QueryShape::Aggregate`](crate::query::QueryShape::Aggregate) result that
+    /// has more groups than this. A store may then read the newest spans first and stop once it has more. A result with
+    /// fewer groups stays exact. 0 if all groups are needed.
+    pub enough_groups: usize,
+}
