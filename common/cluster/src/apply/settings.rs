@@ -167,7 +167,7 @@ pub(super) fn confirm_disk_limit(state: &mut ClusterState, limit: DiskLimit) -> 
     event_if(changed, ClusterEvent::SettingsChanged)
 }
 
-/// Records a node's flags and applies the changed values, as the previous release does. Once no member runs that
+/// Records a node's flags and applies the changed values, as release 0.2.0 does. Once no member runs that
 /// release, this delegates to [`report_explicit_flags`].
 ///
 /// A value counts as changed if it differs both from this node's previous report and from the value last taken from

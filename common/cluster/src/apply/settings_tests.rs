@@ -5,7 +5,7 @@ use common_model::date::Date;
 use proptest::prelude::*;
 
 const SECONDS_PER_DAY: u64 = 86_400;
-/// The feature level of the previous release.
+/// The feature level of release 0.2.0.
 const PREVIOUS_LEVEL: FeatureLevel = FeatureLevel::LOST_HINTS;
 
 /// A cluster with a retention of one week, both in its settings and in its members' flags.
@@ -42,7 +42,7 @@ impl SettingsFixture {
         cluster
     }
 
-    /// Starts a node of the previous release.
+    /// Starts a node of release 0.2.0.
     fn start_previous_release(&mut self, node: u64, replication_factor: u8, days: u64) {
         self.run(&ClusterCommand::ReportFlags {
             node: NodeId(node),
@@ -187,7 +187,7 @@ fn declined_change_does_not_become_pending_again() {
     );
 }
 
-/// Once the level is raised, even the command that the previous release sends cannot lower a setting.
+/// Once the level is raised, even the command that release 0.2.0 sends cannot lower a setting.
 #[test]
 fn previous_release_command_lowers_settings_only_at_the_previous_level() {
     for (level, expected) in [(PREVIOUS_LEVEL, (1, 3)), (FeatureLevel::NEWEST, (2, 7))] {

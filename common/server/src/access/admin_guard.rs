@@ -139,8 +139,8 @@ impl AdminRequestGuard {
             audit.set_user(ADMIN_AUDIT_USER);
             return Ok(request);
         }
-        // In a cluster without a configured secret, the members get a shared token only once none of them runs the
-        // previous release. Until then, no single token would let an operator reach all of them.
+        // In a cluster without a configured secret, the members get a shared token only once none of them runs
+        // 0.2.0 or earlier. Until then, no single token would let an operator reach all of them.
         if self.is_optional || (requirement == AccessRequirement::AdminBroadcast && self.secrets.current().is_empty()) {
             metrics::counter!("vt_orders_without_token_total").increment(1);
             return Ok(request);

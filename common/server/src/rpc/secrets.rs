@@ -58,7 +58,7 @@ pub(super) struct SharedSecretSet {
     first: SharedSecret,
     others: Vec<SharedSecret>,
     /// The raw contents of a file that has several lines or is not plain UTF-8. The first release does not support
-    /// lists and uses these bytes as the secret, and so does the previous release, which supports only UTF-8. A cluster
+    /// lists and uses these bytes as the secret, and so does release 0.2.0, which supports only UTF-8. A cluster
     /// runs two releases during an upgrade.
     whole_file: Option<SharedSecret>,
 }

@@ -55,7 +55,7 @@ pub(crate) const WRITE_PROBE: &[u8] = b"mnothing";
 
 /// Key of the lifecycle state of a standalone store.
 pub(crate) const LIFECYCLE: &[u8] = b"mlifecycle";
-// The keys of the parts of that state up to commit f98425a6.
+// The keys of the parts of that state up to release 0.3.0.
 pub(crate) const TODAY: &[u8] = b"mtoday";
 pub(crate) const RETENTION: &[u8] = b"mretention";
 pub(crate) const TRASH: &[u8] = b"mbin";

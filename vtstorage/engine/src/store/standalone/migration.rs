@@ -1,4 +1,4 @@
-//! Reads the seven separate records in which a standalone store kept its lifecycle state up to commit f98425a6. Any of
+//! Reads the seven separate records in which a standalone store kept its lifecycle state up to release 0.3.0. Any of
 //! them may be missing. They are only read here; [`LifecycleRecord::write`] replaces them atomically.
 
 use super::record::{LifecycleRecord, RecordHeader, parse_json};

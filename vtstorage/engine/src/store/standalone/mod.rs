@@ -59,7 +59,7 @@ impl StoreInner {
         if self.context.config.is_cluster_member {
             // Until the cluster has decided, nothing is dropped, whether by this node's flags and clock or for disk
             // space: this node would diverge from its replicas. Nothing is written either, so a member's directory
-            // stays readable for the previous release.
+            // stays readable for release 0.3.0.
             self.retention_floor
                 .set_from_cluster(Date::MIN, TrashState::default(), Arc::default(), None);
             return Ok(());

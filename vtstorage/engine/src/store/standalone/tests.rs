@@ -21,7 +21,7 @@ use vtstorage_disk::error::StorageError;
 const DAY_SECONDS: u64 = 86_400;
 const RETENTION_FLAG: &str = "--retentionPeriod=3d";
 
-/// The records of a store with a retention of 30 days and a pending one of 3, in the encoding of commit f98425a6.
+/// The records of a store with a retention of 30 days and a pending one of 3, in the encoding of release 0.3.0.
 fn separate_records() -> Vec<(&'static [u8], Vec<u8>)> {
     let retention = [30, 3, 3].map(|days| (days * DAY_SECONDS).to_be_bytes()).concat();
     let stay = json!({"left_seconds": 600, "until": 0});
