@@ -8,6 +8,7 @@ use super::credentials::Credentials;
 use super::login::{LoginError, LoginFile};
 use super::tenant::TenantRef;
 use clap::Args;
+use common_base::error_code::ErrorCode;
 use common_base::tls::{CallerTlsConfig, ClientTls, TlsError};
 use common_server::access::{
     ADMIN_CHALLENGE_HEADER, ADMIN_HANDSHAKE_HEADER, ADMIN_TOKEN_FILE_HEADER, AdminToken, AdminTokenError,
@@ -73,6 +74,7 @@ pub(crate) enum ConnectionError {
 /// A node's HTTP response.
 pub(crate) struct HttpReply {
     pub(crate) status: u16,
+    pub(crate) code: Option<ErrorCode>,
     pub(crate) body: Bytes,
     /// Client-side explanation of a rejection.
     pub(crate) hint: Option<String>,
@@ -459,6 +461,7 @@ async fn read_response(
     response: Response<Incoming>,
 ) -> Result<(HttpReply, Option<AdminChallenge>), BoxedTransportError> {
     let status = response.status().as_u16();
+    let code = ErrorCode::from_headers(response.headers());
     let header = |name| response.headers().get(name);
     let admin_challenge = header(ADMIN_TOKEN_FILE_HEADER)
         .zip(header(ADMIN_CHALLENGE_HEADER))
@@ -471,7 +474,15 @@ async fn read_response(
     let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect().await?;
     let body = body.to_bytes();
     let hint = None;
-    Ok((HttpReply { status, body, hint }, admin_challenge))
+    Ok((
+        HttpReply {
+            status,
+            code,
+            body,
+            hint,
+        },
+        admin_challenge,
+    ))
 }
 
 #[cfg(test)]

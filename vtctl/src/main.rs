@@ -15,6 +15,7 @@ mod export;
 mod fields;
 mod flags;
 mod import;
+mod legacy_errors;
 mod login;
 mod mask;
 mod ordered_json;
@@ -268,14 +269,11 @@ async fn preview_effect(
     let response = requests::post_dry_run(client, addrs, path, &confirmation.dry_run_body).await;
     match (response, confirmation.fallback_text) {
         // The node runs an earlier release. It rejects unknown fields, so it has not applied the request.
-        (
-            Err(NodeRequestError::Rejected {
-                status: 400,
-                message: text,
-                ..
-            }),
-            Some(fallback_text),
-        ) if text.contains("dry_run") => Ok(fallback_text),
+        (Err(NodeRequestError::Rejected { status, message, .. }), Some(fallback_text))
+            if legacy_errors::lacks_dry_run(status, &message) =>
+        {
+            Ok(fallback_text)
+        }
         (response, _) => Ok(serde_json::from_str::<AdminEffectResponse>(&response?)?.effect),
     }
 }
@@ -322,6 +320,14 @@ mod tests {
     /// Starts a mock node that responds to the routing probe, and then to one request with `status` and `body`. Returns
     /// its address and a thread that yields the request line.
     fn mock_node(status: u16, body: &'static str) -> (String, std::thread::JoinHandle<String>) {
+        mock_node_with_headers(status, "", body)
+    }
+
+    fn mock_node_with_headers(
+        status: u16,
+        headers: &'static str,
+        body: &'static str,
+    ) -> (String, std::thread::JoinHandle<String>) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let addr = listener.local_addr().unwrap().to_string();
         let server = std::thread::spawn(move || {
@@ -337,7 +343,11 @@ mod tests {
                     continue;
                 }
                 let length = body.len();
-                write!(stream, "HTTP/1.1 {status} X\r\ncontent-length: {length}\r\n\r\n{body}").unwrap();
+                write!(
+                    stream,
+                    "HTTP/1.1 {status} X\r\n{headers}content-length: {length}\r\n\r\n{body}"
+                )
+                .unwrap();
                 return lines[0].clone();
             }
         });
@@ -469,6 +479,18 @@ mod tests {
         let arguments = args_for(&[mock_node(200, members).0], "snapshot create monday");
         let error = run(&arguments, &mut ClosedPipe).unwrap_err().to_string();
         assert_eq!(error, "snapshot monday was not created on 1 of 1 storage nodes");
+    }
+
+    #[test]
+    fn advice_follows_the_error_code_and_not_the_message() {
+        let error_for = |headers: &'static str, body: &'static str| {
+            let (addr, _) = mock_node_with_headers(403, headers, body);
+            members(&[addr], false).unwrap_err().to_string()
+        };
+        let error = error_for("x-error-code: admin_permission_required\r\n", "denied");
+        assert!(error.ends_with("needs the \"admin\" permission)"), "{error}");
+        let error = error_for("x-error-code: permission_denied\r\n", "cannot administer");
+        assert!(error.ends_with("cannot administer"), "{error}");
     }
 
     #[test]

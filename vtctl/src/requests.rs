@@ -1,7 +1,9 @@
 //! Sends one request to one of several nodes, with failover.
 
 use super::connection::NodeHttpClient;
+use super::legacy_errors;
 use common_base::config::Period;
+use common_base::error_code::ErrorCode;
 use hyper::Method;
 use hyper::body::Bytes;
 use std::fmt::Write as _;
@@ -18,8 +20,14 @@ const MAX_ERROR_CHARS: usize = 500;
 pub(crate) enum NodeRequestError {
     #[error("no address was given")]
     NoAddress,
-    #[error("{addr}: status {status}: {message}{}", advice(*status, message))]
-    Rejected { addr: String, status: u16, message: String },
+    #[error("{addr}: status {status}: {message}{advice}")]
+    Rejected {
+        addr: String,
+        status: u16,
+        code: Option<ErrorCode>,
+        message: String,
+        advice: &'static str,
+    },
     #[error("{addr}: {error}")]
     Unreachable { addr: String, error: String },
     /// The node did not respond, but may have received the request.
@@ -29,19 +37,17 @@ pub(crate) enum NodeRequestError {
     OutcomeUnknown(Box<NodeRequestError>),
 }
 
-fn advice(status: u16, message: &str) -> &'static str {
-    match status {
-        400 if message.contains("unknown field `dry_run`") => {
+fn advice(path: &str, status: u16, code: Option<ErrorCode>, message: &str) -> &'static str {
+    match code {
+        None if legacy_errors::lacks_dry_run(status, message) => {
             " (the node runs an earlier release that cannot preview this change. Use --yes to apply it)"
         }
-        400 if message.contains("HTTPS") => " (use --tlsCAFile, or --tls if the system trusts the node's certificate)",
-        401 if message.contains("admin token") || message.contains("operator's token") => "",
-        401 => {
+        Some(ErrorCode::TlsRequired) => " (use --tlsCAFile, or --tls if the system trusts the node's certificate)",
+        None if status == 401 => {
             " (pass credentials: --bearerTokenFile, or --username and --passwordFile. With single sign-on, run `vtctl login`)"
         }
-        403 if !message.contains("administer") => "",
-        403 => " (the user needs the \"admin\" permission)",
-        404 if message.contains("/cluster/") => {
+        Some(ErrorCode::AdminPermissionRequired) => " (the user needs the \"admin\" permission)",
+        Some(ErrorCode::UnknownPath) if path.starts_with("/cluster/") => {
             " (this command needs a vtstorage, default port 10491, of a release that supports it. Commands for members, slots, \
              Raft and repair need a cluster and are not available on a vtsingle)"
         }
@@ -149,9 +155,9 @@ async fn send_with_failover(
             Ok(body) => return Ok(body),
             // `--addr` may also list another component. Its 404 must not hide the error of the right one.
             Err(NodeRequestError::Rejected {
-                status: 404, message, ..
-            }) if message.starts_with("unsupported path")
-                && matches!(last_error, NodeRequestError::Rejected { .. }) => {}
+                code: Some(ErrorCode::UnknownPath),
+                ..
+            }) if matches!(last_error, NodeRequestError::Rejected { .. }) => {}
             Err(error @ NodeRequestError::Rejected { status: 400..500, .. }) => return Err(error),
             Err(error @ NodeRequestError::NoResponse { .. }) if effect == RequestEffect::Mutating => {
                 return Err(NodeRequestError::OutcomeUnknown(Box::new(error)));
@@ -200,11 +206,19 @@ pub(crate) async fn send_for_bytes(
         status => {
             let response_text = String::from_utf8_lossy(&response.body);
             let mut message: String = error_message(&response_text).chars().take(MAX_ERROR_CHARS).collect();
+            let code = response.code.or_else(|| legacy_errors::infer_code(status, &message));
+            let advice = advice(path, status, code, &message);
             if let Some(hint) = response.hint {
                 message = format!("{message}. {hint}");
             }
             let addr = addr.to_owned();
-            Err(NodeRequestError::Rejected { addr, status, message })
+            Err(NodeRequestError::Rejected {
+                addr,
+                status,
+                code,
+                message,
+                advice,
+            })
         }
     }
 }

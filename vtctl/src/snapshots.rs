@@ -545,7 +545,9 @@ mod tests {
             Err(NodeRequestError::Rejected {
                 addr: "b:1".to_owned(),
                 status: 404,
+                code: None,
                 message: String::new(),
+                advice: "",
             })
         };
         for earlier_release in [not_found, || Ok(String::new())] {

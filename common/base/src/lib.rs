@@ -4,6 +4,7 @@
 pub mod available_memory;
 pub mod backoff;
 pub mod config;
+pub mod error_code;
 pub mod exit;
 pub mod open_files;
 pub mod reload;

@@ -12,6 +12,7 @@ mod bad_spans;
 mod cluster_tls;
 mod cross_origin;
 mod erasure;
+mod error_codes;
 mod genai;
 mod import;
 mod isolation;

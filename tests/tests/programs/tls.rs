@@ -231,6 +231,7 @@ async fn plaintext_clients_of_a_tls_node_get_a_clear_error() {
         response.starts_with("HTTP/1.0 400 ") && response.contains("HTTPS only"),
         "{response}"
     );
+    assert!(response.contains("\r\nx-error-code: tls_required\r\n"), "{response}");
     let status = call(addr, &StorageNodeTlsConfig::default()).await;
     assert!(!is_reached(&status), "{status}");
 }

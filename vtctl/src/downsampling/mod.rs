@@ -8,6 +8,7 @@ use super::connection::NodeHttpClient;
 use super::output_help;
 use super::requests::{self, NodeRequestError};
 use clap::{Args, Subcommand};
+use common_base::error_code::ErrorCode;
 use common_model::date::Date;
 use common_server::api::retention_rules::{
     ALL_DAYS, DisableDownsamplingBody, DownsamplingResponse, PartitionActionBody, RetentionOverviewResponse,
@@ -271,8 +272,11 @@ impl DownsamplingCommandError {
     fn in_file(self, file: &Path) -> Self {
         match self {
             Self::Request(NodeRequestError::Rejected {
-                status: 400, message, ..
-            }) if !message.contains("HTTPS") => Self::File(file.to_owned(), message),
+                status: 400,
+                code,
+                message,
+                ..
+            }) if code != Some(ErrorCode::TlsRequired) => Self::File(file.to_owned(), message),
             other => other,
         }
     }

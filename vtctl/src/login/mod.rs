@@ -12,6 +12,7 @@ use crate::connection::NodeHttpClient;
 use crate::credentials::{Credentials, bearer_header};
 use crate::requests::{self, NodeRequestError};
 use clap::Args;
+use common_base::error_code::ErrorCode;
 use common_server::access::DeviceLoginOption;
 use error::printable;
 use oauth::OAuthClient;
@@ -135,8 +136,9 @@ async fn check_token(client: &NodeHttpClient, addr: &str, token: &str) -> Result
         Ok(body) => Ok(serde_json::from_str(&body).ok()),
         // The user has other permissions than `select`.
         Err(NodeRequestError::Rejected {
-            status: 403, message, ..
-        }) if message.starts_with("the user has no") => Ok(None),
+            code: Some(ErrorCode::PermissionDenied),
+            ..
+        }) => Ok(None),
         Err(NodeRequestError::Rejected {
             status: 401 | 403,
             message,

@@ -23,7 +23,8 @@ const HANDSHAKE_RECORD: u8 = 22;
 /// The first bytes of a plaintext HTTP/2 connection. An HTTP/1 connection starts with a method name.
 const HTTP2_PREFIX: &[u8] = b"PRI";
 const PLAIN_HTTP_RESPONSE: &[u8] =
-    b"HTTP/1.0 400 Bad Request\r\ncontent-type: text/plain; charset=utf-8\r\nconnection: close\r\n\r\n\
+    b"HTTP/1.0 400 Bad Request\r\ncontent-type: text/plain; charset=utf-8\r\nconnection: close\r\n\
+    x-error-code: tls_required\r\n\r\n\
     this port speaks HTTPS only\n";
 
 /// A request extension which indicates that the client presented a certificate from the required CA.

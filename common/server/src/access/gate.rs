@@ -15,6 +15,7 @@ use axum::extract::Request;
 use axum::http::header::WWW_AUTHENTICATE;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::Response;
+use common_base::error_code::ErrorCode;
 use common_base::reload::HotReloaded;
 use common_base::rpc_status::BodyFormat;
 use common_model::ids::TenantId;
@@ -84,7 +85,7 @@ impl AuthGate {
             Err(refusal) => {
                 let reason = match &refusal {
                     AuthRejection::Unauthenticated(_) => "unauthenticated",
-                    AuthRejection::Forbidden(_) => "forbidden",
+                    AuthRejection::Forbidden(..) => "forbidden",
                     AuthRejection::Invalid(_) => "bad tenant",
                     AuthRejection::Busy(_) => "busy",
                     AuthRejection::MissingAdminToken(_) => "no operator",
@@ -160,6 +161,7 @@ impl AuthGate {
         if let Some(user) = user.filter(|user| !user.has_permission(permission)) {
             return Err(forbidden(
                 user,
+                permission,
                 format!("the user has no permission to {}", verb(permission)),
             ));
         }
@@ -183,7 +185,7 @@ impl AuthGate {
             } else {
                 "the user has no access to this tenant".to_owned()
             };
-            return Err(forbidden(user, reason));
+            return Err(forbidden(user, permission, reason));
         }
         Ok(tenants)
     }
@@ -237,12 +239,17 @@ fn verb(permission: Permission) -> &'static str {
     }
 }
 
-fn forbidden(user: &AuthUser, reason: String) -> AuthRejection {
-    AuthRejection::Forbidden(if user.groups_truncated() {
+fn forbidden(user: &AuthUser, permission: Permission, reason: String) -> AuthRejection {
+    let code = match permission {
+        Permission::Admin | Permission::TenantAdmin => ErrorCode::AdminPermissionRequired,
+        _ => ErrorCode::PermissionDenied,
+    };
+    let message = if user.groups_truncated() {
         format!("{reason}; {GROUPS_TRUNCATED_MESSAGE}")
     } else {
         reason
-    })
+    };
+    AuthRejection::Forbidden(message, Some(code))
 }
 
 /// Converts an authentication failure into a rejection. With `may_be_grafana`, the client may wrongly expect that a
@@ -265,7 +272,7 @@ fn to_rejection(failure: AuthFailure, may_be_grafana: bool, audit: &AuditContext
                 }
                 ProviderError::NoGrant { user, .. } => {
                     audit.set_user(user);
-                    AuthRejection::Forbidden(error.to_string())
+                    AuthRejection::Forbidden(error.to_string(), None)
                 }
                 // Exporters drop their spans on 401, but retry on 503.
                 ProviderError::Unavailable | ProviderError::KeyRefreshPending => AuthRejection::Busy(error.to_string()),

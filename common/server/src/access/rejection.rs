@@ -2,6 +2,7 @@
 
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
+use common_base::error_code::ErrorCode;
 use common_base::rpc_status::{BodyFormat, RequestRejection};
 use std::time::Duration;
 use tonic::Code;
@@ -13,7 +14,7 @@ pub(super) enum AuthRejection {
     Unauthenticated(String),
     /// An admin request without the admin token. Holds the path of the token file.
     MissingAdminToken(String),
-    Forbidden(String),
+    Forbidden(String, Option<ErrorCode>),
     Invalid(String),
     /// The client may retry.
     Busy(String),
@@ -29,7 +30,7 @@ impl AuthRejection {
                 Code::Unauthenticated,
                 missing_admin_token_message(file),
             ),
-            Self::Forbidden(text) => (StatusCode::FORBIDDEN, Code::PermissionDenied, text.clone()),
+            Self::Forbidden(text, _) => (StatusCode::FORBIDDEN, Code::PermissionDenied, text.clone()),
             Self::Invalid(text) => (StatusCode::BAD_REQUEST, Code::InvalidArgument, text.clone()),
             Self::Busy(text) => (StatusCode::SERVICE_UNAVAILABLE, Code::Unavailable, text.clone()),
         };
@@ -37,7 +38,13 @@ impl AuthRejection {
             retry_after: matches!(self, Self::Busy(_)).then_some(Duration::from_secs(1)),
             ..RequestRejection::new(http, grpc, text)
         };
-        rejection.to_response(BodyFormat::from_headers(headers))
+        let mut response = rejection.to_response(BodyFormat::from_headers(headers));
+        match self {
+            Self::MissingAdminToken(_) => ErrorCode::AdminTokenRequired.add_to(response.headers_mut()),
+            Self::Forbidden(_, Some(code)) => code.add_to(response.headers_mut()),
+            _ => {}
+        }
+        response
     }
 }
 

@@ -10,6 +10,7 @@ use axum::Router;
 use axum::extract::Request;
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
+use common_base::error_code::ErrorCode;
 use common_base::rpc_status::{BodyFormat, RequestRejection};
 use std::convert::Infallible;
 use std::net::IpAddr;
@@ -188,7 +189,8 @@ impl HttpApp {
 fn not_found(rejection_log: &RejectedRequestLog, request: &Request) -> Response {
     let message = format!("unsupported path: {}", request.uri().path());
     let rejection = RequestRejection::new(StatusCode::NOT_FOUND, Code::Unimplemented, message);
-    let response = rejection.to_response(BodyFormat::from_headers(request.headers()));
+    let mut response = rejection.to_response(BodyFormat::from_headers(request.headers()));
+    ErrorCode::UnknownPath.add_to(response.headers_mut());
     rejection_log.record(request, None, &response);
     response
 }
