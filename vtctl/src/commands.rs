@@ -52,9 +52,10 @@ pub(crate) struct CliArguments {
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum CliCommand {
-    /// Show the health of the cluster and of the responding storage node
+    /// Show the health of a vtsingle, or of a cluster and the responding storage node
     ///
-    /// Check in_sync, reasons, warnings and note first. A slot is one of the 1,024 shards into which traces are divided.
+    /// Check in_sync (on a vtsingle: healthy), reasons, warnings and note first.
+    /// A slot is one of the 1,024 shards into which traces are divided.
     #[command(verbatim_doc_comment, after_long_help = output_help::STATUS)]
     Status,
     /// List the storage nodes
@@ -381,6 +382,23 @@ pub(crate) enum SnapshotAction {
 }
 
 impl CliCommand {
+    /// True if the command has no meaning for a vtsingle.
+    pub(crate) fn needs_cluster(&self) -> bool {
+        matches!(
+            self,
+            Self::Members
+                | Self::Slots
+                | Self::Raft
+                | Self::Transfers { .. }
+                | Self::Drain { .. }
+                | Self::CancelDrain { .. }
+                | Self::Remove { .. }
+                | Self::Repair { .. }
+                | Self::UnsafeForceRecovery
+                | Self::DiscardLostSpans
+        )
+    }
+
     /// The tenant that the command line names, if any.
     pub(crate) fn tenant(&self) -> Option<&TenantRef> {
         match self {

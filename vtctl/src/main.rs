@@ -51,6 +51,8 @@ enum CliError {
     Request(#[from] requests::NodeRequestError),
     #[error(transparent)]
     Routing(#[from] routing::RoutingError),
+    #[error("{0} is a single node (vtsingle), and this command needs a cluster. `vtctl status` shows its health")]
+    NeedsCluster(String),
     #[error("cannot look up the tenant {name:?}: {error}. You can also give the tenant's id, such as 5:0")]
     TenantName {
         name: String,
@@ -131,13 +133,18 @@ async fn resolve_tenant(client: &NodeHttpClient, arguments: &CliArguments) -> Re
 /// Returns the addresses of the nodes to send a request to.
 async fn resolve_addrs(
     client: &NodeHttpClient,
-    given: &[String],
+    arguments: &CliArguments,
     api: Option<NodeApi>,
 ) -> Result<Vec<String>, CliError> {
     let Some(api) = api else {
-        return Ok(given.to_vec());
+        return Ok(arguments.addr.clone());
     };
-    let route = routing::locate(client, given, api).await?;
+    let route = routing::locate(client, &arguments.addr, api).await?;
+    if arguments.command.needs_cluster()
+        && let Some(addr) = route.standalone
+    {
+        return Err(CliError::NeedsCluster(addr));
+    }
     if let Some(addr) = &route.discovered {
         let _ = writeln!(io::stderr(), "Using {addr}, which serves this command.");
     }
@@ -147,7 +154,7 @@ async fn resolve_addrs(
 async fn run_command(client: &NodeHttpClient, arguments: &CliArguments, out: &mut impl Write) -> Result<(), CliError> {
     let tenant = resolve_tenant(client, arguments).await?;
     let request = dispatch::to_request(&arguments.command, tenant, &default_snapshot_name());
-    let addrs = &resolve_addrs(client, &arguments.addr, request.api()).await?;
+    let addrs = &resolve_addrs(client, arguments, request.api()).await?;
     if matches!(request.api(), Some(NodeApi::Select | NodeApi::Insert)) {
         client.set_tenant(tenant.map(TenantRef::Id));
     }

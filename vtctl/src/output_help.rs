@@ -1,7 +1,7 @@
 //! Descriptions of each command's output, for its `--help`. In the output, `-` stands for an absent value.
 
 pub(crate) const STATUS: &str = "\
-Output:
+Output for a cluster:
   in_sync                 true: every span has all its replicas on the right nodes, so any one storage node may be stopped
   leader                  the Raft leader. With --json: its id, and leader_addr is its address
   reasons                 why in_sync is not true, and how to fix it
@@ -31,7 +31,18 @@ Output:
     in_sync, is_leader    whether it has all its spans, and whether it is the Raft leader
     damaged_blocks        number of its blocks that cannot be read
     lease_ms              milliseconds for which it may serve queries without renewing its lease
-    clock_days_ahead      days by which its clock is ahead of the cluster's date; negative if it is behind";
+    clock_days_ahead      days by which its clock is ahead of the cluster's date; negative if it is behind
+
+Output for a vtsingle, followed by that of `vtctl settings`:
+  healthy                    true: the disk accepts spans, no data is corrupt, and no background job is failing
+  reasons                    why it is not healthy, and how to fix it
+  warnings                   other problems, such as a tenant over its quota
+  failing_jobs               background jobs whose last step failed. They are retried
+  app_version, commit        the release of the vtsingle, and the commit that it was built from
+  disk                       the disk that holds the data directory:
+    total_bytes, free_bytes  its size and its free space
+    data_bytes               space used by spans
+    full                     it is nearly full, so spans are rejected";
 
 pub(crate) const MEMBERS: &str = "\
 Output:

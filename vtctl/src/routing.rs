@@ -65,6 +65,8 @@ pub(crate) struct NodeRoute {
     pub(crate) addrs: Vec<String>,
     /// The node that responded, if it was discovered and not named by `--addr`.
     pub(crate) discovered: Option<String>,
+    /// The node that responded, if it is known to be a vtsingle.
+    pub(crate) standalone: Option<String>,
 }
 
 /// `--addr` names only other components, and none of them leads to a node that serves the command.
@@ -89,7 +91,9 @@ fn describe_failures(failures: &[NodeRequestError]) -> String {
 
 enum ProbeResult {
     /// The node serves the API, or may do so.
-    Usable,
+    Usable {
+        is_standalone: bool,
+    },
     /// The node is another component. Holds the addresses of the nodes in its flags.
     OtherComponent(Vec<String>),
     NoResponse(NodeRequestError),
@@ -104,10 +108,15 @@ pub(crate) async fn locate(client: &NodeHttpClient, given: &[String], api: NodeA
     while let Some(addr) = addrs.get(index).cloned() {
         index += 1;
         match probe(client, &addr, api).await {
-            ProbeResult::Usable => {
+            ProbeResult::Usable { is_standalone } => {
                 addrs.retain(|candidate| !others.contains(candidate));
+                let standalone = is_standalone.then(|| addr.clone());
                 let discovered = (!given.contains(&addr)).then_some(addr);
-                return Ok(NodeRoute { addrs, discovered });
+                return Ok(NodeRoute {
+                    addrs,
+                    discovered,
+                    standalone,
+                });
             }
             ProbeResult::OtherComponent(named) => {
                 others.push(addr);
@@ -125,6 +134,7 @@ pub(crate) async fn locate(client: &NodeHttpClient, given: &[String], api: NodeA
         return Ok(NodeRoute {
             addrs,
             discovered: None,
+            standalone: None,
         });
     }
     Err(RoutingError { api, others, failures })
@@ -133,7 +143,11 @@ pub(crate) async fn locate(client: &NodeHttpClient, given: &[String], api: NodeA
 async fn probe(client: &NodeHttpClient, addr: &str, api: NodeApi) -> ProbeResult {
     match requests::send(client, addr, Method::GET, api.probe_path(), "", PROBE_TIMEOUT).await {
         Err(NodeRequestError::Rejected { status: 404, .. }) => {}
-        Ok(_) | Err(NodeRequestError::Rejected { .. }) => return ProbeResult::Usable,
+        Ok(body) => {
+            let is_standalone = is_standalone_settings(&body);
+            return ProbeResult::Usable { is_standalone };
+        }
+        Err(NodeRequestError::Rejected { .. }) => return ProbeResult::Usable { is_standalone: false },
         Err(error) => return ProbeResult::NoResponse(error),
     }
     match requests::send(client, addr, Method::GET, "/flags", "", PROBE_TIMEOUT).await {
@@ -142,8 +156,14 @@ async fn probe(client: &NodeHttpClient, addr: &str, api: NodeApi) -> ProbeResult
             let named = named_nodes(&flags).map(|node| client.member_addr(&resolve_loopback(node, addr)));
             ProbeResult::OtherComponent(named.collect())
         }
-        _ => ProbeResult::Usable,
+        _ => ProbeResult::Usable { is_standalone: false },
     }
+}
+
+/// True if `body` holds the settings of a vtsingle, which has no replicas.
+fn is_standalone_settings(body: &str) -> bool {
+    let settings = serde_json::from_str::<serde_json::Value>(body).unwrap_or_default();
+    settings.get("retention_seconds").is_some() && settings.get("replication_factor").is_none()
 }
 
 /// True if the flags show a vt component that does not serve `api`. False for the right component of an earlier

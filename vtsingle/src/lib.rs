@@ -21,7 +21,8 @@ use tokio::net::TcpListener;
 use vtinsert::{IngestPolicy, RetentionWindow, SpanReceiver};
 use vtselect::{DownsamplingClient, ErasureClient, QueryApis, UiProcessInfo, UiStorageBackend};
 use vtstorage::admin::{
-    INTERNAL_REQUIRED_PERMISSIONS, SettingsApi, internal_router, standalone_openapi, track_disk_readiness,
+    INTERNAL_REQUIRED_PERMISSIONS, SettingsApi, internal_router, standalone_openapi, standalone_status_router,
+    track_disk_readiness,
 };
 use vtstorage::backups::{BackupService, ConfiguredBackups, hide_restored_erasures};
 use vtstorage::lifecycle::{ConfiguredBucket, LifecycleServices, LocalMetadataStore};
@@ -98,6 +99,7 @@ pub async fn run(
     let admin_routes = internal_router(engine.clone())
         .merge(services.router())
         .merge(settings.router())
+        .merge(standalone_status_router(settings, frontend.service.metrics().clone()))
         .merge(backups.router())
         .merge(snapshot_router(snapshots));
     let quotas = frontend.quotas.clone();

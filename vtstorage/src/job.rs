@@ -106,6 +106,19 @@ impl JobRunner {
     }
 }
 
+/// Returns the sorted names of the jobs whose last step failed. It reads them from the rendered `metrics`, the only
+/// place that all runners report to.
+pub(crate) fn failing_jobs(metrics: &str) -> Vec<String> {
+    let failing_name = |line: &str| {
+        let sample = line.strip_prefix("vt_background_job_failing{name=\"")?;
+        let (name, value) = sample.split_once("\"} ")?;
+        (value.parse::<f64>().ok()? > 0.0).then(|| name.to_owned())
+    };
+    let mut names: Vec<String> = metrics.lines().filter_map(failing_name).collect();
+    names.sort();
+    names
+}
+
 /// Returns once the state has changed, but not before `min_wait`. Never returns without a subscription, or after
 /// Raft has stopped.
 async fn state_change(states: &mut Option<ClusterStateWatch>, min_wait: Duration) {

@@ -38,6 +38,7 @@ const SINGLE_NODE_ENDPOINTS: &[(&str, &str, RequiredAccess)] = &[
     ("GET", "/metrics", Metrics),
     ("GET", "/flags", Admin),
     ("GET", "/openapi.json", Admin),
+    ("GET", "/cluster/status", Admin),
     ("POST", "/internal/force_flush", Admin),
     ("POST", "/internal/snapshot/list", Admin),
     ("POST", "/internal/snapshot/prepare?name=a&backup_id=1", Admin),

@@ -88,6 +88,32 @@ fn a_tenant_name_is_an_error_on_a_node_without_names() {
     );
 }
 
+#[test]
+fn a_single_node_has_a_status_but_no_cluster_commands() {
+    let node = ServerOptions::default().flag("--retentionPeriod=30d").start();
+    let addr = node.http_addr().to_string();
+    let status = vtctl_json(&["status", "--addr", &addr]);
+    assert_eq!(status["healthy"], true, "{status}");
+    assert_eq!(status["app_version"], env!("CARGO_PKG_VERSION"));
+    assert_eq!(status["retention_seconds"], 30 * 86_400);
+    assert_eq!(status["failing_jobs"], serde_json::json!([]));
+    assert!(status["disk"]["free_bytes"].as_u64() > Some(0), "{status}");
+    let table = vtctl(&["status", "--addr", &addr], &[]).stdout;
+    assert!(table.split_whitespace().take(2).eq(["healthy", "true"]), "{table}");
+
+    for command in [
+        "members",
+        "slots",
+        "raft",
+        "transfers pause",
+        "drain n1:1",
+        "discard-lost-spans --yes",
+    ] {
+        let arguments: Vec<&str> = command.split(' ').chain(["--addr", addr.as_str()]).collect();
+        assert_fails(&arguments, "is a single node");
+    }
+}
+
 /// Includes the names of nested fields.
 fn collect_field_names(value: &Value, names: &mut BTreeSet<String>) {
     match value {

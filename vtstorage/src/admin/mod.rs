@@ -3,6 +3,7 @@
 //! | Module | Purpose |
 //! |---|---|
 //! | `status`, `in_sync`, `rebalancing` | Routes for the cluster's status and membership |
+//! | `standalone_status` | The status of a standalone store |
 //! | `settings` | `/cluster/settings`, for a cluster and for a standalone store |
 //! | `confirmation` | Confirms pending changes by a flag |
 //! | `internal` | Routes that act directly on the engine |
@@ -28,6 +29,7 @@ mod ready;
 mod rebalancing;
 mod replication_report;
 mod settings;
+mod standalone_status;
 mod state;
 mod status;
 mod trash;
@@ -43,5 +45,6 @@ pub use openapi::standalone_openapi;
 pub(crate) use ready::ReadinessMonitor;
 pub use ready::track_disk_readiness;
 pub use settings::SettingsApi;
+pub use standalone_status::standalone_status_router;
 pub(crate) use state::AdminApiState;
 pub(crate) use status::status_router;

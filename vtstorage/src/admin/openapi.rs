@@ -4,6 +4,7 @@ use super::in_sync::InSyncApiDoc;
 use super::internal::InternalApiDoc;
 use super::rebalancing::RebalancingApiDoc;
 use super::settings::{SettingsApiDoc, StandaloneSettingsApiDoc};
+use super::standalone_status::StandaloneStatusApiDoc;
 use super::status::StatusApiDoc;
 use crate::backups::BackupApiDoc;
 use crate::lifecycle::TenantsApiDoc;
@@ -15,7 +16,9 @@ use utoipa::openapi::OpenApi;
 
 /// Describes the admin API of a standalone store.
 pub fn standalone_openapi() -> OpenApi {
-    store_openapi().merge_from(StandaloneSettingsApiDoc::openapi())
+    store_openapi()
+        .merge_from(StandaloneSettingsApiDoc::openapi())
+        .merge_from(StandaloneStatusApiDoc::openapi())
 }
 
 /// Describes the admin API of a storage node in a cluster.

@@ -154,11 +154,7 @@ pub(super) fn cluster_warnings(state: &ClusterState) -> Vec<String> {
         )),
         (false, false) => None,
     };
-    let pending = (!state.pending_changes().is_empty()).then(|| {
-        "flag changes that would delete spans or replicas need confirmation (`vtctl settings` shows their effect and \
-         the command to confirm them)"
-            .to_owned()
-    });
+    let pending = (!state.pending_changes().is_empty()).then(pending_changes_warning);
     let disk_warnings = state.members.values().filter_map(disk_warning);
     disk_warnings
         .chain(pending)
@@ -167,8 +163,14 @@ pub(super) fn cluster_warnings(state: &ClusterState) -> Vec<String> {
         .collect()
 }
 
+pub(super) fn pending_changes_warning() -> String {
+    "flag changes that would delete spans or replicas need confirmation (`vtctl settings` shows their effect and \
+     the command to confirm them)"
+        .to_owned()
+}
+
 /// Lists the problems in the cluster state that block downsampling or tiering.
-fn lifecycle_warnings(state: &ClusterState) -> impl Iterator<Item = String> {
+pub(super) fn lifecycle_warnings(state: &ClusterState) -> impl Iterator<Item = String> {
     let mismatch = state
         .downsampling
         .current_attempt

@@ -173,3 +173,14 @@ async fn last_error_and_metrics_follow_the_last_step() {
     };
     ScriptedJob::<true>::new(&[0, 1]).run_during(&runner, scenario).await;
 }
+
+#[test]
+fn only_jobs_whose_last_step_failed_are_listed() {
+    let metrics = r#"
+vt_background_job_failures_total{name="rollups"} 3
+vt_background_job_failing{name="tiering"} 1
+vt_background_job_failing{name="rollups"} 0
+vt_background_job_failing{name="erasure"} 1
+"#;
+    assert_eq!(failing_jobs(metrics), ["erasure", "tiering"]);
+}

@@ -12,6 +12,7 @@ pub mod queries;
 pub mod retention_rules;
 pub mod settings;
 pub mod snapshots;
+pub mod standalone_status;
 pub mod tenants;
 pub mod tiering;
 pub mod usage;
