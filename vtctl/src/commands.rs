@@ -82,7 +82,7 @@ pub(crate) enum CliCommand {
         ///   retention=PERIOD      how long spans are kept, such as 30d
         ///   today=DAY             date from which the age of spans is counted, such as 2026-12-20
         ///   kept_from=DAY         oldest partition to keep, after a full disk has moved it to the trash
-        /// and, to confirm a pending change listed under `waiting`:
+        /// and, to confirm a pending change listed under `pending_changes`:
         ///   max_disk_usage_percent=PERCENT
         ///   max_disk_space_usage_bytes=SIZE
         #[arg(value_name = "NAME=VALUE", value_parser = parse_setting, verbatim_doc_comment)]
@@ -184,7 +184,7 @@ pub(crate) enum CliCommand {
     DiscardLostSpans,
     /// Delete the partitions in the trash now, for all tenants
     ///
-    /// `vtctl settings` lists them under `bin`.
+    /// `vtctl settings` lists them under `trash`.
     ///
     /// Without --yes, only shows what would be deleted.
     #[command(verbatim_doc_comment)]

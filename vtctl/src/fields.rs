@@ -1,4 +1,4 @@
-//! Display order and formatting of response fields. Unlisted fields, such as those of a later release, come last.
+//! Labels, order and formatting of response fields. Unlisted fields, such as those of a later release, come last.
 
 use common_model::date::Date;
 
@@ -138,6 +138,32 @@ const QUORUM_FIELDS: &[&str] = &[
     "parts_to_repair",
 ];
 
+/// Pairs of a released JSON field name and the standard term that tables show for it.
+const LABELS: &[(&str, &str)] = &[
+    ("accept", "confirm"),
+    ("bin", "trash"),
+    ("crowded", "disk_pressure"),
+    ("damaged_blocks", "corrupt_blocks"),
+    ("has_majority", "has_quorum"),
+    ("made", "created"),
+    ("mark", "stale"),
+    ("old_days", "old_partitions"),
+    ("rights", "permissions"),
+    ("thinning", "downsampling"),
+    ("trouble", "last_error"),
+    ("waited_for_place_seconds", "waited_in_queue_seconds"),
+    ("waiting", "pending_changes"),
+];
+
+/// Returns the label of a field. The names of nested fields are joined by dots.
+pub(crate) fn label(path: &str) -> String {
+    let labels = path.split('.').map(|name| {
+        let found = LABELS.iter().find(|(field, _)| *field == name);
+        found.map_or(name, |(_, label)| *label)
+    });
+    labels.collect::<Vec<_>>().join(".")
+}
+
 /// Returns the sort key of a field.
 pub(crate) fn rank(name: &str) -> usize {
     let index = FIELD_ORDER.iter().position(|field| *field == name);
@@ -149,6 +175,7 @@ pub(crate) fn format_value(name: &str, text: &str) -> String {
     let last = name.rsplit('.').next().unwrap_or(name);
     match text {
         "" if QUORUM_FIELDS.contains(&last) => "unknown".to_owned(),
+        "away" if last == "state" => "down".to_owned(),
         days if last == "oldest_day" => days
             .parse()
             .map_or_else(|_| days.to_owned(), |day| Date(day).to_string()),

@@ -7,7 +7,7 @@ Output for a cluster:
   reasons                 why in_sync is not true, and how to fix it
   warnings                other problems, such as a disk that is nearly full
   note                    a problem of the responding node, and how to fix it
-  has_majority            false: there is no Raft quorum. Nothing can be changed, and the other fields may be outdated
+  has_quorum              false: there is no Raft quorum. Nothing can be changed, and the other fields may be outdated
   as_of                   when the information about other nodes was last current
   members, live           number of storage nodes, and how many of them are up
   left                    drained nodes that have left the cluster: stop and disable their services
@@ -18,10 +18,12 @@ Output for a cluster:
   slots_to_copy           missing slot replicas that must be created
   slots_to_move           slot replicas that must move to another node
   parts_to_repair         corrupt parts of the data that must be fetched from other nodes
-  old_days                number of partitions that are downsampled or in object storage. `vtctl downsampling` lists them
+  old_partitions          number of partitions that are downsampled or in object storage. `vtctl downsampling` lists them
   oldest_day              oldest partition that is kept. Earlier ones are in the trash or deleted
   flags_that_differ       flags that have no effect because the cluster's settings differ. No address: on the responding node
-  settings, waiting, bin  cluster settings, pending changes and the trash. See `vtctl settings --help`
+  settings                the cluster settings. See `vtctl settings --help`, also for the next two
+  pending_changes         flag changes that need confirmation
+  trash                   expired partitions that can be restored
   cluster                 id of the cluster
   epoch                   number of the current slot placement. It increases whenever new spans go to other nodes
   version                 number of changes to the cluster state
@@ -29,7 +31,7 @@ Output for a cluster:
   node                    the responding node:
     addr, id              its address and id
     in_sync, is_leader    whether it has all its spans, and whether it is the Raft leader
-    damaged_blocks        number of its blocks that cannot be read
+    corrupt_blocks        number of its blocks that cannot be read
     lease_ms              milliseconds for which it may serve queries without renewing its lease
     clock_days_ahead      days by which its clock is ahead of the cluster's date; negative if it is behind
 
@@ -42,30 +44,35 @@ Output for a vtsingle, followed by that of `vtctl settings`:
   disk                       the disk that holds the data directory:
     total_bytes, free_bytes  its size and its free space
     data_bytes               space used by spans
-    full                     it is nearly full, so spans are rejected";
+    full                     it is nearly full, so spans are rejected
+
+With --json, has_quorum is has_majority, old_partitions is old_days, pending_changes is waiting, trash is bin,
+corrupt_blocks is damaged_blocks.";
 
 pub(crate) const MEMBERS: &str = "\
 Output:
-  has_majority  false: there is no Raft quorum, and the list may be outdated
+  has_quorum    false: there is no Raft quorum, and the list may be outdated
   as_of         when the information about other nodes was last current
   note          a problem of the responding node, and how to fix it
   version       number of changes to the cluster state
   members       one row per storage node:
-    addr          its address
-    state         active; draining; or away: it was declared lost, and other nodes re-replicate its spans
-    live          it responded to the leader within the last two seconds. Without a quorum: to the responding node
-    in_sync       it is running and has all its spans
-    leader        it is the Raft leader
-    mark          set on a stale replica: it missed writes, and serves no queries until it has received them as hints.
-                  generation counts how often it was stale; closing means that no hints remain and the mark will be cleared
-    slots         number of slots for which it stores new spans
-    full          its disk is nearly full, so it rejects spans
-    stopped       it announced a shutdown and has not come back
-    voter         it votes in Raft elections
-    zone          its --cluster.zone. Replicas of a span are placed in different zones
-    id            random id, assigned when its data directory was created
-    incarnation   random id of its store. If this changes, the earlier data is gone
-    crowded       its disk is too small for its share of the spans, so other nodes store more";
+    addr           its address
+    state          active; draining; or down (JSON: away): it was declared lost, and other nodes re-replicate its spans
+    live           it responded to the leader within the last two seconds. Without a quorum: to the responding node
+    in_sync        it is running and has all its spans
+    leader         it is the Raft leader
+    stale          set if it missed writes, and serves no queries until it has received them as hints.
+                   generation counts how often it was stale; closing means that no hints remain and it is about to be in sync
+    slots          number of slots for which it stores new spans
+    full           its disk is nearly full, so it rejects spans
+    stopped        it announced a shutdown and has not come back
+    voter          it votes in Raft elections
+    zone           its --cluster.zone. Replicas of a span are placed in different zones
+    id             random id, assigned when its data directory was created
+    incarnation    random id of its store. If this changes, the earlier data is gone
+    disk_pressure  its disk is too small for its share of the spans, so other nodes store more
+
+With --json, has_quorum is has_majority, stale is mark, disk_pressure is crowded.";
 
 pub(crate) const SLOTS: &str = "\
 Output:
@@ -92,14 +99,16 @@ Output:
   lifecycle_blocked          why the trash, downsampling or tiered storage is waiting for the flags of a node
   read_only_before           earlier partitions reject spans. See `vtctl reopen --help`
   closing_paused_until       no partition becomes read-only before this date
-  waiting                    pending changes: flags that would delete spans or replicas, and need your confirmation
+  pending_changes            flags that would delete spans or replicas, and need your confirmation
     flag, addrs              the flag, and the nodes that were started with it
-    effect, accept           what it would do, and the command that confirms it
-  bin                        the trash: expired partitions that are hidden from queries but still on disk
+    effect, confirm          what it would do, and the command that confirms it
+  trash                      expired partitions that are hidden from queries but still on disk
     first_day, last_day      the range of partitions
     spans, bytes             their size on the responding node
     until                    when they are deleted, unless their disk space is needed earlier
-    undo                     the command that restores them";
+    undo                     the command that restores them
+
+With --json, pending_changes is waiting, confirm is accept, trash is bin.";
 
 pub(crate) const TENANTS: &str = "\
 Output:
@@ -113,9 +122,11 @@ Output:
     max_bytes        its quota: the disk space that one replica of its spans may use
     at_limit         action at the quota: refuse (reject new spans) or drop_oldest_day
     quota            within; dropping: its oldest partitions were removed; refusing: its new spans are rejected
-  bin                the trash: a tenant's partitions from first_day to last_day that are hidden from queries
+  trash              a tenant's partitions from first_day to last_day that are hidden from queries
     until            when they are deleted, unless their disk space is needed earlier
-    undo             the command that restores them";
+    undo             the command that restores them
+
+With --json, trash is bin.";
 
 pub(crate) const TRANSFERS: &str = "\
 Output:
@@ -145,7 +156,7 @@ pub(crate) const RAFT: &str = "\
 Output:
   node, is_leader  id of the responding node, and whether it is the leader
   leader, term     id of the leader, and the current term
-  has_majority     a quorum of the voters is reachable
+  has_quorum       a quorum of the voters is reachable
   voters           ids of the voting nodes
   learners         ids of the non-voting nodes
   changing         a membership change is in progress
@@ -154,18 +165,20 @@ Output:
   snapshot         last entry in its Raft snapshot
   purged           last entry that it has deleted from its log
   matched          last entry replicated to each node, as far as the leader knows
-  ended            why this node no longer takes part in Raft";
+  ended            why this node no longer takes part in Raft
+
+With --json, has_quorum is has_majority.";
 
 pub(crate) const BUCKET: &str = "\
 Output (empty if tiered storage is not configured):
   url, folder   the bucket, and the folder in it that this store writes to
-  trouble       the last error, or why the next partition cannot move yet
+  last_error    the last error, or why the next partition cannot move yet
   warnings      other problems
   after_days    days after its end at which a partition moves to object storage
   days_waiting  partitions on the responding node that are old enough and have not moved yet
   moving        the partition that is being moved
   awaited       ids of the nodes that the move is waiting for
-  thinning      the partition that is being downsampled in object storage
+  downsampling  the partition that is being downsampled in object storage
   days          one row per partition in object storage:
     day, spans, bytes  its date, and the size of the copy that queries read
     hidden_bytes       size of its other copy, while both a full and a downsampled one exist
@@ -173,7 +186,9 @@ Output (empty if tiered storage is not configured):
     foreign            it is in another store's folder, where it is never downsampled or deleted
   predecessors  folders of the stores that this one was restored from:
     state              foreign (read-only), taking_over or owned. See `vtctl bucket take-over --help`
-    days_to_adopt      partitions in the folder that this store has not added yet";
+    days_to_adopt      partitions in the folder that this store has not added yet
+
+With --json, last_error is trouble, downsampling is thinning.";
 
 pub(crate) const QUERIES: &str = "\
 Output, oldest query first:
@@ -182,12 +197,14 @@ Output, oldest query first:
   client                     address of the client, or of a proxy in front of the node
   seconds                    time since the query arrived
   cpu_seconds, memory_bytes  CPU time that it has used on this node, and memory that it holds now
-  waited_for_place_seconds   time in the queue before it started (--search.maxConcurrentRequests)
+  waited_in_queue_seconds    time in the queue before it started (--search.maxConcurrentRequests)
   waited_for_thread_seconds  time spent waiting for a query thread
   waited_for_client_seconds  time spent waiting for a client that reads the response slowly
   waited_for_memory_seconds  time spent waiting for memory held by older queries (--search.maxMemory,
                              --storage.maxQueryMemory)
-  query                      the query text";
+  query                      the query text
+
+With --json, waited_in_queue_seconds is waited_for_place_seconds.";
 
 pub(crate) const BACKUP_LIST: &str = "\
 Output, one row per backup, oldest first:
@@ -210,10 +227,12 @@ pub(crate) const SNAPSHOT_LIST: &str = "\
 Output:
   snapshots  one row per name:
     complete              the cluster can be restored from it
-    made                  when it was created
+    created               when it was created
     members, missing      number of nodes that have it, and the addresses of the others
     versions, backup_ids  cluster state versions and backup ids. With more than one of either, it cannot be restored
-  unknown    nodes that returned no list";
+  unknown    nodes that returned no list
+
+With --json, created is made.";
 
 pub(crate) const USAGE: &str = "\
 Output:
@@ -225,7 +244,7 @@ Output:
 
 pub(crate) const DOWNSAMPLING: &str = "\
 Output, one row per partition, then subtotals and the total:
-  kept                 whole: it has all its spans; thinned: it is downsampled; in bucket: it is in object storage
+  kept                 full: it has all its spans; downsampled: it has a sample; in bucket: it is in object storage
   spans                number of spans
   on_disks, in_bucket  bytes on the disks and in object storage
   CURRENCY/month       monthly cost, if prices are configured

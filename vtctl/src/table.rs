@@ -1,7 +1,7 @@
 //! Renders a JSON response as human-readable text: fields become lines, and lists of records become tables. The order
 //! of fields does not depend on their values. Does no I/O.
 
-use super::fields::{format_value, rank};
+use super::fields::{format_value, label, rank};
 use super::ordered_json::OrderedJson;
 use common_plan::query::natural_order::compare_natural;
 use std::fmt::Write;
@@ -42,7 +42,7 @@ fn render_fields(out: &mut String, fields: &[(String, OrderedJson)]) {
     });
     let rows = flat.into_iter().flat_map(|(name, text)| {
         let text = format_value(&name, &text);
-        let names = std::iter::once(name).chain(std::iter::repeat(" ".to_owned()));
+        let names = std::iter::once(label(&name)).chain(std::iter::repeat(" ".to_owned()));
         let lines: Vec<String> = text.split('\n').map(str::to_owned).collect();
         names.zip(lines).map(|(name, line)| vec![name, line])
     });
@@ -51,7 +51,7 @@ fn render_fields(out: &mut String, fields: &[(String, OrderedJson)]) {
         if !out.is_empty() {
             out.push('\n');
         }
-        push_line(out, name);
+        push_line(out, &label(name));
         if let OrderedJson::List(records) = table {
             render_table(out, records, "  ");
         }
@@ -104,7 +104,7 @@ fn render_table(out: &mut String, records: &[OrderedJson], indent: &str) {
     if rows.is_empty() {
         return push_line(out, &format!("{indent}none"));
     }
-    rows.insert(0, columns);
+    rows.insert(0, columns.iter().map(|name| label(name)).collect());
     render_rows(out, &rows, indent);
 }
 
@@ -250,9 +250,9 @@ raft.leader  true
 raft.term    3
 
 nodes
-  mark  id      tags  lag
-  -     b       x, y  -
-  -     longer  -     2.5
+  stale  id      tags  lag
+  -      b       x, y  -
+  -      longer  -     2.5
 ";
         assert_eq!(rendered(json), expected);
     }
@@ -270,11 +270,11 @@ nodes
     #[test]
     fn addresses_replace_ids_and_sentences_get_their_own_lines() {
         let json = r#"{"leader":"9f","leader_addr":"s2:1","out_of_sync":["7a"],"out_of_sync_addrs":["s3:1"],
-            "reasons":["s3:1 does not answer","4 copies of slots are to be made"],"warnings":[]}"#;
+            "reasons":["s3:1 does not respond","4 slot replicas must be created"],"warnings":[]}"#;
         let expected = "\
 leader       s2:1
-reasons      s3:1 does not answer
-             4 copies of slots are to be made
+reasons      s3:1 does not respond
+             4 slot replicas must be created
 warnings     none
 out_of_sync  s3:1
 ";
@@ -307,7 +307,7 @@ out_of_sync  s3:1
                 .map(|line| line.split_whitespace().map(str::to_owned));
             first.into_iter().flatten().collect::<Vec<_>>()
         };
-        let expected = ["addr", "state", "live", "in_sync", "mark", "zone", "id"];
+        let expected = ["addr", "state", "live", "in_sync", "stale", "zone", "id"];
         assert_eq!(columns(table("null")), expected);
         let marked = table(r#"{"closing":true,"generation":2}"#);
         assert!(marked.contains("closing=true generation=2"), "{marked}");
@@ -319,9 +319,20 @@ out_of_sync  s3:1
         let table = rendered(r#"[{"addr":"x:1","crowded":false,"full":false,"id":"a","voter":true,"zone":"z"}]"#);
         let columns = table.lines().next().unwrap().split_whitespace();
         assert!(
-            columns.eq(["addr", "full", "voter", "zone", "id", "crowded"]),
+            columns.eq(["addr", "full", "voter", "zone", "id", "disk_pressure"]),
             "{table}"
         );
+    }
+
+    #[test]
+    fn fields_tables_and_columns_are_labeled_with_standard_terms() {
+        assert_eq!(rendered(r#"{"trouble":"bin"}"#), "last_error  bin\n");
+        assert_eq!(rendered(r#"{"node":{"damaged_blocks":1}}"#), "node.corrupt_blocks  1\n");
+        assert_eq!(
+            rendered(r#"{"waiting":[{"accept":"x"}]}"#),
+            "pending_changes\n  confirm\n  x\n"
+        );
+        assert_eq!(rendered(r#"[{"state":"away"}]"#), "state\ndown\n");
     }
 
     #[test]

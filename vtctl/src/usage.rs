@@ -146,6 +146,16 @@ fn figures_table(name: &str, rows: &[LabeledFigures<'_>], total: &UsageFigures, 
     format_table(&lines)
 }
 
+/// Returns the standard term for a part of the disk usage.
+fn part_label(part: &str) -> &str {
+    match part {
+        "bin" => "trash",
+        "log" => "wal",
+        "consensus" => "raft",
+        other => other,
+    }
+}
+
 fn disk_table(disk: &DiskUsageSummary, currency: Option<&str>) -> String {
     let figures = |bytes, monthly_cost| UsageFigures {
         bytes,
@@ -157,7 +167,12 @@ fn disk_table(disk: &DiskUsageSummary, currency: Option<&str>) -> String {
         .iter()
         .map(|row| figures(row.bytes, row.monthly_cost))
         .collect();
-    let rows: Vec<LabeledFigures<'_>> = disk.parts.iter().map(|row| row.part.clone()).zip(&categories).collect();
+    let rows: Vec<LabeledFigures<'_>> = disk
+        .parts
+        .iter()
+        .map(|row| part_label(&row.part).to_owned())
+        .zip(&categories)
+        .collect();
     figures_table("disk", &rows, &figures(disk.bytes, disk.monthly_cost), currency)
 }
 

@@ -93,10 +93,10 @@ fn partition_table(overview: &RetentionOverviewResponse) -> String {
 
 fn format_class(class: &PartitionStorageClass) -> String {
     match class {
-        PartitionStorageClass::Full => "whole".to_owned(),
-        PartitionStorageClass::Downsampled => "thinned".to_owned(),
-        PartitionStorageClass::FullInBucket => "whole in bucket".to_owned(),
-        PartitionStorageClass::DownsampledInBucket => "thinned in bucket".to_owned(),
+        PartitionStorageClass::Full => "full".to_owned(),
+        PartitionStorageClass::Downsampled => "downsampled".to_owned(),
+        PartitionStorageClass::FullInBucket => "full in bucket".to_owned(),
+        PartitionStorageClass::DownsampledInBucket => "downsampled in bucket".to_owned(),
         PartitionStorageClass::Unknown(name) => name.replace('_', " "),
     }
 }

@@ -31,7 +31,7 @@ pub(super) enum EraseAction {
     },
     /// List the tenant's erasure requests with their number, time, user, reason, size and state
     List,
-    /// Show an erasure request and the progress of each node: erasing, done or away (down)
+    /// Show an erasure request and the progress of each node: erasing, done or down
     Show { number: u64 },
     /// Remove a request's tombstones, so that its spans are accepted again. Restores nothing. Needs --yes
     Withdraw { number: u64 },

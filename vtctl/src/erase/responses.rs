@@ -141,7 +141,7 @@ mod tests {
         let expected = r#"Request 7, 2026-12-20T08:00:00Z: the entity attribute "k" of 2 spans in 1 trace: paused
   a: queued
   b: erasing, 1 of 3 blocks (disk full)
-  c: away; it will erase the data when it returns, before it serves queries
+  c: down; it will erase the data when it returns, before it serves queries
 "#;
         let mut out = Vec::new();
         write_status(&mut out, &serde_json::from_str(response).unwrap()).unwrap();

@@ -105,7 +105,7 @@ impl Display for ErasureProgressState {
         f.write_str(match self {
             Self::Erasing => "erasing",
             Self::Done => "done",
-            Self::NodeDown => "away",
+            Self::NodeDown => "down",
             Self::Unknown(state) => state,
         })
     }
