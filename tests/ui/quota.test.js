@@ -12,7 +12,7 @@ import { startServer } from './support/server.js';
 let browser;
 /** @type {import('./support/server.js').Server} */
 let server;
-before(async () => void ([browser, server] = await Promise.all([openBrowser(), startServer(['--auth.operatorTokenOptional'])])));
+before(async () => void ([browser, server] = await Promise.all([openBrowser(), startServer(['--auth.adminTokenOptional'])])));
 after(() => browser.close(server));
 
 /** Posts as tenant 1:0 and returns the status. @param {string} path @param {string} body */

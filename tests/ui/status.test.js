@@ -10,7 +10,7 @@ import { startServer } from './support/server.js';
 let browser;
 /** @type {Awaited<ReturnType<typeof startServer>>} */
 let server;
-before(async () => void ([browser, server] = await Promise.all([openBrowser(), startServer(['--auth.operatorTokenOptional'])])));
+before(async () => void ([browser, server] = await Promise.all([openBrowser(), startServer(['--auth.adminTokenOptional'])])));
 after(() => browser.close(server));
 
 /** @param {string} retention */

@@ -92,7 +92,7 @@ Output:
   today                      date from which the age of spans is counted
   kept_from                  oldest partition that is kept. Earlier ones are in the trash or deleted
   trash_period_seconds       how long expired partitions stay in the trash and downsampling can be undone: the longest
-                             --retention.binPeriod of all nodes
+                             --retention.trashPeriod of all nodes
   bucket_after_days          age at which partitions move to object storage: the longest --bucket.after
   bucket_local_copy_seconds  how long the disks keep a partition that is read from object storage: the longest
                              --bucket.localCopyPeriod

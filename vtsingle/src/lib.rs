@@ -73,7 +73,7 @@ pub async fn run(
     engine.accept_wal_loss();
     hide_restored_erasures(path, &engine).await.map_err(SetupError::Io)?;
     if !frontend.service.access().has_users() {
-        let optional = config.http.access.operator_token_optional;
+        let optional = config.http.access.admin_token_optional;
         let admin_guard = AdminRequestGuard::start(path, optional, ClusterSecrets::default());
         frontend.service.set_admin_guard(admin_guard.map_err(SetupError::Io)?);
     }

@@ -58,7 +58,7 @@ fn crash_at_failpoint(point: &str, hits: u32, seed: u64) {
             // On a busy machine, slow query warnings would fail the check for a clean log.
             .flag("--search.logSlowQueryDuration=0")
             .flag(format!("--retentionPeriod={retention}"))
-            .flag("--retention.binPeriod=0")
+            .flag("--retention.trashPeriod=0")
     };
     let old = [Workload::new(seed, 1, &[6]), Workload::new(seed, 2, &[5])];
     let mut server = options("8d").start();

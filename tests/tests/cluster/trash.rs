@@ -175,7 +175,7 @@ fn assert_deleted(cluster: &Cluster, loads: &NewAndOldLoads) {
 #[test]
 fn partitions_are_deleted_when_the_trash_period_ends() {
     let _turn = under_load::acquire_cluster_permit();
-    let (_, cluster, loads) = start_cluster_with_spans(&["--retention.binPeriod=2s"]);
+    let (_, cluster, loads) = start_cluster_with_spans(&["--retention.trashPeriod=2s"]);
     flush(&cluster);
     set_retention(&cluster, 1);
     assert_deleted(&cluster, &loads);

@@ -249,7 +249,7 @@ fn a_single_node_recreates_a_deleted_admin_token() {
 
 #[test]
 fn admin_requests_need_no_token_if_the_flag_makes_it_optional() {
-    let node = ServerOptions::default().flag("--auth.operatorTokenOptional").start();
+    let node = ServerOptions::default().flag("--auth.adminTokenOptional").start();
     let create = "/internal/snapshot/create?name=monday";
     assert_eq!(node.post(create, "text/plain", b"").0, 200);
     assert_eq!(node.metric("vt_orders_without_token_total"), Some(1.0));

@@ -64,7 +64,7 @@ enum DownsamplingSubcommand {
     },
     /// Stop downsampling further partitions. Needs --yes
     Off,
-    /// Restore the full copy of a partition that was downsampled within the last --retention.binPeriod
+    /// Restore the full copy of a partition that was downsampled within the last --retention.trashPeriod
     Undo {
         /// Partition such as 2026-12-20, or `all`
         day: DayOrAll,

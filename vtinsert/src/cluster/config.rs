@@ -15,7 +15,7 @@ pub struct ReplicationConfig {
     pub write_replica_timeout: Period,
     /// Minimum number of replicas that must store a request before it is acknowledged. Applies while fewer storage
     /// nodes are in sync than --replicationFactor requires
-    #[arg(long = "write.minCopies", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..), value_name = "N")]
+    #[arg(long = "write.minReplicas", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..), value_name = "N")]
     pub write_min_copies: u8,
     /// How long the spans of a request wait to be batched with other requests' spans for the same storage nodes
     #[arg(long = "insert.coalesceDuration", default_value_t = DEFAULT_COALESCE_DURATION, value_name = "PERIOD")]

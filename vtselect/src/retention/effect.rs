@@ -182,7 +182,7 @@ fn describe_rules(rules: &RetentionRules, stores: &ClusterDownsamplingView, inve
         ),
     };
     let undo = match stores.newest.undo_seconds {
-        0 => "Downsampling cannot be undone, because --retention.binPeriod is 0.".to_owned(),
+        0 => "Downsampling cannot be undone, because --retention.trashPeriod is 0.".to_owned(),
         seconds => format!(
             "Downsampling of a partition can be undone for {}.",
             Period::from_secs(seconds)

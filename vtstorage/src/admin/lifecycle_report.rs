@@ -61,7 +61,11 @@ pub(super) fn differing_flags(state: &ClusterState) -> Vec<String> {
                 ));
             }
         };
-        compare("--retention.binPeriod", whole_seconds(flags.trash_period), trash_period);
+        compare(
+            "--retention.trashPeriod",
+            whole_seconds(flags.trash_period),
+            trash_period,
+        );
         if let Some(configured) = flags.tiering {
             compare(
                 "--bucket.after",
@@ -115,7 +119,7 @@ mod tests {
         let differing = differing_flags(&state);
         assert_eq!(differing.len(), 2, "{differing:?}");
         assert!(differing[0].starts_with("--bucket.after=2d on n1:1, but the cluster's is 30d"));
-        assert!(differing[1].starts_with("--retention.binPeriod=1s on n2:1, but the cluster's is 12h"));
+        assert!(differing[1].starts_with("--retention.trashPeriod=1s on n2:1, but the cluster's is 12h"));
     }
 
     #[test]

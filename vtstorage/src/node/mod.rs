@@ -109,7 +109,7 @@ pub async fn run(
     let engine = open_engine(config.storage.clone()).await?;
     hide_restored_erasures(path, &engine).await?;
     if !server.access().has_users() {
-        let optional = config.http.access.operator_token_optional;
+        let optional = config.http.access.admin_token_optional;
         server.set_admin_guard(AdminRequestGuard::start(
             &config.storage.storage_data_path,
             optional,

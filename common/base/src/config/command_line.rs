@@ -57,7 +57,7 @@ pub(super) fn parse(
                 .next()
                 .ok_or_else(|| ConfigError::MissingValue(name.to_owned()))??,
         };
-        flags.push((name.to_owned(), value));
+        flags.push((definition.name.clone(), value));
     }
     Ok(CliAction::Run(flags))
 }

@@ -1,5 +1,6 @@
 //! The names and arities of a binary's flags, extracted from the clap command for use by the configuration layers.
 
+use super::aliases::all_names;
 use clap::{Arg, ArgAction, Command};
 
 /// The number of values that a flag takes.
@@ -48,8 +49,11 @@ impl FlagDefinitions {
         self.0.iter()
     }
 
+    /// Finds a flag by its current or former name.
     pub(super) fn get(&self, name: &str) -> Option<&FlagDefinition> {
-        self.0.iter().find(|definition| definition.name == name)
+        self.0
+            .iter()
+            .find(|definition| all_names(&definition.name).any(|known| known == name))
     }
 
     /// Returns the flag name most similar to a mistyped one, if any is similar enough.

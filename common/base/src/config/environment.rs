@@ -2,6 +2,7 @@
 //! underscores, case-insensitive (`--storage.walSync` is `VT_storage_walSync` or `VT_STORAGE_WALSYNC`).
 
 use super::ConfigError;
+use super::aliases::all_names;
 use super::definitions::{FlagDefinitions, nearest};
 use super::other_binaries::is_known;
 use std::collections::BTreeMap;
@@ -43,9 +44,10 @@ pub(super) fn read(
         if !starts_with_ignoring_case(&name, prefix) {
             continue;
         }
+        let is_set_by_variable = |flag: &str| variable_name(prefix, flag).eq_ignore_ascii_case(&name);
         let Some(definition) = definitions
             .iter()
-            .find(|d| variable_name(prefix, &d.name).eq_ignore_ascii_case(&name))
+            .find(|definition| all_names(&definition.name).any(is_set_by_variable))
         else {
             // With an empty prefix every variable matches, so one that is not a flag is not an error.
             if prefix.is_empty() || is_service_link(&name) {

@@ -43,7 +43,7 @@ pub(super) fn read(
             (value, _) => scalar(value).map(|value| vec![value]),
         };
         let values = values.ok_or_else(|| file_error(format!("{key:?} must be {}", expected(definition.arity))))?;
-        if flags.insert(key.clone(), values).is_some() {
+        if flags.insert(definition.name.clone(), values).is_some() {
             return Err(file_error(format!("{key:?} is set twice")));
         }
     }

@@ -38,7 +38,7 @@ pub(super) fn describe() {
     );
     describe_counter!(
         "vt_orders_without_token_total",
-        "Admin requests executed without the admin token, because of --auth.operatorTokenOptional or before the \
+        "Admin requests executed without the admin token, because of --auth.adminTokenOptional or before the \
          cluster had a token"
     );
     describe_counter!(

@@ -11,7 +11,7 @@ use std::time::Duration;
 /// The lifecycle flags of one storage node, defaults included.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LifecycleFlags {
-    /// `--retention.binPeriod`
+    /// `--retention.trashPeriod`
     pub trash_period: Duration,
     /// `None` without `--bucket.url`
     pub tiering: Option<TieringSchedule>,

@@ -63,7 +63,7 @@ impl AdminRequestGuard {
         let local_token = stored.map_or_else(AdminToken::random, Ok)?;
         if is_optional {
             tracing::warn!(
-                "--auth.operatorTokenOptional is set: anyone who can reach this process can change settings and \
+                "--auth.adminTokenOptional is set: anyone who can reach this process can change settings and \
                  delete data until it is restarted without the flag"
             );
         }

@@ -47,7 +47,8 @@ struct UserEntry {
     name: String,
     password_hash: Option<String>,
     token_sha256: Option<String>,
-    rights: Vec<Permission>,
+    #[serde(alias = "rights")]
+    permissions: Vec<Permission>,
     #[serde(default)]
     tenants: Vec<String>,
 }
@@ -116,7 +117,7 @@ fn parse_user(entry: UserEntry) -> Result<AuthUser, UsersFileError> {
             "password_hash or token_sha256 is required",
         )));
     }
-    let grant = PermissionGrant::new(&entry.rights, &entry.tenants).map_err(with_context)?;
+    let grant = PermissionGrant::new(&entry.permissions, &entry.tenants).map_err(with_context)?;
     let password = entry.password_hash.as_deref().map(parse_password_hash).transpose();
     let token = entry.token_sha256.as_deref().map(parse_token_digest).transpose();
     let auth_source = AuthSource::File {
@@ -186,27 +187,27 @@ mod tests {
     #[test]
     fn errors_name_the_problem_without_leaking_secrets() {
         let user = |rest: &str| format!("[[user]]\nname = \"u\"\n{rest}");
-        let good = "rights = [\"insert\"]\ntenants = [\"*\"]\n";
+        let good = "permissions = [\"insert\"]\ntenants = [\"*\"]\n";
         for (text, expected) in [
             (user(good), "password_hash or token_sha256"),
             (user(&format!("{good}token_sha256 = \"s3cret\"")), "64 hexadecimal"),
             (user(&format!("{good}password_hash = \"s3cret\"")), "bcrypt"),
             (user(&format!("{good}password = \"s3cret\"")), "line 5: unknown field"),
             (
-                user(&format!("password_hash = \"{HASH}\"\nrights = [\"insert\"]")),
+                user(&format!("password_hash = \"{HASH}\"\npermissions = [\"insert\"]")),
                 "tenants is required",
             ),
             (
-                user(&format!("password_hash = \"{HASH}\"\nrights = []")),
-                "rights must list",
+                user(&format!("password_hash = \"{HASH}\"\npermissions = []")),
+                "permissions must list",
             ),
             (
-                user(&format!("password_hash = \"{HASH}\"\nrights = [\"all\"]")),
+                user(&format!("password_hash = \"{HASH}\"\npermissions = [\"all\"]")),
                 "unknown variant",
             ),
             (
                 user(&format!(
-                    "password_hash = \"{HASH}\"\nrights = [\"select\"]\ntenants = [\"a\"]"
+                    "password_hash = \"{HASH}\"\npermissions = [\"select\"]\ntenants = [\"a\"]"
                 )),
                 "tenant",
             ),
@@ -228,9 +229,19 @@ mod tests {
     }
 
     #[test]
+    fn rights_is_an_alias_of_permissions() {
+        let parse_user = |keys: &str| toml::from_str::<UserEntry>(&format!("name = \"u\"\n{keys}"));
+        assert_eq!(
+            parse_user("rights = [\"admin\"]").unwrap().permissions,
+            [Permission::Admin]
+        );
+        assert!(parse_user("rights = [\"admin\"]\npermissions = [\"select\"]").is_err());
+    }
+
+    #[test]
     fn hash_with_excessive_cost_is_rejected() {
         let expensive = HASH.replace("$04$", "$20$");
-        let text = format!("[[user]]\nname = \"u\"\nrights = [\"admin\"]\npassword_hash = \"{expensive}\"");
+        let text = format!("[[user]]\nname = \"u\"\npermissions = [\"admin\"]\npassword_hash = \"{expensive}\"");
         assert!(parse_error(&text).contains("above 14"));
     }
 }

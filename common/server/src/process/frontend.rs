@@ -34,7 +34,7 @@ impl FrontendNode {
             return Err(SetupError::NoStorageNode);
         }
         if !service.access().has_users() {
-            let optional = http.access.operator_token_optional;
+            let optional = http.access.admin_token_optional;
             service.set_admin_guard(AdminRequestGuard::start_stateless(optional, secrets)?);
         }
         let view = RemoteClusterView::start(storage.storage_node, credentials);

@@ -13,12 +13,12 @@ fn a_short_trash_period_on_one_node_does_not_end_undo_and_undone_partitions_reop
     let folder = tempfile::tempdir().unwrap();
     let (mut cluster, fixture) = start_cluster_with_spans(&layout(folder.path()));
     assert!(cluster.storage[2].stop().success());
-    cluster.storage[2].start_again_with_flags(&["--retention.binPeriod=0s".to_owned()]);
+    cluster.storage[2].start_again_with_flags(&["--retention.trashPeriod=0s".to_owned()]);
     cluster.wait("the status names the flag", || {
         let status = cluster.status("/cluster/status");
         status["flags_that_differ"]
             .to_string()
-            .contains("--retention.binPeriod=0")
+            .contains("--retention.trashPeriod=0")
     });
     cluster.wait_in_sync();
     assert_eq!(report(&cluster.storage[2]).unwrap().undo_seconds, DEFAULT_TRASH_SECONDS);

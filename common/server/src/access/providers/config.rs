@@ -71,7 +71,8 @@ pub(in crate::access) struct GrantEntry {
     value: ClaimValues,
     #[serde(default)]
     subgroups: bool,
-    rights: Vec<Permission>,
+    #[serde(alias = "rights")]
+    permissions: Vec<Permission>,
     #[serde(default)]
     tenants: Vec<String>,
 }
@@ -408,7 +409,7 @@ impl GrantEntry {
                 "value does not support wildcards; to match all users of a provider, use the claim iss with the provider's issuer",
             ));
         }
-        let grant = PermissionGrant::new(&self.rights, &self.tenants)?;
+        let grant = PermissionGrant::new(&self.permissions, &self.tenants)?;
         provider.rules.add(self.claim, &values, self.subgroups, grant);
         Ok(())
     }

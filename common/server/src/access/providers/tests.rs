@@ -74,7 +74,7 @@ fn provider(issuer: &str, more: &str) -> String {
 
 fn grant(claim: &str, value: &str, permission: &str, tenant: &str) -> String {
     format!(
-        "[[grant]]\nprovider = \"p\"\nclaim = \"{claim}\"\nvalue = \"{value}\"\nrights = [\"{permission}\"]\ntenants = [\"{tenant}\"]\n"
+        "[[grant]]\nprovider = \"p\"\nclaim = \"{claim}\"\nvalue = \"{value}\"\npermissions = [\"{permission}\"]\ntenants = [\"{tenant}\"]\n"
     )
 }
 
@@ -304,8 +304,9 @@ async fn grants_do_not_apply_across_providers() {
 #[tokio::test]
 async fn provider_header_overrides_other_credentials() {
     let digest = hex::encode(crate::access::user::token_digest(b"fixed"));
-    let grafana =
-        format!("[[user]]\nname = \"grafana\"\ntoken_sha256 = \"{digest}\"\nrights = [\"select\"]\ntenants = [\"*\"]");
+    let grafana = format!(
+        "[[user]]\nname = \"grafana\"\ntoken_sha256 = \"{digest}\"\npermissions = [\"select\"]\ntenants = [\"*\"]"
+    );
     let fixture = ProviderFixture::plain(&format!("header = \"X-Id-Token\"\n{grafana}"));
     let good = fixture.token(&json!({}));
     let old = fixture.token(&json!({"exp": 1}));

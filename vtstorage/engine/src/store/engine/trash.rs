@@ -23,7 +23,7 @@ impl Engine {
 
     /// This node's flag for the trash period. In a cluster, the longest value among the members applies.
     pub fn trash_period(&self) -> Period {
-        self.inner.context.config.retention_bin_period
+        self.inner.context.config.retention_trash_period
     }
 
     /// Returns statistics of the local data in a trash batch, or `None` if it has no spans here.

@@ -81,7 +81,7 @@ impl StoreInner {
 
     /// Returns when a batch leaves the trash, in seconds since 1970.
     pub(crate) fn trash_deadline(&self, batch: &TrashBatch) -> u64 {
-        let period = self.context.config.retention_bin_period.as_duration();
+        let period = self.context.config.retention_trash_period.as_duration();
         let CountdownTick { period, clock, .. } = CountdownTick::new(0, period, self.context.now());
         // The trash of a cluster does not age while there is no leader.
         batch

@@ -50,8 +50,8 @@ pub struct StorageConfig {
     /// How long deleted partitions stay in the trash. They are hidden from queries but remain on disk, so a longer
     /// retention restores them. Only time during which the process runs is counted. They are deleted earlier if their
     /// disk space is needed. In a cluster, the longest value among the storage nodes applies. 0: delete immediately
-    #[arg(long = "retention.binPeriod", default_value = "12h")]
-    pub retention_bin_period: Period,
+    #[arg(long = "retention.trashPeriod", default_value = "12h")]
+    pub retention_trash_period: Period,
 
     /// Reject spans that start further in the future than this
     #[arg(long = "futureRetention", default_value = "2d")]

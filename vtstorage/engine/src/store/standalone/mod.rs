@@ -83,7 +83,7 @@ impl StoreInner {
         };
         let flag = self.context.config.retention_period.as_duration().as_secs();
         let retention = resolve_at_startup(stored, self.context.config.retention_is_given.then_some(flag), flag);
-        let mut state = record.into_state(retention, self.context.config.retention_bin_period.as_duration());
+        let mut state = record.into_state(retention, self.context.config.retention_trash_period.as_duration());
         state.today = Some(today);
         state
     }
@@ -182,7 +182,7 @@ impl StoreInner {
         let first_day_with_spans = self.first_day_with_spans(state.tiering.days.keys().next());
         apply_standalone_retention(&mut state, window.first_day, first_day_with_spans);
         let elapsed = uptime.saturating_sub(writer.aged_until).as_secs();
-        let tick = CountdownTick::new(elapsed, self.context.config.retention_bin_period.as_duration(), clock);
+        let tick = CountdownTick::new(elapsed, self.context.config.retention_trash_period.as_duration(), clock);
         apply_unconditional(&mut state, &ClusterCommand::AgeTrash(tick));
 
         let state = Arc::new(state);

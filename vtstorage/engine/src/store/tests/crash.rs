@@ -32,7 +32,7 @@ async fn run_workload(dir: &Path, failpoints: FailpointConfig, min_unlogged_bloc
         now: Arc::new(move || UnixNanos(clock.load(Ordering::SeqCst))),
         ..environment()
     };
-    let Ok(engine) = Engine::open_with_environment(config(dir, &["--retention.binPeriod=0"]), environment) else {
+    let Ok(engine) = Engine::open_with_environment(config(dir, &["--retention.trashPeriod=0"]), environment) else {
         return WorkloadOutcome::default();
     };
     let mut outcome = WorkloadOutcome::default();

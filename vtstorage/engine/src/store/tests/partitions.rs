@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// Disables the trash: partitions are deleted as soon as they are hidden.
-const NO_TRASH: &str = "--retention.binPeriod=0";
+const NO_TRASH: &str = "--retention.trashPeriod=0";
 
 #[tokio::test]
 async fn flush_can_write_to_many_partitions() {

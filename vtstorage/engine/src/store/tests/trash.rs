@@ -121,7 +121,7 @@ async fn trash_period_counts_uptime_across_restarts_not_wall_clock_time() {
     drop(engine);
     *env.uptime.lock() += 100 * HOUR;
     // A flag does not shorten the period of data that is already in the trash.
-    let engine = env.open(dir.path(), &["--retention.binPeriod=1h"]);
+    let engine = env.open(dir.path(), &["--retention.trashPeriod=1h"]);
     *env.uptime.lock() += 4 * HOUR;
     assert_eq!(visible_and_stored(&engine).await, (2, 6));
     *env.uptime.lock() += HOUR;
