@@ -14,6 +14,7 @@ use axum::response::Response;
 use axum::routing::get;
 use axum::{Json, Router};
 use common_base::config::{ByteSize, Period};
+use common_base::error_code::ErrorCode;
 use common_cluster::{QuotaAction, TenantChange, TenantPolicy, TenantRejection};
 use common_model::ids::TenantId;
 use common_server::access::AdminScope;
@@ -331,7 +332,11 @@ async fn handle_change(
              them visible again. Nothing was changed: retry when the deletion has finished. The command under `bin` \
              in `vtctl tenants` restores the partitions that are still in the trash",
         ),
-        Err(TenantRequestError::Forbidden(reason)) => error_response(StatusCode::FORBIDDEN, reason),
+        Err(TenantRequestError::Forbidden(reason)) => {
+            let mut response = error_response(StatusCode::FORBIDDEN, reason);
+            ErrorCode::AdminPermissionRequired.add_to(response.headers_mut());
+            response
+        }
         Err(TenantRequestError::Invalid(error)) => error_response(StatusCode::BAD_REQUEST, error),
         Err(TenantRequestError::Failed(MetadataError::Propose(ProposeError::Rejected(error)))) => {
             error_response(StatusCode::BAD_REQUEST, error)
