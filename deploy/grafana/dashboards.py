@@ -108,11 +108,11 @@ STORAGE: Row = ("Storage", [
 ])  # fmt: skip
 OLD_DAYS: Row = ("Downsampling and tiered storage", [
     ("Pending partitions", "Due for downsampling or tiering. Should return to 0 every day", COUNT,
-     (now("vt_thinning_partitions_waiting"), "{{instance}} to be thinned"),
+     (now("vt_thinning_partitions_waiting"), "{{instance}} to be downsampled"),
      (now("vt_bucket_partitions_waiting"), "{{instance}} to be moved"),
-     (now("vt_bucket_partitions_to_thin"), "{{instance}} to be thinned in the bucket")),
+     (now("vt_bucket_partitions_to_thin"), "{{instance}} to be downsampled in the bucket")),
     ("Downsampling and tiering failures", "Should be 0. `vtctl downsampling` shows the cause", COUNT,
-     (now("vt_thinning_failing"), "{{instance}} thinning"), (now("vt_bucket_failing"), "{{instance}} bucket")),
+     (now("vt_thinning_failing"), "{{instance}} downsampling"), (now("vt_bucket_failing"), "{{instance}} bucket")),
     ("Spans deleted by downsampling", "Full copies after the undo period, and downsampled copies after an undo. Counts every replica", SPANS_PER_SECOND,
      (rate("vt_edition_rows_deleted_total", "instance"), "{{instance}}")),
     ("Size in the bucket", "All cold partitions", BYTES, (now("vt_bucket_stored_bytes", "job", how="max"), "{{job}}")),

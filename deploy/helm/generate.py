@@ -27,7 +27,8 @@ COUNT = {"type": "integer", "minimum": 0}
 STRINGS = {"type": "array", "items": {"type": "string"}}
 OBJECTS = {"type": "array", "items": {"type": "object"}}
 STRING = {"type": "string"}
-RIGHTS = {"type": "array", "minItems": 1, "items": {"enum": ["insert", "select", "metrics", "admin", "tenant_admin", "erase"]}}
+PERMISSION = {"enum": ["insert", "select", "metrics", "admin", "tenant_admin", "erase"]}
+PERMISSIONS = {"type": "array", "minItems": 1, "items": PERMISSION}
 
 
 def table_schema(required: str, optional: str, **types: Json) -> Json:
@@ -36,7 +37,13 @@ def table_schema(required: str, optional: str, **types: Json) -> Json:
     return {"type": "object", "properties": keys, "required": required.split(), "additionalProperties": False}
 
 
-USER = table_schema("name rights", "password_hash token_sha256 tenants", rights=RIGHTS, tenants=STRINGS)
+def table_with_permissions(required: str, optional: str, **types: Json) -> Json:
+    """Like `table_schema`, but also requires either `permissions` or its former name, `rights`."""
+    schema = table_schema(required, f"permissions rights {optional}", permissions=PERMISSIONS, rights=PERMISSIONS, **types)
+    return schema | {"oneOf": [{"required": ["permissions"]}, {"required": ["rights"]}]}
+
+
+USER = table_with_permissions("name", "password_hash token_sha256 tenants", tenants=STRINGS)
 PROVIDER = table_schema(
     "name issuer",
     """label client_id client_secret client_secret_file clientSecretRef scopes audiences header session name_claim end_session ca_file
@@ -53,11 +60,10 @@ PROVIDER = table_schema(
     mcp_oauth={"type": "boolean"},
     mcp_scopes=STRINGS,
 )
-GRANT = table_schema(
-    "provider claim value rights",
+GRANT = table_with_permissions(
+    "provider claim value",
     "tenants subgroups",
     value={**STRINGS, "type": ["string", "array"]},
-    rights=RIGHTS,
     tenants=STRINGS,
     subgroups={"type": "boolean"},
 )

@@ -40,7 +40,7 @@
 {{- end }}
 {{- if include "vt.users.areInValues" . }}
 {{- $hasAdmin := false }}
-{{- range .Values.auth.users }}{{ if and .token_sha256 (has "admin" .rights) }}{{ $hasAdmin = true }}{{ end }}{{ end }}
+{{- range .Values.auth.users }}{{ if and .token_sha256 (has "admin" (.permissions | default .rights)) }}{{ $hasAdmin = true }}{{ end }}{{ end }}
 {{- if not (and $hasAdmin .Values.auth.operatorSecretName) }}
 {{- $errors = append $errors "no user can drain storage nodes: add one with the admin permission and a token_sha256 to auth.users, and set auth.operatorSecretName to a Secret with that token (docs/security/sso-providers.md)" }}
 {{- end }}
