@@ -390,8 +390,9 @@ function large(random, start, spans) {
  * Sends the corpus.
  * @param {string} server
  * @param {number} [spans] Approximate count; the planted traces do not depend on it
+ * @param {string[]} [omitted] IDs of small planted traces to leave out
  */
-export async function load(server, spans = 200_000) {
+export async function load(server, spans = 200_000, omitted = []) {
   const random = new Random(SEED);
   const now = Date.now() - 5_000;
   /** @type {Span[]} */
@@ -408,7 +409,7 @@ export async function load(server, spans = 200_000) {
     pending = job.slice(from, from + 5_000);
     await flush(1);
   }
-  for (const trace of planted(random, now)) pending.push(...trace);
+  for (const trace of planted(random, now)) pending.push(...trace.filter((span) => !omitted.includes(span.trace)));
   const requests = Math.max(1_000, (spans - sent) / 6.45);
   for (let request = 0; request < requests; request++) {
     // At irregular intervals, and never ending in the future.

@@ -60,13 +60,14 @@ async function isHealthy(url) {
 
 /**
  * Starts a server with the corpus. `VT_UI_CORPUS` sets the number of spans.
+ * @param {string[]} [omitted] IDs of small planted traces to leave out
  * @returns {Promise<Server>}
  */
-export async function startWithCorpus() {
+export async function startWithCorpus(omitted) {
   const server = await startServer();
   try {
     const spans = Number(process.env['VT_UI_CORPUS']);
-    await load(server.url, spans || undefined);
+    await load(server.url, spans || undefined, omitted);
     return server;
   } catch (error) {
     await server.stop();
