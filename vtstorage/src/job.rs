@@ -1,7 +1,6 @@
 //! Runs background jobs: when to take the next step, backoff, the last error, logging and metrics. Each step acts on
 //! the current state, so work that a crash or failure left unfinished is picked up again.
 
-use async_trait::async_trait;
 use common_base::backoff::Backoff;
 use common_cluster::ClusterState;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
@@ -19,7 +18,9 @@ const MIN_PAUSE: Duration = Duration::from_millis(50);
 type ClusterStateWatch = watch::Receiver<Option<Arc<ClusterState>>>;
 
 /// Work that is repeated for as long as the node runs.
-#[async_trait]
+///
+/// This does not use `async_trait`, whose lifetime bounds keep the compiler from caching its proofs that the jobs'
+/// large futures are `Send`. Each job would add one or two seconds to every build of this crate.
 pub(crate) trait BackgroundJob: Send {
     /// Identifies the job in metrics and logs.
     const NAME: &'static str;
@@ -33,11 +34,11 @@ pub(crate) trait BackgroundJob: Send {
     type Error: Display + Send;
 
     /// Does the work that is due, if any. A running step is canceled only at shutdown.
-    async fn step(&mut self) -> Result<(), Self::Error>;
+    fn step(&mut self) -> impl Future<Output = Result<(), Self::Error>> + Send;
 
     /// Returns when the cause of a failure may be gone. This ends any pause, including the backoff.
-    async fn wait_for_wakeup(&mut self) {
-        pending().await
+    fn wait_for_wakeup(&mut self) -> impl Future<Output = ()> + Send {
+        pending()
     }
 
     fn log_failure(&self, error: &Self::Error) {

@@ -5,7 +5,6 @@ use super::pending_changes::{describe_change, standalone_changes};
 use super::settings::SettingsApi;
 use crate::job::{BackgroundJob, JobRunner};
 use crate::lifecycle::{MetadataError, MetadataStore};
-use async_trait::async_trait;
 use clap::Args;
 use common_base::backoff::Backoff;
 use common_base::config::{ByteSize, Period};
@@ -109,7 +108,6 @@ struct ConfirmationJob {
     node: ConfirmingNode,
 }
 
-#[async_trait]
 impl BackgroundJob for ConfirmationJob {
     const NAME: &'static str = "confirmation";
     const INTERVAL: Duration = Duration::from_secs(1);

@@ -11,7 +11,6 @@ use super::location::{BackupCatalog, BackupLocation};
 use super::service::BackupService;
 use crate::job::{BackgroundJob, JobRunner};
 use crate::snapshots::RESTORED_ERASURES_DIR;
-use async_trait::async_trait;
 use bytes::Bytes;
 use common_base::backoff::Backoff;
 use common_cluster::{ClusterCommand, ErasureChange, ErasureRegistry, ErasureRequest, ErasureStage};
@@ -204,7 +203,6 @@ struct RestoredErasureJob<'s> {
     service: &'s BackupService,
 }
 
-#[async_trait]
 impl BackgroundJob for RestoredErasureJob<'_> {
     const NAME: &'static str = "restored_erasures";
     const INTERVAL: Duration = Duration::from_secs(60);

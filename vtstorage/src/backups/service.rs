@@ -7,7 +7,6 @@ use super::tasks::BackupTasks;
 use crate::job::{BackgroundJob, JobRunner};
 use crate::lifecycle::{MetadataStore, load_store_name};
 use crate::snapshots::{SnapshotManager, SnapshotName};
-use async_trait::async_trait;
 use common_base::backoff::Backoff;
 use common_cluster::ErasureId;
 use common_server::api::backups::BackupListResult;
@@ -128,7 +127,6 @@ struct BackupLocationJob<'s> {
     exported: Option<BTreeMap<ErasureId, bool>>,
 }
 
-#[async_trait]
 impl BackgroundJob for BackupLocationJob<'_> {
     const NAME: &'static str = "backup_location";
     const INTERVAL: Duration = Duration::from_secs(1);

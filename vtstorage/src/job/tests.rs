@@ -16,7 +16,6 @@ struct ScriptedJob<const STARTS_IMMEDIATELY: bool> {
     commits_to: Option<watch::Sender<Option<Arc<ClusterState>>>>,
 }
 
-#[async_trait]
 impl<const IMMEDIATELY: bool> BackgroundJob for &ScriptedJob<IMMEDIATELY> {
     const NAME: &'static str = "scripted";
     const INTERVAL: Duration = Duration::from_millis(1_000);

@@ -48,7 +48,6 @@ struct RollupJob {
     tiering: Arc<TieringService>,
 }
 
-#[async_trait]
 impl BackgroundJob for RollupJob {
     const NAME: &'static str = "rollups";
     const INTERVAL: Duration = Duration::from_secs(1);

@@ -6,7 +6,6 @@
 
 use super::metadata_store::{MetadataError, MetadataStore};
 use crate::job::BackgroundJob;
-use async_trait::async_trait;
 use common_base::backoff::Backoff;
 use common_cluster::{
     ClusterCommand, ClusterState, DownsamplingChange, DownsamplingState, ErasureChange, FeatureLevel, TenantChange,
@@ -23,7 +22,6 @@ pub(super) struct StandaloneImportJob {
     pub(super) store_name: String,
 }
 
-#[async_trait]
 impl BackgroundJob for StandaloneImportJob {
     const NAME: &'static str = "standalone_import";
     const INTERVAL: Duration = Duration::from_secs(5);

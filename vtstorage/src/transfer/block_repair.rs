@@ -11,7 +11,6 @@ use super::context::{POLL_INTERVAL, REPAIR_BACKOFF, TransferContext};
 use super::error::TransferError;
 use super::pull::ReplicaPull;
 use crate::job::BackgroundJob;
-use async_trait::async_trait;
 use common_base::backoff::Backoff;
 use common_cluster::{ClusterState, MemberState, NodeId, PullScope, ReadPlan, SpanPullRequest, plan_repair};
 use common_model::date::Date;
@@ -83,7 +82,6 @@ enum BlockRepairOutcome {
     NoReplica,
 }
 
-#[async_trait]
 impl BackgroundJob for BlockRepair {
     const NAME: &'static str = "block_repair";
     const INTERVAL: Duration = POLL_INTERVAL;

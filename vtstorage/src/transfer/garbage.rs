@@ -4,7 +4,6 @@
 use super::context::{POLL_INTERVAL, TransferContext};
 use super::error::TransferError;
 use crate::job::BackgroundJob;
-use async_trait::async_trait;
 use common_base::backoff::Backoff;
 use common_cluster::{ClusterState, Extent, ExtentRange, NodeId, Placement, Slot, SlotSet};
 use common_model::ids::Epoch;
@@ -88,7 +87,6 @@ pub(super) struct ReplicaGcJob {
     last_gc: Instant,
 }
 
-#[async_trait]
 impl BackgroundJob for ReplicaGcJob {
     const NAME: &'static str = "replica_gc";
     const INTERVAL: Duration = POLL_INTERVAL;

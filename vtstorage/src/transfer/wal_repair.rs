@@ -9,7 +9,6 @@ use super::context::{POLL_INTERVAL, REPAIR_BACKOFF, TransferContext};
 use super::error::TransferError;
 use super::pull::{ReplicaPull, extent_for_pass};
 use crate::job::BackgroundJob;
-use async_trait::async_trait;
 use common_base::backoff::Backoff;
 use common_cluster::{
     ClusterState, Extent, FeatureLevel, MemberState, NodeId, PullItem, PullScope, SpanPullRequest, plan_peer_sync,
@@ -37,7 +36,6 @@ pub(super) struct LostWalRepair {
     current_loss: Option<(CorruptPart, Epoch)>,
 }
 
-#[async_trait]
 impl BackgroundJob for LostWalRepair {
     const NAME: &'static str = "wal_repair";
     const INTERVAL: Duration = POLL_INTERVAL;

@@ -5,7 +5,6 @@
 use super::metadata::DownsamplingSnapshot;
 use super::{DownsamplingService, POLL_INTERVAL};
 use crate::job::BackgroundJob;
-use async_trait::async_trait;
 use common_base::backoff::Backoff;
 use common_cluster::{
     AttemptReport, CountdownTick, DownsamplingAttempt, DownsamplingChange, DownsamplingState, RetentionRules,
@@ -37,7 +36,6 @@ struct DownsamplingJob<'s> {
     state_before_step: Arc<DownsamplingState>,
 }
 
-#[async_trait]
 impl BackgroundJob for DownsamplingJob<'_> {
     const NAME: &'static str = "downsampling";
     const INTERVAL: Duration = POLL_INTERVAL;

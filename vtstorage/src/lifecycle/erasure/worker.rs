@@ -4,7 +4,6 @@
 
 use super::ErasureService;
 use crate::job::BackgroundJob;
-use async_trait::async_trait;
 use common_base::backoff::Backoff;
 use common_cluster::{
     ClusterState, ErasureChange, ErasureId, ErasureRecord, ErasureRegistry, ErasureRequest, ErasureStage, ErasureStep,
@@ -33,7 +32,6 @@ struct ErasureJob<'s> {
     numbers: Vec<u64>,
 }
 
-#[async_trait]
 impl BackgroundJob for ErasureJob<'_> {
     const NAME: &'static str = "erasure";
     const INTERVAL: Duration = POLL_INTERVAL;

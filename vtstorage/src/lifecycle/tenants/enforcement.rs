@@ -4,7 +4,6 @@
 use super::service::TenantPolicyService;
 use crate::job::{BackgroundJob, JobRunner};
 use crate::lifecycle::metadata_store::MetadataError;
-use async_trait::async_trait;
 use common_base::backoff::Backoff;
 use common_base::config::ByteSize;
 use common_cluster::{QuotaVerdict, TenantChange, TenantRetention};
@@ -19,7 +18,6 @@ struct QuotaJob {
     exported: BTreeSet<TenantId>,
 }
 
-#[async_trait]
 impl BackgroundJob for QuotaJob {
     const NAME: &'static str = "tenant_quotas";
     const INTERVAL: Duration = Duration::from_secs(5);

@@ -47,7 +47,6 @@ pub(crate) use report::TieringApiDoc;
 use super::closing_gate::ClosingGate;
 use super::metadata_store::{MetadataError, MetadataStore};
 use crate::job::{BackgroundJob, JobRunner};
-use async_trait::async_trait;
 use axum::extract::rejection::JsonRejection;
 use common_base::backoff::Backoff;
 use common_cluster::{
@@ -204,7 +203,6 @@ struct TieringJob<'s> {
     loop_state: TieringLoopState,
 }
 
-#[async_trait]
 impl BackgroundJob for TieringJob<'_> {
     const NAME: &'static str = "tiering";
     const INTERVAL: Duration = POLL_INTERVAL;
