@@ -146,7 +146,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn changed_file_is_reloaded_and_invalid_file_is_ignored() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("number");
