@@ -189,6 +189,9 @@ impl Merger {
         let Some(inputs) = task.blocks.iter().map(block).collect::<Option<Vec<_>>>() else {
             return Ok(());
         };
+        // A block does not keep its partition on disk, and retention may drop that during the merge. Holding all of
+        // `partitions` would also delay the deletion of unrelated data.
+        let _pinned_partition = partitions.get(&task.day).map(|view| view.partition.clone());
         drop(partitions);
         let rows = inputs.iter().map(|block| u64::from(block.summary.rows)).sum();
         let mut sources = BlockSources::default();
