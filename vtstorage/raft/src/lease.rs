@@ -282,7 +282,7 @@ impl LeaseGrantor {
 mod tests {
     use super::*;
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn lease_is_measured_from_the_request() {
         let lease = ReadLease::default();
         let requested_at = BootInstant::now();
@@ -311,7 +311,7 @@ mod tests {
         );
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn waiter_receives_the_next_lease() {
         let lease = ReadLease::default();
         lease.enable();
@@ -322,7 +322,7 @@ mod tests {
         assert!(held);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn relinquished_lease_is_not_renewed() {
         let lease = ReadLease::default();
         lease.enable();
@@ -333,7 +333,7 @@ mod tests {
         assert!(!lease.is_held());
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn lagging_node_still_knows_the_live_nodes_and_the_quorum() {
         let live = LiveNodes::default();
         assert_eq!((live.last_quorum_at(), live.reports()), (None, None));
@@ -345,8 +345,8 @@ mod tests {
         assert_eq!((live.reports(), live.nodes()), (Some(nodes), vec![NodeId(1)]));
     }
 
-    #[test]
-    fn new_leader_reports_live_nodes_only_after_warmup() {
+    #[tokio::test(start_paused = true)]
+    async fn new_leader_reports_live_nodes_only_after_warmup() {
         let request = LeaseRequest {
             node: NodeId(1),
             incarnation: common_cluster::Incarnation(1),
@@ -369,7 +369,7 @@ mod tests {
         assert_eq!(live_after(NEW_LEADER_WARMUP), 1);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn leader_grants_the_remainder_of_its_confirmation() {
         let grantor = LeaseGrantor::default();
         assert_eq!(grantor.grantable_lease(), None);

@@ -185,7 +185,7 @@ mod tests {
     use super::*;
     use crate::testing::single_node_cluster;
 
-    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    #[tokio::test(start_paused = true)]
     async fn hints_are_counted_only_after_the_node_has_applied_the_state() {
         let node = single_node_cluster().await;
         let mut state = ClusterState::clone(&node.state().unwrap());

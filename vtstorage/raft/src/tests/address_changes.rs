@@ -17,7 +17,7 @@ fn has_current_addrs(state: &ClusterState, cluster: &RaftTestCluster) -> bool {
     members.all(|member| cluster.hosts.iter().any(|host| host.addr == member.addr))
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn restored_nodes_find_each_other_without_contacting_the_original_cluster() {
     let old = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     old.wait_for_voters(3).await;
@@ -56,7 +56,7 @@ async fn restored_nodes_find_each_other_without_contacting_the_original_cluster(
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn restored_nodes_without_peers_use_their_former_addresses() {
     let mut cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     cluster.wait_for_voters(3).await;
@@ -71,7 +71,7 @@ async fn restored_nodes_without_peers_use_their_former_addresses() {
     cluster.wait_until_in_sync().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn cluster_recovers_after_all_addresses_changed() {
     let mut old = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     old.wait_for_voters(3).await;

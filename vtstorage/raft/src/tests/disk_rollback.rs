@@ -9,7 +9,7 @@ use common_cluster::{ClusterCommand, ClusterState, FeatureLevel, HeartbeatReport
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn follower_that_lost_log_entries_is_readmitted() {
     let mut cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     cluster.wait_for_voters(3).await;
@@ -37,7 +37,7 @@ async fn follower_that_lost_log_entries_is_readmitted() {
     cluster.wait_until_in_sync().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn target_of_lost_hints_is_repaired_from_other_replicas() {
     let mut cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     cluster.wait_for_voters(3).await;
@@ -87,7 +87,7 @@ async fn store_spans(cluster: &RaftTestCluster, index: usize, sync_marker: u64) 
         .sync_marker
         .store(sync_marker, Ordering::Relaxed);
     let id = cluster.node(index).id();
-    wait_until("the others remember it", async || {
+    wait_until("all nodes have recorded the sync marker", async || {
         cluster.running().all(|node| {
             let positions = node.introduction().log_positions;
             positions
@@ -133,7 +133,7 @@ async fn wait_for_detection(cluster: &RaftTestCluster, rolled_back: &[usize], ro
     cluster.wait_until_in_sync().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn leader_detects_its_own_rollback() {
     let mut cluster = start_cluster(3).await;
     let leader = cluster.leader().await;
@@ -149,7 +149,7 @@ async fn leader_detects_its_own_rollback() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn repeated_rollbacks_are_detected_even_if_only_spans_were_lost() {
     let mut cluster = start_cluster(3).await;
     let images = [take_image(&cluster, 1), take_image(&cluster, 1)];
@@ -160,7 +160,7 @@ async fn repeated_rollbacks_are_detected_even_if_only_spans_were_lost() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn rollback_of_two_nodes_loses_their_shared_slots_but_not_the_state() {
     let mut cluster = start_cluster(3).await;
     let earlier = vec![take_image(&cluster, 0), take_image(&cluster, 1)];
@@ -184,7 +184,7 @@ async fn rollback_of_two_nodes_loses_their_shared_slots_but_not_the_state() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn sole_voter_recovers_its_lost_state_from_the_learner() {
     let mut cluster = start_cluster(2).await;
     let voter = cluster.leader().await;
@@ -198,7 +198,7 @@ async fn sole_voter_recovers_its_lost_state_from_the_learner() {
     assert_eq!(state.settings.replication_factor, 1);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn rollback_is_detected_while_another_node_is_down() {
     let mut cluster = start_cluster(3).await;
     let leader = cluster.leader().await;
@@ -217,7 +217,7 @@ async fn rollback_is_detected_while_another_node_is_down() {
     wait_for_detection(&cluster, &[rolled_back], 1).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn rollback_of_all_nodes_is_detected_by_the_client_version() {
     let mut cluster = start_cluster(2).await;
     let earlier = vec![take_image(&cluster, 0), take_image(&cluster, 1)];
@@ -230,7 +230,7 @@ async fn rollback_of_all_nodes_is_detected_by_the_client_version() {
     assert_eq!(replication_status(&state, &HeartbeatReports::new()).lost.len(), 64);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn copy_of_a_running_node_does_not_start() {
     let mut cluster = RaftTestCluster::new(TestBackend::Memory, 4, 3);
     for index in 0..3 {

@@ -45,7 +45,7 @@ async fn wait_for_same_version(cluster: &RaftTestCluster) {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn learner_recovers_a_two_node_cluster_without_the_voter() {
     let mut cluster = RaftTestCluster::start_new(TestBackend::Memory, 2).await;
     cluster.wait_for_voters(1).await;
@@ -96,7 +96,7 @@ async fn learner_recovers_a_two_node_cluster_without_the_voter() {
     cluster.wait_until_in_sync().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn surviving_and_returning_nodes_join_the_new_group() {
     let mut cluster = RaftTestCluster::start_new(TestBackend::Memory, 4).await;
     cluster.wait_for_voters(3).await;
@@ -137,14 +137,14 @@ async fn surviving_and_returning_nodes_join_the_new_group() {
     for node in cluster.running() {
         wait_for_state(node, |state| state.settings.replication_factor == 3).await;
     }
-    wait_until("all agree on the leader", async || {
+    wait_until("all nodes agree on the leader", async || {
         let leaders: Vec<_> = cluster.running().map(|node| node.consensus().leader).collect();
         leaders.iter().all(|leader| leader.is_some() && *leader == leaders[0])
     })
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn voter_with_an_outdated_state_cannot_force_a_recovery() {
     let mut cluster = RaftTestCluster::start_new(TestBackend::Memory, 4).await;
     cluster.wait_for_voters(3).await;
@@ -164,7 +164,7 @@ async fn voter_with_an_outdated_state_cannot_force_a_recovery() {
     assert_eq!(cluster.node(other).lost_voters().await.unwrap().len(), 2);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn forced_recovery_is_canceled_once_the_voters_are_back() {
     let mut cluster = RaftTestCluster::start_new(TestBackend::Memory, 2).await;
     cluster.wait_for_voters(1).await;
@@ -221,7 +221,7 @@ async fn force_recover_two_nodes(cluster: &mut RaftTestCluster) -> [usize; 2] {
     survivors
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn one_of_two_simultaneous_recoveries_yields() {
     let mut cluster = RaftTestCluster::start_new(TestBackend::Memory, 5).await;
     let [first, second] = force_recover_two_nodes(&mut cluster).await;
@@ -232,7 +232,7 @@ async fn one_of_two_simultaneous_recoveries_yields() {
     wait_for_state(cluster.node(first), |state| state.version >= result.applied.version).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn split_brain_is_not_reported_as_healthy() {
     let mut cluster = RaftTestCluster::start_new(TestBackend::Memory, 5).await;
     let [first, second] = force_recover_two_nodes(&mut cluster).await;
@@ -242,11 +242,14 @@ async fn split_brain_is_not_reported_as_healthy() {
     cluster.net.isolate(&cluster.hosts[first].addr, false);
     let knows =
         |index: usize, other: usize| cluster.node(index).split_brain_peer() == Some(cluster.hosts[other].addr.clone());
-    wait_until("both say so", async || knows(first, second) && knows(second, first)).await;
+    wait_until("both nodes report the split brain", async || {
+        knows(first, second) && knows(second, first)
+    })
+    .await;
     assert!(cluster.running().all(|node| node.replication_status().is_none()));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn spans_stored_during_downtime_are_missing_until_the_loss_is_accepted() {
     let mut cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     cluster.wait_for_voters(3).await;
@@ -265,7 +268,7 @@ async fn spans_stored_during_downtime_are_missing_until_the_loss_is_accepted() {
     assert_eq!(lost(&cluster.node(0).newest_state().await.unwrap()), 0);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn running_node_missed_writes_only_if_clients_know_a_newer_state() {
     let mut cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     cluster.wait_for_voters(3).await;
@@ -274,7 +277,7 @@ async fn running_node_missed_writes_only_if_clients_know_a_newer_state() {
         cluster.kill(index).await;
     }
     let survivor = cluster.node(0);
-    wait_until("it has applied all committed entries", async || {
+    wait_until("the survivor has applied all committed entries", async || {
         survivor.has_caught_up()
     })
     .await;
@@ -286,7 +289,7 @@ async fn running_node_missed_writes_only_if_clients_know_a_newer_state() {
     assert!(survivor.may_have_missed_writes());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn force_recovered_node_rejoins_after_a_network_partition() {
     let mut cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     cluster.wait_for_voters(3).await;
@@ -295,11 +298,17 @@ async fn force_recovered_node_rejoins_after_a_network_partition() {
     let leader = cluster.leader().await;
     let isolated = (leader + 1) % 3;
     cluster.net.isolate(&cluster.hosts[isolated].addr, true);
-    wait_until("it has no majority", async || !cluster.node(isolated).has_quorum()).await;
+    wait_until("the isolated node has no quorum", async || {
+        !cluster.node(isolated).has_quorum()
+    })
+    .await;
     assert_eq!(cluster.node(isolated).lost_voters().await.unwrap().len(), 2);
     cluster.node(isolated).request_forced_recovery().await.unwrap();
     restart_into_new_group(&mut cluster, isolated).await;
-    wait_until("it is the leader", async || cluster.node(isolated).has_quorum()).await;
+    wait_until("the isolated node is the leader", async || {
+        cluster.node(isolated).has_quorum()
+    })
+    .await;
     let branch_state = cluster.node(isolated).newest_state().await.unwrap();
     let id = cluster.node(isolated).id();
     let branch_owners = branch_state.placement.all_owners();

@@ -26,6 +26,8 @@ use tokio::time::timeout;
 
 /// Timeout for all waits. Longer than any step should take.
 pub(super) const TEST_TIMEOUT: Duration = Duration::from_secs(60);
+/// Interval between two attempts of a retry loop.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Waits until the state of `node` satisfies a condition, and returns that state.
 pub(super) async fn wait_for_state(node: &ClusterNode, is_met: impl Fn(&ClusterState) -> bool) -> Arc<ClusterState> {
@@ -43,12 +45,12 @@ pub(super) async fn wait_for_state(node: &ClusterNode, is_met: impl Fn(&ClusterS
 pub(super) async fn wait_until(description: &str, mut is_met: impl AsyncFnMut() -> bool) {
     let polled = async {
         while !is_met().await {
-            tokio::time::sleep(Duration::from_millis(10)).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
     timeout(TEST_TIMEOUT, polled)
         .await
-        .unwrap_or_else(|_| panic!("never: {description}"));
+        .unwrap_or_else(|_| panic!("timed out waiting until {description}"));
 }
 
 /// A store whose reported contents are set by the test.
@@ -285,7 +287,7 @@ impl RaftTestCluster {
             server.abort();
             assert!(
                 server.await.is_err_and(|end| end.is_cancelled()),
-                "the server was running"
+                "the server must run until it is aborted"
             );
         }
         if let Some(node) = host.node.take() {
@@ -308,7 +310,7 @@ impl RaftTestCluster {
             self.hosts.iter().position(is_leader)
         };
         let found = Mutex::new(None);
-        wait_until("a leader", async || {
+        wait_until("all nodes agree on a leader", async || {
             *found.lock() = common_leader();
             found.lock().is_some()
         })
@@ -329,7 +331,10 @@ impl RaftTestCluster {
     }
 
     pub(super) async fn wait_until_in_sync(&self) {
-        wait_until("all in sync", async || self.running().all(ClusterNode::in_sync)).await;
+        wait_until("all nodes are in sync", async || {
+            self.running().all(ClusterNode::in_sync)
+        })
+        .await;
     }
 }
 

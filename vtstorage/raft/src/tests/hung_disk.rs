@@ -17,9 +17,10 @@ async fn leader_with_a_hung_disk_is_replaced() {
         cluster.hosts[leader].disk.set_hanging(Some(family));
         assert!(cluster.node(leader).propose(set_replication_factor(3)).await.is_err());
         // Each attempt asks the old leader to confirm its leadership, which must not count as a heartbeat.
-        wait_until(&format!("a new leader after a write to {family:?}"), async || {
-            follower.propose(set_replication_factor(1)).await.is_ok()
-        })
+        wait_until(
+            &format!("a new leader is elected after a hung write to {family:?}"),
+            async || follower.propose(set_replication_factor(1)).await.is_ok(),
+        )
         .await;
 
         cluster.hosts[leader].disk.set_hanging(None);

@@ -17,21 +17,21 @@ const OVERSIZED_BYTES: usize = MAX_MESSAGE_BYTES + 1;
 /// Returns a large response to each Raft message, and rejects all other calls.
 struct LargeResponsePeer;
 
-macro_rules! refused {
-    ($($name:ident($($type:ty),*) -> $answer:ty;)*) => {
+macro_rules! reject_calls {
+    ($($name:ident($($type:ty),*) -> $response:ty;)*) => {
         #[async_trait]
         impl Peer for LargeResponsePeer {
             async fn consensus(&self, _: ConsensusMessage) -> Result<Vec<u8>, PeerError> {
                 Ok(vec![0; OVERSIZED_BYTES])
             }
 
-            $(async fn $name(&self $(, _: $type)*) -> Result<$answer, PeerError> {
+            $(async fn $name(&self $(, _: $type)*) -> Result<$response, PeerError> {
                 Err(PeerError::Rejected(stringify!($name).into()))
             })*
         }
     };
 }
-refused! {
+reject_calls! {
     introduce() -> NodeIntroduction;
     lease(LeaseRequest) -> LeaseReply;
     forward(ClusterCommand) -> ForwardOutcome;

@@ -9,6 +9,12 @@ use common_cluster::{ClusterCommand, NewMember, NodeId};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// Delay of each request. Without it, a node that retries a call immediately would keep the paused clock from
+/// advancing, and followers would never lag behind the leader.
+const LATENCY: Duration = Duration::from_millis(1);
 
 #[derive(Default)]
 struct MemoryNetworkState {
@@ -51,8 +57,9 @@ impl MemoryPeerNetwork {
         self.0.lock().called.contains(&(from.to_owned(), to.to_owned()))
     }
 
-    fn reach(&self, from: &str, to: &str) -> Result<Arc<dyn Peer>, PeerError> {
+    async fn reach(&self, from: &str, to: &str) -> Result<Arc<dyn Peer>, PeerError> {
         self.0.lock().called.insert((from.to_owned(), to.to_owned()));
+        sleep(LATENCY).await;
         self.pass(from, to)?;
         let node = self.0.lock().nodes.get(to).cloned();
         node.ok_or_else(|| PeerError::Unreachable(to.to_owned()))
@@ -92,19 +99,19 @@ impl PeerConnector for MemoryPeerConnector {
     }
 }
 
-macro_rules! passed_on {
-    ($($name:ident($($arg:ident: $type:ty),*) -> $answer:ty;)*) => {
+macro_rules! forward_calls {
+    ($($name:ident($($arg:ident: $type:ty),*) -> $response:ty;)*) => {
         #[async_trait]
         impl Peer for MemoryPeerLink {
-            $(async fn $name(&self $(, $arg: $type)*) -> Result<$answer, PeerError> {
-                let answer = self.net.reach(&self.from, &self.to)?.$name($($arg),*).await;
+            $(async fn $name(&self $(, $arg: $type)*) -> Result<$response, PeerError> {
+                let response = self.net.reach(&self.from, &self.to).await?.$name($($arg),*).await;
                 self.net.pass(&self.to, &self.from)?;
-                answer
+                response
             })*
         }
     };
 }
-passed_on! {
+forward_calls! {
     introduce() -> NodeIntroduction;
     consensus(message: ConsensusMessage) -> Vec<u8>;
     lease(request: LeaseRequest) -> LeaseReply;

@@ -19,7 +19,7 @@ async fn kill_all_followers(cluster: &mut RaftTestCluster) -> (usize, [usize; 2]
     (leader, others)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn command_rejected_without_a_quorum_is_not_applied_later() {
     let mut cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     let (leader, others) = kill_all_followers(&mut cluster).await;
@@ -56,7 +56,7 @@ async fn command_rejected_without_a_quorum_is_not_applied_later() {
     wait_for_state(cluster.node(others[1]), |state| state.version >= result.applied.version).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn returning_node_gets_in_sync_while_the_third_is_down() {
     let mut cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     let (leader, others) = kill_all_followers(&mut cluster).await;
@@ -77,12 +77,12 @@ async fn returning_node_gets_in_sync_while_the_third_is_down() {
         state.members.values().any(|member| member.generation > 0)
     })
     .await;
-    wait_until("it is in sync", async || returned.in_sync()).await;
+    wait_until("the restarted node is in sync", async || returned.in_sync()).await;
     let state = wait_for_state(survivor, |state| state.in_sync(returned.id())).await;
     assert!(state.version >= marked.version);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn stale_marker_stays_while_the_hint_holder_is_down() {
     let mut cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     cluster.wait_for_voters(3).await;

@@ -9,7 +9,7 @@ use common_cluster::ClusterCommand;
 use std::sync::Arc;
 use tokio::time::timeout;
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn node_is_not_the_leader_after_raft_has_stopped() {
     let disk = Arc::new(MemoryDisk::default());
     let identity = Arc::new(IdentityStore::open(disk.clone()).await.unwrap());

@@ -3,7 +3,7 @@
 use super::harness::{RaftTestCluster, TestBackend, wait_until};
 use std::sync::atomic::Ordering;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn node_without_a_quorum_reports_it_and_lists_reachable_members() {
     let mut cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     cluster.wait_for_voters(3).await;
@@ -17,7 +17,7 @@ async fn node_without_a_quorum_reports_it_and_lists_reachable_members() {
         cluster.kill(other).await;
     }
     // It still considers itself the leader.
-    wait_until("it sees no other live node", async || {
+    wait_until("the survivor has no quorum", async || {
         !cluster.node(survivor).has_quorum()
     })
     .await;
@@ -32,7 +32,7 @@ async fn node_without_a_quorum_reports_it_and_lists_reachable_members() {
 }
 
 /// The leader considers a node alive for two seconds after its last heartbeat.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_empty_disk_is_noticed_before_the_leader_knows_of_it() {
     let mut cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     cluster.wait_for_voters(3).await;
@@ -42,7 +42,7 @@ async fn an_empty_disk_is_noticed_before_the_leader_knows_of_it() {
     cluster.hosts[lost].disk = Default::default();
     cluster.start(lost).await;
     let id = cluster.node(lost).id();
-    wait_until("it has joined as another node", async || {
+    wait_until("the node has rejoined with a new id", async || {
         let observer = cluster.node((lost + 1) % 3);
         let status = observer.verified_replication_status().await;
         assert!(status.is_none_or(|status| !status.is_fully_replicated()));
@@ -51,7 +51,7 @@ async fn an_empty_disk_is_noticed_before_the_leader_knows_of_it() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn corruption_on_one_node_is_reported_to_all() {
     let cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     let repairs = |index: usize| {
@@ -61,10 +61,13 @@ async fn corruption_on_one_node_is_reported_to_all() {
             .map(|status| status.items_to_repair())
     };
     cluster.hosts[1].store.corrupt_parts.store(4, Ordering::Relaxed);
-    wait_until("all nodes have applied it", async || {
+    wait_until("all nodes report the corruption", async || {
         (0..3).all(|index| repairs(index) == Some(4))
     })
     .await;
     cluster.hosts[1].store.corrupt_parts.store(0, Ordering::Relaxed);
-    wait_until("it is repaired", async || (0..3).all(|index| repairs(index) == Some(0))).await;
+    wait_until("no node reports corruption", async || {
+        (0..3).all(|index| repairs(index) == Some(0))
+    })
+    .await;
 }

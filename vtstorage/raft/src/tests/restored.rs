@@ -22,7 +22,7 @@ fn state_on(disk: &MemoryDisk) -> Option<ClusterState> {
 /// Returns copies of all nodes' metadata at one version of the state, as `vtctl` creates them.
 pub(super) async fn snapshots(cluster: &RaftTestCluster) -> Vec<Arc<MemoryDisk>> {
     let mut copies = Vec::new();
-    wait_until("copies of one state", async || {
+    wait_until("all snapshots have the same state", async || {
         copies = cluster.hosts.iter().map(|host| Arc::new(host.disk.copy())).collect();
         copies.iter().all(|copy| state_on(copy) == state_on(&copies[0]))
     })
@@ -62,7 +62,7 @@ async fn expect_rejection(mut cluster: RaftTestCluster, start_order: [usize; 3])
         cluster.start(index).await;
     }
     let reason = timeout(TEST_TIMEOUT, cluster.node(2).failed()).await.unwrap();
-    wait_until("the majority serves", async || {
+    wait_until("the other two nodes are in sync", async || {
         cluster.node(0).in_sync() && cluster.node(1).in_sync()
     })
     .await;
@@ -73,7 +73,7 @@ async fn expect_rejection(mut cluster: RaftTestCluster, start_order: [usize; 3])
     reason
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_node_of_another_backup_stops_whichever_node_starts_first() {
     let old = three_nodes().await;
     let last_week = BackupIdentity {
@@ -94,7 +94,7 @@ async fn the_node_of_another_backup_stops_whichever_node_starts_first() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn snapshots_without_a_backup_id_are_compared_by_date() {
     let old = three_nodes().await;
     let created_ago = |earlier_ms: u64| BackupIdentity {
@@ -112,7 +112,7 @@ async fn snapshots_without_a_backup_id_are_compared_by_date() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn snapshots_without_a_backup_id_are_compared_by_state_version() {
     let old = three_nodes().await;
     let earlier = Arc::new(old.hosts[2].disk.copy());
@@ -131,11 +131,11 @@ async fn snapshots_without_a_backup_id_are_compared_by_state_version() {
 }
 
 /// The last snapshot has applied log entries that the others lack, and starts after they have elected a leader.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_election_between_two_snapshots_does_not_split_the_restored_state() {
     let mut old = three_nodes().await;
     let mut copies = Vec::new();
-    wait_until("an election that leaves the state as it is", async || {
+    wait_until("an election leaves the state unchanged", async || {
         copies = snapshots(&old).await;
         let leader = old.leader().await;
         old.node(leader).transfer_leadership().await;
@@ -163,7 +163,7 @@ async fn an_election_between_two_snapshots_does_not_split_the_restored_state() {
 }
 
 /// Such an entry may report work, like a completed transfer, that another node did after its own snapshot.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn log_entries_that_were_not_applied_are_dropped() {
     let old = three_nodes().await;
     let copies = snapshots(&old).await;

@@ -1,13 +1,13 @@
 //! Scenarios for forming a cluster and remaining a member of it.
 
-use super::harness::{RaftTestCluster, TEST_TIMEOUT, TestBackend, wait_for_state, wait_until};
+use super::harness::{POLL_INTERVAL, RaftTestCluster, TEST_TIMEOUT, TestBackend, wait_for_state, wait_until};
 use super::{owned_slot_count, set_replication_factor};
 use crate::ProposeError;
 use common_cluster::{ClusterCommand, CommandRejection, NodeId};
 use common_model::date::Date;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 pub(super) async fn three_empty_nodes_bootstrap_one_cluster(kind: TestBackend) {
     let cluster = RaftTestCluster::start_new(kind, 3).await;
@@ -33,7 +33,7 @@ pub(super) async fn cluster_survives_the_loss_of_its_bootstrap_node(kind: TestBa
     let (_, bootstrapper) = (0..3).map(|index| (cluster.node(index).id(), index)).min().unwrap();
     cluster.kill(bootstrapper).await;
     let other = cluster.node((bootstrapper + 1) % 3);
-    wait_until("the others change the cluster", async || {
+    wait_until("the remaining nodes commit a command", async || {
         other.propose(set_replication_factor(3)).await.is_ok()
     })
     .await;
@@ -92,7 +92,7 @@ pub(super) async fn check_leadership_transfer(kind: TestBackend, voters: usize) 
             if let Some(new) = current_leader.filter(|leader| *leader != leaving.id()) {
                 break new;
             }
-            tokio::task::yield_now().await;
+            sleep(POLL_INTERVAL).await;
         }
     };
     let new = timeout(TEST_TIMEOUT, transfer)

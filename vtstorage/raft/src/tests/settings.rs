@@ -35,7 +35,7 @@ impl RaftTestCluster {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_retention_raised_by_flag_is_not_ignored() {
     let mut cluster = RaftTestCluster::new(TestBackend::Memory, 3, 3);
     cluster.flags.retention_seconds = 2 * DAY_SECONDS;
@@ -68,7 +68,7 @@ async fn a_retention_raised_by_flag_is_not_ignored() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_leader_with_a_wrong_clock_does_not_delete_for_all() {
     let cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     for node in cluster.running() {

@@ -1,11 +1,12 @@
 //! Tests of nodes that miss writes, and of when they may serve reads.
 
-use super::harness::{RaftTestCluster, TEST_TIMEOUT, TestBackend, wait_for_state, wait_until};
+use super::harness::{POLL_INTERVAL, RaftTestCluster, TEST_TIMEOUT, TestBackend, wait_for_state, wait_until};
 use super::set_replication_factor;
 use crate::{ClusterNode, HintPermit};
 use common_cluster::{ClusterState, NewMember, NodeId};
 use std::sync::atomic::Ordering;
-use tokio::time::timeout;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
 
 /// Marks `target` as stale and admits a hint for it on `holder`. Retries, because a marker without hints is soon
 /// cleared and must then be set again.
@@ -16,6 +17,7 @@ pub(super) async fn mark_stale_with_hint(target: NodeId, holder: &ClusterNode) -
             if let Ok(permit) = holder.admit_hint(target, generation).await {
                 return (generation, permit);
             }
+            sleep(POLL_INTERVAL).await;
         }
     };
     timeout(TEST_TIMEOUT, admitted)
@@ -23,7 +25,7 @@ pub(super) async fn mark_stale_with_hint(target: NodeId, holder: &ClusterNode) -
         .expect("timed out waiting for a hint permit")
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn stale_marker_is_cleared_when_no_node_holds_hints() {
     let cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     cluster.wait_until_in_sync().await;
@@ -35,6 +37,7 @@ async fn stale_marker_is_cleared_when_no_node_holds_hints() {
     assert!(!target.in_sync());
     drop(permit);
     // The leader checks the marker more than once in this time, and leaves it in place.
+    sleep(Duration::from_secs(2)).await;
     let others_version = cluster
         .node(2)
         .propose(set_replication_factor(1))
@@ -47,11 +50,11 @@ async fn stale_marker_is_cleared_when_no_node_holds_hints() {
     cluster.hosts[1].store.hints.lock().clear();
     wait_for_state(holder, |state| state.in_sync(target.id())).await;
     assert!(holder.admit_hint(target.id(), generation).await.is_err());
-    wait_until("in sync again", async || target.in_sync()).await;
+    wait_until("the target is in sync again", async || target.in_sync()).await;
     assert_eq!(holder.mark_stale(target.id()).await.unwrap(), generation + 1);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn hint_in_flight_keeps_the_stale_marker() {
     let cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     let target = cluster.node(0);
@@ -62,7 +65,7 @@ async fn hint_in_flight_keeps_the_stale_marker() {
     wait_for_state(holder, |state| state.in_sync(target.id())).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn hints_are_abandoned_only_if_their_holder_is_down_or_leaving() {
     let cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     cluster.wait_until_in_sync().await;
@@ -75,14 +78,17 @@ async fn hints_are_abandoned_only_if_their_holder_is_down_or_leaving() {
     drop(permit);
     let is_waited_for = |state: &ClusterState| state.members[&target.id()].may_have_hints_on(holder.id());
     wait_for_state(coordinator, |state| !state.in_sync(target.id()) && is_waited_for(state)).await;
-    wait_until("it knows the live nodes", async || coordinator.live_nodes().len() == 3).await;
+    wait_until("the coordinator knows the live nodes", async || {
+        coordinator.live_nodes().len() == 3
+    })
+    .await;
     coordinator.abandon_hints(holder.id(), false).await.unwrap();
     assert!(is_waited_for(&coordinator.newest_state().await.unwrap()));
     coordinator.abandon_hints(holder.id(), true).await.unwrap();
     assert!(!is_waited_for(&coordinator.newest_state().await.unwrap()));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn hints_are_not_abandoned_without_a_list_of_live_nodes() {
     let cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     // A sole voter would remain the leader when it is partitioned.
@@ -90,11 +96,14 @@ async fn hints_are_not_abandoned_without_a_list_of_live_nodes() {
     cluster.wait_until_in_sync().await;
     let coordinator = cluster.node(2);
     cluster.net.isolate(&cluster.hosts[2].addr, true);
-    wait_until("it sees no live peer", async || coordinator.live_nodes().is_empty()).await;
+    wait_until("the coordinator sees no live peer", async || {
+        coordinator.live_nodes().is_empty()
+    })
+    .await;
     assert!(coordinator.abandon_hints(cluster.node(0).id(), false).await.is_err());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn partitioned_leader_loses_its_lease_and_is_marked_stale() {
     let cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     cluster.wait_for_voters(3).await;
@@ -116,7 +125,7 @@ async fn partitioned_leader_loses_its_lease_and_is_marked_stale() {
     cluster.wait_until_in_sync().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn stopping_node_notifies_the_cluster_and_has_no_lease_until_restart() {
     let mut cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     cluster.wait_for_voters(3).await;
@@ -126,8 +135,8 @@ async fn stopping_node_notifies_the_cluster_and_has_no_lease_until_restart() {
     let other = (stopping + 1) % 3;
     cluster.node(stopping).relinquish_lease().await;
     assert!(!cluster.node(stopping).in_sync());
-    wait_until("it knows so itself when it starts again", async || {
-        // On a busy machine, the notification may time out before the cluster has received it.
+    wait_until("the node has applied its own shutdown notice", async || {
+        // The notification may time out before the cluster has received it.
         cluster.node(stopping).relinquish_lease().await;
         cluster.node(stopping).state().unwrap().member(id).unwrap().stopped
     })
@@ -145,7 +154,7 @@ async fn stopping_node_notifies_the_cluster_and_has_no_lease_until_restart() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn lost_data_directory_is_a_new_incarnation() {
     let mut cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     cluster.wait_for_voters(3).await;
@@ -161,7 +170,7 @@ async fn lost_data_directory_is_a_new_incarnation() {
     cluster.wait_until_in_sync().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn node_with_an_empty_disk_replaces_its_former_member() {
     let mut cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     cluster.wait_for_voters(3).await;
@@ -185,7 +194,7 @@ async fn node_with_an_empty_disk_replaces_its_former_member() {
     cluster.wait_until_in_sync().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn standalone_node_owns_the_first_epoch_of_a_new_cluster() {
     let mut cluster = RaftTestCluster::new(TestBackend::Memory, 3, 3);
     cluster.hosts[1].standalone = true;
@@ -204,7 +213,7 @@ async fn standalone_node_owns_the_first_epoch_of_a_new_cluster() {
     assert_eq!(state.epoch.0, 1);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn full_disk_is_reported() {
     let cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     let id = cluster.node(1).id();
@@ -214,7 +223,7 @@ async fn full_disk_is_reported() {
     wait_for_state(cluster.node(0), |state| !state.members[&id].full).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn disk_failure_stops_the_node() {
     let cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     cluster.wait_for_voters(3).await;
