@@ -6,6 +6,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::LazyLock;
 
 /// The top-level folders whose crates may depend on any role. All others depend only on `common` and their own folder.
 const COMBINING_FOLDERS: &str = "vtsingle tests";
@@ -272,6 +273,16 @@ fn no_file_contains_a_machine_specific_path() {
 }
 
 #[test]
+fn paths_to_distant_modules_are_absolute() {
+    let relative = concat!("super::", "super");
+    assert_no_violations(
+        tracked_files()
+            .filter(|(path, text)| path.ends_with(".rs") && text.contains(relative))
+            .map(|file| file.0),
+    );
+}
+
+#[test]
 fn every_metric_has_a_description() {
     let name = regex(r#""(vt_[a-z0-9_]+)"(?:\s*[,:]\s*(?:Unit::\w+,\s*)?"[^"]* [^"]*"(\s*=>)?)?"#);
     let mut named = BTreeMap::new();
@@ -372,12 +383,13 @@ fn child_of<'p>(path: &'p str, folder: &str) -> Option<&'p str> {
 
 /// Returns the paths within its own package that a module mentions, as file paths. Expands groups in braces.
 fn mentioned_paths(module: &str, code: &str) -> Vec<String> {
+    static TOKEN: LazyLock<Regex> = LazyLock::new(|| regex(r"//.*|\w+|::|[{}]|\S"));
     let root = module.split_inclusive("/src").next().unwrap_or_default();
     let mut found = Vec::new();
     let mut groups = Vec::new();
     let mut path = String::new();
     let mut joined = false;
-    for token in regex(r"//.*|\w+|::|[{}]|\S").find_iter(code) {
+    for token in TOKEN.find_iter(code) {
         match token.as_str() {
             "::" => {}
             "{" if joined => groups.push(path.clone()),

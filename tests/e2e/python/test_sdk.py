@@ -83,14 +83,22 @@ def test_each_attribute_by_itself(backend, service):
     compare_before_and_after_writing(backend, service.send())
 
 
-def test_a_large_request(backend, service, service_name):
-    """Larger than gRPC's default limit of 4 MiB."""
-    big = "0123456789abcdef" * (1 << 18)
-    span = service.tracer().start_span("big", attributes={"big": big, "small": 1})
-    span.add_event("big", {"big": big[1:]})
-    span.end()
-    compare_before_and_after_writing(backend, service.send())
-    assert backend.search(service_name, {"small": "1"}) == [trace_id_text(span.get_span_context().trace_id)]
+class TestLargeRequest:
+    @pytest.fixture
+    def backend(self, tmp_path):
+        """A server of its own. The shared one would encode the large values again in every later merge."""
+        backend = Backend(tmp_path)
+        yield backend
+        backend.stop()
+
+    def test_a_large_request(self, backend, service, service_name):
+        """Larger than gRPC's default limit of 4 MiB."""
+        big = "0123456789abcdef" * (1 << 18)
+        span = service.tracer().start_span("big", attributes={"big": big, "small": 1})
+        span.add_event("big", {"big": big[1:]})
+        span.end()
+        compare_before_and_after_writing(backend, service.send())
+        assert backend.search(service_name, {"small": "1"}) == [trace_id_text(span.get_span_context().trace_id)]
 
 
 def test_spans_with_nothing_but_a_name(backend, service, complaints):

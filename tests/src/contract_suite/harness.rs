@@ -172,15 +172,18 @@ pub fn assert_same_spans(got: &[Span], expected: &[Span]) {
     for (got, expected) in got.iter().zip(expected) {
         let got = normalized(got);
         let expected = normalized(expected);
-        if got != expected {
+        // The multi-line form is many times slower, so it is only used for the message.
+        if format!("{got:?}") != format!("{expected:?}") {
+            let got = format!("{got:#?}");
+            let expected = format!("{expected:#?}");
             let differing = got.lines().zip(expected.lines()).find(|(a, b)| a != b);
             panic!("spans differ first at {differing:?}\ngot {got:.6000}\nexpected {expected:.6000}");
         }
     }
 }
 
-/// Formats all fields of a span, with attributes sorted by key.
-fn normalized(span: &Span) -> String {
+/// Sorts the attributes of a span by key.
+fn normalized(span: &Span) -> Span {
     let mut span = span.clone();
     let sort = |attributes: &mut Vec<Attribute>| attributes.sort_by(|a, b| a.key.cmp(&b.key));
     sort(&mut span.attributes);
@@ -188,5 +191,5 @@ fn normalized(span: &Span) -> String {
     sort(&mut Arc::make_mut(&mut span.scope).attributes);
     span.events.iter_mut().for_each(|event| sort(&mut event.attributes));
     span.links.iter_mut().for_each(|link| sort(&mut link.attributes));
-    format!("{span:#?}")
+    span
 }

@@ -8,13 +8,18 @@ use tests::cluster::ClusterLayout;
 use tests::load::{Workload, now};
 
 /// Interval at which storage nodes check whether partitions must be deleted to free space.
-const RETENTION_CHECK_INTERVAL: Duration = Duration::from_secs(30);
+const RETENTION_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 #[test]
 fn disk_pressure_on_one_node_deletes_no_partition() {
     let _turn = under_load::acquire_cluster_permit();
     let Some(disks) = create_small_disks() else { return };
-    let flags = ["--retention.maxDiskUsagePercent=90", "--storage.flushInterval=1s"];
+    let interval_flag = format!("--debug.retentionInterval={}s", RETENTION_CHECK_INTERVAL.as_secs());
+    let flags = [
+        "--retention.maxDiskUsagePercent=90",
+        "--storage.flushInterval=1s",
+        interval_flag.as_str(),
+    ];
     let layout = ClusterLayout {
         data_dirs: disks.iter().map(|disk| disk.path().join("data")).collect(),
         storage_flags: flags.map(str::to_owned).to_vec(),
@@ -31,10 +36,10 @@ fn disk_pressure_on_one_node_deletes_no_partition() {
     cluster.wait("the node's slots have moved to other nodes", || {
         first_node_slot_count(&cluster) == 0
     });
-    let end = Instant::now() + RETENTION_CHECK_INTERVAL * 2;
+    let end = Instant::now() + RETENTION_CHECK_INTERVAL * 5;
     while Instant::now() < end {
         assert!(load.check_count(&cluster.select[0]), "the response must be complete");
-        std::thread::sleep(Duration::from_secs(2));
+        std::thread::sleep(RETENTION_CHECK_INTERVAL);
     }
     load.check(&cluster.select[0]);
 }

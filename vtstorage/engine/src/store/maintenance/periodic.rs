@@ -8,19 +8,19 @@ use vtstorage_disk::error::StorageError;
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// Time between disk checks while the free space is close to the minimum.
 const LOW_SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// Time between two applications of retention.
-const RETENTION_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Tracks when maintenance rounds are due. They are less frequent than disk checks.
 #[derive(Debug)]
 struct MaintenanceSchedule {
+    retention_interval: Duration,
     last_round: Instant,
     last_retention: Instant,
 }
 
 impl MaintenanceSchedule {
-    fn new(now: Instant) -> Self {
+    fn new(now: Instant, retention_interval: Duration) -> Self {
         Self {
+            retention_interval,
             last_round: now,
             last_retention: now,
         }
@@ -33,7 +33,7 @@ impl MaintenanceSchedule {
             return None;
         }
         self.last_round = now;
-        let apply_retention = is_urgent || now.duration_since(self.last_retention) >= RETENTION_INTERVAL;
+        let apply_retention = is_urgent || now.duration_since(self.last_retention) >= self.retention_interval;
         if apply_retention {
             self.last_retention = now;
         }
@@ -44,7 +44,8 @@ impl MaintenanceSchedule {
 impl StoreInner {
     /// Main loop of the maintenance thread.
     pub(crate) fn run_maintenance(&self) {
-        let mut schedule = MaintenanceSchedule::new(Instant::now());
+        let retention_interval = self.context.config.debug_retention_interval.as_duration();
+        let mut schedule = MaintenanceSchedule::new(Instant::now(), retention_interval);
         while self.maintenance_signal.wait(self.disk_check_interval()) {
             let outcome = match schedule.start_round(Instant::now(), self.is_retention_urgent()) {
                 Some(apply_retention) => self.maintain(apply_retention),
@@ -103,7 +104,7 @@ mod tests {
     #[test]
     fn retention_still_runs_when_disk_checks_are_frequent() {
         let start = Instant::now();
-        let mut schedule = MaintenanceSchedule::new(start);
+        let mut schedule = MaintenanceSchedule::new(start, Duration::from_secs(30));
         // Simulates a late check, so that retention becomes due between two rounds.
         let checks = (1..=1_000).map(|check| start + LOW_SPACE_CHECK_INTERVAL * check + LOW_SPACE_CHECK_INTERVAL / 2);
         let rounds: Vec<bool> = checks.filter_map(|now| schedule.start_round(now, false)).collect();

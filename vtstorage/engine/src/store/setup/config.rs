@@ -170,6 +170,10 @@ pub struct StorageConfig {
     /// Stops the process at a named step of writing, for tests of recovery: name, or name:hits.
     #[arg(long = "debug.failpoint", hide = true)]
     pub debug_failpoint: Option<String>,
+
+    /// Time between two applications of retention and disk limits. Tests shorten it.
+    #[arg(long = "debug.retentionInterval", hide = true, default_value = "30s")]
+    pub debug_retention_interval: Period,
 }
 
 /// Column numbers have 16 bits, and intrinsic fields use some of them.
