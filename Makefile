@@ -5,20 +5,69 @@ export VT_CACHE_DIR ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/vt
 export CARGO_TARGET_DIR ?= $(VT_CACHE_DIR)/target
 in_env := scripts/with-env.sh
 
-quick := $(CARGO_TARGET_DIR)/quick
+debug := $(CARGO_TARGET_DIR)/debug
+binaries := vtsingle vtstorage vtinsert vtselect vtctl vtgen
 
 # Variables of `release`: see docs/internals/releasing.md.
 OUT = dist
 REGISTRY =
 TAG =
 
-.PHONY: help build package release print-bin-dir check test test-long bench demo demo-cluster fix setup setup-test
+.PHONY: help demo demo-cluster test lint test-ui test-integrations test-long check fix screenshots build package release print-bin-dir \
+	bench setup setup-test
 
 help: ## list the commands
-	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 16
+	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 20
+
+demo: ## start a single node with sample traces
+	@scripts/setup.sh dev
+	@[ -x "$(debug)/vtsingle" ] || echo 'The first demo compiles vtsingle, which takes several minutes. Later runs start immediately.'
+	$(in_env) scripts/dev-build.sh vtsingle
+	VT_BIN_DIR="$(debug)" $(in_env) scripts/demo.sh
+
+demo-cluster: ## start a cluster, kill a storage node under load, and verify that no span is lost
+	@scripts/setup.sh dev
+	$(in_env) scripts/dev-build.sh vtstorage vtinsert vtselect vtctl
+	VT_BIN_DIR="$(debug)" $(in_env) scripts/demo-cluster.sh
+
+test: ## run the Rust tests, including the end-to-end and cluster tests; FILTER=name selects some
+	@scripts/setup.sh test
+	$(in_env) scripts/test.sh rust
+
+lint: ## check formatting, types, lints and licenses
+	@scripts/setup.sh lint
+	$(in_env) scripts/test.sh lint
+
+test-ui: ## test the web UI in a browser
+	@scripts/setup.sh ui
+	$(in_env) scripts/test.sh ui
+
+test-integrations: ## test the charts, the packages, real clients and outside servers
+	@scripts/setup.sh integrations
+	$(in_env) scripts/test.sh integrations
+
+test-long: setup-test ## run all tests, including the slowest, with more rounds of the randomized ones
+	TEST_LONG=1 $(in_env) scripts/test.sh lint rust ui integrations
+
+check: ## run the lints and the tests of each crate
+	@scripts/setup.sh lint test
+	$(in_env) scripts/test.sh lint crates
+
+fix: ## format the code, and apply the automatic fixes of clippy and ruff
+	@scripts/setup.sh lint
+	$(in_env) ruff check --no-cache --fix .
+	$(in_env) ruff format --no-cache .
+	npm --prefix tests/ui run --silent format -- --write
+	$(in_env) cargo fmt --all
+	$(in_env) cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged
+
+screenshots: ## regenerate the pictures in the README and the manual
+	@scripts/setup.sh ui
+	$(in_env) scripts/dev-build.sh vtsingle
+	VT_BIN_DIR="$(debug)" $(in_env) node tests/ui/support/screenshots.js
 
 build: setup ## build all binaries in release mode
-	$(in_env) cargo build --release --workspace --bins
+	$(in_env) cargo build --release --workspace $(binaries:%=--bin=%)
 
 package: build ## build a .deb and a .tar.gz
 	@scripts/setup.sh release
@@ -31,38 +80,11 @@ release: ## build the packages, image, charts and checksums of this commit into 
 print-bin-dir: ## print the output directory of `build`
 	@echo "$(CARGO_TARGET_DIR)/release"
 
-check: setup-test ## check formatting, types and lints, and run the tests of each crate
-	$(in_env) scripts/test.sh check
-
-test: setup-test ## also run the end-to-end, cluster, chart and web UI tests, as CI does
-	$(in_env) scripts/test.sh test
-
-test-long: setup-test ## also run the slowest tests, and more rounds of the randomized tests
-	$(in_env) scripts/test.sh long
-
 bench: setup ## run the benchmarks on a release build
 	$(in_env) cargo bench --workspace --bench '*'
-
-# The demos build quickly: without link-time optimization, and only the binaries that they need.
-demo: ## start a single node with sample traces
-	@[ -x "$(quick)/vtsingle" ] || echo 'The first demo compiles RocksDB, then vtsingle, which takes a while. Later runs start immediately.'
-	@scripts/setup.sh build
-	$(in_env) cargo build --profile quick --no-default-features -p vtsingle
-	VT_BIN_DIR="$(quick)" $(in_env) scripts/demo.sh
-
-demo-cluster: setup ## start a cluster, kill a storage node under load, and verify that no span is lost
-	$(in_env) cargo build --profile quick --no-default-features -p vtstorage -p vtinsert -p vtselect -p vtctl
-	VT_BIN_DIR="$(quick)" $(in_env) scripts/demo-cluster.sh
-
-fix: setup-test ## format the code, and apply the automatic fixes of clippy and ruff
-	$(in_env) ruff check --no-cache --fix .
-	$(in_env) ruff format --no-cache .
-	npm --prefix tests/ui run --silent format -- --write
-	$(in_env) cargo fmt --all
-	$(in_env) cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 
 setup:
 	@scripts/setup.sh build
 
 setup-test:
-	@scripts/setup.sh test
+	@scripts/setup.sh test lint ui integrations

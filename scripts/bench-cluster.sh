@@ -107,15 +107,15 @@ queries() {
   latency 'tag names' "/select/tempo/api/v2/search/tags$until" "start=$((now - history - 3600))"
 }
 
-# wait_for_merges ADDR: split traces cause merges, which belong to the cost of ingestion.
-wait_for_merges() {
-  local merges
+# wait_until_zero ADDR METRICS: waits for the background work that the gauges matching a regular expression count.
+wait_until_zero() {
+  local pending
   for _ in $(seq 3000); do
-    merges=$(curl -fsS "http://$1/metrics" | awk '/^vt_(active|pending)_merges/ { all += $NF } END { print all + 0 }')
-    [ "$merges" != 0 ] || return 0
+    pending=$(curl -fsS "http://$1/metrics" | awk -v names="^$2" '$0 ~ names { all += $NF } END { print all + 0 }')
+    [ "$pending" != 0 ] || return 0
     sleep 0.2
   done
-  fail "$1 is still merging"
+  fail "$2 on $1 did not reach 0"
 }
 
 history=$(((span_count + rate - 1) / rate))
@@ -123,7 +123,8 @@ history=$(((span_count + rate - 1) / rate))
   >"$dir/report.json" 2>"$dir/load.log" || fail 'the load failed'
 spans=$(sed -n 's/.*"acknowledged":\([0-9]*\).*/\1/p' "$dir/report.json")
 for addr in "${storage[@]}"; do curl -fsS -X POST "http://$addr/internal/force_flush" >/dev/null; done
-for addr in "${storage[@]}"; do wait_for_merges "$addr"; done
+# Split traces cause merges, which belong to the cost of ingestion.
+for addr in "${storage[@]}"; do wait_until_zero "$addr" 'vt_(active|pending)_merges'; done
 heading "$spans spans"
 cpu_per_span
 for role in "${roles[@]}"; do
@@ -135,6 +136,7 @@ done
 du -sb --exclude='*.log' --exclude=reserve "$dir/data" | awk -v spans="$spans" '{ printf "%-8s %6.1f bytes per span\n", "disk", $1 / spans }'
 
 [ "$runs" != 0 ] || exit 0
+for addr in "${storage[@]}"; do wait_until_zero "$addr" vt_rollup_pending_blocks; done
 heading "Queries, median of $runs"
 queries
 if [ -n "${RATIOS:-}" ]; then

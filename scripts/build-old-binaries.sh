@@ -37,9 +37,14 @@ if [ ! -d "$binaries" ]; then
   ) || printf 'build-old-binaries.sh: there is no build to reuse, so this will take a while\n' >&2
   cd "$scratch/source"
   names=(vtsingle vtstorage vtinsert vtselect)
-  # Build with the workspace's unified features, as the current build does.
-  CARGO_TARGET_DIR=$scratch/target CARGO_INCREMENTAL=0 "$root/scripts/with-env.sh" \
-    nice cargo build --quiet --locked --workspace "${names[@]/#/--bin=}" >&2 ||
+  # Dependencies are reused only if they have the same profile and features as in the current build. Profiles end both manifests.
+  sed -i '/^\[profile\./,$d' Cargo.toml
+  sed -n '/^\[profile\./,$p' "$root/Cargo.toml" >>Cargo.toml
+  # The first release lacks the test that dev-build.sh selects.
+  mkdir -p vtsingle/tests
+  touch vtsingle/tests/flags.rs
+  CARGO_TARGET_DIR=$scratch/target CARGO_INCREMENTAL=0 CARGO_TERM_QUIET=true "$root/scripts/with-env.sh" \
+    nice "$root/scripts/dev-build.sh" "${names[@]}" >&2 ||
     die "cannot build the binaries of $1"
   for name in "${names[@]}"; do
     strip -o "$scratch/programs/$name" "$scratch/target/debug/$name"

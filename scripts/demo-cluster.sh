@@ -159,6 +159,8 @@ cat <<TEXT
   Storage nodes  ${storage[*]}
   Status         vtctl status --addr ${storage[0]}
   Data, logs     $dir
+
+\`make demo-cluster\` runs an unoptimized build, which is many times slower than a release.
 TEXT
 
 if [ -n "${DEMO_EXIT:-}" ]; then

@@ -82,6 +82,7 @@ Three things to try:
 
 Send your own spans to 127.0.0.1:$grpc (OTLP/gRPC) or $base/v1/traces (OTLP/HTTP).
 Connect Grafana with a Tempo data source at $base/select/tempo.
+\`make demo\` runs an unoptimized build, which is many times slower than a release. Use \`make build\` to judge performance.
 The tutorial is in docs/start/tutorial.md. Press Ctrl-C to stop vt and delete its data.
 TEXT
 

@@ -22,11 +22,7 @@ need_binaries() {
   for name in "$@"; do [ -x "$bin/$name" ] || die "no $bin/$name: run make build"; done
 }
 
-need_curl() {
-  command -v curl >/dev/null && return
-  if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then die 'curl is missing (Debian package: curl)'; fi
-  { apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends curl; } >&2
-}
+need_curl() { command -v curl >/dev/null || die 'curl is missing (Debian package: curl)'; }
 
 stop_nodes() {
   trap - EXIT INT TERM

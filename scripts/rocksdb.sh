@@ -1,5 +1,8 @@
 #!/usr/bin/env bash
-# Builds RocksDB once, outside the checkout, and writes the variables that make cargo use it.
+# rocksdb.sh [--compile]: provides RocksDB outside the checkout, and writes the variables that make cargo use it.
+#
+# It prefers a download (rocksdb-prebuilt.sh). Binaries that link that library run only on this machine, so packages and releases pass
+# --compile. Once the compiled library exists, all builds use it, because each switch recompiles the storage crates.
 #
 # `cargo build` also works without this step, but librocksdb-sys then compiles 343 C++ files for each profile and target directory. This
 # script compiles the same sources with the same defines and machine flags in chunks of several files, which takes a quarter of the time,
@@ -17,7 +20,6 @@ cache=${VT_CACHE_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/vt}
 jobs=${VT_JOBS:-$(getconf _NPROCESSORS_ONLN)}
 cxx=${CXX:-g++}
 chunk_files=15
-libclang_wheel=18.1.1
 
 # The compiler settings of librocksdb-sys's build.rs on Linux, for the version and features that were last reviewed.
 reviewed_checksum=2dbb97b102a2c13f0192ee75a49d4fc0f84fa0692ac9ffc84d364a7a28b472a3
@@ -152,51 +154,15 @@ build_library() {
   trap - EXIT
 }
 
-# Prints a libclang shared library that is installed, if any.
-installed_libclang() {
-  local dir file
-  for dir in "${LIBCLANG_PATH:-}" "$(llvm-config --libdir 2>/dev/null || true)" \
-    /usr/lib/llvm-*/lib /usr/lib/*-linux-gnu /usr/lib64 /usr/lib /usr/local/lib; do
-    [ -n "$dir" ] || continue
-    for file in "$dir"/libclang.so "$dir"/libclang.so.* "$dir"/libclang-[0-9]*.so*; do
-      [ -f "$file" ] && { printf '%s\n' "$file"; return 0; }
-    done
-  done
-  return 1
-}
-
-# Gives bindgen a folder with a libclang.so in it: the installed one, else a wheel, else a Debian package.
-provide_libclang() {
-  local dir=$cache/libclang found python
-  [ ! -e "$dir/libclang.so" ] || return 0
-  mkdir -p "$dir"
-  if ! found=$(installed_libclang); then
-    found=$dir/wheel/clang/native/libclang.so
-    for python in python3 python; do
-      [ ! -f "$found" ] || break
-      say "fetching libclang $libclang_wheel for bindgen"
-      # If pip or the network is missing, fall back to apt-get below.
-      "$python" -m pip install --quiet --disable-pip-version-check --no-deps \
-        --target "$dir/wheel" "libclang==$libclang_wheel" >/dev/null 2>&1 || true
-    done
-    if [ ! -f "$found" ]; then
-      if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then
-        die "no libclang: install it, or pip for python3"
-      fi
-      { apt-get update -qq && apt-get install -y -qq --no-install-recommends libclang1; } >&2
-      found=$(installed_libclang) || die "no libclang even after installing libclang1"
-    fi
-  fi
-  ln -sfn "$found" "$dir/libclang.so"
-}
-
+# write_env DIR static|dynamic
 write_env() {
-  local new
+  local new linkage='unset ROCKSDB_STATIC'
+  [ "$2" != static ] || linkage='export ROCKSDB_STATIC=1'
   new=$(mktemp "$cache/.env.XXXXXX")
   cat >"$new" <<END
 # Written by scripts/rocksdb.sh; source it before cargo.
-export ROCKSDB_LIB_DIR='$library'
-export ROCKSDB_STATIC=1
+export ROCKSDB_LIB_DIR='$1'
+$linkage
 export LIBCLANG_PATH='$cache/libclang'
 export BINDGEN_EXTRA_CLANG_ARGS='-I$("$cxx" -print-file-name=include)'
 END
@@ -231,6 +197,15 @@ key=$(printf '%s\n' "$flags" "$includes" "$chunk_files" "$("$cxx" --version | he
 library=$cache/rocksdb/$version-$key
 
 [ -z "${VT_ROCKSDB_PRINT_FLAGS:-}" ] || { printf '%s\n' "$flags"; exit 0; }
-[ -f "$library/librocksdb.a" ] || build_library "$library"
-provide_libclang
-write_env
+scripts/libclang.sh || die 'no libclang: install it, or pip for python3'
+# The crate's version ends in RocksDB's, as in 0.19.0+11.8.1.
+prebuilt=$cache/rocksdb/conda-forge-${version#*+}
+if [ -f "$library/librocksdb.a" ]; then
+  write_env "$library" static
+elif [ "${1:-}" != --compile ] && scripts/rocksdb-prebuilt.sh "${version#*+}" "$prebuilt"; then
+  write_env "$prebuilt/link" dynamic
+else
+  [ "${1:-}" = --compile ] || say "no prebuilt RocksDB: that needs micromamba, and version ${version#*+} on conda-forge"
+  build_library "$library"
+  write_env "$library" static
+fi

@@ -1,57 +1,39 @@
 #!/usr/bin/env bash
-# Runs the checks and tests, and prints the time of each step. Run it under with-env.sh.
+# test.sh SUITE…: runs the suites, and prints the time of each step. Run it under with-env.sh, as the Makefile does.
 #
-#   test.sh check   formatting, types, lints, and the tests of each crate
-#   test.sh test    everything required before publishing a change: also end-to-end, cluster, chart, package and browser tests
-#   test.sh long    also longer randomized runs, and the tests that .config/nextest.toml reserves for this mode
+#   lint          formatting, types, lints, licenses and the links in doc comments
+#   crates        the Rust tests of each crate
+#   rust          also the doctests, and the end-to-end and cluster tests
+#   ui            the browser tests
+#   integrations  charts, packages, real clients and outside servers
+#
+# TEST_LONG=1 adds longer randomized runs and the slowest tests. FILTER selects Rust tests by parts of their names.
 #
 # End-to-end tests and tests/e2e/*.sh find the binaries in VT_BIN_DIR. A test that cannot run on this machine appends a line to the file
-# TEST_SKIP_LOG: see scripts/skipped-tests.py.
+# TEST_SKIP_LOG: see scripts/skipped-tests.sh.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 shopt -s nullglob
 
 die() { printf 'test.sh: %s\n' "$*" >&2; exit 1; }
 
-# step NAME COMMAND…: runs the command and records its time.
+# step NAME COMMAND…: runs the command, and records its time and whether it failed. Later steps run in either case.
 step() {
-  local name=$1 start=$SECONDS status=0 failed=''
+  local name=$1 start=$SECONDS verdict=''
   shift
   printf '\n== %s\n' "$name"
-  "$@" || { status=$? failed=': FAILED'; }
-  printf '%5d s  %s%s\n' $((SECONDS - start)) "$name" "$failed" | tee -a "$scratch/times"
-  return "$status"
-}
-
-# spawn FUNCTION: starts it in the background, in its own process group so that it can be killed as a whole. `join` prints its output.
-declare -A running=()
-spawn() {
-  set -m
-  "$1" >"$scratch/$1.printed" 2>&1 </dev/null &
-  running[$1]=$!
-  set +m
-}
-
-join() {
-  local status=0
-  wait "${running[$1]}" || status=$?
-  unset "running[$1]"
-  cat "$scratch/$1.printed"
-  return "$status"
+  "$@" || { failures=$((failures + 1)) verdict=': FAILED'; }
+  printf '%5d s  %s%s\n' $((SECONDS - start)) "$name" "$verdict" | tee -a "$scratch/times"
 }
 
 finish() {
-  local status=$? group verdict=passed
-  for group in "${running[@]}"; do kill -- "-$group" 2>/dev/null || true; done
-  printf '\n== Step times (some steps ran concurrently)\n'
+  local status=$? verdict=passed
+  printf '\n== Skipped tests\n'
+  scripts/skipped-tests.sh "$TEST_SKIP_LOG" || status=1
+  printf '\n== Step times\n'
   cat "$scratch/times"
-  # Without the list, the build has failed and no test has run.
-  if [ -s "$scratch/test-cases.json" ]; then
-    printf '\n== Skipped tests\n'
-    scripts/skipped-tests.py "$TEST_SKIP_LOG" "$scratch/test-cases.json" || status=1
-  fi
   [ "$status" = 0 ] || verdict=FAILED
-  printf '\n%5d s  total: %s\n' "$SECONDS" "$verdict"
+  printf '%5d s  total: %s\n' "$SECONDS" "$verdict"
   rm -rf "$scratch"
   exit "$status"
 }
@@ -70,28 +52,34 @@ make_scratch() {
   touch "$scratch/times" "$TEST_SKIP_LOG"
 }
 
-# Checks that need no compiler.
-quick_checks() {
-  step 'Rust formatting' cargo fmt --all --check
-  step 'JavaScript formatting' npm --prefix tests/ui run --silent format -- --check
-  step 'web UI types' tests/ui/node_modules/.bin/tsc -p tests/ui/tsconfig.page.json
-  step 'web UI test types' tests/ui/node_modules/.bin/tsc -p tests/ui/tsconfig.json
-  step 'Python lints' ruff check --no-cache --quiet .
-  step 'Python formatting' ruff format --no-cache --quiet --check .
-  step 'Python types' mypy --cache-dir=/dev/null
-  step 'shell lints' shellcheck -x scripts/*.sh scripts/release/*.sh deploy/slo/*.sh tests/e2e/*.sh tests/e2e/support/*.sh
-  step 'dependency licenses' cargo deny --locked --log-level error check licenses bans sources
+# build COMMAND…: a step without which no test can run.
+build() {
+  local earlier=$failures
+  step 'Rust build' "$@"
+  [ "$failures" = "$earlier" ] || exit 1
 }
 
-# linted COMMAND…: also lints each workspace crate that the command compiles.
-linted() { RUSTC_WORKSPACE_WRAPPER=$PWD/scripts/lint-and-compile.sh "$@"; }
+# Always builds the whole workspace: a subset would enable other features of dependencies, and everything would be compiled twice. With
+# the list of binaries, `nextest` does not wait for the lock of a concurrent cargo.
+compile_tests() {
+  cargo build --workspace --bins --tests --locked &&
+    cargo nextest list --workspace --tests --locked --list-type=binaries-only --message-format=json >"$scratch/binaries.json"
+}
 
-# Builds everything and lists the tests, so that `run_tests` does not wait for the lock of a concurrent cargo. It always builds the whole
-# workspace: a subset would enable other features of dependencies, and everything would be compiled twice. It also builds targets that
-# `check` does not run, because linting them separately would analyze each library again.
-build() {
-  linted cargo build --workspace --bins --tests --examples --bench='*' --locked &&
-    linted cargo nextest list --workspace --tests --locked --list-type=binaries-only --message-format=json >"$scratch/tests.json"
+nextest() { TMPDIR=$scratch cargo nextest "$@" --binaries-metadata="$scratch/binaries.json" --tool-config-file="vt:$scratch/nextest.toml"; }
+
+# run_tests PROFILE [FLAG…]: runs the tests of a profile in .config/nextest.toml, and lists the slowest.
+run_tests() {
+  local status=0 names report=$CARGO_TARGET_DIR/nextest/$1/junit.xml
+  read -ra names <<<"${FILTER:-}"
+  printf 'store.dir = "%s/nextest"\n' "$CARGO_TARGET_DIR" >"$scratch/nextest.toml"
+  nextest list --profile "$@" --run-ignored=only --message-format=oneline "${names[@]}" |
+    awk '{ print $2 "\thas #[ignore]" }' >>"$TEST_SKIP_LOG" || return
+  # More threads than cores, because many tests wait for timers.
+  nextest run --profile "$@" --test-threads=$((2 * $(nproc) + 2)) "${names[@]}" || status=$?
+  printf '\nThe slowest tests, in seconds. %s has the time of each test.\n' "$report"
+  sed -n 's/.*<testcase name="\([^"]*\)".* time="\([0-9]*\).*/\2\t\1/p' "$report" | sort -rn | sed -n 1,5p
+  return "$status"
 }
 
 # Checks the links in doc comments. Those of flags are help texts, in which URLs and <placeholders> are plain text.
@@ -100,55 +88,56 @@ doc_links() {
     cargo doc --workspace --no-deps --document-private-items --locked --keep-going --quiet
 }
 
-# run_tests [FLAG…]: uses more threads than cores, because many tests wait for timers.
-run_tests() {
-  cargo nextest list --binaries-metadata="$scratch/tests.json" --message-format=json "$@" >"$scratch/test-cases.json" || return
-  TMPDIR=$scratch cargo nextest run --binaries-metadata="$scratch/tests.json" --test-threads=$((2 * $(nproc) + 2)) "$@"
+suite_lint() {
+  step 'Rust formatting' cargo fmt --all --check
+  step 'JavaScript formatting' npm --prefix tests/ui run --silent format -- --check
+  step 'web UI types' tests/ui/node_modules/.bin/tsc -p tests/ui/tsconfig.page.json
+  step 'web UI test types' tests/ui/node_modules/.bin/tsc -p tests/ui/tsconfig.json
+  step 'Python lints' ruff check --no-cache --quiet .
+  step 'Python formatting' ruff format --no-cache --quiet --check .
+  step 'Python types' mypy --cache-dir=/dev/null
+  step 'shell lints' shellcheck -x .ci/run scripts/*.sh scripts/release/*.sh deploy/slo/*.sh tests/e2e/*.sh tests/e2e/support/*.sh
+  step 'dependency licenses' cargo deny --locked --log-level error check licenses bans sources
+  step 'Rust lints' cargo clippy --workspace --all-targets --locked --keep-going -- -D warnings
+  step 'Rust doc links' doc_links
 }
 
-check() {
-  quick_checks # first, so that formatting errors are reported before the build
-  step 'Rust build and lints' build
-  step 'crate tests' run_tests --filterset='not package(tests) or kind(lib) or binary(tidy)'
+suite_crates() {
+  build compile_tests
+  step 'crate tests' run_tests default --filterset='not package(tests) or kind(lib) or binary(tidy)'
 }
 
-scripts() {
-  local script failed=0
+suite_rust() {
+  build compile_tests
+  [ -n "${FILTER:-}" ] || step 'doctests' cargo test --workspace --doc --locked
+  if [ -n "${TEST_LONG:-}" ]; then
+    VT_SIM_SEEDS=${VT_SIM_SEEDS:-24} VT_CRASH_ROUNDS=${VT_CRASH_ROUNDS:-60} DIFFERENTIAL_ROUNDS=${DIFFERENTIAL_ROUNDS:-8} \
+      step 'Rust tests' run_tests long
+  else
+    step 'Rust tests' run_tests default
+  fi
+}
+
+suite_ui() {
+  build scripts/dev-build.sh vtsingle
+  VT_UI_CORPUS=${VT_UI_CORPUS:-75000} step 'browser tests' node tests/ui/support/run.js
+}
+
+suite_integrations() {
+  local script
+  build compile_tests
+  step 'Rust tests with outside servers' run_tests integrations
   for script in tests/e2e/*.sh; do
-    TMPDIR=$scratch step "$script" bash "$script" || failed=1
+    TMPDIR=$scratch step "$script" bash "$script"
   done
-  return "$failed"
 }
 
-run_long_tests() {
-  VT_SIM_SEEDS=${VT_SIM_SEEDS:-24} VT_CRASH_ROUNDS=${VT_CRASH_ROUNDS:-60} DIFFERENTIAL_ROUNDS=${DIFFERENTIAL_ROUNDS:-8} run_tests --profile=long
-}
-
-# everything COMMAND…: runs all steps, with COMMAND for the Rust tests.
-everything() {
-  local failed=0
-  spawn quick_checks
-  step 'Rust build and lints' build
-  join quick_checks
-  export VT_BIN_DIR=$CARGO_TARGET_DIR/debug
-  spawn scripts
-  step 'doctests' linted cargo test --workspace --doc --locked || failed=1
-  step 'Rust doc links' doc_links || failed=1
-  step 'Rust tests' "$@" || failed=1
-  # They use all cores, which would cause timeouts in the cluster tests.
-  VT_UI_CORPUS=${VT_UI_CORPUS:-75000} step 'browser tests' node tests/ui/support/run.js || failed=1
-  join scripts || failed=1
-  return "$failed"
-}
-
-[[ ${1:-} =~ ^(check|test|long)$ ]] || die 'usage: test.sh check|test|long'
-for tool in cargo-nextest cargo-deny ruff mypy shellcheck; do
-  command -v "$tool" >/dev/null || die "no $tool: scripts/setup.sh test installs it"
+for suite in "${@:-}"; do
+  declare -F "suite_$suite" >/dev/null || die 'usage: test.sh lint|crates|rust|ui|integrations…'
 done
+export VT_BIN_DIR=$CARGO_TARGET_DIR/debug
+failures=0
 make_scratch
 trap finish EXIT
-case $1 in
-  check) check ;;
-  test) everything run_tests ;;
-  long) TEST_LONG=1 everything run_long_tests ;;
-esac
+for suite in "$@"; do "suite_$suite"; done
+[ "$failures" = 0 ]

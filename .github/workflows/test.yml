@@ -57,5 +57,3 @@ jobs:
             'scripts/setup.sh', 'scripts/rocksdb*.sh', 'tests/requirements.txt', 'tests/ui/package-lock.json',
             'tests/e2e/llm/requirements.txt', 'tests/e2e/llm/package-lock.json') }}
       - run: ${{ inputs.long && 'make test-long' || '.ci/run' }}
-      - name: Keep only dependencies in the cache, because a new checkout recompiles the workspace
-        run: scripts/with-env.sh cargo clean --workspace

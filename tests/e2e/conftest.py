@@ -1,4 +1,4 @@
-"""Reports the tests that pytest skips. See scripts/skipped-tests.py."""
+"""Reports the tests that pytest skips. See scripts/skipped-tests.sh."""
 
 import os
 

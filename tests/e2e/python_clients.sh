@@ -27,22 +27,6 @@ if [ -n "$missing" ]; then
   exit 0
 fi
 
-have_postgres() { command -v postgres >/dev/null || compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null; }
-
-# The Debian package would start a server by default. The tests start their own.
-install_postgres() {
-  [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null || return 1
-  local config=/etc/postgresql-common/createcluster.d/no-main-cluster.conf installed=0
-  mkdir -p "${config%/*}"
-  echo 'create_main_cluster = false' >"$config"
-  apt-get update -qq >&2
-  DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends postgresql >&2 || installed=1
-  rm -f "$config"
-  return "$installed"
-}
-# Without it, the tests that need it skip themselves.
-have_postgres || install_postgres || true
-
 export PYTHONDONTWRITEBYTECODE=1
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT

@@ -12,12 +12,12 @@ trap 'rm -f "$output"' EXIT
 report() {
   : >"$output"
   TEST_SKIP_LOG=$output bash -c '. tests/e2e/support/skip.sh; skip example "$1"' example.sh "$2"
-  CI=$1 scripts/skipped-tests.py "$output" <(echo '{"rust-suites": {}}')
+  CI=$1 scripts/skipped-tests.sh "$output"
 }
 report '' 'needs a tool' | grep 'example.sh: example' >/dev/null
 report true 'needs otelcol' >/dev/null
 if report true 'needs a tool' >/dev/null; then
-  echo 'scripts/skipped-tests.py accepts a skip that is not allowed in CI' >&2
+  echo 'scripts/skipped-tests.sh accepts a skip that is not allowed in CI' >&2
   exit 1
 fi
 

@@ -516,6 +516,8 @@ fn build(name: &str) -> PathBuf {
     cargo
         .args(["build", "--quiet", "--workspace", "--bin", name, "--target-dir"])
         .arg(target_dir);
+    // Reuses the crates that were compiled for the tests: see `scripts/dev-build.sh`.
+    cargo.arg("--test=flags");
     if profile_dir.ends_with("release") {
         cargo.arg("--release");
     }

@@ -26,7 +26,7 @@ fn reference_page_lists_the_flags_of_each_binary() {
     } else {
         assert_eq!(
             page, expected,
-            "run: UPDATE_FLAGS=1 cargo test -p vtsingle --test flags"
+            "run: UPDATE_FLAGS=1 cargo test --workspace --test flags"
         );
     }
 }
@@ -48,7 +48,7 @@ fn shared_flag_list_covers_all_servers() {
     } else {
         assert_eq!(
             SERVER_FLAGS, list,
-            "run: UPDATE_FLAGS=1 cargo test -p vtsingle --test flags"
+            "run: UPDATE_FLAGS=1 cargo test --workspace --test flags"
         );
     }
 }

@@ -2,8 +2,7 @@
 //! mistakes.
 
 use std::process::Command;
-use tests::process::binary_path;
-use tests::process::{Server, ServerOptions};
+use tests::process::{Server, ServerOptions, binary_path};
 
 fn flag_value<'a>(flags: &'a str, name: &str) -> &'a str {
     let start = format!("-{name}=");
@@ -150,8 +149,8 @@ fn all_binaries_the_metric_and_the_status_report_the_commit() {
 
     let server = ServerOptions::default().start();
     let series = format!(r#"vt_app_version{{app="vtsingle",version="{version}",commit="{commit}"}} 1"#);
-    assert!(server.get("/metrics").text().contains(&series));
-    let status = server.get("/select/ui/status").json();
+    assert!(server.get("/metrics").1.contains(&series));
+    let status = server.get_json("/select/ui/status");
     assert_eq!(status["commit"], commit);
     assert_eq!(status["nodes"][0]["commit"], commit);
 }

@@ -1,4 +1,4 @@
-// A reporter of `node --test` for the tests that are skipped. See scripts/skipped-tests.py.
+// A reporter of `node --test` for the tests that are skipped. See scripts/skipped-tests.sh.
 
 import { appendFileSync } from 'node:fs';
 
