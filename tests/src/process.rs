@@ -132,7 +132,7 @@ impl ServerOptions {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
-            .expect("run the program");
+            .expect("run the binary");
         let stdout = drain(child.stdout.take());
         let stderr = drain(child.stderr.take());
         let status = wait(&mut child);
@@ -141,7 +141,7 @@ impl ServerOptions {
             child.wait().expect("wait for the server");
         }
         let [stdout, stderr] = [stdout, stderr].map(|reader| reader.join().expect("a reader"));
-        let status = status.unwrap_or_else(|| panic!("the program goes on running:\n{stderr}"));
+        let status = status.unwrap_or_else(|| panic!("the process did not exit:\n{stderr}"));
         ProcessOutput { status, stdout, stderr }
     }
 
@@ -235,7 +235,7 @@ impl Server {
     /// # Panics
     /// If the receiver is disabled.
     pub fn grpc_addr(&self) -> SocketAddr {
-        self.grpc.expect("the gRPC receiver is switched on")
+        self.grpc.expect("the gRPC receiver is enabled")
     }
 
     /// Returns the address of another receiver, identified by its listener name in the log.
@@ -309,7 +309,7 @@ impl Server {
     /// # Panics
     /// If it does not exit within [`TEST_TIMEOUT`]. The message includes the log.
     pub fn wait(&mut self) -> ExitStatus {
-        wait(&mut self.child).unwrap_or_else(|| panic!("the server does not end:\n{}", self.log()))
+        wait(&mut self.child).unwrap_or_else(|| panic!("the server did not exit:\n{}", self.log()))
     }
 
     /// True if the process has exited, even if it cannot be reaped yet. The kernel may keep it until a hung disk
@@ -398,11 +398,11 @@ impl Server {
     fn wait_until_listening(&mut self) {
         match self.log.wait_for("ready to serve") {
             Ok(_) => {}
-            Err(log) => panic!("the server does not come up:\n{log}"),
+            Err(log) => panic!("the server did not start:\n{log}"),
         }
         let log = self.log();
         let addr = |listener| log.lines().find_map(|line| parse_listen_addr(line, listener));
-        let http = addr("http").unwrap_or_else(|| panic!("the server does not say where it listens:\n{log}"));
+        let http = addr("http").unwrap_or_else(|| panic!("the server did not log its listen address:\n{log}"));
         self.client = Client::new(http, self.options.ca_pem.as_deref());
         self.grpc = addr("otlp-grpc");
     }
@@ -500,7 +500,7 @@ pub fn binary_path(name: &'static str) -> PathBuf {
         Some(dir) => PathBuf::from(dir).join(name),
         None => BUILT
             .lock()
-            .expect("built programs")
+            .expect("built binaries")
             .entry(name)
             .or_insert_with(|| build(name))
             .clone(),
