@@ -17,15 +17,16 @@ unset $(git rev-parse --local-env-vars)
 mkdir -p "$home"
 exec 9>"$home/lock"
 flock 9
+# A killed run can leave Git's own locks behind.
+rm -f "$home"/index{,.lock} "$home"/checkout/.git/{.,refs/heads}/*.lock
 git init --quiet "$home/checkout"
 cd "$home/checkout"
 git fetch --quiet --update-shallow --no-tags "$root" HEAD
 
 # Takes a snapshot of all tracked and new files. Its objects go to the copy, so the original is only read.
-tree=$(
-  export GIT_DIR=$home/checkout/.git GIT_INDEX_FILE=$home/index GIT_WORK_TREE=$root
-  cd "$root" && git read-tree FETCH_HEAD && git add --all && git write-tree
-)
+snapshot_git() { GIT_INDEX_FILE=$home/index git -C "$root" --git-dir="$home/checkout/.git" --work-tree="$root" "$@"; }
+git -C "$root" ls-files -z --cached --others --exclude-standard | snapshot_git update-index -z --add --remove --stdin
+tree=$(snapshot_git write-tree)
 git update-index -q --refresh || true
 git read-tree --reset -u "$tree"
 git update-ref HEAD FETCH_HEAD

@@ -72,6 +72,7 @@ done
 if ! can_install; then
   printf 'Some system packages are missing. On Debian and Ubuntu, install them with:\n\n' >&2
   printf '  sudo apt-get update && sudo apt-get install -y --no-install-recommends %s\n\n' "${missing[*]}" >&2
+  [[ " ${missing[*]} " != *' postgresql '* ]] || echo 'The package postgresql starts a service. The tests do not use it, so you can disable it.' >&2
   exit 1
 fi
 

@@ -126,7 +126,7 @@ suite_ui() {
 suite_integrations() {
   local script
   build compile_tests
-  step 'Rust tests with outside servers' run_tests integrations
+  FILTER='' step 'Rust tests with outside servers' run_tests integrations
   for script in tests/e2e/*.sh; do
     TMPDIR=$scratch step "$script" bash "$script"
   done
