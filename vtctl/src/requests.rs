@@ -49,7 +49,7 @@ fn advice(path: &str, status: u16, code: Option<ErrorCode>, message: &str) -> &'
         Some(ErrorCode::AdminPermissionRequired) => " (the user needs the \"admin\" permission)",
         Some(ErrorCode::UnknownPath) if path.starts_with("/cluster/") => {
             " (this command needs a vtstorage, default port 10491, of a release that supports it. Commands for members, slots, \
-             Raft and repair need a cluster and are not available on a vtsingle)"
+             Raft and repair need a cluster and are not available on a vtsingle, and `status` needs vtsingle 0.5.0 or later)"
         }
         _ => "",
     }

@@ -24,7 +24,8 @@ pub(crate) struct UsageArguments {
     /// Only spans with this value, such as service=shop. May be repeated
     #[arg(long = "where", value_name = "NAME=VALUE")]
     conditions: Vec<String>,
-    /// Only spans that start at or after this time: 2026-12-20, 2026-12-20T08:00:00Z, Unix seconds, or now-7d
+    /// Only spans that start at or after this time: 2026-12-20, 2026-12-20T08:00:00Z, Unix seconds, or now-7d. The
+    /// range is widened to whole hours or days
     #[arg(long, value_name = "TIME")]
     start: Option<String>,
     /// Only spans that start before this time

@@ -39,7 +39,7 @@ pub(crate) enum ImportCommandError {
     Checkpoint(#[from] CheckpointError),
     #[error("{0:?}: {1}")]
     File(PathBuf, io::Error),
-    #[error("--start must be before --end, which is now by default")]
+    #[error("--start must be before --end, which is now by default. A date as --end excludes that day")]
     EmptyRange,
     #[error(
         "the import begins on {oldest}, but partitions before {writable} are read-only because of retention rules or \

@@ -58,7 +58,8 @@ impl FlagDefinitions {
 
     /// Returns the flag name most similar to a mistyped one, if any is similar enough.
     pub(super) fn nearest(&self, name: &str) -> Option<String> {
-        nearest(name, self.0.iter().map(|definition| definition.name.as_str()))
+        let similar = nearest(name, self.0.iter().flat_map(|definition| all_names(&definition.name)))?;
+        self.get(&similar).map(|definition| definition.name.clone())
     }
 }
 

@@ -33,6 +33,10 @@ impl TimeArgument {
         }
         // A timestamp in milliseconds overflows `u32`, so it is not mistaken for seconds.
         if let Ok(seconds) = text.parse::<u32>() {
+            // A date without dashes would be a time in August 1970, and as a `start` it would select everything.
+            if (20_000_101..=20_991_231).contains(&seconds) {
+                return None;
+            }
             return Some(Self::Timestamp(UnixNanos::from_secs(seconds.into())));
         }
         if let Ok(date) = text.parse::<Date>() {
@@ -95,6 +99,7 @@ mod tests {
             "nowish",
             "2027-1-15",
             "2027-02-30",
+            "20270115",
             "1800000000000",
             "1969-12-31",
             "1969-12-31T23:59:59Z",
