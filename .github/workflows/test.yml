@@ -32,7 +32,6 @@ jobs:
       options: --privileged --init --shm-size=2g
     env:
       VT_CACHE_DIR: /cache
-      CARGO_INCREMENTAL: 0
     steps:
       - uses: actions/checkout@v5
         with:
