@@ -78,9 +78,9 @@ pub(crate) enum CliCommand {
     #[command(verbatim_doc_comment, after_long_help = output_help::SETTINGS)]
     Settings {
         /// One of:
-        ///   replication_factor=N  number of replicas of each span
+        ///   replication_factor=N  number of replicas of each span (cluster only)
         ///   retention=PERIOD      how long spans are kept, such as 30d
-        ///   today=DAY             date from which the age of spans is counted, such as 2026-12-20
+        ///   today=DAY             date from which the age of spans is counted, such as 2026-12-20 (cluster only)
         ///   kept_from=DAY         oldest partition to keep, after a full disk has moved it to the trash
         /// and, to confirm a pending change listed under `pending_changes`:
         ///   max_disk_usage_percent=PERCENT

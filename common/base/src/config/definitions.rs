@@ -106,3 +106,18 @@ pub(super) fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> O
         .max_by(|a, b| a.0.total_cmp(&b.0))
         .map(|(_, candidate)| candidate.to_owned())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mistyped_former_name_suggests_the_current_one() {
+        let flags = ["retentionPeriod", "retention.trashPeriod"].map(|name| Arg::new(name).long(name));
+        let definitions = FlagDefinitions::from_command(&Command::new("test").args(flags));
+        assert_eq!(
+            definitions.nearest("retention.binperiod").unwrap(),
+            "retention.trashPeriod"
+        );
+    }
+}
