@@ -1,7 +1,7 @@
 //! A test cluster of real processes: storage, insert and select nodes on the loopback interface. Each node keeps its
 //! address across restarts.
 
-use crate::load::MAX_TRACES;
+use crate::load::{MAX_TRACES, throttle};
 use crate::netns::IsolatedNetwork;
 use crate::process::{Server, ServerBinary, ServerOptions, TEST_TIMEOUT};
 use serde_json::Value;
@@ -302,7 +302,7 @@ impl Cluster {
             let epochs = (transfers["epoch"].as_u64(), transfers["sealed"].as_u64());
             left == Some(0) && epochs.0 == epochs.1.map(|sealed| sealed + 1)
         });
-        self.wait("each node stores only the slots that it owns", || {
+        self.wait_throttled("each node stores only the slots that it owns", || {
             let digests: BTreeMap<String, Value> = self.storage.iter().map(digest).collect();
             let placement = self.status("/cluster/slots");
             let slots = placement["slots"].as_array().cloned().unwrap_or_default();
@@ -369,7 +369,7 @@ impl Cluster {
     /// # Panics
     /// If that takes longer than [`TEST_TIMEOUT`].
     pub fn wait_for_equal_digests(&self) {
-        self.wait("the replicas have equal digests", || {
+        self.wait_throttled("the replicas have equal digests", || {
             let digests: BTreeMap<String, Value> = self.storage.iter().map(digest).collect();
             let placement = self.status("/cluster/slots");
             let slots = placement["slots"].as_array().expect("slots");
@@ -398,6 +398,18 @@ impl Cluster {
             );
             thread::sleep(Duration::from_millis(50));
         }
+    }
+
+    /// Like [`Self::wait`], for an expensive condition. Checking it continuously would starve the awaited work.
+    fn wait_throttled(&self, description: &str, mut condition: impl FnMut() -> bool) {
+        self.wait(description, || {
+            let started = Instant::now();
+            let is_met = condition();
+            if !is_met {
+                throttle(started.elapsed(), Duration::from_millis(50));
+            }
+            is_met
+        });
     }
 
     /// Returns the index of the storage node that is the Raft leader. There may briefly be none: see

@@ -25,9 +25,13 @@ rest = { full = "2d", one_in = 2 }
 
 fn wait_until(description: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + TEST_TIMEOUT;
-    while !condition() {
+    loop {
+        let started = Instant::now();
+        if condition() {
+            return;
+        }
         assert!(Instant::now() < deadline, "timed out waiting until {description}");
-        std::thread::sleep(Duration::from_millis(100));
+        tests::load::throttle(started.elapsed(), Duration::from_millis(50));
     }
 }
 
