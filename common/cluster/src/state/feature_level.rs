@@ -32,8 +32,10 @@ impl FeatureLevel {
     pub const TIERING: Self = Self(9);
     /// Recovery: bucket ownership, cluster-wide lifecycle settings.
     pub const RECOVERY: Self = Self(10);
+    /// Slots have assigned readers, nodes have weights, and history can stay where it was written.
+    pub const SCALE_OUT: Self = Self(11);
     /// The highest level that this binary supports.
-    pub const NEWEST: Self = Self::RECOVERY;
+    pub const NEWEST: Self = Self::SCALE_OUT;
 }
 
 impl Default for FeatureLevel {
