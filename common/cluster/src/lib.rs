@@ -85,4 +85,5 @@ pub use state::tiering::{
 };
 pub use state::transfer::{RebalancingState, SlotTransfer, TransferSpec};
 pub use state::trash::{CountdownTick, TrashBatch, TrashCountdown, TrashState};
+pub use state::weight::{InvalidNodeWeight, NodeWeight};
 pub use state::{ClusterState, Placement, PlacementEntry, SlotOwners};

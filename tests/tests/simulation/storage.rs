@@ -258,6 +258,7 @@ impl SimMachine {
             info: LocalNodeInfo {
                 addr: addr(&self.host),
                 zone: String::new(),
+                weight: Default::default(),
                 incarnation: disk.incarnation,
                 standalone: false,
                 settings: ClusterSettings {

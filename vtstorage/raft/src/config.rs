@@ -2,6 +2,7 @@
 
 use super::join::{PeerDiscovery, SystemPeerResolver};
 use clap::Args;
+use common_cluster::NodeWeight;
 use common_server::rpc::node_address;
 use std::io;
 use std::net::SocketAddr;
@@ -45,6 +46,17 @@ pub struct ClusterConfig {
     /// if there are enough zones
     #[arg(long = "cluster.zone", default_value = "", value_name = "NAME")]
     pub cluster_zone: String,
+
+    /// Capacity of this node relative to the other storage nodes, from 0.01 to 100000. A node with weight 2 stores
+    /// twice as many spans as a node with weight 1, as far as the zones and the replication factor allow. A restart
+    /// with another weight starts rebalancing
+    #[arg(
+        long = "cluster.weight",
+        default_value = "1",
+        value_name = "NUMBER",
+        allow_negative_numbers = true
+    )]
+    pub cluster_weight: NodeWeight,
 
     /// Number of storage nodes that store each span. A higher value takes effect for the whole cluster when the first
     /// storage node starts with it. A lower value takes effect only after you confirm it with `vtctl settings`, which

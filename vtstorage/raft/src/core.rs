@@ -14,8 +14,8 @@ use super::raft::RaftConsensus;
 use super::split_brain::SplitBrainPeer;
 use common_cluster::{
     ClusterCommand, ClusterId, ClusterMember, ClusterSettings, ClusterState, DiskCapacity, DiskLimit, ErasureRegistry,
-    ExplicitFlags, Incarnation, MemberState, NewMember, NodeId, NodeLogPosition, PendingDiskLimit, READ_LEASE_DURATION,
-    RebalanceLimits, SplitBrainBranch, TieringSchedule,
+    ExplicitFlags, Incarnation, MemberState, NewMember, NodeId, NodeLogPosition, NodeWeight, PendingDiskLimit,
+    READ_LEASE_DURATION, RebalanceLimits, SplitBrainBranch, TieringSchedule,
 };
 use common_model::date::Date;
 use parking_lot::Mutex;
@@ -122,6 +122,7 @@ pub struct LocalNodeInfo {
     pub addr: String,
     /// Failure domain. May be empty.
     pub zone: String,
+    pub weight: NodeWeight,
     /// Incarnation of the node's `data/` directory.
     pub incarnation: Incarnation,
     /// True if the node holds spans from earlier standalone use.

@@ -11,7 +11,7 @@
 
 use super::boot_instant::BootInstant;
 use super::peer::{LeaseRequest, NodeDates};
-use common_cluster::{FeatureLevel, HeartbeatReport, HeartbeatReports, NodeId, READ_LEASE_DURATION};
+use common_cluster::{FeatureLevel, HeartbeatReport, HeartbeatReports, NodeId, NodeWeight, READ_LEASE_DURATION};
 use common_model::date::Date;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -199,6 +199,7 @@ pub(crate) struct NodeHeartbeat {
     /// Version of the cluster state that the node has applied.
     pub(crate) version: u64,
     pub(crate) level: FeatureLevel,
+    pub(crate) weight: NodeWeight,
     pub(crate) dates: NodeDates,
     report: HeartbeatReport,
 }
@@ -233,6 +234,7 @@ impl LeaseGrantor {
             healthy: request.healthy,
             version: request.version,
             level: request.level,
+            weight: request.weight,
             dates: request.dates,
             report: request.report,
         };
@@ -353,6 +355,7 @@ mod tests {
             version: 1,
             healthy: true,
             level: FeatureLevel::NEWEST,
+            weight: NodeWeight::default(),
             dates: NodeDates::default(),
             report: HeartbeatReport::default(),
         };

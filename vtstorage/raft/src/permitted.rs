@@ -64,6 +64,7 @@ pub(crate) fn is_allowed_from_members(command: &ClusterCommand, today: Date) -> 
         | ClusterCommand::Release { .. }
         | ClusterCommand::MarkRolledBack { .. }
         | ClusterCommand::SetDiskPressure { .. }
+        | ClusterCommand::SetWeights(_)
         | ClusterCommand::AgeTrash(_)
         | ClusterCommand::ReportStateLoss { .. }
         | ClusterCommand::RaiseLevel { .. }

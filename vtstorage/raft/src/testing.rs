@@ -8,7 +8,7 @@ use super::{
 };
 use async_trait::async_trait;
 use common_cluster::{
-    ClusterCommand, ClusterId, ClusterSettings, ClusterState, ExplicitFlags, Incarnation, NewMember, NodeId,
+    ClusterCommand, ClusterId, ClusterSettings, ClusterState, ExplicitFlags, Incarnation, NewMember, NodeId, NodeWeight,
 };
 use common_model::date::Date;
 use std::sync::Arc;
@@ -43,6 +43,7 @@ pub async fn single_node_cluster() -> ClusterNode {
         info: LocalNodeInfo {
             addr: "own:1".to_owned(),
             zone: String::new(),
+            weight: NodeWeight::default(),
             incarnation: Incarnation(1),
             standalone: false,
             settings: SETTINGS,

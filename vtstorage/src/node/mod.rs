@@ -413,6 +413,7 @@ fn cluster_node_params(
         info: LocalNodeInfo {
             addr,
             zone: config.cluster.cluster_zone.clone(),
+            weight: config.cluster.cluster_weight,
             incarnation: store.engine.incarnation(),
             standalone: stats.rows > 0 || stats.head_rows > 0,
             settings: initial_settings(config, &store.engine),

@@ -65,8 +65,8 @@ impl ClusterCommand {
             // A node reports these about itself, and reports again as soon as the value changes. A restarted node holds
             // no read lease until it has applied all earlier commands.
             Self::SetFull { .. } | Self::SetStopped { .. } => true,
-            // The leader reevaluates this immediately, before any spans are moved.
-            Self::SetDiskPressure { .. } => true,
+            // The leader reevaluates these immediately, before any spans are moved.
+            Self::SetDiskPressure { .. } | Self::SetWeights(_) => true,
             // They carry the epoch that they follow, and are rejected in any other epoch.
             Self::Place { .. } | Self::NextEpoch { .. } => true,
             // An epoch that has ended stays ended.

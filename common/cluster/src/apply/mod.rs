@@ -25,7 +25,8 @@ mod transfers;
 use crate::state::event::{ClusterEvent, CommandOutcome, event_if};
 use crate::state::rejection::{CommandRejection, member_mut, require_member};
 use crate::{
-    ClusterCommand, ClusterState, FeatureLevel, MemberState, NewMember, NodeId, Placement, PlacementEntry, SlotOwners,
+    ClusterCommand, ClusterState, FeatureLevel, MemberState, NewMember, NodeId, NodeWeight, Placement, PlacementEntry,
+    SlotOwners,
 };
 use common_model::date::Date;
 use common_model::ids::Epoch;
@@ -33,7 +34,7 @@ use data_loss::{
     abandon_hints, handle_lost_hints, mark_rolled_back, remove_from_history, report_rollback, report_state_loss,
 };
 use split_brain::rejoin_branch;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Applies a command. Every command that changes the state increments the version, and every placement change
 /// increments the epoch.
@@ -152,6 +153,7 @@ fn apply_to_state(state: &mut ClusterState, command: &ClusterCommand) -> Result<
             let before = std::mem::replace(&mut member_mut(state, node)?.stopped, stopped);
             Ok(event_if(before != stopped, ClusterEvent::Stopped { node, stopped }))
         }
+        ClusterCommand::SetWeights(weights) => Ok(set_weights(state, weights)),
         ClusterCommand::SetSettings(settings) => settings::set(state, settings),
         ClusterCommand::SetRetention { seconds } => settings::set_retention(state, *seconds),
         ClusterCommand::ReportFlags { node, flags, restarted } => {
@@ -261,6 +263,20 @@ fn update_member(
     Ok(events)
 }
 
+/// Ignores nodes that have left the cluster in the meantime.
+fn set_weights(state: &mut ClusterState, weights: &BTreeMap<NodeId, NodeWeight>) -> Vec<ClusterEvent> {
+    let mut events = Vec::new();
+    for (node, weight) in weights {
+        if let Some(member) = state.members.get_mut(node)
+            && member.weight != *weight
+        {
+            member.weight = *weight;
+            events.push(ClusterEvent::MemberUpdated(*node));
+        }
+    }
+    events
+}
+
 fn supersede(
     state: &mut ClusterState,
     old: NodeId,
@@ -271,6 +287,9 @@ fn supersede(
         return Err(CommandRejection::IsMember(old));
     }
     add_member(state, new)?;
+    // The node takes over the slots of the old one, and must not lose them until it has reported its own weight.
+    let weight = require_member(state, old)?.weight;
+    member_mut(state, new.id)?.weight = weight;
     // This must come first, as in `update_member`.
     let epoch_changed = handle_lost_hints(state, old, last_day);
     let epoch_changed = remove_from_history(state, old, new.id, last_day) || epoch_changed;

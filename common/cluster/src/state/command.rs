@@ -2,13 +2,13 @@
 
 use crate::{
     ClusterId, ClusterSettings, CountdownTick, DiskLimit, DownsamplingChange, ErasureChange, ExplicitFlags,
-    FeatureLevel, LifecycleFlags, MembersKey, NewMember, NodeId, PartitionReopening, PendingDiskLimit,
+    FeatureLevel, LifecycleFlags, MembersKey, NewMember, NodeId, NodeWeight, PartitionReopening, PendingDiskLimit,
     RemoteWriteLease, ResolvedFlags, SlotOwners, SlotSet, SplitBrainBranch, TenantChange, TieringChange, TransferSpec,
 };
 use common_model::date::Date;
 use common_model::ids::Epoch;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A change to the cluster state. Any input that depends on a clock, a disk or a hash library is part of the command,
 /// so every node that applies it reaches the same state.
@@ -108,6 +108,8 @@ pub enum ClusterCommand {
     },
     /// Records that the node has released its read lease and is about to stop, or that it is running again.
     SetStopped { node: NodeId, stopped: bool },
+    /// Sets the weights of these members. They take effect with the next [`Self::Place`].
+    SetWeights(BTreeMap<NodeId, NodeWeight>),
     /// Changes the settings. A new replication factor takes effect with the next [`Self::Place`].
     SetSettings(ClusterSettings),
     /// Sets the retention period at an operator's request.
@@ -272,6 +274,7 @@ impl ClusterCommand {
             Self::Downsampling(_) => FeatureLevel::DOWNSAMPLING,
             Self::Tiering(change) => change.level(),
             Self::ReportLifecycle { .. } | Self::ReopenPartitions(_) => FeatureLevel::RECOVERY,
+            Self::SetWeights(_) => FeatureLevel::SCALE_OUT,
             Self::Init { .. }
             | Self::AddMember(_)
             | Self::UpdateMember { .. }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub enum ClusterEvent {
     Initialised,
     MemberAdded(NodeId),
-    /// The member's address, zone or incarnation changed.
+    /// The member's address, zone, weight or incarnation changed.
     MemberUpdated(NodeId),
     #[serde(rename = "Marked")]
     MarkedStale {

@@ -1,6 +1,6 @@
 //! The record of a storage node in the cluster state.
 
-use crate::{ExplicitFlags, Incarnation, LifecycleFlags, MemberPendingChanges, NodeId, ResolvedFlags};
+use crate::{ExplicitFlags, Incarnation, LifecycleFlags, MemberPendingChanges, NodeId, NodeWeight, ResolvedFlags};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -76,6 +76,9 @@ pub struct ClusterMember {
     /// `None` until the node has reported them. Only visible to storage nodes.
     #[serde(default)]
     pub lifecycle: Option<LifecycleFlags>,
+    /// Determines its share of the slots. Only visible to storage nodes.
+    #[serde(default)]
+    pub weight: NodeWeight,
 }
 
 /// A node that is joining the cluster.
@@ -109,6 +112,7 @@ impl From<NewMember> for ClusterMember {
             hint_holders: None,
             rollback_count: 0,
             lifecycle: None,
+            weight: NodeWeight::default(),
         }
     }
 }

@@ -21,6 +21,7 @@ pub(super) mod tenants;
 pub(super) mod tiering;
 pub(super) mod transfer;
 pub(super) mod trash;
+pub(super) mod weight;
 
 use crate::{
     ClusterId, ClusterMember, ClusterSettings, FeatureLevel, MembersKeyState, NodeId, RebalancingState,

@@ -129,6 +129,7 @@ fn member_to_proto(member: &ClusterMember) -> proto::Member {
         hint_holders: _,
         rollback_count: _,
         lifecycle: _,
+        weight: _,
     } = member;
     proto::Member {
         id: id.0,
@@ -242,6 +243,7 @@ fn member_from_proto(member: proto::Member) -> Result<ClusterMember, StateFrameE
         hint_holders: None,
         rollback_count: 0,
         lifecycle: None,
+        weight: Default::default(),
     })
 }
 

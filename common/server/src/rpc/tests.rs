@@ -244,6 +244,7 @@ prop_compose! {
             hint_holders: None,
             rollback_count: 0,
             lifecycle: None,
+            weight: Default::default(),
         }
     }
 }

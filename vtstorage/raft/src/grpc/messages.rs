@@ -4,7 +4,7 @@ use crate::backup::BackupIdentity;
 use crate::log_positions::LogPositionReport;
 use crate::peer::{ConsensusMessage, LeaseOutcome, LeaseReply, LeaseRequest, NodeDates, NodeIntroduction};
 use common_cluster::{
-    ClusterId, DiskCapacity, FeatureLevel, HeartbeatReport, Incarnation, NewMember, NodeId, NodeLogPosition,
+    ClusterId, DiskCapacity, FeatureLevel, HeartbeatReport, Incarnation, NewMember, NodeId, NodeLogPosition, NodeWeight,
 };
 use common_model::date::Date;
 use common_server::rpc::{MAX_MESSAGE_BYTES, proto};
@@ -159,6 +159,7 @@ pub(super) fn lease_request_to_proto(request: LeaseRequest) -> proto::LeaseReque
         version: request.version,
         healthy: request.healthy,
         level: request.level.0,
+        weight: request.weight.thousandths(),
         today: request.dates.today.0,
         newest_day: request.dates.newest_day.0,
         has_spans_of_today: request.dates.has_spans_of_today,
@@ -200,6 +201,7 @@ pub(super) fn lease_request_from_proto(message: &proto::LeaseRequest) -> Result<
         version: message.version,
         healthy: message.healthy,
         level: FeatureLevel(message.level).max(FeatureLevel::FIRST),
+        weight: NodeWeight::from_thousandths(message.weight).unwrap_or_default(),
         dates: NodeDates {
             today: Date(message.today),
             newest_day: Date(message.newest_day),
@@ -331,6 +333,7 @@ mod tests {
             version: 5,
             healthy: true,
             level: FeatureLevel::NEWEST,
+            weight: "2.5".parse().unwrap(),
             dates: NodeDates {
                 today: Date(20_000),
                 newest_day: Date(20_001),

@@ -4,6 +4,7 @@
 use async_trait::async_trait;
 use common_cluster::{
     ClusterCommand, ClusterId, FeatureLevel, HeartbeatReport, HeartbeatReports, Incarnation, NewMember, NodeId,
+    NodeWeight,
 };
 use common_model::date::Date;
 use std::sync::Arc;
@@ -83,6 +84,8 @@ pub struct LeaseRequest {
     pub healthy: bool,
     /// The highest feature level that the node supports.
     pub level: FeatureLevel,
+    /// The weight that the node was started with.
+    pub weight: NodeWeight,
     pub dates: NodeDates,
     /// The node's status, which the leader passes on to all nodes.
     pub report: HeartbeatReport,

@@ -9,7 +9,8 @@ use crate::core::ClusterCore;
 use crate::propose::ProposeError;
 use crate::raft::{ConsensusError, ConsensusView};
 use common_cluster::{
-    ClusterCommand, ClusterMember, ClusterState, FeatureLevel, MemberState, NodeId, SlotOwners, compute_placement,
+    ClusterCommand, ClusterMember, ClusterState, FeatureLevel, MemberState, NodeId, NodeWeight, SlotOwners,
+    compute_placement,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -37,9 +38,31 @@ pub(super) struct MemberReconciler {
 #[derive(PartialEq, Eq)]
 struct PlacementInputs {
     replication_factor: u8,
-    /// Each member with its zone, its state, whether its disk is full, and whether its slots were moved away because of
-    /// disk pressure. Once it has free space again, it may get slots that no other node could take.
-    members: Vec<(NodeId, String, MemberState, (bool, bool))>,
+    members: Vec<MemberPlacementInputs>,
+}
+
+#[derive(PartialEq, Eq)]
+struct MemberPlacementInputs {
+    id: NodeId,
+    zone: String,
+    weight: NodeWeight,
+    state: MemberState,
+    /// Once the node has free space again, it may get slots that no other node could take.
+    full: bool,
+    disk_pressure: bool,
+}
+
+impl From<&ClusterMember> for MemberPlacementInputs {
+    fn from(member: &ClusterMember) -> Self {
+        Self {
+            id: member.id,
+            zone: member.zone.clone(),
+            weight: member.weight,
+            state: member.state,
+            full: member.full,
+            disk_pressure: member.disk_pressure,
+        }
+    }
 }
 
 impl MemberReconciler {
@@ -56,10 +79,9 @@ impl MemberReconciler {
         if let Ok(Err(error)) = changed {
             tracing::info!(%error, "cannot change the Raft voters and learners yet");
         }
-        // Disk pressure comes first: slots must not be moved to a node that is about to give up its own.
-        let command = self
-            .disk_pressure
-            .step(core, state)
+        // The placement comes after its inputs: slots must not be moved to a node that is about to give up its own.
+        let command = update_weights(core, state)
+            .or_else(|| self.disk_pressure.step(core, state))
             .or_else(|| self.update_placement(core, state));
         let command = command.or_else(|| raise_feature_level(core, state));
         let command = command.or_else(|| members_key::next_command(core, state));
@@ -113,18 +135,19 @@ impl MemberReconciler {
         Ok(())
     }
 
-    /// Recomputes the owners if the members, their zones or the replication factor have changed.
+    /// Recomputes the owners if the members, their zones, their weights or the replication factor have changed.
     fn update_placement(&mut self, core: &ClusterCore, state: &ClusterState) -> Option<ClusterCommand> {
         let owners = state.placement.all_owners();
         let holders: BTreeSet<NodeId> = owners.iter().flatten().copied().collect();
-        let ready = |member: &&ClusterMember| holders.contains(&member.id) || is_healthy(core, member.id);
+        // A new node waits until its weight is recorded, so that it gets its share in one placement change.
+        let ready = |member: &&ClusterMember| {
+            holders.contains(&member.id)
+                || (is_healthy(core, member.id) && changed_weight(core, state, member).is_none())
+        };
         let members: Vec<&ClusterMember> = state.members.values().filter(ready).collect();
         let inputs = PlacementInputs {
             replication_factor: state.settings.replication_factor,
-            members: members
-                .iter()
-                .map(|m| (m.id, m.zone.clone(), m.state, (m.full, m.disk_pressure)))
-                .collect(),
+            members: members.iter().copied().map(MemberPlacementInputs::from).collect(),
         };
         if self.last_inputs.as_ref() == Some(&inputs) {
             return None;
@@ -137,6 +160,19 @@ impl MemberReconciler {
             last_day: core.last_day(),
         })
     }
+}
+
+/// Returns the weight in the member's heartbeat, if it differs from the recorded one and all members support weights.
+fn changed_weight(core: &ClusterCore, state: &ClusterState, member: &ClusterMember) -> Option<NodeWeight> {
+    let weight = core.grantor.recent_heartbeat(member.id)?.weight;
+    (state.level >= FeatureLevel::SCALE_OUT && weight != member.weight).then_some(weight)
+}
+
+/// Records all changed weights in one command, so that no placement is computed from only some of them.
+fn update_weights(core: &ClusterCore, state: &ClusterState) -> Option<ClusterCommand> {
+    let change = |member: &ClusterMember| Some((member.id, changed_weight(core, state, member)?));
+    let weights: BTreeMap<NodeId, NodeWeight> = state.members.values().filter_map(change).collect();
+    (!weights.is_empty()).then_some(ClusterCommand::SetWeights(weights))
 }
 
 /// Records in the state that `node` lacks an unknown set of spans. Returns false if this must be retried.

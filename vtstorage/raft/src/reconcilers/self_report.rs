@@ -133,6 +133,7 @@ pub(crate) fn lease_request(core: &ClusterCore) -> LeaseRequest {
         version: core.version(),
         healthy: core.store.healthy() && !core.lease.is_relinquished(),
         level: FeatureLevel::NEWEST,
+        weight: core.info.weight,
         dates: node_dates(&*core.store),
         report: HeartbeatReport {
             // Count as corrupt, so as not to appear healthy, while a rollback is unreported, a split-brain branch is

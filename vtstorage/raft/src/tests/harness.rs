@@ -8,7 +8,7 @@ use crate::{
     PeerResolver,
 };
 use async_trait::async_trait;
-use common_cluster::{ClusterSettings, ClusterState, Incarnation, NodeId, ResolvedFlags};
+use common_cluster::{ClusterSettings, ClusterState, Incarnation, NodeId, NodeWeight, ResolvedFlags};
 use common_model::date::Date;
 use common_server::http::{ConnectionLimits, HttpApp, ServerLifecycle, serve};
 use common_server::rpc::{NodeCredentials, with_auth};
@@ -133,6 +133,8 @@ pub(super) struct TestHost {
     pub(super) store: Arc<FakeStore>,
     pub(super) incarnation: u128,
     pub(super) standalone: bool,
+    pub(super) zone: &'static str,
+    pub(super) weight: NodeWeight,
     pub(super) node: Option<ClusterNode>,
 }
 
@@ -196,6 +198,8 @@ impl RaftTestCluster {
             store: Arc::default(),
             incarnation: index as u128 + 1,
             standalone: false,
+            zone: "",
+            weight: NodeWeight::default(),
             node: None,
         };
         Self {
@@ -245,7 +249,8 @@ impl RaftTestCluster {
         let node = ClusterNode::start(ClusterNodeParams {
             info: LocalNodeInfo {
                 addr: host.addr.clone(),
-                zone: String::new(),
+                zone: host.zone.to_owned(),
+                weight: host.weight,
                 incarnation: Incarnation(host.incarnation),
                 standalone: host.standalone,
                 settings: self.flags.clone(),
