@@ -67,6 +67,7 @@ pub use state::predecessor::{
     FolderOwnership, MergedPartition, PartitionAdoption, PartitionSampling, PartitionVersion, PredecessorFolder,
     RecoveryChange,
 };
+pub use state::readers::ReaderAssignment;
 pub use state::rejection::{
     CommandRejection, DownsamplingRejection, ErasureRejection, TenantRejection, TieringRejection, UnsettledReplicas,
 };

@@ -79,6 +79,8 @@ impl ClusterCommand {
             | Self::Release { .. } => true,
             // It carries the heartbeat counter that it follows.
             Self::AcquireRemoteWriteLease(_) => true,
+            // It is ignored unless it follows the current generation.
+            Self::SetReaders(_) => true,
             // It changes nothing.
             Self::Barrier => true,
             // It lists the members that were polled, and is rejected if the membership differs.

@@ -8,6 +8,7 @@ pub(super) mod downsampling;
 mod erasures;
 mod late_commit;
 mod members_key;
+mod readers;
 mod remote_write_lease;
 pub(super) mod reopen;
 pub(super) mod retention;
@@ -218,6 +219,7 @@ fn apply_rebalancing_or_upgrade(
         ClusterCommand::CompleteTransfer { id, attempt } => transfers::complete(state, *id, *attempt),
         ClusterCommand::CancelTransfer { id } => Ok(transfers::cancel(state, *id)),
         ClusterCommand::Release { slots, epochs, node } => transfers::release(state, slots, *epochs, *node),
+        ClusterCommand::SetReaders(assignment) => readers::set(state, assignment),
         ClusterCommand::PauseTransfers { paused } => Ok(transfers::pause(state, *paused)),
         ClusterCommand::AcceptLoss => Ok(transfers::accept_loss(state)),
         ClusterCommand::NextEpoch { epoch } => next_epoch(state, *epoch),

@@ -1,5 +1,5 @@
-//! Chooses the replica that reads each piece of data. Nodes should get about equal amounts, and contiguous slots: the
-//! rows of a block are ordered by slot, and skipping many rows at once is cheaper.
+//! Chooses the replica that reads each piece of data that has no usable assigned reader. Nodes should get about equal
+//! amounts, and contiguous slots: the rows of a block are ordered by slot, and skipping many rows at once is cheaper.
 
 use crate::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct ReadUnit {
     /// Its size, as a number of slots.
     pub slots: usize,
+    /// Its reader, if there is nothing to choose.
+    pub assigned: Option<NodeId>,
     /// The nodes that can read it, most preferred first.
     pub holders: Vec<NodeId>,
 }
@@ -15,8 +17,9 @@ pub(super) struct ReadUnit {
 /// Returns the reader of each unit, or `None` if no node holds it. A node keeps getting consecutive units until it has
 /// its share; then the least loaded node takes over.
 pub(super) fn choose_readers(units: &[ReadUnit]) -> Vec<Option<NodeId>> {
-    let nodes: BTreeSet<NodeId> = units.iter().flat_map(|unit| &unit.holders).copied().collect();
-    let total_slots: usize = units.iter().map(|unit| unit.slots).sum();
+    let unassigned = || units.iter().filter(|unit| unit.assigned.is_none());
+    let nodes: BTreeSet<NodeId> = unassigned().flat_map(|unit| &unit.holders).copied().collect();
+    let total_slots: usize = unassigned().map(|unit| unit.slots).sum();
     let share = total_slots.div_ceil(nodes.len().max(1));
     let mut loads: BTreeMap<NodeId, usize> = nodes.into_iter().map(|id| (id, 0)).collect();
     let mut last = None;
@@ -28,7 +31,10 @@ pub(super) fn choose_readers(units: &[ReadUnit]) -> Vec<Option<NodeId>> {
         last = Some(reader);
         last
     };
-    units.iter().map(&mut reader).collect()
+    units
+        .iter()
+        .map(|unit| unit.assigned.or_else(|| reader(unit)))
+        .collect()
 }
 
 #[cfg(test)]
@@ -41,6 +47,7 @@ mod tests {
         let ring = NodeRing::new((1..=nodes).map(NodeId));
         let unit = |run: u16| ReadUnit {
             slots: 4,
+            assigned: None,
             holders: ring.candidates(Slot(run / 4 * 16)).take(replication_factor).collect(),
         };
         (0..256).map(unit).collect()
@@ -77,6 +84,7 @@ mod tests {
     fn unit_without_holders_has_no_reader() {
         let unit = |holders: &[u64]| ReadUnit {
             slots: 1,
+            assigned: None,
             holders: holders.iter().copied().map(NodeId).collect(),
         };
         assert_eq!(choose_readers(&[]), []);

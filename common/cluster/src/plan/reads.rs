@@ -96,8 +96,10 @@ impl Extent {
 }
 
 /// For each slot and epoch in `requested`, chooses one node that holds it and is `usable` (in sync and believed to be
-/// alive), so that the nodes get about equal amounts to read. Also used to replan after a node has failed; `requested`
-/// is then that node's extent.
+/// alive). That is the slot's [reader](ClusterState::reader), or else the first replica: unlike a balanced choice,
+/// neither depends on other slots, so rollups stay in use. The data of nodes that are not usable is spread evenly, and
+/// so is all data while no readers are assigned. Also used to replan after a node has failed; `requested` is then that
+/// node's extent.
 ///
 /// Epochs before the start of a slot's history hold no data and appear in no extent.
 pub fn plan_reads(state: &ClusterState, requested: &Extent, usable: impl Fn(NodeId) -> bool) -> ReadPlan {
@@ -144,6 +146,7 @@ fn plan_runs(runs: &[SlotRun<'_>], requested: &Extent, usable: impl Fn(NodeId) -
 /// Consecutive slots that are read from the same nodes.
 struct SlotRun<'s> {
     slots: Vec<Slot>,
+    reader: Option<NodeId>,
     /// The requested part of their placement history.
     epoch_ranges: Vec<(Epochs, Cow<'s, [NodeId]>)>,
 }
@@ -161,17 +164,24 @@ impl SlotRun<'_> {
         self
     }
 
+    /// Returns the one of `replicas` that is queried while all nodes are usable.
+    fn assigned_among(&self, replicas: &[NodeId]) -> Option<NodeId> {
+        let reader = self.reader?;
+        replicas.iter().find(|id| **id == reader).or(replicas.first()).copied()
+    }
+
     /// Returns one unit per epoch range, with the usable nodes that hold it.
     fn read_units(&self, usable: &impl Fn(NodeId) -> bool) -> Vec<ReadUnit> {
         let unit = |(_, replicas): &(Epochs, Cow<'_, [NodeId]>)| ReadUnit {
             slots: self.slots.len(),
+            assigned: self.assigned_among(replicas).filter(|id| usable(*id)),
             holders: replicas.iter().copied().filter(|id| usable(*id)).collect(),
         };
         self.epoch_ranges.iter().map(unit).collect()
     }
 }
 
-/// Splits the requested extent into runs of consecutive slots with the same placement history.
+/// Splits the requested extent into runs of consecutive slots with the same placement history and reader.
 fn slot_runs<'s>(state: &'s ClusterState, requested: &Extent) -> Vec<SlotRun<'s>> {
     let max_length = run_length(requested.slots, state.members.len());
     let placement = &state.placement;
@@ -181,6 +191,7 @@ fn slot_runs<'s>(state: &'s ClusterState, requested: &Extent) -> Vec<SlotRun<'s>
         for slot in range.slots.iter() {
             let extends_run = first.is_some_and(|first: Slot| {
                 first.0 / max_length == slot.0 / max_length
+                    && state.reader(first) == state.reader(slot)
                     && is_same_history(placement.history(first), placement.history(slot))
             });
             match runs.last_mut().filter(|_| extends_run) {
@@ -192,6 +203,7 @@ fn slot_runs<'s>(state: &'s ClusterState, requested: &Extent) -> Vec<SlotRun<'s>
                     let slots = vec![slot];
                     runs.push(SlotRun {
                         slots,
+                        reader: state.reader(slot),
                         epoch_ranges: ranges,
                     });
                 }

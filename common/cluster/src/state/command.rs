@@ -3,7 +3,8 @@
 use crate::{
     ClusterId, ClusterSettings, CountdownTick, DiskLimit, DownsamplingChange, ErasureChange, ExplicitFlags,
     FeatureLevel, LifecycleFlags, MembersKey, NewMember, NodeId, NodeWeight, PartitionReopening, PendingDiskLimit,
-    RemoteWriteLease, ResolvedFlags, SlotOwners, SlotSet, SplitBrainBranch, TenantChange, TieringChange, TransferSpec,
+    ReaderAssignment, RemoteWriteLease, ResolvedFlags, SlotOwners, SlotSet, SplitBrainBranch, TenantChange,
+    TieringChange, TransferSpec,
 };
 use common_model::date::Date;
 use common_model::ids::Epoch;
@@ -209,6 +210,8 @@ pub enum ClusterCommand {
         epochs: (Epoch, Epoch),
         node: NodeId,
     },
+    /// Announces the next readers of the slots, or switches to them.
+    SetReaders(ReaderAssignment),
     /// Pauses or resumes rebalancing.
     PauseTransfers { paused: bool },
     /// Accepts the loss of data that no node holds, so that it is no longer reported as missing.
@@ -274,6 +277,7 @@ impl ClusterCommand {
             Self::Downsampling(_) => FeatureLevel::DOWNSAMPLING,
             Self::Tiering(change) => change.level(),
             Self::ReportLifecycle { .. } | Self::ReopenPartitions(_) => FeatureLevel::RECOVERY,
+            Self::SetReaders(_) => FeatureLevel::SCALE_OUT,
             Self::SetWeights(_) => FeatureLevel::SCALE_OUT,
             Self::Init { .. }
             | Self::AddMember(_)

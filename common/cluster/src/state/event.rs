@@ -87,6 +87,8 @@ pub enum ClusterEvent {
     TransferCancelled(u64),
     /// The node dropped replicas that other nodes also hold.
     Released(NodeId),
+    /// The current or the announced readers of the slots changed.
+    ReadersChanged,
     TransfersPaused(bool),
     LossAccepted,
     LevelRaised(FeatureLevel),

@@ -11,6 +11,7 @@ pub(super) mod member;
 pub(super) mod members_key;
 pub(super) mod pending;
 pub(super) mod predecessor;
+pub(super) mod readers;
 pub(super) mod rejection;
 pub(super) mod remote_write_lease;
 pub(super) mod retention_rules;
@@ -24,8 +25,8 @@ pub(super) mod trash;
 pub(super) mod weight;
 
 use crate::{
-    ClusterId, ClusterMember, ClusterSettings, FeatureLevel, MembersKeyState, NodeId, RebalancingState,
-    RemoteWriteLease, SettledFlagValues, Slot,
+    ClusterId, ClusterMember, ClusterSettings, FeatureLevel, MembersKeyState, NodeId, ReaderAssignment,
+    RebalancingState, RemoteWriteLease, SettledFlagValues, Slot,
 };
 use common_model::date::Date;
 use common_model::ids::Epoch;
@@ -216,6 +217,8 @@ pub struct ClusterState {
     #[serde(default)]
     #[serde(rename = "bucket")]
     pub tiering: Arc<TieringState>,
+    #[serde(default, skip_serializing_if = "ReaderAssignment::is_unassigned")]
+    pub readers: ReaderAssignment,
 }
 
 impl ClusterState {
@@ -245,6 +248,7 @@ impl ClusterState {
             tenants: Arc::default(),
             downsampling: Arc::default(),
             tiering: Arc::default(),
+            readers: ReaderAssignment::default(),
         }
     }
 

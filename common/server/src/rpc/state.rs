@@ -5,7 +5,7 @@ use super::proto::{self, StateFrame};
 use super::tenant_messages::{tenants_from_proto, tenants_to_proto};
 use common_cluster::{
     ClusterId, ClusterMember, ClusterSettings, ClusterState, DownsamplingState, FeatureLevel, Incarnation, MemberState,
-    NodeId, Placement, PlacementEntry, RemoteWriteLease, StaleMarker, TieringState,
+    NodeId, Placement, PlacementEntry, ReaderAssignment, RemoteWriteLease, StaleMarker, TieringState,
 };
 use common_model::date::Date;
 use common_model::ids::Epoch;
@@ -77,6 +77,7 @@ fn state_to_proto(state: &ClusterState) -> proto::ClusterState {
         tenants,
         downsampling,
         tiering: bucket,
+        readers,
     } = state;
     let ClusterSettings {
         replication_factor,
@@ -108,6 +109,7 @@ fn state_to_proto(state: &ClusterState) -> proto::ClusterState {
         closed_before: downsampling.closed_before().0,
         // Correcting a clock may have lowered `read_before` since the loss.
         bucket_only_before: bucket.bucket_only_before.min(bucket.read_before).0,
+        readers: readers.current.iter().map(|node| node.0).collect(),
     }
 }
 
@@ -193,6 +195,10 @@ fn state_from_proto(state: proto::ClusterState) -> Result<ClusterState, StateFra
         }
         .into(),
         downsampling: DownsamplingState::with_closed_before(Date(state.closed_before)).into(),
+        readers: ReaderAssignment {
+            current: state.readers.into_iter().map(NodeId).collect(),
+            ..ReaderAssignment::default()
+        },
     })
 }
 
