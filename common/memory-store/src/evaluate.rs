@@ -1,10 +1,11 @@
 //! Reference evaluation of a query plan over a list of spans.
 
-use super::{aggregate, differences, graph, rows, usage};
+use super::{aggregate, differences, rows, usage};
 use common_model::ids::TraceId;
 use common_model::span::{Span, SpanKind, Trace};
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::eval::{self, CompiledFilter};
+use common_plan::query::graph::{ServiceGraphQuery, add_trace_calls};
 use common_plan::query::traces::{CompiledSpanGroupsQuery, CompiledTraceQuery, SummariesQuery};
 use common_plan::query::{
     AttrLevel, CallEdge, CatalogQuery, QueryPlan, QueryResult, QueryShape, RankedTrace, ScanStats, ServiceOperation,
@@ -178,7 +179,7 @@ fn summaries(
 
 fn service_graph(
     plan: &QueryPlan,
-    query: &common_plan::query::graph::ServiceGraphQuery,
+    query: &ServiceGraphQuery,
     spans: &[Span],
     context: &QueryContext,
 ) -> Result<QueryResult, QueryError> {
@@ -186,7 +187,7 @@ fn service_graph(
     let is_match = |span: &Span| matches_plan(plan, &filter, span);
     let mut groups = query.empty_groups();
     for trace in by_trace(spans).into_values() {
-        graph::add_calls(query, &trace, &is_match, &mut groups, context)?;
+        add_trace_calls(query, &trace, &is_match, &mut groups, context)?;
     }
     Ok(QueryResult::Groups {
         groups,

@@ -5,7 +5,6 @@
 mod aggregate;
 mod differences;
 mod evaluate;
-mod graph;
 mod rows;
 mod store;
 mod usage;

@@ -15,3 +15,4 @@ pub(super) mod repair;
 pub(super) mod replication;
 #[cfg(test)]
 mod replication_tests;
+pub(super) mod trace_reads;

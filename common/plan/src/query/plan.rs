@@ -73,6 +73,11 @@ pub enum QueryShape {
 }
 
 impl QueryShape {
+    /// True if a store needs all spans of a trace to evaluate the plan for it.
+    pub fn needs_whole_traces(&self) -> bool {
+        matches!(self, Self::Summaries(_) | Self::SpanGroups(_) | Self::ServiceGraph(_))
+    }
+
     /// True for interactive queries, where a user browses traces and waits for each page. The other shapes compute
     /// numbers, usually from many spans.
     pub fn is_interactive(&self) -> bool {

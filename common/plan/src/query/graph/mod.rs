@@ -17,6 +17,7 @@ mod service_edge;
 mod shared_ids;
 #[cfg(test)]
 mod tests;
+mod trace_calls;
 
 use super::rows::check_single_valued;
 use super::states::{Count, Quantile, State, StateMut, Sum};
@@ -34,6 +35,7 @@ pub use peer::{
 };
 pub use service_edge::{OTHER_ADDRESSES, ServiceEdge};
 pub use shared_ids::{SharedIdDetector, separate_shared_ids};
+pub use trace_calls::add_trace_calls;
 
 /// Groups calls by their services, and computes states for each group.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]

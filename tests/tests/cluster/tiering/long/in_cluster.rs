@@ -51,14 +51,8 @@ fn cold_partitions_are_stored_once_survive_disk_loss_and_can_be_erased() {
     cluster.storage[1].kill();
     cluster.storage[1].wipe_disk();
     cluster.storage[1].start_again();
-    // Until one node has all spans of a slot again, the service graph can miss the calls of the traces that continue
-    // from a cold partition into a local one.
-    let without_graph = |mut responses: ApiResponses| {
-        responses.retain(|(path, _)| !path.contains("/dependencies"));
-        responses
-    };
     let responses = eventually(|| fixture.query_all(&cluster.select[0], 10));
-    assert_eq!(without_graph(responses), without_graph(baseline.clone()));
+    assert_eq!(responses, baseline);
     cluster.wait_in_sync();
     cluster.wait_until_rebalanced();
     eventually(|| fixture.check(&cluster.select[0], &baseline));

@@ -8,7 +8,7 @@ use super::response_buffer::ResultSender;
 use super::sent_rows::DeliveredRows;
 use super::unavailable::{NodeProblem, partial_cause, unavailable_error};
 use common_base::backoff::Backoff;
-use common_cluster::{ClusterState, ClusterView, Extent, NodeId, ReadPlan, plan_reads, plan_whole_trace_reads};
+use common_cluster::{ClusterState, ClusterView, Extent, NodeId, ReadPlan, plan_reads, plan_trace_reads};
 use common_plan::contract::QueryError;
 use common_plan::query::{QueryPlan, QueryShape};
 use metrics::counter;
@@ -114,6 +114,8 @@ pub(super) struct ExtentReader {
     fanout: FanoutContext,
     plan: Arc<QueryPlan>,
     tasks: JoinSet<ExtentReadEvent>,
+    /// The reads that are left to the caller, because they would split traces.
+    deferred: Vec<ReadPlan>,
 }
 
 impl ExtentReader {
@@ -123,12 +125,25 @@ impl ExtentReader {
     /// Any error of the plan, or [`QueryError::Unavailable`] if some data is unreachable and the query does not allow a
     /// partial result.
     pub(super) async fn run(fanout: FanoutContext, plan: Arc<QueryPlan>, extent: Extent) -> Result<(), QueryError> {
+        debug_assert!(!plan.shape.needs_whole_traces(), "deferred reads would be lost");
+        Self::run_from(fanout, plan, None, extent).await.map(drop)
+    }
+
+    /// Like [`Self::run`], but first tries `preferred`, which must hold the whole extent. If the plan needs whole
+    /// traces, reads that would split a slot between nodes are returned instead of being started.
+    pub(super) async fn run_from(
+        fanout: FanoutContext,
+        plan: Arc<QueryPlan>,
+        preferred: Option<NodeId>,
+        extent: Extent,
+    ) -> Result<Vec<ReadPlan>, QueryError> {
         let mut reader = Self {
             fanout,
             plan,
             tasks: JoinSet::new(),
+            deferred: Vec::new(),
         };
-        reader.start(PendingExtent::new(extent))?;
+        reader.start(preferred, PendingExtent::new(extent))?;
         while let Some(event) = reader.tasks.join_next().await {
             match event {
                 Ok(ExtentReadEvent::AttemptFinished(attempt, pending, outcome)) => {
@@ -138,20 +153,27 @@ impl ExtentReader {
                 Err(error) => return Err(QueryError::Storage(error.to_string())),
             }
         }
-        Ok(())
+        Ok(reader.deferred)
     }
 
     /// Starts the first attempts.
-    fn start(&mut self, pending: PendingExtent) -> Result<(), QueryError> {
+    fn start(&mut self, preferred: Option<NodeId>, pending: PendingExtent) -> Result<(), QueryError> {
         let state = self.fanout.state()?;
+        if let Some(id) = preferred.filter(|id| self.fanout.is_usable(&state, *id)) {
+            self.spawn_attempt(&state, id, pending, LastResort(false));
+            return Ok(());
+        }
         let are_all_usable = state.members.keys().all(|id| self.fanout.is_usable(&state, *id));
         let may_use_rollups = matches!(self.plan.shape, QueryShape::Aggregate(_) | QueryShape::ServiceGraph(_));
-        if are_all_usable || !may_use_rollups {
+        if are_all_usable || !may_use_rollups || preferred.is_some() {
             return self.dispatch(pending);
         }
         // A node has rollups for exactly the extent that it is asked for while all nodes are up. So it is asked for
         // that extent now too, and separately for its share of the others.
         let usual = self.plan_reads(&state, &pending.extent, |_| true);
+        if self.defer_if_split(&usual) {
+            return Ok(());
+        }
         let mut reassigned = usual.missing;
         for (id, extent) in usual.nodes {
             if self.fanout.is_usable(&state, id) {
@@ -167,8 +189,8 @@ impl ExtentReader {
     }
 
     fn plan_reads(&self, state: &Arc<ClusterState>, extent: &Extent, usable: impl Fn(NodeId) -> bool) -> ReadPlan {
-        if self.requires_whole_traces() || self.prefers_whole_traces() {
-            plan_whole_trace_reads(state, extent, usable)
+        if self.plan.shape.needs_whole_traces() {
+            plan_trace_reads(state, extent, usable)
         } else {
             self.fanout.plans.plan_for_extent(state, extent, usable)
         }
@@ -178,14 +200,11 @@ impl ExtentReader {
     fn dispatch(&mut self, pending: PendingExtent) -> Result<(), QueryError> {
         let state = self.fanout.state()?;
         let usable = |id| !pending.failed_on(id) && self.fanout.is_usable(&state, id);
-        let mut plan = self.plan_reads(&state, &pending.extent, usable);
-        let mut split_reads = ReadPlan::default();
-        if self.prefers_whole_traces() && !plan.missing.is_empty() {
-            // During rebalancing, calls between spans that are stored on different nodes are not detected.
-            split_reads = plan_reads(&state, &plan.missing, usable);
-            plan.missing = std::mem::take(&mut split_reads.missing);
+        let plan = self.plan_reads(&state, &pending.extent, usable);
+        if self.defer_if_split(&plan) {
+            return Ok(());
         }
-        for (id, extent) in plan.nodes.into_iter().chain(split_reads.nodes) {
+        for (id, extent) in plan.nodes {
             self.spawn_attempt(&state, id, pending.with_extent(extent), LastResort(false));
         }
         if plan.missing.is_empty() {
@@ -367,21 +386,20 @@ impl ExtentReader {
     }
 
     fn plan_node_reads(&self, state: &ClusterState, extent: &Extent, usable: impl Fn(NodeId) -> bool) -> ReadPlan {
-        if self.requires_whole_traces() {
-            plan_whole_trace_reads(state, extent, usable)
+        if self.plan.shape.needs_whole_traces() {
+            plan_trace_reads(state, extent, usable)
         } else {
             plan_reads(state, extent, usable)
         }
     }
 
-    /// True if a node needs all spans of a trace to evaluate the plan for it.
-    fn requires_whole_traces(&self) -> bool {
-        matches!(self.plan.shape, QueryShape::Summaries(_) | QueryShape::SpanGroups(_))
-    }
-
-    /// True if the plan works best on whole traces, but can use parts of a trace if no node has all of it.
-    fn prefers_whole_traces(&self) -> bool {
-        matches!(self.plan.shape, QueryShape::ServiceGraph(_))
+    /// Leaves `reads` to the caller and returns true if a node would see only a part of a trace that it needs whole.
+    fn defer_if_split(&mut self, reads: &ReadPlan) -> bool {
+        let is_split = self.plan.shape.needs_whole_traces() && !reads.split_slots().is_empty();
+        if is_split {
+            self.deferred.push(reads.clone());
+        }
+        is_split
     }
 
     /// Returns the reason why a node that holds part of the extent is not being read.
@@ -414,14 +432,7 @@ impl FanoutContext {
         state.in_sync(id) && self.health.is_alive(id)
     }
 
-    /// Returns the slots of `extent` that no single node holds completely, as can happen during rebalancing, or `None`
-    /// if there are none.
-    pub(super) fn split_slots(&self, extent: &Extent) -> Result<Option<Extent>, QueryError> {
-        let missing = plan_whole_trace_reads(&*self.state()?, extent, |_| true).missing;
-        Ok((!missing.is_empty()).then(|| Extent::for_slots(extent.slots, missing.slot_set())))
-    }
-
-    fn state(&self) -> Result<Arc<ClusterState>, QueryError> {
+    pub(super) fn state(&self) -> Result<Arc<ClusterState>, QueryError> {
         let unknown = || {
             QueryError::Unavailable(
                 "this process has not received the cluster state from any storage node yet: see its log for the cause"

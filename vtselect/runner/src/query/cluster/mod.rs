@@ -6,8 +6,7 @@
 //! |---|---|
 //! | `source` | Entry point |
 //! | `search` | Ranks matching traces, then fetches the spans of the best ones |
-//! | `summaries`, `span_groups` | Evaluate conditions on whole traces |
-//! | `candidates` | Reads traces in batches from slots that no single node holds completely |
+//! | `whole_traces` | Runs plans that need whole traces, also if no single node holds them |
 //! | `extent_reader` | Runs one plan until its whole extent has been read exactly once |
 //! | `attempt` | Queries one node |
 //! | `usage` | Queries every node for its storage usage |
@@ -19,7 +18,6 @@
 //! | `unavailable` | Explains why data cannot be read |
 
 mod attempt;
-mod candidates;
 mod extent_reader;
 mod health;
 mod memory_size;
@@ -28,12 +26,11 @@ mod response_buffer;
 mod search;
 mod sent_rows;
 mod source;
-mod span_groups;
-mod summaries;
 #[cfg(test)]
 mod tests;
 mod tiered;
 mod unavailable;
 mod usage;
+mod whole_traces;
 
 pub use source::ClusterSource;

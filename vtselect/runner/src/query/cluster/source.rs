@@ -5,9 +5,8 @@ use super::health::NodeHealthTracker;
 use super::plans::ReadPlanCache;
 use super::response_buffer::{MAX_BUFFERED_ROW_BYTES, RESULT_CHANNEL_CAPACITY, ResultChunk, ResultSender};
 use super::search::{search, slots_of_traces};
-use super::span_groups;
-use super::summaries;
 use super::usage;
+use super::whole_traces;
 use async_trait::async_trait;
 use common_cluster::{ClusterView, Extent};
 use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
@@ -104,14 +103,7 @@ async fn execute(fanout: FanoutContext, plan: QueryPlan, extent: Extent) -> Resu
             let order = *order;
             search(fanout, plan, limit, order, extent).await
         }
-        QueryShape::Summaries(query) => {
-            let query = query.clone();
-            summaries::execute(fanout, plan, query, extent).await
-        }
-        QueryShape::SpanGroups(query) => {
-            let query = query.clone();
-            span_groups::execute(fanout, plan, query, extent).await
-        }
+        shape if shape.needs_whole_traces() => whole_traces::execute(fanout, Arc::new(plan), None, extent).await,
         QueryShape::Usage(_) => usage::execute(fanout, plan).await,
         _ => ExtentReader::run(fanout, Arc::new(plan), extent).await,
     }

@@ -1,19 +1,20 @@
-//! Reference implementation of the service graph, which finds the calls between services trace by trace.
+//! Finds the calls between services in one trace whose spans are in memory. Stores compute the same from columns.
 
-use common_model::ids::SpanId;
-use common_model::span::{Span, SpanKind, StatusCode, Trace};
-use common_plan::contract::{QueryContext, QueryError};
-use common_plan::query::eval::first_value;
-use common_plan::query::graph::{
+use super::{
     CallMatcher, CallMeasurement, CallSide, ConnectionType, DATABASE_KEYS, DB_NAMESPACE_KEY, GraphSpan,
     PEER_ADDRESS_KEY, PEER_PORT_KEY, PEER_SERVICE_KEYS, PairedCall, ParentRef, SERVER_ADDRESS_KEY, ServiceGraphQuery,
     UNKNOWN_CALLER, message_links, message_wait_nanos, separate_shared_ids,
 };
-use common_plan::query::{AggregateGroups, Column, GroupKey, GroupKeyValue};
+use crate::contract::{QueryContext, QueryError};
+use crate::query::eval::first_value;
+use crate::query::{AggregateGroups, Column, GroupKey, GroupKeyValue};
+use common_model::ids::SpanId;
+use common_model::span::{Span, SpanKind, StatusCode, Trace};
+use hashbrown::HashMap;
 
 /// Adds each call in `trace` whose representative span satisfies `is_match`. Each call counts as many times as that
 /// span's weight.
-pub(super) fn add_calls(
+pub fn add_trace_calls(
     query: &ServiceGraphQuery,
     trace: &Trace,
     is_match: &dyn Fn(&Span) -> bool,
@@ -21,11 +22,15 @@ pub(super) fn add_calls(
     context: &QueryContext,
 ) -> Result<(), QueryError> {
     context.check()?;
-    let mut names = ServiceNameInterner(vec![Vec::new()]);
+    let mut names = ServiceNameInterner::new();
+    let mut positions: HashMap<SpanId, u32> = HashMap::with_capacity(trace.spans.len());
+    for (position, span) in (0..).zip(&trace.spans) {
+        positions.entry(span.span_id).or_insert(position);
+    }
     let mut nodes: Vec<GraphSpan> = trace
         .spans
         .iter()
-        .map(|span| node(query, span, trace, &mut names))
+        .map(|span| node(query, span, &positions, &mut names))
         .collect();
     let ids: Vec<SpanId> = trace.spans.iter().map(|span| span.span_id).collect();
     separate_shared_ids(&mut nodes, &ids);
@@ -35,27 +40,45 @@ pub(super) fn add_calls(
             .get(call.span_index() as usize)
             .filter(|span| is_match(span))
         {
-            (0..context.weigh(span)).for_each(|_| add_call(query, &call, trace, &nodes, &names, groups));
+            add_call(query, &call, context.weigh(span).into(), trace, &nodes, &names, groups);
         }
     });
     Ok(())
 }
 
 /// Interns encoded service and peer names as numbers. Number 0 means no name.
-struct ServiceNameInterner(Vec<Vec<u8>>);
+struct ServiceNameInterner {
+    names: Vec<Vec<u8>>,
+    numbers: HashMap<Vec<u8>, u32>,
+}
 
 impl ServiceNameInterner {
+    fn new() -> Self {
+        let mut interner = Self {
+            names: Vec::new(),
+            numbers: HashMap::new(),
+        };
+        interner.intern(Vec::new());
+        interner
+    }
+
     fn intern(&mut self, key: Vec<u8>) -> u32 {
-        let existing = self.0.iter().position(|existing| *existing == key);
-        let number = existing.unwrap_or_else(|| {
-            self.0.push(key);
-            self.0.len() - 1
-        });
-        number as u32
+        if let Some(number) = self.numbers.get(&key) {
+            return *number;
+        }
+        let number = self.names.len() as u32;
+        self.names.push(key.clone());
+        self.numbers.insert(key, number);
+        number
     }
 }
 
-fn node(query: &ServiceGraphQuery, span: &Span, trace: &Trace, names: &mut ServiceNameInterner) -> GraphSpan {
+fn node(
+    query: &ServiceGraphQuery,
+    span: &Span,
+    positions: &HashMap<SpanId, u32>,
+    names: &mut ServiceNameInterner,
+) -> GraphSpan {
     let service = GroupKey {
         column: Column::service(),
         bucket: None,
@@ -67,14 +90,12 @@ fn node(query: &ServiceGraphQuery, span: &Span, trace: &Trace, names: &mut Servi
     let address = non_empty_value(&Column::span(SERVER_ADDRESS_KEY), span).filter(|_| may_have_address);
     let is_by_address = address.is_some();
     let peer = peer.or(address.map(|(key, _)| key));
-    let parent = span
-        .parent_span_id
-        .map(|id| trace.spans.iter().position(|s| s.span_id == id));
+    let parent = span.parent_span_id.map(|id| positions.get(&id).copied());
     GraphSpan {
         parent: match parent {
             None => ParentRef::None,
             Some(None) => ParentRef::Missing,
-            Some(Some(index)) => ParentRef::At(index as u32),
+            Some(Some(index)) => ParentRef::At(index),
         },
         kind: span.kind,
         service: names.intern(key),
@@ -137,6 +158,7 @@ fn peer(span: &Span) -> (Option<Vec<u8>>, bool) {
 fn add_call(
     query: &ServiceGraphQuery,
     call: &PairedCall,
+    weight: u64,
     trace: &Trace,
     nodes: &[GraphSpan],
     names: &ServiceNameInterner,
@@ -146,7 +168,7 @@ fn add_call(
     let node = |index: Option<u32>| index.and_then(|index| nodes.get(index as usize));
     let client = span(call.client);
     let server = span(call.server);
-    let name = |number: u32| names.0.get(number as usize).map_or(&[][..], Vec::as_slice);
+    let name = |number: u32| names.names.get(number as usize).map_or(&[][..], Vec::as_slice);
     let mut key = Vec::new();
     match (node(call.client), node(call.server)) {
         (Some(client), _) => key.extend_from_slice(name(client.service)),
@@ -170,7 +192,7 @@ fn add_call(
         }
     }
     let group = groups.get_or_insert(&key, &query.new_states());
-    query.add_call(groups, group, measure_call(call, client, server), 1);
+    query.add_call(groups, group, measure_call(call, client, server), weight);
 }
 
 fn measure_call(call: &PairedCall, client: Option<&Span>, server: Option<&Span>) -> CallMeasurement {

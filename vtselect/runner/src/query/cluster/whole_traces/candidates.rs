@@ -4,9 +4,9 @@
 //! Only the ids of all candidates are held at once. Their spans are read in batches, which the caller evaluates and
 //! drops.
 
-use super::extent_reader::{ExtentReader, FanoutContext};
-use super::response_buffer::ResultReservation;
-use super::search::{merge_chunks, rank_traces, slots_of_traces};
+use crate::query::cluster::extent_reader::{ExtentReader, FanoutContext};
+use crate::query::cluster::response_buffer::ResultReservation;
+use crate::query::cluster::search::{merge_chunks, rank_traces, slots_of_traces};
 use common_cluster::Extent;
 use common_model::ids::{TenantId, TraceId};
 use common_plan::contract::QueryError;

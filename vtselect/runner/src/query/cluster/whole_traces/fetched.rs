@@ -1,0 +1,128 @@
+//! Evaluates a plan in this process, on traces that are fetched from the storage nodes in batches.
+
+use super::candidates::CandidateReader;
+use crate::query::cluster::extent_reader::FanoutContext;
+use common_cluster::Extent;
+use common_model::span::{Span, Trace};
+use common_plan::contract::{QueryContext, QueryError};
+use common_plan::query::graph::add_trace_calls;
+use common_plan::query::traces::{CompiledSpanGroupsQuery, CompiledTraceQuery, SummariesQuery, TraceSummary};
+use common_plan::query::{AggregateGroups, QueryPlan, QueryResult, QueryShape, TraceOrder, eval};
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+/// Minimum number of candidates that are read in the first round.
+const INITIAL_CANDIDATES: usize = 64;
+/// Factor by which the number of candidates grows after a round with too few matches.
+const CANDIDATE_GROWTH_FACTOR: usize = 8;
+
+/// Adds a trace to the groups of a plan.
+type TraceGrouper = Arc<dyn Fn(&Trace, &mut AggregateGroups) -> Result<(), QueryError> + Send + Sync>;
+
+/// Evaluates every trace of `extent` that could contribute to the result, and sends that result.
+pub(super) async fn evaluate_candidates(
+    fanout: &FanoutContext,
+    plan: &QueryPlan,
+    extent: Extent,
+) -> Result<(), QueryError> {
+    let QueryShape::Summaries(query) = &plan.shape else {
+        let candidates = CandidateReader::open(fanout, plan, usize::MAX, TraceOrder::Newest, extent).await?;
+        return send_groups(fanout, plan, candidates).await;
+    };
+    let mut candidate_limit = query.limit.max(INITIAL_CANDIDATES);
+    loop {
+        let mut candidates = CandidateReader::open(fanout, plan, candidate_limit, query.order, extent.clone()).await?;
+        let is_exhausted = candidates.unread_count() < candidate_limit;
+        let lowest_rank = candidates.lowest_rank().unwrap_or(0);
+        let found = summarize(plan, query, &mut candidates).await?;
+        // Unread traces rank no higher than the last one that was read.
+        let confirmed = found.iter().filter(|summary| summary.rank > lowest_rank).count();
+        if is_exhausted || confirmed >= query.limit {
+            let stats = candidates.stats;
+            return fanout
+                .output
+                .send(Ok(QueryResult::Summaries { found, stats }), None)
+                .await;
+        }
+        candidate_limit = candidate_limit.saturating_mul(CANDIDATE_GROWTH_FACTOR);
+    }
+}
+
+/// Returns the summaries of the best matches among `candidates`, up to the query's limit.
+pub(super) async fn summarize(
+    plan: &QueryPlan,
+    query: &SummariesQuery,
+    candidates: &mut CandidateReader,
+) -> Result<Vec<TraceSummary>, QueryError> {
+    let program = Arc::new(CompiledTraceQuery::with_summaries(&plan.filter, query)?);
+    let mut found: Vec<TraceSummary> = Vec::new();
+    while let Some(batch) = candidates.next_batch().await? {
+        let program = program.clone();
+        let range = plan.range;
+        let summarize = move || {
+            let traces = batch.traces().iter();
+            let summaries = traces.filter_map(|found| program.summarize_trace(&found.trace, range));
+            summaries.collect::<Vec<TraceSummary>>()
+        };
+        found.extend(run_blocking(summarize).await?);
+        found.sort_by_key(|summary| (Reverse(summary.rank), summary.trace_id));
+        found.truncate(query.limit);
+    }
+    Ok(found)
+}
+
+/// Groups the spans or calls of `candidates`, and sends the groups of each batch as a result part.
+pub(super) async fn send_groups(
+    fanout: &FanoutContext,
+    plan: &QueryPlan,
+    mut candidates: CandidateReader,
+) -> Result<(), QueryError> {
+    let (empty_groups, add_trace) = compile_grouping(plan, fanout.output.context.clone())?;
+    while let Some(batch) = candidates.next_batch().await? {
+        let add_trace = add_trace.clone();
+        let mut groups = empty_groups.clone();
+        let group = move || {
+            for found in batch.traces() {
+                add_trace(&found.trace, &mut groups)?;
+            }
+            Ok::<_, QueryError>(groups)
+        };
+        let groups = run_blocking(group).await??;
+        let stats = std::mem::take(&mut candidates.stats);
+        fanout
+            .output
+            .send(Ok(QueryResult::Groups { groups, stats }), None)
+            .await?;
+    }
+    Ok(())
+}
+
+/// Returns the plan's empty groups, and the function that fills them.
+fn compile_grouping(plan: &QueryPlan, context: QueryContext) -> Result<(AggregateGroups, TraceGrouper), QueryError> {
+    let range = plan.range;
+    match &plan.shape {
+        QueryShape::SpanGroups(query) => {
+            let grouping = CompiledSpanGroupsQuery::new(&plan.filter, query, context.extrapolates())?;
+            let add_trace: TraceGrouper = Arc::new(move |trace: &Trace, groups: &mut AggregateGroups| {
+                grouping.add_trace(trace, range, groups, &context);
+                Ok(())
+            });
+            Ok((query.empty_groups(), add_trace))
+        }
+        QueryShape::ServiceGraph(query) => {
+            let filter = plan.filter.compile()?;
+            let graph_query = query.clone();
+            let add_trace: TraceGrouper = Arc::new(move |trace: &Trace, groups: &mut AggregateGroups| {
+                let is_match = |span: &Span| range.contains(span.start) && eval::matches(&filter, span);
+                add_trace_calls(&graph_query, trace, &is_match, groups, &context)
+            });
+            Ok((query.empty_groups(), add_trace))
+        }
+        _ => Err(QueryError::Invalid("the plan does not group whole traces".into())),
+    }
+}
+
+async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, QueryError> {
+    let outcome = tokio::task::spawn_blocking(work).await;
+    outcome.map_err(|error| QueryError::Storage(error.to_string()))
+}
