@@ -37,8 +37,9 @@ pub use node_api::{
     RequestPart, StorageNode,
 };
 pub use placement::ring::NodeRing;
+pub use placement::shares::target_shares;
 pub use placement::{
-    DiskCapacity, compute_placement, min_unrelated_permille, must_drop_days, next_disk_pressure_change,
+    DiskCapacity, compute_placement, min_unrelated_permille, must_drop_days, next_disk_pressure_change, next_placement,
 };
 pub use plan::drain::check_drain;
 pub use plan::hint_action::{HintAction, HintActionFn};

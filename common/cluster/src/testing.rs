@@ -95,7 +95,7 @@ impl ClusterModel {
 
     pub(super) fn update_placement(&mut self) {
         let state = self.state();
-        let owners = compute_placement(&state.placement.all_owners(), state.members.values(), &state.settings);
+        let owners = next_placement(state, state.members.values());
         let epoch = state.epoch;
         let last_day = Date(100);
         let _ = self.run(&ClusterCommand::Place {

@@ -1,5 +1,7 @@
-//! The working state of the placement algorithm, which assigns owners to all slots.
+//! The working state of the placement algorithm, and the steps that give every slot its owners.
 
+use super::holders::SlotHolders;
+use super::shares::target_shares;
 use super::zones::ZoneSpread;
 use crate::{ClusterMember, ClusterSettings, NodeId, NodeRing, Slot, SlotOwners};
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,109 +10,135 @@ use std::collections::{BTreeMap, BTreeSet};
 const MAX_LOAD_FACTOR: f64 = 1.05;
 /// Minimum load of a node as a multiple of its share.
 const MIN_LOAD_FACTOR: f64 = 0.95;
+/// Number of runs of consecutive slots that share a candidate order, so that owners read contiguous slot ranges, whose
+/// rows are stored together. Shares are still balanced per slot.
+const CANDIDATE_RUNS: u16 = 64;
 
 /// An index into the list of candidate nodes.
-type CandidateIndex = usize;
+pub(super) type CandidateIndex = usize;
 
 /// A node that may own slots.
-struct CandidateNode {
-    id: NodeId,
+pub(super) struct CandidateNode {
+    pub(super) id: NodeId,
     zone: usize,
     /// True if the node can be assigned slots that it does not have yet.
-    accepts_slots: bool,
-    /// Number of assigned slots, followed by its lower and upper target.
-    load: usize,
-    min_load: usize,
-    max_load: usize,
+    pub(super) accepts_slots: bool,
+    /// True if the node owns no slot in the previous placement.
+    pub(super) is_new: bool,
+    pub(super) slots: BTreeSet<usize>,
+    /// The ideal number of slots, followed by the bounds of the tolerance.
+    share: f64,
+    pub(super) min_load: usize,
+    pub(super) max_load: usize,
+}
+
+impl CandidateNode {
+    pub(super) fn load(&self) -> usize {
+        self.slots.len()
+    }
+
+    pub(super) fn target_load(&self) -> usize {
+        self.share.round() as usize
+    }
+
+    /// Returns the load halfway through its last slot, in millionths of the share. Comparing midpoints favors neither
+    /// large nor small nodes, as in the Sainte-Laguë method.
+    pub(super) fn relative_load_of_last_slot(&self) -> u64 {
+        self.relative_load(self.load() as f64 - 0.5)
+    }
+
+    /// Like [`Self::relative_load_of_last_slot`], with one more slot.
+    pub(super) fn relative_load_of_next_slot(&self) -> u64 {
+        self.relative_load(self.load() as f64 + 0.5)
+    }
+
+    fn relative_load(&self, load: f64) -> u64 {
+        (load / self.share * 1e6).round() as u64
+    }
 }
 
 /// Builds a placement step by step, starting from the previous one.
 pub(super) struct PlacementBuilder {
-    nodes: Vec<CandidateNode>,
+    /// Sorted by id.
+    pub(super) nodes: Vec<CandidateNode>,
+    /// Indexed by slot.
+    pub(super) previous: Vec<SlotHolders>,
     spread: ZoneSpread,
     /// Target number of owners per slot.
     owners_per_slot: usize,
     /// The owners of each slot.
     slots: Vec<Vec<CandidateIndex>>,
-    /// For each slot, all nodes in order of preference.
+    /// For each run of `run_length` slots, all nodes in order of preference.
     candidate_orders: Vec<Vec<CandidateIndex>>,
+    run_length: usize,
 }
 
 impl PlacementBuilder {
     /// Creates a builder with no slots assigned.
-    pub(super) fn new(mut members: Vec<&ClusterMember>, settings: &ClusterSettings) -> Self {
+    pub(super) fn new(previous: &[SlotHolders], mut members: Vec<&ClusterMember>, settings: &ClusterSettings) -> Self {
         members.sort_by_key(|member| member.id);
         let names: BTreeSet<&str> = members.iter().map(|member| member.zone.as_str()).collect();
         let zone = |member: &ClusterMember| names.iter().position(|name| *name == member.zone).unwrap_or_default();
         let mut sizes = vec![0; names.len()];
         members.iter().for_each(|member| sizes[zone(member)] += 1);
 
-        let owners_per_slot = usize::from(settings.replication_factor).min(members.len());
-        let spread = ZoneSpread::new(sizes, owners_per_slot);
-        let shares = spread.shares();
+        let mut previous = previous.to_vec();
+        previous.resize_with(usize::from(settings.slots), SlotHolders::default);
+        let previous_owners: BTreeSet<NodeId> = previous.iter().flat_map(|slot| &slot.owners).copied().collect();
+        let shares = target_shares(members.iter().copied(), settings);
         let node = |member: &&ClusterMember| {
-            let share = shares[zone(member)] * f64::from(settings.slots);
+            let share = shares.get(&member.id).copied().unwrap_or_default();
             CandidateNode {
                 id: member.id,
                 zone: zone(member),
                 accepts_slots: !member.full,
-                load: 0,
+                is_new: !previous_owners.contains(&member.id),
+                slots: BTreeSet::new(),
+                share,
                 // Bisection leaves a rounding error in the last digits, which must not add or remove a slot.
-                min_load: (MIN_LOAD_FACTOR * share + 1e-6).floor() as usize,
+                min_load: ((MIN_LOAD_FACTOR * share + 1e-6).floor() as usize).max(1),
                 max_load: (MAX_LOAD_FACTOR * share - 1e-6).ceil() as usize,
             }
         };
         let nodes: Vec<CandidateNode> = members.iter().map(node).collect();
+        let owners_per_slot = usize::from(settings.replication_factor).min(members.len());
+        let run_length = usize::from(settings.slots / CANDIDATE_RUNS).max(1);
         Self {
-            candidate_orders: candidate_orders(&nodes, settings.slots),
+            candidate_orders: candidate_orders(&nodes, settings.slots, run_length),
+            run_length,
             slots: vec![Vec::new(); usize::from(settings.slots)],
             nodes,
-            spread,
+            previous,
+            spread: ZoneSpread::new(sizes, owners_per_slot),
             owners_per_slot,
         }
     }
 
     /// Keeps the previous owners where they are still allowed.
-    pub(super) fn keep_previous(&mut self, previous: &SlotOwners) {
-        let indexes: BTreeMap<NodeId, CandidateIndex> = self
-            .nodes
-            .iter()
-            .enumerate()
-            .map(|(index, node)| (node.id, index))
-            .collect();
-        for (slot, replicas) in previous.iter().enumerate().take(self.slots.len()) {
-            for index in replicas.iter().filter_map(|id| indexes.get(id)) {
-                if self.slots[slot].len() < self.owners_per_slot && self.can_add(slot, *index) {
-                    self.assign(slot, *index);
+    pub(super) fn keep_previous(&mut self) {
+        for slot in 0..self.slots.len() {
+            for id in self.previous[slot].owners_by_importance() {
+                if let Ok(index) = self.nodes.binary_search_by_key(&id, |node| node.id)
+                    && self.slots[slot].len() < self.owners_per_slot
+                    && self.can_add(slot, index)
+                {
+                    self.assign(slot, index);
                 }
             }
         }
     }
 
-    /// Removes slots from overloaded nodes, starting with those for which the node ranks lowest.
-    pub(super) fn shed_overload(&mut self) {
-        for index in 0..self.nodes.len() {
-            if self.nodes[index].load <= self.nodes[index].max_load {
-                continue;
-            }
-            let mut held = self.slots_by_rank(index, |owners| owners.contains(&index));
-            while let Some(slot) = held
-                .pop()
-                .filter(|_| self.nodes[index].load > self.nodes[index].max_load)
-            {
-                self.unassign(slot, index);
-            }
-        }
-    }
-
-    /// Assigns the missing owners of each slot.
+    /// Assigns the missing owners of each slot, preferably nodes that still store some of its spans.
     pub(super) fn fill_missing_owners(&mut self) {
         for slot in 0..self.slots.len() {
             while self.slots[slot].len() < self.owners_per_slot {
+                let holders = &self.previous[slot];
                 let found = self
-                    .first_below(slot, |node| node.min_load)
-                    .or_else(|| self.first_below(slot, |node| node.max_load))
-                    .or_else(|| self.free_capacity(slot))
+                    .first_eligible(slot, |node| {
+                        holders.has_spans_on(node.id) && node.load() < node.max_load
+                    })
+                    .or_else(|| self.first_eligible(slot, |node| node.load() < node.min_load))
+                    .or_else(|| self.first_eligible(slot, |node| node.load() < node.max_load))
                     .or_else(|| self.least_loaded(slot, true))
                     .or_else(|| self.least_loaded(slot, false));
                 match found {
@@ -121,38 +149,34 @@ impl PlacementBuilder {
         }
     }
 
-    /// Moves slots from the most loaded nodes to underloaded ones.
-    pub(super) fn top_up_underloaded(&mut self) {
-        for index in 0..self.nodes.len() {
-            if !self.nodes[index].accepts_slots || self.nodes[index].load >= self.nodes[index].min_load {
-                continue;
-            }
-            for slot in self.slots_by_rank(index, |owners| !owners.contains(&index)) {
-                if self.nodes[index].load >= self.nodes[index].min_load {
-                    break;
-                }
-                if let Some(from) = self.best_donor(slot, index) {
-                    self.replace(slot, from, index);
-                }
-            }
-        }
-    }
-
+    /// Previous owners keep their order, because another order alone would start a new epoch.
     pub(super) fn into_owners(self) -> SlotOwners {
-        let id = |index: &CandidateIndex| self.nodes[*index].id;
-        self.slots
-            .iter()
-            .map(|owners| owners.iter().map(id).collect())
-            .collect()
+        let owners = |(slot, previous): (usize, &SlotHolders)| {
+            let mut owners: Vec<NodeId> = self.owner_ids(slot).collect();
+            owners.sort_by_key(|id| {
+                previous
+                    .owners
+                    .iter()
+                    .position(|owner| owner == id)
+                    .unwrap_or(usize::MAX)
+            });
+            owners
+        };
+        self.previous.iter().enumerate().map(owners).collect()
     }
 
-    /// Returns the slots whose owners match `filter`, starting with those for which the node ranks highest.
-    fn slots_by_rank(&self, index: CandidateIndex, filter: impl Fn(&[CandidateIndex]) -> bool) -> Vec<usize> {
-        let mut slots: Vec<usize> = (0..self.slots.len())
-            .filter(|slot| filter(&self.slots[*slot]))
-            .collect();
-        slots.sort_by_cached_key(|slot| self.candidate_orders[*slot].iter().position(|other| *other == index));
-        slots
+    pub(super) fn owner_ids(&self, slot: usize) -> impl Iterator<Item = NodeId> {
+        self.slots[slot].iter().map(|index| self.nodes[*index].id)
+    }
+
+    /// Returns all nodes in order of preference for the slot.
+    pub(super) fn candidate_order(&self, slot: usize) -> &[CandidateIndex] {
+        &self.candidate_orders[slot / self.run_length]
+    }
+
+    /// Returns the first slot after the run that contains `slot`.
+    pub(super) fn end_of_run(&self, slot: usize) -> usize {
+        (slot + 1).next_multiple_of(self.run_length).min(self.slots.len())
     }
 
     /// True if the node may be added as an owner of the slot.
@@ -163,99 +187,55 @@ impl PlacementBuilder {
     }
 
     /// True if `to` may replace `from` as an owner of the slot.
-    fn can_replace(&self, slot: usize, from: CandidateIndex, to: CandidateIndex) -> bool {
+    pub(super) fn can_replace(&self, slot: usize, from: CandidateIndex, to: CandidateIndex) -> bool {
         let owners = &self.slots[slot];
         let others = owners.iter().filter(|owner| **owner != from);
         let zones = others.map(|owner| self.nodes[*owner].zone);
         !owners.contains(&to) && self.spread.allows(zones, self.nodes[to].zone)
     }
 
-    /// Returns the first eligible candidate whose load is below the given threshold.
-    fn first_below(&self, slot: usize, threshold: impl Fn(&CandidateNode) -> usize) -> Option<CandidateIndex> {
-        let mut order = self.candidate_orders[slot].iter().copied();
+    /// Returns the first candidate that may be added to the slot and matches `filter`.
+    fn first_eligible(&self, slot: usize, filter: impl Fn(&CandidateNode) -> bool) -> Option<CandidateIndex> {
+        let mut order = self.candidate_order(slot).iter().copied();
         order.find(|index| {
             let node = &self.nodes[*index];
-            node.accepts_slots && node.load < threshold(node) && self.can_add(slot, *index)
+            node.accepts_slots && filter(node) && self.can_add(slot, *index)
         })
     }
 
-    /// Called when all eligible nodes are at their maximum load. Frees capacity on one of them by moving another of its
-    /// slots elsewhere.
-    fn free_capacity(&mut self, slot: usize) -> Option<CandidateIndex> {
-        let order = self.candidate_orders[slot].clone();
-        for index in order {
-            if !self.nodes[index].accepts_slots || !self.can_add(slot, index) {
-                continue;
-            }
-            for other in self
-                .slots_by_rank(index, |owners| owners.contains(&index))
-                .into_iter()
-                .rev()
-            {
-                let mut order = self.candidate_orders[other].iter().copied();
-                let to = order.find(|to| {
-                    let node = &self.nodes[*to];
-                    node.accepts_slots && node.load < node.max_load && self.can_replace(other, index, *to)
-                });
-                if let Some(to) = to {
-                    self.replace(other, index, to);
-                    return Some(index);
-                }
-            }
-        }
-        None
-    }
-
-    /// Fallback if no node has capacity: returns the node with the fewest slots. If `by_zone` is true, only nodes that
-    /// the zone spread allows are considered.
+    /// Fallback if no node has capacity: returns the node with the lowest load for its share. If `by_zone` is true,
+    /// only nodes that the zone spread allows are considered. Otherwise a previous owner is preferred: a slot whose
+    /// spread cannot be restored must not move each time the placement is computed.
     fn least_loaded(&self, slot: usize, by_zone: bool) -> Option<CandidateIndex> {
         let owners = &self.slots[slot];
-        let order = self.candidate_orders[slot].iter().copied();
+        let was_owner = |index: &CandidateIndex| self.previous[slot].owners.contains(&self.nodes[*index].id);
+        let order = self.candidate_order(slot).iter().copied();
         order
-            .filter(|index| self.nodes[*index].accepts_slots && !owners.contains(index))
+            .filter(|index| (self.nodes[*index].accepts_slots || was_owner(index)) && !owners.contains(index))
             .filter(|index| !by_zone || self.can_add(slot, *index))
-            .min_by_key(|index| self.nodes[*index].load)
-    }
-
-    /// Returns the owner that is best suited to hand the slot over to node `to`.
-    fn best_donor(&self, slot: usize, to: CandidateIndex) -> Option<CandidateIndex> {
-        let owners = self.slots[slot].iter().copied();
-        owners
-            .filter(|index| self.nodes[*index].load > self.nodes[*index].min_load && self.can_replace(slot, *index, to))
-            .max_by_key(|index| self.nodes[*index].load - self.nodes[*index].min_load)
+            .min_by_key(|index| (!was_owner(index), self.nodes[*index].relative_load_of_next_slot()))
     }
 
     fn assign(&mut self, slot: usize, index: CandidateIndex) {
         self.slots[slot].push(index);
-        self.nodes[index].load += 1;
+        self.nodes[index].slots.insert(slot);
     }
 
-    fn unassign(&mut self, slot: usize, index: CandidateIndex) {
-        self.slots[slot].retain(|owner| *owner != index);
-        self.nodes[index].load -= 1;
-    }
-
-    fn replace(&mut self, slot: usize, from: CandidateIndex, to: CandidateIndex) {
-        self.unassign(slot, from);
+    pub(super) fn replace(&mut self, slot: usize, from: CandidateIndex, to: CandidateIndex) {
+        self.slots[slot].retain(|owner| *owner != from);
+        self.nodes[from].slots.remove(&slot);
         self.assign(slot, to);
     }
 }
 
-/// Returns the ring's candidate order for each slot. Consecutive slots share an order, so that owners read contiguous
-/// slot ranges, whose rows are stored together.
-fn candidate_orders(nodes: &[CandidateNode], slots: u16) -> Vec<Vec<CandidateIndex>> {
+/// Returns the ring's candidate order for each run of slots.
+fn candidate_orders(nodes: &[CandidateNode], slots: u16, run_length: usize) -> Vec<Vec<CandidateIndex>> {
     let indexes: BTreeMap<NodeId, CandidateIndex> =
         nodes.iter().enumerate().map(|(index, node)| (node.id, index)).collect();
     let ring = NodeRing::new(indexes.keys().copied());
-    let run_length = (slots / CANDIDATE_RUNS).max(1);
     let order = |slot| -> Vec<CandidateIndex> {
         let candidates = ring.candidates(Slot(slot));
         candidates.filter_map(|id| indexes.get(&id).copied()).collect()
     };
-    let runs = (0..slots).step_by(usize::from(run_length)).map(order);
-    runs.flat_map(|order| std::iter::repeat_n(order, usize::from(run_length)))
-        .collect()
+    (0..slots).step_by(run_length).map(order).collect()
 }
-
-/// Number of runs of consecutive slots that share a candidate order. Shares are still balanced per slot.
-const CANDIDATE_RUNS: u16 = 64;

@@ -1,15 +1,21 @@
 //! Pure functions that assign slots to nodes. The result is stored in the cluster state, so nodes of different releases
 //! need not agree on the algorithm.
 
+mod balance;
 mod builder;
+#[cfg(test)]
+mod change_tests;
 mod disk_pressure;
+mod holders;
 pub(super) mod ring;
+pub(super) mod shares;
 #[cfg(test)]
 mod tests;
 mod zones;
 
-use super::{ClusterMember, ClusterSettings, NodeId, SlotOwners};
+use super::{ClusterMember, ClusterSettings, ClusterState, NodeId, Slot, SlotOwners};
 use builder::PlacementBuilder;
+use holders::SlotHolders;
 
 pub use disk_pressure::{DiskCapacity, min_unrelated_permille, must_drop_days, next_disk_pressure_change};
 
@@ -18,29 +24,51 @@ pub use disk_pressure::{DiskCapacity, min_unrelated_permille, must_drop_days, ne
 ///
 /// 1. Each slot has as many owners as the replication factor, or as there are nodes.
 /// 2. The owners are spread over zones as evenly as the zone sizes allow.
-/// 3. Each node has its share of the slots (which depends on its zone), within 5 % plus rounding.
-/// 4. Few slots change owners. Those that do go to the first candidate on the [ring](super::NodeRing) that has
-///    capacity.
+/// 3. Each node has its share of the slots (which depends on its weight and its zone), within 5 % plus rounding.
+/// 4. Slots move only to new nodes and away from leaving ones, because the others may have no space for an exchange.
+/// 5. Each slot keeps an owner that holds its whole history, and keeps its reader.
+/// 6. Slots move in contiguous ranges, to a node that comes early on the [ring](super::NodeRing).
+///
+/// A placement that meets the first three goals is left unchanged, whichever release computed it.
 ///
 /// A node that is draining or under disk pressure owns nothing as long as there are enough other nodes. A node that
 /// currently rejects spans gets no slots that it did not already own.
+pub fn next_placement<'m>(state: &ClusterState, members: impl IntoIterator<Item = &'m ClusterMember>) -> SlotOwners {
+    let holders = |slot| SlotHolders::from_history(state.placement.history(slot), state.reader(slot));
+    let previous: Vec<SlotHolders> = (0..state.settings.slots).map(Slot).map(holders).collect();
+    assign_owners(&previous, members, &state.settings)
+}
+
+/// Like [`next_placement`], for slots without readers or history. `previous` is empty for a new cluster.
 pub fn compute_placement<'m>(
     previous: &SlotOwners,
     members: impl IntoIterator<Item = &'m ClusterMember>,
     settings: &ClusterSettings,
 ) -> SlotOwners {
+    let previous: Vec<SlotHolders> = previous.iter().map(|owners| SlotHolders::from_owners(owners)).collect();
+    assign_owners(&previous, members, settings)
+}
+
+fn assign_owners<'m>(
+    previous: &[SlotHolders],
+    members: impl IntoIterator<Item = &'m ClusterMember>,
+    settings: &ClusterSettings,
+) -> SlotOwners {
     let (active, leaving): (Vec<&ClusterMember>, Vec<&ClusterMember>) =
         members.into_iter().partition(|member| member.can_own_slots());
-    let mut builder = PlacementBuilder::new(active, settings);
-    builder.keep_previous(previous);
-    builder.shed_overload();
+    let mut builder = PlacementBuilder::new(previous, active, settings);
+    builder.keep_previous();
     builder.fill_missing_owners();
-    builder.top_up_underloaded();
+    if !previous.is_empty() {
+        builder.spread_reassigned_slots();
+        builder.fill_new_nodes();
+    }
+    builder.enforce_tolerance();
     let mut owners = builder.into_owners();
     let leaving: Vec<NodeId> = leaving.iter().map(|member| member.id).collect();
     for (owners, before) in owners.iter_mut().zip(previous) {
         let missing = usize::from(settings.replication_factor).saturating_sub(owners.len());
-        let staying = before.iter().filter(|id| leaving.contains(id)).take(missing);
+        let staying = before.owners.iter().filter(|id| leaving.contains(id)).take(missing);
         owners.extend(staying);
     }
     owners

@@ -1,9 +1,10 @@
 use super::compute_placement;
+use super::shares::target_shares;
 use crate::{ClusterMember, ClusterSettings, Incarnation, MemberState, NewMember, NodeId, SlotOwners};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
-fn settings(slots: u16, replication_factor: u8) -> ClusterSettings {
+pub(super) fn settings(slots: u16, replication_factor: u8) -> ClusterSettings {
     ClusterSettings {
         replication_factor,
         slots,
@@ -21,7 +22,7 @@ fn member(id: u64, zone: &str) -> ClusterMember {
 }
 
 /// Returns `n` members with random-looking ids, assigned round-robin to `zones` zones.
-fn members(n: u64, zones: u64) -> Vec<ClusterMember> {
+pub(super) fn members(n: u64, zones: u64) -> Vec<ClusterMember> {
     (0..n)
         .map(|index| member(id(index), &(index % zones).to_string()))
         .collect()
@@ -31,7 +32,7 @@ fn id(index: u64) -> u64 {
     (index + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
-fn loads(owners: &SlotOwners) -> BTreeMap<NodeId, usize> {
+pub(super) fn loads(owners: &SlotOwners) -> BTreeMap<NodeId, usize> {
     let mut loads = BTreeMap::new();
     for id in owners.iter().flatten() {
         *loads.entry(*id).or_default() += 1;
@@ -48,7 +49,7 @@ fn moved_fraction(before: &SlotOwners, after: &SlotOwners) -> f64 {
 
 /// Checks that every slot has `replication_factor` owners, and that each node has between ⌊0.95 × mean⌋ and ⌈1.05 ×
 /// mean⌉ slots.
-fn check_even(owners: &SlotOwners, nodes: usize, replication_factor: usize) {
+pub(super) fn check_even(owners: &SlotOwners, nodes: usize, replication_factor: usize) {
     for replicas in owners {
         let distinct: BTreeSet<_> = replicas.iter().collect();
         assert_eq!(
@@ -149,6 +150,30 @@ fn draining_node_loses_all_slots_and_full_node_gets_no_new_ones() {
             .zip(&owners)
             .all(|(after, before)| !after.is_empty() && after.len() <= 2 && before.iter().any(|id| after.contains(id)))
     );
+}
+
+/// Returns, for zones of these sizes, the fraction of the slots that one node of each should own.
+fn shares(sizes: &[u64], replication_factor: u8) -> Vec<f64> {
+    let mut all = Vec::new();
+    for (zone, size) in (0u64..).zip(sizes) {
+        all.extend((0..*size).map(|index| member(zone * 10 + index, &zone.to_string())));
+    }
+    let shares = target_shares(&all, &settings(1000, replication_factor));
+    (0..sizes.len() as u64)
+        .map(|zone| shares[&NodeId(zone * 10)].round() / 1000.0)
+        .collect()
+}
+
+#[test]
+fn zones_share_by_size_within_the_spread() {
+    assert_eq!(shares(&[4], 2), [0.5]);
+    assert_eq!(shares(&[2, 2], 2), [0.5, 0.5]);
+    // The small zone has one owner of every slot, no matter how few nodes it has.
+    assert_eq!(shares(&[1, 5], 2), [1.0, 0.2]);
+    assert_eq!(shares(&[1, 5], 3), [1.0, 0.4]);
+    assert_eq!(shares(&[2, 2, 4], 2), [0.25, 0.25, 0.25]);
+    assert_eq!(shares(&[2, 2], 3), [0.75, 0.75]);
+    assert!(shares(&[], 0).is_empty());
 }
 
 proptest! {

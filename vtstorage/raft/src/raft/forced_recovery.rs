@@ -8,7 +8,7 @@ use crate::disk::{MetaBatch, MetaDisk, MetaFamily};
 use crate::forced_recovery::ForcedRecoveryParams;
 use common_cluster::{
     ClusterCommand, ClusterId, ClusterState, CommandRejection, NodeId, PlacementEntry, Slot, SlotSet, apply,
-    compute_placement,
+    next_placement,
 };
 use common_model::date::Date;
 use common_model::ids::Epoch;
@@ -128,11 +128,7 @@ fn replace_lost_members(
     let old_epoch = current.epoch;
     let command = ClusterCommand::Place {
         epoch: old_epoch,
-        owners: compute_placement(
-            &current.placement.all_owners(),
-            current.members.values(),
-            &current.settings,
-        ),
+        owners: next_placement(current, current.members.values()),
         last_day: recovery.last_day,
     };
     apply(state, &command)?;

@@ -9,8 +9,7 @@ use crate::core::ClusterCore;
 use crate::propose::ProposeError;
 use crate::raft::{ConsensusError, ConsensusView};
 use common_cluster::{
-    ClusterCommand, ClusterMember, ClusterState, FeatureLevel, MemberState, NodeId, NodeWeight, SlotOwners,
-    compute_placement,
+    ClusterCommand, ClusterMember, ClusterState, FeatureLevel, MemberState, NodeId, NodeWeight, next_placement,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -152,7 +151,7 @@ impl MemberReconciler {
         if self.last_inputs.as_ref() == Some(&inputs) {
             return None;
         }
-        let next = compute_owners(&owners, &members, state);
+        let next = next_placement(state, members);
         self.last_inputs = Some(inputs);
         (next != owners).then(|| ClusterCommand::Place {
             epoch: state.epoch,
@@ -202,10 +201,6 @@ fn hint_targets(core: &ClusterCore, holder: NodeId) -> BTreeSet<NodeId> {
     let members = state.iter().flat_map(|state| state.members.values());
     let relies = |member: &&ClusterMember| member.id != holder && !member.in_sync() && member.may_have_hints_on(holder);
     members.filter(relies).map(|member| member.id).collect()
-}
-
-fn compute_owners(owners: &SlotOwners, members: &[&ClusterMember], state: &ClusterState) -> SlotOwners {
-    compute_placement(owners, members.iter().copied(), &state.settings)
 }
 
 /// Raises the feature level to the highest one that all members support. It waits for members that are down, because

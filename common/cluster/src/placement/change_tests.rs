@@ -1,0 +1,214 @@
+//! Tests of which slots move when nodes join, leave, or change their weight or zone.
+
+use super::assign_owners;
+use super::holders::SlotHolders;
+use super::shares::target_shares;
+use super::tests::{check_even, loads, members, settings};
+use crate::{ClusterMember, ClusterSettings, MemberState, NodeId, Placement, PlacementEntry, SlotOwners};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A cluster whose transfers are paused, so that its history grows and its readers stay.
+struct PausedCluster {
+    settings: ClusterSettings,
+    placement: Placement,
+    readers: Vec<NodeId>,
+}
+
+/// The nodes that lost slots in a placement change, and those that gained some.
+#[derive(Default, PartialEq, Debug)]
+struct OwnerChanges {
+    donors: BTreeSet<NodeId>,
+    receivers: BTreeSet<NodeId>,
+}
+
+impl PausedCluster {
+    fn new(members: &[ClusterMember], replication_factor: u8) -> Self {
+        let settings = settings(1024, replication_factor);
+        let owners = assign_owners(&[], members, &settings);
+        let mut read_counts: BTreeMap<NodeId, usize> = BTreeMap::new();
+        let mut readers = Vec::new();
+        for range in owners.chunks(16).flat_map(|run| run.chunk_by(|a, b| a == b)) {
+            let reader = *range[0].iter().min_by_key(|node| read_counts.get(*node)).unwrap();
+            *read_counts.entry(reader).or_default() += range.len();
+            readers.extend(std::iter::repeat_n(reader, range.len()));
+        }
+        Self {
+            settings,
+            placement: Placement::new(owners),
+            readers,
+        }
+    }
+
+    fn owners(&self) -> SlotOwners {
+        self.placement.all_owners()
+    }
+
+    fn place(&mut self, members: &[ClusterMember]) -> OwnerChanges {
+        let slots = self.placement.slots.iter().zip(&self.readers);
+        let previous: Vec<_> = slots
+            .map(|(history, reader)| SlotHolders::from_history(history, Some(*reader)))
+            .collect();
+        let next = assign_owners(&previous, members, &self.settings);
+        let mut changes = OwnerChanges::default();
+        for (history, replicas) in self.placement.slots.iter_mut().zip(next) {
+            let last = history.last().unwrap().clone();
+            changes
+                .donors
+                .extend(last.replicas.iter().filter(|node| !replicas.contains(node)));
+            changes
+                .receivers
+                .extend(replicas.iter().filter(|node| !last.replicas.contains(node)));
+            history.push(PlacementEntry { replicas, ..last });
+        }
+        changes
+    }
+
+    fn slots_without_reader(&self) -> usize {
+        let slots = self.owners().into_iter().zip(&self.readers);
+        slots.filter(|(owners, reader)| !owners.contains(reader)).count()
+    }
+
+    fn check_stable(&mut self, members: &[ClusterMember]) {
+        let before = self.owners();
+        self.place(members);
+        assert_eq!(self.owners(), before);
+    }
+}
+
+fn ids(members: &[ClusterMember]) -> BTreeSet<NodeId> {
+    members.iter().map(|member| member.id).collect()
+}
+
+fn weighted(weights: &[&str], zones: u64) -> Vec<ClusterMember> {
+    let mut all = members(weights.len() as u64, zones);
+    for (member, weight) in all.iter_mut().zip(weights) {
+        member.weight = weight.parse().unwrap();
+    }
+    all
+}
+
+#[test]
+fn doubling_keeps_the_readers_and_moves_contiguous_slots_only_to_new_nodes() {
+    for (replication_factor, zones) in [(2, 1), (3, 1), (3, 3)] {
+        for sizes in [&[3, 6][..], &[3, 4, 5, 6]] {
+            let all = members(6, zones);
+            let mut cluster = PausedCluster::new(&all[..3], replication_factor);
+            for step in sizes.windows(2) {
+                assert_eq!(cluster.place(&all[..step[1]]).receivers, ids(&all[step[0]..step[1]]));
+            }
+            let owners = cluster.owners();
+            check_even(&owners, 6, replication_factor.into());
+            assert_eq!(cluster.slots_without_reader(), 0);
+            assert!(owners.chunk_by(|a, b| a == b).count() < 150);
+            cluster.check_stable(&all);
+        }
+    }
+}
+
+#[test]
+fn beyond_a_doubling_old_nodes_keep_only_slots_that_they_read() {
+    let all = members(12, 1);
+    let mut cluster = PausedCluster::new(&all[..3], 2);
+    cluster.place(&all);
+    check_even(&cluster.owners(), 12, 2);
+    let loads = loads(&cluster.owners());
+    let kept: usize = all[..3].iter().map(|member| loads[&member.id]).sum();
+    assert_eq!(cluster.slots_without_reader(), 1024 - kept);
+}
+
+#[test]
+fn join_and_drain_move_no_slots_between_the_other_nodes() {
+    for (small, large) in [(3, 4), (4, 6), (12, 13), (30, 31)] {
+        let mut all = members(large, 1);
+        let mut cluster = PausedCluster::new(&all[..small], 2);
+        assert_eq!(cluster.place(&all).receivers, ids(&all[small..]));
+
+        let mut cluster = PausedCluster::new(&all, 2);
+        for member in &mut all[small..] {
+            member.state = MemberState::Draining;
+        }
+        assert_eq!(cluster.place(&all).donors, ids(&all[small..]));
+        check_even(&cluster.owners(), small, 2);
+    }
+}
+
+#[test]
+fn node_whose_drain_is_cancelled_gets_back_the_slots_that_it_stores() {
+    let all = members(6, 1);
+    let mut cluster = PausedCluster::new(&all, 2);
+    let before = cluster.owners();
+    cluster.place(&all[..5]);
+    cluster.place(&all);
+    let slots = before.iter().zip(cluster.owners());
+    let moved = slots
+        .filter(|(before, after)| after.iter().any(|node| !before.contains(node)))
+        .count();
+    assert!(moved < 64, "{moved}");
+}
+
+#[test]
+fn shares_follow_the_weights_within_the_limits() {
+    let cases: [(&[&str], u64, &[f64]); 5] = [
+        (&["1", "1", "1", "2"], 1, &[410.0, 410.0, 410.0, 819.0]),
+        (&["4", "4", "4", "4"], 1, &[512.0; 4]),
+        // A node has at most one replica of each slot, and at least one slot.
+        (&["1", "1", "1", "100"], 1, &[341.0, 341.0, 341.0, 1024.0]),
+        (&["100000", "100000", "100000", "0.01"], 1, &[682.0, 682.0, 682.0, 1.0]),
+        // Each of the two zones has one replica.
+        (&["1", "1", "1", "3"], 2, &[512.0, 256.0, 512.0, 768.0]),
+    ];
+    for (weights, zones, expected) in cases {
+        let all = weighted(weights, zones);
+        // The last node either joins, or was a member before the weights were set.
+        for before in [all[..3].to_vec(), members(4, zones)] {
+            let mut cluster = PausedCluster::new(&before, 2);
+            cluster.place(&all);
+            let shares = target_shares(&all, &cluster.settings);
+            let loads = loads(&cluster.owners());
+            for (member, expected) in all.iter().zip(expected) {
+                assert_eq!(shares[&member.id].round(), *expected, "{weights:?}");
+                let error = (loads[&member.id] as f64 - expected).abs();
+                assert!(error <= 0.05 * expected + 1.5, "{weights:?}: {loads:?}");
+            }
+            cluster.check_stable(&all);
+        }
+    }
+}
+
+#[test]
+fn replicas_spread_again_after_an_outage_and_after_relabeling() {
+    let all = members(9, 3);
+    let two_zones: Vec<ClusterMember> = all.iter().filter(|member| member.zone != "2").cloned().collect();
+    for replication_factor in [2, 3] {
+        for before in [two_zones.clone(), members(9, 1)] {
+            let mut cluster = PausedCluster::new(&before, replication_factor);
+            cluster.place(&all);
+            check_even(&cluster.owners(), 9, replication_factor.into());
+            for owners in cluster.owners() {
+                let owning = all.iter().filter(|member| owners.contains(&member.id));
+                let zones: BTreeSet<_> = owning.map(|member| &member.zone).collect();
+                assert_eq!(zones.len(), owners.len());
+            }
+        }
+    }
+}
+
+#[test]
+fn slots_stay_while_the_only_node_of_another_zone_is_full() {
+    let mut all = members(4, 1);
+    let mut cluster = PausedCluster::new(&all[..3], 2);
+    all[3].zone = "other".into();
+    all[3].full = true;
+    cluster.check_stable(&all);
+}
+
+#[test]
+fn new_node_relieves_a_cluster_whose_disks_are_all_full() {
+    let mut all = members(4, 1);
+    let mut cluster = PausedCluster::new(&all[..3], 2);
+    for member in &mut all[..3] {
+        member.full = true;
+    }
+    assert_eq!(cluster.place(&all).receivers, ids(&all[3..]));
+    check_even(&cluster.owners(), 4, 2);
+}
