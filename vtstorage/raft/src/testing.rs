@@ -37,6 +37,15 @@ pub fn state_with_members(ids: impl IntoIterator<Item = u64>) -> ClusterState {
     }
 }
 
+/// Returns a cluster state whose members, numbered from 1, are in these zones.
+pub fn state_with_zones(zones: &[&str]) -> ClusterState {
+    let mut state = state_with_members(1..=zones.len() as u64);
+    for (member, zone) in state.members.values_mut().zip(zones) {
+        member.zone = (*zone).to_owned();
+    }
+    state
+}
+
 /// Starts an in-memory node that bootstraps its own cluster and cannot reach any peer.
 pub async fn single_node_cluster() -> ClusterNode {
     let node = ClusterNode::start(ClusterNodeParams {

@@ -4,6 +4,7 @@ use super::day::DayReconciler;
 use super::disk_pressure::DiskPressureReconciler;
 use super::is_healthy;
 use super::members_key;
+use super::voter_spread::VoterSpreader;
 use super::voters::{has_ready_quorum, next_voters};
 use crate::core::ClusterCore;
 use crate::propose::ProposeError;
@@ -26,6 +27,7 @@ pub(super) struct MemberReconciler {
     /// The inputs from which the owners were last computed.
     last_inputs: Option<PlacementInputs>,
     days: DayReconciler,
+    voter_spreader: VoterSpreader,
     disk_pressure: DiskPressureReconciler,
     /// The rolled-back followers that the state already records as lacking spans.
     reported_rollbacks: BTreeSet<NodeId>,
@@ -71,7 +73,7 @@ impl MemberReconciler {
         let changed = timeout(MEMBERSHIP_CHANGE_TIMEOUT, async {
             match core.consensus.rolled_back_follower() {
                 Some(node) => self.readmit_rolled_back(core, &view, node).await,
-                None => change_membership(core, state, &view).await,
+                None => change_membership(core, state, &view, &mut self.voter_spreader).await,
             }
         });
         let changed = changed.await;
@@ -220,6 +222,7 @@ async fn change_membership(
     core: &ClusterCore,
     state: &ClusterState,
     view: &ConsensusView,
+    spreader: &mut VoterSpreader,
 ) -> Result<(), ConsensusError> {
     let is_in_group = |id: &NodeId| view.voters.contains(id) || view.learners.contains(id);
     // Add all learners at once, because each change lists all nodes and is sent to all of them.
@@ -229,7 +232,12 @@ async fn change_membership(
         return core.consensus.add_learners(new).await;
     }
     let ready = ready_members(core, state, view);
-    if let Some(voters) = next_voters(state, &view.voters, &ready).filter(|voters| has_ready_quorum(voters, &ready)) {
+    spreader.observe(&ready);
+    let next = next_voters(state, &view.voters, &ready, core.id())
+        // An interrupted change leaves a joint configuration, which Raft does not complete by itself.
+        .or_else(|| view.changing.then(|| view.voters.clone()))
+        .or_else(|| spreader.next_swap(state, &view.voters, core.id()));
+    if let Some(voters) = next.filter(|voters| has_ready_quorum(voters, &ready)) {
         tracing::info!(?voters, "changing the Raft voters");
         return core.consensus.set_voters(&voters).await;
     }

@@ -11,6 +11,7 @@ mod rebalancing;
 mod self_report;
 mod stale_markers;
 mod trash;
+mod voter_spread;
 mod voters;
 
 use super::boot_instant::BootInstant;

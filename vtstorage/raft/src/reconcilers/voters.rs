@@ -5,8 +5,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the target number of voters: 5 with at least five members, 3 with at least three, otherwise 1. It is odd so
 /// that the voters cannot split into two equal halves.
-fn target_voter_count(members: usize) -> usize {
-    match members {
+///
+/// If there are three zones, and two of them have one node each, the third would have a quorum of five voters. Three
+/// voters survive the loss of any zone.
+fn target_voter_count(zones: &BTreeMap<NodeId, &str>) -> usize {
+    let mut sizes: BTreeMap<&str, usize> = BTreeMap::new();
+    for zone in zones.values().copied() {
+        *sizes.entry(zone).or_default() += 1;
+    }
+    let single_node_zones = sizes.values().filter(|size| **size == 1).count();
+    // Nodes without a zone are probably about to get one, in a rolling restart.
+    if sizes.len() == 3 && single_node_zones == 2 && !sizes.contains_key("") {
+        return 3;
+    }
+    match zones.len() {
         0..3 => 1,
         3..5 => 3,
         _ => 5,
@@ -16,8 +28,8 @@ fn target_voter_count(members: usize) -> usize {
 /// Returns the voters that the cluster should have, or `None` if the current ones are right or nothing better is
 /// possible yet.
 ///
-/// `ready` lists the members that are alive and have nearly the whole log; only they are promoted. A voter stays one as
-/// long as it is an active member. New voters come from the zones with the fewest voters.
+/// `ready` lists the members that are alive and have nearly the whole log; only they are promoted. New voters come from
+/// the zones with the fewest voters. Active voters are not replaced here, but by [`super::voter_spread`].
 ///
 /// A draining voter hands its vote to another member. If none can take it, it keeps voting as long as it stores spans:
 /// draining one of three nodes takes hours, and the other two could not survive a crash on their own.
@@ -25,6 +37,7 @@ pub(crate) fn next_voters(
     state: &ClusterState,
     voters: &BTreeSet<NodeId>,
     ready: &BTreeSet<NodeId>,
+    leader: NodeId,
 ) -> Option<BTreeSet<NodeId>> {
     let may_vote = |member: &&ClusterMember| match member.state {
         MemberState::Active => true,
@@ -38,12 +51,16 @@ pub(crate) fn next_voters(
             .member(*id)
             .is_some_and(|member| member.state == MemberState::Active)
     };
-    let target_count = target_voter_count(zones.len());
+    let target_count = target_voter_count(&zones);
     let mut next: BTreeSet<NodeId> = voters.iter().copied().filter(is_active).collect();
     while next.len() > target_count {
         // Remove an unresponsive voter first, or it might end up as the only one.
-        let unresponsive = next.iter().rev().find(|id| !ready.contains(id));
-        if let Some(id) = unresponsive.or(next.last()).copied() {
+        let in_zone = |id: &NodeId| next.iter().filter(|other| zones.get(*other) == zones.get(id)).count();
+        let surplus = next
+            .iter()
+            .copied()
+            .max_by_key(|id| (!ready.contains(id), in_zone(id), *id != leader));
+        if let Some(id) = surplus {
             next.remove(&id);
         }
     }
@@ -68,7 +85,7 @@ pub(crate) fn has_ready_quorum(voters: &BTreeSet<NodeId>, ready: &BTreeSet<NodeI
 pub(crate) fn initial_voters(bootstrapper: NodeId, members: &[NewMember]) -> BTreeSet<NodeId> {
     let zones: BTreeMap<NodeId, &str> = members.iter().map(|m| (m.id, m.zone.as_str())).collect();
     let sole_voter = BTreeSet::from([bootstrapper]);
-    fill_voters(sole_voter.clone(), target_voter_count(members.len()), &zones, |_| true).unwrap_or(sole_voter)
+    fill_voters(sole_voter.clone(), target_voter_count(&zones), &zones, |_| true).unwrap_or(sole_voter)
 }
 
 /// Adds voters from the zones with the fewest voters until there are `target_count`. Returns `None` if there are not
@@ -91,11 +108,29 @@ fn fill_voters(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::state_with_members;
+    use crate::testing::{state_with_members, state_with_zones};
     use common_cluster::{Incarnation, Placement};
 
     fn set(ids: &[u64]) -> BTreeSet<NodeId> {
         ids.iter().copied().map(NodeId).collect()
+    }
+
+    /// Returns the next voters while node 1 is the leader.
+    fn next_voters(
+        state: &ClusterState,
+        voters: &BTreeSet<NodeId>,
+        ready: &BTreeSet<NodeId>,
+    ) -> Option<BTreeSet<NodeId>> {
+        super::next_voters(state, voters, ready, NodeId(1))
+    }
+
+    #[test]
+    fn three_nodes_vote_if_five_would_give_one_of_three_zones_a_quorum() {
+        let all = set(&[1, 2, 3, 4, 5]);
+        let next = |zones: [&str; 5]| super::next_voters(&state_with_zones(&zones), &all, &all, NodeId(3));
+        assert_eq!(next(["a", "a", "a", "b", "c"]), Some(set(&[3, 4, 5])));
+        assert_eq!(next(["a", "a", "b", "b", "c"]), None);
+        assert_eq!(next(["", "", "", "b", "c"]), None);
     }
 
     #[test]

@@ -19,6 +19,7 @@ mod scenarios;
 mod settings;
 mod split_votes;
 mod stale_markers;
+mod topology;
 
 use common_cluster::{ClusterCommand, ClusterSettings, ClusterState, NodeId};
 
