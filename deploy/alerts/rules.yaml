@@ -52,6 +52,20 @@ groups:
         annotations:
           summary: "{{ $value }} slots of {{ $labels.job }} are under-replicated. Do not stop a storage node, and see vtctl status."
           runbook: docs/runbooks.md#vtunderreplicated
+      - alert: VtZoneHoldsQuorum
+        expr: max by (job, namespace) (vt_cluster_quorum_critical_zones) > 0
+        for: 20m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} would lose its quorum with one zone. Run storage nodes in three zones, and see vtctl status."
+          runbook: docs/runbooks.md#vtzoneholdsquorum
+      - alert: VtZoneHoldsAllReplicas
+        expr: max by (job, namespace) (vt_cluster_single_zone_slots) > 0
+        for: 20m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} slots of {{ $labels.job }} have all replicas of some spans in one zone. See vtctl status."
+          runbook: docs/runbooks.md#vtzoneholdsallreplicas
       - alert: VtSpansLost
         expr: max by (job, namespace) (vt_cluster_lost_slots) > 0
         for: 1m

@@ -125,6 +125,29 @@ tests:
               summary: "Insert node i1 cannot reach storage node s1:10491. Fix the network between them."
               runbook: docs/runbooks.md#vtinsertnodecutoff
 
+  - name: a cluster that depends on one zone
+    interval: 1m
+    input_series:
+      - {series: 'vt_cluster_quorum_critical_zones{job="vt",instance="s1"}', values: '0x5 2x30'}
+      - {series: 'vt_cluster_single_zone_slots{job="vt",instance="s1"}', values: '0x5 2x30'}
+    alert_rule_test:
+      - {eval_time: 15m, alertname: VtZoneHoldsQuorum}
+      - eval_time: 30m
+        alertname: VtZoneHoldsQuorum
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt}
+            exp_annotations:
+              summary: "vt would lose its quorum with one zone. Run storage nodes in three zones, and see vtctl status."
+              runbook: docs/runbooks.md#vtzoneholdsquorum
+      - {eval_time: 15m, alertname: VtZoneHoldsAllReplicas}
+      - eval_time: 30m
+        alertname: VtZoneHoldsAllReplicas
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt}
+            exp_annotations:
+              summary: "2 slots of vt have all replicas of some spans in one zone. See vtctl status."
+              runbook: docs/runbooks.md#vtzoneholdsallreplicas
+
   - name: a disk that gets crowded
     interval: 1m
     input_series:

@@ -27,6 +27,7 @@ COUNT = {"type": "integer", "minimum": 0}
 STRINGS = {"type": "array", "items": {"type": "string"}}
 OBJECTS = {"type": "array", "items": {"type": "object"}}
 STRING = {"type": "string"}
+WEIGHT_PATTERN = "^([1-9][0-9]{0,4}([.][0-9]+)?|0[.]0?[1-9][0-9]*)$"
 PERMISSION = {"enum": ["insert", "select", "metrics", "admin", "tenant_admin", "erase"]}
 PERMISSIONS = {"type": "array", "minItems": 1, "items": PERMISSION}
 
@@ -72,6 +73,8 @@ BY_NAME: dict[str, Json] = {
     "replicaCount": COUNT,
     "replicationFactor": {"type": "integer", "minimum": 1, "maximum": 16},
     "bootstrapExpect": COUNT,
+    # `--set` passes a fraction as a string.
+    "weights": {"type": "array", "items": {**STRING_OR_NUMBER, "pattern": WEIGHT_PATTERN, "minimum": 0.01, "maximum": 100000}},
     # Empty in VictoriaTraces' charts
     "servicePort": {**PORT, "type": ["integer", "string"], "pattern": "^[0-9]*$"},
     "otlpGRPCPort": PORT,

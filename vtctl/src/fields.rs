@@ -51,6 +51,7 @@ const FIELD_ORDER: &[&str] = &[
     "stopped",
     "voter",
     "zone",
+    "weight",
     "replication_factor",
     "retention_seconds",
     "trash_period_seconds",

@@ -68,6 +68,7 @@ Output:
     stopped        it announced a shutdown and has not come back
     voter          it votes in Raft elections
     zone           its --cluster.zone. Replicas of a span are placed in different zones
+    weight         its --cluster.weight, which determines its share of the slots
     id             random id, assigned when its data directory was created
     incarnation    random id of its store. If this changes, the earlier data is gone
     disk_pressure  its disk is too small for its share of the spans, so other nodes store more

@@ -383,6 +383,9 @@ vtstorage:
   # -- Pod label that holds a node's zone. Replicas are placed in different zones. Kubernetes 1.35 and later sets `topology.kubernetes.io/zone` on
   # pods; earlier versions need an admission policy. Default: no zones
   zoneLabel: ""
+  # -- Relative shares of the storage pods in order, for volumes of different sizes, such as `[1, 1, 1, 2]`. The last entry applies to all further
+  # pods. Default: equal shares
+  weights: []
   # -- How long spans are kept (docs/data/retention.md). Shortening it needs `confirm.retentionPeriod`
   retentionPeriod: 7d
   # -- Delete the oldest partition while a node's spans exceed this size: a number of GiB, or a size such as `500GB`

@@ -181,3 +181,12 @@ def test_helm_test_calls_each_component_that_it_can_reach(values, tested):
     for pod in pods:
         assert pod["annotations"]["helm.sh/hook"] == "test"
         assert not any(selector.items() <= pod["labels"].items() for selector in selectors)
+
+
+def test_storage_pods_get_their_weights_and_further_pods_the_last_one():
+    args = container(template("vt-cluster", None, "--set=vtstorage.weights={1,3,2}"), "vtstorage")["args"]
+    assert [arg for arg in args if arg.startswith("--cluster.weight")] == [
+        "--cluster.weight=2",
+        "--cluster.weightByHost=traces-vt-cluster-vtstorage-0=1",
+        "--cluster.weightByHost=traces-vt-cluster-vtstorage-1=3",
+    ]

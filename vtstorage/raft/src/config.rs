@@ -58,11 +58,25 @@ pub struct ClusterConfig {
     )]
     pub cluster_weight: NodeWeight,
 
+    /// Weights by host, as host=weight, separated by commas, for nodes that share their flags. The entry with the host
+    /// of this node's advertised address, or with the first label of that host name, overrides --cluster.weight
+    #[arg(long = "cluster.weightByHost", value_name = "HOST=WEIGHT", value_delimiter = ',', value_parser = host_weight)]
+    pub cluster_weight_by_host: Vec<(String, NodeWeight)>,
+
     /// Number of storage nodes that store each span. A higher value takes effect for the whole cluster when the first
     /// storage node starts with it. A lower value takes effect only after you confirm it with `vtctl settings`, which
     /// can also change the value without a restart. Without this flag, an existing cluster keeps its replication factor
     #[arg(long = "replicationFactor", default_value_t = 2, value_name = "COPIES", value_parser = clap::value_parser!(u8).range(1..=i64::from(MAX_REPLICATION_FACTOR)))]
     pub replication_factor: u8,
+}
+
+fn host_weight(input: &str) -> Result<(String, NodeWeight), String> {
+    let is_host = |host: &str| !host.is_empty() && (!host.contains(':') || host.ends_with(']'));
+    let Some((host, weight)) = input.trim().split_once('=').filter(|(host, _)| is_host(host)) else {
+        return Err("expected a host without a port, and its weight, such as s4=2".to_owned());
+    };
+    let weight = weight.parse::<NodeWeight>().map_err(|error| error.to_string())?;
+    Ok((host.to_owned(), weight))
 }
 
 /// The only peer is a host name, so the number of nodes that bootstrap the cluster cannot be determined.
@@ -89,6 +103,15 @@ impl ClusterConfig {
             expected_nodes,
             resolver: Arc::new(SystemPeerResolver::default()),
         })
+    }
+
+    /// Returns the weight of the node that advertises `addr`.
+    pub fn weight(&self, addr: &str) -> NodeWeight {
+        let host = addr.rsplit_once(':').map_or(addr, |(host, _)| host);
+        let first_label = host.split_once('.').map_or(host, |(label, _)| label);
+        let mut entries = self.cluster_weight_by_host.iter();
+        let entry = entries.rfind(|(name, _)| name == host || name == first_label);
+        entry.map_or(self.cluster_weight, |(_, weight)| *weight)
     }
 
     /// Returns the address at which other nodes reach this node, given that it listens on `bound`.
@@ -135,6 +158,17 @@ mod tests {
         );
         assert!(TestFlags::try_parse_from(["x", "--cluster.peers=a"]).is_err());
         assert!(TestFlags::try_parse_from(["x", "--replicationFactor=0"]).is_err());
+    }
+
+    #[test]
+    fn weight_of_the_host_overrides_the_common_one() {
+        assert!(parse(&[]).weight("s1:1").is_default());
+        let config = parse(&["--cluster.weight=3", "--cluster.weightByHost=s1=1.5,10.0.0.2=2"]);
+        let weights = ["s1:1", "s1.example:1", "10.0.0.2:1", "s10:1"].map(|addr| config.weight(addr).as_f64());
+        assert_eq!(weights, [1.5, 1.5, 2.0, 3.0]);
+        for invalid in ["2", "=2", "s1=0", "s1:1=2"] {
+            assert!(TestFlags::try_parse_from(["x", "--cluster.weightByHost", invalid]).is_err());
+        }
     }
 
     #[test]

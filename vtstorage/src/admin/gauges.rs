@@ -1,5 +1,6 @@
 //! Exports the cluster status as metrics of this node.
 
+use super::zone_risks::ZoneRisks;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,9 +14,13 @@ const UPDATE_INTERVAL: Duration = Duration::from_millis(500);
 /// Updates the gauges periodically, forever.
 pub(crate) async fn export_cluster_gauges(cluster: Arc<ClusterNode>) {
     describe();
+    ZoneRisks::describe_gauges();
     let mut exported = BTreeSet::new();
     loop {
         update_cluster_gauges(&cluster);
+        if let Some(risks) = ZoneRisks::current(&cluster) {
+            risks.update_gauges();
+        }
         update_member_gauges(&cluster, &mut exported);
         sleep(UPDATE_INTERVAL).await;
     }

@@ -9,6 +9,7 @@
 //! | `internal` | Routes that act directly on the engine |
 //! | `effect`, `membership_effects`, `loss_estimate` | Describe what a request would do |
 //! | `ineffective_flags`, `lifecycle_report`, `pending_changes`, `replication_report`, `trash` | Parts of several responses |
+//! | `weight_warnings`, `zone_risks` | Weights without effect; what the loss of a zone would cost |
 //! | `ready`, `fault`, `gauges`, `disk_pressure` | Readiness, metrics and log messages |
 //! | `state`, `openapi` | The handlers' shared state; the API description |
 
@@ -33,6 +34,8 @@ mod standalone_status;
 mod state;
 mod status;
 mod trash;
+mod weight_warnings;
+mod zone_risks;
 
 pub use confirmation::ConfirmationConfig;
 pub(crate) use disk_pressure::DiskPressureReporter;

@@ -12,6 +12,8 @@ use super::replication_report::{
 use super::settings::{SettingsApi, settings_info};
 use super::state::{AdminApiState, respond_with_state};
 use super::trash;
+use super::weight_warnings::weight_warning;
+use super::zone_risks::ZoneRisks;
 use crate::admin_response::{error_response, json_response};
 use axum::Router;
 use axum::extract::State;
@@ -172,6 +174,8 @@ async fn overview(State(api): State<AdminApiState>) -> Response {
         summary.backlog.reasons.extend(voter_warning.map(str::to_owned));
         let mut warnings = cluster_warnings(state);
         warnings.extend(bucket_warnings(state, &tiering_reports));
+        warnings.extend(ZoneRisks::current(node).unwrap_or_default().warnings());
+        warnings.extend(weight_warning(state, node.weight()));
         ClusterStatusResponse {
             cluster: state.cluster.to_string(),
             version: state.version,
@@ -247,6 +251,7 @@ async fn members(State(api): State<AdminApiState>) -> Response {
                 id: id.to_string(),
                 addr: member.addr.clone(),
                 zone: member.zone.clone(),
+                weight: member.weight.as_f64(),
                 incarnation: member.incarnation.to_string(),
                 state: match member.state {
                     MemberState::Active => ClusterMemberState::Active,

@@ -409,11 +409,12 @@ fn cluster_node_params(
     let stats = store.engine.stats();
     let addr = config.cluster.advertised_addr(bound_addr)?;
     tracing::info!(addr, "advertising this address to other nodes");
+    let weight = config.cluster.weight(&addr);
     Ok(ClusterNodeParams {
         info: LocalNodeInfo {
             addr,
             zone: config.cluster.cluster_zone.clone(),
-            weight: config.cluster.cluster_weight,
+            weight,
             incarnation: store.engine.incarnation(),
             standalone: stats.rows > 0 || stats.head_rows > 0,
             settings: initial_settings(config, &store.engine),

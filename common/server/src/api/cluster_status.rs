@@ -118,7 +118,7 @@ pub struct RespondingNodeInfo {
 }
 
 /// The storage nodes of the cluster.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ClusterMembersResponse {
     /// Version of the cluster state.
     pub version: u64,
@@ -132,12 +132,15 @@ pub struct ClusterMembersResponse {
 }
 
 /// A storage node.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ClusterMemberInfo {
     pub id: String,
     pub addr: String,
     /// The availability zone.
     pub zone: String,
+    /// The node's capacity relative to the others, which determines its share of the slots.
+    #[serde(default = "default_weight")]
+    pub weight: f64,
     /// Identifies the node's data directory. It changes if the node starts with an empty disk.
     pub incarnation: String,
     pub state: ClusterMemberState,
@@ -159,6 +162,11 @@ pub struct ClusterMemberInfo {
     pub leader: bool,
     /// True if the node is a Raft voter.
     pub voter: bool,
+}
+
+/// Earlier releases report no weights.
+fn default_weight() -> f64 {
+    common_cluster::NodeWeight::default().as_f64()
 }
 
 /// The role of a node in placement. `away` means that the node is down and other nodes replace it.

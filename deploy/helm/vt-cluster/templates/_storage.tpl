@@ -168,6 +168,14 @@ set another one. Also takes "live", the running StatefulSet. */}}
 {{- with include "vt.storage.selectAddr" .root }}{{ $_ := set $flags "selectNode" . }}{{ end -}}
 {{- end -}}
 {{- if $values.zoneLabel }}{{ $_ := set $flags "cluster.zone" "$(ZONE)" }}{{ end -}}
+{{- with $values.weights -}}
+{{- $byHost := list -}}
+{{- range $number, $weight := initial . -}}
+{{- $byHost = append $byHost (printf "%s-%d=%s" (include "vt.component" $) $number (include "vt.flagValue" $weight)) -}}
+{{- end -}}
+{{- $_ := set $flags "cluster.weightByHost" $byHost -}}
+{{- $_ := set $flags "cluster.weight" (last .) -}}
+{{- end -}}
 {{- if include "vt.cluster.secretOptional" . }}{{ $_ := set $flags "cluster.secretOptional" true }}{{ end -}}
 {{- if .root.Values.tls.secretName -}}
 {{- $_ := set $flags "internal.tls" true -}}

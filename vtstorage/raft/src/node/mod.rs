@@ -20,7 +20,8 @@ use super::reconcilers;
 use super::rejoin;
 use super::rollback_detection::{check_for_rollback, retry_rollback_check};
 use common_cluster::{
-    ClusterCommand, ClusterId, ClusterState, NodeId, RemoteWriteLease, ReplicationStatus, replication_status,
+    ClusterCommand, ClusterId, ClusterState, NodeId, NodeWeight, RemoteWriteLease, ReplicationStatus,
+    replication_status,
 };
 use common_plan::contract::WriteError;
 use parking_lot::Mutex;
@@ -134,6 +135,11 @@ impl ClusterNode {
 
     pub fn id(&self) -> NodeId {
         self.core.id()
+    }
+
+    /// Returns the weight that this node was started with.
+    pub fn weight(&self) -> NodeWeight {
+        self.core.info.weight
     }
 
     /// Returns the cluster id, or `None` until the node has joined a cluster.
