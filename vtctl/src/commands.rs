@@ -350,6 +350,11 @@ pub(crate) enum TransferAction {
     Pause,
     /// Resume the transfers
     Resume,
+    /// Leave stored spans on their nodes until they expire, so that a new node receives only new spans. Drains, disk
+    /// pressure and repairs still move data
+    KeepHistory,
+    /// Rebalance stored spans after a join, including those that were kept. This is the default
+    MoveHistory,
 }
 
 #[derive(Subcommand, Debug)]

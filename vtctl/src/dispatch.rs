@@ -139,6 +139,8 @@ pub(crate) fn to_request(command: &CliCommand, tenant: Option<TenantId>, default
             None => CliRequest::GetJson("/cluster/transfers"),
             Some(TransferAction::Pause) => immediate("/cluster/transfers/pause", String::new()),
             Some(TransferAction::Resume) => immediate("/cluster/transfers/resume", String::new()),
+            Some(TransferAction::KeepHistory) => immediate("/cluster/transfers/keep_history", String::new()),
+            Some(TransferAction::MoveHistory) => immediate("/cluster/transfers/move_history", String::new()),
         },
         CliCommand::CancelDrain { node } => {
             let body = NodeSelector { node: node.clone() };
@@ -341,6 +343,8 @@ mod tests {
             ("cancel-drain n1:1", "/cluster/join", r#"{"node":"n1:1"}"#),
             ("transfers pause", "/cluster/transfers/pause", ""),
             ("transfers resume", "/cluster/transfers/resume", ""),
+            ("transfers keep-history", "/cluster/transfers/keep_history", ""),
+            ("transfers move-history", "/cluster/transfers/move_history", ""),
             ("queries end 7", "/internal/queries/end", r#"{"id":7}"#),
         ] {
             let body = body.to_owned();

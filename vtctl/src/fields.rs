@@ -20,6 +20,7 @@ const FIELD_ORDER: &[&str] = &[
     "generation",
     "closing",
     "healthy",
+    "fully_replicated",
     "reasons",
     "warnings",
     "failing_jobs",
@@ -39,12 +40,15 @@ const FIELD_ORDER: &[&str] = &[
     "under_replicated_slots",
     "unreadable_slots",
     "lost_slots",
+    "bytes_left",
+    "seconds_left",
     "slots_left",
     "slots_to_copy",
     "slots_to_move",
     "slots_waiting",
     "parts_to_repair",
     "paused",
+    "keeps_history",
     "members",
     "slots",
     "full",
@@ -128,6 +132,8 @@ const FIELD_ORDER: &[&str] = &[
 /// Fields that can be determined only with a Raft quorum. An empty value means that it is currently unknown.
 const QUORUM_FIELDS: &[&str] = &[
     "in_sync",
+    "fully_replicated",
+    "bytes_left",
     "leader",
     "out_of_sync",
     "under_replicated",
@@ -180,6 +186,14 @@ pub(crate) fn format_value(name: &str, text: &str) -> String {
         days if last == "oldest_day" => days
             .parse()
             .map_or_else(|_| days.to_owned(), |day| Date(day).to_string()),
+        seconds if last == "seconds_left" => match seconds.parse::<u64>() {
+            Ok(count) if count >= 60 => format!("{count} ({}h{:02}m)", count / 3_600, count / 60 % 60),
+            _ => seconds.to_owned(),
+        },
+        bytes if last == "bytes_left" => match bytes.parse::<u64>() {
+            Ok(count) if count >= 1 << 30 => format!("{count} ({} GiB)", count >> 30),
+            _ => bytes.to_owned(),
+        },
         text => text.to_owned(),
     }
 }
@@ -194,6 +208,7 @@ mod tests {
         assert_eq!(format_value("oldest_day", "20799"), "2026-12-12");
         assert_eq!(format_value("oldest_day", "x"), "x");
         assert_eq!(format_value("node.in_sync", ""), "unknown");
+        assert_eq!(format_value("seconds_left", "7500"), "7500 (2h05m)");
         assert_eq!(format_value("mark", ""), "");
     }
 

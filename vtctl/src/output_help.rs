@@ -2,7 +2,11 @@
 
 pub(crate) const STATUS: &str = "\
 Output for a cluster:
-  in_sync                 true: every span has all its replicas on the right nodes, so any one storage node may be stopped
+  in_sync                 true: every span has all its replicas, and rebalancing has finished
+  fully_replicated        true: every span has all its replicas, even if some must move. Any one storage node may be stopped
+  bytes_left              estimated size of the spans that rebalancing and repair have yet to copy
+  seconds_left            estimated time for that, at the recent rate
+  keeps_history           true: stored spans do not move to new nodes. See `vtctl transfers --help`
   leader                  the Raft leader. With --json: its id, and leader_addr is its address
   reasons                 why in_sync is not true, and how to fix it
   warnings                other problems, such as a disk that is nearly full
@@ -131,7 +135,11 @@ With --json, trash is bin.";
 
 pub(crate) const TRANSFERS: &str = "\
 Output:
-  in_sync                 true: every span has all its replicas on the right nodes
+  in_sync                 true: every span has all its replicas, and rebalancing has finished
+  fully_replicated        true: every span has all its replicas, even if some must move. Any one storage node may be stopped
+  bytes_left              estimated size of the spans that rebalancing and repair have yet to copy
+  seconds_left            estimated time for that, at the recent rate
+  keeps_history           true: stored spans do not move to new nodes
   reasons                 why in_sync is not true, and how to fix it
   paused                  no new transfer starts until `vtctl transfers resume`
   slots_left              slot replicas that are not on the right node yet: slots_to_copy plus slots_to_move

@@ -17,8 +17,9 @@ use std::time::Duration;
 /// Timeout of a request to one member, which has to sync its disk.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Maximum number of attempts if the cluster state changes while the snapshots are being created.
-const MAX_ATTEMPTS: usize = 5;
+/// Maximum number of attempts if the cluster state changes while the snapshots are being created. During
+/// rebalancing, it changes several times in a row whenever a transfer ends.
+const MAX_ATTEMPTS: usize = 20;
 
 /// An operation on the snapshots of all members.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -148,7 +149,7 @@ pub(crate) enum SnapshotCommandError {
     MemberFailed(String),
     #[error(
         "the storage nodes had different versions of the cluster state in {MAX_ATTEMPTS} attempts. Check `vtctl status`. \
-         During rebalancing, run `vtctl transfers pause` first"
+         If many small transfers are running, retry, or run `vtctl transfers pause` first"
     )]
     VersionsDiffer,
 }
@@ -570,7 +571,7 @@ mod tests {
     fn snapshots_with_different_versions_are_recreated() {
         let (done, requests) = create_with(prepared, vec![created(6), created(8), created(7)]);
         assert!(done.has_single_version() && deletions(&requests) == 2, "{requests:?}");
-        let (done, requests) = create_with(prepared, (1..).take(MAX_ATTEMPTS).map(created).collect());
+        let (done, requests) = create_with(prepared, (1..7).cycle().take(MAX_ATTEMPTS).map(created).collect());
         assert_eq!(deletions(&requests), MAX_ATTEMPTS - 1);
         assert!(done.mismatch().unwrap().starts_with("the cluster state changed"));
         // The member may have failed because it has an earlier snapshot with that name.

@@ -38,14 +38,18 @@ pub use node_api::{
 };
 pub use placement::ring::NodeRing;
 pub use placement::shares::target_shares;
+pub use placement::slot_size::estimate_slot_bytes;
 pub use placement::{
-    DiskCapacity, compute_placement, min_unrelated_permille, must_drop_days, next_disk_pressure_change, next_placement,
+    DiskCapacity, compute_placement, is_short_of_space, min_unrelated_permille, must_drop_days,
+    next_disk_pressure_change, next_placement,
 };
-pub use plan::drain::check_drain;
+pub use plan::drain::{DrainDoesNotFit, check_drain, check_drain_fits};
 pub use plan::hint_action::{HintAction, HintActionFn};
+pub use plan::history::pending_replica_changes;
 pub use plan::peer_sync::plan_peer_sync;
 pub use plan::reads::{ReadPlan, plan_reads, plan_whole_trace_reads};
 pub use plan::rebalancing::{RebalanceLimits, RebalancePlan, ReplicaRelease, plan_rebalancing};
+pub use plan::remaining::remaining_transfer_bytes;
 pub use plan::repair::plan_repair;
 pub use plan::replication::{
     HeartbeatReport, HeartbeatReports, NodeLogPosition, ReplicationStatus, replicas_to_restore, replication_status,

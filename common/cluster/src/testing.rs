@@ -108,7 +108,7 @@ impl ClusterModel {
     /// Performs the leader's periodic work: updates the placement, plans transfers and releases surplus replicas.
     pub(super) fn leader_tick(&mut self) {
         self.update_placement();
-        let plan = plan_rebalancing(self.state(), LIMITS, |_| true);
+        let plan = plan_rebalancing(self.state(), LIMITS, &HeartbeatReports::new(), |_| true);
         self.run(&ClusterCommand::PlanTransfers(plan.begin))
             .map(drop)
             .unwrap_or_else(|rejection| assert_eq!(rejection, CommandRejection::Paused));
@@ -235,6 +235,7 @@ impl ClusterModel {
                 };
                 self.run(&ClusterCommand::SetSettings(settings)).unwrap();
             }
+            ModelStep::KeepHistory(keep) => drop(self.run(&ClusterCommand::KeepHistory { keep })),
             ModelStep::Pause(paused) => drop(self.run(&ClusterCommand::PauseTransfers { paused })),
         }
     }
@@ -318,6 +319,7 @@ pub(super) enum ModelStep {
     ClearStale(u64),
     SetReplicationFactor(u8),
     Pause(bool),
+    KeepHistory(bool),
 }
 
 pub(super) fn any_step() -> impl Strategy<Value = ModelStep> {
@@ -341,6 +343,7 @@ pub(super) fn any_step() -> impl Strategy<Value = ModelStep> {
         3 => node().prop_map(ModelStep::ClearStale),
         1 => (1u8..4).prop_map(ModelStep::SetReplicationFactor),
         1 => any::<bool>().prop_map(ModelStep::Pause),
+        1 => any::<bool>().prop_map(ModelStep::KeepHistory),
     ]
 }
 
@@ -373,4 +376,44 @@ pub(super) fn balanced_cluster(factor: u8, nodes: u64) -> ClusterModel {
     let mut model = ClusterModel::new(factor, nodes);
     finish_rebalancing(&mut model);
     model
+}
+
+/// Returns a state with 256 slots and two replicas that has just grown from the nodes `1..=before` to `1..=after`. The
+/// previous epoch is sealed, and nothing has moved yet.
+pub(super) fn state_after_join(before: u64, after: u64) -> ClusterState {
+    let settings = ClusterSettings {
+        replication_factor: 2,
+        slots: 256,
+        retention_seconds: 3600,
+    };
+    let members = |count: u64| (1..=count).map(|id| (NodeId(id), ClusterMember::from(new_member(id, 1))));
+    let mut state = ClusterState::new(ClusterId(7), settings);
+    state.level = FeatureLevel::NEWEST;
+    state.members = members(before).collect();
+    let owners = compute_placement(&Vec::new(), state.members.values(), &state.settings);
+    state.placement = Placement::new(owners.clone());
+    state.members = members(after).collect();
+    let place = ClusterCommand::Place {
+        epoch: state.epoch,
+        owners: compute_placement(&owners, state.members.values(), &state.settings),
+        last_day: Date(100),
+    };
+    state.apply(&place).unwrap();
+    state.sealed = Epoch(state.epoch.0 - 1);
+    state
+}
+
+/// Returns reports of the nodes from 1 on, whose disks of 100 MiB are filled to these percentages.
+pub(super) fn disk_reports(percentages: &[u64]) -> HeartbeatReports {
+    let report = |percent: &u64| HeartbeatReport {
+        capacity: Some(DiskCapacity {
+            disk_bytes: 100 << 20,
+            data_bytes: percent << 20,
+            limit_bytes: 85 << 20,
+            ceiling_bytes: 92 << 20,
+            unrelated_bytes: 0,
+        }),
+        ..HeartbeatReport::default()
+    };
+    (1..).map(NodeId).zip(percentages.iter().map(report)).collect()
 }

@@ -3,7 +3,7 @@
 use super::{UiProcessInfo, UiStorageBackend};
 use common_cluster::{
     ClusterMember, ClusterState, ClusterView as _, HeartbeatReport, HeartbeatReports, MemberState, NodeId,
-    ReplicationStatus, Slot, StoreStats, replication_status,
+    ReplicationStatus, Slot, StoreStats, pending_replica_changes, replication_status,
 };
 use common_server::rpc::NodeHandshake;
 use serde::Serialize;
@@ -128,8 +128,9 @@ fn ingestion_share(state: &ClusterState, node: NodeId) -> Option<f64> {
     let mut count = 0u16;
     for slot in owned {
         // Entries without replicas are lost, so nothing will be moved from them.
-        let mut older = state.placement.epoch_ranges(slot).map(|(_, entry)| &entry.replicas);
-        if older.any(|replicas| !replicas.is_empty() && !replicas.contains(&node)) {
+        let entries = state.placement.history(slot).iter();
+        let mut lacking = entries.filter(|entry| !entry.replicas.is_empty() && !entry.replicas.contains(&node));
+        if lacking.any(|entry| pending_replica_changes(state, &HeartbeatReports::new(), slot, entry) > 0) {
             return None;
         }
         count += 1;

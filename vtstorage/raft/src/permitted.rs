@@ -50,6 +50,7 @@ pub(crate) fn is_allowed_from_members(command: &ClusterCommand, today: Date) -> 
         | ClusterCommand::ReportRollback { .. }
         | ClusterCommand::RejoinBranch { .. }
         | ClusterCommand::PauseTransfers { .. }
+        | ClusterCommand::KeepHistory { .. }
         | ClusterCommand::AcceptLoss => true,
         // A node that is out of space drops old partitions, but never today's.
         ClusterCommand::SetOldestDay(day) => *day < today,

@@ -1,6 +1,6 @@
 //! `GET /cluster/in_sync`: whether it is safe to take a storage node down now. The health check says that a node is
 //! serving; this endpoint says that every span has all its replicas, which is what a rolling upgrade waits for before
-//! it continues.
+//! it continues. By default it also waits for the end of rebalancing.
 
 use super::replication_report::{node_id_strings, replication_summary};
 use crate::admin_response::{error_response, json_response};
@@ -40,6 +40,8 @@ const TOO_FEW_VOTERS: &str = "the cluster loses its quorum if one more node goes
 struct InSyncParams {
     /// How long to wait for the cluster to be in sync, such as `30s`.
     wait: Option<String>,
+    #[serde(default)]
+    allow_rebalancing: bool,
 }
 
 #[derive(OpenApi)]
@@ -62,6 +64,11 @@ pub(crate) fn in_sync_router(cluster: Arc<ClusterNode>) -> Router {
     tag = "cluster",
     params(
         ("wait" = Option<String>, Query, description = "How long to wait for success, such as `30s`. At most an hour"),
+        (
+            "allow_rebalancing" = Option<bool>,
+            Query,
+            description = "Succeed even if replicas still have to move to other nodes. Use this before a restart"
+        ),
     ),
     responses(
         (
@@ -82,12 +89,12 @@ async fn handle_in_sync(State(cluster): State<Arc<ClusterNode>>, Query(params): 
     let stable_period = STABLE_PERIOD.min(wait / 2);
     let mut in_sync_since = None;
     loop {
-        let mut status = InSyncStatus::new(&cluster, cluster.replication_status());
+        let mut status = InSyncStatus::new(&cluster, cluster.replication_status(), params.allow_rebalancing);
         if status.is_in_sync() && in_sync_since.get_or_insert_with(Instant::now).elapsed() >= stable_period {
             // The leader's information can be several seconds old. A client may take a node down based on this
             // response, so success is reported only if every member confirms directly that it is up.
             let replication = timeout(CONFIRMATION_TIMEOUT, cluster.verified_replication_status()).await;
-            status = InSyncStatus::new(&cluster, replication.ok().flatten());
+            status = InSyncStatus::new(&cluster, replication.ok().flatten(), params.allow_rebalancing);
             if status.is_in_sync() {
                 return json_response(StatusCode::OK, status.to_response(&cluster));
             }
@@ -112,22 +119,23 @@ struct InSyncStatus {
     /// `None` if the status is unknown.
     replication: Option<ReplicationStatus>,
     has_enough_voters: bool,
+    allow_rebalancing: bool,
 }
 
 impl InSyncStatus {
-    fn new(cluster: &ClusterNode, replication: Option<ReplicationStatus>) -> Self {
+    fn new(cluster: &ClusterNode, replication: Option<ReplicationStatus>, allow_rebalancing: bool) -> Self {
         Self {
             replication,
             has_enough_voters: too_few_voters_warning(cluster).is_none(),
+            allow_rebalancing,
         }
     }
 
     fn is_in_sync(&self) -> bool {
-        self.has_enough_voters
-            && self
-                .replication
-                .as_ref()
-                .is_some_and(ReplicationStatus::is_fully_replicated)
+        let is_sufficient = |status: &ReplicationStatus| {
+            status.is_fully_replicated() || (self.allow_rebalancing && status.has_all_replicas())
+        };
+        self.has_enough_voters && self.replication.as_ref().is_some_and(is_sufficient)
     }
 
     fn to_response(&self, cluster: &ClusterNode) -> InSyncResponse {

@@ -8,7 +8,7 @@
 //! | `confirmation` | Confirms pending changes by a flag |
 //! | `internal` | Routes that act directly on the engine |
 //! | `effect`, `membership_effects`, `loss_estimate` | Describe what a request would do |
-//! | `ineffective_flags`, `lifecycle_report`, `pending_changes`, `replication_report`, `trash` | Parts of several responses |
+//! | `ineffective_flags`, `lifecycle_report`, `pending_changes`, `progress`, `replication_report`, `trash` | Parts of several responses |
 //! | `weight_warnings`, `zone_risks` | Weights without effect; what the loss of a zone would cost |
 //! | `ready`, `fault`, `gauges`, `disk_pressure` | Readiness, metrics and log messages |
 //! | `state`, `openapi` | The handlers' shared state; the API description |
@@ -26,6 +26,7 @@ mod loss_estimate;
 mod membership_effects;
 mod openapi;
 mod pending_changes;
+mod progress;
 mod ready;
 mod rebalancing;
 mod replication_report;
@@ -45,6 +46,7 @@ pub(crate) use ineffective_flags::SettingsLogger;
 pub use internal::{INTERNAL_REQUIRED_PERMISSIONS, internal_router};
 pub(crate) use openapi::cluster_openapi;
 pub use openapi::standalone_openapi;
+pub(crate) use progress::ProgressEstimator;
 pub(crate) use ready::ReadinessMonitor;
 pub use ready::track_disk_readiness;
 pub use settings::SettingsApi;

@@ -16,7 +16,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use axum::routing::{get, post};
 use common_cluster::{
-    ClusterCommand, ClusterState, CommandRejection, HeartbeatReports, MemberState, NodeId, SlotTransfer, check_drain,
+    ClusterCommand, ClusterState, HeartbeatReports, MemberState, NodeId, SlotTransfer, check_drain, check_drain_fits,
     plan_rebalancing, replication_status,
 };
 use common_server::api::admin::{AdminEffectResponse, AdminErrorResponse};
@@ -33,7 +33,7 @@ use vtstorage_raft::ProposeError;
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(OpenApi)]
-#[openapi(paths(transfers, pause, resume, join, drain, remove, repair))]
+#[openapi(paths(transfers, pause, resume, keep_history, move_history, join, drain, remove, repair))]
 pub(super) struct RebalancingApiDoc;
 
 /// Returns the routes for transfers and membership changes.
@@ -42,6 +42,8 @@ pub(super) fn rebalancing_router() -> Router<AdminApiState> {
         .route("/cluster/transfers", get(transfers))
         .route("/cluster/transfers/pause", post(pause))
         .route("/cluster/transfers/resume", post(resume))
+        .route("/cluster/transfers/keep_history", post(keep_history))
+        .route("/cluster/transfers/move_history", post(move_history))
         .route("/cluster/join", post(join))
         .route("/cluster/drain", post(drain))
         .route("/cluster/remove", post(remove))
@@ -63,7 +65,10 @@ async fn transfers(State(api): State<AdminApiState>) -> Response {
     let live = api.cluster.live_nodes();
     let replication = api.cluster.replication_status();
     respond_with_state(&api, |state| {
-        let plan = plan_rebalancing(state, api.rebalance_config.limits, |node| live.contains(&node));
+        let reports = api.cluster.heartbeat_reports();
+        let plan = plan_rebalancing(state, api.rebalance_config.limits, &reports, |node| {
+            live.contains(&node)
+        });
         let running = state.transfers.running.values();
         let summary = replication_summary(state, replication.as_ref());
         // The number of misplaced slots is known even without a quorum: it follows from the last committed placement.
@@ -77,6 +82,7 @@ async fn transfers(State(api): State<AdminApiState>) -> Response {
             slots_waiting: plan.waiting,
             transfers: running.map(|transfer| transfer_info(state, transfer)).collect(),
             replication: summary,
+            progress: api.progress.estimate(),
         }
     })
 }
@@ -128,6 +134,40 @@ async fn pause(State(api): State<AdminApiState>) -> Response {
 )]
 async fn resume(State(api): State<AdminApiState>) -> Response {
     execute(&api, ClusterCommand::PauseTransfers { paused: false }).await
+}
+
+/// Leaves stored spans on their nodes until they expire.
+///
+/// A new node then receives only new spans. Drains, disk pressure and repairs still move data.
+#[utoipa::path(
+    post,
+    path = "/cluster/transfers/keep_history",
+    operation_id = "keep_history",
+    tag = "membership",
+    responses(
+        (status = 200, description = "The change was committed", body = CommittedCommandResponse),
+        (status = 409, description = "The cluster rejected the change", body = AdminErrorResponse),
+        (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
+    )
+)]
+async fn keep_history(State(api): State<AdminApiState>) -> Response {
+    execute(&api, ClusterCommand::KeepHistory { keep: true }).await
+}
+
+/// Rebalances stored spans, which is the default.
+#[utoipa::path(
+    post,
+    path = "/cluster/transfers/move_history",
+    operation_id = "move_history",
+    tag = "membership",
+    responses(
+        (status = 200, description = "The change was committed", body = CommittedCommandResponse),
+        (status = 409, description = "The cluster rejected the change", body = AdminErrorResponse),
+        (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
+    )
+)]
+async fn move_history(State(api): State<AdminApiState>) -> Response {
+    execute(&api, ClusterCommand::KeepHistory { keep: false }).await
 }
 
 type JsonRequest<T> = Result<Json<T>, JsonRejection>;
@@ -209,10 +249,8 @@ async fn drain(
 ) -> Response {
     let (selector, dry_run) = split_request(request, &audit);
     match resolve_member(&api, &audit, selector) {
-        Ok((node, state)) if dry_run => {
-            checked_dry_run_response(&api, check_drain(&state, node), describe_drain(&state, node)).await
-        }
-        Ok((node, _)) => execute(&api, ClusterCommand::Drain { node }).await,
+        Ok((node, state)) if dry_run => checked_dry_run_response(&api, node, describe_drain(&state, node)).await,
+        Ok((node, _)) => start_drain(&api, node, None).await,
         Err(response) => *response,
     }
 }
@@ -228,18 +266,34 @@ fn split_request(request: JsonRequest<NodeAdminRequest>, audit: &AuditContext) -
     }
 }
 
-/// Responds to a dry run with its effect, or with an error if the request would be rejected.
-async fn checked_dry_run_response(
-    api: &AdminApiState,
-    precondition: Result<(), CommandRejection>,
-    effect: String,
-) -> Response {
-    // Without a leader, the request cannot be executed.
-    match (precondition, api.cluster.newest_state().await) {
-        (Ok(()), Ok(_)) => effect_response(effect),
-        (Err(error), _) => error_response(StatusCode::CONFLICT, error),
-        (Ok(()), Err(error)) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
+/// Responds to the dry run of a drain or removal with its effect, or with an error if the request would be rejected.
+async fn checked_dry_run_response(api: &AdminApiState, node: NodeId, effect: String) -> Response {
+    match drain_objection(api, node).await {
+        Ok(None) => effect_response(effect),
+        Ok(Some(objection)) => error_response(StatusCode::CONFLICT, objection),
+        Err(error) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
     }
+}
+
+async fn start_drain(api: &AdminApiState, node: NodeId, note: Option<String>) -> Response {
+    let _guard = api.drain_lock.lock().await;
+    match drain_objection(api, node).await {
+        Ok(None) => execute_with_note(api, ClusterCommand::Drain { node }, note).await,
+        Ok(Some(objection)) => error_response(StatusCode::CONFLICT, objection),
+        Err(error) => propose_error_response(error, check_hint_for(&ClusterCommand::Drain { node })),
+    }
+}
+
+/// Returns the reason why the other nodes cannot take over the spans of `node`, if any.
+async fn drain_objection(api: &AdminApiState, node: NodeId) -> Result<Option<String>, ProposeError> {
+    let state = api.cluster.newest_state().await?;
+    if let Err(rejection) = check_drain(&state, node) {
+        return Ok(Some(rejection.to_string()));
+    }
+    // The disk reports are unknown for a moment after an election.
+    api.cluster.wait_for_live_nodes().await?;
+    let fits = check_drain_fits(&state, &api.cluster.heartbeat_reports(), node);
+    Ok(fits.err().map(|error| error.to_string()))
 }
 
 /// Removes a node.
@@ -274,16 +328,11 @@ async fn remove(
         .is_some_and(|member| member.state == MemberState::Active);
     let leaves_immediately = !is_active && !state.placement.references(node);
     if dry_run {
-        let precondition = if leaves_immediately {
-            Ok(())
-        } else {
-            check_drain(&state, node)
-        };
         let mut effect = describe_removal(&state, node, leaves_immediately);
         if leaves_immediately || !api.cluster.live_nodes().contains(&node) {
             effect.extend(describe_discarded_hints(&state, node));
         }
-        return checked_dry_run_response(&api, precondition, effect).await;
+        return checked_dry_run_response(&api, node, effect).await;
     }
     if let Err(error) = api.cluster.abandon_hints(node, leaves_immediately).await {
         return propose_error_response(error, "`vtctl members` shows whether the node is still a member");
@@ -295,7 +344,7 @@ async fn remove(
             "{} still holds spans and is being drained: it leaves the cluster when `vtctl members` no longer lists it",
             node_addr(&state, node)
         );
-        execute_with_note(&api, ClusterCommand::Drain { node }, Some(note)).await
+        start_drain(&api, node, Some(note)).await
     }
 }
 
@@ -431,6 +480,7 @@ fn check_hint_for(command: &ClusterCommand) -> &'static str {
             "`vtctl members` shows the state of the node; `vtctl cancel-drain` makes it active again"
         }
         ClusterCommand::PauseTransfers { .. } => "`vtctl transfers` shows whether they are paused",
+        ClusterCommand::KeepHistory { .. } => "`vtctl transfers` shows the setting as keeps_history",
         ClusterCommand::AcceptLoss => "Retry the request: it does nothing if there is no loss to accept",
         _ => "`vtctl members` shows whether the change was applied",
     }

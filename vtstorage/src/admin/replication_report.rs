@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 pub(super) fn replication_summary(state: &ClusterState, replication: Option<&ReplicationStatus>) -> ReplicationSummary {
     ReplicationSummary {
         in_sync: replication.map(ReplicationStatus::is_fully_replicated),
+        fully_replicated: replication.map(ReplicationStatus::has_all_replicas),
         backlog: ReplicationBacklog {
             under_replicated_slots: replication.map(|replication| replication.under_replicated_slots().len()),
             unreadable_slots: replication.map(|replication| replication.unreadable.len()),
@@ -58,6 +59,7 @@ fn out_of_sync_reasons(state: &ClusterState, replication: Option<&ReplicationSta
     ];
     let counted = counted.into_iter().filter(|(count, _)| *count > 0);
     let paused = state.transfers.paused && replication.misplaced_count() > 0;
+    let awaits_readers = state.readers.next.is_some() && replication.to_move > 0;
     let corrupt = replication.to_repair.iter().map(|(node, parts)| {
         let addr = node_addr(state, *node);
         format!(
@@ -69,6 +71,10 @@ fn out_of_sync_reasons(state: &ClusterState, replication: Option<&ReplicationSta
         .chain(corrupt)
         .chain(counted.map(|(count, description)| format!("{count} {description}")))
         .chain(paused.then(|| "transfers are paused (resume them with `vtctl transfers resume`)".to_owned()))
+        .chain(
+            awaits_readers
+                .then(|| "nodes are building rollups before they take over queries (no action is needed)".to_owned()),
+        )
         .chain(stuck)
         .collect()
 }

@@ -1,5 +1,6 @@
 //! Shared state of the `/cluster/*` handlers.
 
+use super::progress::ProgressEstimator;
 use crate::admin_response::{error_response, json_response};
 use crate::lifecycle::MetadataStore;
 use crate::transfer::PeerLookup;
@@ -20,6 +21,9 @@ pub(crate) struct AdminApiState {
     pub(crate) flags: ExplicitFlags,
     pub(crate) rebalance_config: RebalanceConfig,
     pub(crate) route: PeerLookup,
+    pub(crate) progress: Arc<ProgressEstimator>,
+    /// Held from the check of a drain until it is committed, so that each of two simultaneous drains counts the other.
+    pub(crate) drain_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// Responds with JSON built from the cluster state, or with 503 while there is no state.

@@ -194,6 +194,7 @@ async fn overview(State(api): State<AdminApiState>) -> Response {
                 .as_ref()
                 .map(|replication| node_addrs(state, &replication.missing)),
             replication: summary,
+            progress: api.progress.estimate(),
             settings: settings_info(state),
             flags_that_differ: ineffective_flags(api.flags, state),
             waiting: pending_changes::list(state, &api.engine),

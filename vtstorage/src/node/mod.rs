@@ -7,8 +7,8 @@ mod store;
 pub use config::{StorageNodeConfig, command};
 
 use crate::admin::{
-    AdminApiState, DiskPressureReporter, INTERNAL_REQUIRED_PERMISSIONS, ReadinessMonitor, SettingsLogger,
-    cluster_openapi, export_cluster_gauges, in_sync_router, internal_router, status_router,
+    AdminApiState, DiskPressureReporter, INTERNAL_REQUIRED_PERMISSIONS, ProgressEstimator, ReadinessMonitor,
+    SettingsLogger, cluster_openapi, export_cluster_gauges, in_sync_router, internal_router, status_router,
 };
 use crate::backups::{BackupService, ConfiguredBackups, hide_restored_erasures};
 use crate::hints::HintDelivery;
@@ -257,6 +257,7 @@ struct NodeComponents {
     explicit_flags: ExplicitFlags,
     rebalance_config: RebalanceConfig,
     route: PeerLookup,
+    progress: Arc<ProgressEstimator>,
     delivery: HintDelivery,
     snapshots: Arc<SnapshotManager>,
     disk: Arc<RocksDisk>,
@@ -331,6 +332,9 @@ impl NodeComponents {
             explicit_flags,
         ));
         tasks.spawn(export_cluster_gauges(cluster.clone()));
+        let max_rate = config.transfers.cluster_transfer_bytes_per_second.bytes();
+        let progress = Arc::new(ProgressEstimator::new(cluster.clone(), max_rate));
+        tasks.spawn(progress.clone().run());
         let confirmation = config.confirmation.clone();
         tasks.spawn(confirmation.confirm_in_cluster(metadata.clone(), explicit_flags));
         let bytes_per_second = config.hints.cluster_hint_bytes_per_second.bytes();
@@ -352,6 +356,7 @@ impl NodeComponents {
             disk,
             rebalance_config: config.transfers.rebalance_config(),
             route,
+            progress,
             tasks,
         })
     }
@@ -364,6 +369,8 @@ impl NodeComponents {
             flags: self.explicit_flags,
             rebalance_config: self.rebalance_config,
             route: self.route.clone(),
+            progress: self.progress.clone(),
+            drain_lock: Arc::default(),
         }
     }
 

@@ -9,7 +9,7 @@ use crate::state::event::{ClusterEvent, event_if};
 use crate::state::rejection::{CommandRejection, DownsamplingRejection, UnsettledReplicas};
 use crate::{
     AttemptReport, ClusterState, DownsamplingAttempt, DownsamplingChange, DownsamplingRecord, DownsamplingRequest,
-    DownsamplingStage, DownsamplingState, NodeId, ReadOnlyBoundary, Slot, SlotSet,
+    DownsamplingStage, DownsamplingState, FeatureLevel, NodeId, ReadOnlyBoundary, Slot, SlotSet,
 };
 use common_model::date::Date;
 use common_model::ids::Epoch;
@@ -87,7 +87,11 @@ pub(super) fn reconcile(state: &mut ClusterState, events: &[ClusterEvent]) {
     let Some(attempt) = &state.downsampling.current_attempt else {
         return;
     };
-    let holders = state.placement.all_owners().into_iter().flatten().collect();
+    let holders = if state.level >= FeatureLevel::SCALE_OUT {
+        state.placement.replica_nodes()
+    } else {
+        state.placement.all_owners().into_iter().flatten().collect()
+    };
     if events.iter().any(ClusterEvent::may_change_replica_data) || !attempt.awaited.is_subset(&holders) {
         Arc::make_mut(&mut state.downsampling).current_attempt = None;
     }
@@ -231,7 +235,9 @@ impl DownsamplingState {
         }
         // If a node's disk turns out to be lost, its hints are written under the epoch that is current then, and that
         // epoch must still accept their days.
-        context.holders.clone()?;
+        if let Some(reason) = context.holders.clone().err().filter(UnsettledReplicas::blocks_closing) {
+            return Err(reason.into());
+        }
         self.add_read_only_boundary(context.next_epoch, before);
         Ok(())
     }

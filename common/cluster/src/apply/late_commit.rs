@@ -21,6 +21,7 @@ impl ClusterCommand {
             | Self::Rejoin { .. }
             | Self::SetDown { .. }
             | Self::PauseTransfers { .. }
+            | Self::KeepHistory { .. }
             | Self::AcceptLoss => false,
             // The node may have given up or been replaced by now. A member that does not exist would affect the number
             // of voters, and a member that has returned with its disk would be superseded.

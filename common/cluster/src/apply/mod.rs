@@ -221,6 +221,7 @@ fn apply_rebalancing_or_upgrade(
         ClusterCommand::Release { slots, epochs, node } => transfers::release(state, slots, *epochs, *node),
         ClusterCommand::SetReaders(assignment) => readers::set(state, assignment),
         ClusterCommand::PauseTransfers { paused } => Ok(transfers::pause(state, *paused)),
+        ClusterCommand::KeepHistory { keep } => Ok(transfers::keep_history(state, *keep)),
         ClusterCommand::AcceptLoss => Ok(transfers::accept_loss(state)),
         ClusterCommand::NextEpoch { epoch } => next_epoch(state, *epoch),
         ClusterCommand::RaiseLevel { level, members } => raise_level(state, *level, members),

@@ -7,8 +7,9 @@
 use crate::state::event::{ClusterEvent, event_if};
 use crate::state::rejection::{CommandRejection, TieringRejection, UnsettledReplicas};
 use crate::{
-    ClusterState, ColdPartition, DownsamplingState, MemberState, NodeId, PartitionOrigin, PredecessorFolder, Slot,
-    SlotSet, TieringChange, TieringFolder, TieringJob, TieringState, TieringTask, UploadAttempt, UploadReport,
+    ClusterState, ColdPartition, DownsamplingState, FeatureLevel, MemberState, NodeId, PartitionOrigin,
+    PredecessorFolder, Slot, SlotSet, TieringChange, TieringFolder, TieringJob, TieringState, TieringTask,
+    UploadAttempt, UploadReport,
 };
 use common_model::date::Date;
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,11 +57,24 @@ pub(super) fn apply_change(
     change: &TieringChange,
 ) -> Result<Vec<ClusterEvent>, CommandRejection> {
     let context = TieringContext::from_state(state);
+    let failures = state.tiering.failures.clone();
     let changed = Arc::make_mut(&mut state.tiering).apply(change, &context)?;
+    if matches!(change, TieringChange::Uploaded(_)) && differs_only_by_placement(state) {
+        Arc::make_mut(&mut state.tiering).failures = failures;
+    }
     if changed {
         Arc::make_mut(&mut state.downsampling).apply_tiering_change(change, &state.tiering);
     }
     Ok(event_if(changed, ClusterEvent::TieringChanged))
+}
+
+/// True if the reports differed only in slots whose replicas hold different epochs. That is not a failure: the upload
+/// is repeated when those slots are rebalanced.
+fn differs_only_by_placement(state: &ClusterState) -> bool {
+    let differing = &state.tiering.differing;
+    state.level >= FeatureLevel::SCALE_OUT
+        && !differing.is_empty()
+        && differing.iter().all(|slot| state.placement.is_misplaced(slot))
 }
 
 /// Runs after every state change. Aborts the upload if the command may have changed which spans of its partition a node

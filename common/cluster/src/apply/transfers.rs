@@ -186,6 +186,11 @@ pub(super) fn pause(state: &mut ClusterState, paused: bool) -> Vec<ClusterEvent>
     event_if(changed, ClusterEvent::TransfersPaused(paused))
 }
 
+pub(super) fn keep_history(state: &mut ClusterState, keep: bool) -> Vec<ClusterEvent> {
+    let changed = std::mem::replace(&mut state.transfers.keeps_history, keep) != keep;
+    event_if(changed, ClusterEvent::HistoryKept(keep))
+}
+
 pub(super) fn rejoin(state: &mut ClusterState, node: NodeId) -> Result<Vec<ClusterEvent>, CommandRejection> {
     let member = member_mut(state, node)?;
     let changed = std::mem::replace(&mut member.state, MemberState::Active) != MemberState::Active;

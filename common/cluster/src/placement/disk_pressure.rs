@@ -5,11 +5,14 @@
 //! were drained. It gets its share back once it has space for that share. The data that it currently holds is not part
 //! of this test: that data leaves with its slots, so the slots would move back and forth.
 //!
-//! This is all or nothing, and shares are not proportional to disk size, for three reasons. Data that a node gives up
-//! entirely can be dropped without rewriting blocks, for which a full disk has no space. The available size changes
-//! with every file on a disk, so spans would move constantly. And the largest disk would get most of the load.
+//! This is all or nothing. Shares follow the configured weights and not the free space, which changes with every file on
+//! a disk, so that spans would move constantly.
+//!
+//! After a join, a node holds more than its share until rebalancing has moved the surplus and the node has dropped it.
+//! Meanwhile it may exceed its limit by a margin without losing slots or partitions.
 
-use crate::{ClusterMember, ClusterState, HeartbeatReport, HeartbeatReports, MemberState, NodeId};
+use crate::{ClusterMember, ClusterState, HeartbeatReport, HeartbeatReports, MemberState, NodeId, estimate_slot_bytes};
+use std::cell::OnceCell;
 use std::cmp::Reverse;
 
 /// A node's report on its disk, in bytes.
@@ -21,6 +24,8 @@ pub struct DiskCapacity {
     pub data_bytes: u64,
     /// Maximum space for spans, given the node's flags and the unrelated files on the disk.
     pub limit_bytes: u64,
+    /// The most that a drain may leave on the node. Beyond it, partitions are deleted or the disk is nearly full.
+    pub ceiling_bytes: u64,
     /// Space used by unrelated files.
     pub unrelated_bytes: u64,
 }
@@ -29,6 +34,16 @@ impl DiskCapacity {
     /// True if the spans have reached their limit.
     pub fn is_exhausted(self) -> bool {
         self.data_bytes >= self.limit_bytes
+    }
+
+    /// Returns the size that is tolerated while the node is shrinking: a tenth above the limit, but at most halfway to
+    /// a full disk.
+    fn tolerated_bytes(self) -> u64 {
+        let beyond_limit = self
+            .disk_bytes
+            .saturating_sub(self.unrelated_bytes)
+            .saturating_sub(self.limit_bytes);
+        self.limit_bytes + (self.limit_bytes / 10).min(beyond_limit / 2)
     }
 
     /// Returns the space used by unrelated files, in thousandths of the disk.
@@ -41,6 +56,14 @@ impl DiskCapacity {
 /// At least 1/20 of a node's disk must be free for spans before it gets slots again, so that it does not lose them
 /// right away.
 const HEADROOM_DIVISOR: u64 = 20;
+/// Nodes differ from their estimated share by up to 1/40 without holding any surplus.
+const SHARE_ERROR_DIVISOR: u64 = 40;
+
+/// True if the node's disk is full, or its spans have reached their limit.
+pub fn is_short_of_space(state: &ClusterState, reports: &HeartbeatReports, node: NodeId) -> bool {
+    let capacity = reports.get(&node).and_then(|report| report.capacity);
+    state.member(node).is_some_and(|member| member.full) || capacity.is_some_and(DiskCapacity::is_exhausted)
+}
 
 /// Returns the share of the disk, in thousandths, that unrelated files such as the operating system occupy on every
 /// node. Extra files on a single host are no reason to delete partitions everywhere. Returns `None` unless all expected
@@ -68,7 +91,7 @@ pub fn must_drop_days(state: &ClusterState, reports: &HeartbeatReports, node: No
     };
     let planner = CapacityPlanner::new(state, reports);
     let all_reported = planner.members.iter().all(|member| reports.contains_key(&member.id));
-    (member.full || all_reported) && !planner.can_relieve(&[node])
+    (member.full || all_reported) && !planner.will_fit(member) && !planner.can_relieve(&[node])
 }
 
 /// Returns the next node that should give up its slots for lack of space (`true`) or get its share back (`false`).
@@ -87,6 +110,8 @@ struct CapacityPlanner<'a> {
     state: &'a ClusterState,
     reports: &'a HeartbeatReports,
     members: Vec<&'a ClusterMember>,
+    /// Computed on demand, because usually no node is short of space.
+    slot_bytes: OnceCell<Option<u64>>,
 }
 
 impl<'a> CapacityPlanner<'a> {
@@ -95,6 +120,7 @@ impl<'a> CapacityPlanner<'a> {
             state,
             reports,
             members: state.members.values().filter(|member| member.can_own_slots()).collect(),
+            slot_bytes: OnceCell::new(),
         }
     }
 
@@ -105,7 +131,28 @@ impl<'a> CapacityPlanner<'a> {
     }
 
     fn is_out_of_space(&self, member: &ClusterMember) -> bool {
-        member.full || self.capacity(member).is_some_and(DiskCapacity::is_exhausted)
+        is_short_of_space(self.state, self.reports, member.id) && !self.will_fit(member)
+    }
+
+    /// Estimates the size of the member when rebalancing is done.
+    fn share_bytes(&self, member: &ClusterMember) -> Option<u64> {
+        let slot_bytes = (*self
+            .slot_bytes
+            .get_or_init(|| estimate_slot_bytes(self.state, self.reports)))?;
+        let current = self.state.placement.slots.iter().filter_map(|history| history.last());
+        let owned = current.filter(|entry| entry.replicas.contains(&member.id)).count();
+        Some(slot_bytes.saturating_mul(owned as u64))
+    }
+
+    /// True if the member is within its limit once it has only its share, and can wait for that.
+    fn will_fit(&self, member: &ClusterMember) -> bool {
+        let Some((capacity, share)) = self.capacity(member).zip(self.share_bytes(member)) else {
+            return false;
+        };
+        !member.full
+            && share < capacity.limit_bytes
+            && capacity.data_bytes.saturating_sub(share) > share / SHARE_ERROR_DIVISOR
+            && capacity.data_bytes < capacity.tolerated_bytes()
     }
 
     fn replication_factor(&self) -> usize {
@@ -122,10 +169,14 @@ impl<'a> CapacityPlanner<'a> {
             .filter_map(|member| self.capacity(member))
             .map(|capacity| capacity.data_bytes)
             .sum();
-        let bytes_per_node = moved_bytes / staying.len().max(1) as u64;
+        let total_weight: f64 = staying.iter().map(|member| member.weight.as_f64()).sum();
         let has_space = |member: &&&ClusterMember| {
             let capacity = self.capacity(member).filter(|_| !member.full);
-            capacity.is_some_and(|capacity| capacity.data_bytes.saturating_add(bytes_per_node) < capacity.limit_bytes)
+            capacity.is_some_and(|capacity| {
+                // A node that has just joined is empty, but its share is on the way.
+                let own_bytes = capacity.data_bytes.max(self.share_bytes(member).unwrap_or(0));
+                own_bytes.saturating_add(weighted_part(moved_bytes, member, total_weight)) < capacity.limit_bytes
+            })
         };
         staying.iter().filter(has_space).count() == staying.len() && staying.len() >= self.replication_factor()
     }
@@ -164,7 +215,8 @@ impl<'a> CapacityPlanner<'a> {
             .map(|capacity| capacity.data_bytes)
             .sum::<u64>()
             .saturating_add(capacity.data_bytes);
-        let share = total_bytes / (self.members.len() as u64 + 1);
+        let other_weights: f64 = self.members.iter().map(|other| other.weight.as_f64()).sum();
+        let share = weighted_part(total_bytes, member, other_weights + member.weight.as_f64());
         // If the other nodes are out of space themselves, any relief helps, so no margin is required.
         let needed = if self.members.iter().any(|member| self.is_out_of_space(member)) {
             share
@@ -179,9 +231,15 @@ impl<'a> CapacityPlanner<'a> {
     }
 }
 
+/// Returns the member's part of `bytes` that are divided by weight.
+fn weighted_part(bytes: u64, member: &ClusterMember, total_weight: f64) -> u64 {
+    (bytes as f64 * member.weight.as_f64() / total_weight) as u64
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::{disk_reports, state_after_join};
     use crate::{ClusterCommand, ClusterId, ClusterSettings, FeatureLevel, Incarnation, NewMember, apply};
     use proptest::prelude::*;
 
@@ -226,6 +284,7 @@ mod tests {
                 disk_bytes: DISK_BYTES,
                 data_bytes: *data,
                 limit_bytes: 850u64.saturating_sub(*unrelated),
+                ceiling_bytes: 925u64.saturating_sub(*unrelated),
                 unrelated_bytes: *unrelated,
             };
             let capacities = self.data.iter().zip(&self.unrelated).map(capacity);
@@ -347,6 +406,30 @@ mod tests {
             state.members.get_mut(&node).unwrap().state = MemberState::Down;
             assert_eq!(min_unrelated_permille(&state, &reports), without_it);
         }
+    }
+
+    #[test]
+    fn surplus_after_a_join_causes_neither_disk_pressure_nor_eviction() {
+        for percentages in [&[87, 86, 80, 0][..], &[87, 86, 80, 60], &[87, 60, 60, 20, 20, 20]] {
+            let state = state_after_join(3, percentages.len() as u64);
+            let reports = disk_reports(percentages);
+            assert_eq!(next_disk_pressure_change(&state, &reports), None, "{percentages:?}");
+            assert!(!must_drop_days(&state, &reports, NodeId(1)), "{percentages:?}");
+        }
+    }
+
+    #[test]
+    fn limit_applies_without_a_surplus_or_if_rebalancing_is_too_slow() {
+        assert!(must_drop_days(
+            &state_after_join(2, 2),
+            &disk_reports(&[86, 85]),
+            NodeId(1)
+        ));
+        assert!(must_drop_days(
+            &state_after_join(3, 4),
+            &disk_reports(&[94, 94, 94, 9]),
+            NodeId(1)
+        ));
     }
 
     proptest! {

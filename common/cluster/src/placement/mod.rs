@@ -9,6 +9,7 @@ mod disk_pressure;
 mod holders;
 pub(super) mod ring;
 pub(super) mod shares;
+pub(super) mod slot_size;
 #[cfg(test)]
 mod tests;
 mod zones;
@@ -17,7 +18,9 @@ use super::{ClusterMember, ClusterSettings, ClusterState, NodeId, Slot, SlotOwne
 use builder::PlacementBuilder;
 use holders::SlotHolders;
 
-pub use disk_pressure::{DiskCapacity, min_unrelated_permille, must_drop_days, next_disk_pressure_change};
+pub use disk_pressure::{
+    DiskCapacity, is_short_of_space, min_unrelated_permille, must_drop_days, next_disk_pressure_change,
+};
 
 /// Computes the next owners of all slots from the current members and owners. Owners are kept where possible. The
 /// goals, in order of priority:

@@ -1,8 +1,20 @@
-//! Checks whether a node can be drained. The leader does this before it proposes the command: a drain that can never
+//! Checks whether a node can be drained. This happens before the command is proposed: a drain that can never
 //! finish would leave the node without new spans, and the cluster without its capacity.
 
 use crate::state::rejection::{CommandRejection, require_member};
-use crate::{ClusterState, MemberState, NodeId};
+use crate::{ClusterState, HeartbeatReports, MemberState, NodeId, estimate_slot_bytes, next_placement};
+
+/// A drain would give some node more spans than it has space for.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error(
+    "the spans do not fit on the remaining nodes: {addr} would hold about {needed_mib} MiB, and has disk space for \
+     {available_mib} MiB. Add a storage node, expand the disks or shorten the retention first"
+)]
+pub struct DrainDoesNotFit {
+    addr: String,
+    needed_mib: u64,
+    available_mib: u64,
+}
 
 /// Checks that the other nodes can take over all data of this node. Always succeeds for a node that is already draining
 /// or down.
@@ -23,9 +35,41 @@ pub fn check_drain(state: &ClusterState, node: NodeId) -> Result<(), CommandReje
     }
 }
 
+/// Checks that each node has space for its slots once this drain and all running ones are done. Nodes that have not
+/// reported their disk are assumed to have space. Always succeeds for a node that is already draining or down.
+///
+/// # Errors
+/// Names the node that lacks the most space.
+pub fn check_drain_fits(state: &ClusterState, reports: &HeartbeatReports, node: NodeId) -> Result<(), DrainDoesNotFit> {
+    let mut members = state.members.clone();
+    let Some(drained) = members.get_mut(&node).filter(|member| member.is_active()) else {
+        return Ok(());
+    };
+    drained.state = MemberState::Draining;
+    // A full node gets no slots now, but would get its share as soon as it had any space.
+    members.values_mut().for_each(|member| member.full = false);
+    let slot_bytes = estimate_slot_bytes(state, reports).unwrap_or(0);
+    let before = state.placement.all_owners();
+    let after = next_placement(state, members.values());
+    let overfull = members.values().filter_map(|member| {
+        let slot_count = |owners: &[Vec<NodeId>]| owners.iter().filter(|nodes| nodes.contains(&member.id)).count();
+        let available = reports.get(&member.id)?.capacity?.ceiling_bytes;
+        let needed = slot_bytes.saturating_mul(slot_count(&after) as u64);
+        (slot_count(&after) > slot_count(&before) && needed > available).then(|| DrainDoesNotFit {
+            addr: member.addr.clone(),
+            needed_mib: needed.div_ceil(1 << 20),
+            available_mib: available >> 20,
+        })
+    });
+    overfull
+        .max_by_key(|error| error.needed_mib - error.available_mib)
+        .map_or(Ok(()), Err)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::{disk_reports, state_after_join};
     use crate::{ClusterId, ClusterSettings, Incarnation, NewMember};
 
     fn cluster(replication_factor: u8, members: u64) -> ClusterState {
@@ -67,6 +111,35 @@ mod tests {
         assert_eq!(
             check_drain(&state, NodeId(9)),
             Err(CommandRejection::NoMember(NodeId(9)))
+        );
+    }
+
+    #[test]
+    fn drain_must_fit_together_with_running_drains() {
+        let mut state = state_after_join(6, 6);
+        let check = |state: &ClusterState, percent| check_drain_fits(state, &disk_reports(&[percent; 6]), NodeId(5));
+        assert_eq!(check(&state, 66), Ok(()));
+        state.members.get_mut(&NodeId(6)).unwrap().state = MemberState::Draining;
+        assert_eq!(check(&state, 54), Ok(()), "four nodes end at 81 %");
+        assert!(
+            check(&state, 66)
+                .unwrap_err()
+                .to_string()
+                .contains("has disk space for 92 MiB")
+        );
+    }
+
+    #[test]
+    fn drain_must_fit_into_the_zone() {
+        let mut state = state_after_join(4, 4);
+        let reports = disk_reports(&[50; 4]);
+        assert_eq!(check_drain_fits(&state, &reports, NodeId(1)), Ok(()));
+        for (member, zone) in state.members.values_mut().zip(["a", "a", "b", "b"]) {
+            member.zone = zone.to_owned();
+        }
+        assert_eq!(
+            check_drain_fits(&state, &reports, NodeId(1)).unwrap_err().addr,
+            "node-2:1"
         );
     }
 }

@@ -3,6 +3,7 @@
 
 pub(super) mod drain;
 pub(super) mod hint_action;
+pub(super) mod history;
 pub(super) mod peer_sync;
 mod reader_choice;
 pub(super) mod reads;
@@ -11,6 +12,7 @@ mod reads_tests;
 pub(super) mod rebalancing;
 #[cfg(test)]
 mod rebalancing_tests;
+pub(super) mod remaining;
 pub(super) mod repair;
 pub(super) mod replication;
 #[cfg(test)]

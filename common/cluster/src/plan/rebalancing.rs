@@ -1,14 +1,23 @@
 //! Rebalancing: decides from the state which transfers to start next. Eventually all stored spans end up on the current
-//! owners of their slot.
+//! owners of their slot, except those that `history` leaves in place.
 
-use crate::{ClusterState, NodeId, Slot, SlotSet, TransferSpec};
+use crate::{
+    ClusterMember, ClusterState, HeartbeatReports, NodeId, PlacementEntry, Slot, SlotSet, TransferSpec,
+    estimate_slot_bytes, is_short_of_space, pending_replica_changes,
+};
 use common_model::ids::Epoch;
-use std::collections::BTreeMap;
+use std::cell::OnceCell;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A node receives repairs from this many sources at once.
+const REPAIR_SOURCES: usize = 4;
 
 /// Limits on concurrent rebalancing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RebalanceLimits {
-    /// Maximum number of transfers that one node sends, and that it receives, at a time.
+    /// Maximum number of transfers that one node sends, and that it receives, at a time. Repairs are counted
+    /// separately, and a node receives several times as many.
     pub per_node: usize,
     /// Maximum number of slots per transfer.
     pub slots: usize,
@@ -28,72 +37,82 @@ pub struct RebalancePlan {
     pub begin: Vec<TransferSpec>,
     pub release: Vec<ReplicaRelease>,
     /// Number of replicas, per slot and epoch range, that are misplaced but cannot be moved or dropped yet: their
-    /// epochs are not sealed, no usable node has them, or an owner is not usable.
+    /// epochs are not sealed, no usable node has them, an owner is not usable, or queries still read them.
     pub waiting: usize,
 }
 
-/// Groups slots by (is not at risk, epochs, source, target, replaced node). Under-replicated slots sort first.
-type TransferGroupKey = (bool, (Epoch, Epoch), NodeId, NodeId, Option<NodeId>);
+/// The order in which transfers start.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum TransferPriority {
+    /// Too few usable nodes have the spans.
+    Repair,
+    /// The node that gives them up is short of space.
+    FreeSpace,
+    /// Downsampling, tiering or whole-trace queries need all epochs of the slot on one node.
+    Consolidate,
+    Balance,
+}
 
-/// Plans transfers between nodes that are `usable`: in sync and believed to be alive.
+/// Slots with the same key can share a transfer. Keys sort in the order in which transfers start.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct TransferGroupKey {
+    priority: TransferPriority,
+    donor_fill: Reverse<u64>,
+    epochs: (Epoch, Epoch),
+    from: NodeId,
+    to: NodeId,
+    replaces: Option<NodeId>,
+}
+
+/// Plans transfers between nodes that are `usable`: in sync and believed to be alive. `reports` has their disk usage.
 pub fn plan_rebalancing(
     state: &ClusterState,
     limits: RebalanceLimits,
+    reports: &HeartbeatReports,
     usable: impl Fn(NodeId) -> bool,
 ) -> RebalancePlan {
+    let planner = TransferPlanner {
+        state,
+        reports,
+        usable: state
+            .members
+            .keys()
+            .copied()
+            .filter(|node| usable(*node) && state.in_sync(*node))
+            .collect(),
+        fill_permille: OnceCell::new(),
+    };
     let mut plan = RebalancePlan::default();
     let mut groups: BTreeMap<TransferGroupKey, SlotSet> = BTreeMap::new();
     let mut releases: BTreeMap<((Epoch, Epoch), NodeId), SlotSet> = BTreeMap::new();
-    let usable = |node: NodeId| usable(node) && state.in_sync(node);
     for slot in (0..state.settings.slots).map(Slot) {
         let owners = state.placement.owners(slot);
         for (epochs, entry) in state.placement.epoch_ranges(slot) {
-            let missing = || owners.iter().filter(|owner| !entry.replicas.contains(owner)).copied();
-            let surplus = || entry.replicas.iter().filter(|node| !owners.contains(node)).copied();
-            let misplaced = entry.misplaced_count(owners);
+            let misplaced = pending_replica_changes(state, reports, slot, entry);
             if misplaced == 0 || entry.replicas.is_empty() || is_running(state, slot, epochs) {
                 continue;
             }
             if epochs.1 > state.sealed {
                 plan.waiting += misplaced;
-                continue;
-            }
-            if missing().next().is_none() {
-                // While an owner is down or stale, the surplus replica may be the one that is needed.
-                if !owners.iter().all(|owner| usable(*owner)) {
-                    plan.waiting += misplaced;
-                    continue;
+            } else if owners.iter().all(|owner| entry.replicas.contains(owner)) {
+                for node in entry.replicas.iter().copied().filter(|node| !owners.contains(node)) {
+                    if planner.may_release(slot, node) {
+                        releases.entry((epochs, node)).or_default().insert(slot);
+                    } else {
+                        plan.waiting += 1;
+                    }
                 }
-                for node in surplus() {
-                    releases.entry((epochs, node)).or_default().insert(slot);
-                }
-                continue;
-            }
-            let to = missing().find(|node| usable(*node));
-            // If there are enough replicas, the new one replaces another, preferably one that cannot be read.
-            let is_under_replicated = entry.replicas.len() < owners.len();
-            let replaces = surplus()
-                .min_by_key(|node| usable(*node))
-                .filter(|_| !is_under_replicated);
-            // The node that gives up its replica sends the data. If it cannot, the slots are spread over the usable
-            // replicas.
-            let sources = || entry.replicas.iter().copied().filter(|node| usable(*node));
-            let preferred = replaces.filter(|node| usable(*node));
-            let spread = |count: usize| sources().nth(usize::from(slot.0) % count.max(1));
-            match (to, preferred.or_else(|| spread(sources().count()))) {
-                (Some(to), Some(from)) => {
-                    let at_risk = is_under_replicated || replaces.is_some_and(|node| !usable(node));
-                    let group = (!at_risk, epochs, from, to, replaces);
-                    groups.entry(group).or_default().insert(slot);
-                }
-                _ => plan.waiting += misplaced,
+            } else if let Some(group) = planner.next_transfer(slot, epochs, entry) {
+                groups.entry(group).or_default().insert(slot);
+            } else {
+                plan.waiting += misplaced;
             }
         }
     }
     let release = |((epochs, node), slots)| ReplicaRelease { slots, epochs, node };
     plan.release = releases.into_iter().map(release).collect();
     if !state.transfers.paused {
-        plan.begin = within_limits(state, limits, groups);
+        plan.begin = planner.within_limits(limits, groups);
     }
     plan
 }
@@ -103,36 +122,155 @@ fn is_running(state: &ClusterState, slot: Slot, epochs: (Epoch, Epoch)) -> bool 
     running.any(|transfer| transfer.spec.epochs == epochs && transfer.spec.slots.contains(slot))
 }
 
-/// Splits the groups into transfers until their nodes reach the limits.
-fn within_limits(
-    state: &ClusterState,
-    limits: RebalanceLimits,
-    groups: BTreeMap<TransferGroupKey, SlotSet>,
-) -> Vec<TransferSpec> {
-    let (mut sending, mut receiving): (BTreeMap<NodeId, usize>, BTreeMap<NodeId, usize>) = Default::default();
-    for transfer in state.transfers.running.values() {
-        *sending.entry(transfer.spec.from).or_default() += 1;
-        *receiving.entry(transfer.spec.to).or_default() += 1;
+/// Chooses the nodes of transfers.
+struct TransferPlanner<'a> {
+    state: &'a ClusterState,
+    reports: &'a HeartbeatReports,
+    usable: BTreeSet<NodeId>,
+    /// Computed on demand, because the leader plans several times per second and usually has nothing to move.
+    fill_permille: OnceCell<BTreeMap<NodeId, u64>>,
+}
+
+impl TransferPlanner<'_> {
+    /// True if queries read the slot from this node. It then keeps its replica until the readers have switched, because
+    /// its rollups cover the slot. A node that needs the space does not wait for that.
+    fn is_serving_reads(&self, slot: Slot, node: NodeId) -> bool {
+        let has_space = |member: &ClusterMember| !member.full && !member.disk_pressure;
+        self.state.reader(slot) == Some(node)
+            && self.usable.contains(&node)
+            && self.state.member(node).is_some_and(has_space)
     }
-    let mut begin = Vec::new();
-    for ((_, epochs, from, to, replaces), slots) in groups {
-        let slots: Vec<Slot> = slots.iter().collect();
-        for chunk in slots.chunks(limits.slots.max(1)) {
-            let sends = sending.entry(from).or_default();
-            let receives = receiving.entry(to).or_default();
-            if *sends >= limits.per_node || *receives >= limits.per_node {
-                break;
-            }
-            (*sends, *receives) = (*sends + 1, *receives + 1);
-            let slots = chunk.iter().copied().collect();
-            begin.push(TransferSpec {
-                slots,
-                epochs,
-                from,
-                to,
-                replaces,
-            });
+
+    /// While an owner is down or stale, a surplus replica may be the one that is needed.
+    fn may_release(&self, slot: Slot, node: NodeId) -> bool {
+        let owners = self.state.placement.owners(slot);
+        owners.iter().all(|owner| self.usable.contains(owner)) && !self.is_serving_reads(slot, node)
+    }
+
+    /// True if an entry lacks a replica, or has one that cannot be read on a former owner.
+    fn is_at_risk(&self, slot: Slot, replicas: &[NodeId]) -> bool {
+        let owners = self.state.placement.owners(slot);
+        let sound = replicas
+            .iter()
+            .filter(|node| owners.contains(node) || self.usable.contains(node));
+        sound.count() < owners.len()
+    }
+
+    /// Returns the transfer that copies an entry to one more owner, if any is possible now.
+    fn next_transfer(&self, slot: Slot, epochs: (Epoch, Epoch), entry: &PlacementEntry) -> Option<TransferGroupKey> {
+        let donor = self.choose_donor(slot, entry);
+        let to = self.choose_target(slot, entry, donor)?;
+        // The donor sends the data. If it cannot, the slots are spread over the usable replicas.
+        let sources = || entry.replicas.iter().copied().filter(|node| self.usable.contains(node));
+        let spread = || sources().nth(usize::from(slot.0) % sources().count().max(1));
+        let from = donor.filter(|node| self.usable.contains(node)).or_else(spread)?;
+        let priority = if self.is_at_risk(slot, &entry.replicas) {
+            TransferPriority::Repair
+        } else if donor.is_some_and(|node| is_short_of_space(self.state, self.reports, node)) {
+            TransferPriority::FreeSpace
+        } else if self.state.blocks_lifecycle(slot) {
+            TransferPriority::Consolidate
+        } else {
+            TransferPriority::Balance
+        };
+        let fill = self
+            .fill_permille
+            .get_or_init(|| fill_permille(self.state, self.reports));
+        Some(TransferGroupKey {
+            priority,
+            donor_fill: Reverse(donor.and_then(|node| fill.get(&node).copied()).unwrap_or(0)),
+            epochs,
+            from,
+            to,
+            replaces: donor.filter(|node| !self.is_serving_reads(slot, *node)),
+        })
+    }
+
+    /// Returns the former owner that gives up its replica next, or `None` if the entry has too few replicas. A replica
+    /// that cannot be read goes first, and the reader goes last.
+    fn choose_donor(&self, slot: Slot, entry: &PlacementEntry) -> Option<NodeId> {
+        let owners = self.state.placement.owners(slot);
+        if entry.replicas.len() < owners.len() {
+            return None;
         }
+        let surplus = entry.replicas.iter().copied().filter(|node| !owners.contains(node));
+        surplus.min_by_key(|node| {
+            let stays = self.state.member(*node).is_some_and(ClusterMember::can_own_slots);
+            (self.usable.contains(node), self.is_serving_reads(slot, *node), stays)
+        })
     }
-    begin
+
+    /// Returns an owner that lacks the entry and can store it. It prefers a zone without a remaining replica, so that
+    /// the entry survives a zone outage between two transfers.
+    fn choose_target(&self, slot: Slot, entry: &PlacementEntry, donor: Option<NodeId>) -> Option<NodeId> {
+        let member = |node: &NodeId| self.state.member(*node);
+        let replicas_in_zone = |target: &&ClusterMember| {
+            let remaining = entry.replicas.iter().filter(|node| Some(**node) != donor);
+            remaining
+                .filter_map(member)
+                .filter(|other| other.zone == target.zone)
+                .count()
+        };
+        let owners = self.state.placement.owners(slot).iter().filter_map(member);
+        owners
+            .filter(|owner| !entry.replicas.contains(&owner.id) && self.usable.contains(&owner.id) && !owner.full)
+            .min_by_key(replicas_in_zone)
+            .map(|target| target.id)
+    }
+
+    /// Splits the groups into transfers until their nodes reach the limits. Repairs are counted separately, so that
+    /// they never wait for another transfer, which may take hours.
+    fn within_limits(&self, limits: RebalanceLimits, groups: BTreeMap<TransferGroupKey, SlotSet>) -> Vec<TransferSpec> {
+        let mut sending: BTreeMap<(NodeId, bool), usize> = BTreeMap::new();
+        let mut receiving: BTreeMap<(NodeId, bool), usize> = BTreeMap::new();
+        for transfer in self.state.transfers.running.values() {
+            let spec = &transfer.spec;
+            let is_at_risk = |slot| self.is_at_risk(slot, self.state.placement.replicas(slot, spec.epochs.0));
+            let is_repair = spec.slots.iter().any(is_at_risk);
+            *sending.entry((spec.from, is_repair)).or_default() += 1;
+            *receiving.entry((spec.to, is_repair)).or_default() += 1;
+        }
+        let mut begin = Vec::new();
+        for (group, slots) in groups {
+            let is_repair = group.priority == TransferPriority::Repair;
+            let sources = if is_repair { REPAIR_SOURCES } else { 1 };
+            let sends = sending.entry((group.from, is_repair)).or_default();
+            let receives = receiving.entry((group.to, is_repair)).or_default();
+            let slots: Vec<Slot> = slots.iter().collect();
+            for chunk in slots.chunks(limits.slots.max(1)) {
+                if *sends >= limits.per_node || *receives >= limits.per_node.saturating_mul(sources) {
+                    break;
+                }
+                *sends += 1;
+                *receives += 1;
+                begin.push(TransferSpec {
+                    slots: chunk.iter().copied().collect(),
+                    epochs: group.epochs,
+                    from: group.from,
+                    to: group.to,
+                    replaces: group.replaces,
+                });
+            }
+        }
+        begin
+    }
+}
+
+/// Returns how much of its space each node needs for the slots that it holds, in thousandths. Its reported size would
+/// include the slots that it has just given away, so one node would be relieved completely while the others wait.
+fn fill_permille(state: &ClusterState, reports: &HeartbeatReports) -> BTreeMap<NodeId, u64> {
+    let slot_bytes = estimate_slot_bytes(state, reports).unwrap_or(0);
+    let mut held_slots: BTreeMap<NodeId, u64> = BTreeMap::new();
+    let oldest_entries = state.placement.slots.iter().filter_map(|history| history.first());
+    for node in oldest_entries.flat_map(|entry| &entry.replicas) {
+        *held_slots.entry(*node).or_default() += 1;
+    }
+    let fill = |(node, slots): (NodeId, u64)| {
+        let capacity = reports.get(&node)?.capacity?;
+        Some((
+            node,
+            slot_bytes.saturating_mul(slots * 1_000) / capacity.limit_bytes.max(1),
+        ))
+    };
+    held_slots.into_iter().filter_map(fill).collect()
 }

@@ -70,7 +70,7 @@ fn no_replica_is_released_while_an_owner_is_down() {
     model.seal();
     let state = model.state();
     let released_slots = |usable: fn(NodeId) -> bool| -> SlotSet {
-        let releases = plan_rebalancing(state, LIMITS, usable).release;
+        let releases = plan_rebalancing(state, LIMITS, &HeartbeatReports::new(), usable).release;
         releases.iter().flat_map(|release| release.slots.iter()).collect()
     };
     assert_eq!(released_slots(|_| true), SlotSet::all(SLOTS));
@@ -83,7 +83,7 @@ fn no_replica_is_released_while_an_owner_is_down() {
 fn unsealed_epochs_are_not_moved() {
     let mut model = ClusterModel::new(2, 3);
     model.update_placement();
-    let moves = plan_rebalancing(model.state(), LIMITS, |_| true);
+    let moves = plan_rebalancing(model.state(), LIMITS, &HeartbeatReports::new(), |_| true);
     assert!(
         moves.begin.iter().all(|spec| spec.epochs == (Epoch(0), Epoch(0))),
         "{moves:?}"
@@ -170,4 +170,167 @@ fn node_with_an_empty_disk_supersedes_the_member_at_its_address() {
     finish_rebalancing(&mut model);
     model.check_reads();
     model.check_replicas();
+}
+
+const ONE_AT_A_TIME: RebalanceLimits = RebalanceLimits { per_node: 1, slots: 64 };
+
+fn next_steps(state: &ClusterState, reports: &HeartbeatReports) -> RebalancePlan {
+    plan_rebalancing(state, ONE_AT_A_TIME, reports, |_| true)
+}
+
+/// Returns a state of four nodes in which all slots have changed from the owners `old` to `new`.
+fn state_with_new_owners(old: [u64; 2], new: [u64; 2]) -> ClusterState {
+    let mut state = state_after_join(4, 4);
+    let owners = |nodes: [u64; 2]| vec![nodes.map(NodeId).to_vec(); usize::from(SLOTS)];
+    state.settings.slots = SLOTS;
+    state.placement = Placement::new(owners(old));
+    let epoch = state.epoch;
+    state
+        .apply(&ClusterCommand::Place {
+            epoch,
+            owners: owners(new),
+            last_day: Date(100),
+        })
+        .unwrap();
+    state.sealed = epoch;
+    state
+}
+
+/// Plans and completes one transfer, and returns it.
+fn run_next_transfer(state: &mut ClusterState) -> TransferSpec {
+    let spec = next_steps(state, &all_live(state)).begin.remove(0);
+    state.apply(&ClusterCommand::PlanTransfers(vec![spec.clone()])).unwrap();
+    let id = state.transfers.last_id;
+    state.apply(&ClusterCommand::BeginTransfer { id }).unwrap();
+    state
+        .apply(&ClusterCommand::CompleteTransfer { id, attempt: 1 })
+        .unwrap();
+    spec
+}
+
+#[test]
+fn reader_keeps_its_replica_until_the_readers_switch_or_its_disk_is_full() {
+    let mut state = state_with_new_owners([1, 2], [3, 4]);
+    let reports = all_live(&state);
+    state.readers.current = vec![NodeId(1); usize::from(SLOTS)];
+    assert_eq!(run_next_transfer(&mut state).replaces, Some(NodeId(2)));
+    assert_eq!(run_next_transfer(&mut state).replaces, None);
+    assert!(next_steps(&state, &reports).release.is_empty());
+
+    let mut full = state.clone();
+    full.members.get_mut(&NodeId(1)).unwrap().full = true;
+    state.readers.current.fill(NodeId(3));
+    for state in [state, full] {
+        assert_eq!(next_steps(&state, &reports).release[0].node, NodeId(1));
+    }
+}
+
+#[test]
+fn replicas_stay_in_different_zones_between_transfers() {
+    let mut state = state_with_new_owners([1, 2], [3, 4]);
+    for (member, zone) in state.members.values_mut().zip(["a", "b", "b", "a"]) {
+        member.zone = zone.to_owned();
+    }
+    let first = run_next_transfer(&mut state);
+    assert_eq!((first.replaces, first.to), (Some(NodeId(1)), NodeId(4)));
+}
+
+#[test]
+fn empty_disk_is_repaired_from_several_sources_at_once() {
+    let mut state = state_after_join(3, 3);
+    let member = NewMember {
+        addr: "node-3:1".into(),
+        ..new_member(9, 1)
+    };
+    state.sealed = state.epoch;
+    state
+        .apply(&ClusterCommand::Supersede {
+            old: NodeId(3),
+            member,
+            last_day: Date(1),
+        })
+        .unwrap();
+    let repairs = next_steps(&state, &all_live(&state)).begin;
+    let sources: BTreeSet<NodeId> = repairs.iter().map(|spec| spec.from).collect();
+    assert_eq!(sources, BTreeSet::from([NodeId(1), NodeId(2)]));
+    state.apply(&ClusterCommand::PlanTransfers(repairs)).unwrap();
+    assert!(next_steps(&state, &all_live(&state)).begin.is_empty());
+}
+
+#[test]
+fn fullest_donor_goes_first_and_a_full_node_receives_nothing() {
+    let mut state = state_after_join(3, 4);
+    for fullest in [1, 2, 3].map(NodeId) {
+        let mut reports = disk_reports(&[50, 50, 50, 0]);
+        reports
+            .get_mut(&fullest)
+            .unwrap()
+            .capacity
+            .as_mut()
+            .unwrap()
+            .limit_bytes = 60 << 20;
+        let plan = next_steps(&state, &reports);
+        assert!(plan.begin.iter().any(|spec| spec.replaces == Some(fullest)), "{plan:?}");
+    }
+    state.members.get_mut(&NodeId(4)).unwrap().full = true;
+    assert!(
+        next_steps(&state, &all_live(&state))
+            .begin
+            .iter()
+            .all(|spec| spec.to != NodeId(4))
+    );
+}
+
+#[test]
+fn kept_history_is_in_sync_and_moves_only_for_a_reason() {
+    let mut kept = state_with_new_owners([1, 2], [1, 3]);
+    kept.members.remove(&NodeId(4));
+    kept.apply(&ClusterCommand::KeepHistory { keep: true }).unwrap();
+    let reports = disk_reports(&[50, 50, 0]);
+    assert_eq!(next_steps(&kept, &reports), RebalancePlan::default());
+    assert!(!next_steps(&kept, &disk_reports(&[50, 90, 0])).begin.is_empty());
+    let node = NodeId(2);
+    for reason in [
+        ClusterCommand::KeepHistory { keep: false },
+        ClusterCommand::Drain { node },
+        ClusterCommand::SetDown { node },
+        ClusterCommand::SetDiskPressure {
+            node,
+            disk_pressure: true,
+        },
+        ClusterCommand::UpdateMember {
+            member: new_member(2, 2),
+            last_day: Date(1),
+        },
+    ] {
+        let mut state = kept.clone();
+        state.apply(&reason).unwrap();
+        assert!(!next_steps(&state, &reports).begin.is_empty(), "{reason:?}");
+    }
+
+    let mut grown = state_after_join(3, 4);
+    grown.transfers.keeps_history = true;
+    assert!(replication_status(&grown, &all_live(&grown)).is_fully_replicated());
+}
+
+#[test]
+fn downsampling_and_tiering_wait_only_for_slots_that_they_cannot_process() {
+    let mut state = state_with_new_owners([1, 2], [3, 4]);
+    assert_eq!(state.settled_holders(), Err(UnsettledReplicas::Rebalancing));
+    run_next_transfer(&mut state);
+    assert_eq!(state.settled_holders(), Ok([2, 3, 4].map(NodeId).into()));
+
+    let mut upgrading = state.clone();
+    upgrading.level = FeatureLevel::RECOVERY;
+    let mut differing = state.clone();
+    std::sync::Arc::make_mut(&mut differing.tiering)
+        .differing
+        .insert(Slot(0));
+    for state in [upgrading, differing] {
+        assert_eq!(state.settled_holders(), Err(UnsettledReplicas::Rebalancing));
+    }
+
+    let transfers = next_steps(&state, &all_live(&state)).begin;
+    state.apply(&ClusterCommand::PlanTransfers(transfers)).unwrap();
+    assert_eq!(state.settled_holders(), Err(UnsettledReplicas::Transferring));
 }

@@ -4,7 +4,7 @@
 //! The status is based on the desired placement, not on the transfers that the leader has planned so far. A node that
 //! joins, a disk that comes back empty, or a new replication factor counts as soon as it is in the state.
 
-use crate::{ClusterMember, ClusterState, DiskCapacity, MemberState, NodeId, Slot, SlotSet};
+use crate::{ClusterMember, ClusterState, DiskCapacity, MemberState, NodeId, Slot, SlotSet, pending_replica_changes};
 use common_model::ids::Epoch;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -66,13 +66,15 @@ impl ReplicationStatus {
         self.to_repair.values().map(|count| *count as usize).sum()
     }
 
-    /// True if every span has all its replicas on the right nodes. With two replicas, any single node can then be taken
-    /// down.
+    /// True if every span has all its replicas, even if some still have to move. With two replicas, any single node can
+    /// then be taken down.
+    pub fn has_all_replicas(&self) -> bool {
+        self.missing.is_empty() && self.under_replicated.is_empty() && self.to_copy == 0 && self.to_repair.is_empty()
+    }
+
+    /// True if every span has all its replicas, and rebalancing has nothing left to do.
     pub fn is_fully_replicated(&self) -> bool {
-        self.missing.is_empty()
-            && self.under_replicated.is_empty()
-            && self.misplaced_count() == 0
-            && self.to_repair.is_empty()
+        self.has_all_replicas() && self.to_move == 0
     }
 
     /// Returns the number of replicas, per slot and epoch range, that are not yet on the right nodes.
@@ -117,7 +119,7 @@ pub fn replication_status(state: &ClusterState, reports: &HeartbeatReports) -> R
                 status.lost.insert(slot);
                 continue;
             }
-            let misplaced = entry.misplaced_count(owners).max(target.pending_owner_changes);
+            let misplaced = pending_replica_changes(state, reports, slot, entry).max(target.pending_owner_changes);
             let kept = entry
                 .replicas
                 .iter()

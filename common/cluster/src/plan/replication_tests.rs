@@ -32,7 +32,7 @@ fn check(model: &ClusterModel) {
         .members
         .values()
         .filter(|member| member.state == MemberState::Active);
-    if model.replication_status().is_fully_replicated() && state.settings.replication_factor > 1 && active.count() > 1 {
+    if model.replication_status().has_all_replicas() && state.settings.replication_factor > 1 && active.count() > 1 {
         assert!(model.spans_with_one_replica().is_empty(), "{state:?}");
     }
 }
@@ -125,7 +125,7 @@ fn replicas_to_move_are_neither_under_replicated_nor_complete() {
             moving.under_replicated.is_empty() && moving.to_copy == 0 && moving.to_move > 0,
             "{step:?}"
         );
-        assert!(!moving.is_fully_replicated());
+        assert!(moving.has_all_replicas() && !moving.is_fully_replicated());
         model.leader_tick();
         assert!(restoring_nodes(&model).is_empty());
         finish_rebalancing(&mut model);
@@ -163,7 +163,9 @@ fn permanently_down_node_is_replaced_and_no_longer_reported_missing() {
     assert_eq!(restoring_nodes(&model), [1, 2]);
     model.seal();
     while status_without(&model, &[3]).misplaced_count() > 0 {
-        let moves = plan_rebalancing(model.state(), LIMITS, |node| node != NodeId(3));
+        let moves = plan_rebalancing(model.state(), LIMITS, &HeartbeatReports::new(), |node| {
+            node != NodeId(3)
+        });
         model.run(&ClusterCommand::PlanTransfers(moves.begin)).unwrap();
         while model.nth_transfer(0).is_some() {
             model.begin(0);

@@ -214,6 +214,8 @@ pub enum ClusterCommand {
     SetReaders(ReaderAssignment),
     /// Pauses or resumes rebalancing.
     PauseTransfers { paused: bool },
+    /// Sets whether stored spans stay on their nodes when slots are reassigned for balance.
+    KeepHistory { keep: bool },
     /// Accepts the loss of data that no node holds, so that it is no longer reported as missing.
     AcceptLoss,
     /// Starts the next epoch with the same placement, so that the current epoch can be sealed.
@@ -272,6 +274,7 @@ impl ClusterCommand {
             | Self::ConfirmDiskLimit(_)
             | Self::SetDiskPressure { .. } => FeatureLevel::CONFIRMATIONS,
             Self::AgeTrash(_) | Self::EmptyTrash { .. } => FeatureLevel::TRASH,
+            Self::KeepHistory { .. } => FeatureLevel::SCALE_OUT,
             Self::Erase(_) => FeatureLevel::ERASURE,
             Self::Tenant(_) => FeatureLevel::TENANTS,
             Self::Downsampling(_) => FeatureLevel::DOWNSAMPLING,

@@ -4,7 +4,7 @@
 //! one. Once all replicas have built the same variant, queries switch to it. This can be undone for a few hours; after
 //! that the partition is *final* and the full variant is deleted.
 
-use crate::{ClusterState, CountdownTick, NodeId, RetentionRules, Slot, SlotSet, UnsettledReplicas};
+use crate::{ClusterState, CountdownTick, NodeId, RetentionRules, SlotSet};
 use common_model::date::Date;
 use common_model::ids::Epoch;
 use serde::{Deserialize, Serialize};
@@ -119,7 +119,7 @@ pub struct SlotTally {
 pub struct AttemptReport {
     pub node: NodeId,
     pub attempt: u64,
-    /// Tallies by slot, including slots without spans.
+    /// Tallies by slot. Slots without spans are included if the node holds all their epochs.
     pub tallies: BTreeMap<u16, SlotTally>,
     /// The next day for which the node has spans or may still receive some.
     pub next_day: Date,
@@ -275,32 +275,5 @@ impl ClusterState {
     /// for downsampling or within its undo period.
     pub fn final_before(&self) -> Date {
         (self.downsampling).final_before(self.first_stored_day(), self.complete_before(), self.today)
-    }
-
-    /// Returns the nodes that hold spans, provided that each has all data of its slots. Every trace is then complete on
-    /// each of its replicas and will not be moved.
-    ///
-    /// # Errors
-    /// Returns the condition that is not met yet.
-    pub fn settled_holders(&self) -> Result<BTreeSet<NodeId>, UnsettledReplicas> {
-        let is_misplaced = |slot| {
-            let owners = self.placement.owners(slot);
-            (self.placement.history(slot).iter()).any(|entry| entry.misplaced_count(owners) > 0)
-        };
-        if !self.transfers.running.is_empty() || (0..self.settings.slots).map(Slot).any(is_misplaced) {
-            return Err(UnsettledReplicas::Rebalancing);
-        }
-        let holders: BTreeSet<NodeId> = self.placement.all_owners().into_iter().flatten().collect();
-        if let Some(node) = holders.iter().find(|node| !self.in_sync(**node)) {
-            return Err(UnsettledReplicas::Stale(*node));
-        }
-        match self
-            .erasures
-            .active()
-            .find(|erasure| !holders.is_subset(&erasure.done_by))
-        {
-            Some(erasure) => Err(UnsettledReplicas::Erasing(erasure.number)),
-            None => Ok(holders),
-        }
     }
 }

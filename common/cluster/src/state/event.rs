@@ -90,6 +90,7 @@ pub enum ClusterEvent {
     /// The current or the announced readers of the slots changed.
     ReadersChanged,
     TransfersPaused(bool),
+    HistoryKept(bool),
     LossAccepted,
     LevelRaised(FeatureLevel),
     /// The members have a shared key, and may require it from each other.

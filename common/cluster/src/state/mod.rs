@@ -6,6 +6,7 @@ pub(super) mod erasure;
 pub(super) mod event;
 pub(super) mod feature_level;
 pub(super) mod flag_setting;
+pub(super) mod holders;
 pub(super) mod lifecycle;
 pub(super) mod member;
 pub(super) mod members_key;
@@ -167,7 +168,6 @@ pub struct ClusterState {
     /// The version at which the current epoch started.
     #[serde(default)]
     pub placed_at: u64,
-    /// Only visible to storage nodes.
     #[serde(default)]
     pub transfers: RebalancingState,
     /// The feature level that all members support. It never decreases.

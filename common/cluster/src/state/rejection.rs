@@ -77,6 +77,9 @@ pub enum UnsettledReplicas {
     Stale(NodeId),
     #[error("erasure request {0} is not complete on all nodes")]
     Erasing(u64),
+    /// Reported only if there is no other reason.
+    #[error("transfers are running")]
+    Transferring,
 }
 
 /// The reason why a tenant's policy was rejected.

@@ -38,6 +38,9 @@ pub struct RebalancingState {
     pub last_id: u64,
     /// True if no new transfers may be started.
     pub paused: bool,
+    /// True if stored spans are not moved merely for balance. The only field that insert and select nodes see.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_history: bool,
     pub running: BTreeMap<u64, SlotTransfer>,
 }
 

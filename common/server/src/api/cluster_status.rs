@@ -8,10 +8,24 @@ use utoipa::ToSchema;
 /// The replication status of the cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ReplicationSummary {
-    /// True if every span has all its replicas. `null` while the status is unknown.
+    /// True if every span has all its replicas, and rebalancing has finished. `null` while the status is unknown.
     pub in_sync: Option<bool>,
+    /// True if every span has all its replicas, even if some still have to move. `null` while the status is unknown.
+    pub fully_replicated: Option<bool>,
     #[serde(flatten)]
     pub backlog: ReplicationBacklog,
+}
+
+/// Estimates of the remaining work of rebalancing and repair.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct RebalancingProgress {
+    /// Stored size of the spans that have yet to be copied. `null` while the sizes of the nodes are unknown.
+    pub bytes_left: Option<u64>,
+    /// Time that this takes at the recent rate. `null` if transfers are paused, or no rate is known.
+    pub seconds_left: Option<u64>,
+    /// True if stored spans are not moved merely for balance.
+    #[serde(default)]
+    pub keeps_history: bool,
 }
 
 /// The outstanding replication work. All counts are `null` while the status is unknown.
@@ -37,7 +51,8 @@ pub struct ReplicationBacklog {
 /// Whether it is safe to take a storage node down.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
 pub struct InSyncResponse {
-    /// True if every span has all its replicas and the cluster tolerates the loss of one node.
+    /// True if every span has all its replicas and the cluster tolerates the loss of one node. Unless the request has
+    /// `allow_rebalancing`, rebalancing must also have finished.
     pub in_sync: bool,
     /// Ids of the nodes that are down or stale. `null` while the status is unknown.
     pub missing: Option<Vec<String>>,
@@ -80,6 +95,8 @@ pub struct ClusterStatusResponse {
     pub out_of_sync_addrs: Option<Vec<String>>,
     #[serde(flatten)]
     pub replication: ReplicationSummary,
+    #[serde(flatten)]
+    pub progress: RebalancingProgress,
     pub settings: ClusterSettingsInfo,
     /// Flags that have no effect, because the cluster's settings take precedence.
     pub flags_that_differ: Vec<String>,

@@ -1,7 +1,7 @@
 //! Requests and responses for rebalancing, and for adding, draining, removing or replacing a storage node.
 
 use super::admin::{AdminEffectResponse, is_false};
-use super::cluster_status::ReplicationSummary;
+use super::cluster_status::{RebalancingProgress, ReplicationSummary};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -24,6 +24,8 @@ pub struct TransfersResponse {
     pub transfers: Vec<SlotTransferInfo>,
     #[serde(flatten)]
     pub replication: ReplicationSummary,
+    #[serde(flatten)]
+    pub progress: RebalancingProgress,
 }
 
 /// A running transfer of slots from one node to another.

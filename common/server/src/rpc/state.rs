@@ -5,7 +5,7 @@ use super::proto::{self, StateFrame};
 use super::tenant_messages::{tenants_from_proto, tenants_to_proto};
 use common_cluster::{
     ClusterId, ClusterMember, ClusterSettings, ClusterState, DownsamplingState, FeatureLevel, Incarnation, MemberState,
-    NodeId, Placement, PlacementEntry, ReaderAssignment, RemoteWriteLease, StaleMarker, TieringState,
+    NodeId, Placement, PlacementEntry, ReaderAssignment, RebalancingState, RemoteWriteLease, StaleMarker, TieringState,
 };
 use common_model::date::Date;
 use common_model::ids::Epoch;
@@ -63,7 +63,7 @@ fn state_to_proto(state: &ClusterState) -> proto::ClusterState {
         trash: _,
         sealed,
         placed_at,
-        transfers: _,
+        transfers,
         level,
         settled_flags: _,
         today,
@@ -102,6 +102,7 @@ fn state_to_proto(state: &ClusterState) -> proto::ClusterState {
         oldest_day: oldest_day.0,
         sealed: sealed.0,
         placed_at: *placed_at,
+        keeps_history: transfers.keeps_history,
         today: today.unwrap_or_default().0,
         duty: Some(lease_to_proto(*lease)),
         level: if *level > FeatureLevel::FIRST { level.0 } else { 0 },
@@ -178,7 +179,10 @@ fn state_from_proto(state: proto::ClusterState) -> Result<ClusterState, StateFra
         trash: Default::default(),
         sealed: Epoch(state.sealed),
         placed_at: state.placed_at,
-        transfers: Default::default(),
+        transfers: RebalancingState {
+            keeps_history: state.keeps_history,
+            ..RebalancingState::default()
+        },
         level: FeatureLevel(state.level).max(FeatureLevel::FIRST),
         settled_flags: Default::default(),
         today: Some(state.today).filter(|today| *today > 0).map(Date),

@@ -175,6 +175,7 @@ fn disk_capacity_to_proto(capacity: DiskCapacity) -> proto::Room {
         disk_bytes: disk,
         data_bytes: data,
         limit_bytes: limit,
+        ceiling_bytes: ceiling,
         unrelated_bytes: foreign,
     } = capacity;
     proto::Room {
@@ -182,6 +183,7 @@ fn disk_capacity_to_proto(capacity: DiskCapacity) -> proto::Room {
         data,
         limit,
         foreign,
+        ceiling,
     }
 }
 
@@ -190,6 +192,7 @@ fn disk_capacity_from_proto(message: &proto::Room) -> DiskCapacity {
         disk_bytes: message.disk,
         data_bytes: message.data,
         limit_bytes: message.limit,
+        ceiling_bytes: message.ceiling.max(message.limit),
         unrelated_bytes: message.foreign,
     }
 }
@@ -323,6 +326,7 @@ mod tests {
                 disk_bytes: 7,
                 data_bytes: 8,
                 limit_bytes: 9,
+                ceiling_bytes: 11,
                 unrelated_bytes: 10,
             }),
             position: PROGRESS,

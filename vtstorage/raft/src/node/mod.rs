@@ -20,7 +20,7 @@ use super::reconcilers;
 use super::rejoin;
 use super::rollback_detection::{check_for_rollback, retry_rollback_check};
 use common_cluster::{
-    ClusterCommand, ClusterId, ClusterState, NodeId, NodeWeight, RemoteWriteLease, ReplicationStatus,
+    ClusterCommand, ClusterId, ClusterState, HeartbeatReports, NodeId, NodeWeight, RemoteWriteLease, ReplicationStatus,
     replication_status,
 };
 use common_plan::contract::WriteError;
@@ -260,6 +260,11 @@ impl ClusterNode {
             self.newest_state().await?;
         }
         Ok(self.core.live_nodes.wait_for_nodes(LIVE_NODES_TIMEOUT).await)
+    }
+
+    /// Returns the latest reports of the live nodes. Empty while they are unknown.
+    pub fn heartbeat_reports(&self) -> HeartbeatReports {
+        self.core.live_nodes.reports().unwrap_or_default()
     }
 
     /// Returns the replication status of all spans as far as this node knows it. `None` while it is unknown: there is

@@ -5,6 +5,7 @@ mod cluster_rollback;
 mod day;
 mod departures;
 mod disk_pressure;
+mod lifecycle_turn;
 mod members_key;
 mod membership;
 mod rebalancing;

@@ -1,11 +1,13 @@
 //! Leader task for rebalancing. It seals epochs, starts and cancels transfers, and handles nodes that have been down
 //! for long, have returned, or are fully drained. [`common_cluster::plan_rebalancing`] decides what is moved where.
 
+use super::lifecycle_turn::{LifecycleTurn, LifecycleWork};
 use super::{is_healthy, other_members};
 use crate::core::ClusterCore;
 use crate::peer::{Peer, PeerError};
 use common_cluster::{
-    ClusterCommand, ClusterMember, ClusterState, MemberState, NodeId, ReplicaRelease, SlotTransfer, plan_rebalancing,
+    ClusterCommand, ClusterMember, ClusterState, HeartbeatReports, MemberState, NodeId, RebalancePlan, ReplicaRelease,
+    SlotTransfer, is_short_of_space, plan_rebalancing,
 };
 use common_model::ids::Epoch;
 use std::collections::BTreeMap;
@@ -27,6 +29,7 @@ pub(super) struct RebalanceReconciler {
     epoch: Option<(Epoch, Instant)>,
     /// Since when each unhealthy member has been unhealthy.
     unhealthy_since: BTreeMap<NodeId, Instant>,
+    lifecycle_turn: LifecycleTurn,
 }
 
 impl RebalanceReconciler {
@@ -37,13 +40,31 @@ impl RebalanceReconciler {
         commands.extend(self.replace_down_nodes(core, state));
         commands.extend(reactivate_returned_nodes(core, state));
         commands.extend(self.cancel_stuck_transfers(state));
-        commands.extend(plan_next_moves(core, state));
+        commands.extend(self.next_moves(core, state));
         for command in commands {
             if let Err(error) = core.proposer.propose(command.clone()).await {
                 tracing::info!(%error, ?command, "cannot complete a rebalancing step; retrying");
             }
         }
         remove_drained_nodes(core, state).await;
+    }
+
+    /// Returns the commands that continue rebalancing, or that interrupt it for downsampling or tiering.
+    fn next_moves(&mut self, core: &ClusterCore, state: &ClusterState) -> Vec<ClusterCommand> {
+        let reports = core.grantor.live_reports();
+        let moves = plan_rebalancing(state, core.rebalancing.limits, &reports, |node| is_healthy(core, node));
+        let has_moves = !moves.begin.is_empty() || !moves.release.is_empty() || !state.transfers.running.is_empty();
+        let work = if has_moves && can_postpone_moves(core, state, &reports) {
+            LifecycleWork::from_state(state)
+        } else {
+            LifecycleWork::Idle
+        };
+        if !self.lifecycle_turn.interrupts_transfers(work, Instant::now()) {
+            return move_commands(moves);
+        }
+        // The targets keep the spans that they have copied.
+        let running = state.transfers.running.keys();
+        running.map(|id| ClusterCommand::CancelTransfer { id: *id }).collect()
     }
 
     fn update_timers(&mut self, core: &ClusterCore, state: &ClusterState) {
@@ -111,8 +132,13 @@ fn reactivate_returned_nodes<'a>(
     returned.map(|member| ClusterCommand::Rejoin { node: member.id })
 }
 
-fn plan_next_moves(core: &ClusterCore, state: &ClusterState) -> Vec<ClusterCommand> {
-    let moves = plan_rebalancing(state, core.rebalancing.limits, |node| is_healthy(core, node));
+/// False if transfers may be needed to replace a node that is down, or to relieve a disk.
+fn can_postpone_moves(core: &ClusterCore, state: &ClusterState, reports: &HeartbeatReports) -> bool {
+    let mut holders = state.placement.replica_nodes().into_iter();
+    holders.all(|node| is_healthy(core, node) && !is_short_of_space(state, reports, node))
+}
+
+fn move_commands(moves: RebalancePlan) -> Vec<ClusterCommand> {
     let release = |ReplicaRelease { slots, epochs, node }| ClusterCommand::Release { slots, epochs, node };
     let mut commands: Vec<ClusterCommand> = moves
         .release

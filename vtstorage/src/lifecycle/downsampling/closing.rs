@@ -3,6 +3,7 @@
 
 use super::metadata::DownsamplingSnapshot;
 use super::{DownsamplingService, POLL_INTERVAL};
+use common_cluster::UnsettledReplicas;
 use common_model::date::Date;
 use common_plan::contract::WriteError;
 use tokio::time::sleep;
@@ -52,6 +53,11 @@ impl DownsamplingService {
         let is_due = self.closing_gate.lock().may_close(&self.engine, due_before);
         // The leader is about to reopen partitions that were closed because of a wrong clock.
         let is_clock_corrected = downsampling.to_reopen(self.engine.now().latest.day()).is_some();
-        (is_due && snapshot.context.holders.is_ok() && !is_clock_corrected).then_some(before)
+        let is_blocked = snapshot
+            .context
+            .holders
+            .as_ref()
+            .is_err_and(UnsettledReplicas::blocks_closing);
+        (is_due && !is_blocked && !is_clock_corrected).then_some(before)
     }
 }

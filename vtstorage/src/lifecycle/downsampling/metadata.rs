@@ -1,6 +1,6 @@
 //! The view of the metadata store that downsampling needs.
 
-use crate::lifecycle::metadata_store::{MetadataError, MetadataStore, ReplicaHealth, owned_extent};
+use crate::lifecycle::metadata_store::{MetadataError, MetadataStore, ReplicaHealth, held_extent};
 use crate::lifecycle::trash_period;
 use common_cluster::{
     ClusterCommand, ClusterState, DownsamplingChange, DownsamplingContext, DownsamplingState, EffectiveSetting, Extent,
@@ -72,10 +72,10 @@ impl DownsamplingMetadata {
         Ok(self.store.commit(ClusterCommand::Downsampling(change)).await?)
     }
 
-    /// Waits until there are no in-flight writes to complete partitions, and returns the extent that this node owns.
-    pub(super) async fn drained_owned_extent(&self, snapshot: &DownsamplingSnapshot) -> Result<Extent, MetadataError> {
+    /// Waits until there are no in-flight writes to complete partitions, and returns the extent that this node holds.
+    pub(super) async fn drained_held_extent(&self, snapshot: &DownsamplingSnapshot) -> Result<Extent, MetadataError> {
         self.store.wait_for_in_flight_writes(&snapshot.state).await?;
-        Ok(owned_extent(&snapshot.state, self.store.node_id()))
+        Ok(held_extent(&snapshot.state, self.store.node_id()))
     }
 
     /// Checks that all replicas of a partition are available and readable.

@@ -7,7 +7,7 @@ use super::{DownsamplingService, POLL_INTERVAL};
 use crate::job::BackgroundJob;
 use common_base::backoff::Backoff;
 use common_cluster::{
-    AttemptReport, CountdownTick, DownsamplingAttempt, DownsamplingChange, DownsamplingState, RetentionRules,
+    AttemptReport, CountdownTick, DownsamplingAttempt, DownsamplingChange, DownsamplingState, RetentionRules, Slot,
 };
 use common_model::time::UnixNanos;
 use common_plan::contract::WriteError;
@@ -169,7 +169,7 @@ impl DownsamplingService {
         let request = DownsampleRequest {
             day,
             rules,
-            extent: self.metadata.drained_owned_extent(snapshot).await?,
+            extent: self.metadata.drained_held_extent(snapshot).await?,
             spans_per_pass: SPANS_PER_PASS,
             should_continue: &|| self.is_running(current),
         };
@@ -184,7 +184,10 @@ impl DownsamplingService {
             // A partial variant must not keep the disk full until the next attempt.
             self.engine.clear_downsampled_variant(day).await?;
         }
-        let tallies = tallies?;
+        let mut tallies = tallies?;
+        let node = self.metadata.store.node_id();
+        // If this node holds only some epochs of a slot, the partition's spans may all be in the others.
+        tallies.retain(|slot, tally| tally.before > 0 || snapshot.state.placement.is_complete_on(Slot(*slot), node));
         let spans: u64 = tallies.values().map(|tally| tally.before).sum();
         if spans > 0 {
             let kept: u64 = tallies.values().map(|tally| tally.after).sum();
@@ -194,7 +197,7 @@ impl DownsamplingService {
             );
         }
         Ok(AttemptReport {
-            node: self.metadata.store.node_id(),
+            node,
             attempt: current.attempt,
             tallies,
             next_day: self.engine.next_day_after(day),

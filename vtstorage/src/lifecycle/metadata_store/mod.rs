@@ -10,11 +10,13 @@ pub(crate) use raft::RaftMetadataStore;
 
 use async_trait::async_trait;
 use common_cluster::{
-    ClusterCommand, ClusterState, CommandRejection, ErasureAdmin, Extent, NodeId, NodeTenantUsage, Slot, SlotSet,
+    ClusterCommand, ClusterState, CommandRejection, ErasureAdmin, Extent, ExtentRange, NodeId, NodeTenantUsage, Slot,
+    SlotSet,
 };
 use common_model::date::Date;
-use common_model::ids::TenantId;
+use common_model::ids::{Epoch, TenantId};
 use common_plan::contract::WriteError;
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,7 +61,7 @@ impl From<MetadataError> for WriteError {
 pub enum ReplicaHealth {
     /// All replicas are complete and readable.
     Healthy,
-    /// Some are stale or being moved, but none is unreachable, lost or corrupt.
+    /// Some are stale or being repaired, but none is unreachable, lost or corrupt.
     CatchingUp,
     Damaged,
 }
@@ -151,7 +153,29 @@ impl dyn MetadataStore {
     }
 }
 
-/// Returns the slots that `node` is a replica of.
+/// Returns the slots and epochs that `node` is a replica of.
+pub(crate) fn held_extent(state: &ClusterState, node: NodeId) -> Extent {
+    let mut ranges: BTreeMap<(Epoch, Epoch), SlotSet> = BTreeMap::new();
+    for slot in (0..state.settings.slots).map(Slot) {
+        if state.placement.is_complete_on(slot, node) {
+            ranges.entry((Epoch(0), Epoch(u32::MAX))).or_default().insert(slot);
+            continue;
+        }
+        let entries = state.placement.epoch_ranges(slot);
+        for (epochs, _) in entries.filter(|(_, entry)| entry.replicas.contains(&node)) {
+            ranges.entry(epochs).or_default().insert(slot);
+        }
+    }
+    Extent {
+        slots: state.settings.slots,
+        ranges: ranges
+            .into_iter()
+            .map(|(epochs, slots)| ExtentRange { epochs, slots })
+            .collect(),
+    }
+}
+
+/// Returns the slots that `node` owns.
 pub(crate) fn owned_extent(state: &ClusterState, node: NodeId) -> Extent {
     let slots = (0..state.settings.slots).map(Slot);
     let owned = slots.filter(|slot| state.placement.owners(*slot).contains(&node));

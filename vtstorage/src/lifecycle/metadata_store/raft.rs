@@ -97,7 +97,7 @@ impl MetadataStore for RaftMetadataStore {
 
     fn replica_health(&self, _: Date) -> ReplicaHealth {
         match self.cluster.replication_status() {
-            Some(status) if status.is_fully_replicated() => ReplicaHealth::Healthy,
+            Some(status) if status.has_all_replicas() => ReplicaHealth::Healthy,
             Some(status) if status.unreachable.is_empty() && status.lost.is_empty() && status.to_repair.is_empty() => {
                 ReplicaHealth::CatchingUp
             }

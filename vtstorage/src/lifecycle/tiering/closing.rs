@@ -5,7 +5,7 @@ use super::metadata::TieringSnapshot;
 use super::{ConfiguredBucket, TieringError, TieringService};
 use crate::lifecycle::closing_gate::ClosingGate;
 use crate::lifecycle::trash_period;
-use common_cluster::{DownsamplingChange, EffectiveSetting, TieringSchedule};
+use common_cluster::{DownsamplingChange, EffectiveSetting, TieringSchedule, UnsettledReplicas};
 use common_model::date::Date;
 use std::time::Duration;
 use vtstorage_object_storage::BucketStore;
@@ -94,6 +94,11 @@ impl TieringService {
         let has_partitions_to_adopt = snapshot.tiering.to_adopt(snapshot.context.first_day).next().is_some();
         let has_tiered_partitions = !snapshot.tiering.days.is_empty() || has_partitions_to_adopt;
         let is_due = has_tiered_partitions || gate.may_close(&self.engine, due_before);
-        (is_due && snapshot.tiering.folder.is_some() && snapshot.context.holders.is_ok()).then_some(due_before)
+        let is_blocked = snapshot
+            .context
+            .holders
+            .as_ref()
+            .is_err_and(UnsettledReplicas::blocks_closing);
+        (is_due && snapshot.tiering.folder.is_some() && !is_blocked).then_some(due_before)
     }
 }

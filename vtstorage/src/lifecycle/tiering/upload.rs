@@ -4,7 +4,7 @@
 use super::folder::OwnedFolder;
 use super::gc::ObjectGcState;
 use super::{TieringError, TieringService, to_cold_run};
-use crate::lifecycle::metadata_store::owned_extent;
+use crate::lifecycle::metadata_store::held_extent;
 use common_cluster::{Extent, Slot, SlotDigest, SlotSet, TieringChange, TieringState, UploadReport};
 use common_model::date::Date;
 use std::collections::BTreeMap;
@@ -72,9 +72,9 @@ impl TieringService {
             .store
             .sync_from_replicas(day..=day, &folder.snapshot.tiering.differing)
             .await?;
-        let owned_extent = owned_extent(&folder.snapshot.state, node);
+        let held_extent = held_extent(&folder.snapshot.state, node);
         let tombstones = self.engine.tombstones();
-        let local_digests = Leaf(&self.engine).partition_digest(owned_extent.clone(), day, tombstones.clone());
+        let local_digests = Leaf(&self.engine).partition_digest(held_extent.clone(), day, tombstones.clone());
         let local_digests = local_digests.await?;
         let mut runs = Vec::new();
         let has_day = self.engine.has_spans_on(day);
@@ -85,7 +85,7 @@ impl TieringService {
             if self.is_job_aborted(generation) {
                 return Err(TieringError::Aborted);
             }
-            let extent = Extent::for_slots(owned_extent.slots, slots.clone());
+            let extent = Extent::for_slots(held_extent.slots, slots.clone());
             let writer = folder.writer(generation);
             let run = bucket.write(&self.engine, day, extent, &writer).await?;
             self.engine.hit_failpoint(Failpoint::TieringRunWritten)?;
@@ -100,6 +100,10 @@ impl TieringService {
         }
         self.engine.hit_failpoint(Failpoint::TieringRunsVerified)?;
         let digest = |slot: Slot| (slot.0, local_digests.get(&slot).copied().unwrap_or_default());
+        // If this node holds only some epochs of a slot, the partition's spans may all be in the others.
+        let is_comparable = |slot: &Slot| {
+            local_digests.contains_key(slot) || folder.snapshot.state.placement.is_complete_on(*slot, node)
+        };
         // The move skips all days up to the earliest one that a node reports, within the bound that it started with.
         // All of these days must therefore be checked, including those that are no longer final because retention rules
         // were set since.
@@ -113,7 +117,12 @@ impl TieringService {
             node,
             generation,
             runs,
-            digests: owned_extent.slot_set().iter().map(digest).collect(),
+            digests: held_extent
+                .slot_set()
+                .iter()
+                .filter(is_comparable)
+                .map(digest)
+                .collect(),
             next_day: later.range(day + 1..).next().copied().unwrap_or(Date::MAX),
         };
         self.metadata.commit(TieringChange::Uploaded(report.into())).await?;

@@ -47,10 +47,15 @@ pub(crate) fn compute_capacity(
         0 => u64::MAX,
         max => max,
     };
+    // Shares are uneven, so a drain may use half of the headroom. It may use more if unrelated files occupy most of the
+    // disk: otherwise even a tiny drain would be rejected there.
+    let available = disk.total.saturating_sub(foreign);
+    let ceiling = available - (headroom / 2).min(available / 10);
     DiskCapacity {
         disk_bytes: disk.total,
         data_bytes: data,
         limit_bytes: by_disk.min(by_percent).min(by_bytes),
+        ceiling_bytes: ceiling.min(by_percent).min(by_bytes),
         unrelated_bytes: foreign,
     }
 }
@@ -89,6 +94,8 @@ mod tests {
             ..NO_LIMITS
         };
         assert_eq!(limit(bytes), 450);
+        let ceiling = |limits| compute_capacity(disk, 300, 100, limits, 150).ceiling_bytes;
+        assert_eq!([NO_LIMITS, percent, bytes].map(ceiling), [725, 500, 450]);
         let full = DiskSpace { free: 0, ..disk };
         assert!(compute_capacity(full, 0, 0, NO_LIMITS, 150).is_exhausted());
     }

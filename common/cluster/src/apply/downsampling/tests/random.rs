@@ -189,8 +189,12 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(common_testing::long_run::short_or_long(50, 1_000)))]
 
     #[test]
-    fn no_replica_lacks_a_span_of_a_live_variant(steps in prop::collection::vec(any_downsampling_step(), 0..80)) {
+    fn no_replica_lacks_a_span_of_a_live_variant(
+        level in prop::sample::select(vec![FeatureLevel::FIRST, FeatureLevel::SCALE_OUT]),
+        steps in prop::collection::vec(any_downsampling_step(), 0..80),
+    ) {
         let mut model = closed_cluster();
+        model.state.as_mut().unwrap().level = level;
         model.seal();
         let (closing_epoch, built) = (model.state().epoch, Vec::new());
         let mut downsampling = DownsamplingModel { model, closing_epoch, built };

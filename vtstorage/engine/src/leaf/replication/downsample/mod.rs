@@ -31,7 +31,7 @@ use xxhash_rust::xxh3::xxh3_128;
 pub struct DownsampleRequest<'a> {
     pub day: Date,
     pub rules: &'a RetentionRules,
-    /// All epochs of the slots for which the store has complete data, in this partition and in the adjacent ones.
+    /// The slots and epochs for which the store has complete data, in this partition and in the adjacent ones.
     pub extent: Extent,
     /// Target number of spans evaluated together, which bounds the traces and span identities in memory. A single
     /// larger slot exceeds it.
@@ -81,7 +81,7 @@ impl Leaf<'_> {
         let passes = (rows / request.spans_per_pass.max(1) + 1) as usize;
         // Adjacent slots share a pass, because the rows of a block are sorted by slot.
         for pass_slots in slots.chunks(slots.len().div_ceil(passes).max(1)) {
-            let extent = Extent::for_slots(request.extent.slots, pass_slots.iter().copied().collect::<SlotSet>());
+            let extent = request.extent.within(&pass_slots.iter().copied().collect::<SlotSet>());
             self.downsample_slots(request, extent, &tombstones, &mut progress)
                 .await?;
         }
