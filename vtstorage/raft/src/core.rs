@@ -57,6 +57,11 @@ pub trait LocalStore: Send + Sync + 'static {
         0
     }
 
+    /// Returns the last generation of the cluster's readers for which the store has no rollups left to build.
+    fn prepared_readers(&self) -> u64 {
+        u64::MAX
+    }
+
     /// True if the disk is nearly full, so that the store rejects spans.
     fn is_full(&self) -> bool;
 

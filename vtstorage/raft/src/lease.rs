@@ -200,6 +200,7 @@ pub(crate) struct NodeHeartbeat {
     pub(crate) version: u64,
     pub(crate) level: FeatureLevel,
     pub(crate) weight: NodeWeight,
+    pub(crate) prepared_readers: u64,
     pub(crate) dates: NodeDates,
     report: HeartbeatReport,
 }
@@ -235,6 +236,7 @@ impl LeaseGrantor {
             version: request.version,
             level: request.level,
             weight: request.weight,
+            prepared_readers: request.prepared_readers,
             dates: request.dates,
             report: request.report,
         };
@@ -356,6 +358,7 @@ mod tests {
             healthy: true,
             level: FeatureLevel::NEWEST,
             weight: NodeWeight::default(),
+            prepared_readers: 0,
             dates: NodeDates::default(),
             report: HeartbeatReport::default(),
         };

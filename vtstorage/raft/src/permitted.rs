@@ -62,7 +62,8 @@ pub(crate) fn is_allowed_from_members(command: &ClusterCommand, today: Date) -> 
         | ClusterCommand::Seal { .. }
         | ClusterCommand::PlanTransfers(_)
         | ClusterCommand::CancelTransfer { .. }
-        | ClusterCommand::Release { .. } | ClusterCommand::SetReaders(_)
+        | ClusterCommand::Release { .. }
+        | ClusterCommand::SetReaders(_)
         | ClusterCommand::MarkRolledBack { .. }
         | ClusterCommand::SetDiskPressure { .. }
         | ClusterCommand::SetWeights(_)

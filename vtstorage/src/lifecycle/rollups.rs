@@ -1,24 +1,26 @@
-//! The background job that maintains rollups. It tells the engine which slots this node is queried for, and gives it
-//! the partitions in object storage.
+//! The background job that maintains rollups. It tells the engine which slots this node is queried for, now and after
+//! the next switch of readers, and gives it the partitions in object storage.
 
 use super::TieringService;
 use super::metadata_store::MetadataStore;
 use crate::job::{BackgroundJob, JobRunner};
 use async_trait::async_trait;
 use common_base::backoff::Backoff;
-use common_cluster::{ClusterState, Extent, NodeId, plan_reads, plan_whole_trace_reads};
+use common_cluster::{ClusterState, Extent, NodeId, plan_reads, plan_trace_reads};
 use common_model::ids::TenantId;
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::QueryPlan;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::time::sleep;
-use vtstorage_engine::leaf::{ColdPartitions, RollupKind, RollupMaintenance, RollupSources};
+use tokio::time::{Instant, timeout};
+use vtstorage_engine::leaf::{ColdPartitions, ReaderRole, RollupKind, RollupMaintenance, RollupSources};
 use vtstorage_engine::store::Engine;
 
 /// Limits the pause that a slow round asks for.
 const MAX_PAUSE: Duration = Duration::from_secs(60);
+/// How long rollups are kept after a switch of readers, for select nodes that have not heard of it yet.
+const PREVIOUS_READERS_GRACE: Duration = Duration::from_secs(10);
 
 /// Maintains the rollups until the future is dropped.
 pub(super) async fn maintain_rollups(
@@ -30,15 +32,19 @@ pub(super) async fn maintain_rollups(
         Ok(Some(maintenance)) => {
             let job = RollupJob {
                 maintenance,
-                engine,
+                engine: engine.clone(),
                 metadata,
                 tiering,
+                last_state: None,
+                previous: None,
             };
             JobRunner::default().run(job).await;
         }
         Ok(None) => {}
         Err(error) => tracing::error!(%error, "no rollups are built until the next start"),
     }
+    // No switch of readers has to wait for a node that builds no rollups.
+    engine.set_prepared_readers(u64::MAX);
 }
 
 struct RollupJob {
@@ -46,6 +52,37 @@ struct RollupJob {
     engine: Arc<Engine>,
     metadata: Arc<dyn MetadataStore>,
     tiering: Arc<TieringService>,
+    /// The state of the last round.
+    last_state: Option<Arc<ClusterState>>,
+    /// The last state before a recent switch of readers, and when this job saw the switch.
+    previous: Option<(Arc<ClusterState>, Instant)>,
+}
+
+impl RollupJob {
+    /// Reacts to an announcement or a switch of readers since the last round.
+    fn follow_readers(&mut self, state: &Arc<ClusterState>) {
+        let last = self.last_state.replace(state.clone());
+        if state.readers.next.is_some() && last.as_ref().is_none_or(|last| last.readers != state.readers) {
+            self.maintenance.begin_preparation();
+        }
+        if let Some(last) = last.filter(|last| last.readers.current != state.readers.current) {
+            self.previous = Some((last, Instant::now()));
+        }
+        self.previous
+            .take_if(|(_, since)| since.elapsed() > PREVIOUS_READERS_GRACE);
+    }
+
+    /// Waits for `pause`, or until the readers are no longer those of `generation`.
+    async fn pause(&self, pause: Duration, generation: u64) {
+        let mut states = self.metadata.states();
+        let has_changed = |state: &Option<Arc<ClusterState>>| {
+            state
+                .as_ref()
+                .is_some_and(|state| state.readers.generation != generation)
+        };
+        // Whichever comes first, the next round follows.
+        let _ = timeout(pause, states.wait_for(has_changed)).await;
+    }
 }
 
 impl BackgroundJob for RollupJob {
@@ -55,19 +92,31 @@ impl BackgroundJob for RollupJob {
     type Error = QueryError;
 
     async fn step(&mut self) -> Result<(), QueryError> {
-        // Without the current state, the rollups of cold partitions would look obsolete.
-        let Some(state) = self.metadata.state().filter(|_| !self.tiering.has_pending_import()) else {
+        let Some(state) = self.metadata.state() else {
             return Ok(());
         };
+        let generation = state.readers.generation;
+        self.engine.set_current_epoch(state.epoch);
+        // Before the import, the rollups of cold partitions would look obsolete.
+        if self.tiering.has_pending_import() {
+            self.engine.set_prepared_readers(generation);
+            return Ok(());
+        }
+        self.follow_readers(&state);
         let sources = NodeRollupSources {
             node: self.metadata.node_id(),
+            next: state.with_next_readers(),
+            previous: self.previous.as_ref().map(|(state, _)| state.clone()),
             state,
             engine: &self.engine,
             tiering: &self.tiering,
             extents: Default::default(),
         };
-        let pause = self.maintenance.run_round(&sources).await?;
-        sleep(pause.min(MAX_PAUSE)).await;
+        let pause = self.maintenance.run_round(&sources).await;
+        if self.maintenance.is_prepared() {
+            self.engine.set_prepared_readers(generation);
+        }
+        self.pause(pause?.min(MAX_PAUSE), generation).await;
         Ok(())
     }
 }
@@ -75,25 +124,36 @@ impl BackgroundJob for RollupJob {
 struct NodeRollupSources<'j> {
     node: NodeId,
     state: Arc<ClusterState>,
+    next: Option<ClusterState>,
+    previous: Option<Arc<ClusterState>>,
     engine: &'j Engine,
     tiering: &'j TieringService,
-    /// For spans and for calls. Most rounds of a small store need neither.
-    extents: [OnceLock<Extent>; 2],
+    /// By role and kind. Most rounds of a small store need none.
+    extents: [[OnceLock<Extent>; 2]; 3],
 }
 
 #[async_trait]
 impl RollupSources for NodeRollupSources<'_> {
-    fn extent(&self, kind: RollupKind) -> Extent {
-        let all = Extent::all(self.state.settings.slots);
+    fn extent(&self, role: ReaderRole, kind: RollupKind) -> Option<Extent> {
+        let state: &ClusterState = match role {
+            ReaderRole::Current => &self.state,
+            ReaderRole::Next => self.next.as_ref()?,
+            ReaderRole::Previous => self.previous.as_deref()?,
+        };
         // The same read plans as in `vtselect_runner::query::cluster`.
         let own_extent = || {
+            let all = Extent::all(state.settings.slots);
             let mut plan = match kind {
-                RollupKind::Spans => plan_reads(&self.state, &all, |_| true),
-                RollupKind::Calls => plan_whole_trace_reads(&self.state, &all, |_| true),
+                RollupKind::Spans => plan_reads(state, &all, |_| true),
+                RollupKind::Calls => plan_trace_reads(state, &all, |_| true),
             };
             plan.nodes.remove(&self.node).unwrap_or_else(|| all.without(&all))
         };
-        self.extents[kind as usize].get_or_init(own_extent).clone()
+        Some(
+            self.extents[role as usize][kind as usize]
+                .get_or_init(own_extent)
+                .clone(),
+        )
     }
 
     fn cold_spans(&self) -> BTreeMap<TenantId, u64> {

@@ -50,6 +50,10 @@ impl LocalStore for EngineStoreAdapter {
         self.engine.last_sync_marker()
     }
 
+    fn prepared_readers(&self) -> u64 {
+        self.engine.prepared_readers()
+    }
+
     fn is_full(&self) -> bool {
         self.engine.is_read_only()
     }

@@ -5,7 +5,11 @@ pub(super) mod drain;
 pub(super) mod hint_action;
 pub(super) mod history;
 pub(super) mod peer_sync;
+mod reader_balance;
 mod reader_choice;
+pub(super) mod readers;
+#[cfg(test)]
+mod readers_tests;
 pub(super) mod reads;
 #[cfg(test)]
 mod reads_tests;

@@ -103,7 +103,11 @@ impl Extent {
 ///
 /// Epochs before the start of a slot's history hold no data and appear in no extent.
 pub fn plan_reads(state: &ClusterState, requested: &Extent, usable: impl Fn(NodeId) -> bool) -> ReadPlan {
-    plan_runs(&slot_runs(state, requested), requested, usable)
+    let mut runs = slot_runs(state, requested);
+    for run in runs.iter_mut().filter(|run| run.reader.is_some_and(&usable)) {
+        run.keep_cold_partitions_with_reader();
+    }
+    plan_runs(&runs, requested, usable)
 }
 
 /// Like [`plan_reads`], but each slot is read from a single node that holds all its requested epochs. Used for queries
@@ -162,6 +166,19 @@ impl SlotRun<'_> {
             self.epoch_ranges = vec![((first.0, last.1), Cow::Owned(holders))];
         }
         self
+    }
+
+    /// Cold partitions are usually read together with the newest epoch. But a reader that is no longer an owner still
+    /// has their rollups, and any node can read object storage.
+    fn keep_cold_partitions_with_reader(&mut self) {
+        let (Some(reader), [earlier @ .., (newest, owners)]) = (self.reader, self.epoch_ranges.as_mut_slice()) else {
+            return;
+        };
+        let is_departing = !owners.contains(&reader) && earlier.iter().any(|(_, replicas)| replicas.contains(&reader));
+        if is_departing && newest.1 == COLD_EPOCHS.1 {
+            newest.1 = Epoch(COLD_EPOCHS.0.0 - 1);
+            self.epoch_ranges.push((COLD_EPOCHS, Cow::Owned(vec![reader])));
+        }
     }
 
     /// Returns the one of `replicas` that is queried while all nodes are usable.
@@ -246,6 +263,7 @@ impl ClusterState {
         let mut slots = extent
             .ranges
             .iter()
+            .filter(|range| range.epochs != COLD_EPOCHS)
             .flat_map(|range| range.slots.iter().map(|slot| (slot, range.epochs)));
         slots.all(|(slot, epochs)| {
             let mut ranges = replicas_between(&self.placement, slot, epochs);
@@ -256,6 +274,10 @@ impl ClusterState {
 
 /// First and last epoch, inclusive.
 type Epochs = (Epoch, Epoch);
+
+/// The part of an extent that selects only cold partitions. Their blocks have the highest epoch, and the range starts
+/// at its [placement epoch](Epoch::placement_epoch).
+const COLD_EPOCHS: Epochs = (Epoch(u32::MAX >> 1), Epoch(u32::MAX));
 
 /// Returns the replicas of a slot for each epoch range within the given bounds, oldest first.
 fn replicas_between(

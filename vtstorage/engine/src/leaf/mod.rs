@@ -38,7 +38,7 @@ mod weights;
 
 use crate::store::Engine;
 
-pub use aggregate::rollup::{RollupMaintenance, RollupSources};
+pub use aggregate::rollup::{ReaderRole, RollupMaintenance, RollupSources};
 pub use cold::ColdPartitions;
 pub use query::{CorruptionFlag, TraceIndex};
 pub use replication::{

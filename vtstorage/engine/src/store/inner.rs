@@ -8,8 +8,8 @@
 //! 1. The pass lock of `expiry`.
 //! 2. The commit lock of `blocks`: held to change the set of blocks and partitions, on disk and for queries. It is held
 //!    while chunks are written, which can take seconds. Appends and queries do not need it.
-//! 3. The state of `merges`; or the `writer` of `standalone`, or the `write_lock` of `variants` or of the epoch
-//!    groups, which are held while a record is persisted.
+//! 3. The state of `merges`; or the `writer` of `standalone` or `rollups`, or the `write_lock` of `variants` or of the
+//!    epoch groups, which are held while a record is persisted.
 //! 4. The `update_lock` of `eraser`, then the tombstones of `erasures`, which appends hold shared. Then the `seal_lock`
 //!    of `heads`: appends hold it shared while they write the WAL, and sealing holds it exclusively.
 //! 5. The `insert_lock` of `heads`: held to compare a batch with stored spans, which may read blocks, and to swap rows
@@ -124,7 +124,7 @@ impl StoreInner {
             recovered.partitions,
         ));
         let flushes = Arc::new(FlushControl::new(recovered.flushed));
-        let merges = Arc::new(MergeControl::default());
+        let merges = Arc::new(MergeControl::new(rollups.clone()));
         let erasures = Arc::new(ErasureControl::default());
         let variants = Arc::new(VariantControl::default());
         let retention_floor = Arc::new(RetentionFloor::default());
@@ -148,6 +148,7 @@ impl StoreInner {
             heads.clone(),
             chunks,
             corruption,
+            rollups.clone(),
             recovered.next_block,
         ));
         let admission = Arc::new(WriteAdmission::new(

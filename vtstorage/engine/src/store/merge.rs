@@ -12,6 +12,7 @@ use crate::store::disk::partition::Partition;
 use crate::store::disk_monitor::DiskMonitor;
 use crate::store::memory::heads::HeadManager;
 use crate::store::memory::view::PartitionView;
+use common_cluster::SlotSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use vtstorage_disk::error::StorageError;
@@ -195,6 +196,7 @@ impl Merger {
         drop(partitions);
         let rows = inputs.iter().map(|block| u64::from(block.summary.rows)).sum();
         let mut sources = BlockSources::default();
+        sources.set_dropped_slots(SlotSet::new());
         let read = |block: Arc<StoredBlock>| sources.add_block(&block, None).map(|traces| (block, traces));
         let inputs = inputs.into_iter().map(read).collect::<Result<Vec<_>, _>>()?;
         if !self.blocks.replace_blocks(task.day, &inputs, sources)? {

@@ -19,7 +19,7 @@ mod section;
 mod tests;
 
 pub use builder::RollupBuilder;
-pub use section::{ByteList, Section, TRAILER_BYTES, header_section};
+pub use section::{ByteList, Section, TRAILER_BYTES, encode_header, header_section};
 
 use crate::block::{BlockId, BlockLocation, StoredBlock};
 use common_cluster::SlotSet;
@@ -94,8 +94,9 @@ pub struct TraceContext {
     pub partners: Vec<BlockVersion>,
     /// Local blocks from this id on did not exist yet.
     pub first_unseen_block: BlockId,
-    /// A hash of the state of the adjacent partitions, if the blocks are close to midnight.
-    pub adjacent_partitions: u64,
+    /// A hash of the state of the adjacent partitions, if the blocks are close to midnight, and of the counted slots
+    /// that were not visible in nearby epochs.
+    pub surroundings: u64,
 }
 
 /// The entry point of a file.

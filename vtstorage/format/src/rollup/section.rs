@@ -64,10 +64,18 @@ impl<T: Serialize + DeserializeOwned> Section<T> {
 
 /// Completes a file.
 pub(super) fn append_header(header: &RollupHeader, file: &mut Vec<u8>) -> Result<(), StorageError> {
-    let section = Section::append(header, file)?;
-    file.extend_from_slice(&format_id().to_le_bytes());
-    file.extend_from_slice(&section.offset.to_le_bytes());
+    let encoded = encode_header(header, file.len() as u64)?;
+    file.extend_from_slice(&encoded);
     Ok(())
+}
+
+/// Returns the end of a file whose header starts at `offset`: the header and the trailer.
+pub fn encode_header(header: &RollupHeader, offset: u64) -> Result<Vec<u8>, StorageError> {
+    let mut bytes = Vec::new();
+    Section::append(header, &mut bytes)?;
+    bytes.extend_from_slice(&format_id().to_le_bytes());
+    bytes.extend_from_slice(&offset.to_le_bytes());
+    Ok(bytes)
 }
 
 /// Locates the header, given the trailer of a file and its offset. Returns `None` if the file is incomplete or has

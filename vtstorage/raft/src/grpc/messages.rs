@@ -160,6 +160,7 @@ pub(super) fn lease_request_to_proto(request: LeaseRequest) -> proto::LeaseReque
         healthy: request.healthy,
         level: request.level.0,
         weight: request.weight.thousandths(),
+        prepared_readers: request.prepared_readers,
         today: request.dates.today.0,
         newest_day: request.dates.newest_day.0,
         has_spans_of_today: request.dates.has_spans_of_today,
@@ -205,6 +206,7 @@ pub(super) fn lease_request_from_proto(message: &proto::LeaseRequest) -> Result<
         healthy: message.healthy,
         level: FeatureLevel(message.level).max(FeatureLevel::FIRST),
         weight: NodeWeight::from_thousandths(message.weight).unwrap_or_default(),
+        prepared_readers: message.prepared_readers,
         dates: NodeDates {
             today: Date(message.today),
             newest_day: Date(message.newest_day),
@@ -338,6 +340,7 @@ mod tests {
             healthy: true,
             level: FeatureLevel::NEWEST,
             weight: "2.5".parse().unwrap(),
+            prepared_readers: 12,
             dates: NodeDates {
                 today: Date(20_000),
                 newest_day: Date(20_001),

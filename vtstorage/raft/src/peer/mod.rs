@@ -86,6 +86,8 @@ pub struct LeaseRequest {
     pub level: FeatureLevel,
     /// The weight that the node was started with.
     pub weight: NodeWeight,
+    /// The last generation of the cluster's readers for which the node has no rollups left to build.
+    pub prepared_readers: u64,
     pub dates: NodeDates,
     /// The node's status, which the leader passes on to all nodes.
     pub report: HeartbeatReport,

@@ -8,6 +8,7 @@ mod disk_pressure;
 mod lifecycle_turn;
 mod members_key;
 mod membership;
+mod readers;
 mod rebalancing;
 mod self_report;
 mod stale_markers;
@@ -73,6 +74,7 @@ pub(super) async fn run_leader_tasks(core: Arc<ClusterCore>) {
     while leadership.wait_until_leader().await.is_some() {
         let mut membership = membership::MemberReconciler::default();
         let mut stale_markers = stale_markers::StaleMarkerReconciler::default();
+        let mut readers = readers::ReaderReconciler::default();
         let mut rebalancing = rebalancing::RebalanceReconciler::default();
         let mut cluster_rollback = cluster_rollback::ClusterRollbackReconciler::default();
         let mut trash = trash::TrashReconciler::default();
@@ -82,6 +84,7 @@ pub(super) async fn run_leader_tasks(core: Arc<ClusterCore>) {
                 Some(state) if leadership.current().is_leader && core.grantor.grantable_lease().is_some() => {
                     membership.step(&core, &state).await;
                     stale_markers.step(&core, &state).await;
+                    readers.step(&core, &state).await;
                     rebalancing.step(&core, &state).await;
                     cluster_rollback.step(&core, &state).await;
                     trash.step(&core, &state).await;

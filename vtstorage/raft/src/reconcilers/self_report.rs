@@ -134,6 +134,7 @@ pub(crate) fn lease_request(core: &ClusterCore) -> LeaseRequest {
         healthy: core.store.healthy() && !core.lease.is_relinquished(),
         level: FeatureLevel::NEWEST,
         weight: core.info.weight,
+        prepared_readers: core.store.prepared_readers(),
         dates: node_dates(&*core.store),
         report: HeartbeatReport {
             // Count as corrupt, so as not to appear healthy, while a rollback is unreported, a split-brain branch is

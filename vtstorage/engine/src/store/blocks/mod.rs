@@ -32,6 +32,7 @@ use crate::store::disk::partitions::{create, destroy, put_state};
 use crate::store::disk::{families, keys};
 use crate::store::memory::heads::HeadManager;
 use crate::store::memory::view::{PartitionMap, PartitionView};
+use crate::store::rollups::RollupStore;
 use crate::store::setup::failpoint::Failpoint;
 use common_model::date::Date;
 use parking_lot::{Mutex, MutexGuard};
@@ -59,6 +60,7 @@ pub(crate) struct BlockSet {
     heads: Arc<HeadManager>,
     chunks: Arc<ChunkStore>,
     corruption: Arc<CorruptionTracker>,
+    rollups: Arc<RollupStore>,
     commit: Mutex<()>,
     /// Held for a few in-memory steps, during which no other lock is acquired.
     retired: Mutex<RetiredData>,
@@ -71,6 +73,7 @@ impl BlockSet {
         heads: Arc<HeadManager>,
         chunks: Arc<ChunkStore>,
         corruption: Arc<CorruptionTracker>,
+        rollups: Arc<RollupStore>,
         next_block: u64,
     ) -> Self {
         Self {
@@ -81,6 +84,7 @@ impl BlockSet {
             heads,
             chunks,
             corruption,
+            rollups,
         }
     }
 

@@ -22,6 +22,8 @@ impl BlockSet {
         inputs: &[(Arc<StoredBlock>, TraceIndexEntries)],
         sources: BlockSources,
     ) -> Result<bool, StorageError> {
+        let dropped_slots = sources.dropped_slots.clone();
+        let source_rows = sources.row_count();
         let (blocks, lineage) = sources.encode(&self.context.block_options())?;
         // The inputs were read and encoded without the lock, so that flushes could continue. Now check that they still
         // exist.
@@ -49,6 +51,20 @@ impl BlockSet {
         view.blocks.retain(|block| !is_input(&block.id));
         view.chunk_bytes.retain(|id, _| !is_input(id));
         self.add_blocks(&mut partitions, &new);
+        // Encoding joins the records of a span into one row, which changes the counts.
+        let has_same_rows = new.iter().map(|block| u64::from(block.header.rows)).sum::<u64>() == source_rows;
+        if has_same_rows
+            && let Some(dropped_slots) = dropped_slots
+            && let Some(view) = partitions.get(&day)
+        {
+            let inputs: Vec<&StoredBlock> = inputs.iter().map(|(input, _)| &**input).collect();
+            let outputs: Vec<&StoredBlock> = new
+                .iter()
+                .filter_map(|block| view.block(block.id))
+                .map(Arc::as_ref)
+                .collect();
+            self.rollups.carry_over(&inputs, &outputs, dropped_slots);
+        }
         self.heads.with_inserts_paused(|| {
             lineage.propagate_superseded(&new);
             self.heads.install(partitions, None);

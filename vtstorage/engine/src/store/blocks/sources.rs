@@ -4,6 +4,7 @@
 
 use crate::store::disk::blocks::{NewBlock, TraceIndexEntries};
 use crate::store::memory::view::HeadBatch;
+use common_cluster::SlotSet;
 use std::ops::Range;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
@@ -18,6 +19,8 @@ pub(crate) struct BlockSources {
     /// The rows to exclude from each batch.
     excluded_rows: Vec<Option<RowSet>>,
     lineage: RowLineage,
+    /// `None` if any row may be dropped or modified.
+    pub(super) dropped_slots: Option<SlotSet>,
 }
 
 /// The origin of each batch that went into new blocks.
@@ -126,6 +129,24 @@ impl BlockSources {
             }));
         self.batches.push(batch);
         self.lineage.0.push(origin);
+    }
+
+    /// Declares that the visible rows of the replaced blocks stay as they are, except in these slots. Rollups of other
+    /// slots then remain valid.
+    pub(crate) fn set_dropped_slots(&mut self, slots: SlotSet) {
+        self.dropped_slots = Some(slots);
+    }
+
+    /// Returns the number of rows to encode.
+    pub(super) fn row_count(&self) -> u64 {
+        let rows: u64 = self.batches.iter().map(|batch| batch.rows.len() as u64).sum();
+        let excluded: u64 = self
+            .excluded_rows
+            .iter()
+            .flatten()
+            .map(|rows| u64::from(rows.count()))
+            .sum();
+        rows.saturating_sub(excluded)
     }
 
     pub(crate) fn encode(self, options: &BlockOptions) -> Result<(Vec<EncodedBlock>, RowLineage), StorageError> {

@@ -5,10 +5,11 @@ use crate::store::disk::blocks::{NewBlock, TraceIndexEntries};
 use crate::store::memory::heads::HeadManager;
 use crate::store::memory::view::{PartitionMap, PartitionView};
 use crate::store::policy::merge_plan::{self, BLOCK_ROWS, MergeCandidate, MergeMode};
+use crate::store::rollups::RollupStore;
 use common_model::date::Date;
 use common_model::ids::Epoch;
 use parking_lot::Mutex;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 use tokio::sync::oneshot;
 use vtstorage_disk::error::StorageError;
@@ -53,6 +54,8 @@ struct MergeQueue {
     file_overhead: BTreeMap<Date, u64>,
     /// True once the merge thread has exited.
     ended: bool,
+    /// The rollups that background merges preserve.
+    rollups: Option<Arc<RollupStore>>,
 }
 
 impl MergeQueue {
@@ -79,6 +82,17 @@ pub(crate) struct MergeControl {
 }
 
 impl MergeControl {
+    pub(crate) fn new(rollups: Arc<RollupStore>) -> Self {
+        let queue = MergeQueue {
+            rollups: Some(rollups),
+            ..MergeQueue::default()
+        };
+        Self {
+            signal: WorkerSignal::default(),
+            state: Mutex::new(queue),
+        }
+    }
+
     /// Returns the number of active and pending merges.
     pub(crate) fn counts(&self) -> (usize, usize) {
         let state = self.state.lock();
@@ -184,7 +198,8 @@ impl MergeControl {
 /// Returns all possible merges, whether or not they are worth their cost.
 pub(crate) fn forced_tasks(partitions: &PartitionMap) -> Vec<MergeTask> {
     let partition_tasks = |(day, view): (&Date, &Arc<PartitionView>)| {
-        let groups = merge_plan::plan(&candidates(view, &BTreeSet::new()), BLOCK_ROWS, MergeMode::Forced);
+        let blocks = candidates(view, &BTreeSet::new(), &HashMap::new());
+        let groups = merge_plan::plan(&blocks, BLOCK_ROWS, MergeMode::Forced);
         groups
             .into_iter()
             .map(|blocks| MergeTask { day: *day, blocks })
@@ -193,13 +208,18 @@ pub(crate) fn forced_tasks(partitions: &PartitionMap) -> Vec<MergeTask> {
     partitions.iter().flat_map(partition_tasks).collect()
 }
 
-fn candidates(view: &PartitionView, excluded: &BTreeSet<BlockId>) -> Vec<MergeCandidate> {
+fn candidates(
+    view: &PartitionView,
+    excluded: &BTreeSet<BlockId>,
+    rollup_groups: &HashMap<BlockId, u64>,
+) -> Vec<MergeCandidate> {
     let blocks = view.blocks.iter().filter(|block| !excluded.contains(&block.id));
     let with_bytes = blocks.map(|block| (block, view.chunk_bytes.get(&block.id).copied().unwrap_or_default()));
     with_bytes
         .map(|(block, bytes)| MergeCandidate {
             id: block.id,
             epoch: block.epoch(),
+            rollup_group: rollup_groups.get(&block.id).copied().unwrap_or_default(),
             weight: merge_plan::weight(block.summary.rows, bytes, block.summary.pooled_bytes),
             repeats_text: merge_plan::repeats_text(bytes, block.summary.pooled_bytes),
             superseded_percent: (block.superseded.len() as u32 * 100).div_ceil(block.summary.rows.max(1)),
@@ -258,7 +278,9 @@ impl MergeQueue {
             .map(|task| task.blocks.clone());
         let split = merge_plan::disjoint(split.collect(), excluded.clone());
         excluded.extend(split.iter().flatten());
-        let small = merge_plan::plan(&candidates(view, &excluded), BLOCK_ROWS, MergeMode::Background);
+        let rollup_groups = self.rollups.as_ref().map(|rollups| rollups.merge_groups(view.day));
+        let blocks = candidates(view, &excluded, &rollup_groups.unwrap_or_default());
+        let small = merge_plan::plan(&blocks, BLOCK_ROWS, MergeMode::Background);
         split
             .into_iter()
             .chain(small)

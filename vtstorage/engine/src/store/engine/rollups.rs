@@ -4,13 +4,30 @@ use super::Engine;
 use crate::store::control::background::blocking;
 use crate::store::rollups::RollupStore;
 use common_cluster::TieringState;
+use common_model::ids::Epoch;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{BlockId, BlockLocation};
 
 impl Engine {
     pub(crate) fn rollups(&self) -> &Arc<RollupStore> {
         &self.inner.rollups
+    }
+
+    /// Sets the epoch that new spans are written under. Merges in earlier epochs preserve the rollups.
+    pub fn set_current_epoch(&self, epoch: Epoch) {
+        self.inner.rollups.current_epoch.store(epoch.0, Ordering::Relaxed);
+    }
+
+    /// Returns the last generation of the cluster's readers for which no rollups are left to build.
+    pub fn prepared_readers(&self) -> u64 {
+        self.inner.rollups.prepared_readers.load(Ordering::Relaxed)
+    }
+
+    /// Sets the result of [`Self::prepared_readers`].
+    pub fn set_prepared_readers(&self, generation: u64) {
+        self.inner.rollups.prepared_readers.store(generation, Ordering::Relaxed);
     }
 
     /// Returns the lowest id of a block that is not visible yet. Blocks become visible in the order of their ids.

@@ -18,6 +18,8 @@ pub(crate) const BLOCK_ROWS: u32 = 65_536;
 pub(crate) struct MergeCandidate {
     pub(crate) id: BlockId,
     pub(crate) epoch: Epoch,
+    /// Blocks of different groups are not merged, because that would invalidate their rollups.
+    pub(crate) rollup_group: u64,
     /// See [`weight`].
     pub(crate) weight: u32,
     /// Percentage of its rows that are superseded, rounded up.
@@ -66,15 +68,18 @@ pub(crate) enum MergeMode {
 
 /// Returns groups of blocks of one partition, each to be merged into one block of at most `max_weight`.
 pub(crate) fn plan(blocks: &[MergeCandidate], max_weight: u32, mode: MergeMode) -> Vec<Vec<BlockId>> {
-    let mut classes: BTreeMap<(Epoch, Option<u32>), Vec<MergeCandidate>> = BTreeMap::new();
+    let mut classes: BTreeMap<(Epoch, u64, Option<u32>), Vec<MergeCandidate>> = BTreeMap::new();
     for block in blocks.iter().filter(|block| block.weight < max_weight / 2) {
         let waits = mode == MergeMode::Background && !block.repeats_text;
         let class = waits.then(|| block.weight.max(1).ilog(SIZE_CLASS_FACTOR));
-        classes.entry((block.epoch, class)).or_default().push(*block);
+        classes
+            .entry((block.epoch, block.rollup_group, class))
+            .or_default()
+            .push(*block);
     }
     let small = classes
         .into_iter()
-        .flat_map(|((_, class), blocks)| split_into_groups(&blocks, max_weight, class.is_some()));
+        .flat_map(|((_, _, class), blocks)| split_into_groups(&blocks, max_weight, class.is_some()));
     let min_superseded_percent = if mode == MergeMode::Forced {
         1
     } else {
@@ -155,6 +160,7 @@ mod tests {
             id: BlockId(id as u64),
             epoch: Epoch(0),
             weight: *rows,
+            rollup_group: 0,
             superseded_percent: 0,
             repeats_text: false,
         };
@@ -239,14 +245,14 @@ mod tests {
         fn write_amplification_and_block_count_are_bounded(sizes in prop::collection::vec(1..20_000u32, 300)) {
             let (mut day, mut rewritten, mut next) = (Vec::new(), 0u64, 0);
             for rows in &sizes {
-                day.push(MergeCandidate { id: BlockId(next), epoch: Epoch(0), weight: *rows, superseded_percent: 0, repeats_text: false });
+                day.push(MergeCandidate { id: BlockId(next), epoch: Epoch(0), weight: *rows, rollup_group: 0, superseded_percent: 0, repeats_text: false });
                 next += 1;
                 while let Some(group) = plan(&day, MAX, MergeMode::Background).into_iter().next() {
                     let rows = day.iter().filter(|b| group.contains(&b.id)).map(|b| b.weight).sum::<u32>();
                     prop_assert!(rows <= MAX);
                     rewritten += u64::from(rows);
                     day.retain(|b| !group.contains(&b.id));
-                    day.push(MergeCandidate { id: BlockId(next), epoch: Epoch(0), weight: rows, superseded_percent: 0, repeats_text: false });
+                    day.push(MergeCandidate { id: BlockId(next), epoch: Epoch(0), weight: rows, rollup_group: 0, superseded_percent: 0, repeats_text: false });
                     next += 1;
                 }
             }

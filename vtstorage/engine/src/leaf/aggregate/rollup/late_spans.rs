@@ -4,34 +4,43 @@
 use super::validity::{ValidRollup, with_margin};
 use crate::leaf::filter::FieldBound;
 use crate::leaf::query::LeafQuery;
+use crate::store::RollupIndex;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::SpanField;
 use hashbrown::HashSet;
 use std::collections::BTreeSet;
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::block::{BlockId, BlockLocation, StoredBlock};
+use vtstorage_format::block::{BlockLocation, StoredBlock};
 use vtstorage_format::rows::RowSource;
 
 /// Maximum number of late traces that are looked up for one block, or for the heads. If there are more, all rollups that
 /// are close to them in time count as outdated.
 const MAX_LOOKUPS: usize = 1_024;
 
-/// Returns the numbers of the rollups that share a trace with the heads, or with a block that is newer than both the
-/// rollup and `checked_before`.
+/// Returns the numbers of the rollups that share a trace with the heads, or with a block whose rows are newer than
+/// both the rollup and [`RollupIndex::checked_before`].
 pub(super) fn outdated_rollups(
     query: &LeafQuery,
     rollups: &[ValidRollup],
-    checked_before: BlockId,
+    index: &RollupIndex,
 ) -> Result<BTreeSet<u64>, StorageError> {
     let mut outdated = BTreeSet::new();
     for partition in query.view.partitions() {
-        let first_new = partition.blocks.partition_point(|block| block.id < checked_before);
+        let first_new = partition
+            .blocks
+            .partition_point(|block| block.id < index.checked_before);
         let new_blocks = partition.blocks.iter().skip(first_new);
         for block in new_blocks.filter(|block| matches!(block.location, BlockLocation::Local(_))) {
+            let origin = index.origin(block.id);
+            if origin < index.checked_before {
+                continue;
+            }
             let reach = reach_of_block(block);
             let is_older = |valid: &&ValidRollup| {
                 let context = valid.rollup.scope.context.as_ref();
-                context.is_some_and(|context| context.first_unseen_block <= block.id)
+                // After a restart, the origin of a block that the rollup was carried over to is unknown.
+                context.is_some_and(|context| context.first_unseen_block <= origin)
+                    && !valid.blocks.iter().any(|own| own.location == block.location)
             };
             let near: Vec<&ValidRollup> = within(rollups, from_start_of(reach)).filter(is_older).collect();
             if let Some(horizon) = horizon(near.iter().copied()).filter(|_| query.has_tenant_rows(block)) {
@@ -88,7 +97,9 @@ fn late_traces_of_block(
     horizon: UnixNanos,
 ) -> Result<LateTraces, StorageError> {
     let summary = &block.summary;
-    if summary.max_start <= horizon.0 && summary.tenants.len() == 1 && summary.traces as usize > MAX_LOOKUPS {
+    // A transferred block has many traces, but usually none in the slots that this node is queried for.
+    let sees_all_rows = summary.tenants.len() == 1 && query.slot_subset(block.epoch()).is_none();
+    if summary.max_start <= horizon.0 && sees_all_rows && summary.traces as usize > MAX_LOOKUPS {
         return Ok(None);
     }
     let is_late = FieldBound {

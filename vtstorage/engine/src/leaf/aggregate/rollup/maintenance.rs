@@ -1,29 +1,28 @@
 //! Keeps a node's rollups up to date. Each round deletes the rollups that are no longer valid, and builds the missing
 //! ones, newest first. It acts only on the current blocks, so it also serves after an upgrade, a restore or a crash.
 
-use super::schedule::{PartitionBlocks, TimedBlock, group_blocks};
-use super::validity::{self, BlockResolver, block_version};
+use super::search::{BuildTask, UncoveredBlock, WorkSearch};
+use super::validity::{BlockResolver, block_version};
 use super::{CallRollupBuilder, spans};
-use crate::leaf::aggregate::graph::{self, CHILD_SEARCH_MARGIN};
+use crate::leaf::aggregate::graph;
 use crate::leaf::query::LeafQuery;
 use crate::leaf::{ColdPartitions, CorruptionFlag};
 use crate::store::{BuildTicket, Engine, RollupStore, background};
 use async_trait::async_trait;
-use common_cluster::{Extent, SlotSet};
-use common_model::date::Date;
-use common_model::ids::{Epoch, TenantId};
+use common_cluster::Extent;
+use common_model::ids::TenantId;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{PlanOptions, QueryContext, QueryError};
 use common_plan::query::graph::ServiceGraphQuery;
 use common_plan::query::{QueryPlan, QueryShape, SpanFilter};
 use common_plan::schedule::QueryThreadPool;
-use hashbrown::{HashMap, HashSet};
+use hashbrown::HashMap;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::block::{BlockId, StoredBlock};
+use vtstorage_format::block::BlockId;
 use vtstorage_format::rollup::{BlockVersion, RollupBuilder, RollupKind, RollupScope, TraceContext};
 
 /// A round starts no further build after this long, so that a long backlog does not hold up the newest blocks.
@@ -33,14 +32,25 @@ const IDLE_FACTOR: u32 = 100;
 /// Limits for one search for work or one build.
 const TIME_LIMIT: Duration = Duration::from_secs(3_600);
 const MEMORY_LIMIT: usize = 256 << 20;
-/// Calls are rolled up once the store has spans that are this much newer, so that few spans arrive late for them.
-const CALL_DELAY: Duration = CHILD_SEARCH_MARGIN.saturating_add(Duration::from_secs(300));
+/// Under load, there are always new blocks. So a node is prepared for the next readers at the latest when it has worked
+/// off their backlog this many times.
+const MAX_PREPARATION_PASSES: u32 = 3;
+
+/// One of the cluster's assignments of readers to slots.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ReaderRole {
+    Current,
+    /// It is announced, and takes effect once its rollups are built.
+    Next,
+    /// It was just replaced, which some select nodes may not know yet. Its rollups are only kept.
+    Previous,
+}
 
 /// What a node knows about its data beyond its local store.
 #[async_trait]
 pub trait RollupSources: Sync {
-    /// Returns the extent that this node is queried for while all nodes are up.
-    fn extent(&self, kind: RollupKind) -> Extent;
+    /// Returns the extent that this node is queried for while all nodes are up, or `None` if there is no such assignment.
+    fn extent(&self, role: ReaderRole, kind: RollupKind) -> Option<Extent>;
 
     /// Returns the number of spans that each tenant has in object storage.
     fn cold_spans(&self) -> BTreeMap<TenantId, u64>;
@@ -54,27 +64,10 @@ pub trait RollupSources: Sync {
     ) -> Result<Option<ColdPartitions>, QueryError>;
 }
 
-/// A block that lacks a rollup. If any of this changes, its `--rollups.delay` starts again.
-#[derive(PartialEq, Eq, Hash)]
-struct UncoveredBlock {
-    tenant: TenantId,
-    kind: RollupKind,
-    block: BlockVersion,
-    slots: Option<SlotSet>,
-}
-
-/// A rollup to build.
-struct BuildTask {
-    tenant: TenantId,
-    kind: RollupKind,
-    blocks: Vec<TimedBlock>,
-}
-
-/// The result of a search for work.
+/// The work of one round.
 #[derive(Default)]
 struct Backlog {
-    tasks: Vec<BuildTask>,
-    /// When each block was first seen without a rollup.
+    tasks: Vec<(ReaderRole, BuildTask)>,
     uncovered_since: HashMap<UncoveredBlock, Instant>,
 }
 
@@ -84,6 +77,8 @@ pub struct RollupMaintenance {
     /// One thread, so that builds never take more than one CPU.
     pool: Arc<QueryThreadPool>,
     uncovered_since: Arc<HashMap<UncoveredBlock, Instant>>,
+    /// While this is not 0, rollups for the next readers are built without `--rollups.delay`.
+    preparation_passes: u32,
 }
 
 impl RollupMaintenance {
@@ -106,7 +101,18 @@ impl RollupMaintenance {
             engine,
             pool: pool.into(),
             uncovered_since: Arc::default(),
+            preparation_passes: 0,
         }))
+    }
+
+    /// Call this when new readers are announced.
+    pub fn begin_preparation(&mut self) {
+        self.preparation_passes = MAX_PREPARATION_PASSES;
+    }
+
+    /// True if a switch to the next readers has nothing to wait for: their rollups are built, or cannot be built.
+    pub fn is_prepared(&self) -> bool {
+        self.preparation_passes == 0
     }
 
     /// Runs one round, and returns how long to pause before the next.
@@ -136,13 +142,24 @@ impl RollupMaintenance {
         self.uncovered_since = backlog.uncovered_since.into();
 
         let mut tasks = backlog.tasks;
-        tasks.sort_by_key(|task| task.blocks.last().map(|(last_start, _)| *last_start));
+        let is_for_next = |(role, _): &(ReaderRole, BuildTask)| *role == ReaderRole::Next;
+        if outcome.is_ok() && !tasks.iter().any(is_for_next) {
+            self.preparation_passes = 0;
+        }
+        tasks.sort_by_key(|(_, task)| task.blocks.last().map(|(last_start, _)| *last_start));
         let started = Instant::now();
-        while let Some(task) = tasks.pop().filter(|_| !self.engine.is_read_only()) {
-            outcome = outcome.and(self.build(task, sources).await);
-            if started.elapsed() > MAX_BUILD_TIME_PER_ROUND {
-                return outcome.map(|()| Duration::ZERO);
+        while started.elapsed() < MAX_BUILD_TIME_PER_ROUND
+            && let Some((role, task)) = tasks.pop()
+        {
+            if !self.engine.is_read_only() {
+                outcome = outcome.and(self.build(role, task, sources).await);
             }
+        }
+        if !tasks.iter().any(is_for_next) {
+            self.preparation_passes = self.preparation_passes.saturating_sub(1);
+        }
+        if !tasks.is_empty() || !self.is_prepared() {
+            pause = Duration::ZERO;
         }
         outcome.map(|()| pause)
     }
@@ -164,7 +181,8 @@ impl RollupMaintenance {
     /// Runs `work` with a query that sees what a client's query for this range would see.
     async fn with_query<T: Send + 'static>(
         &self,
-        (tenant, kind): (TenantId, RollupKind),
+        tenant: TenantId,
+        extent: Extent,
         range: TimeRange,
         sources: &dyn RollupSources,
         work: impl FnOnce(LeafQuery, &CorruptionFlag) -> Result<T, StorageError> + Send + 'static,
@@ -181,7 +199,6 @@ impl RollupMaintenance {
             ..PlanOptions::default()
         });
         let _cancel_guard = context.cancel_on_drop();
-        let extent = sources.extent(kind);
         let cold = sources.cold_partitions(&plan, &extent, &context).await?;
         let (view, _) = self.engine.tenant_view(tenant, range, Some(&extent));
         let index = Arc::new(self.engine.block_finder());
@@ -198,6 +215,7 @@ impl RollupMaintenance {
         Ok(outcome.await??)
     }
 
+    /// Adds the missing rollups to `backlog`, and deletes those that are valid for no assignment of readers.
     async fn find_work(
         &self,
         tenant: TenantId,
@@ -205,21 +223,51 @@ impl RollupMaintenance {
         sources: &dyn RollupSources,
         backlog: &mut Backlog,
     ) -> Result<(), QueryError> {
-        let search = WorkSearch {
-            store: self.engine.rollups().clone(),
-            kind,
-            uncovered_since: self.uncovered_since.clone(),
-            now: self.engine.now().latest,
-        };
-        let run = move |query: LeafQuery, _: &CorruptionFlag| search.run(&query);
-        let found = self.with_query((tenant, kind), TimeRange::ALL, sources, run).await?;
-        backlog.tasks.extend(found.tasks);
-        backlog.uncovered_since.extend(found.uncovered_since);
+        let store = self.engine.rollups().clone();
+        let mut obsolete = store.numbers(tenant, kind);
+        let current = sources.extent(ReaderRole::Current, kind).unwrap_or_default();
+        for role in [ReaderRole::Current, ReaderRole::Next, ReaderRole::Previous] {
+            let Some(extent) = sources.extent(role, kind) else {
+                continue;
+            };
+            let is_awaited = role == ReaderRole::Next && !self.is_prepared();
+            let search = WorkSearch {
+                store: store.clone(),
+                kind,
+                uncovered_since: self.uncovered_since.clone(),
+                delay: if is_awaited {
+                    Duration::ZERO
+                } else {
+                    store.config.rollups_delay.as_duration()
+                },
+                now: self.engine.now().latest,
+            };
+            let run = move |query: LeafQuery, _: &CorruptionFlag| search.run(&query);
+            let mut found = self
+                .with_query(tenant, extent.clone(), TimeRange::ALL, sources, run)
+                .await?;
+            for number in &found.valid {
+                obsolete.remove(number);
+            }
+            match role {
+                ReaderRole::Current => {}
+                // Where the slots stay the same, both assignments share the rollups.
+                ReaderRole::Next => found
+                    .tasks
+                    .retain(|task| extent.slots_at(task.epoch) != current.slots_at(task.epoch)),
+                ReaderRole::Previous => continue,
+            }
+            backlog.tasks.extend(found.tasks.into_iter().map(|task| (role, task)));
+            backlog.uncovered_since.extend(found.uncovered_since);
+        }
+        if !obsolete.is_empty() {
+            background::blocking(move || store.remove(&obsolete)).await?;
+        }
         Ok(())
     }
 
-    async fn build(&self, task: BuildTask, sources: &dyn RollupSources) -> Result<(), QueryError> {
-        let Some((_, first)) = task.blocks.first() else {
+    async fn build(&self, role: ReaderRole, task: BuildTask, sources: &dyn RollupSources) -> Result<(), QueryError> {
+        let (Some((_, first)), Some(extent)) = (task.blocks.first(), sources.extent(role, task.kind)) else {
             return Ok(());
         };
         let day = first.day.time_range();
@@ -231,98 +279,7 @@ impl RollupMaintenance {
             blocks: task.blocks.iter().map(|(_, block)| *block).collect(),
         };
         let run = move |query, corruption: &CorruptionFlag| build.run(query, corruption);
-        self.with_query((task.tenant, task.kind), day, sources, run).await
-    }
-}
-
-/// The search for work on one kind of rollups of one tenant.
-struct WorkSearch {
-    store: Arc<RollupStore>,
-    kind: RollupKind,
-    uncovered_since: Arc<HashMap<UncoveredBlock, Instant>>,
-    now: UnixNanos,
-}
-
-impl WorkSearch {
-    fn run(&self, query: &LeafQuery) -> Result<Backlog, StorageError> {
-        let index = self.store.index();
-        let valid = validity::valid_rollups(query, &index, self.kind)?;
-        let all = index.by_tenant.get(&query.tenant()).into_iter().flatten();
-        let of_kind = all.filter(|rollup| rollup.scope.kind == self.kind);
-        let mut obsolete: BTreeSet<u64> = of_kind.map(|rollup| rollup.number).collect();
-        let mut partitions: BTreeMap<(Date, Epoch), PartitionBlocks> = BTreeMap::new();
-        let mut covered = HashSet::new();
-        for valid in &valid {
-            let scope = &valid.rollup.scope;
-            obsolete.remove(&valid.rollup.number);
-            covered.extend(valid.blocks.iter().map(|block| block.location));
-            let last_starts = valid.blocks.iter().map(|block| block.summary.max_start);
-            let partition = partitions.entry((scope.starts.start.day(), scope.epoch)).or_default();
-            partition
-                .covered
-                .push(last_starts.zip(scope.blocks.iter().copied()).collect());
-        }
-        self.store.remove(&obsolete)?;
-
-        let mut backlog = Backlog::default();
-        for block in self
-            .eligible_blocks(query)
-            .filter(|block| !covered.contains(&block.location))
-        {
-            let uncovered = UncoveredBlock {
-                tenant: query.tenant(),
-                kind: self.kind,
-                block: block_version(query, block),
-                slots: query.slot_subset(block.epoch()),
-            };
-            if uncovered.slots.as_ref().is_some_and(SlotSet::is_empty) {
-                continue;
-            }
-            let since = self
-                .uncovered_since
-                .get(&uncovered)
-                .copied()
-                .unwrap_or_else(Instant::now);
-            let partition = partitions.entry((block.day, block.epoch())).or_default();
-            if since.elapsed() < self.store.config.rollups_delay.as_duration() {
-                partition.is_growing = true;
-            } else {
-                partition.ready.push((block.summary.max_start, uncovered.block));
-            }
-            backlog.uncovered_since.insert(uncovered, since);
-        }
-
-        let is_receiving = query.heads().next().is_some() || partitions.values().any(|partition| partition.is_growing);
-        if self.kind == RollupKind::Calls && is_receiving {
-            let last_ready = self.newest_start(query).saturating_sub(CALL_DELAY);
-            for partition in partitions.values_mut() {
-                partition.ready.retain(|(last_start, _)| *last_start <= last_ready.0);
-            }
-        }
-        let groups = partitions.into_values().flat_map(group_blocks);
-        backlog.tasks.extend(groups.map(|blocks| BuildTask {
-            tenant: query.tenant(),
-            kind: self.kind,
-            blocks,
-        }));
-        Ok(backlog)
-    }
-
-    /// Returns the tenant's blocks in the partitions that are large enough for rollups.
-    fn eligible_blocks<'q>(&self, query: &'q LeafQuery) -> impl Iterator<Item = &'q Arc<StoredBlock>> {
-        let min_spans = self.store.config.rollups_min_spans;
-        let rows = |block: &Arc<StoredBlock>| u64::from(block.summary.rows_of(query.tenant()));
-        let partitions = query.view.partitions();
-        let large = partitions.filter(move |partition| partition.blocks.iter().map(rows).sum::<u64>() >= min_spans);
-        let blocks = large.flat_map(|partition| &partition.blocks);
-        blocks.filter(|block| query.has_tenant_rows(block))
-    }
-
-    /// Returns the latest start in the tenant's blocks. A sender with a wrong clock cannot move it beyond the present.
-    fn newest_start(&self, query: &LeafQuery) -> UnixNanos {
-        let blocks = query.view.blocks().filter(|block| query.has_tenant_rows(block));
-        let newest = blocks.map(|block| block.summary.max_start).max();
-        UnixNanos(newest.unwrap_or_default()).min(self.now)
+        self.with_query(task.tenant, extent, day, sources, run).await
     }
 }
 
@@ -368,12 +325,13 @@ impl RollupBuild {
             RollupKind::Calls => {
                 let builder = CallRollupBuilder::new(config.rollups_max_series);
                 let (builder, partners) = graph::roll_up_calls(&query, blocks, builder)?;
+                let surroundings = BlockResolver::new(&query).surroundings(&scope, &partners);
                 let mut partners: Vec<_> = partners.iter().map(|block| block_version(&query, block)).collect();
                 partners.retain(|partner| !scope.blocks.contains(partner));
                 scope.context = Some(TraceContext {
                     partners,
                     first_unseen_block: self.first_unseen_block,
-                    adjacent_partitions: validity::adjacent_partitions(&query, scope.starts),
+                    surroundings,
                 });
                 builder.finish(scope)?
             }

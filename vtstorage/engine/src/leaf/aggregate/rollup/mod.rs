@@ -2,27 +2,30 @@
 //!
 //! A rollup covers a fixed set of blocks, and a query uses it only if exactly these blocks are in its view. So nothing
 //! has to invalidate a rollup: merges, repeated spans, erasure, downsampling and rebalancing all change the blocks. The
-//! query scans whatever no rollup covers. See `docs/internals/rollups.md`.
+//! query scans whatever no rollup covers. Only if new blocks have the same counted rows does the store carry a rollup
+//! over to them. See `docs/internals/rollups.md`.
 //!
 //! | Module | Purpose |
 //! |---|---|
-//! | `validity`, `late_spans` | Which rollups match a query's view |
+//! | `validity`, `late_spans`, `hidden_epochs` | Which rollups match a query's view |
 //! | `spans`, `calls` | The series of each kind of rollup, and which plans it can answer |
 //! | `plan`, `durations` | A plan in terms of cells and histogram buckets |
 //! | `read`, `evaluate`, `merged_histogram` | Choose the intervals that a query can use, and add their cells to its groups |
 //! | `coverage` | The rows that are left to scan |
-//! | `schedule`, `maintenance` | Which rollups to build, and the background work that does it |
+//! | `search`, `schedule`, `maintenance` | Which rollups to build, and the background work that does it |
 
 mod calls;
 mod coverage;
 mod durations;
 mod evaluate;
+mod hidden_epochs;
 mod late_spans;
 mod maintenance;
 mod merged_histogram;
 mod plan;
 mod read;
 mod schedule;
+mod search;
 mod spans;
 #[cfg(test)]
 mod tests;
@@ -30,7 +33,7 @@ mod validity;
 
 pub(super) use calls::{CallRollupBuilder, CallSeries, plan_for_calls};
 pub(super) use coverage::RollupCoverage;
-pub use maintenance::{RollupMaintenance, RollupSources};
+pub use maintenance::{ReaderRole, RollupMaintenance, RollupSources};
 pub(super) use spans::plan_for_spans;
 
 use super::accumulator::GroupAccumulator;

@@ -1,6 +1,8 @@
 //! Compares the results of plans with and without rollups, on the same view of a real store.
 
-use super::{RollupMaintenance, RollupSources};
+mod rebalancing;
+
+use super::{ReaderRole, RollupMaintenance, RollupSources};
 use crate::leaf::query::LeafQuery;
 use crate::leaf::{ColdPartitions, CorruptionFlag, execute};
 use crate::store::Engine;
@@ -112,12 +114,13 @@ async fn filled_store(dir: &std::path::Path) -> Arc<Engine> {
     engine
 }
 
-struct LocalSources(Extent);
+struct LocalSources(Vec<(ReaderRole, Extent)>);
 
 #[async_trait]
 impl RollupSources for LocalSources {
-    fn extent(&self, _: RollupKind) -> Extent {
-        self.0.clone()
+    fn extent(&self, role: ReaderRole, _: RollupKind) -> Option<Extent> {
+        let found = self.0.iter().find(|(known, _)| *known == role);
+        found.map(|(_, extent)| extent.clone())
     }
 
     fn cold_spans(&self) -> BTreeMap<TenantId, u64> {
@@ -136,7 +139,8 @@ impl RollupSources for LocalSources {
 
 async fn build_rollups(engine: &Arc<Engine>, extent: &Extent) {
     let mut maintenance = RollupMaintenance::new(engine.clone()).unwrap().unwrap();
-    maintenance.run_round(&LocalSources(extent.clone())).await.unwrap();
+    let sources = LocalSources(vec![(ReaderRole::Current, extent.clone())]);
+    maintenance.run_round(&sources).await.unwrap();
 }
 
 /// Returns the groups by key, and the number of rows that came from rollups.

@@ -1,5 +1,6 @@
 //! Finds the rollups that were computed from exactly the data that a query sees.
 
+use super::hidden_epochs::EpochPeriods;
 use super::late_spans;
 use crate::leaf::aggregate::graph::CHILD_SEARCH_MARGIN;
 use crate::leaf::query::LeafQuery;
@@ -36,29 +37,21 @@ pub(super) fn valid_rollups(
         let is_candidate = scope.kind == kind
             && query.plan.range.overlaps(scope.starts.start, scope.starts.end)
             && scope.slots == query.slot_subset(scope.epoch);
+        let mut versions = std::iter::once(rollup).chain(index.earlier_versions(rollup.number));
         if is_candidate
-            && let Some(blocks) = finder.find_all(&scope.blocks)
-            && has_same_context(query, &finder, scope)
+            && let Some(found) = versions.find_map(|version| finder.resolve(version))
             // A rollup is published before those that it replaces are deleted.
-            && !scope.blocks.iter().any(|block| covered.contains(block))
+            && !found.rollup.scope.blocks.iter().any(|block| covered.contains(block))
         {
-            covered.extend(scope.blocks.iter().copied());
-            let rollup = rollup.clone();
-            valid.push(ValidRollup { rollup, blocks });
+            covered.extend(found.rollup.scope.blocks.iter().copied());
+            valid.push(found);
         }
     }
     if kind == RollupKind::Calls && !valid.is_empty() {
-        let outdated = late_spans::outdated_rollups(query, &valid, index.checked_before)?;
+        let outdated = late_spans::outdated_rollups(query, &valid, index)?;
         valid.retain(|valid| !outdated.contains(&valid.rollup.number));
     }
     Ok(valid)
-}
-
-fn has_same_context(query: &LeafQuery, finder: &BlockResolver<'_>, scope: &RollupScope) -> bool {
-    scope.context.as_ref().is_none_or(|context| {
-        finder.find_all(&context.partners).is_some()
-            && context.adjacent_partitions == adjacent_partitions(query, scope.starts)
-    })
 }
 
 /// Returns the time range in which other spans of the traces in `starts` are expected.
@@ -71,7 +64,7 @@ pub(super) fn with_margin(starts: TimeRange) -> TimeRange {
 
 /// Returns a hash of the state of the other partitions close to `starts`. It changes when spans appear in them
 /// without a new local block: after a restore from the trash, an undone downsampling or a change in object storage.
-pub(super) fn adjacent_partitions(query: &LeafQuery, starts: TimeRange) -> u64 {
+fn adjacent_partitions(query: &LeafQuery, starts: TimeRange) -> u64 {
     let own_day = starts.start.day();
     let mut states: Vec<(Date, u64)> = Vec::new();
     for partition in query.view.partitions_within(with_margin(starts)) {
@@ -102,6 +95,7 @@ pub(super) fn block_version(query: &LeafQuery, block: &StoredBlock) -> BlockVers
 pub(super) struct BlockResolver<'q> {
     query: &'q LeafQuery,
     cold: OnceCell<HashMap<BlockLocation, &'q Arc<StoredBlock>>>,
+    epochs: OnceCell<EpochPeriods>,
 }
 
 impl<'q> BlockResolver<'q> {
@@ -109,7 +103,27 @@ impl<'q> BlockResolver<'q> {
         Self {
             query,
             cold: OnceCell::new(),
+            epochs: OnceCell::new(),
         }
+    }
+
+    /// Returns `None` if any data that the rollup depends on is gone or has changed.
+    fn resolve(&self, rollup: &Arc<Rollup>) -> Option<ValidRollup> {
+        let scope = &rollup.scope;
+        let blocks = self.find_all(&scope.blocks)?;
+        if let Some(context) = &scope.context
+            && context.surroundings != self.surroundings(scope, &self.find_all(&context.partners)?)
+        {
+            return None;
+        }
+        let rollup = rollup.clone();
+        Some(ValidRollup { rollup, blocks })
+    }
+
+    /// Returns a hash of everything besides blocks that the calls of a rollup depend on.
+    pub(super) fn surroundings(&self, scope: &RollupScope, partners: &[Arc<StoredBlock>]) -> u64 {
+        let epochs = self.epochs.get_or_init(|| EpochPeriods::new(self.query));
+        adjacent_partitions(self.query, scope.starts).wrapping_add(epochs.hidden_slots(self.query, scope, partners))
     }
 
     /// Returns `None` if any of the blocks is gone or has changed.

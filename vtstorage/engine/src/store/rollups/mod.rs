@@ -4,23 +4,27 @@
 //! Rollups are plain files because they are derived data: snapshots leave them out, and deleting one needs no
 //! compaction. Their contents are never synced. A file that fails its checksums is deleted and rebuilt.
 
+mod replacements;
+
 use super::disk::directory::file_error;
 use super::memory::view::PartitionMap;
 use super::setup::rollup_config::RollupConfig;
 use common_model::ids::TenantId;
 use parking_lot::Mutex;
+use replacements::BlockReplacement;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, AtomicU64};
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{BlockId, BlockLocation};
 use vtstorage_format::rollup::{
-    BlockVersion, RollupContents, RollupHeader, RollupScope, Section, TRAILER_BYTES, header_section,
+    BlockVersion, RollupContents, RollupHeader, RollupKind, RollupScope, Section, TRAILER_BYTES, header_section,
 };
 
 const DIRECTORY: &str = "rollups";
@@ -34,6 +38,7 @@ pub(crate) struct Rollup {
     pub(crate) contents: Option<RollupContents>,
     /// The name of the file. Numbers are not reused while the process runs.
     pub(crate) number: u64,
+    header_offset: u64,
     bytes: u64,
 }
 
@@ -51,6 +56,8 @@ pub(crate) struct RollupIndex {
     pub(crate) by_tenant: BTreeMap<TenantId, Vec<Arc<Rollup>>>,
     /// No local block with a lower id has late spans of the traces in these rollups.
     pub(crate) checked_before: BlockId,
+    /// The most recent ones, oldest first.
+    replacements: VecDeque<Arc<BlockReplacement>>,
 }
 
 /// Taken before a build reads its blocks. An erasure invalidates it, so that the erased data cannot be stored again.
@@ -68,9 +75,13 @@ struct WriterState {
 pub(crate) struct RollupStore {
     directory: PathBuf,
     pub(crate) config: RollupConfig,
-    /// Held while files are written or deleted. Acquired before `index`.
+    /// Held while files are written or deleted. Acquired after the commit lock of the blocks, and before `index`.
     writer: Mutex<WriterState>,
     index: Mutex<Arc<RollupIndex>>,
+    /// The epoch that new spans are written under. Until it is known, all epochs count as ended.
+    pub(super) current_epoch: AtomicU32,
+    /// The last generation of the cluster's readers for which no rollups are left to build.
+    pub(super) prepared_readers: AtomicU64,
 }
 
 impl RollupStore {
@@ -104,11 +115,21 @@ impl RollupStore {
             config,
             writer: Mutex::new(writer),
             index: Mutex::new(index.into()),
+            current_epoch: AtomicU32::new(u32::MAX),
+            prepared_readers: AtomicU64::default(),
         })
     }
 
     pub(crate) fn index(&self) -> Arc<RollupIndex> {
         self.index.lock().clone()
+    }
+
+    /// Returns the numbers of a tenant's rollups of one kind.
+    pub(crate) fn numbers(&self, tenant: TenantId, kind: RollupKind) -> BTreeSet<u64> {
+        let index = self.index();
+        let all = index.by_tenant.get(&tenant).into_iter().flatten();
+        let of_kind = all.filter(|rollup| rollup.scope.kind == kind);
+        of_kind.map(|rollup| rollup.number).collect()
     }
 
     /// Returns the total size of the files.
@@ -138,19 +159,23 @@ impl RollupStore {
         self.writer.lock().ticket.0 += 1;
     }
 
-    /// Stores a rollup in place of those of the same kind that cover any of its blocks. Does nothing if there was an
-    /// erasure since `ticket` was taken.
+    /// Stores a rollup in place of those of the same kind and slots that cover any of its blocks. Does nothing if there
+    /// was an erasure since `ticket` was taken.
     pub(crate) fn publish(&self, ticket: BuildTicket, header: RollupHeader, file: &[u8]) -> Result<(), StorageError> {
         let mut writer = self.writer.lock();
         if writer.ticket != ticket {
             return Ok(());
         }
-        let rollup = Arc::new(Rollup {
+        let trailer = file.split_last_chunk::<TRAILER_BYTES>();
+        let section = trailer.and_then(|(sections, trailer)| header_section(*trailer, sections.len() as u64));
+        let section = section.ok_or_else(|| StorageError::corrupt("rollup", "no trailer"))?;
+        let rollup = Rollup {
             scope: header.scope,
             contents: header.contents,
             number: writer.next_number,
+            header_offset: section.offset,
             bytes: file.len() as u64,
-        });
+        };
         writer.next_number += 1;
         let path = self.path(&rollup);
         if let Err(error) = fs::create_dir_all(&self.directory).and_then(|()| fs::write(&path, file)) {
@@ -158,10 +183,12 @@ impl RollupStore {
             remove_file(&path)?;
             return Err(file_error(&path, &error));
         }
+        let rollup = Arc::new(self.catch_up(rollup));
         let new = &rollup.scope;
         self.update_index(|index| index.by_tenant.entry(new.tenant).or_default().push(rollup.clone()));
         self.remove_locked(&writer, |old| {
             (old.scope.tenant, old.scope.kind) == (new.tenant, new.kind)
+                && old.scope.slots == new.slots
                 && old.number != rollup.number
                 && old.scope.blocks.iter().any(|block| new.blocks.contains(block))
         })
@@ -244,11 +271,13 @@ fn load(path: &Path) -> Option<Rollup> {
     let trailer_offset = bytes.checked_sub(TRAILER_BYTES as u64)?;
     let mut trailer = [0; TRAILER_BYTES];
     file.file.read_exact_at(&mut trailer, trailer_offset).ok()?;
-    let RollupHeader { scope, contents } = file.read(header_section(trailer, trailer_offset)?).ok()?;
+    let section = header_section(trailer, trailer_offset)?;
+    let RollupHeader { scope, contents } = file.read(section).ok()?;
     Some(Rollup {
         scope,
         contents,
         number,
+        header_offset: section.offset,
         bytes,
     })
 }

@@ -1,0 +1,151 @@
+//! Decides which node should read each slot, and how urgent that change is. The leader chooses the time.
+//!
+//! The decision does not depend on which nodes are reachable, so a restart changes no reader and rebuilds no rollup.
+
+use super::reader_balance::balance_readers;
+use crate::{ClusterState, Extent, MemberState, NodeId, PlacementEntry, Slot, plan_reads};
+
+/// A better assignment of readers than the current one.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ReaderPlan {
+    /// Indexed by slot.
+    pub readers: Vec<NodeId>,
+    /// Number of slots whose reader keeps a surplus replica until the switch.
+    pub waiting_releases: usize,
+    /// True if it replaces a reader that is down or no longer a member.
+    pub replaces_down_reader: bool,
+    /// The current readers with only those changes that cannot wait for rollups, if there are any.
+    pub urgent: Option<Vec<NodeId>>,
+}
+
+/// Returns the readers that read plans choose while none are assigned, so that the existing rollups stay in use. If a
+/// slot has several, this is the reader of its oldest spans.
+pub fn initial_readers(state: &ClusterState) -> Option<Vec<NodeId>> {
+    let plan = plan_reads(state, &Extent::all(state.settings.slots), |_| true);
+    let reader = |slot: Slot| {
+        let ranges = plan
+            .nodes
+            .iter()
+            .flat_map(|(id, extent)| extent.ranges.iter().map(move |range| (id, range)));
+        let oldest = ranges
+            .filter(|(_, range)| range.slots.contains(slot))
+            .min_by_key(|(_, range)| range.epochs);
+        oldest
+            .map(|(id, _)| id)
+            .or_else(|| state.members.keys().next())
+            .copied()
+    };
+    (0..state.settings.slots).map(Slot).map(reader).collect()
+}
+
+/// Returns `None` if the current readers need no change, or none are assigned.
+pub fn plan_readers(state: &ClusterState) -> Option<ReaderPlan> {
+    let current = &state.readers.current;
+    let candidates: Vec<Vec<NodeId>> = slot_replicas(state).map(|slot| slot.candidates()).collect();
+    let readers = balance_readers(current, &candidates);
+    if readers == *current {
+        return None;
+    }
+    let mut waiting_releases = 0;
+    let mut replaces_down_reader = false;
+    let mut urgent = current.clone();
+    for ((slot, next), urgent) in slot_replicas(state).zip(&readers).zip(&mut urgent) {
+        if slot.reader == *next {
+            continue;
+        }
+        waiting_releases += usize::from(slot.has_surplus_replica(slot.reader));
+        replaces_down_reader |= is_down(state, slot.reader);
+        if slot.has_reader_lost_data() || (is_impaired(state, slot.reader) && slot.is_dispensable(slot.reader)) {
+            *urgent = *next;
+        }
+    }
+    Some(ReaderPlan {
+        readers,
+        waiting_releases,
+        replaces_down_reader,
+        urgent: (urgent != *current).then_some(urgent),
+    })
+}
+
+/// True if a slot is announced to go to a node that should no longer get it, for example after another join.
+pub fn are_next_readers_outdated(state: &ClusterState) -> bool {
+    let mut slots = slot_replicas(state).zip(state.readers.next.iter().flatten());
+    slots.any(|(slot, next)| *next != slot.reader && !slot.candidates().contains(next))
+}
+
+fn is_down(state: &ClusterState, node: NodeId) -> bool {
+    state
+        .member(node)
+        .is_none_or(|member| member.state == MemberState::Down)
+}
+
+/// True if the node is down or needs disk space.
+fn is_impaired(state: &ClusterState, node: NodeId) -> bool {
+    is_down(state, node)
+        || state
+            .member(node)
+            .is_some_and(|member| member.full || member.disk_pressure)
+}
+
+fn slot_replicas(state: &ClusterState) -> impl Iterator<Item = SlotReplicas<'_>> {
+    let slots = (0..state.settings.slots).map(Slot).zip(&state.readers.current);
+    slots.map(move |(slot, reader)| SlotReplicas {
+        state,
+        history: state.placement.history(slot),
+        owners: state.placement.owners(slot),
+        reader: *reader,
+    })
+}
+
+/// The nodes that store one slot.
+struct SlotReplicas<'s> {
+    state: &'s ClusterState,
+    history: &'s [PlacementEntry],
+    owners: &'s [NodeId],
+    reader: NodeId,
+}
+
+impl SlotReplicas<'_> {
+    /// Returns the nodes that are equally good readers. There is at least one.
+    fn candidates(&self) -> Vec<NodeId> {
+        let is_complete = |node: &NodeId| {
+            let mut stored = self.history.iter().filter(|entry| !entry.replicas.is_empty());
+            !is_down(self.state, *node) && stored.all(|entry| entry.replicas.contains(node))
+        };
+        let complete: Vec<NodeId> = self.owners.iter().copied().filter(is_complete).collect();
+        if !complete.is_empty() {
+            return complete;
+        }
+        // No node has the whole slot. Its reader stays if it can, and otherwise a node with the oldest spans follows.
+        let holders = self.history.iter().flat_map(|entry| &entry.replicas).copied();
+        let mut nodes = std::iter::once(self.reader).chain(holders);
+        let reader = nodes.find(|node| !is_down(self.state, *node) && !self.is_dispensable(*node));
+        vec![reader.unwrap_or(self.reader)]
+    }
+
+    /// Such a reader has no rollups to preserve, and each step of its repair would change what other nodes read.
+    fn has_reader_lost_data(&self) -> bool {
+        let mut damaged = self
+            .history
+            .iter()
+            .filter(|entry| entry.lost > 0 && !entry.replicas.is_empty());
+        damaged.any(|entry| !entry.replicas.contains(&self.reader))
+    }
+
+    /// True if the node is not an owner, and holds an entry that has enough replicas without it.
+    fn has_surplus_replica(&self, node: NodeId) -> bool {
+        let is_surplus = |entry: &PlacementEntry| entry.replicas.contains(&node) && self.is_over_replicated(entry);
+        !self.owners.contains(&node) && self.history.iter().any(is_surplus)
+    }
+
+    /// True if the node can give up all that it has of the slot. For an impaired node, a part is enough.
+    fn is_dispensable(&self, node: NodeId) -> bool {
+        let mut held = self.history.iter().filter(|entry| entry.replicas.contains(&node));
+        held.all(|entry| self.is_over_replicated(entry))
+            || (is_impaired(self.state, node) && self.has_surplus_replica(node))
+    }
+
+    fn is_over_replicated(&self, entry: &PlacementEntry) -> bool {
+        entry.replicas.len() > self.owners.len()
+    }
+}

@@ -1,0 +1,214 @@
+//! Leader task that changes the readers of the slots without a gap in their rollups. It announces the next readers,
+//! waits until the nodes have built their rollups, and then switches. [`common_cluster::plan_readers`] chooses them.
+
+use crate::core::ClusterCore;
+use common_cluster::{
+    ClusterCommand, ClusterState, FeatureLevel, NodeId, ReaderAssignment, ReaderPlan, are_next_readers_outdated,
+    initial_readers, plan_readers,
+};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Each switch rebuilds rollups. So while transfers run, surplus replicas wait until they are one in this many slots.
+const RELEASE_BATCHES: usize = 4;
+/// Longer than the gap between two transfers. After this, transfers are done, paused, or wait for disk space.
+const IDLE_BEFORE_RELEASE: Duration = Duration::from_secs(1);
+/// The same for a change that only improves the balance, while some history is not on its owners.
+const IDLE_BEFORE_BALANCING: Duration = Duration::from_secs(600);
+/// Limits both the wait for a batch and the wait for rollups. A node with terabytes builds for hours.
+const MAX_WAIT: Duration = Duration::from_secs(6 * 3_600);
+/// How long a switch waits for a future reader that sends no heartbeats, and may be restarting.
+const MAX_WAIT_FOR_SILENT_NODE: Duration = Duration::from_secs(30);
+
+/// Measures for how long a condition has been true.
+#[derive(Default)]
+struct ConditionTimer(Option<Instant>);
+
+impl ConditionTimer {
+    fn update(&mut self, is_true: bool) -> Duration {
+        self.0 = is_true.then(|| self.0.unwrap_or_else(Instant::now));
+        self.0.map_or(Duration::ZERO, |since| since.elapsed())
+    }
+}
+
+/// Changes the readers during one term as the leader.
+#[derive(Default)]
+pub(super) struct ReaderReconciler {
+    /// The plan for the state of `planned_version`.
+    plan: Option<ReaderPlan>,
+    planned_version: u64,
+    transfers_idle: ConditionTimer,
+    releases_waiting: ConditionTimer,
+    announced: ConditionTimer,
+    reader_silent: ConditionTimer,
+}
+
+impl ReaderReconciler {
+    pub(super) async fn step(&mut self, core: &ClusterCore, state: &ClusterState) {
+        let prepared = |node| {
+            let heartbeat = core.grantor.recent_heartbeat(node)?;
+            heartbeat.healthy.then_some(heartbeat.prepared_readers)
+        };
+        let Some(readers) = self.next_change(state, prepared) else {
+            return;
+        };
+        let is_announcement = readers.next.is_some();
+        let changes = state.readers.current.iter().zip(&readers.current);
+        let slots = changes.filter(|(old, new)| old != new).count();
+        match core.proposer.propose(ClusterCommand::SetReaders(readers)).await {
+            Ok(_) if is_announcement => tracing::info!("building rollups before queries switch to other replicas"),
+            Ok(_) if slots > 0 => tracing::info!(slots, "queries have switched to other replicas"),
+            Ok(_) => {}
+            Err(error) => tracing::info!(%error, "cannot change the readers of the slots; retrying"),
+        }
+    }
+
+    /// `prepared` returns the generation of readers that a node has the rollups for, or `None` if it is not healthy.
+    fn next_change(
+        &mut self,
+        state: &ClusterState,
+        prepared: impl Fn(NodeId) -> Option<u64>,
+    ) -> Option<ReaderAssignment> {
+        let readers = &state.readers;
+        if state.level < FeatureLevel::SCALE_OUT {
+            return None;
+        }
+        if readers.is_unassigned() {
+            return Some(readers.switched_to(initial_readers(state)?));
+        }
+        if self.planned_version != state.version {
+            self.planned_version = state.version;
+            self.plan = plan_readers(state);
+        }
+        // Both run in every round, because they update the timers.
+        let is_announcement_due = self.is_announcement_due(state);
+        let is_switch_due = self.is_switch_due(state, prepared);
+        let plan = self.plan.as_ref();
+        if let Some(urgent) = plan.and_then(|plan| plan.urgent.clone()) {
+            return Some(readers.switched_to(urgent));
+        }
+        match &readers.next {
+            Some(_) if are_next_readers_outdated(state) => Some(readers.with_next(None)),
+            Some(next) if is_switch_due => Some(readers.switched_to(next.clone())),
+            None if is_announcement_due => Some(readers.with_next(Some(plan?.readers.clone()))),
+            _ => None,
+        }
+    }
+
+    fn is_announcement_due(&mut self, state: &ClusterState) -> bool {
+        // Transfers begin only when the previous epoch is sealed.
+        let is_sealed = state.sealed.0 >= state.epoch.0.saturating_sub(1);
+        let idle_for = self
+            .transfers_idle
+            .update(is_sealed && state.transfers.running.is_empty());
+        let releases = self.plan.as_ref().map_or(0, |plan| plan.waiting_releases);
+        let waiting_for = self
+            .releases_waiting
+            .update(releases > 0 && state.readers.next.is_none());
+        let Some(plan) = &self.plan else {
+            return false;
+        };
+        let min_idle = if releases > 0 {
+            IDLE_BEFORE_RELEASE
+        } else {
+            IDLE_BEFORE_BALANCING
+        };
+        plan.replaces_down_reader
+            || releases * RELEASE_BATCHES >= usize::from(state.settings.slots)
+            || idle_for >= min_idle
+            || waiting_for >= MAX_WAIT
+            || owners_hold_all_history(state)
+    }
+
+    fn is_switch_due(&mut self, state: &ClusterState, prepared: impl Fn(NodeId) -> Option<u64>) -> bool {
+        let next = state.readers.next.as_deref().unwrap_or_default();
+        let is_building = |node: &NodeId| prepared(*node).is_some_and(|done| done < state.readers.generation);
+        let is_silent = |node: &NodeId| next.contains(node) && prepared(*node).is_none();
+        let has_silent_reader = state.members.keys().any(is_silent);
+        let silent_for = self.reader_silent.update(has_silent_reader);
+        let announced_for = self.announced.update(!next.is_empty());
+        let must_wait =
+            state.members.keys().any(is_building) || (has_silent_reader && silent_for < MAX_WAIT_FOR_SILENT_NODE);
+        !must_wait || announced_for >= MAX_WAIT
+    }
+}
+
+fn owners_hold_all_history(state: &ClusterState) -> bool {
+    state.placement.slots.iter().all(|history| {
+        let mut owners = history.last().into_iter().flat_map(|entry| &entry.replicas);
+        owners.all(|owner| history.iter().all(|entry| entry.replicas.contains(owner)))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::state_with_members;
+    use common_cluster::{Placement, PlacementEntry};
+    use common_model::ids::Epoch;
+    use tokio::time::advance;
+
+    const OLD: NodeId = NodeId(1);
+    const NEW: NodeId = NodeId(2);
+
+    /// Returns a cluster whose 16 slots move from `OLD` to `NEW`, and of which `copied` have arrived.
+    fn moving(copied: usize) -> ClusterState {
+        let mut state = state_with_members(1..=2);
+        state.level = FeatureLevel::NEWEST;
+        state.settings.slots = 16;
+        state.epoch = Epoch(2);
+        state.sealed = Epoch(1);
+        state.readers.current = vec![OLD; 16];
+        state.placement = Placement::new(vec![vec![OLD]; 16]);
+        for (slot, history) in state.placement.slots.iter_mut().enumerate() {
+            history[0].replicas.extend((slot < copied).then_some(NEW));
+            let newest = PlacementEntry {
+                from: Epoch(2),
+                replicas: vec![NEW],
+                ..history[0].clone()
+            };
+            history.push(newest);
+        }
+        state
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_few_slots_wait_for_a_batch_or_for_the_end_of_transfers() {
+        assert!(
+            ReaderReconciler::default()
+                .next_change(&moving(4), |_| Some(0))
+                .is_some()
+        );
+        let mut reconciler = ReaderReconciler::default();
+        assert_eq!(reconciler.next_change(&moving(1), |_| Some(0)), None);
+        advance(IDLE_BEFORE_RELEASE).await;
+        assert!(reconciler.next_change(&moving(1), |_| Some(0)).is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_switch_waits_for_rollups_but_not_for_ever() {
+        for (report, wait) in [
+            (Some(1), None),
+            (Some(0), Some(MAX_WAIT)),
+            (None, Some(MAX_WAIT_FOR_SILENT_NODE)),
+        ] {
+            let mut state = moving(16);
+            let mut reconciler = ReaderReconciler::default();
+            state.readers = reconciler.next_change(&state, |_| Some(0)).unwrap();
+            assert_eq!(state.readers.current, [OLD; 16]);
+            if let Some(wait) = wait {
+                assert_eq!(reconciler.next_change(&state, |_| report), None);
+                advance(wait).await;
+            }
+            assert_eq!(reconciler.next_change(&state, |_| report).unwrap().current, [NEW; 16]);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_reader_under_disk_pressure_is_replaced_without_waiting() {
+        let mut state = moving(1);
+        state.members.get_mut(&OLD).unwrap().disk_pressure = true;
+        let readers = ReaderReconciler::default().next_change(&state, |_| Some(0)).unwrap();
+        assert_eq!(readers.current[..2], [NEW, OLD]);
+    }
+}
