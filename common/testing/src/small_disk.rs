@@ -29,6 +29,18 @@ impl SmallDisk {
         self.0.path()
     }
 
+    pub fn used_bytes(&self) -> u64 {
+        let stat = rustix::fs::statvfs(self.path()).unwrap();
+        (stat.f_blocks - stat.f_bavail) * stat.f_frsize
+    }
+
+    /// Changes the size of the file system, which must not be less than its contents.
+    pub fn resize(&self, bytes: u64) {
+        let options = format!("remount,size={bytes}");
+        let remounted = Command::new("mount").args(["-o", &options]).arg(self.path()).status();
+        assert!(remounted.is_ok_and(|status| status.success()), "remount");
+    }
+
     /// Fills the file system completely.
     pub fn fill(&self) {
         let mut file = File::options()

@@ -1,6 +1,8 @@
 //! An unrelated file completely fills the disk of one of three storage nodes. Exports continue, and when the file is
 //! removed the node catches up and gets its share of the slots back.
 
+mod long;
+
 use super::under_load;
 use common_testing::small_disk::SmallDisk;
 use std::time::{Duration, Instant};

@@ -44,8 +44,10 @@ fn rebalancing_completes_despite_restarts() {
         for node in 0..cluster.storage.len() {
             assert!(cluster.storage[node].stop().success());
             cluster.storage[node].start_again();
-            // `/cluster/in_sync` also waits for rebalancing, so an upgrade during rebalancing has to go by readiness.
             cluster.wait("the node is ready", || cluster.storage[node].get("/-/ready").0 == 200);
+            cluster.wait("the next node may be stopped", || {
+                cluster.storage[node].get("/cluster/in_sync?allow_rebalancing=true").0 == 200
+            });
         }
         cluster.wait("the cluster is rebalanced and in sync", || {
             cluster.storage[0].get("/cluster/in_sync").0 == 200

@@ -10,6 +10,7 @@
 mod coalesce;
 mod config;
 mod epoch_switch;
+mod full_disks;
 mod health;
 mod hinted_handoff;
 mod message;

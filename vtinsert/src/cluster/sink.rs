@@ -111,6 +111,7 @@ impl ReplicatedSink {
                 ReplicationVerdict::Incomplete(incomplete) => incomplete,
             };
             if !incomplete.missing.is_empty() {
+                self.check_full_replicas(&outcomes, &incomplete)?;
                 // Before the write is acknowledged, an owner that missed its part must have lost its lease, and another
                 // node must hold the hint. Otherwise reads could miss an acknowledged span.
                 self.hand_off_missed_writes(batch, state.epoch, incomplete.tracker, incomplete.missing)

@@ -24,6 +24,14 @@ pub trait ReplicaStore: Send + Sync + 'static {
     /// The same as [`common_cluster::StorageNode::write`], except that the epoch is never rejected.
     async fn write(&self, write: ReplicaWrite, slots: u16, placement: &Placement) -> Result<(), WriteError>;
 
+    /// Like [`Self::write`], but also succeeds on a disk that has only just become too full for other writes.
+    ///
+    /// # Errors
+    /// The same as [`Self::write`].
+    async fn write_urgent(&self, write: ReplicaWrite, slots: u16, placement: &Placement) -> Result<(), WriteError> {
+        self.write(write, slots, placement).await
+    }
+
     /// Stores spans that another node has exported, unchanged. The write's request ids are never used by client
     /// requests.
     ///
@@ -100,6 +108,10 @@ impl ReplicaStore for Engine {
 
     async fn write(&self, write: ReplicaWrite, slots: u16, placement: &Placement) -> Result<(), WriteError> {
         self.write_replica(write, slots, placement).await
+    }
+
+    async fn write_urgent(&self, write: ReplicaWrite, slots: u16, placement: &Placement) -> Result<(), WriteError> {
+        Self::write_urgent(self, write, slots, placement).await
     }
 
     async fn write_transferred(&self, write: ReplicaWrite, slots: u16) -> Result<(), WriteError> {

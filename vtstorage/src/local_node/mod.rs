@@ -235,6 +235,12 @@ fn check_extent_held(cluster: &ClusterNode, query: &NodeQuery) -> Result<(), Que
     }
 }
 
+/// True if `node` is a replica of spans whose replicas are all stale.
+fn holds_unreadable_spans(state: &ClusterState, node: NodeId) -> bool {
+    let mut entries = state.placement.slots.iter().flatten();
+    entries.any(|entry| entry.replicas.contains(&node) && !entry.replicas.iter().any(|id| state.in_sync(*id)))
+}
+
 fn peer_unavailable(error: PeerError) -> WriteError {
     WriteError::Unavailable(error.to_string())
 }
@@ -371,7 +377,15 @@ impl PeerNode for LocalNode {
         }
         self.replicas.apply_state(&state);
         let replicas = &self.replicas;
-        replicas.write(write, state.settings.slots, &state.placement).await?;
+        if holds_unreadable_spans(&state, self.cluster.id()) {
+            // Disks that fill up at the same moment can make all replicas of a slot stale. One of them has to catch up
+            // before the slot can be read, or moved to a node with free space.
+            replicas
+                .write_urgent(write, state.settings.slots, &state.placement)
+                .await?;
+        } else {
+            replicas.write(write, state.settings.slots, &state.placement).await?;
+        }
         // Sync before responding, because the hint is deleted afterwards. If this host then lost the spans, other
         // replicas could not tell that they arrived here recently: they have had them for a long time.
         Ok(replicas.sync().await?)

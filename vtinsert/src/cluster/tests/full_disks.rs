@@ -125,3 +125,16 @@ async fn last_node_with_free_space_accepts_writes() {
     sink(&cluster).write(batch.clone()).await.unwrap();
     assert_eq!(cluster.check_acknowledged(batch.request_id, &batch.otlp), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn full_disks_never_make_both_replicas_of_a_slot_stale() {
+    let cluster = MemoryCluster::new(3, 2);
+    let sink = sink(&cluster);
+    cluster.mock_node(1).set_fault(disk_full());
+    sink.write(batch(1, 200)).await.unwrap();
+    set_full_in_state(&cluster, 1);
+    cluster.mock_node(2).set_fault(disk_full());
+    let error = sink.write(batch(2, 200)).await.unwrap_err();
+    assert!(matches!(error, WriteError::ReadOnly { .. }), "{error}");
+    assert!(cluster.state.lock().in_sync(NodeId(2)));
+}

@@ -4,6 +4,7 @@ use super::Engine;
 use crate::store::control::background::{self, blocking};
 use crate::store::hints::{HintPin, HintStore};
 use crate::store::rewrite::{heads_overlap_extent, rows_within};
+use crate::store::write::SpaceAllowance;
 use common_cluster::{ClusterState, Extent, Placement, ReplicaWrite, TenantOverrides, TrashState};
 use common_model::date::Date;
 use common_model::ids::TenantId;
@@ -27,7 +28,27 @@ impl Engine {
     ) -> Result<(), WriteError> {
         self.inner
             .writer
-            .write_replica(write, slots, placement, DedupMode::WithPartialRecords)
+            .write_replica(
+                write,
+                slots,
+                placement,
+                DedupMode::WithPartialRecords,
+                SpaceAllowance::AboveFloor,
+            )
+            .await
+    }
+
+    /// Like [`Self::write_replica`], but may use part of the minimum free space.
+    pub async fn write_urgent(&self, write: ReplicaWrite, slots: u16, placement: &Placement) -> Result<(), WriteError> {
+        self.inner
+            .writer
+            .write_replica(
+                write,
+                slots,
+                placement,
+                DedupMode::WithPartialRecords,
+                SpaceAllowance::IntoFloor,
+            )
             .await
     }
 
@@ -37,7 +58,13 @@ impl Engine {
         let placement = Placement::default();
         self.inner
             .writer
-            .write_replica(write, slots, &placement, DedupMode::Identical)
+            .write_replica(
+                write,
+                slots,
+                &placement,
+                DedupMode::Identical,
+                SpaceAllowance::AboveFloor,
+            )
             .await
     }
 

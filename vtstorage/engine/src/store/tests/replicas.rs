@@ -2,6 +2,7 @@
 
 use super::Engine;
 use crate::store::memory::view::StoreView;
+use crate::store::setup::disk_space::DiskSpace;
 use crate::store::setup::environment::StoreEnvironment;
 use crate::store::setup::failpoint::{Failpoint, FailpointConfig};
 use crate::store::testing::*;
@@ -11,6 +12,7 @@ use common_model::ids::{Epoch, RequestId, TenantId};
 use common_model::time::{NANOS_PER_DAY, UnixNanos};
 use common_plan::contract::{SpanSink, WriteError};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 const SLOT_COUNT: u16 = 16;
 
@@ -56,6 +58,23 @@ async fn store(engine: &Engine, write: &ReplicaWrite) -> Result<(), WriteError> 
     engine
         .write_replica(write.clone(), SLOT_COUNT, &Placement::default())
         .await
+}
+
+#[tokio::test]
+async fn urgent_write_may_use_part_of_the_minimum_free_space() {
+    for (free, is_accepted) in [(900 << 20, true), (500 << 20, false)] {
+        let dir = tempfile::tempdir().unwrap();
+        let environment = StoreEnvironment {
+            disk: Arc::new(move |_| Ok(DiskSpace { free, total: 1 << 40 })),
+            ..environment()
+        };
+        let engine = open_with(dir.path(), &["--storage.minFreeDiskSpaceBytes=1GiB"], environment);
+        engine.maintain().await.unwrap();
+        let write = replica_write(1, [(1, spans(0, 10, 2), slots(0..SLOT_COUNT))]);
+        assert!(matches!(store(&engine, &write).await, Err(WriteError::ReadOnly { .. })));
+        let urgent = engine.write_urgent(write, SLOT_COUNT, &Placement::default()).await;
+        assert_eq!(urgent.is_ok(), is_accepted, "{urgent:?}");
+    }
 }
 
 fn rows_by_epoch(view: &StoreView) -> BTreeMap<u32, u32> {

@@ -13,6 +13,14 @@ use common_plan::contract::WriteError;
 use std::sync::Arc;
 use vtstorage_disk::error::RETRY_AFTER_READ_ONLY;
 
+/// The disk space that a write may use.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum SpaceAllowance {
+    AboveFloor,
+    /// Also a third of the minimum free space. The rest is needed to drop spans.
+    IntoFloor,
+}
+
 /// A read-only view of the state that restricts writes, for the span writer and for hints.
 #[derive(Debug)]
 pub(crate) struct WriteAdmission {
@@ -52,6 +60,18 @@ impl WriteAdmission {
             });
         }
         Ok(())
+    }
+
+    /// Like [`Self::ensure_writable`], for a write of `bytes` that may be accepted on a nearly full disk.
+    pub(super) fn ensure_space(&self, allowance: SpaceAllowance, bytes: u64) -> Result<(), WriteError> {
+        if allowance == SpaceAllowance::IntoFloor && !self.context.rocks.is_full() {
+            let extra = self.context.config.storage_min_free_disk_space_bytes.bytes() / 3;
+            if self.disk.space().free.saturating_add(extra) >= self.disk.floor().saturating_add(bytes) {
+                self.context.ensure_open()?;
+                return Ok(());
+            }
+        }
+        self.ensure_writable()
     }
 
     /// Expired spans are not rejected, because nobody could act on the error. They are not dropped here either, but by

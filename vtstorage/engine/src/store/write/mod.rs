@@ -37,7 +37,7 @@ mod replica;
 mod request_ids;
 mod slot_filter;
 
-pub(crate) use admission::WriteAdmission;
+pub(crate) use admission::{SpaceAllowance, WriteAdmission};
 pub(crate) use events::EventJoiner;
 pub use slot_filter::restrict_to_slots;
 

@@ -2,9 +2,9 @@
 //! written like a client's batch, but under a placement epoch, and requests are deduplicated per slot. The payload is
 //! logged as received. It is filtered and re-encoded only if part of it is already stored.
 
-use super::SpanWriter;
 use super::append::WalReceipt;
 use super::slot_filter::copy_spans_in_slots;
+use super::{SpaceAllowance, SpanWriter};
 use crate::store::memory::view::HeadBatch;
 use crate::store::wal::dedup::{DedupTicket, RequestClaim};
 use crate::store::wal::record::{self, WalHeader};
@@ -42,10 +42,11 @@ impl SpanWriter {
         slot_count: u16,
         placement: &Placement,
         dedup_mode: DedupMode,
+        allowance: SpaceAllowance,
     ) -> Result<(), WriteError> {
         check_part_lengths(&write)?;
         let ticket = loop {
-            self.admission.ensure_writable()?;
+            self.admission.ensure_space(allowance, write.payload.len() as u64)?;
             match self.requests.claim_parts(&write.parts, write.epoch, placement) {
                 RequestClaim::Duplicate => {
                     self.context.counters.repeated_requests.add(write.parts.len() as u64);
