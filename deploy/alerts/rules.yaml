@@ -112,6 +112,13 @@ groups:
         annotations:
           summary: "Rebalancing transfers to {{ $labels.instance }} keep failing. Check its log, its disk space and the source node."
           runbook: docs/runbooks.md#vttransfersfail
+      - alert: VtTransferWaitsForSpace
+        expr: vt_transfers_waiting_for_space > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Rebalancing transfers to {{ $labels.instance }} are waiting for free disk space. Enlarge its disk or add a storage node."
+          runbook: docs/runbooks.md#vttransferwaitsforspace
       - alert: VtPartialAnswers
         expr: sum by (job, namespace) (rate(vt_partial_responses_total[5m])) > 0
         for: 5m

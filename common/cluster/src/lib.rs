@@ -30,7 +30,9 @@ pub use lease::{READ_LEASE_DURATION, READ_LEASE_EXPIRY_WAIT};
 pub use node_api::digest::SlotDigest;
 pub use node_api::downsampling::{DownsamplingAdmin, DownsamplingReport, PartitionVariantSizes, VariantSize};
 pub use node_api::erasure::{ErasureAdmin, ErasureProgress, ErasureReport, ErasureStep};
-pub use node_api::peer::{HintCount, NodeTenantUsage, PeerNode, PullItem, PullItemStream, PullScope, SpanPullRequest};
+pub use node_api::peer::{
+    HintCount, NodeTenantUsage, PeerNode, PullItem, PullItemStream, PullScope, SpanPullRequest, TransferStep,
+};
 pub use node_api::stats::{StoreStats, TrashStats};
 pub use node_api::{
     ClusterView, Extent, ExtentRange, InsertNodeNotice, NodeQuery, NodeResponsePart, NodeResponseStream, ReplicaWrite,

@@ -4,14 +4,16 @@
 use super::clients::{self, TENANT};
 use super::rng::SimRng;
 use async_trait::async_trait;
+use bytes::Bytes;
 use common_cluster::{
-    Extent, HintCount, NodeId, NodeResponsePart, NodeResponseStream, Placement, PullScope, ReplicaWrite, RequestPart,
-    Slot, SlotDigest, SlotSet,
+    Extent, HintCount, NodeId, NodeResponsePart, NodeResponseStream, Placement, PullItem, PullItemStream, PullScope,
+    ReplicaWrite, RequestPart, Slot, SlotDigest, SlotSet, TransferStep,
 };
 use common_model::date::Date;
 use common_model::ids::{Epoch, RequestId, SpanId, TraceId};
 use common_model::otlp::decode;
 use common_model::span::Span;
+use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{QueryContext, QueryError, WriteError};
 use common_plan::query::{QueryPlan, QueryShape};
 use futures::StreamExt as _;
@@ -32,6 +34,8 @@ use vtstorage_raft::LocalStore;
 const TODAY: Date = Date(20_000);
 /// How far in the future a span may start, in days.
 const MAX_FUTURE_DAYS: u32 = 2;
+/// Number of spans in a step of a transfer. It is small, so that faults occur between steps.
+const STEP_SPANS: usize = 8;
 
 /// A span with its epoch and slot.
 #[derive(Clone)]
@@ -45,6 +49,10 @@ impl StoredSpan {
     fn is_in(&self, extent: &Extent) -> bool {
         extent.slots_at(self.epoch).contains(self.slot)
     }
+
+    fn is_in_step(&self, extent: &Extent, starts: TimeRange) -> bool {
+        self.is_in(extent) && starts.contains(self.span.start)
+    }
 }
 
 #[derive(Clone)]
@@ -52,7 +60,7 @@ enum DiskChange {
     StoreSpans(RequestId, Slot, Epoch, Vec<StoredSpan>),
     AddHint(NodeId, u64, ReplicaWrite),
     RemoveHints(NodeId, Vec<u64>),
-    Discard(Extent),
+    Discard(Extent, TimeRange),
 }
 
 #[derive(Clone, Default)]
@@ -98,7 +106,7 @@ impl DiskContents {
                     hints.remove(&number);
                 }
             }
-            DiskChange::Discard(extent) => self.spans.retain(|stored| !stored.is_in(&extent)),
+            DiskChange::Discard(extent, starts) => self.spans.retain(|stored| !stored.is_in_step(&extent, starts)),
         }
     }
 }
@@ -202,6 +210,24 @@ impl SimStore {
         spans
     }
 
+    /// Encodes a few spans per message.
+    fn transfer_messages(&self, extent: &Extent, starts: TimeRange) -> Vec<ReplicaWrite> {
+        let disk = self.disk.lock();
+        let mut by_epoch: BTreeMap<Epoch, Vec<&StoredSpan>> = BTreeMap::new();
+        for stored in disk
+            .live
+            .spans
+            .iter()
+            .filter(|stored| stored.is_in_step(extent, starts))
+        {
+            by_epoch.entry(stored.epoch).or_default().push(stored);
+        }
+        let messages = by_epoch
+            .iter()
+            .flat_map(|(epoch, stored)| stored.chunks(3).map(|stored| transfer_message(*epoch, stored)));
+        messages.collect()
+    }
+
     fn apply_changes(&self, changes: impl IntoIterator<Item = DiskChange>) {
         let mut disk = self.disk.lock();
         for change in changes {
@@ -295,7 +321,7 @@ impl ReplicaStore for SimStore {
                 DiskChange::StoreSpans(request, slot, epoch, _) => {
                     !disk.live.has_seen(*request, *slot, *epoch, placement)
                 }
-                DiskChange::AddHint(..) | DiskChange::RemoveHints(..) | DiskChange::Discard(_) => true,
+                DiskChange::AddHint(..) | DiskChange::RemoveHints(..) | DiskChange::Discard(..) => true,
             };
             changes.retain(is_new);
         }
@@ -317,24 +343,68 @@ impl ReplicaStore for SimStore {
         .boxed())
     }
 
-    /// Sends a few spans per message.
     fn export(&self, extent: Extent, _part: PullScope) -> ExportStream {
-        let disk = self.disk.lock();
-        let mut by_epoch: BTreeMap<Epoch, Vec<&StoredSpan>> = BTreeMap::new();
-        for stored in disk.live.spans.iter().filter(|stored| stored.is_in(&extent)) {
-            by_epoch.entry(stored.epoch).or_default().push(stored);
-        }
-        let messages = by_epoch
-            .iter()
-            .flat_map(|(epoch, stored)| stored.chunks(3).map(|stored| transfer_message(*epoch, stored)));
-        let messages: Vec<_> = messages.map(Ok).collect();
-        stream::iter(messages).boxed()
+        stream::iter(self.transfer_messages(&extent, TimeRange::ALL))
+            .map(Ok)
+            .boxed()
+    }
+
+    async fn plan_step(&self, extent: Extent, from: UnixNanos, _: u64) -> Result<TransferStep, StorageError> {
+        let remaining = TimeRange::new(from, UnixNanos::MAX);
+        let mut starts: Vec<UnixNanos> = {
+            let disk = self.disk.lock();
+            let spans = disk
+                .live
+                .spans
+                .iter()
+                .filter(|stored| stored.is_in_step(&extent, remaining));
+            spans.map(|stored| stored.span.start).collect()
+        };
+        starts.sort();
+        let end = starts.get(STEP_SPANS - 1).copied().unwrap_or(UnixNanos::MAX);
+        let digests = self.step_digest(extent, TimeRange::new(from, end)).await?;
+        Ok(TransferStep {
+            end,
+            digests,
+            ..TransferStep::default()
+        })
+    }
+
+    fn export_step(&self, extent: Extent, starts: TimeRange) -> Result<PullItemStream, StorageError> {
+        Ok(stream::iter(self.transfer_messages(&extent, starts))
+            .map(PullItem::Write)
+            .map(Ok)
+            .boxed())
+    }
+
+    async fn install_block(&self, _: Bytes, _: Extent, _: TimeRange) -> Result<(), StorageError> {
+        Err(StorageError::corrupt("block", "simulated stores send only writes"))
+    }
+
+    async fn discard_range(&self, extent: Extent, starts: TimeRange) -> Result<(), StorageError> {
+        let _guard = self.write_lock.lock().await;
+        self.apply_changes([DiskChange::Discard(extent, starts)]);
+        Ok(())
+    }
+
+    /// Simulated spans never change, so equal digests prove equal contents.
+    async fn discard_leftovers(&self, _: Extent) -> Result<u64, StorageError> {
+        Ok(0)
     }
 
     async fn digest(&self, extent: Extent) -> Result<BTreeMap<Slot, SlotDigest>, StorageError> {
+        self.step_digest(extent, TimeRange::ALL).await
+    }
+
+    async fn step_digest(&self, extent: Extent, starts: TimeRange) -> Result<BTreeMap<Slot, SlotDigest>, StorageError> {
         let disk = self.disk.lock();
         let mut identities: BTreeMap<Slot, BTreeSet<(TraceId, SpanId)>> = BTreeMap::new();
-        for stored in disk.live.spans.iter().filter(|stored| stored.is_in(&extent)) {
+        for stored in disk
+            .live
+            .spans
+            .iter()
+            .filter(|stored| stored.is_in_step(&extent, starts))
+        {
             let identity = (stored.span.trace_id, stored.span.span_id);
             identities.entry(stored.slot).or_default().insert(identity);
         }
@@ -350,7 +420,7 @@ impl ReplicaStore for SimStore {
     async fn discard(&self, extent: Extent) -> Result<u64, StorageError> {
         let _guard = self.write_lock.lock().await;
         let before = self.disk.lock().live.spans.len();
-        self.apply_changes([DiskChange::Discard(extent)]);
+        self.apply_changes([DiskChange::Discard(extent, TimeRange::ALL)]);
         let left = self.disk.lock().live.spans.len();
         SimStore::sync(self).await;
         Ok((before - left) as u64)

@@ -1,14 +1,15 @@
 //! The interface to the store in which a node keeps its replicas of spans.
 
 use crate::leaf::{ExportStream, Leaf};
-use crate::store::Engine;
+use crate::store::{Engine, StepFilter};
 use async_trait::async_trait;
+use bytes::Bytes;
 use common_cluster::{
-    ClusterState, Extent, NodeResponseStream, Placement, PullScope, ReplicaWrite, Slot, SlotDigest, StoreStats,
-    UsageByDay,
+    ClusterState, Extent, NodeResponseStream, Placement, PullItemStream, PullScope, ReplicaWrite, Slot, SlotDigest,
+    StoreStats, TransferStep, UsageByDay,
 };
 use common_model::ids::{Epoch, TenantId};
-use common_model::time::UnixNanos;
+use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::{QueryContext, QueryError, WriteError};
 use common_plan::query::QueryPlan;
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,7 +50,7 @@ pub trait ReplicaStore: Send + Sync + 'static {
     fn query(&self, plan: QueryPlan, extent: Extent, context: QueryContext) -> Result<NodeResponseStream, QueryError>;
 
     /// Exports the spans of an extent within `scope`, as writes that each have a single part without a request id.
-    /// Yields an error if some of them cannot be read.
+    /// Yields an error if some of them cannot be read. The steps of transfers have their own methods.
     fn export(&self, extent: Extent, scope: PullScope) -> ExportStream;
 
     /// Returns the digest of each non-empty slot in the extent.
@@ -63,6 +64,56 @@ pub trait ReplicaStore: Send + Sync + 'static {
     /// # Errors
     /// Fails on a disk error.
     async fn discard(&self, extent: Extent) -> Result<u64, StorageError>;
+
+    /// Returns the step of a transfer that begins at the start time `from`, and has up to about `max_bytes`.
+    ///
+    /// # Errors
+    /// Fails if some of the data cannot be read.
+    async fn plan_step(&self, extent: Extent, from: UnixNanos, max_bytes: u64) -> Result<TransferStep, StorageError>;
+
+    /// Exports the spans of an extent that start within `starts`, as blocks or writes.
+    ///
+    /// # Errors
+    /// Fails, or yields an error, if some of the data cannot be read.
+    fn export_step(&self, extent: Extent, starts: TimeRange) -> Result<PullItemStream, StorageError>;
+
+    /// Returns the digests to compare with those of [`Self::plan_step`].
+    ///
+    /// # Errors
+    /// Fails if some of the data cannot be read.
+    async fn step_digest(&self, extent: Extent, starts: TimeRange) -> Result<BTreeMap<Slot, SlotDigest>, StorageError>;
+
+    /// Drops the spans of an extent that start within `starts`.
+    ///
+    /// # Errors
+    /// Fails on a disk error.
+    async fn discard_range(&self, extent: Extent, starts: TimeRange) -> Result<(), StorageError>;
+
+    /// Drops the spans of a transfer's extent that could differ from the source's although their digests are equal, and
+    /// returns their number. Keeps those that an earlier transfer of the same history entry has copied.
+    ///
+    /// # Errors
+    /// Fails on a disk error.
+    async fn discard_leftovers(&self, extent: Extent) -> Result<u64, StorageError>;
+
+    /// Stores a block of [`Self::export_step`], without erased and expired data. The store must have none of its spans.
+    ///
+    /// # Errors
+    /// Fails on a disk error, if the block is corrupt, or if it has spans outside of `extent` and `starts`.
+    async fn install_block(&self, block: Bytes, extent: Extent, starts: TimeRange) -> Result<(), StorageError>;
+
+    /// Returns the free bytes that transfers may fill without taking the space that ingestion needs.
+    ///
+    /// # Errors
+    /// Fails on a disk error.
+    async fn transfer_space(&self) -> Result<u64, StorageError> {
+        Ok(u64::MAX)
+    }
+
+    /// Returns a number that changes whenever the store may have lost spans to corruption.
+    fn loss_generation(&self) -> u64 {
+        0
+    }
 
     /// Makes all earlier writes survive a power failure.
     ///
@@ -127,6 +178,10 @@ impl ReplicaStore for Engine {
             PullScope::All => Leaf(self).export_day(extent, None),
             PullScope::Day(day) => Leaf(self).export_day(extent, Some(day)),
             PullScope::ReceivedWithin(age) => Leaf(self).export_since(extent, UnixNanos::now().saturating_sub(age)),
+            PullScope::NextStep { .. } | PullScope::Step(_) => {
+                let error = StorageError::encode("a step of a transfer", "it cannot be exported as OTLP");
+                Box::pin(futures::stream::iter([Err(error)]))
+            }
         }
     }
 
@@ -136,6 +191,38 @@ impl ReplicaStore for Engine {
 
     async fn discard(&self, extent: Extent) -> Result<u64, StorageError> {
         Self::discard(self, extent).await
+    }
+
+    async fn plan_step(&self, extent: Extent, from: UnixNanos, max_bytes: u64) -> Result<TransferStep, StorageError> {
+        Leaf(self).plan_step(extent, from, max_bytes).await
+    }
+
+    fn export_step(&self, extent: Extent, starts: TimeRange) -> Result<PullItemStream, StorageError> {
+        Leaf(self).export_step(StepFilter { extent, starts })
+    }
+
+    async fn step_digest(&self, extent: Extent, starts: TimeRange) -> Result<BTreeMap<Slot, SlotDigest>, StorageError> {
+        Leaf(self).step_digest(StepFilter { extent, starts }).await
+    }
+
+    async fn discard_range(&self, extent: Extent, starts: TimeRange) -> Result<(), StorageError> {
+        self.discard_matching(StepFilter { extent, starts }).await
+    }
+
+    async fn discard_leftovers(&self, extent: Extent) -> Result<u64, StorageError> {
+        self.discard_without_provenance(extent).await
+    }
+
+    async fn install_block(&self, block: Bytes, extent: Extent, starts: TimeRange) -> Result<(), StorageError> {
+        self.install_packed(block, StepFilter { extent, starts }).await
+    }
+
+    async fn transfer_space(&self) -> Result<u64, StorageError> {
+        self.measure_transfer_space().await
+    }
+
+    fn loss_generation(&self) -> u64 {
+        self.corruption_generation()
     }
 
     async fn sync(&self) -> Result<(), StorageError> {

@@ -21,6 +21,14 @@ impl ByteRateLimiter {
         }
     }
 
+    /// Returns the bytes that may be sent within this many seconds.
+    pub(crate) fn bytes_within(&self, seconds: u64) -> u64 {
+        match self.bytes_per_second {
+            0 => u64::MAX,
+            rate => rate.saturating_mul(seconds),
+        }
+    }
+
     /// Waits until a message of `bytes` may be sent.
     pub(crate) async fn wait(&self, bytes: usize) {
         if self.bytes_per_second > 0 {

@@ -9,12 +9,12 @@ pub use hint_recipients::hint_recipient_lookup;
 use crate::hints::HintQueue;
 use crate::lifecycle::{EpochTracker, EpochWriteGuard, ErasureService, LifecycleServices, TieringService};
 use crate::server::StorageServiceHost;
-use crate::transfer::{ClientWriteCounter, PeerLookup, ReplicaGcProgress};
+use crate::transfer::{ClientWriteCounter, PeerLookup, ReplicaGcProgress, serve_pull};
 use async_trait::async_trait;
 use common_cluster::{
     ClusterState, DownsamplingAdmin, ErasureAdmin, HintCount, Incarnation, InsertNodeNotice, MemberState, NodeId,
-    NodeQuery, NodeResponsePart, NodeResponseStream, NodeTenantUsage, PeerNode, PullItem, PullItemStream, PullScope,
-    RemoteWriteLease, ReplicaWrite, SpanPullRequest, StorageNode, StoreStats,
+    NodeQuery, NodeResponsePart, NodeResponseStream, NodeTenantUsage, PeerNode, PullItemStream, RemoteWriteLease,
+    ReplicaWrite, SpanPullRequest, StorageNode, StoreStats,
 };
 use common_model::date::Date;
 use common_model::ids::TenantId;
@@ -24,7 +24,6 @@ use common_plan::wire::WireSchema;
 use common_server::rpc::{NodeHandshake, PROTOCOL_VERSION};
 use futures::{StreamExt, TryFutureExt};
 use notices::NoticeBoard;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -404,17 +403,7 @@ impl PeerNode for LocalNode {
 
     async fn pull(&self, pull: SpanPullRequest) -> Result<PullItemStream, WriteError> {
         self.check_can_serve_pull(&pull).await?;
-        let replicas = self.replicas.clone();
-        let exports = replicas.export(pull.extent.clone(), pull.scope);
-        let end = async move {
-            match pull.scope {
-                PullScope::All => replicas.digest(pull.extent).await,
-                PullScope::Day(_) | PullScope::ReceivedWithin(_) => Ok(BTreeMap::new()),
-            }
-        };
-        let writes = exports.map(|write| write.map(PullItem::Write).map_err(WriteError::from));
-        let end = futures::stream::once(end).map(|digests| digests.map(PullItem::End).map_err(WriteError::from));
-        Ok(writes.chain(end).boxed())
+        serve_pull(self.replicas.clone(), pull)
     }
 
     async fn tenant_usage(&self, tenants: Vec<TenantId>) -> Result<NodeTenantUsage, WriteError> {

@@ -4,7 +4,7 @@
 use super::context::TransferContext;
 use super::error::TransferError;
 use super::pull::{ReplicaPull, extent_for_pass, restrict_to_slots};
-use common_cluster::{Extent, NodeId, PullItem, PullScope, SlotSet, SpanPullRequest, plan_peer_sync};
+use common_cluster::{Extent, NodeId, PullScope, SlotSet, SpanPullRequest, plan_peer_sync};
 use common_model::date::Date;
 use common_model::time::UnixNanos;
 use common_plan::contract::WriteError;
@@ -83,7 +83,7 @@ impl AntiEntropySync {
         let repair_id = UnixNanos::now().0;
         let mut spans = 0;
         let mut pull = ReplicaPull::open(&self.context, from, request).await?;
-        while let PullItem::Write(write) = pull.next().await? {
+        while let Some(write) = pull.next_write().await? {
             let stored = Leaf(&self.engine).store_missing(write, extent.slots, repair_id, &mut known);
             spans += stored.await.map_err(TransferError::Store)?;
         }

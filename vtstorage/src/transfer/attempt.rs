@@ -1,133 +1,194 @@
-//! One attempt at a transfer: begin it through Raft, drop the leftovers of an earlier attempt, fetch and store the
-//! spans, compare digests, and complete it through Raft. A failed attempt has no visible effect, because the node is
-//! not a replica yet.
+//! One attempt at a transfer: begin it through Raft, copy the remaining steps, and complete it through Raft. A failed
+//! attempt has no visible effect, because the node is not a replica yet.
 
 use super::context::TransferContext;
 use super::error::TransferError;
-use super::pull::ReplicaPull;
+use super::progress::RunningTransfer;
+use super::step::StepCopier;
 use common_cluster::{
-    ClusterCommand, ClusterEvent, Extent, ExtentRange, PullItem, PullScope, ReplicaWrite, Slot, SlotDigest,
-    SlotTransfer, SpanPullRequest, TransferSpec,
+    ClusterCommand, ClusterEvent, ClusterState, Extent, ExtentRange, FeatureLevel, MemberState, NodeId, Slot,
+    SlotTransfer, TransferSpec, TransferStep,
 };
-use common_model::ids::RequestId;
-use common_plan::contract::WriteError;
+use common_model::time::UnixNanos;
+use futures::FutureExt as _;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::sleep;
-use xxhash_rust::xxh3::xxh3_128;
 
 /// How long this node may take to apply a command that it has proposed.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time between checks while a transfer waits for disk space.
+const SPACE_POLL_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The position from which the next attempt continues. It is not persisted: a transfer that starts over finds by their
+/// digests which steps it can skip.
+#[derive(Default)]
+pub(super) struct TransferCursor {
+    /// All spans that start up to this time are synced and verified.
+    copied_through: Option<UnixNanos>,
+    /// The store's loss generation before the first step.
+    loss_generation: u64,
+    /// Counts the steps of all attempts, including failed ones.
+    steps_begun: u64,
+    spans: BTreeMap<Slot, u64>,
+    progress: RunningTransfer,
+}
+
+impl TransferCursor {
+    /// Returns the time at which the next step begins, or `None` after the last one. Starts over if the store may have
+    /// lost spans, because repairs do not restore those of which the node is not a replica yet.
+    fn next_start(&mut self, loss_generation: u64) -> Option<UnixNanos> {
+        if self.loss_generation != loss_generation {
+            *self = Self {
+                loss_generation,
+                steps_begun: self.steps_begun,
+                ..Self::default()
+            };
+        }
+        match self.copied_through {
+            None => Some(UnixNanos(0)),
+            Some(end) => end.0.checked_add(1).map(UnixNanos),
+        }
+    }
+
+    fn advance(&mut self, step: &TransferStep) {
+        self.copied_through = Some(step.end);
+        for (slot, digest) in &step.digests {
+            *self.spans.entry(*slot).or_default() += digest.spans;
+        }
+        self.progress = RunningTransfer {
+            copied_bytes: self.progress.copied_bytes.saturating_add(step.bytes),
+            bytes_left: Some(step.later_bytes),
+            waits_for_space: false,
+        };
+    }
+}
 
 impl TransferContext {
-    /// Makes this node a replica of the transfer's extent, or fails. No other task drops spans on this node while it
-    /// runs.
-    pub(super) async fn attempt_transfer(&self, transfer: &SlotTransfer) -> Result<(), TransferError> {
-        let _guard = self.extents_lock.read().await;
+    /// Makes this node a replica of the transfer's extent, or fails.
+    pub(super) async fn attempt_transfer(
+        &self,
+        transfer: &SlotTransfer,
+        cursor: &mut TransferCursor,
+    ) -> Result<(), TransferError> {
         let id = transfer.id;
+        let attempt = self.begin_attempt(id).await?;
+        while let Some(from) = cursor.next_start(self.replicas.loss_generation()) {
+            self.wait_until_runnable(id).await?;
+            cursor.steps_begun += 1;
+            match self.run_step(transfer, [id, attempt, cursor.steps_begun], from).await {
+                Ok(step) => cursor.advance(&step),
+                Err(TransferError::Paused) => cursor.progress.waits_for_space = false,
+                Err(error @ TransferError::NoSpace { .. }) => {
+                    if !cursor.progress.waits_for_space {
+                        tracing::warn!(id, why = %error, "a transfer is waiting for free disk space");
+                    }
+                    cursor.progress.waits_for_space = true;
+                }
+                Err(error) => return Err(error),
+            }
+            self.progress.report(id, cursor.progress);
+            if cursor.progress.waits_for_space {
+                sleep(SPACE_POLL_INTERVAL).await;
+            }
+        }
+        let state = self.cluster.state().ok_or(TransferError::Aborted)?;
+        let spec = current_spec(&state, id)?;
+        // After this command, this node serves reads, and the source may drop its replica.
+        self.cluster
+            .propose(ClusterCommand::CompleteTransfer { id, attempt })
+            .await?;
+        let spans: u64 = spec.slots.iter().filter_map(|slot| cursor.spans.get(&slot)).sum();
+        self.metrics.spans.increment(spans);
+        self.metrics.completed.increment(1);
+        tracing::info!(id, attempt, from = %spec.from, slots = spec.slots.len(), spans, "fetched all spans of a transfer: this node is a replica of them now");
+        Ok(())
+    }
+
+    /// Returns the number of the new attempt. From now on, no delayed command of an earlier attempt can make this node
+    /// a replica, so it may drop spans of the extent.
+    async fn begin_attempt(&self, id: u64) -> Result<u64, TransferError> {
         let committed = self.cluster.propose(ClusterCommand::BeginTransfer { id }).await?;
         let attempt = committed.applied.events.iter().find_map(|event| match event {
             ClusterEvent::TransferBegun { id: begun_id, attempt } if *begun_id == id => Some(*attempt),
             _ => None,
         });
         let attempt = attempt.ok_or(TransferError::NotStarted)?;
-        let version = committed.applied.version;
-        // The leader has applied the command, but this node may not have. The spans to drop below must be determined
-        // from a state that includes this attempt.
-        if !self.cluster.wait_for_version(version, CATCH_UP_TIMEOUT).await {
+        // The leader has applied the command, but this node may not have. The spans to drop must be determined from a
+        // state that includes this attempt.
+        if !self
+            .cluster
+            .wait_for_version(committed.applied.version, CATCH_UP_TIMEOUT)
+            .await
+        {
             return Err(TransferError::StateBehind);
         }
-        let state = self.cluster.state().ok_or(TransferError::Aborted)?;
-        // Use the current definition of the transfer, because slots may have been removed from it.
-        let transfer = state.transfers.running.get(&id).ok_or(TransferError::Aborted)?;
-        let extent = transfer_extent(transfer, state.settings.slots);
-        // As of the version above, this node is not a replica, and only an attempt that begins later can make it one.
-        let leftover = self.replicas.discard(extent.clone()).await?;
-        if leftover > 0 {
-            tracing::info!(
-                id,
-                attempt,
-                spans = leftover,
-                "dropped the spans left by an earlier transfer attempt"
-            );
-        }
-        let request = SpanPullRequest {
-            extent: extent.clone(),
-            scope: PullScope::All,
-            version,
-        };
-        let mut expected = self.fetch(transfer, attempt, request).await?;
-        expected.retain(|slot, _| transfer.spec.slots.contains(*slot));
-        // Sync and verify before the command: after it, this node serves reads, and the source may drop its replica.
-        self.replicas.sync().await?;
-        if self.replicas.digest(extent).await? != expected {
-            return Err(TransferError::DigestMismatch);
-        }
-        self.cluster
-            .propose(ClusterCommand::CompleteTransfer { id, attempt })
-            .await?;
-        let spans = expected.values().map(|digest| digest.spans).sum();
-        self.metrics.spans.increment(spans);
-        self.metrics.completed.increment(1);
-        tracing::info!(id, attempt, from = %transfer.spec.from, slots = transfer.spec.slots.len(), spans, "fetched all spans of a transfer: this node is a replica of them now");
-        Ok(())
+        Ok(attempt)
     }
 
-    /// Stores all spans that the source sends, and returns its digests of them.
-    async fn fetch(
+    /// Copies the step that begins at `from`. No other task drops spans of its slots meanwhile. Between steps, garbage
+    /// collection spares them because the transfer is in the cluster state.
+    async fn run_step(
         &self,
         transfer: &SlotTransfer,
-        attempt: u64,
-        request: SpanPullRequest,
-    ) -> Result<BTreeMap<Slot, SlotDigest>, TransferError> {
-        let slot_count = request.extent.slots;
-        let mut pull = ReplicaPull::open(self, transfer.spec.from, request).await?;
-        let mut write_number = 0;
-        loop {
-            let item = pull.next().await?;
-            // The pull waits while transfers are paused, and the transfer may have been aborted meanwhile.
-            if !self.is_running(transfer.id) {
-                return Err(TransferError::Aborted);
-            }
-            let mut write = match item {
-                PullItem::Write(write) => write,
-                PullItem::End(digests) => return Ok(digests),
-            };
-            write_number += 1;
-            // Each attempt needs its own request ids. With the ids of an earlier attempt, whose spans were dropped, the
-            // writes would be discarded as duplicates.
-            for part in &mut write.parts {
-                part.id = request_id(transfer.id, attempt, write_number);
-            }
-            let compressed_bytes = write.payload.len() as u64;
-            self.throttle(&transfer.spec, write.length as usize).await;
-            self.store(write, slot_count).await?;
-            self.metrics.bytes.increment(compressed_bytes);
-        }
-    }
-
-    /// Throttles a transfer, so that it takes few resources away from clients.
-    async fn throttle(&self, spec: &TransferSpec, bytes: usize) {
-        let Some(state) = self.cluster.state() else { return };
-        let nodes = state.members.len();
-        let transfers = state.transfers.running.len();
-        // If the node that gives up the spans is in sync, the transfer only rebalances and restores no lost replica.
-        let is_rebalancing = spec.replaces.is_some_and(|id| state.in_sync(id));
-        let throttle = if is_rebalancing {
-            &self.rebalance_throttle
-        } else {
-            &self.restore_throttle
+        step_id: [u64; 3],
+        from: UnixNanos,
+    ) -> Result<TransferStep, TransferError> {
+        let id = transfer.id;
+        let _slots_guard = self.slot_locks.lock(transfer.spec.slots.clone()).await;
+        let _extents_guard = self.extents_lock.read().await;
+        // Read under the locks: slots may have been removed from the transfer, and copied by another one.
+        let state = self.cluster.state().ok_or(TransferError::Aborted)?;
+        let spec = current_spec(&state, id)?;
+        self.replicas.apply_state(&state);
+        let copier = StepCopier {
+            context: self,
+            source: spec.from,
+            extent: transfer_extent(spec, state.settings.slots),
+            version: state.version,
+            step_id,
+            throttle: if restores_replica(&state, spec) {
+                &self.restore_throttle
+            } else {
+                &self.rebalance_throttle
+            },
+            interruption: self.wait_for_interruption(id).boxed(),
         };
-        throttle.wait(bytes, nodes, transfers).await;
+        if state.level < FeatureLevel::SCALE_OUT {
+            return copier.copy_all().await;
+        }
+        if from == UnixNanos(0) {
+            let spans = self.replicas.discard_leftovers(copier.extent.clone()).await?;
+            if spans > 0 {
+                tracing::info!(id, spans, "dropped outdated spans of the slots of a transfer");
+            }
+        }
+        copier.copy_step(from).await
     }
 
-    /// Stores a write. Waits and retries while the node is overloaded, so that clients take precedence.
-    async fn store(&self, write: ReplicaWrite, slot_count: u16) -> Result<(), TransferError> {
+    /// Waits while transfers are paused or this node is stale. Hints may deliver spans of the extent to a stale node,
+    /// and a block with the same spans would duplicate them.
+    async fn wait_until_runnable(&self, id: u64) -> Result<(), TransferError> {
+        let node = self.cluster.id();
+        self.wait_for_state(id, move |state| !state.transfers.paused && state.in_sync(node))
+            .await
+    }
+
+    async fn wait_for_interruption(&self, id: u64) -> TransferError {
+        let paused = self.wait_for_state(id, |state| state.transfers.paused).await;
+        paused.err().unwrap_or(TransferError::Paused)
+    }
+
+    /// Waits until the cluster state meets a condition. Fails if the transfer ends first.
+    async fn wait_for_state(&self, id: u64, condition: impl Fn(&ClusterState) -> bool) -> Result<(), TransferError> {
+        let mut states = self.cluster.states();
         loop {
-            match self.replicas.write_transferred(write.clone(), slot_count).await {
-                Err(WriteError::Overloaded { retry_after, .. }) => sleep(retry_after).await,
-                outcome => return outcome.map_err(TransferError::Store),
+            let state = states.borrow_and_update().clone().ok_or(TransferError::Aborted)?;
+            current_spec(&state, id)?;
+            if condition(&state) {
+                return Ok(());
             }
+            states.changed().await.map_err(|_| TransferError::Aborted)?;
         }
     }
 
@@ -138,10 +199,28 @@ impl TransferContext {
     }
 }
 
-fn transfer_extent(transfer: &SlotTransfer, slots: u16) -> Extent {
+fn current_spec(state: &ClusterState, id: u64) -> Result<&TransferSpec, TransferError> {
+    let transfer = state.transfers.running.get(&id).ok_or(TransferError::Aborted)?;
+    Ok(&transfer.spec)
+}
+
+/// True if some of the spans have too few usable replicas. The transfer alone does not show that, because rebalancing
+/// too may add a replica before it releases another.
+fn restores_replica(state: &ClusterState, spec: &TransferSpec) -> bool {
+    let is_usable = |node: &&NodeId| {
+        let member = state.member(**node);
+        member.is_some_and(|member| member.in_sync() && member.state != MemberState::Down)
+    };
+    spec.slots.iter().any(|slot| {
+        let replicas = state.placement.replicas(slot, spec.epochs.1);
+        replicas.iter().filter(is_usable).count() < state.placement.owners(slot).len()
+    })
+}
+
+fn transfer_extent(spec: &TransferSpec, slots: u16) -> Extent {
     let range = ExtentRange {
-        epochs: transfer.spec.epochs,
-        slots: transfer.spec.slots.clone(),
+        epochs: spec.epochs,
+        slots: spec.slots.clone(),
     };
     Extent {
         slots,
@@ -149,8 +228,47 @@ fn transfer_extent(transfer: &SlotTransfer, slots: u16) -> Extent {
     }
 }
 
-/// Returns the request id of one write of an attempt, so that a write that is stored twice is deduplicated.
-fn request_id(transfer: u64, attempt: u64, write_number: u64) -> RequestId {
-    let bytes = [transfer, attempt, write_number].map(u64::to_be_bytes).concat();
-    RequestId(xxh3_128(&bytes))
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use common_cluster::{Placement, PlacementEntry, SlotSet};
+    use common_model::ids::Epoch;
+    use vtstorage_raft::testing::state_with_members;
+
+    #[test]
+    fn a_cursor_starts_over_if_the_store_loses_spans() {
+        let step = |end| TransferStep {
+            end,
+            ..TransferStep::default()
+        };
+        let mut cursor = TransferCursor::default();
+        assert_eq!(cursor.next_start(3), Some(UnixNanos(0)));
+        cursor.advance(&step(UnixNanos(9)));
+        assert_eq!(cursor.next_start(3), Some(UnixNanos(10)));
+        cursor.advance(&step(UnixNanos::MAX));
+        assert_eq!(cursor.next_start(3), None);
+        assert_eq!(cursor.next_start(4), Some(UnixNanos(0)));
+    }
+
+    #[test]
+    fn adding_a_replica_is_a_repair_only_if_one_is_missing() {
+        let mut state = state_with_members(1..=3);
+        state.placement = Placement::new(vec![vec![NodeId(1), NodeId(2)]]);
+        let current = PlacementEntry {
+            from: Epoch(2),
+            replicas: vec![NodeId(1), NodeId(3)],
+            ..state.placement.slots[0][0].clone()
+        };
+        state.placement.slots[0].push(current);
+        let spec = TransferSpec {
+            slots: SlotSet::all(1),
+            epochs: (Epoch(1), Epoch(1)),
+            from: NodeId(1),
+            to: NodeId(3),
+            replaces: None,
+        };
+        assert!(!restores_replica(&state, &spec));
+        state.members.get_mut(&NodeId(2)).unwrap().state = MemberState::Down;
+        assert!(restores_replica(&state, &spec));
+    }
 }

@@ -1,6 +1,8 @@
 //! State that a node's transfer and repair tasks share.
 
 use super::metrics::TransferMetrics;
+use super::progress::TransferProgress;
+use super::slot_locks::SlotLocks;
 use super::throttle::TransferThrottle;
 use crate::hints::ByteRateLimiter;
 use common_base::backoff::Backoff;
@@ -33,6 +35,9 @@ pub(super) struct TransferContext {
     /// Limits transfers that replace a lost replica.
     pub(super) restore_throttle: TransferThrottle,
     pub(super) metrics: TransferMetrics,
+    pub(super) progress: TransferProgress,
+    /// Held during a step of a transfer. Acquired before `extents_lock`.
+    pub(super) slot_locks: SlotLocks,
     /// Held for reading while fetching spans, and for writing while dropping spans. The spans to drop are determined
     /// from one state, and must not include spans that are fetched for a transfer of a later state.
     pub(super) extents_lock: RwLock<()>,

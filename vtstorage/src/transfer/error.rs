@@ -25,6 +25,8 @@ pub(super) enum TransferError {
     OutsideExtent,
     #[error("the stored spans differ from those on the source node")]
     DigestMismatch,
+    #[error("the next step needs {needed} bytes, but only {available} are free beyond the reserve for ingestion")]
+    NoSpace { needed: u64, available: u64 },
     #[error("the attempt was not started")]
     NotStarted,
     #[error("the attempt was aborted")]

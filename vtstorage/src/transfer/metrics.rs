@@ -17,6 +17,14 @@ pub(super) struct TransferMetrics {
 impl TransferMetrics {
     pub(super) fn new() -> Self {
         describe_gauge!("vt_transfers", "Transfers to this node that are in progress");
+        describe_gauge!(
+            "vt_transfer_remaining_bytes",
+            "Estimated bytes that the running transfers to this node have yet to copy"
+        );
+        describe_gauge!(
+            "vt_transfers_waiting_for_space",
+            "Transfers to this node that are waiting for free disk space"
+        );
         describe_counter!("vt_transfer_bytes_total", "Bytes fetched by transfers, compressed");
         describe_counter!("vt_transfer_spans_total", "Spans that this node became a replica of");
         describe_counter!(

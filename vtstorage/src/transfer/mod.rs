@@ -6,8 +6,9 @@
 //! | Module | Purpose |
 //! |---|---|
 //! | `worker`, `context` | The background tasks, and the state that they share |
-//! | `pull` | The stream of writes from another replica |
-//! | `attempt`, `throttle` | One attempt at a transfer, and its adaptive rate limit |
+//! | `pull`, `source` | The stream of spans from another replica, and the side that sends it |
+//! | `attempt`, `step`, `slot_locks` | One attempt at a transfer, one of its steps, and their mutual exclusion |
+//! | `throttle`, `progress` | The adaptive rate limit of transfers, and their progress |
 //! | `garbage` | Drops the spans that have moved to other nodes |
 //! | `anti_entropy` | Fetches the spans of a partition that this node lacks |
 //! | `block_repair`, `wal_repair` | Replace spans that were lost from corrupt blocks, or from the WAL |
@@ -20,7 +21,13 @@ mod context;
 mod error;
 mod garbage;
 mod metrics;
+mod progress;
 mod pull;
+mod slot_locks;
+mod source;
+mod step;
+#[cfg(test)]
+mod testing;
 mod throttle;
 mod wal_repair;
 mod worker;
@@ -30,5 +37,7 @@ pub use block_repair::UnrepairablePartitions;
 pub use config::TransferConfig;
 pub use context::PeerLookup;
 pub use garbage::ReplicaGcProgress;
+pub use progress::{RunningTransfer, TransferProgress};
+pub(crate) use source::serve_pull;
 pub use throttle::ClientWriteCounter;
 pub use worker::TransferWorker;

@@ -2,7 +2,9 @@
 
 use super::context::TransferContext;
 use super::error::TransferError;
-use common_cluster::{Extent, ExtentRange, NodeId, PullItem, PullItemStream, Slot, SlotSet, SpanPullRequest};
+use common_cluster::{
+    Extent, ExtentRange, NodeId, PullItem, PullItemStream, PullScope, ReplicaWrite, Slot, SlotSet, SpanPullRequest,
+};
 use common_plan::contract::WriteError;
 use futures::StreamExt as _;
 use std::time::Duration;
@@ -10,12 +12,16 @@ use tokio::time::timeout;
 
 /// A source node that sends nothing for this long has failed.
 const SOURCE_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The same for the steps of transfers. If spans arrived in random order, the source reads a whole partition at low
+/// priority before it responds. The leader cancels a transfer much sooner if its source is down.
+const STEP_IDLE_TIMEOUT: Duration = Duration::from_secs(900);
 
-/// A stream of checked, rate-limited writes from another replica.
+/// A stream of checked, rate-limited spans from another replica.
 pub(super) struct ReplicaPull<'c> {
     context: &'c TransferContext,
     extent: Extent,
     items: PullItemStream,
+    idle_timeout: Duration,
 }
 
 impl<'c> ReplicaPull<'c> {
@@ -26,11 +32,20 @@ impl<'c> ReplicaPull<'c> {
     ) -> Result<Self, TransferError> {
         let source = (context.find_peer)(from).ok_or(TransferError::UnknownSource)?;
         let extent = request.extent.clone();
+        let idle_timeout = match request.scope {
+            PullScope::NextStep { .. } | PullScope::Step(_) => STEP_IDLE_TIMEOUT,
+            PullScope::All | PullScope::Day(_) | PullScope::ReceivedWithin(_) => SOURCE_IDLE_TIMEOUT,
+        };
         let items = source.pull(request).await.map_err(TransferError::Source)?;
-        Ok(Self { context, extent, items })
+        Ok(Self {
+            context,
+            extent,
+            items,
+            idle_timeout,
+        })
     }
 
-    /// Returns the next write, or [`PullItem::End`] once all have arrived. Waits while an operator has paused
+    /// Returns the next item, or [`PullItem::End`] once all have arrived. Waits while an operator has paused
     /// transfers, and for `--cluster.transferBytesPerSecond`.
     pub(super) async fn next(&mut self) -> Result<PullItem, TransferError> {
         let item = self.receive().await?;
@@ -49,7 +64,20 @@ impl<'c> ReplicaPull<'c> {
             }
             self.context.rate_limiter.wait(write.payload.len()).await;
         }
+        // The store checks the slots of a block when it decodes it.
+        if let PullItem::Block(block) = &item {
+            self.context.rate_limiter.wait(block.len()).await;
+        }
         Ok(item)
+    }
+
+    /// Like [`Self::next`], for repairs, which request only writes. Returns `None` once all have arrived.
+    pub(super) async fn next_write(&mut self) -> Result<Option<ReplicaWrite>, TransferError> {
+        match self.next().await? {
+            PullItem::Write(write) => Ok(Some(write)),
+            PullItem::End(_) => Ok(None),
+            PullItem::Block(_) | PullItem::Step(_) => Err(TransferError::OutsideExtent),
+        }
     }
 
     /// Fails unless the source can read all requested data. One that cannot reports that in its first message, so the
@@ -65,7 +93,7 @@ impl<'c> ReplicaPull<'c> {
 
     /// Waits for the source's next message, which may be an error that it reports.
     async fn receive(&mut self) -> Result<Result<PullItem, WriteError>, TransferError> {
-        let received = timeout(SOURCE_IDLE_TIMEOUT, self.items.next()).await;
+        let received = timeout(self.idle_timeout, self.items.next()).await;
         let item = received.map_err(|_| TransferError::SourceTimeout)?;
         item.ok_or(TransferError::TruncatedStream)
     }

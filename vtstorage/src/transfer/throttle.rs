@@ -18,10 +18,13 @@ impl ClientWriteCounter {
     }
 }
 
-/// Minimum transfer rate of the whole cluster, in bytes per second.
-const MIN_CLUSTER_RATE: f64 = (256 << 10) as f64;
+/// The share applies to at least this many bytes per second for each target. Under a light load the nodes have capacity
+/// to spare, and a share of that load would take days to move what an idle cluster moves in minutes.
+const MIN_BASE_RATE: f64 = (80 << 20) as f64;
+/// The lowest rate limit, however small the share is.
+const MIN_RATE: f64 = (256 << 10) as f64;
 /// A node whose clients write fewer bytes per second than this counts as idle, and transfers to it are not throttled.
-const IDLE_WRITE_RATE: f64 = (16 << 10) as f64;
+const IDLE_WRITE_RATE: f64 = (256 << 10) as f64;
 /// Period after which the rate limit doubles.
 const DOUBLING_PERIOD: Duration = Duration::from_secs(600);
 /// After this long without transfers, the next one starts at the initial rate again.
@@ -62,18 +65,18 @@ impl TransferThrottle {
         }
     }
 
-    /// Waits until a message of `bytes` uncompressed bytes may be fetched. The cluster has `nodes` nodes and
-    /// `transfers` running transfers.
-    pub(super) async fn wait(&self, bytes: usize, nodes: usize, transfers: usize) {
+    /// Waits until a message of `bytes` uncompressed bytes may be fetched. The cluster has `nodes` nodes, of which
+    /// `targets` are receiving transfers.
+    pub(super) async fn wait(&self, bytes: usize, nodes: usize, targets: usize) {
         if self.share > 0.0 {
             let written = self.written.0.load(Ordering::Relaxed);
-            let rate = self.rate(Instant::now(), written, nodes, transfers);
+            let rate = self.rate(Instant::now(), written, nodes, targets);
             self.rate_limiter.wait_at_rate(bytes, rate).await;
         }
     }
 
     /// Returns the rate limit in bytes per second. Assumes that all nodes receive the same write load.
-    fn rate(&self, now: Instant, written: u64, nodes: usize, transfers: usize) -> f64 {
+    fn rate(&self, now: Instant, written: u64, nodes: usize, targets: usize) -> f64 {
         let mut state = self.state.lock();
         let previous = state.filter(|state| now - state.last_message_at < RESET_AFTER);
         let mut next = previous.unwrap_or(TransferThrottleState {
@@ -95,9 +98,9 @@ impl TransferThrottle {
         if write_rate < IDLE_WRITE_RATE {
             return f64::INFINITY;
         }
-        let cluster_rate = (write_rate * nodes as f64 * self.share).max(MIN_CLUSTER_RATE);
+        let base_rate = (write_rate * nodes as f64 / targets.max(1) as f64).max(MIN_BASE_RATE);
         let doublings = (now - next.started_at).as_secs_f64() / DOUBLING_PERIOD.as_secs_f64();
-        cluster_rate / transfers.max(1) as f64 * doublings.exp2()
+        (base_rate * self.share).max(MIN_RATE) * doublings.exp2()
     }
 }
 
@@ -106,23 +109,39 @@ mod tests {
     use super::*;
 
     #[test]
+    fn light_client_load_does_not_make_transfers_crawl() {
+        let mib_at = |write_rate: u64| {
+            let throttle = TransferThrottle::new(0.1, Arc::default());
+            let start = Instant::now();
+            throttle.rate(start, 0, 6, 3);
+            throttle.rate(start + Duration::from_secs(10), write_rate * 10, 6, 3) / f64::from(1 << 20)
+        };
+        assert_eq!(mib_at(40 * 1_000), f64::INFINITY);
+        assert_eq!(mib_at(1 << 20).round(), 8.0);
+    }
+
+    #[test]
     fn rate_starts_as_a_share_of_client_writes_and_grows() {
         let throttle = TransferThrottle::new(0.1, Arc::default());
         let start = Instant::now();
-        let mib = |seconds: u64, written: u64, transfers| {
+        let mib = |seconds: u64, written: u64, targets| {
             let now = start + Duration::from_secs(seconds);
-            throttle.rate(now, written << 20, 4, transfers) / (1 << 20) as f64
+            throttle.rate(now, written << 20, 16, targets) / (1 << 20) as f64
         };
-        assert_eq!(mib(0, 1_000, 1), 0.25, "the write rate is not known yet");
-        assert_eq!(mib(10, 1_200, 1).round(), 8.0, "a tenth of the writes to four nodes");
-        assert_eq!(mib(10, 1_200, 2).round(), 4.0);
+        assert_eq!(mib(0, 1_000, 1).round(), 8.0, "the write rate is not known yet");
+        assert_eq!(mib(10, 1_200, 1).round(), 32.0, "a tenth of the writes to 16 nodes");
+        assert_eq!(mib(10, 1_200, 2).round(), 16.0);
         let mut written = 1_200;
         for second in (20..=1_800).step_by(10) {
             written += 200;
             mib(second, written, 1);
         }
-        assert_eq!(mib(1_800, written, 1).round(), 64.0, "after half an hour");
-        assert_eq!(mib(1_900, written, 1), 0.25, "reset after a period without transfers");
+        assert_eq!(mib(1_800, written, 1).round(), 256.0, "after half an hour");
+        assert_eq!(
+            mib(1_900, written, 1).round(),
+            8.0,
+            "reset after a period without transfers"
+        );
         assert_eq!(mib(1_910, written, 1), f64::INFINITY, "no client writes");
         assert_eq!(
             mib(1_920, 0, 1),

@@ -11,7 +11,7 @@ use super::pull::{ReplicaPull, extent_for_pass};
 use crate::job::BackgroundJob;
 use common_base::backoff::Backoff;
 use common_cluster::{
-    ClusterState, Extent, FeatureLevel, MemberState, NodeId, PullItem, PullScope, SpanPullRequest, plan_peer_sync,
+    ClusterState, Extent, FeatureLevel, MemberState, NodeId, PullScope, SpanPullRequest, plan_peer_sync,
 };
 use common_model::ids::Epoch;
 use common_model::time::UnixNanos;
@@ -135,7 +135,7 @@ impl LostWalRepair {
                         version: state.version,
                     };
                     let mut pull = ReplicaPull::open(&self.context, *from, request).await?;
-                    while let PullItem::Write(write) = pull.next().await? {
+                    while let Some(write) = pull.next_write().await? {
                         let stored = Leaf(&self.engine).store_lost_wal_spans(write, extent.slots, repair_id, known);
                         let (updated, added) = stored.await.map_err(TransferError::Store)?;
                         known = updated;

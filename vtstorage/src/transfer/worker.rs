@@ -2,12 +2,15 @@
 //! jobs for garbage collection and repair.
 
 use super::anti_entropy::AntiEntropySync;
+use super::attempt::TransferCursor;
 use super::block_repair::{BlockRepair, UnrepairablePartitions};
 use super::config::TransferConfig;
 use super::context::{PeerLookup, TransferContext};
 use super::error::TransferError;
 use super::garbage::{ReplicaGcJob, ReplicaGcProgress};
 use super::metrics::TransferMetrics;
+use super::progress::TransferProgress;
+use super::slot_locks::SlotLocks;
 use super::throttle::{ClientWriteCounter, TransferThrottle};
 use super::wal_repair::LostWalRepair;
 use crate::hints::ByteRateLimiter;
@@ -52,8 +55,11 @@ impl TransferWorker {
             rebalance_throttle: TransferThrottle::new(config.cluster_balance_share, written.clone()),
             restore_throttle: TransferThrottle::new(config.cluster_restore_share, written),
             metrics: TransferMetrics::new(),
+            progress: TransferProgress::default(),
+            slot_locks: SlotLocks::default(),
             extents_lock: RwLock::default(),
         });
+        context.progress.publish_metrics();
         let gc_progress = ReplicaGcProgress::default();
         let gc = ReplicaGcJob::new(context.clone(), gc_progress.clone());
         let tasks = vec![tokio::spawn(context.clone().spawn_transfers()), context.spawn_job(gc)];
@@ -83,6 +89,11 @@ impl TransferWorker {
     /// Returns the handle that shows whether this node has dropped the spans of which it is no longer a replica.
     pub fn gc_progress(&self) -> ReplicaGcProgress {
         self.gc_progress.clone()
+    }
+
+    /// Returns the handle that shows the progress of the transfers to this node.
+    pub fn progress(&self) -> TransferProgress {
+        self.context.progress.clone()
     }
 
     /// Returns the partitions with corrupt data that no other node can supply.
@@ -133,16 +144,15 @@ impl TransferContext {
     /// several run at once.
     async fn run_transfer(self: Arc<Self>, transfer: SlotTransfer) {
         let mut backoff = TRANSFER_BACKOFF;
+        let mut cursor = TransferCursor::default();
         loop {
-            match self.attempt_transfer(&transfer).await {
+            match self.attempt_transfer(&transfer, &mut cursor).await {
                 Ok(())
                 | Err(
                     TransferError::Aborted
                     | TransferError::Propose(ProposeError::Rejected(CommandRejection::NoTransfer(_))),
-                ) => {
-                    return;
-                }
-                Err(_) if !self.is_running(transfer.id) => return,
+                ) => break,
+                Err(_) if !self.is_running(transfer.id) => break,
                 Err(error) => {
                     self.metrics.failures.increment(1);
                     tracing::info!(id = transfer.id, from = %transfer.spec.from, why = %error, "could not fetch the spans of a transfer; trying again");
@@ -150,5 +160,6 @@ impl TransferContext {
             }
             sleep(backoff.next_delay()).await;
         }
+        self.progress.remove(transfer.id);
     }
 }

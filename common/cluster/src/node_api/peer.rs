@@ -2,8 +2,10 @@
 
 use crate::{Extent, NodeId, ReplicaWrite, Slot, SlotDigest, StorageNode, UsageByDay};
 use async_trait::async_trait;
+use bytes::Bytes;
 use common_model::date::Date;
 use common_model::ids::TenantId;
+use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::WriteError;
 use futures::stream::BoxStream;
 use std::collections::BTreeMap;
@@ -29,12 +31,29 @@ pub struct NodeTenantUsage {
 /// Selects the spans of an extent that a node fetches.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum PullScope {
-    /// All spans, because the node is becoming a replica.
+    /// All spans, because the node is becoming a replica while some members do not support steps.
     All,
     /// The spans of one day, because the node is a replica and has lost some of them.
     Day(Date),
     /// At least the spans received within this duration before now, because the node's WAL has lost some of them.
     ReceivedWithin(Duration),
+    /// No spans, but the description of the step of a transfer that begins at the start time `from`. Requires
+    /// [`crate::FeatureLevel::SCALE_OUT`].
+    NextStep { from: UnixNanos, max_bytes: u64 },
+    /// The spans that start within the range of such a step. The source may send them as blocks.
+    Step(TimeRange),
+}
+
+/// A part of a transfer that is copied and verified on its own: the spans within a range of start times.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct TransferStep {
+    /// The end of the range, inclusive. [`UnixNanos::MAX`] in the last step.
+    pub end: UnixNanos,
+    /// The digests of the non-empty slots.
+    pub digests: BTreeMap<Slot, SlotDigest>,
+    /// The estimated stored size of this step, and of all later steps.
+    pub bytes: u64,
+    pub later_bytes: u64,
 }
 
 /// A request to fetch spans from a replica.
@@ -48,16 +67,20 @@ pub struct SpanPullRequest {
     pub version: u64,
 }
 
-/// An item of a pull response: any number of writes, followed by `End`.
+/// An item of a pull response: any number of writes and blocks, followed by `End`.
 #[derive(Clone, PartialEq, Debug)]
 pub enum PullItem {
     /// A batch of spans. Its only part has no request id.
     Write(ReplicaWrite),
+    /// A block in the storage format.
+    Block(Bytes),
+    /// The only item of the response to [`PullScope::NextStep`].
+    Step(TransferStep),
     /// The last item: the digests of all non-empty slots in the extent.
     End(BTreeMap<Slot, SlotDigest>),
 }
 
-/// The response to a pull. A stream that ends without [`PullItem::End`] is broken.
+/// The response to a pull. A stream of spans that ends without [`PullItem::End`] is broken.
 pub type PullItemStream = BoxStream<'static, Result<PullItem, WriteError>>;
 
 /// The interface of a storage node for other storage nodes.

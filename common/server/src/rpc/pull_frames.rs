@@ -1,27 +1,44 @@
 //! Splits the data that a node sends for a transfer into the frames of a stream, and reassembles it.
 
-use super::messages;
-use super::proto::{self, PullEnd, PullFrame, PullRequest};
+use super::proto::{self, BlockFrame, PullEnd, PullFrame, PullRequest};
 use super::write_frames::{self, WriteAssembler};
-use common_cluster::{PullItem, PullScope, Slot, SlotDigest, SpanPullRequest};
+use super::{MAX_FRAME_PAYLOAD_BYTES, messages};
+use bytes::{Bytes, BytesMut};
+use common_cluster::{PullItem, PullScope, Slot, SlotDigest, SpanPullRequest, TransferStep};
 use common_model::date::Date;
+use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::WriteError;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+/// Maximum size of a block. Typical blocks have a few MiB, but one holds at least a whole write.
+const MAX_BLOCK_BYTES: usize = 2 * write_frames::MAX_WRITE_BYTES;
+
 /// Encodes a pull request.
 pub fn request_to_proto(pull: &SpanPullRequest) -> PullRequest {
-    let (day, came_within_seconds) = match pull.scope {
-        PullScope::All => (None, None),
-        PullScope::Day(day) => (Some(day.0), None),
-        PullScope::ReceivedWithin(time) => (None, Some(time.as_secs())),
-    };
-    PullRequest {
+    let mut request = PullRequest {
         version: pull.version,
         scope: Some(messages::extent_to_proto(&pull.extent)),
-        day,
-        came_within_seconds,
+        ..PullRequest::default()
+    };
+    match pull.scope {
+        PullScope::All => {}
+        PullScope::Day(day) => request.day = Some(day.0),
+        PullScope::ReceivedWithin(time) => request.came_within_seconds = Some(time.as_secs()),
+        PullScope::NextStep { from, max_bytes } => {
+            request.next_step = Some(proto::NextStep {
+                first_start: from.0,
+                max_bytes,
+            });
+        }
+        PullScope::Step(starts) => {
+            request.step = Some(proto::StepRange {
+                first_start: starts.start.0,
+                last_start: starts.end.0,
+            });
+        }
     }
+    request
 }
 
 /// The inverse of [`request_to_proto`].
@@ -33,12 +50,25 @@ pub fn request_from_proto(request: &PullRequest) -> Result<SpanPullRequest, Writ
     Ok(SpanPullRequest {
         version: request.version,
         extent: extent.ok_or_else(|| invalid("no scope"))?,
-        scope: match (request.day, request.came_within_seconds) {
-            (Some(day), _) => PullScope::Day(Date(day)),
-            (None, Some(seconds)) => PullScope::ReceivedWithin(Duration::from_secs(seconds)),
-            (None, None) => PullScope::All,
-        },
+        scope: scope_from_proto(request),
     })
+}
+
+fn scope_from_proto(request: &PullRequest) -> PullScope {
+    if let Some(next) = &request.next_step {
+        return PullScope::NextStep {
+            from: UnixNanos(next.first_start),
+            max_bytes: next.max_bytes,
+        };
+    }
+    if let Some(step) = &request.step {
+        return PullScope::Step(TimeRange::new(UnixNanos(step.first_start), UnixNanos(step.last_start)));
+    }
+    match (request.day, request.came_within_seconds) {
+        (Some(day), _) => PullScope::Day(Date(day)),
+        (None, Some(seconds)) => PullScope::ReceivedWithin(Duration::from_secs(seconds)),
+        (None, None) => PullScope::All,
+    }
 }
 
 /// Encodes one item of a transfer as frames.
@@ -51,43 +81,78 @@ pub fn frames(pulled: PullItem) -> Result<Vec<PullFrame>, WriteError> {
             let frames = write_frames::frames(write, None)?.into_iter();
             let frame = |write| PullFrame {
                 write: Some(write),
-                end: None,
+                ..PullFrame::default()
             };
             Ok(frames.map(frame).collect())
         }
-        PullItem::End(digests) => {
-            let digest = |(slot, digest): (Slot, SlotDigest)| proto::SlotDigest {
-                slot: slot.0.into(),
-                spans: digest.spans,
-                sum: digest.sum,
-            };
-            let digests = digests.into_iter().map(digest).collect();
-            Ok(vec![PullFrame {
-                write: None,
-                end: Some(PullEnd { digests }),
-            }])
-        }
+        PullItem::Block(block) => Ok(block_frames(block)),
+        PullItem::Step(step) => Ok(vec![PullFrame {
+            step: Some(proto::TransferStep {
+                last_start: step.end.0,
+                digests: digests_to_proto(step.digests),
+                bytes: step.bytes,
+                later_bytes: step.later_bytes,
+            }),
+            ..PullFrame::default()
+        }]),
+        PullItem::End(digests) => Ok(vec![PullFrame {
+            end: Some(PullEnd {
+                digests: digests_to_proto(digests),
+            }),
+            ..PullFrame::default()
+        }]),
     }
+}
+
+fn block_frames(mut block: Bytes) -> Vec<PullFrame> {
+    let mut frames = Vec::new();
+    while !block.is_empty() {
+        let data = block.split_to(block.len().min(MAX_FRAME_PAYLOAD_BYTES));
+        let more = !block.is_empty();
+        frames.push(PullFrame {
+            block: Some(BlockFrame { data, more }),
+            ..PullFrame::default()
+        });
+    }
+    frames
 }
 
 /// Reassembles frames into the items of a transfer.
 #[derive(Default)]
-pub struct PullAssembler(Option<WriteAssembler>);
+pub struct PullAssembler {
+    write: Option<WriteAssembler>,
+    block: BytesMut,
+}
 
 impl PullAssembler {
-    /// Adds the next frame. Returns `None` while the current write is incomplete.
+    /// Adds the next frame. Returns `None` while the current item is incomplete.
     ///
     /// # Errors
     /// [`WriteError::Invalid`] if the frames are malformed.
     pub fn add(&mut self, frame: PullFrame) -> Result<Option<PullItem>, WriteError> {
+        if (self.write.is_some() && frame.write.is_none()) || (!self.block.is_empty() && frame.block.is_none()) {
+            return Err(invalid("a write or a block is incomplete"));
+        }
         if let Some(end) = frame.end {
-            return match self.0 {
-                None => digests_from_proto(&end).map(Some),
-                Some(_) => Err(invalid("the stream ends in the middle of a write")),
-            };
+            return Ok(Some(PullItem::End(digests_from_proto(&end.digests)?)));
+        }
+        if let Some(step) = frame.step {
+            return Ok(Some(PullItem::Step(TransferStep {
+                end: UnixNanos(step.last_start),
+                digests: digests_from_proto(&step.digests)?,
+                bytes: step.bytes,
+                later_bytes: step.later_bytes,
+            })));
+        }
+        if let Some(block) = frame.block {
+            if self.block.len() + block.data.len() > MAX_BLOCK_BYTES {
+                return Err(invalid("a block is too large"));
+            }
+            self.block.extend_from_slice(&block.data);
+            return Ok((!block.more).then(|| PullItem::Block(self.block.split().freeze())));
         }
         let frame = frame.write.ok_or_else(|| invalid("an empty frame"))?;
-        let assembler = match self.0.take() {
+        let assembler = match self.write.take() {
             None => WriteAssembler::begin(frame)?,
             Some(mut assembler) => {
                 assembler.add(&frame)?;
@@ -95,7 +160,7 @@ impl PullAssembler {
             }
         };
         if !assembler.is_complete() {
-            self.0 = Some(assembler);
+            self.write = Some(assembler);
             return Ok(None);
         }
         let (write, _) = assembler.finish()?;
@@ -103,17 +168,64 @@ impl PullAssembler {
     }
 }
 
-fn digests_from_proto(end: &PullEnd) -> Result<PullItem, WriteError> {
+fn digests_to_proto(digests: BTreeMap<Slot, SlotDigest>) -> Vec<proto::SlotDigest> {
+    let digest = |(slot, digest): (Slot, SlotDigest)| proto::SlotDigest {
+        slot: slot.0.into(),
+        spans: digest.spans,
+        sum: digest.sum,
+    };
+    digests.into_iter().map(digest).collect()
+}
+
+fn digests_from_proto(digests: &[proto::SlotDigest]) -> Result<BTreeMap<Slot, SlotDigest>, WriteError> {
     let digest = |digest: &proto::SlotDigest| {
         let slot = u16::try_from(digest.slot).map_err(|_| invalid("no such slot"))?;
         let spans = digest.spans;
         let sum = digest.sum;
         Ok((Slot(slot), SlotDigest { spans, sum }))
     };
-    let digests: Result<BTreeMap<_, _>, WriteError> = end.digests.iter().map(digest).collect();
-    digests.map(PullItem::End)
+    digests.iter().map(digest).collect()
 }
 
 fn invalid(reason: &str) -> WriteError {
     WriteError::Invalid(format!("invalid transfer between nodes: {reason}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use common_cluster::Extent;
+
+    #[test]
+    fn steps_and_large_blocks_round_trip() {
+        let from = UnixNanos(5);
+        let end = UnixNanos(9);
+        for scope in [
+            PullScope::NextStep { from, max_bytes: 7 },
+            PullScope::Step(TimeRange::new(from, end)),
+        ] {
+            let pull = SpanPullRequest {
+                extent: Extent::all(16),
+                scope,
+                version: 3,
+            };
+            assert_eq!(request_from_proto(&request_to_proto(&pull)).unwrap(), pull);
+        }
+        let step = PullItem::Step(TransferStep {
+            end,
+            digests: [(Slot(7), SlotDigest { spans: 2, sum: 3 })].into(),
+            bytes: 4,
+            later_bytes: 6,
+        });
+        let block = PullItem::Block(vec![1_u8; MAX_FRAME_PAYLOAD_BYTES + 1].into());
+        let mut assembler = PullAssembler::default();
+        for item in [block.clone(), step] {
+            let sent = frames(item.clone()).unwrap().into_iter();
+            let received: Vec<_> = sent.filter_map(|frame| assembler.add(frame).unwrap()).collect();
+            assert_eq!(received, [item]);
+        }
+        assert!(assembler.add(frames(block).unwrap().remove(0)).unwrap().is_none());
+        let early_end = frames(PullItem::End(BTreeMap::new())).unwrap().remove(0);
+        assert!(assembler.add(early_end).is_err());
+    }
 }

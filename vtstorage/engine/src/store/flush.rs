@@ -268,7 +268,13 @@ impl Flusher {
         Ok(())
     }
 
-    fn put_names(&self, batch: &mut WriteBatch, index: &str, change: &CatalogChange) -> Result<(), StorageError> {
+    /// Adds the changed entries of a catalog to a commit.
+    pub(crate) fn put_names(
+        &self,
+        batch: &mut WriteBatch,
+        index: &str,
+        change: &CatalogChange,
+    ) -> Result<(), StorageError> {
         if change.entries.is_empty() {
             return Ok(());
         }

@@ -1,6 +1,6 @@
 //! The composition root: it creates the components of the store, and gives each the ones that it depends on. No
-//! component refers to [`StoreInner`]. Only work that spans most of them does: startup, periodic maintenance and
-//! `Engine`.
+//! component refers to [`StoreInner`]. Only work that spans most of them does: startup, periodic maintenance,
+//! incoming transfers and `Engine`.
 //!
 //! # Locks
 //! To avoid deadlocks, locks are acquired in this order:

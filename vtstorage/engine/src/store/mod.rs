@@ -11,6 +11,7 @@
 //! | `memory` | The in-memory state that queries read: heads and the list of blocks |
 //! | `control` | Small pieces of shared state through which threads coordinate |
 //! | `span_codec` | Converts between messages, batches and WAL records |
+//! | `step_filter` | Selects the rows of one step of a transfer |
 //! | `wal_sync` | Syncs the WAL |
 //! | `disk_monitor` | Free space, read-only mode and fatal RocksDB errors |
 //! | `blocks` | The set of blocks and partitions, its commit lock, and the trace index |
@@ -25,6 +26,7 @@
 //! | `erasure` | Removes erased data from all of the above |
 //! | `expiry` | Deletes spans past their tenant's retention, and obsolete (full or downsampled) partition variants |
 //! | `inner` | `StoreInner`, which creates and connects all of the above, and the lock order |
+//! | `receive` | Stores the blocks of transfers |
 //! | `standalone` | The local metadata store, which takes the place of Raft in a standalone store |
 //! | `maintenance` | Retention, gauges and other periodic work |
 //! | `recovery` | Restores a consistent state after a crash or shutdown |
@@ -46,12 +48,14 @@ mod maintenance;
 mod memory;
 mod merge;
 mod policy;
+mod receive;
 mod recovery;
 mod rewrite;
 mod rollups;
 mod setup;
 mod span_codec;
 mod standalone;
+mod step_filter;
 mod usage;
 mod wal;
 mod wal_sync;
@@ -78,6 +82,7 @@ pub use hints::{Hint, HintPin, HintStore};
 pub use maintenance::gauges::EngineStats;
 pub use memory::view::{HeadBatch, PartitionView, StoreView};
 pub use policy::limits::PendingLimitDetails;
+pub(crate) use policy::merge_plan::BLOCK_ROWS;
 pub use policy::variants::VariantSelector;
 pub(crate) use rollups::{BuildTicket, Rollup, RollupFile, RollupIndex, RollupStore};
 pub use setup::cache_size::{CacheSize, CacheSizeError};
@@ -89,5 +94,6 @@ pub use setup::failpoint::{Failpoint, FailpointConfig};
 pub use setup::rollup_config::RollupConfig;
 pub use span_codec::RowEdits;
 pub use standalone::UNLIMITED_RETENTION;
+pub(crate) use step_filter::StepFilter;
 pub use usage::{StoredBytes, UsageMeter};
 pub use write::restrict_to_slots;

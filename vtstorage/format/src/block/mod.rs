@@ -9,6 +9,7 @@
 //! | `write` | Encodes batches as blocks |
 //! | `pages` | Decoded column pages and their cache |
 //! | `read` | Reads columns and rows for queries and merges |
+//! | `packed` | A block as a message to another node |
 //! | `stored` | The in-memory summary of a block that is not open |
 //! | `usage_items`, `usage`, `usage_cache` | Attributes a block's bytes to usage categories and to groups of rows |
 
@@ -16,6 +17,7 @@ mod consistency;
 pub mod header;
 pub mod layout;
 pub mod membership;
+mod packed;
 mod pages;
 mod read;
 mod slot_rows;

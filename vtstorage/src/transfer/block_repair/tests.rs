@@ -1,22 +1,12 @@
 //! Tests block repair against a mock replica, which may be unable to supply the data.
 
 use super::*;
-use crate::hints::ByteRateLimiter;
-use crate::transfer::metrics::TransferMetrics;
-use crate::transfer::throttle::TransferThrottle;
-use async_trait::async_trait;
-use common_cluster::{
-    ClusterCommand, HintCount, NodeQuery, NodeResponseStream, PeerNode, PullItem, PullItemStream, ReplicaWrite,
-    RequestPart, Slot, StorageNode,
-};
+use crate::transfer::testing;
+use common_cluster::{PullItem, PullItemStream, ReplicaWrite, RequestPart, Slot};
 use common_model::ids::{RequestId, TenantId};
-use common_plan::contract::{QueryContext, QueryError};
 use futures::StreamExt as _;
 use vtstorage_disk::error::StorageError;
 use vtstorage_engine::store::testing::{TODAY, assert_contains_exactly, message, open, spans, trace_id, write};
-use vtstorage_raft::testing::{new_member, single_node_cluster};
-
-const OTHER: NodeId = NodeId(2);
 
 /// Another replica of all spans written under the second epoch.
 #[derive(Default)]
@@ -26,79 +16,19 @@ struct MockSourceReplica {
     writes: Vec<ReplicaWrite>,
 }
 
-fn unexpected_call() -> WriteError {
-    WriteError::Unavailable("not called in this test".into())
-}
-
-#[async_trait]
-impl StorageNode for MockSourceReplica {
-    async fn write(&self, _: ReplicaWrite) -> Result<(), WriteError> {
-        Err(unexpected_call())
-    }
-
-    async fn hint(&self, _: NodeId, _: u64, _: ReplicaWrite) -> Result<(), WriteError> {
-        Err(unexpected_call())
-    }
-
-    async fn mark_stale(&self, _: NodeId) -> Result<u64, WriteError> {
-        Err(unexpected_call())
-    }
-
-    async fn query(&self, _: NodeQuery, _: QueryContext) -> Result<NodeResponseStream, QueryError> {
-        Err(QueryError::Unavailable("not called in this test".into()))
-    }
-}
-
-#[async_trait]
-impl PeerNode for MockSourceReplica {
-    async fn deliver_hint(&self, _: ReplicaWrite) -> Result<(), WriteError> {
-        Err(unexpected_call())
-    }
-
-    async fn hints_for(&self, _: NodeId) -> Result<HintCount, WriteError> {
-        Ok(HintCount::default())
-    }
-
-    async fn confirm_no_hints(&self, _: NodeId, _: u64, _: u64) -> Result<bool, WriteError> {
-        Err(unexpected_call())
-    }
-
-    async fn pull(&self, _: SpanPullRequest) -> Result<PullItemStream, WriteError> {
+impl MockSourceReplica {
+    fn pull(&self) -> PullItemStream {
         if let Some(error) = self.pull_error.lock().clone() {
-            return Ok(futures::stream::iter([Err(error)]).boxed());
+            return futures::stream::iter([Err(error)]).boxed();
         }
         let writes = self.writes.clone().into_iter().map(PullItem::Write);
         let items = writes.chain([PullItem::End(BTreeMap::new())]);
-        Ok(futures::stream::iter(items.map(Ok)).boxed())
+        futures::stream::iter(items.map(Ok)).boxed()
     }
 }
 
-/// Creates a node that shares the second epoch with `other`. That epoch is sealed.
 async fn transfer_context(other: Arc<MockSourceReplica>, engine: Arc<Engine>) -> Arc<TransferContext> {
-    let cluster = single_node_cluster().await;
-    let slots = cluster.state().unwrap().settings.slots;
-    for command in [
-        ClusterCommand::AddMember(new_member(OTHER.0)),
-        ClusterCommand::Place {
-            epoch: Epoch(1),
-            owners: vec![vec![cluster.id(), OTHER]; usize::from(slots)],
-            last_day: TODAY,
-        },
-        ClusterCommand::NextEpoch { epoch: Epoch(2) },
-        ClusterCommand::Seal { epoch: Epoch(2) },
-    ] {
-        cluster.propose(command).await.unwrap();
-    }
-    Arc::new(TransferContext {
-        cluster: Arc::new(cluster),
-        replicas: engine,
-        find_peer: Arc::new(move |_| Some(other.clone() as Arc<dyn PeerNode>)),
-        rate_limiter: ByteRateLimiter::new(0),
-        rebalance_throttle: TransferThrottle::new(0.0, Arc::default()),
-        restore_throttle: TransferThrottle::new(0.0, Arc::default()),
-        metrics: TransferMetrics::new(),
-        extents_lock: Default::default(),
-    })
+    testing::transfer_context(move |_| other.pull(), engine).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,5 +1,5 @@
-//! Exports the spans of an extent as writes that another node can store, for transfers. Unreadable data fails the
-//! export and is never skipped.
+//! Exports the spans of an extent as writes that another node can store, for repairs and for transfers during an
+//! upgrade. Unreadable data fails the export and is never skipped.
 
 use crate::leaf::Leaf;
 use crate::leaf::extent::ExtentFilter;
@@ -94,7 +94,7 @@ impl Leaf<'_> {
 }
 
 /// The reason an export ends early.
-enum ExportAbort {
+pub(super) enum ExportAbort {
     Failed(StorageError),
     /// The consumer dropped the stream.
     ReceiverDropped,

@@ -5,6 +5,7 @@ use crate::leaf::extent::ExtentFilter;
 use crate::store::StoreView;
 use common_model::date::Date;
 use common_model::ids::{Epoch, SpanId, TenantId, TraceId};
+use common_model::invariant::DebugUnwrap;
 use common_model::span::duration_nanos;
 use common_model::time::UnixNanos;
 use common_plan::query::{Column, SpanField};
@@ -136,7 +137,8 @@ impl<F: FnMut(TraceId, &[u8], u64)> SpanIdentityVisitor<F> {
         }
     }
 
-    fn visit_rows(
+    /// Visits some rows of one tenant, in ascending order.
+    pub(super) fn visit_rows(
         &mut self,
         rows: &mut BlockRows<'_>,
         (tenant, epoch): (TenantId, Epoch),
@@ -184,6 +186,13 @@ impl<F: FnMut(TraceId, &[u8], u64)> SpanIdentityVisitor<F> {
         }
         (self.callback)(identity.trace, &self.buffer, identity.duration);
     }
+}
+
+/// Returns the start time in an identity.
+pub(super) fn start_in_identity(identity: &[u8]) -> u64 {
+    const OFFSET: usize = size_of::<TenantId>() + size_of::<TraceId>() + size_of::<SpanId>() + size_of::<i32>();
+    let bytes = identity.get(OFFSET..).and_then(|rest| rest.first_chunk::<8>());
+    bytes.copied().map(u64::from_be_bytes).debug_unwrap_or_default()
 }
 
 /// Returns the identity hash of each row of a batch, in row order.

@@ -7,6 +7,8 @@ mod downsample;
 mod export;
 mod identity;
 mod repair;
+mod step_digest;
+mod step_export;
 #[cfg(test)]
 mod tests;
 mod wal_repair;

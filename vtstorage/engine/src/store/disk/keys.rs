@@ -73,6 +73,8 @@ pub(crate) const TRASH_EXEMPT_BEFORE: &[u8] = b"mspared";
 pub(crate) const PERMANENTLY_DOWNSAMPLED: &[u8] = b"mthinned";
 /// Key of the epoch groups within which duplicate spans are joined, as JSON.
 pub(crate) const EPOCH_GROUPS: &[u8] = b"mepoch_groups";
+/// Key of the history entries whose rows all came from transfers, as JSON.
+pub(crate) const COPIED_ENTRIES: &[u8] = b"mcopied_entries";
 /// Keys that never exist in an index, and sort before and after all keys that do.
 pub(crate) const INDEX_SENTINELS: [&[u8]; 2] = [b"a", b"z"];
 

@@ -10,6 +10,7 @@ mod rollups;
 mod standalone;
 mod tenants;
 mod tiering;
+mod transfer;
 mod trash;
 mod usage;
 mod variants;

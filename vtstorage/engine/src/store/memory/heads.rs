@@ -12,6 +12,7 @@ use super::recent::{DuplicateCandidates, RecentSpans};
 use super::view::{HeadBatch, HeadChunk, HeadList, PartitionMap, StoreView, coalesce};
 use parking_lot::{Mutex, RwLock};
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -262,6 +263,11 @@ impl HeadManager {
             full,
             chunk,
         }
+    }
+
+    /// Records the start times of a block that has bypassed the heads, so that duplicates of its spans are detected.
+    pub(crate) fn record_stored(&self, starts: &RangeInclusive<u64>) {
+        self.insert_lock.lock().add_stored(starts);
     }
 
     /// Runs `work` while no batch is being inserted, so that no row is superseded. This is needed to replace rows with

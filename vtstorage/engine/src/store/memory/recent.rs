@@ -90,6 +90,11 @@ impl RecentSpans {
         }
     }
 
+    /// Records that spans with these start times are stored in a block.
+    pub(crate) fn add_stored(&mut self, starts: &RangeInclusive<u64>) {
+        self.evicted.insert_range(starts);
+    }
+
     /// Evicts the older generation if the newer one is full. Spans in heads, which are the last `in_heads` received,
     /// are never evicted.
     pub(crate) fn rotate_if_full(&mut self, in_heads: impl FnOnce() -> usize) {

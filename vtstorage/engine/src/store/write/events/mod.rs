@@ -103,8 +103,8 @@ impl EventJoiner {
         self.codec.decode(batch.tenant, batch.epoch, spans).map(Some)
     }
 
-    /// Adds pending events to the spans of a batch that is already in a head.
-    pub(super) fn join_events_for_batch(&self, batch: &SpanBatch, tombstones: &TombstoneSet) {
+    /// Adds pending events to the spans of a batch that is already stored.
+    pub(crate) fn join_events_for_batch(&self, batch: &SpanBatch, tombstones: &TombstoneSet) {
         let spans = batch.rows.iter().map(|row| (row.hash, row.span_id));
         self.join_events(self.pending.for_spans(batch.tenant, spans), tombstones);
     }

@@ -1,0 +1,116 @@
+//! Exports one step of a transfer as encoded blocks. Each stored block has only a few rows of the requested slots, so
+//! those of consecutive blocks are combined as in a merge. Unreadable data fails the export and is never skipped.
+
+use super::export::ExportAbort;
+use crate::leaf::Leaf;
+use crate::store::{BLOCK_ROWS, BlockFinder, StepFilter, StoreView, background};
+use common_cluster::{PullItem, PullItemStream};
+use common_plan::contract::WriteError;
+use futures::StreamExt as _;
+use std::sync::Arc;
+use tokio::sync::mpsc;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::batch::SpanBatch;
+use vtstorage_format::block::{BlockOptions, CachePolicy, StoredBlock, encode_excluding};
+use vtstorage_format::rows::RowSet;
+
+/// Large spans fill a block once they take this much memory.
+const MAX_PENDING_BYTES: usize = 48 << 20;
+
+impl Leaf<'_> {
+    /// Exports every span of a step once. Dropping the stream stops the export and releases its view.
+    pub(crate) fn export_step(self, step: StepFilter) -> Result<PullItemStream, StorageError> {
+        let view = self.complete_view(&step)?;
+        let (sender, mut receiver) = mpsc::channel(1);
+        let mut exporter = BlockExporter {
+            step,
+            options: self.0.block_options(),
+            finder: self.0.block_finder(),
+            pending: PendingBlock::default(),
+            sender,
+        };
+        background::spawn(move || {
+            if let Err(ExportAbort::Failed(error)) = exporter.export_view(&view) {
+                // The receiver may be gone.
+                let _ = exporter.sender.blocking_send(Err(error.into()));
+            }
+        })?;
+        Ok(futures::stream::poll_fn(move |context| receiver.poll_recv(context)).boxed())
+    }
+}
+
+/// The rows that have been read for the next block.
+#[derive(Default)]
+struct PendingBlock {
+    batches: Vec<Arc<SpanBatch>>,
+    excluded_rows: Vec<Option<RowSet>>,
+    rows: usize,
+    bytes: usize,
+}
+
+struct BlockExporter {
+    step: StepFilter,
+    options: BlockOptions,
+    finder: BlockFinder,
+    pending: PendingBlock,
+    sender: mpsc::Sender<Result<PullItem, WriteError>>,
+}
+
+impl BlockExporter {
+    fn export_view(&mut self, view: &StoreView) -> Result<(), ExportAbort> {
+        let mut blocks = self.step.blocks(view);
+        // Queries prune blocks by time, so each new block should cover a short time range.
+        blocks.sort_by_key(|block| (block.epoch(), block.summary.max_start));
+        for block in blocks {
+            if self.sender.is_closed() {
+                return Err(ExportAbort::ReceiverDropped);
+            }
+            let batches = self.read_block(view, block);
+            let batches = batches.inspect_err(|error| self.finder.report_unreadable(block, error))?;
+            for batch in batches {
+                self.add(Arc::new(batch), None)?;
+            }
+        }
+        for head in view.batches() {
+            let rows = self.step.current_head_rows(view, head);
+            if !rows.is_empty() {
+                self.add(head.batch.clone(), Some(rows.complement()))?;
+            }
+        }
+        self.send_pending()
+    }
+
+    fn read_block(&self, view: &StoreView, block: &StoredBlock) -> Result<Vec<SpanBatch>, StorageError> {
+        let open = block.open()?;
+        let mut reader = open.rows(CachePolicy::NoFill);
+        let by_tenant = self.step.current_block_rows(view, block, &mut reader)?;
+        by_tenant
+            .iter()
+            .map(|(_, rows)| reader.read_rows(&rows.ranges()))
+            .collect()
+    }
+
+    fn add(&mut self, batch: Arc<SpanBatch>, excluded_rows: Option<RowSet>) -> Result<(), ExportAbort> {
+        let pending = &mut self.pending;
+        pending.rows += batch.rows.len() - excluded_rows.as_ref().map_or(0, |rows| rows.count() as usize);
+        pending.bytes += batch.memory_bytes();
+        pending.batches.push(batch);
+        pending.excluded_rows.push(excluded_rows);
+        if pending.rows >= BLOCK_ROWS as usize || pending.bytes >= MAX_PENDING_BYTES {
+            self.send_pending()?;
+        }
+        Ok(())
+    }
+
+    fn send_pending(&mut self) -> Result<(), ExportAbort> {
+        let blocks = encode_excluding(&self.pending.batches, &self.pending.excluded_rows, &self.options)?;
+        self.pending = PendingBlock::default();
+        for block in blocks {
+            let item = PullItem::Block(block.pack()?.into());
+            self.sender
+                .blocking_send(Ok(item))
+                .map_err(|_| ExportAbort::ReceiverDropped)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,201 @@
+//! One step of a transfer. The source chooses a range of start times and sends its digests. This node drops and fetches
+//! the slots whose digests differ, syncs, and compares again. A step can therefore be repeated from any source,
+//! whatever an earlier attempt has left behind.
+
+use super::context::TransferContext;
+use super::error::TransferError;
+use super::pull::ReplicaPull;
+use super::throttle::TransferThrottle;
+use common_cluster::{
+    Extent, NodeId, PullItem, PullScope, ReplicaWrite, Slot, SlotDigest, SlotSet, SpanPullRequest, TransferStep,
+};
+use common_model::ids::RequestId;
+use common_model::time::{TimeRange, UnixNanos};
+use common_plan::contract::WriteError;
+use futures::future::BoxFuture;
+use std::collections::{BTreeMap, BTreeSet};
+use tokio::time::sleep;
+use xxhash_rust::xxh3::xxh3_128;
+
+#[cfg(test)]
+mod tests;
+
+/// A step takes about this long at `--cluster.transferBytesPerSecond`, within the following bounds on its size.
+const STEP_SECONDS: u64 = 4;
+const MIN_STEP_BYTES: u64 = 64 << 10;
+const MAX_STEP_BYTES: u64 = 64 << 20;
+/// A step needs this multiple of its size in free space, which covers the trace index and RocksDB's log.
+const SPACE_PER_STEP_BYTE: u64 = 2;
+/// A step takes at most this fraction of the free space, because other transfers may run at the same time.
+const FREE_BYTES_PER_STEP_BYTE: u64 = 8;
+/// The throttles compare transfers with the OTLP that clients write. A byte of a block counts as this many bytes of
+/// OTLP: it holds many more spans, but they need neither parsing nor the WAL.
+const BLOCK_BYTE_WEIGHT: usize = 4;
+
+/// Copies one step. This node must not be a replica of the extent, and nothing else may write to it.
+pub(super) struct StepCopier<'c> {
+    pub(super) context: &'c TransferContext,
+    pub(super) source: NodeId,
+    pub(super) extent: Extent,
+    /// The state version that the source must have applied.
+    pub(super) version: u64,
+    /// The numbers of the transfer, the attempt and the step. Never reused.
+    pub(super) step_id: [u64; 3],
+    pub(super) throttle: &'c TransferThrottle,
+    /// Ends the step early, which releases the source's view.
+    pub(super) interruption: BoxFuture<'c, TransferError>,
+}
+
+impl StepCopier<'_> {
+    /// Copies the step that begins at `from`, and returns it once it is durable and verified.
+    pub(super) async fn copy_step(mut self, from: UnixNanos) -> Result<TransferStep, TransferError> {
+        let context = self.context;
+        let step = self.request_step(from).await?;
+        let starts = TimeRange::new(from, step.end);
+        let mut stored = context.replicas.step_digest(self.extent.clone(), starts).await?;
+        if stored != step.digests {
+            context
+                .require_space(step.bytes.saturating_mul(SPACE_PER_STEP_BYTE))
+                .await?;
+            let slots = stored.keys().chain(step.digests.keys()).copied();
+            let differing: SlotSet = slots
+                .filter(|slot| stored.get(slot) != step.digests.get(slot))
+                .collect();
+            let differing = self.extent.within(&differing);
+            context.replicas.discard_range(differing.clone(), starts).await?;
+            self.fetch(differing, PullScope::Step(starts), starts).await?;
+            stored = context.replicas.step_digest(self.extent.clone(), starts).await?;
+        }
+        // This also happens if spans expire or are erased during the step. The next attempt gets new digests.
+        if stored != step.digests {
+            return Err(TransferError::DigestMismatch);
+        }
+        // Even if nothing was fetched: an interrupted step may have stored all its spans without syncing them.
+        context.replicas.sync().await?;
+        Ok(step)
+    }
+
+    /// Copies the whole extent in one step, as OTLP. Nodes of earlier releases support nothing else.
+    pub(super) async fn copy_all(mut self) -> Result<TransferStep, TransferError> {
+        let replicas = &self.context.replicas;
+        replicas.discard(self.extent.clone()).await?;
+        let digests = self.fetch(self.extent.clone(), PullScope::All, TimeRange::ALL).await?;
+        replicas.sync().await?;
+        if replicas.digest(self.extent.clone()).await? != digests {
+            return Err(TransferError::DigestMismatch);
+        }
+        Ok(TransferStep {
+            end: UnixNanos::MAX,
+            digests,
+            ..TransferStep::default()
+        })
+    }
+
+    async fn request_step(&mut self, from: UnixNanos) -> Result<TransferStep, TransferError> {
+        let context = self.context;
+        let by_space = context.replicas.transfer_space().await? / FREE_BYTES_PER_STEP_BYTE;
+        let by_rate = context.rate_limiter.bytes_within(STEP_SECONDS);
+        let max_bytes = by_space.min(by_rate).clamp(MIN_STEP_BYTES, MAX_STEP_BYTES);
+        let request = SpanPullRequest {
+            extent: self.extent.clone(),
+            scope: PullScope::NextStep { from, max_bytes },
+            version: self.version,
+        };
+        let mut pull = self
+            .interruptible(ReplicaPull::open(context, self.source, request))
+            .await??;
+        match self.interruptible(pull.next()).await?? {
+            PullItem::Step(step) if step.end >= from => Ok(step),
+            _ => Err(TransferError::OutsideExtent),
+        }
+    }
+
+    /// Stores all spans that the source sends, and returns the digests that end its response.
+    async fn fetch(
+        &mut self,
+        extent: Extent,
+        scope: PullScope,
+        starts: TimeRange,
+    ) -> Result<BTreeMap<Slot, SlotDigest>, TransferError> {
+        let context = self.context;
+        let request = SpanPullRequest {
+            extent: extent.clone(),
+            scope,
+            version: self.version,
+        };
+        let mut pull = self
+            .interruptible(ReplicaPull::open(context, self.source, request))
+            .await??;
+        let mut write_number = 0;
+        loop {
+            match self.interruptible(pull.next()).await?? {
+                PullItem::Block(block) => {
+                    self.admit(block.len(), block.len() * BLOCK_BYTE_WEIGHT).await?;
+                    context.replicas.install_block(block, extent.clone(), starts).await?;
+                }
+                PullItem::Write(write) => {
+                    self.admit(write.payload.len(), write.length as usize).await?;
+                    write_number += 1;
+                    self.store_write(write, write_number).await?;
+                }
+                PullItem::End(digests) => return Ok(digests),
+                PullItem::Step(_) => return Err(TransferError::OutsideExtent),
+            }
+        }
+    }
+
+    /// Waits until a message of `bytes` may be stored. The throttle counts it as `otlp_bytes`.
+    async fn admit(&mut self, bytes: usize, otlp_bytes: usize) -> Result<(), TransferError> {
+        let context = self.context;
+        let throttle = self.throttle;
+        context.metrics.bytes.increment(bytes as u64);
+        let state = context.cluster.state().ok_or(TransferError::Aborted)?;
+        let targets: BTreeSet<NodeId> = state
+            .transfers
+            .running
+            .values()
+            .map(|transfer| transfer.spec.to)
+            .collect();
+        self.interruptible(throttle.wait(otlp_bytes, state.members.len(), targets.len()))
+            .await?;
+        // Clients and other transfers have used space since the step began.
+        context.require_space(bytes as u64).await
+    }
+
+    /// Stores a write. Waits and retries while the node is overloaded, so that clients take precedence.
+    async fn store_write(&mut self, mut write: ReplicaWrite, write_number: u64) -> Result<(), TransferError> {
+        // With the request ids of an earlier step, whose spans were dropped, the write would count as a duplicate.
+        let mut id = self.step_id.map(u64::to_be_bytes).concat();
+        id.extend(write_number.to_be_bytes());
+        for part in &mut write.parts {
+            part.id = RequestId(xxh3_128(&id));
+        }
+        let replicas = &self.context.replicas;
+        loop {
+            match replicas.write_transferred(write.clone(), self.extent.slots).await {
+                Err(WriteError::Overloaded { retry_after, .. }) => self.interruptible(sleep(retry_after)).await?,
+                outcome => return outcome.map_err(TransferError::Store),
+            }
+        }
+    }
+
+    /// Awaits `wait`, unless the step is interrupted. Never pass a change of the store: it would continue on its thread
+    /// after the step has released its locks.
+    async fn interruptible<T>(&mut self, wait: impl Future<Output = T>) -> Result<T, TransferError> {
+        tokio::select! {
+            biased;
+            reason = &mut self.interruption => Err(reason),
+            outcome = wait => Ok(outcome),
+        }
+    }
+}
+
+impl TransferContext {
+    async fn require_space(&self, needed: u64) -> Result<(), TransferError> {
+        let available = self.replicas.transfer_space().await?;
+        if available < needed {
+            return Err(TransferError::NoSpace { needed, available });
+        }
+        Ok(())
+    }
+}
