@@ -143,7 +143,11 @@ groups:
           summary: "The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a small write. Check for competing I/O or a failing disk."
           runbook: docs/runbooks.md#vtdiskslow
       - alert: VtDiskFullSoon
-        expr: predict_linear(vt_free_disk_space_bytes[6h], 24 * 3600) < 0 and vt_free_disk_space_bytes / vt_total_disk_space_bytes < 0.3
+        # Growth through rebalancing ends, so it counts only once the disk is under pressure.
+        expr: >-
+          predict_linear(vt_free_disk_space_bytes[6h], 24 * 3600) < 0 and vt_free_disk_space_bytes / vt_total_disk_space_bytes < 0.3
+          unless (vt_free_disk_space_bytes / vt_total_disk_space_bytes > 0.15
+          and on (job, instance) increase(vt_transfer_bytes_total[6h]) > 0)
         for: 30m
         labels: {severity: warning}
         annotations:

@@ -376,6 +376,10 @@ tests:
       - {series: 'vt_total_disk_space_bytes{job="vt",instance="s1"}', values: '100000000000x200'}
       - {series: 'vt_free_disk_space_bytes{job="vt",instance="s2"}', values: '20000000000x200'}
       - {series: 'vt_total_disk_space_bytes{job="vt",instance="s2"}', values: '100000000000x200'}
+      # s3 grows like s1, but through a drain of another node.
+      - {series: 'vt_free_disk_space_bytes{job="vt",instance="s3"}', values: '30000000000-100000000x200'}
+      - {series: 'vt_total_disk_space_bytes{job="vt",instance="s3"}', values: '100000000000x200'}
+      - {series: 'vt_transfer_bytes_total{job="vt",instance="s3"}', values: '0+100000000x200'}
       - {series: 'vt_storage_is_read_only{job="vt",instance="s1"}', values: '0x180 1x20'}
     alert_rule_test:
       - eval_time: 8h

@@ -472,7 +472,7 @@ vtstorage:
   extraVolumeMounts: []
   extraContainers: []
   initContainers: []
-  # -- A `preStop` hook here replaces the chart's hook, which drains surplus nodes and makes other nodes wait until the cluster is in sync
+  # -- A `preStop` hook here replaces the chart's hook, which drains surplus nodes and makes other nodes wait until every span has all its replicas
   lifecycle: {}
   minReadySeconds: 5
   # -- Raised automatically to cover the chart's `preStop` hook

@@ -426,6 +426,17 @@ def test_a_pod_does_not_wait_for_an_unresponsive_api(cluster):
         cluster.run(leave(), POD_NAME=f"{PODS}-0", SECONDS="45")
 
 
+@pytest.mark.parametrize("status", [400, 503])
+def test_a_pod_waits_for_rebalancing_only_if_its_node_lacks_the_parameter(cluster, kubernetes, status):
+    cluster.members(3)
+    statefulset(kubernetes, 3)
+    cluster.write("refusal", f"vtctl: {addr(0)}: status {status}: rejected")
+    cluster.run(leave(), POD_NAME=f"{PODS}-0", SECONDS="3600")
+    calls = (cluster.folder / "calls").read_text()
+    assert "allow_rebalancing=true" in calls
+    assert ("in_sync?wait=5s --addr" in calls) == (status == 400)
+
+
 def test_a_pod_waits_only_briefly_if_its_node_rejects_the_request(cluster, kubernetes):
     """With a wrong admin token, an upgrade would take an hour per pod. A status that the node quotes from a peer does not count."""
     cluster.members(3)

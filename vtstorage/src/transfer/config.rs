@@ -23,7 +23,7 @@ pub struct TransferConfig {
     pub cluster_restore_share: f64,
 
     /// Maximum number of concurrent transfers (rebalancing steps) per node, counted separately for sending and
-    /// receiving
+    /// receiving. Repairs of lost replicas run in addition, from up to four sources at once
     #[arg(long = "cluster.transfersPerNode", default_value_t = 1, value_name = "TRANSFERS")]
     pub cluster_transfers_per_node: usize,
 

@@ -678,6 +678,18 @@ spec:
                     done
                   }
               
+                  # Succeeds if every span has all its replicas. Earlier releases reject the second parameter, and also wait for rebalancing.
+                  is_replicated() {
+                    local output
+                    output=$(vtctl get '/cluster/in_sync?wait=5s&allow_rebalancing=true' --addr "$node" "${flags[@]}" 2>&1) && return
+                    if [[ $output == "vtctl: $node: status 400"* ]]; then
+                      vtctl get '/cluster/in_sync?wait=5s' --addr "$node" "${flags[@]}" 2>&1
+                    else
+                      printf '%s\n' "$output"
+                      return 1
+                    fi
+                  }
+              
                   # Prints how many seconds a restarting pod waits for replicas. The wait is short if the number of pods is unknown, because all of them may
                   # be terminating and would wait for each other. It is also short if the node rejects the request, as with a wrong token, because that will
                   # not change.
@@ -708,7 +720,7 @@ spec:
                         log "$POD_NAME is being removed by scaling to $replicas storage pods, and terminates once its node is drained. $output"
                         reported=$output
                       fi
-                    elif output=$(vtctl get '/cluster/in_sync?wait=5s' --addr "$node" "${flags[@]}" 2>&1); then
+                    elif output=$(is_replicated); then
                       exit 0
                     elif has_no_cluster; then
                       exit 0
@@ -880,7 +892,7 @@ spec:
       command: [/usr/local/bin/vtctl]
       args:
         - "get"
-        - "/cluster/in_sync?wait=60s"
+        - "/cluster/in_sync?wait=60s&allow_rebalancing=true"
         - "--addr=traces-vt-cluster-vtstorage.tracing.svc.cluster.local:10491"
         - "--bearerTokenFile=/etc/vt/operator/token"
         - "--tlsCAFile=/etc/vt/tls/ca.crt"
