@@ -60,7 +60,7 @@ const LAYERS: &[(&str, &str)] = &[
     (
         "vtstorage/engine/src/store",
         "setup < policy < disk < wal < memory < rollups < control < blocks|disk_monitor|span_codec|step_filter|wal_sync < \
-         corruption|dedup|flush|rewrite|usage < expiry|merge|write < hints < erasure < inner < receive|standalone < maintenance < \
+         reclaim < corruption|dedup|flush|rewrite|usage < expiry|merge|write < hints < erasure < inner < receive|standalone < maintenance < \
          recovery < engine",
     ),
     (

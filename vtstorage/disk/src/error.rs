@@ -46,6 +46,9 @@ pub enum StorageError {
     /// A merge temporarily needs extra disk space.
     #[error("no merges while the disk is nearly full")]
     NoSpaceToMerge,
+    /// A rewrite or a compaction was not started. It can be retried when there is more free space.
+    #[error("waiting for free disk space: {0}")]
+    NoSpaceToRewrite(String),
     #[error("RocksDB detected corruption, and rewrites no files until the damaged data has been located")]
     CompactionSuspended,
     /// Replaced blocks were not released in time, so their chunks cannot be deleted yet.

@@ -1,7 +1,7 @@
 //! The interface to the store in which a node keeps its replicas of spans.
 
 use crate::leaf::{ExportStream, Leaf};
-use crate::store::{Engine, StepFilter};
+use crate::store::{DiscardProgress, DiscardStep, Engine, StepFilter};
 use async_trait::async_trait;
 use bytes::Bytes;
 use common_cluster::{
@@ -64,6 +64,26 @@ pub trait ReplicaStore: Send + Sync + 'static {
     /// # Errors
     /// Fails on a disk error.
     async fn discard(&self, extent: Extent) -> Result<u64, StorageError>;
+
+    /// Runs one short step of a discard. A store without blocks drops the whole extent at once.
+    ///
+    /// # Errors
+    /// Fails on a disk error.
+    async fn discard_step(&self, step: DiscardStep) -> Result<DiscardProgress, StorageError> {
+        let dropped_spans = self.discard(step.extent).await?;
+        Ok(DiscardProgress {
+            dropped_spans,
+            ..DiscardProgress::default()
+        })
+    }
+
+    /// Returns the space that the last step has freed to the file system. This can take long.
+    ///
+    /// # Errors
+    /// Fails on a disk error, or if the dropped spans are still being read.
+    async fn reclaim_space(&self) -> Result<(), StorageError> {
+        Ok(())
+    }
 
     /// Returns the step of a transfer that begins at the start time `from`, and has up to about `max_bytes`.
     ///
@@ -191,6 +211,14 @@ impl ReplicaStore for Engine {
 
     async fn discard(&self, extent: Extent) -> Result<u64, StorageError> {
         Self::discard(self, extent).await
+    }
+
+    async fn discard_step(&self, step: DiscardStep) -> Result<DiscardProgress, StorageError> {
+        Self::discard_step(self, step).await
+    }
+
+    async fn reclaim_space(&self) -> Result<(), StorageError> {
+        Self::reclaim_space(self).await
     }
 
     async fn plan_step(&self, extent: Extent, from: UnixNanos, max_bytes: u64) -> Result<TransferStep, StorageError> {

@@ -3,13 +3,15 @@
 use crate::store::control::context::StoreContext;
 use crate::store::control::corruption::CorruptionTracker;
 use crate::store::control::merges::MergeControl;
+use crate::store::disk::families;
 use crate::store::disk::rocks::RESUME_FREE_BYTES;
 use crate::store::memory::heads::HeadManager;
 use crate::store::policy::disk_floor::is_read_only;
+use crate::store::policy::rewrite_space::{RewriteSpace, working_bytes};
 use crate::store::setup::disk_space::DiskSpace;
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use tokio::sync::watch;
 use vtstorage_disk::error::StorageError;
 
@@ -27,6 +29,10 @@ pub(crate) struct DiskMonitor {
     corruption: Arc<CorruptionTracker>,
     space: Mutex<DiskSpace>,
     read_only: AtomicBool,
+    /// The size of the files of all partitions.
+    store_bytes: AtomicU64,
+    /// The space beyond the spare space that rewrites have taken, and will give back at the end of their step.
+    borrowed_bytes: AtomicU64,
     /// The error after which the store accepts no writes until it is reopened.
     failure: watch::Sender<Option<StorageError>>,
 }
@@ -41,6 +47,8 @@ impl DiskMonitor {
         Self {
             space: Mutex::default(),
             read_only: AtomicBool::default(),
+            store_bytes: AtomicU64::default(),
+            borrowed_bytes: AtomicU64::default(),
             failure: watch::Sender::new(None),
             context,
             heads,
@@ -68,12 +76,74 @@ impl DiskMonitor {
         self.space().free.saturating_sub(self.floor()) < LOW_SPACE_MARGIN_BYTES
     }
 
-    /// Returns the free bytes below which writes are rejected: the configured minimum, plus space for in-memory data
-    /// that has yet to be written.
+    /// Returns the free bytes below which writes are rejected: the minimum, plus space for in-memory data that has yet
+    /// to be written.
     pub(crate) fn floor(&self) -> u64 {
-        let floor = self.context.config.storage_min_free_disk_space_bytes.bytes();
-        let unwritten = self.context.rocks.memtable_size() + self.heads.memory_bytes() as u64 / MIN_COMPRESSION_RATIO;
-        floor.saturating_add(unwritten)
+        self.min_free_bytes().saturating_add(self.unwritten_bytes())
+    }
+
+    /// Returns the configured minimum, or the working space of rewrites if that is more.
+    pub(crate) fn min_free_bytes(&self) -> u64 {
+        let configured = self.context.config.storage_min_free_disk_space_bytes.bytes();
+        configured.max(working_bytes(self.store_bytes()))
+    }
+
+    fn unwritten_bytes(&self) -> u64 {
+        self.context.rocks.memtable_size() + self.heads.memory_bytes() as u64 / MIN_COMPRESSION_RATIO
+    }
+
+    /// Returns the space that flushing all memtables takes. Of the WAL, only the records of the heads are written, and
+    /// then compacted.
+    pub(crate) fn memtable_flush_bytes(&self) -> u64 {
+        let rocks = &self.context.rocks;
+        let without_wal = rocks
+            .memtable_size()
+            .saturating_sub(rocks.family_memtable_size(families::WAL));
+        without_wal + 2 * self.heads.head_stats().wal_bytes
+    }
+
+    pub(crate) fn store_bytes(&self) -> u64 {
+        self.store_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Measures the free space now, because a rewrite can take many steps between two checks.
+    pub(crate) fn rewrite_space(&self) -> RewriteSpace {
+        let measured = (self.context.environment.disk)(&self.context.rocks.directory().data);
+        RewriteSpace {
+            // The periodic check reports the error.
+            disk: measured.unwrap_or_else(|_| self.space()),
+            store_bytes: self.store_bytes(),
+            min_free_bytes: self.min_free_bytes(),
+            unwritten_bytes: self.unwritten_bytes(),
+        }
+    }
+
+    /// Returns the free space that ingestion does not need.
+    pub(crate) fn spare_bytes(&self) -> u64 {
+        self.rewrite_space().spare_bytes()
+    }
+
+    pub(crate) fn record_borrowed(&self, bytes: u64) {
+        self.borrowed_bytes.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    pub(crate) fn has_borrowed(&self) -> bool {
+        self.borrowed_bytes.load(Ordering::Relaxed) > 0
+    }
+
+    pub(crate) fn clear_borrowed(&self) {
+        self.borrowed_bytes.store(0, Ordering::Relaxed);
+    }
+
+    /// Returns the borrowed space that counts as free, so that a rewrite does not make the node reject writes. It is
+    /// limited, because ingestion could otherwise use up the space that the rewrite relies on.
+    fn borrowing_credit(&self) -> u64 {
+        if self.is_read_only() {
+            return 0;
+        }
+        self.borrowed_bytes
+            .load(Ordering::Relaxed)
+            .min(self.min_free_bytes() / 3)
     }
 
     /// Reports a fatal RocksDB error. RocksDB accepts writes again only after it is reopened, so the process exits and
@@ -97,6 +167,14 @@ impl DiskMonitor {
     /// Checks the free space, and enters or leaves read-only mode.
     pub(crate) fn check_space(&self) -> Result<DiskSpace, StorageError> {
         let rocks = &self.context.rocks;
+        let store_bytes = rocks
+            .partition_families()
+            .iter()
+            .map(|name| rocks.family_size(name))
+            .sum();
+        self.store_bytes.store(store_bytes, Ordering::Relaxed);
+        // Read before the free space, because a rewrite clears it after it has given the space back.
+        let credit = self.borrowing_credit();
         let path = &rocks.directory().data;
         let mut space = (self.context.environment.disk)(path).map_err(|e| StorageError::Directory(e.to_string()))?;
         let was_full = rocks.is_full();
@@ -108,7 +186,7 @@ impl DiskMonitor {
         let floor = self.floor();
         let was_read_only = self.is_read_only();
         let is_rejecting = was_full && rocks.probe_write(space.free).is_err();
-        let read_only = is_rejecting || is_read_only(space, floor, was_read_only);
+        let read_only = is_rejecting || is_read_only(space, floor.saturating_sub(credit), was_read_only);
         self.read_only.store(read_only, Ordering::Relaxed);
         rocks.directory().reserve.fill(space.free.saturating_sub(floor));
         match (was_read_only, read_only) {

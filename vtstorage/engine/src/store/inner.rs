@@ -5,7 +5,7 @@
 //! # Locks
 //! To avoid deadlocks, locks are acquired in this order:
 //!
-//! 1. The pass lock of `expiry`.
+//! 1. The pass lock of `expiry`, then the compaction lock of `reclaimer`.
 //! 2. The commit lock of `blocks`: held to change the set of blocks and partitions, on disk and for queries. It is held
 //!    while chunks are written, which can take seconds. Appends and queries do not need it.
 //! 3. The state of `merges`; or the `writer` of `standalone` or `rollups`, or the `write_lock` of `variants` or of the
@@ -45,6 +45,7 @@ use crate::store::policy::eviction::EvictionPlanner;
 use crate::store::policy::limits::{DiskLimitState, PendingLimitDetails};
 use crate::store::policy::merge_plan::BLOCK_ROWS;
 use crate::store::policy::variants::VariantSelector;
+use crate::store::reclaim::SpaceReclaimer;
 use crate::store::rewrite::BlockRewriter;
 use crate::store::rollups::RollupStore;
 use crate::store::span_codec::SpanCodec;
@@ -69,6 +70,7 @@ pub(crate) struct StoreInner {
     pub(crate) hints: Arc<HintLog>,
     pub(crate) flusher: Arc<Flusher>,
     pub(crate) merges: Arc<MergeControl>,
+    pub(crate) reclaimer: Arc<SpaceReclaimer>,
     pub(crate) rewriter: Arc<BlockRewriter>,
     pub(crate) expiry: ExpiryWorker,
     pub(crate) eraser: Arc<Eraser>,
@@ -184,12 +186,13 @@ impl StoreInner {
             retained_days.clone(),
             recovered.arrivals,
         ));
+        let reclaimer = Arc::new(SpaceReclaimer::new(context.clone(), blocks.clone(), disk.clone()));
         let rewriter = Arc::new(BlockRewriter::new(
             context.clone(),
             heads.clone(),
             blocks.clone(),
             codec,
-            disk.clone(),
+            reclaimer.clone(),
         ));
         let expiry = ExpiryWorker::new(
             context.clone(),
@@ -228,6 +231,7 @@ impl StoreInner {
             hints,
             flusher,
             merges,
+            reclaimer,
             rewriter,
             expiry,
             eraser,

@@ -11,25 +11,16 @@ use crate::store::disk::families;
 use crate::store::disk::partition::Partition;
 use crate::store::disk_monitor::DiskMonitor;
 use crate::store::memory::heads::HeadManager;
-use crate::store::memory::view::PartitionView;
+use crate::store::reclaim::{SpaceReclaimer, replacement_bytes};
 use common_cluster::SlotSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{BlockId, StoredBlock};
 
 /// Time between checks for pending merges while the thread is not signaled.
 const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(60);
-
-/// A partition with files up to this size is compacted to remove the garbage of merges, if that reclaims at least
-/// `MIN_SMALL_PARTITION_GARBAGE`.
-const SMALL_PARTITION_BYTES: u64 = 64 << 20;
-const MIN_SMALL_PARTITION_GARBAGE: u64 = 64 << 10;
-
-/// A larger partition is rewritten when its garbage is this fraction of its blocks, and at least [`MIN_GARBAGE`]. So no
-/// more than eight bytes are copied for each byte that is reclaimed.
-const BLOCK_BYTES_PER_GARBAGE_BYTE: u64 = 8;
-const MIN_GARBAGE: u64 = 16 << 20;
 
 /// Runs the merges in the queue.
 #[derive(Debug)]
@@ -39,7 +30,10 @@ pub(crate) struct Merger {
     blocks: Arc<BlockSet>,
     merges: Arc<MergeControl>,
     disk: Arc<DiskMonitor>,
+    reclaimer: Arc<SpaceReclaimer>,
     scrubber: Scrubber,
+    /// The space that the last merge was denied, or 0.
+    awaited_bytes: AtomicU64,
 }
 
 impl Merger {
@@ -49,6 +43,7 @@ impl Merger {
         blocks: Arc<BlockSet>,
         merges: Arc<MergeControl>,
         disk: Arc<DiskMonitor>,
+        reclaimer: Arc<SpaceReclaimer>,
     ) -> Self {
         Self {
             scrubber: Scrubber::new(context.clone(), blocks.clone()),
@@ -57,6 +52,8 @@ impl Merger {
             blocks,
             merges,
             disk,
+            reclaimer,
+            awaited_bytes: AtomicU64::default(),
         }
     }
 
@@ -90,11 +87,22 @@ impl Merger {
 
     /// A merge temporarily needs extra disk space.
     fn has_space_to_merge(&self) -> bool {
+        let awaited_bytes = self.awaited_bytes.load(Ordering::Relaxed);
+        if awaited_bytes > 0 && self.reclaimer.admit_merge(awaited_bytes).is_err() {
+            return false;
+        }
+        self.awaited_bytes.store(0, Ordering::Relaxed);
         !self.disk.is_read_only() && !self.context.rocks.is_full()
     }
 
     fn run_task(&self, task: &MergeTask) -> Result<(), StorageError> {
         let mut outcome = self.merge(task);
+        if matches!(outcome, Err(StorageError::NoSpaceToRewrite(_))) {
+            // Returns the task to the queue.
+            self.merges.end_task();
+            self.merges.plan_all(&self.heads);
+            return Err(StorageError::NoSpaceToMerge);
+        }
         let found_corruption =
             outcome.as_ref().is_err_and(StorageError::is_corruption) && self.check_merge_inputs(task);
         if let (Err(e), false) = (&outcome, found_corruption) {
@@ -111,41 +119,11 @@ impl Merger {
                 .context
                 .rocks
                 .flush(&[&partition.chunks, &partition.index, families::META]);
-            outcome = outcome.and(flushed).and_then(|()| self.reclaim_merged(&partition));
+            outcome = outcome.and(flushed);
         }
+        outcome = outcome.and_then(|()| self.reclaimer.reclaim_if_due());
         self.merges.end_task();
         outcome
-    }
-
-    /// Compacts a partition whose files hold much more than its blocks. RocksDB does not do that by itself in two
-    /// cases. A quiet partition gets too few files to trigger a compaction. And when merges lag behind ingestion, their
-    /// inputs have already sunk to a level that the small files of deletions do not reach.
-    fn reclaim_merged(&self, partition: &Partition) -> Result<(), StorageError> {
-        let (files, blocks) = self.chunk_sizes(partition);
-        // Without this, a partition of many tiny chunks would be rewritten after every merge, for its keys alone.
-        let needed = blocks + self.merges.file_overhead(partition.day);
-        if !is_worth_reclaiming(files, needed)
-            || self.blocks.corruption().is_suspect()
-            || self.blocks.corruption().is_compaction_blocked(partition.day)
-        {
-            return Ok(());
-        }
-        self.blocks.purge()?;
-        self.context.rocks.compact_family(&partition.chunks)?;
-        let (files, blocks) = self.chunk_sizes(partition);
-        if files > SMALL_PARTITION_BYTES {
-            self.merges
-                .set_file_overhead(partition.day, files.saturating_sub(blocks));
-        }
-        Ok(())
-    }
-
-    /// The bytes of a partition's chunk files, and those of its live chunks.
-    fn chunk_sizes(&self, partition: &Partition) -> (u64, u64) {
-        let files = self.context.rocks.family_size(&partition.chunks);
-        let live_bytes = |view: &Arc<PartitionView>| view.chunk_bytes.values().copied().map(u64::from).sum::<u64>();
-        let blocks = self.heads.partitions().get(&partition.day).map_or(files, live_bytes);
-        (files, blocks)
     }
 
     /// Checks the blocks of a task and quarantines corrupt ones. Returns true if any of them is quarantined.
@@ -185,15 +163,16 @@ impl Merger {
     /// Merges the blocks of a task, if all of them still exist.
     fn merge(&self, task: &MergeTask) -> Result<(), StorageError> {
         let started = Instant::now();
-        let partitions = self.heads.partitions();
-        let block = |id: &BlockId| partitions.get(&task.day).and_then(|view| view.block(*id)).cloned();
+        let _pinned_partition = self.blocks.pin_partition(task.day);
+        let block = |id: &BlockId| self.blocks.current_block(task.day, *id);
         let Some(inputs) = task.blocks.iter().map(block).collect::<Option<Vec<_>>>() else {
             return Ok(());
         };
-        // A block does not keep its partition on disk, and retention may drop that during the merge. Holding all of
-        // `partitions` would also delay the deletion of unrelated data.
-        let _pinned_partition = partitions.get(&task.day).map(|view| view.partition.clone());
-        drop(partitions);
+        let bytes: u64 = inputs.iter().map(|block| replacement_bytes(block)).sum();
+        let _reservation = self
+            .reclaimer
+            .admit_merge(bytes)
+            .inspect_err(|_| self.awaited_bytes.store(bytes, Ordering::Relaxed))?;
         let rows = inputs.iter().map(|block| u64::from(block.summary.rows)).sum();
         let mut sources = BlockSources::default();
         sources.set_dropped_slots(SlotSet::new());
@@ -206,27 +185,5 @@ impl Merger {
         self.context.counters.merged_rows.add(rows);
         tracing::debug!(day = %task.day, inputs = inputs.len(), rows, took = ?started.elapsed(), "merged blocks");
         Ok(())
-    }
-}
-
-/// True if a partition whose files take `files` bytes for `blocks` bytes of live chunks should be compacted now.
-fn is_worth_reclaiming(files: u64, blocks: u64) -> bool {
-    let garbage = files.saturating_sub(blocks);
-    let in_small_partition = files <= SMALL_PARTITION_BYTES && garbage >= (blocks / 2).max(MIN_SMALL_PARTITION_GARBAGE);
-    in_small_partition || garbage >= (blocks / BLOCK_BYTES_PER_GARBAGE_BYTE).max(MIN_GARBAGE)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn garbage_is_reclaimed_early_only_where_it_is_a_large_share() {
-        let is_worth =
-            |blocks_mib: u64, garbage_mib: u64| is_worth_reclaiming((blocks_mib + garbage_mib) << 20, blocks_mib << 20);
-        assert!(is_worth(4, 2) && !is_worth(4, 1));
-        assert!(is_worth(100, 16) && !is_worth(100, 15));
-        assert!(is_worth(640, 80) && !is_worth(640, 79));
-        assert!(is_worth(30_000, 3_750) && !is_worth(30_000, 48));
     }
 }

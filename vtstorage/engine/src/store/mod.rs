@@ -15,6 +15,7 @@
 //! | `wal_sync` | Syncs the WAL |
 //! | `disk_monitor` | Free space, read-only mode and fatal RocksDB errors |
 //! | `blocks` | The set of blocks and partitions, its commit lock, and the trace index |
+//! | `reclaim` | Grants disk space to rewrites, and returns that of replaced blocks to the file system |
 //! | `corruption` | Detects unreadable blocks |
 //! | `usage` | Storage usage by tenant and partition |
 //! | `dedup` | Keeps exactly one record of each span visible |
@@ -49,6 +50,7 @@ mod memory;
 mod merge;
 mod policy;
 mod receive;
+mod reclaim;
 mod recovery;
 mod rewrite;
 mod rollups;
@@ -84,6 +86,7 @@ pub use memory::view::{HeadBatch, PartitionView, StoreView};
 pub use policy::limits::PendingLimitDetails;
 pub(crate) use policy::merge_plan::BLOCK_ROWS;
 pub use policy::variants::VariantSelector;
+pub use rewrite::{DiscardCursor, DiscardProgress, DiscardStep};
 pub(crate) use rollups::{BuildTicket, Rollup, RollupFile, RollupIndex, RollupStore};
 pub use setup::cache_size::{CacheSize, CacheSizeError};
 pub use setup::config::{StorageConfig, WalSync};

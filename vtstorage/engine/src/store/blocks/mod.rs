@@ -64,6 +64,8 @@ pub(crate) struct BlockSet {
     commit: Mutex<()>,
     /// Held for a few in-memory steps, during which no other lock is acquired.
     retired: Mutex<RetiredData>,
+    /// By partition: the size of the blocks that were deleted since the last compactions.
+    deleted_bytes: Mutex<BTreeMap<Date, u64>>,
     next_block: AtomicU64,
 }
 
@@ -79,6 +81,7 @@ impl BlockSet {
         Self {
             commit: Mutex::default(),
             retired: Mutex::default(),
+            deleted_bytes: Mutex::default(),
             next_block: next_block.into(),
             context,
             heads,
@@ -124,6 +127,35 @@ impl BlockSet {
         let blocks = retired.blocks.iter().map(|block| (block.day, Some(block.id)));
         let all = blocks.chain(retired.partitions.iter().map(|partition| (partition.day, None)));
         all.filter(|(day, _)| days.contains(day)).collect()
+    }
+
+    /// Returns the size of each replaced block whose chunks have not been deleted yet.
+    pub(crate) fn retired_block_bytes(&self) -> BTreeMap<(Date, BlockId), u64> {
+        let retired = self.retired.lock();
+        let blocks = retired.blocks.iter();
+        blocks
+            .map(|block| ((block.day, block.id), block.summary.bytes))
+            .collect()
+    }
+
+    /// Returns the size of the blocks that were deleted since [`Self::take_days_with_deletions`] was last called.
+    pub(crate) fn deleted_bytes(&self) -> u64 {
+        self.deleted_bytes.lock().values().sum()
+    }
+
+    pub(crate) fn take_days_with_deletions(&self) -> Vec<Date> {
+        std::mem::take(&mut *self.deleted_bytes.lock()).into_keys().collect()
+    }
+
+    /// Returns a block unless it has been replaced or dropped.
+    pub(crate) fn current_block(&self, day: Date, id: BlockId) -> Option<Arc<StoredBlock>> {
+        self.partitions().get(&day)?.block(id).cloned()
+    }
+
+    /// Keeps a partition on disk while its blocks are read, which a block alone does not do. Unlike a view, this pins no
+    /// block. Returns `None` if the partition has been dropped.
+    pub(crate) fn pin_partition(&self, day: Date) -> Option<Arc<Partition>> {
+        self.partitions().get(&day).map(|view| view.partition.clone())
     }
 
     /// Returns the partition of a day, creating it if necessary.
@@ -216,11 +248,6 @@ impl BlockSet {
         if logged {
             self.context.rocks.write(batch)
         } else {
-            // This block gets a file of its own. RocksDB combines only files whose key ranges overlap, and would keep
-            // one file per block for ever. The tombstone deletes nothing, but makes all new files overlap. Their
-            // compaction drops it, so the combined file overlaps no later one and is not rewritten.
-            let (from, to) = keys::above_all_chunks();
-            batch.delete_range_cf(&family, from, to);
             self.context.rocks.write_unlogged(batch)
         }
     }
@@ -355,6 +382,12 @@ impl BlockSet {
             .collect::<Vec<_>>();
         let deleted = self.context.hit_failpoint(Failpoint::MergeDelete);
         let deleted = deleted.and_then(|()| delete_chunks(&self.context.rocks, &blocks));
+        if deleted.is_ok() {
+            let mut deleted_bytes = self.deleted_bytes.lock();
+            for block in &unreferenced {
+                *deleted_bytes.entry(block.day).or_default() += block.summary.bytes;
+            }
+        }
         // Put them back on failure, or their chunks would remain until the next start.
         deleted.inspect_err(|_| self.retired.lock().blocks.extend(unreferenced))
     }

@@ -50,8 +50,6 @@ struct MergeQueue {
     /// Blocks whose merge failed. They are not retried until a forced merge.
     failed: BTreeSet<BlockId>,
     forced: Vec<ForcedMergeWaiter>,
-    /// By partition: how much its chunk files exceeded its blocks after the last compaction
-    file_overhead: BTreeMap<Date, u64>,
     /// True once the merge thread has exited.
     ended: bool,
     /// The rollups that background merges preserve.
@@ -148,15 +146,6 @@ impl MergeControl {
         }
         state.plan_days(&heads.partitions(), &[task.day].into());
         !state.tasks.is_empty()
-    }
-
-    /// The bytes in the chunk files of a partition that its last compaction could not reclaim.
-    pub(crate) fn file_overhead(&self, day: Date) -> u64 {
-        self.state.lock().file_overhead.get(&day).copied().unwrap_or(0)
-    }
-
-    pub(crate) fn set_file_overhead(&self, day: Date, bytes: u64) {
-        self.state.lock().file_overhead.insert(day, bytes);
     }
 
     /// Marks the active merge as finished.

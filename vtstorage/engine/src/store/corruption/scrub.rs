@@ -151,7 +151,7 @@ impl Scrubber {
     fn scrub(&self, item: ScrubItem) -> u64 {
         match item {
             ScrubItem::Block(day, id) => {
-                let Some(block) = self.current_block(day, id) else {
+                let Some(block) = self.blocks.current_block(day, id) else {
                     return 0;
                 };
                 let size = self.chunk_bytes(day, id);
@@ -184,7 +184,7 @@ impl Scrubber {
 
     /// Reads and decodes a whole block for which a read failed, and quarantines it if it is corrupt.
     pub(crate) fn check_block(&self, day: Date, id: BlockId) {
-        let Some(block) = self.current_block(day, id) else {
+        let Some(block) = self.blocks.current_block(day, id) else {
             return;
         };
         let decoded = || block.open()?.to_batches().map(drop);
@@ -203,10 +203,6 @@ impl Scrubber {
         }
     }
 
-    fn current_block(&self, day: Date, id: BlockId) -> Option<Arc<StoredBlock>> {
-        self.blocks.partitions().get(&day)?.block(id).cloned()
-    }
-
     fn chunk_bytes(&self, day: Date, id: BlockId) -> u32 {
         let partitions = self.blocks.partitions();
         let known = partitions.get(&day).and_then(|view| view.chunk_bytes.get(&id).copied());
@@ -220,11 +216,15 @@ impl Scrubber {
         let expected = self.chunk_bytes(day, id);
         let found = self.blocks.chunks().read_header(day, id).and_then(|_| {
             let (from, to) = keys::chunk_range(id);
-            self.read_family(&Partition::new(day).chunks, Some((&from, &to)), None)
+            self.read_family(
+                &Partition::new(day).chunks,
+                Some((from.as_slice(), to.as_slice())),
+                None,
+            )
         });
         let found = match found {
             // The block was merged away in the meantime.
-            _ if self.current_block(day, id).is_none() => return Ok(()),
+            _ if self.blocks.current_block(day, id).is_none() => return Ok(()),
             found => found?,
         };
         let complete = expected == u32::MAX || found >= u64::from(expected);

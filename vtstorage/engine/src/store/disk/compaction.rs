@@ -2,12 +2,17 @@
 //! RocksDB's own log until all column families are flushed.
 
 use super::directory::file_error;
+use super::partition::Partition;
 use super::rocks::RocksStore;
 use super::{families, keys};
+use crate::store::policy::compaction_plan::FileGroup;
 use common_model::date::Date;
-use rocksdb::WriteBatch;
+use rocksdb::{BottommostLevelCompaction, CompactOptions, WriteBatch};
 use std::collections::BTreeSet;
 use vtstorage_disk::error::StorageError;
+
+/// A number of files that no column family reaches.
+const UNREACHABLE_FILE_COUNT: &str = "1000000";
 
 /// Why a partition is in the compaction list. A partition has one entry per reason, because each is removed by its own
 /// pass: an erasure is complete only after the catalog and RocksDB's log have been cleaned as well.
@@ -55,12 +60,33 @@ impl RocksStore {
 
     /// Compacts a column family, if it exists, into a single level, so that no deleted data remains below a tombstone.
     pub(crate) fn compact_family(&self, name: &str) -> Result<(), StorageError> {
+        self.compact_range(name, None, None, &CompactOptions::default())
+    }
+
+    /// Compacts some chunk files of a partition, if it exists.
+    pub(crate) fn compact_chunks(&self, day: Date, files: &FileGroup) -> Result<(), StorageError> {
+        let mut options = CompactOptions::default();
+        if !files.is_oversized() {
+            // Otherwise RocksDB only moves files that do not overlap to the last level, and does not combine them.
+            options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+        }
+        let name = Partition::new(day).chunks;
+        self.compact_range(&name, Some(&files.first_key), Some(&files.last_key), &options)
+    }
+
+    fn compact_range(
+        &self,
+        name: &str,
+        first_key: Option<&[u8]>,
+        last_key: Option<&[u8]>,
+        options: &CompactOptions,
+    ) -> Result<(), StorageError> {
         let Some(family) = self.db().cf_handle(name) else {
             return Ok(());
         };
         // The call does not report failures, the most likely of which is a full disk.
         let failures = self.health().background_errors;
-        self.db().compact_range_cf(&family, None::<&[u8]>, None::<&[u8]>);
+        self.db().compact_range_cf_opt(&family, first_key, last_key, options);
         self.write_noop()?;
         if self.health().background_errors == failures {
             Ok(())
@@ -69,6 +95,24 @@ impl RocksStore {
                 "the files of {name} could not be rewritten"
             )))
         }
+    }
+
+    /// Keeps RocksDB from compacting a partition's index, and from stalling writes because of its number of files. This
+    /// is independent of [`Self::stop_compactions`].
+    pub(crate) fn defer_index_compactions(&self, day: Date) {
+        let options = [
+            ("level0_file_num_compaction_trigger", UNREACHABLE_FILE_COUNT),
+            ("level0_slowdown_writes_trigger", UNREACHABLE_FILE_COUNT),
+            ("level0_stop_writes_trigger", UNREACHABLE_FILE_COUNT),
+        ];
+        self.set_family_options(&Partition::new(day).index, &options);
+    }
+
+    /// Lets RocksDB compact the index again. Write stalls stay off, or the accumulated files would cause one at once.
+    pub(crate) fn allow_index_compactions(&self, day: Date) {
+        let trigger = families::INDEX_COMPACTION_TRIGGER.to_string();
+        let options = [("level0_file_num_compaction_trigger", trigger.as_str())];
+        self.set_family_options(&Partition::new(day).index, &options);
     }
 
     /// Flushes all memtables, so that RocksDB's current log is no longer needed.

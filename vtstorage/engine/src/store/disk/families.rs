@@ -6,6 +6,8 @@
 
 use super::keys;
 use super::partition::Partition;
+use crate::store::policy::compaction_plan::MAX_GROUP_BYTES;
+use crate::store::policy::rewrite_space::MAX_STEP_BYTES;
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, BlockBasedTablePinningTier, Cache, DBCompactionStyle, DBCompressionType,
     Env, LogLevel, LruCacheOptions, Options, SliceTransform, SstFileWriter, UniversalCompactOptions,
@@ -147,28 +149,26 @@ fn table_options(cache: &Cache, block_size: usize) -> BlockBasedOptions {
     table
 }
 
-/// Number of new chunk files that are compacted into one. A full block takes about 2 MB.
-pub(crate) const COMBINED_CHUNK_FILES: i32 = 32;
-
-/// Chunks come in ascending order and are large. New files are combined when they leave level 0 (see
-/// `BlockSet::write_block`). After that they do not overlap, so compaction moves them without reading.
+/// Chunks come in ascending order and are large. `reclaim` starts all their compactions, because RocksDB would choose
+/// them without regard to the free space.
 fn chunk_options(options: &mut Options, cache: &Cache) {
+    options.set_disable_auto_compactions(true);
     options.set_write_buffer_size(16 * MIB);
     options.set_max_write_buffer_number(3);
     options.set_arena_block_size(256 * KIB);
-    options.set_target_file_size_base(64 * MIB as u64);
+    // More than a step, so that a combined file is not cut in the middle of a block.
+    options.set_target_file_size_base(MAX_STEP_BYTES + MAX_STEP_BYTES / 8);
+    options.set_max_compaction_bytes(MAX_GROUP_BYTES);
     options.set_max_bytes_for_level_base(1 << 30);
-    options.set_level_zero_file_num_compaction_trigger(COMBINED_CHUNK_FILES);
-    options.set_level_zero_slowdown_writes_trigger(4 * COMBINED_CHUNK_FILES);
-    options.set_level_zero_stop_writes_trigger(8 * COMBINED_CHUNK_FILES);
-    // Without a list of compression types, RocksDB moves the oldest file out of level 0 alone, with its tombstone.
-    options.set_compression_per_level(&[DBCompressionType::None]);
     let mut table = table_options(cache, 4 * KIB);
     // Reads bypass the cache, so an index that is not pinned with its open file would be reread every time.
     table.set_unpartitioned_pinning_tier(BlockBasedTablePinningTier::All);
     table.set_index_block_restart_interval(8);
     options.set_block_based_table_factory(&table);
 }
+
+/// Number of sorted runs at which RocksDB compacts an index.
+pub(super) const INDEX_COMPACTION_TRIGGER: i32 = 8;
 
 /// Trace keys arrive in random order, so sorted runs of similar size are merged, about eight at a time. A filter on the
 /// key prefix, which excludes the block id, avoids reading runs that do not contain a trace.
@@ -179,7 +179,7 @@ fn index_options(options: &mut Options, cache: &Cache) {
     options.set_arena_block_size(32 * KIB);
     options.set_prefix_extractor(SliceTransform::create_fixed_prefix(keys::TRACE_PREFIX_LEN));
     options.set_compaction_style(DBCompactionStyle::Universal);
-    options.set_level_zero_file_num_compaction_trigger(8);
+    options.set_level_zero_file_num_compaction_trigger(INDEX_COMPACTION_TRIGGER);
     options.set_level_zero_slowdown_writes_trigger(40);
     options.set_level_zero_stop_writes_trigger(80);
     let mut universal = UniversalCompactOptions::default();

@@ -270,14 +270,11 @@ pub(crate) fn chunk_block(key: &[u8]) -> Option<BlockId> {
     Some(BlockId(u64::from_be_bytes(*block)))
 }
 
-/// Returns the key range of a block's chunks: start inclusive, end exclusive.
-pub(crate) fn chunk_range(block: BlockId) -> ([u8; 8], [u8; 8]) {
-    (block.0.to_be_bytes(), (block.0 + 1).to_be_bytes())
-}
-
-/// A range of keys above the chunks of all blocks. It is always empty, because block ids fit into 32 bits.
-pub(crate) fn above_all_chunks() -> ([u8; 8], [u8; 8]) {
-    chunk_range(BlockId(u64::MAX - 1))
+/// Returns the key range of a block's chunks: start inclusive, end exclusive. It ends before the range of the next
+/// block starts, because RocksDB compacts files together if their tombstones touch.
+pub(crate) fn chunk_range(block: BlockId) -> (Vec<u8>, Vec<u8>) {
+    let id = block.0.to_be_bytes();
+    (id.to_vec(), [&id[..], &[u8::MAX; 5]].concat())
 }
 
 /// Narrows a block id to 32 bits, the width used in frequent keys.

@@ -12,6 +12,7 @@ pub(super) mod families;
 mod file_sizes;
 pub(super) mod keys;
 pub(super) mod partition;
+mod partition_files;
 pub(super) mod partitions;
 mod path_checks;
 pub(super) mod rocks;

@@ -38,6 +38,8 @@ pub(crate) struct RocksStore {
     directory: DataDirectory,
     /// Names of the column families of partitions.
     partitions: RwLock<BTreeSet<String>>,
+    /// The partitions that must not be compacted, because they may have corrupt files.
+    stopped_days: Mutex<BTreeSet<Date>>,
     /// The error after which RocksDB rejects all writes until it is reopened.
     fatal_error: OnceLock<StorageError>,
     /// True while RocksDB rejects writes because the disk is full.
@@ -84,17 +86,22 @@ impl RocksStore {
         }
         let family = |name: &String| {
             let mut options = family_options(name, &cache);
-            options.set_disable_auto_compactions(is_compaction_blocked(Partition::day_of_family(name)));
+            if is_compaction_blocked(Partition::day_of_family(name)) {
+                options.set_disable_auto_compactions(true);
+            }
             ColumnFamilyDescriptor::new(name, options)
         };
         let families = || names.iter().map(family).collect();
         let (db, wal_integrity) = wal_open::open(&options, &directory.data, families, synced_marker)?;
         names.retain(|name| Partition::day_of_family(name).is_some());
+        let days = names.iter().filter_map(|name| Partition::day_of_family(name));
+        let stopped_days = days.filter(|day| is_compaction_blocked(Some(*day))).collect();
         let rocks = Self {
             db,
             cache,
             directory,
             partitions: RwLock::new(names),
+            stopped_days: Mutex::new(stopped_days),
             fatal_error: OnceLock::new(),
             full: AtomicBool::default(),
             rejecting_since: Mutex::default(),
@@ -158,6 +165,9 @@ impl RocksStore {
             // On a full disk the family is still dropped, and its space is freed.
             _ => {
                 self.partitions.write().remove(name);
+                if let Some(day) = Partition::day_of_family(name) {
+                    self.stopped_days.lock().remove(&day);
+                }
                 Ok(())
             }
         }
@@ -227,29 +237,33 @@ impl RocksStore {
 
     /// Disables compactions of a partition, because RocksDB stops if a compaction reads a corrupt file.
     pub(crate) fn stop_compactions(&self, day: Date) {
-        self.set_partition_compactions(day, false);
+        self.stopped_days.lock().insert(day);
+        self.set_compactions(&Partition::new(day).index, false);
     }
 
     /// Re-enables compactions of a partition.
     pub(crate) fn resume_compactions(&self, day: Date) {
-        self.set_partition_compactions(day, true);
+        self.stopped_days.lock().remove(&day);
+        self.set_compactions(&Partition::new(day).index, true);
     }
 
-    fn set_partition_compactions(&self, day: Date, enabled: bool) {
-        let partition = Partition::new(day);
-        self.set_compactions(&partition.chunks, enabled);
-        self.set_compactions(&partition.index, enabled);
+    pub(crate) fn are_compactions_stopped(&self, day: Date) -> bool {
+        self.stopped_days.lock().contains(&day)
     }
 
     /// Enables or disables automatic compactions of a column family.
     pub(crate) fn set_compactions(&self, name: &str, are_on: bool) {
-        let Some(family) = self.db.cf_handle(name) else { return };
         let disabled = if are_on { "false" } else { "true" };
-        if let Err(error) = self
-            .db
-            .set_options_cf(&family, &[("disable_auto_compactions", disabled)])
+        self.set_family_options(name, &[("disable_auto_compactions", disabled)]);
+    }
+
+    /// Changes options of a column family, if it exists, until the next start.
+    pub(super) fn set_family_options(&self, name: &str, options: &[(&str, &str)]) {
+        let Some(family) = self.db.cf_handle(name) else { return };
+        if let Err(error) = self.db.set_options_cf(&family, options)
+            && !error.to_string().contains(OPTIONS_NOT_WRITTEN)
         {
-            tracing::error!(%error, name, are_on, "cannot enable or disable compactions");
+            tracing::error!(%error, name, ?options, "cannot enable or disable compactions");
         }
     }
 
@@ -356,19 +370,23 @@ impl RocksStore {
 
     /// Returns the total size of all memtables.
     pub(crate) fn memtable_size(&self) -> u64 {
-        let family_memtable_size = |name: &str| {
-            let family = self.db.cf_handle(name)?;
-            self.db
-                .property_int_value_cf(&family, rocksdb::properties::CUR_SIZE_ALL_MEM_TABLES)
-                .ok()
-                .flatten()
-        };
         let partitions = self.partition_families();
         FIXED
             .into_iter()
             .chain(partitions.iter().map(String::as_str))
-            .filter_map(family_memtable_size)
+            .map(|name| self.family_memtable_size(name))
             .sum()
+    }
+
+    /// Returns the size of a column family's memtables.
+    pub(crate) fn family_memtable_size(&self, name: &str) -> u64 {
+        let Some(family) = self.db.cf_handle(name) else {
+            return 0;
+        };
+        let size = self
+            .db
+            .property_int_value_cf(&family, rocksdb::properties::CUR_SIZE_ALL_MEM_TABLES);
+        size.ok().flatten().unwrap_or_default()
     }
 
     /// Stops compactions; to be called before the last handle is dropped.

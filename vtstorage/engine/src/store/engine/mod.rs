@@ -86,6 +86,7 @@ impl Engine {
             inner.blocks.clone(),
             inner.merges.clone(),
             inner.disk.clone(),
+            inner.reclaimer.clone(),
         );
         let engine = Arc::new(Self {
             block_finder: BlockFinder::new(inner.blocks.clone()),
@@ -96,6 +97,7 @@ impl Engine {
         });
         engine.spawn_worker("vt-flush", |store| store.flusher.run())?;
         engine.spawn_worker("vt-merge", move |_| merger.run())?;
+        engine.spawn_worker("vt-compact", |store| store.reclaimer.run())?;
         engine.spawn_worker("vt-maintenance", StoreInner::run_maintenance)?;
         engine.spawn_worker("vt-expiry", |store| store.expiry.run())?;
         engine.spawn_worker("vt-scrub", move |_| scrubber.run())?;
@@ -194,6 +196,11 @@ impl Engine {
     /// True if writes are rejected because the disk is nearly full.
     pub fn is_read_only(&self) -> bool {
         self.inner.disk.is_read_only()
+    }
+
+    /// Returns the free disk space that ingestion does not need.
+    pub(crate) fn spare_bytes(&self) -> u64 {
+        self.inner.disk.spare_bytes()
     }
 
     /// Returns the disk capacity for spans if the disk may be filled to `max_percent` percent; 0 allows filling it
@@ -335,6 +342,7 @@ fn stop(inner: &StoreInner, threads: Vec<JoinHandle<()>>) {
     inner.rollups.cancel_builds();
     inner.syncer.stop();
     inner.blocks.corruption().signal.stop();
+    inner.reclaimer.stop();
     for thread in threads {
         if thread.join().is_err() {
             tracing::error!("a storage thread panicked");

@@ -3,7 +3,8 @@
 use super::Engine;
 use crate::store::control::background::{self, blocking};
 use crate::store::hints::{HintPin, HintStore};
-use crate::store::rewrite::{heads_overlap_extent, rows_within};
+use crate::store::reclaim::Urgency;
+use crate::store::rewrite::{DiscardProgress, DiscardStep, heads_overlap_extent, rows_within};
 use crate::store::write::SpaceAllowance;
 use common_cluster::{ClusterState, Extent, Placement, ReplicaWrite, TenantOverrides, TrashState};
 use common_model::date::Date;
@@ -104,6 +105,32 @@ impl Engine {
         }
         let rewriter = self.inner.rewriter.clone();
         background::run(move || rewriter.discard(&extent)).await
+    }
+
+    /// Runs one short step of [`Self::discard`]. Call [`Self::reclaim_space`] before the next one.
+    ///
+    /// # Errors
+    /// On a disk error. An error that may affect only one partition is part of the result instead.
+    pub async fn discard_step(&self, step: DiscardStep) -> Result<DiscardProgress, StorageError> {
+        if heads_overlap_extent(&self.inner.heads.view(), &step.extent) {
+            self.flush().await?;
+        }
+        let rewriter = self.inner.rewriter.clone();
+        background::run(move || rewriter.discard_step(&step, Urgency::Deferrable)).await
+    }
+
+    /// Waits for the readers of replaced blocks, and returns the space of these blocks to the file system if they
+    /// amount to a step. A smaller remainder follows within seconds.
+    ///
+    /// # Errors
+    /// On a disk error, or if the readers take too long.
+    pub async fn reclaim_space(&self) -> Result<(), StorageError> {
+        let reclaimer = self.inner.reclaimer.clone();
+        background::run(move || {
+            reclaimer.wait_for_readers()?;
+            reclaimer.reclaim_if_due()
+        })
+        .await
     }
 
     /// Counts the rows in an extent.

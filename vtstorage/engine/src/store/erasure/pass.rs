@@ -5,6 +5,7 @@ use crate::store::control::background::{self, blocking};
 use crate::store::disk::compaction::CompactionReason;
 use crate::store::disk::families;
 use crate::store::disk::partition::Partition;
+use crate::store::reclaim::Urgency;
 use common_cluster::{ErasureId, ErasureProgress, ErasureRequest, ErasureStep};
 use common_model::date::Date;
 use std::collections::BTreeSet;
@@ -79,22 +80,18 @@ impl Eraser {
             .into_iter()
             .filter(|day| self.context.rocks.has_family(&Partition::new(*day).chunks));
         let mut skipped: Vec<String> = corrupt.map(|day| format!("partition {day}")).collect();
-        let partitions = healthy.into_iter().map(Partition::new);
-        let mut family_names: Vec<String> = partitions
-            .flat_map(|partition| [partition.chunks, partition.index])
-            .collect();
-        family_names.extend([families::WAL, families::EVENTS].map(str::to_owned));
+        let mut family_names = vec![families::WAL, families::EVENTS];
         if self.hints.erase_from_hints()? {
-            family_names.push(families::HINTS.to_owned())
+            family_names.push(families::HINTS)
         } else {
             skipped.push("hints".to_owned())
         }
         if self.has_quarantined()? {
             skipped.push("quarantined WAL records".to_owned())
         } else {
-            family_names.push(families::QUARANTINE.to_owned())
+            family_names.push(families::QUARANTINE)
         }
-        self.compact_and_wait(&family_names)?;
+        self.compact_and_wait(&healthy, &family_names)?;
         self.context.rocks.finish_compaction(CompactionReason::Erasure, &days)?;
         let warning = || {
             format!(
@@ -131,18 +128,19 @@ impl Eraser {
         Ok(has_any)
     }
 
-    /// Compacts these column families to remove deleted data, and waits until RocksDB has deleted the old files and its
-    /// log.
-    fn compact_and_wait(&self, names: &[String]) -> Result<(), StorageError> {
+    /// Compacts these partitions and column families to remove deleted data, and waits until RocksDB has deleted the old
+    /// files and its log.
+    fn compact_and_wait(&self, days: &[Date], names: &[&str]) -> Result<(), StorageError> {
         let rocks = &self.context.rocks;
         let logs = rocks.log_files()?;
         rocks.rotate_log()?;
-        for name in names {
-            self.context.ensure_open()?;
-            rocks.compact_family(name)?;
+        let reclaimer = self.rewriter.reclaimer();
+        for day in days {
+            reclaimer.compact_partition(*day, Urgency::Required)?;
         }
-        // A canceled compaction reports no error.
-        self.context.ensure_open()?;
+        for name in names {
+            reclaimer.compact_family(name)?;
+        }
         let mut tables = rocks.unused_sst_files()?;
         self.wait_until(StorageError::FilesNotDeleted, || {
             let unused = rocks.unused_sst_files()?;

@@ -18,10 +18,10 @@ use crate::store::control::retention_floor::RetentionFloor;
 use crate::store::control::signal::WorkerSignal;
 use crate::store::control::variants::VariantControl;
 use crate::store::disk::compaction::CompactionReason;
-use crate::store::disk::partition::Partition;
 use crate::store::memory::heads::HeadManager;
 use crate::store::memory::view::PartitionView;
 use crate::store::policy::first_days::TenantFirstDays;
+use crate::store::reclaim::Urgency;
 use crate::store::rewrite::{BlockEdit, BlockRewriter};
 use common_model::date::Date;
 use common_model::ids::TenantId;
@@ -120,7 +120,9 @@ impl ExpiryWorker {
                 Err(StorageError::Closed | StorageError::Failpoint(_)) => return,
                 Err(error) => tracing::warn!(%error, "cannot delete spans that are past their tenant's retention yet"),
             }
-            self.has_failed.store(outcome.is_err(), Ordering::Relaxed);
+            // A slow reader must not make retention evict visible partitions.
+            let has_failed = !matches!(outcome, Ok(()) | Err(StorageError::BlocksStillRead));
+            self.has_failed.store(has_failed, Ordering::Relaxed);
             pause = match outcome {
                 Ok(()) if has_expired_heads => FLUSH_POLL_INTERVAL,
                 Ok(()) => PASS_INTERVAL,
@@ -173,6 +175,11 @@ impl ExpiryWorker {
             else {
                 break;
             };
+            if self.rewriter.reclaimer().is_blocked_by_readers() {
+                drop(block);
+                self.rewriter.reclaimer().wait_for_readers()?;
+                continue;
+            }
             let rows = self.rewrite(block, |block| {
                 expired_rows(block, &stored_from).map(BlockEdit::remove_rows)
             })?;
@@ -208,30 +215,30 @@ impl ExpiryWorker {
         Ok(rows.unwrap_or_default())
     }
 
-    /// Compacts the partitions whose blocks were replaced. Old partitions receive no writes that would trigger a
-    /// compaction.
+    /// Removes the remaining deleted data from the files of the partitions whose blocks were replaced. One that lacks
+    /// the space for this does not block the others.
     fn reclaim_expired(&self) -> Result<(), StorageError> {
+        let mut outcome = Ok(());
         for day in self.context.rocks.days_to_compact(CompactionReason::Expiry)? {
             self.blocks.purge()?;
-            // A thread that has taken blocks off the retired list holds this lock until their chunks are deleted.
-            let commit = self.blocks.lock_commit();
-            let is_being_read = self.blocks.retired_in(&[day]).iter().any(|(_, block)| block.is_some());
-            drop(commit);
-            if is_being_read || self.blocks.corruption().is_suspect() {
-                continue;
-            }
-            // RocksDB stops permanently if a compaction reads a corrupt file. Such files are deleted with their
-            // partition.
-            if !self.blocks.corruption().is_compaction_blocked(day) {
-                let partition = Partition::new(day);
-                self.context.rocks.compact_family(&partition.chunks)?;
-                self.context.rocks.compact_family(&partition.index)?;
-            }
-            // A canceled compaction reports no error.
-            self.context.ensure_open()?;
-            self.context.rocks.finish_compaction(CompactionReason::Expiry, &[day])?;
+            outcome = outcome.and(self.reclaim_partition(day));
         }
-        Ok(())
+        outcome
+    }
+
+    fn reclaim_partition(&self, day: Date) -> Result<(), StorageError> {
+        // A thread that has taken blocks off the retired list holds this lock until their chunks are deleted.
+        let commit = self.blocks.lock_commit();
+        let is_being_read = self.blocks.retired_in(&[day]).iter().any(|(_, block)| block.is_some());
+        drop(commit);
+        if is_being_read || self.blocks.corruption().is_suspect() {
+            return Ok(());
+        }
+        // RocksDB stops permanently if a compaction reads a corrupt file. Such files are deleted with their partition.
+        if !self.blocks.corruption().is_compaction_blocked(day) {
+            self.rewriter.reclaimer().compact_partition(day, Urgency::Deferrable)?;
+        }
+        self.context.rocks.finish_compaction(CompactionReason::Expiry, &[day])
     }
 }
 

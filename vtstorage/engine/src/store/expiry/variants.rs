@@ -34,8 +34,7 @@ impl ExpiryWorker {
     /// Deletes those of `blocks` that are still obsolete. The known variants must date from after the blocks were
     /// created.
     pub(crate) fn delete_obsolete(&self, blocks: Vec<Arc<StoredBlock>>) -> Result<(), StorageError> {
-        // Holding the lock ensures that files are compacted once, after all blocks, and not on every pass of the
-        // `expiry` thread.
+        // Holding the lock ensures that the index is not compacted on every pass of the `expiry` thread.
         let _pass_guard = self.lock_pass();
         let mut days = BTreeSet::new();
         let mut spans = 0;

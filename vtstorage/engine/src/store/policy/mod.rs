@@ -3,6 +3,7 @@
 
 pub(super) mod cache_budget;
 pub(super) mod capacity;
+pub(super) mod compaction_plan;
 pub(super) mod disk_floor;
 pub(super) mod epoch_groups;
 pub(super) mod eviction;
@@ -10,4 +11,5 @@ pub(super) mod first_days;
 pub(super) mod limits;
 pub(super) mod merge_plan;
 pub(super) mod retention;
+pub(super) mod rewrite_space;
 pub(super) mod variants;

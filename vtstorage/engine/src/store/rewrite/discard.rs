@@ -1,13 +1,65 @@
 //! Drops data that a node no longer has to store: some slots of some epochs. Heads that contain any of it are flushed
 //! first, and each block with such rows is then rewritten.
+//!
+//! A pass visits the blocks of each partition in the order of their ids. The output of a concurrent merge gets a higher
+//! id than all existing blocks, so the pass reaches it too.
 
 use super::{BlockEdit, BlockRewriter};
 use crate::store::memory::view::StoreView;
+use crate::store::reclaim::Urgency;
 use common_cluster::{Extent, Slot, SlotSet};
+use common_model::date::Date;
 use common_model::ids::TenantId;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::block::{CachePolicy, SlotRowSelection, StoredBlock};
+use vtstorage_format::block::{BlockId, CachePolicy, SlotRowSelection, StoredBlock};
 use vtstorage_format::rows::RowSet;
+
+/// A step starts no further block after this time, because its caller blocks incoming transfers.
+const MAX_STEP_DURATION: Duration = Duration::from_secs(2);
+
+/// The first block that a pass has not visited. The default is the start of the store.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct DiscardCursor {
+    day: Date,
+    block: BlockId,
+}
+
+impl DiscardCursor {
+    fn after_block(block: &StoredBlock) -> Self {
+        Self {
+            day: block.day,
+            block: BlockId(block.id.0 + 1),
+        }
+    }
+
+    fn after_partition(day: Date) -> Self {
+        Self {
+            day: day.saturating_add(1),
+            block: BlockId::default(),
+        }
+    }
+}
+
+/// A request for one step of a pass.
+#[derive(Clone, Debug)]
+pub struct DiscardStep {
+    pub extent: Extent,
+    pub from: DiscardCursor,
+    /// A block is rewritten only if at least this percentage of its rows is in the extent.
+    pub min_garbage_percent: u8,
+}
+
+/// The result of a step.
+#[derive(Clone, Debug, Default)]
+pub struct DiscardProgress {
+    pub dropped_spans: u64,
+    /// Where the next step starts, or `None` at the end of the store.
+    pub next: Option<DiscardCursor>,
+    /// Set if the step skipped the rest of a partition because of this error. Other partitions may still free space.
+    pub error: Option<StorageError>,
+}
 
 /// Counts the rows of a view that are in an extent.
 ///
@@ -58,23 +110,73 @@ fn block_rows_in_extent(block: &StoredBlock, extent: &Extent) -> Result<Option<R
 }
 
 impl BlockRewriter {
-    /// Drops the rows of an extent from all blocks, and returns their number. Repeats until no block has any, because a
-    /// merge may produce such a block while others are being replaced.
+    /// Drops the rows of an extent from all blocks, and returns their number.
     pub(crate) fn discard(&self, extent: &Extent) -> Result<u64, StorageError> {
+        let mut step = DiscardStep {
+            extent: extent.clone(),
+            from: DiscardCursor::default(),
+            min_garbage_percent: 0,
+        };
         let mut dropped = 0;
         loop {
-            let mut is_clean = true;
-            for block in self.heads.view().blocks() {
-                let filter = |block: &StoredBlock| Ok(block_rows_in_extent(block, extent)?.map(BlockEdit::remove_rows));
-                if let Some(rows) = self.rewrite(block.clone(), None, filter)? {
-                    is_clean = false;
-                    dropped += rows;
-                }
+            let progress = self.discard_step(&step, Urgency::Required)?;
+            if let Some(error) = progress.error {
+                return Err(error);
             }
-            if is_clean {
-                self.blocks.purge()?;
-                return Ok(dropped);
+            dropped += progress.dropped_spans;
+            if progress.dropped_spans > 0 {
+                self.reclaimer.reclaim_if_due()?;
+            }
+            match progress.next {
+                Some(next) => step.from = next,
+                None => return Ok(dropped),
             }
         }
+    }
+
+    /// Rewrites blocks until their space must be reclaimed, which is left to the caller.
+    pub(crate) fn discard_step(&self, step: &DiscardStep, urgency: Urgency) -> Result<DiscardProgress, StorageError> {
+        let started = Instant::now();
+        let filter = |block: &StoredBlock| -> Result<Option<BlockEdit>, StorageError> {
+            let min_rows = u64::from(block.summary.rows) * u64::from(step.min_garbage_percent) / 100;
+            let rows = block_rows_in_extent(block, &step.extent)?;
+            Ok(rows
+                .filter(|rows| u64::from(rows.count()) >= min_rows)
+                .map(BlockEdit::remove_rows))
+        };
+        let mut progress = DiscardProgress::default();
+        let mut cursor = step.from;
+        while let Some(block) = self.block_at(cursor) {
+            cursor = DiscardCursor::after_block(&block);
+            let is_step_complete = match self.replace_block(block, None, urgency, filter) {
+                Ok(None) => false,
+                Ok(Some(rows)) => {
+                    progress.dropped_spans += rows;
+                    self.reclaimer.purge_replaced()? || self.reclaimer.is_blocked_by_readers()
+                }
+                Err(error @ (StorageError::Closed | StorageError::Failpoint(_))) => return Err(error),
+                Err(error) => {
+                    progress.error = Some(error);
+                    cursor = DiscardCursor::after_partition(cursor.day);
+                    true
+                }
+            };
+            if is_step_complete || started.elapsed() >= MAX_STEP_DURATION {
+                progress.next = Some(cursor);
+                break;
+            }
+        }
+        Ok(progress)
+    }
+
+    /// Returns the first block at or after a cursor.
+    fn block_at(&self, cursor: DiscardCursor) -> Option<Arc<StoredBlock>> {
+        let partitions = self.blocks.partitions();
+        partitions.range(cursor.day..).find_map(|(day, view)| {
+            let visited = view
+                .blocks
+                .partition_point(|block| *day == cursor.day && block.id < cursor.block);
+            view.blocks.get(visited).cloned()
+        })
     }
 }

@@ -3,9 +3,9 @@
 
 use super::{BlockEdit, BlockRewriter};
 use crate::store::disk::compaction::CompactionReason;
-use crate::store::disk::partition::Partition;
 use crate::store::memory::view::StoreView;
 use crate::store::span_codec::RowEdits;
+use common_model::date::Date;
 use common_model::erasure::{ErasureList, TombstoneSet};
 use common_model::ids::{TenantId, TraceId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,15 +18,9 @@ use vtstorage_format::rows::{DedupRevision, RowSet, RowSource as _};
 /// Number of traces that are looked up together.
 const TRACES_PER_LOOKUP: usize = 4_096;
 
-/// The space of replaced blocks is reclaimed whenever it reaches this size, because one request may affect every block
-/// of a store.
-const RECLAIM_THRESHOLD_BYTES: u64 = 1 << 30;
-
-/// A block, and the listed traces that it may contain.
-struct ErasureCandidate {
-    block: Arc<StoredBlock>,
-    traces: BTreeMap<TenantId, Vec<TraceId>>,
-}
+/// The listed traces that each block may contain, ordered by partition. It has only the ids of the blocks, so that it
+/// pins none.
+type ErasureCandidates = BTreeMap<(Date, BlockId), BTreeMap<TenantId, Vec<TraceId>>>;
 
 impl BlockRewriter {
     /// Replaces blocks until none contains listed data. The tombstones of the lists must be installed, and no head may
@@ -40,27 +34,21 @@ impl BlockRewriter {
         let tombstones = TombstoneSet::from_lists(lists);
         let mut clean = BTreeSet::new();
         let mut checked = 0;
-        let mut replaced_bytes = 0;
         loop {
             let candidates = self.find_erasure_candidates(&self.heads.view(), lists, &clean)?;
             let total = checked + candidates.len() as u64;
             let mut is_clean = true;
-            for ErasureCandidate { block, traces } in candidates {
+            for ((day, id), traces) in candidates {
                 let started = Instant::now();
-                let id = block.id;
-                let mut block_bytes = 0;
-                let filter = |block: &StoredBlock| {
-                    block_bytes = block.open()?.header.bytes;
-                    plan_edit(block, &traces, &tombstones)
+                let filter = |block: &StoredBlock| plan_edit(block, &traces, &tombstones);
+                let erased_rows = match self.blocks.current_block(day, id) {
+                    Some(block) => self.rewrite(block, Some(CompactionReason::Erasure), filter)?,
+                    // The next round finds the block that has replaced it.
+                    None => Some(0),
                 };
-                if let Some(rows) = self.rewrite(block, Some(CompactionReason::Erasure), filter)? {
+                if let Some(rows) = erased_rows {
                     is_clean = false;
                     self.context.counters.erased_rows.add(rows);
-                    replaced_bytes += block_bytes;
-                    if replaced_bytes >= RECLAIM_THRESHOLD_BYTES || self.disk.is_read_only() {
-                        self.reclaim_replaced()?;
-                        replaced_bytes = 0;
-                    }
                 } else {
                     clean.insert(id);
                 }
@@ -74,21 +62,13 @@ impl BlockRewriter {
         }
     }
 
-    fn reclaim_replaced(&self) -> Result<(), StorageError> {
-        self.blocks.purge()?;
-        let rocks = &self.context.rocks;
-        let days = rocks.days_to_compact(CompactionReason::Erasure)?.into_iter();
-        let mut healthy = days.filter(|day| !self.blocks.corruption().is_compaction_blocked(*day));
-        healthy.try_for_each(|day| rocks.compact_family(&Partition::new(day).chunks))
-    }
-
     fn find_erasure_candidates(
         &self,
         view: &StoreView,
         lists: &[Arc<ErasureList>],
         clean: &BTreeSet<BlockId>,
-    ) -> Result<Vec<ErasureCandidate>, StorageError> {
-        let mut candidates: BTreeMap<BlockId, ErasureCandidate> = BTreeMap::new();
+    ) -> Result<ErasureCandidates, StorageError> {
+        let mut candidates = ErasureCandidates::new();
         for list in lists {
             for traces in list.traces().chunks(TRACES_PER_LOOKUP) {
                 self.context.ensure_open()?;
@@ -96,14 +76,13 @@ impl BlockRewriter {
                 let found = self.blocks.blocks_of_traces(view, list.tenant(), &hashes)?;
                 for (trace, blocks) in traces.iter().zip(found) {
                     for block in blocks.into_iter().filter(|block| !clean.contains(&block.id)) {
-                        let traces = BTreeMap::new();
-                        let candidate = candidates.entry(block.id).or_insert(ErasureCandidate { block, traces });
-                        candidate.traces.entry(list.tenant()).or_default().push(*trace);
+                        let candidate = candidates.entry((block.day, block.id)).or_default();
+                        candidate.entry(list.tenant()).or_default().push(*trace);
                     }
                 }
             }
         }
-        Ok(candidates.into_values().collect())
+        Ok(candidates)
     }
 }
 

@@ -5,18 +5,22 @@
 //! The block is replaced atomically, as in a merge, and running queries continue with the block in their view. A merge
 //! may replace the block first, and its output then contains the rows. So a pass repeats until its filter matches no
 //! block.
+//!
+//! A pass must hold no view and only the block that it is working on. Otherwise `reclaim` cannot return the space of
+//! the blocks that it has replaced.
 
 mod discard;
 mod erase;
 
+pub use discard::{DiscardCursor, DiscardProgress, DiscardStep};
 pub(crate) use discard::{heads_overlap_extent, rows_within};
 
 use crate::store::blocks::{BlockSet, BlockSources};
 use crate::store::control::context::StoreContext;
 use crate::store::disk::blocks::TraceIndexEntries;
 use crate::store::disk::compaction::CompactionReason;
-use crate::store::disk_monitor::DiskMonitor;
 use crate::store::memory::heads::HeadManager;
+use crate::store::reclaim::{SpaceReclaimer, Urgency};
 use crate::store::span_codec::SpanCodec;
 use common_model::ids::TenantId;
 use common_model::otlp::encode::protobuf;
@@ -55,6 +59,17 @@ impl BlockEdit {
             replacements: Vec::new(),
         }
     }
+
+    /// Turns an edit that leaves none of a block's `rows` into `RemoveAll`, which needs neither decoding nor space.
+    fn simplified(self, rows: u32) -> Self {
+        if let Self::EditRows { removed, replacements } = &self
+            && removed.count() == rows
+            && replacements.iter().all(|(_, changed)| changed.is_empty())
+        {
+            return Self::RemoveAll;
+        }
+        self
+    }
 }
 
 /// Removes rows from blocks. It reads and encodes without a lock, so several passes may use it at once.
@@ -64,7 +79,7 @@ pub(crate) struct BlockRewriter {
     heads: Arc<HeadManager>,
     blocks: Arc<BlockSet>,
     codec: Arc<SpanCodec>,
-    disk: Arc<DiskMonitor>,
+    reclaimer: Arc<SpaceReclaimer>,
     /// True if a query has started since a pass last checked.
     has_queries: AtomicBool,
 }
@@ -75,7 +90,7 @@ impl BlockRewriter {
         heads: Arc<HeadManager>,
         blocks: Arc<BlockSet>,
         codec: Arc<SpanCodec>,
-        disk: Arc<DiskMonitor>,
+        reclaimer: Arc<SpaceReclaimer>,
     ) -> Self {
         Self {
             has_queries: AtomicBool::default(),
@@ -83,27 +98,60 @@ impl BlockRewriter {
             heads,
             blocks,
             codec,
-            disk,
+            reclaimer,
         }
     }
 
+    pub(crate) fn reclaimer(&self) -> &SpaceReclaimer {
+        &self.reclaimer
+    }
+
     /// Replaces a block with the result of the edit that `filter` returns for it. With a `compaction` reason, its
-    /// partition is added to the compaction list.
+    /// partition is added to the compaction list. Checks the free space first, and reclaims space afterward.
     ///
     /// Returns `None` if the filter requests no edit. Otherwise returns the number of removed rows, which is 0 if a
-    /// merge has replaced the block in the meantime.
+    /// merge has replaced the block in the meantime, or its partition has been dropped.
     pub(crate) fn rewrite(
         &self,
         block: Arc<StoredBlock>,
         compaction: Option<CompactionReason>,
         filter: impl FnOnce(&StoredBlock) -> Result<Option<BlockEdit>, StorageError>,
     ) -> Result<Option<u64>, StorageError> {
+        // Expired spans are hidden already, so deleting them only frees space.
+        let urgency = match compaction {
+            Some(CompactionReason::Expiry) => Urgency::Deferrable,
+            Some(CompactionReason::Erasure) | None => Urgency::Required,
+        };
+        let rows = self.replace_block(block, compaction, urgency, filter)?;
+        if rows.is_some() {
+            self.reclaimer.reclaim_if_due()?;
+        }
+        Ok(rows)
+    }
+
+    /// Like [`Self::rewrite`], but the caller reclaims the space.
+    fn replace_block(
+        &self,
+        block: Arc<StoredBlock>,
+        compaction: Option<CompactionReason>,
+        urgency: Urgency,
+        filter: impl FnOnce(&StoredBlock) -> Result<Option<BlockEdit>, StorageError>,
+    ) -> Result<Option<u64>, StorageError> {
         self.context.ensure_open()?;
+        let day = block.day;
+        let _pinned_partition = self.blocks.pin_partition(day);
+        if self.blocks.current_block(day, block.id).is_none() {
+            return Ok(Some(0));
+        }
         let report_unreadable = |error: &StorageError| self.blocks.corruption().report_unreadable(&block, error);
         let Some(edit) = filter(&block).inspect_err(report_unreadable)? else {
             return Ok(None);
         };
-        let day = block.day;
+        let edit = edit.simplified(block.summary.rows);
+        let _reservation = match edit {
+            BlockEdit::RemoveAll => None,
+            BlockEdit::EditRows { .. } => Some(self.reclaimer.admit_rewrite(&block, urgency)?),
+        };
         if let Some(reason) = compaction {
             // Recorded first: after a crash, nothing else would show that this partition's files contain deleted data.
             self.context.rocks.request_compaction(reason, &[day])?;
@@ -129,7 +177,10 @@ impl BlockRewriter {
             }
         };
         let id = block.id;
-        let replaced = self.blocks.replace_blocks(day, &[(block, traces)], sources)?;
+        let replaced = self.blocks.replace_blocks(day, &[(block.clone(), traces)], sources)?;
+        if replaced {
+            self.reclaimer.record_rewrite(&block);
+        }
         tracing::debug!(%day, block = id.0, dropped = rows, replaced, "dropped rows of a block");
         Ok(Some(if replaced { rows.into() } else { 0 }))
     }

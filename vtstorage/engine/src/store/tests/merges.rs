@@ -1,12 +1,11 @@
 //! Tests that merges preserve the stored spans and their index.
 
 use super::Engine;
-use crate::store::disk::families::COMBINED_CHUNK_FILES;
 use crate::store::disk::partition::Partition;
+use crate::store::policy::compaction_plan::COMBINED_CHUNK_FILES;
 use crate::store::setup::environment::StoreEnvironment;
 use crate::store::testing::*;
 use common_model::ids::TenantId;
-use rocksdb::WaitForCompactOptions;
 
 /// Waits until no merge is running or pending.
 async fn wait_for_merges(engine: &Engine) {
@@ -51,10 +50,10 @@ async fn small_flushes_become_few_blocks() {
     assert_consistent(&engine);
 }
 
-/// Returns the names of today's chunk files, once RocksDB has finished compacting.
+/// Returns the names of today's chunk files, after the compactions that are due.
 fn chunk_files(engine: &Engine) -> Vec<String> {
+    engine.inner.reclaimer.reclaim().unwrap();
     let db = engine.inner.rocks.db();
-    db.wait_for_compact(&WaitForCompactOptions::default()).unwrap();
     let family = Partition::new(TODAY).chunks;
     let files = db.live_files().unwrap().into_iter();
     let files = files.filter(|file| file.column_family_name == family);

@@ -13,6 +13,7 @@ mod long_texts;
 mod merges;
 mod partitions;
 mod replicas;
+mod rewrite_space;
 mod simulated_env;
 mod tenants;
 mod trash;

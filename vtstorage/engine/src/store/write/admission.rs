@@ -53,7 +53,12 @@ impl WriteAdmission {
         self.context.ensure_open()?;
         if self.disk.is_read_only() {
             let min_free = self.context.config.storage_min_free_disk_space_bytes;
-            let reason = format!("free disk space is below {min_free} (--storage.minFreeDiskSpaceBytes)");
+            let required = self.disk.min_free_bytes();
+            let reason = if required > min_free.bytes() {
+                format!("free disk space is below the {required} bytes that are kept for rewriting data")
+            } else {
+                format!("free disk space is below {min_free} (--storage.minFreeDiskSpaceBytes)")
+            };
             return Err(WriteError::ReadOnly {
                 reason,
                 retry_after: RETRY_AFTER_READ_ONLY,

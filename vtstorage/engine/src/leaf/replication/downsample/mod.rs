@@ -24,7 +24,7 @@ use selector::{DownsampleSelector, SelectedSpans};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
-use vtstorage_disk::error::StorageError;
+use vtstorage_disk::error::{RETRY_AFTER_READ_ONLY, StorageError};
 use xxhash_rust::xxh3::xxh3_128;
 
 /// The input for building a downsampled variant.
@@ -193,6 +193,13 @@ impl Leaf<'_> {
         slots: u16,
         progress: &mut DownsampleProgress,
     ) -> Result<(), WriteError> {
+        // The store would reject this write only when it rejects those of clients too.
+        if self.0.spare_bytes() < u64::from(write.length) {
+            return Err(WriteError::ReadOnly {
+                reason: "free disk space is below what ingestion and the downsampled copy need together".into(),
+                retry_after: RETRY_AFTER_READ_ONLY,
+            });
+        }
         progress.message_count += 1;
         let id = [u64::MAX, progress.nonce, progress.message_count]
             .map(u64::to_be_bytes)

@@ -1,0 +1,100 @@
+//! Decides whether blocks may be replaced now. On a disk that is short of space, a rewrite starts only if the space of
+//! the old block can be reclaimed afterward. Otherwise it would fill the disk that it is meant to free.
+
+use super::budget::{SpaceConsumer, SpaceReservation, Urgency};
+use super::{FileGroupsByDay, SpaceReclaimer, replacement_bytes};
+use crate::store::disk::keys;
+use crate::store::policy::compaction_plan::FileGroup;
+use std::sync::Arc;
+use vtstorage_disk::error::StorageError;
+use vtstorage_format::block::StoredBlock;
+
+impl SpaceReclaimer {
+    /// Reserves the space for a merge. A merge frees little, so it gets only spare space.
+    pub(crate) fn admit_merge(&self, bytes: u64) -> Result<SpaceReservation<'_>, StorageError> {
+        let outcome = self.budget.reserve(bytes, Urgency::Required);
+        self.budget.report(SpaceConsumer::Merge, &outcome);
+        outcome
+    }
+
+    /// Reserves the space to rewrite a block without some of its rows.
+    pub(crate) fn admit_rewrite(
+        &self,
+        block: &StoredBlock,
+        urgency: Urgency,
+    ) -> Result<SpaceReservation<'_>, StorageError> {
+        let mut outcome = self.reserve_for_rewrite(block, urgency);
+        if matches!(outcome, Err(StorageError::NoSpaceToRewrite(_))) {
+            if self.disk.spare_bytes() < replacement_bytes(block) + self.step_bytes() {
+                // A node that rejects writes would never truncate the log by itself.
+                self.truncate_log()?;
+            }
+            self.blocks.purge()?;
+            self.reclaim()?;
+            outcome = self.reserve_for_rewrite(block, urgency);
+        }
+        self.budget.report(SpaceConsumer::Rewrite, &outcome);
+        outcome
+    }
+
+    fn reserve_for_rewrite(&self, block: &StoredBlock, urgency: Urgency) -> Result<SpaceReservation<'_>, StorageError> {
+        let bytes = replacement_bytes(block);
+        if let Ok(reservation) = self.budget.reserve(bytes, urgency) {
+            return Ok(reservation);
+        }
+        if !self.can_compact(block.day) {
+            let why = format!("partition {} has damaged files, which cannot be compacted", block.day);
+            return Err(StorageError::NoSpaceToRewrite(why));
+        }
+        if self.disk.has_borrowed() {
+            // The previous step has not given its space back yet.
+            self.wait_for_readers()?;
+        }
+        let (first_key, last_key) = keys::chunk_range(block.id);
+        let has_block = |group: &&FileGroup| group.first_key <= last_key && first_key <= group.last_key;
+        let groups = self.cached_file_groups()?;
+        // The other blocks in its files have to be copied before these can be deleted.
+        let mut copied_bytes = 0;
+        for group in groups.get(&block.day).into_iter().flatten().filter(has_block) {
+            if self.is_in_snapshot(group) {
+                return Err(held_by_snapshot());
+            }
+            copied_bytes += group.needed_bytes();
+        }
+        self.budget
+            .borrow(bytes + copied_bytes.saturating_sub(block.summary.bytes))
+    }
+
+    fn cached_file_groups(&self) -> Result<Arc<FileGroupsByDay>, StorageError> {
+        let cached = self.cached_groups.lock().clone();
+        if let Some(groups) = cached {
+            return Ok(groups);
+        }
+        let groups = Arc::new(self.file_groups()?);
+        *self.cached_groups.lock() = Some(groups.clone());
+        Ok(groups)
+    }
+
+    /// Reserves the space for the output of a compaction.
+    pub(super) fn admit_compaction(
+        &self,
+        bytes: u64,
+        is_in_snapshot: bool,
+        urgency: Urgency,
+    ) -> Result<SpaceReservation<'_>, StorageError> {
+        if is_in_snapshot {
+            self.budget.reserve(bytes, urgency).map_err(|_| held_by_snapshot())
+        } else {
+            self.budget.borrow(bytes)
+        }
+    }
+
+    pub(super) fn is_in_snapshot(&self, group: &FileGroup) -> bool {
+        let rocks = &self.context.rocks;
+        group.file_names.iter().any(|name| rocks.is_hard_linked(name))
+    }
+}
+
+fn held_by_snapshot() -> StorageError {
+    StorageError::NoSpaceToRewrite("a snapshot holds the old files, so rewriting them would free nothing".into())
+}
