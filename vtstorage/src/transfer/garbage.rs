@@ -1,20 +1,75 @@
 //! Garbage collection of the spans of which a node is no longer a replica: everything in sealed epochs that the
 //! placement assigns to other nodes.
+//!
+//! A pass over a large store takes days. It runs in short steps, each with the newest cluster state, so that transfers
+//! continue in between.
 
 use super::context::{POLL_INTERVAL, TransferContext};
 use super::error::TransferError;
 use crate::job::BackgroundJob;
 use common_base::backoff::Backoff;
-use common_cluster::{ClusterState, Extent, ExtentRange, NodeId, Placement, Slot, SlotSet};
+use common_cluster::{ClusterState, Extent, ExtentRange, NodeId, Placement, Slot, SlotSet, StoreStats};
 use common_model::ids::Epoch;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::sync::RwLockWriteGuard;
+use tokio::time::{Instant, sleep, timeout};
+use vtstorage_disk::error::StorageError;
+use vtstorage_engine::store::{DiscardCursor, DiscardProgress, DiscardStep};
 
-/// Garbage collection waits at most this long for the transfers that involve this node.
-const MAX_GC_DELAY: Duration = Duration::from_secs(300);
+/// A disk with less free space than this is short of space.
+const LOW_FREE_SPACE_PERCENT: u64 = 20;
+
+/// How long a step waits for the extents lock before it lets transfers run for as long.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How eagerly garbage is collected, from least to most. Each transfer turns a few more rows of nearly every block into
+/// garbage, so collecting all of it after each one would rewrite the store many times.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum GcMode {
+    /// More transfers will follow.
+    Lazy,
+    /// More transfers will follow, but the disk is short of space.
+    Eager,
+    Complete,
+}
+
+impl GcMode {
+    fn choose(state: &ClusterState, node: NodeId, stats: impl FnOnce() -> Option<StoreStats>) -> Self {
+        let is_short = |stats: StoreStats| {
+            stats.is_read_only || stats.free_bytes < stats.disk_bytes / 100 * LOW_FREE_SPACE_PERCENT
+        };
+        let has_disk_pressure = state.member(node).is_some_and(|member| member.disk_pressure);
+        if !has_pending_transfers(state, node) {
+            Self::Complete
+        } else if has_disk_pressure || stats().is_some_and(is_short) {
+            Self::Eager
+        } else {
+            Self::Lazy
+        }
+    }
+
+    /// The share of a block's rows that must be garbage for the block to be rewritten.
+    fn min_garbage_percent(self) -> u8 {
+        match self {
+            Self::Lazy => 25,
+            Self::Eager => 5,
+            Self::Complete => 0,
+        }
+    }
+
+    /// The time between two passes. Even one that rewrites nothing reads the trace ids of all blocks.
+    fn pause(self) -> Duration {
+        match self {
+            Self::Lazy => Duration::from_secs(300),
+            Self::Eager => Duration::from_secs(5),
+            Self::Complete => Duration::ZERO,
+        }
+    }
+}
 
 /// The placement and the last sealed epoch for which the node has completed garbage collection.
 #[derive(Clone, Debug, Default)]
@@ -60,7 +115,9 @@ fn foreign_slots(state: &ClusterState, node: NodeId, epoch: Epoch) -> SlotSet {
         // Spans that count as lost may be here after all, if the disk was only missing temporarily. They are read again
         // once the loss is accepted, provided that no other node owns the slot.
         let may_be_recovered = replicas.is_empty() && state.placement.owners(*slot) == [node];
-        !replicas.contains(&node) && !may_be_recovered
+        // The next transfer resumes from the partial copy that a canceled one has left.
+        let awaits_transfer = !replicas.is_empty() && state.placement.owners(*slot).contains(&node);
+        !replicas.contains(&node) && !may_be_recovered && !awaits_transfer
     };
     let foreign: SlotSet = (0..state.settings.slots).map(Slot).filter(is_foreign).collect();
     let incoming = state.transfers.targeting(node).filter(|transfer| {
@@ -80,40 +137,138 @@ fn has_pending_transfers(state: &ClusterState, node: NodeId) -> bool {
     })
 }
 
-/// Collects garbage whenever the placement has changed and this node's transfers are done.
+/// One pass over all blocks. It outlives failures, so that a retry does not read the same blocks again.
+struct GcPass {
+    state_at_start: Arc<ClusterState>,
+    /// The least eager mode of its steps.
+    mode: GcMode,
+    /// `None` once it has visited all blocks.
+    next: Option<DiscardCursor>,
+    /// The first step that skipped a partition, and why.
+    first_failure: Option<(DiscardCursor, StorageError)>,
+    dropped_spans: u64,
+    needs_reclaim: bool,
+}
+
+impl GcPass {
+    fn new(state_at_start: Arc<ClusterState>, mode: GcMode) -> Self {
+        Self {
+            state_at_start,
+            mode,
+            next: Some(DiscardCursor::default()),
+            first_failure: None,
+            dropped_spans: 0,
+            needs_reclaim: false,
+        }
+    }
+
+    /// True if a new pass could find garbage in the blocks that this one has visited.
+    fn is_outdated(&self, state: &ClusterState, node: NodeId, mode: GcMode) -> bool {
+        let earlier: &ClusterState = &self.state_at_start;
+        // Hints may deliver spans of slots that have moved away.
+        let staleness = |state: &ClusterState| state.member(node).map(|member| (member.generation, member.in_sync()));
+        let has_caught_up = state.in_sync(node) && staleness(state) != staleness(earlier);
+        mode > self.mode || has_caught_up || state.sealed != earlier.sealed || state.placement != earlier.placement
+    }
+
+    /// Runs the remaining steps.
+    async fn run(&mut self, context: &TransferContext) -> Result<(), TransferError> {
+        loop {
+            // Without the extents lock, because this waits for readers and compactions.
+            if self.needs_reclaim {
+                context.replicas.reclaim_space().await?;
+                self.needs_reclaim = false;
+            }
+            let Some(from) = self.next else { return Ok(()) };
+            let progress = self.run_step(context, from).await?;
+            context.metrics.dropped_spans.increment(progress.dropped_spans);
+            self.dropped_spans += progress.dropped_spans;
+            self.needs_reclaim = progress.dropped_spans > 0;
+            self.next = progress.next;
+            if self.first_failure.is_none() {
+                self.first_failure = progress.error.map(|error| (from, error));
+            }
+        }
+    }
+
+    /// Drops some of the spans of which only other nodes are replicas, according to the latest cluster state.
+    async fn run_step(
+        &mut self,
+        context: &TransferContext,
+        from: DiscardCursor,
+    ) -> Result<DiscardProgress, TransferError> {
+        // Take the lock before reading the state. An attempt that completed in between would have made this node a
+        // replica of spans that the older state considers garbage.
+        let _guard = lock_extents(context).await;
+        let state = context.cluster.newest_state().await?;
+        let id = context.cluster.id();
+        let extent = garbage_extent(&state, id, &context.replicas.epochs());
+        // According to the placement, a removed node is a replica of nothing, so it would drop all its spans.
+        if state.member(id).is_none() || extent.is_empty() {
+            return Ok(DiscardProgress::default());
+        }
+        let mode = GcMode::choose(&state, id, || context.replicas.store_stats());
+        self.mode = self.mode.min(mode);
+        let step = DiscardStep {
+            extent,
+            from,
+            min_garbage_percent: mode.min_garbage_percent(),
+        };
+        Ok(context.replicas.discard_step(step).await?)
+    }
+}
+
+/// Acquires the extents lock for writing. A waiting writer blocks new readers, so without the timeout one long repair
+/// would stop all transfers.
+async fn lock_extents(context: &TransferContext) -> RwLockWriteGuard<'_, ()> {
+    loop {
+        if let Ok(guard) = timeout(LOCK_TIMEOUT, context.extents_lock.write()).await {
+            return guard;
+        }
+        sleep(LOCK_TIMEOUT).await;
+    }
+}
+
+/// Collects garbage whenever there may be more of it.
 pub(super) struct ReplicaGcJob {
     context: Arc<TransferContext>,
     progress: ReplicaGcProgress,
+    unfinished_pass: Option<GcPass>,
+    last_pass: Option<GcPass>,
     last_gc: Instant,
+    has_store_failed: bool,
 }
 
 impl BackgroundJob for ReplicaGcJob {
     const NAME: &'static str = "replica_gc";
     const INTERVAL: Duration = POLL_INTERVAL;
-    const BACKOFF: Backoff = Backoff::new(POLL_INTERVAL, POLL_INTERVAL);
+    const BACKOFF: Backoff = Backoff::new(POLL_INTERVAL, Duration::from_secs(30));
     type Error = TransferError;
 
     async fn step(&mut self) -> Result<(), TransferError> {
-        let cluster = &self.context.cluster;
-        // Once Raft has stopped, the state never changes again, and nothing may be dropped because of it.
-        let is_raft_running = cluster.states().has_changed().is_ok();
-        let Some(state) = cluster.state().filter(|_| is_raft_running) else {
-            return Ok(());
-        };
-        // Each collection rewrites all affected blocks, so one after all transfers costs less than one after each.
-        let should_wait = has_pending_transfers(&state, cluster.id()) && self.last_gc.elapsed() < MAX_GC_DELAY;
-        if self.progress.is_up_to_date(&state) || should_wait {
-            return Ok(());
-        }
-        self.context.collect_garbage().await?;
-        self.progress.record(&state);
-        self.last_gc = Instant::now();
-        Ok(())
+        let outcome = self.collect_if_due().await;
+        self.has_store_failed = matches!(outcome, Err(TransferError::Storage(_)));
+        outcome
     }
 
-    /// Failures are expected while the cluster has no leader.
+    /// The backoff is only for failures of the store, whose retries are expensive.
+    async fn wait_for_wakeup(&mut self) {
+        if self.has_store_failed {
+            pending::<()>().await;
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+
     fn log_failure(&self, error: &TransferError) {
-        tracing::debug!(why = %error, "postponed dropping the spans that have moved to other nodes");
+        // These are expected while the cluster has no leader, and at shutdown.
+        if matches!(
+            error,
+            TransferError::Propose(_) | TransferError::Storage(StorageError::Closed)
+        ) {
+            tracing::debug!(why = %error, "postponed dropping the spans that have moved to other nodes");
+        } else {
+            tracing::warn!(why = %error, "cannot drop the spans that have moved to other nodes yet");
+        }
     }
 }
 
@@ -122,32 +277,51 @@ impl ReplicaGcJob {
         Self {
             context,
             progress,
+            unfinished_pass: None,
+            last_pass: None,
             last_gc: Instant::now(),
+            has_store_failed: false,
         }
     }
-}
 
-impl TransferContext {
-    /// Drops the spans of which only other nodes are replicas, according to the latest cluster state.
-    async fn collect_garbage(&self) -> Result<(), TransferError> {
-        // Take the lock before reading the state. An attempt that completed in between would have made this node a
-        // replica of spans that the older state considers garbage.
-        let _guard = self.extents_lock.write().await;
-        let state = self.cluster.newest_state().await?;
-        let id = self.cluster.id();
-        // According to the placement, a removed node is a replica of nothing, so it would drop all its spans.
-        if state.member(id).is_none() {
+    async fn collect_if_due(&mut self) -> Result<(), TransferError> {
+        let cluster = &self.context.cluster;
+        // Once Raft has stopped, the state never changes again, and nothing may be dropped because of it.
+        let is_raft_running = cluster.states().has_changed().is_ok();
+        let Some(state) = cluster.state().filter(|_| is_raft_running) else {
             return Ok(());
+        };
+        let id = cluster.id();
+        let mode = GcMode::choose(&state, id, || self.context.replicas.store_stats());
+        let has_garbage = self
+            .last_pass
+            .as_ref()
+            .is_none_or(|pass| pass.is_outdated(&state, id, mode));
+        if self.unfinished_pass.is_none() && has_garbage && self.last_gc.elapsed() >= mode.pause() {
+            self.unfinished_pass = Some(GcPass::new(state.clone(), mode));
         }
-        let extent = garbage_extent(&state, id, &self.replicas.epochs());
-        if extent.is_empty() {
+        let Some(pass) = &mut self.unfinished_pass else {
             return Ok(());
+        };
+        pass.run(&self.context).await?;
+        let spans = std::mem::take(&mut pass.dropped_spans);
+        if spans > 0 {
+            tracing::info!(spans, "dropped spans that have moved to other nodes");
         }
-        let dropped = self.replicas.discard(extent).await?;
-        self.metrics.dropped_spans.increment(dropped);
-        if dropped > 0 {
-            tracing::info!(spans = dropped, "dropped spans that have moved to other nodes");
+        if let Some((from, error)) = pass.first_failure.take() {
+            // A partition that keeps failing must not hide new garbage in earlier ones.
+            if pass.is_outdated(&state, id, mode) {
+                *pass = GcPass::new(state, mode);
+            } else {
+                pass.next = Some(from);
+            }
+            return Err(error.into());
         }
+        if pass.mode == GcMode::Complete {
+            self.progress.record(&pass.state_at_start);
+        }
+        self.last_pass = self.unfinished_pass.take();
+        self.last_gc = Instant::now();
         Ok(())
     }
 }
@@ -206,9 +380,42 @@ mod tests {
     }
 
     #[test]
-    fn slots_of_an_incoming_transfer_are_not_garbage() {
+    fn owner_keeps_a_partial_copy_between_two_transfers() {
         let mut state = state();
         state.placement.slots[1] = vec![entry(0, &[X]), entry(3, &[Y])];
+        let expected: Vec<u16> = (2..16).collect();
+        assert_eq!(slots(&garbage_extent(&state, Y, &[Epoch(2)].into())), [(2, expected)]);
+    }
+
+    #[test]
+    fn collection_is_lazy_during_transfers_unless_the_disk_is_short_of_space() {
+        let mode = |state: &ClusterState, free_bytes| {
+            let stats = StoreStats {
+                disk_bytes: 1_000,
+                free_bytes,
+                ..StoreStats::default()
+            };
+            GcMode::choose(state, X, || Some(stats))
+        };
+        let mut state = state();
+        assert_eq!(mode(&state, 500), GcMode::Complete);
+        state.placement.slots[1] = vec![entry(0, &[X]), entry(3, &[Y])];
+        assert_eq!((mode(&state, 500), mode(&state, 150)), (GcMode::Lazy, GcMode::Eager));
+    }
+
+    #[test]
+    fn pass_is_repeated_when_the_disk_fills_or_the_placement_changes() {
+        let mut state = state();
+        let pass = GcPass::new(Arc::new(state.clone()), GcMode::Lazy);
+        assert!(!pass.is_outdated(&state, X, GcMode::Lazy));
+        assert!(pass.is_outdated(&state, X, GcMode::Eager));
+        state.placement.slots[1] = vec![entry(0, &[Y])];
+        assert!(pass.is_outdated(&state, X, GcMode::Lazy));
+    }
+
+    #[test]
+    fn slots_of_an_incoming_transfer_are_not_garbage() {
+        let mut state = state();
         let spec = TransferSpec {
             slots: [Slot(1)].into_iter().collect(),
             epochs: (Epoch(0), Epoch(2)),
