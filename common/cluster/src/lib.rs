@@ -7,12 +7,14 @@
 //! | `apply` | The effect of each command |
 //! | `placement` | Assignment of slots to nodes |
 //! | `plan` | Read planning, rebalancing, and replication status |
+//! | `outliers` | Detection of slow nodes |
 //! | `node_api` | The calls that nodes make to each other |
 
 pub mod apply;
 mod ids;
 mod lease;
 mod node_api;
+mod outliers;
 mod placement;
 mod plan;
 mod slots;
@@ -38,6 +40,7 @@ pub use node_api::{
     ClusterView, Extent, ExtentRange, InsertNodeNotice, NodeQuery, NodeResponsePart, NodeResponseStream, ReplicaWrite,
     RequestPart, StorageNode,
 };
+pub use outliers::{DEFAULT_SLOW_NODE_THRESHOLD_MILLIS, OutlierDetector};
 pub use placement::ring::NodeRing;
 pub use placement::shares::target_shares;
 pub use placement::slot_size::estimate_slot_bytes;
@@ -83,6 +86,7 @@ pub use state::rejection::{
 pub use state::remote_write_lease::RemoteWriteLease;
 pub use state::retention_rules::{RetentionRule, RetentionRules, RuleTenants};
 pub use state::settings::{ClusterSettings, ExplicitFlags, ResolvedFlags, SettledFlagValues};
+pub use state::slowness::{MemberSlowness, NodeOperation, SLOW_REPORT_INTERVAL, SlownessChange, WriteBypass};
 pub use state::split_brain::SplitBrainBranch;
 pub use state::standalone::{DEFAULT_SLOT_COUNT, STANDALONE_NODE};
 pub use state::tenants::{

@@ -60,6 +60,8 @@ const OPEN_NODE_RPCS: &[&str] = &[
     "Storage/Hello",
     "Storage/Write",
     "Storage/Hint",
+    "Storage/MirroredHint",
+    "Storage/ReportSlow",
     "Storage/Mark",
     "Storage/TakeDuty",
     "Storage/Exchange",

@@ -5,8 +5,8 @@
 
 use async_trait::async_trait;
 use common_cluster::{
-    ClusterCommand, HintCount, NewMember, NodeId, NodeQuery, NodeResponsePart, NodeResponseStream, PeerNode,
-    PullItemStream, ReplicaWrite, SpanPullRequest, StorageNode,
+    ClusterCommand, HintCount, NewMember, NodeId, NodeOperation, NodeQuery, NodeResponsePart, NodeResponseStream,
+    PeerNode, PullItemStream, ReplicaWrite, SpanPullRequest, StorageNode,
 };
 use common_plan::contract::{QueryContext, QueryError, WriteError};
 use futures::StreamExt as _;
@@ -235,6 +235,8 @@ node_calls! {
     }:
     write(write: ReplicaWrite) -> (), WriteError;
     hint(target: NodeId, generation: u64, write: ReplicaWrite) -> (), WriteError;
+    mirrored_hint(target: NodeId, generation: u64, write: ReplicaWrite) -> (), WriteError;
+    report_slow(target: NodeId, operation: NodeOperation) -> (), WriteError;
     mark_stale(target: NodeId) -> u64, WriteError;
     query(query: NodeQuery, context: QueryContext) -> NodeResponseStream, QueryError;
 }
@@ -254,6 +256,14 @@ impl RpcHandler {
 
     async fn hint(&self, target: NodeId, generation: u64, write: ReplicaWrite) -> Result<(), WriteError> {
         self.local.hint(target, generation, write).await
+    }
+
+    async fn mirrored_hint(&self, target: NodeId, generation: u64, write: ReplicaWrite) -> Result<(), WriteError> {
+        self.local.mirrored_hint(target, generation, write).await
+    }
+
+    async fn report_slow(&self, target: NodeId, operation: NodeOperation) -> Result<(), WriteError> {
+        self.local.report_slow(target, operation).await
     }
 
     async fn mark_stale(&self, target: NodeId) -> Result<u64, WriteError> {

@@ -34,6 +34,8 @@ pub(super) enum WritePurpose {
     Replica,
     /// Store the spans as a hint for `target`, whose stale marker has this generation.
     Hint { target: NodeId, generation: u64 },
+    /// Like `Hint`, on both holders of a slow node's bypass.
+    MirroredHint { target: NodeId, generation: u64 },
 }
 
 /// The part of one request that goes into a message.
@@ -121,7 +123,7 @@ impl WriteCoalescer {
             WritePurpose::Replica => tokio::time::sleep(self.delay).await,
             // These requests have already waited once, and all requests of one message arrive here together. Waiting
             // again would cost synchronous clients 40% of their throughput for as long as a node is down or full.
-            WritePurpose::Hint { .. } => tokio::task::yield_now().await,
+            WritePurpose::Hint { .. } | WritePurpose::MirroredHint { .. } => tokio::task::yield_now().await,
         }
         let mut open = self.open_batches.lock();
         if open.by_key.get(&key).is_some_and(|(id, _)| *id == batch_id)

@@ -1,6 +1,7 @@
 //! Command-line flags for replicated writes.
 
 use common_base::config::{ByteSize, Period};
+use common_cluster::DEFAULT_SLOW_NODE_THRESHOLD_MILLIS;
 
 /// Settings for writing spans to storage nodes.
 #[derive(clap::Args, Clone, Debug)]
@@ -13,6 +14,10 @@ pub struct ReplicationConfig {
     /// marked as stale
     #[arg(long = "write.replicaTimeout", default_value_t = DEFAULT_REPLICA_TIMEOUT, value_name = "PERIOD")]
     pub write_replica_timeout: Period,
+    /// Requests stop waiting for a storage node whose writes persistently take this much longer than those of the other
+    /// nodes, and three times as long. 0: always wait
+    #[arg(long = "write.slowNodeThreshold", default_value_t = DEFAULT_SLOW_NODE_THRESHOLD, value_name = "PERIOD")]
+    pub write_slow_node_threshold: Period,
     /// Minimum number of replicas that must store a request before it is acknowledged. Applies while fewer storage
     /// nodes are in sync than --replicationFactor requires
     #[arg(long = "write.minReplicas", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..), value_name = "N")]
@@ -30,6 +35,7 @@ pub struct ReplicationConfig {
 
 const DEFAULT_WRITE_TIMEOUT: Period = Period::from_secs(10);
 const DEFAULT_REPLICA_TIMEOUT: Period = Period::from_secs(4);
+const DEFAULT_SLOW_NODE_THRESHOLD: Period = Period::from_millis(DEFAULT_SLOW_NODE_THRESHOLD_MILLIS);
 const DEFAULT_COALESCE_DURATION: Period = Period::from_millis(5);
 const DEFAULT_COALESCE_BYTES: ByteSize = ByteSize::kib(256);
 const DEFAULT_INFLIGHT_BYTES_PER_NODE: ByteSize = ByteSize::mib(32);
@@ -40,6 +46,7 @@ impl Default for ReplicationConfig {
         Self {
             write_timeout: DEFAULT_WRITE_TIMEOUT,
             write_replica_timeout: DEFAULT_REPLICA_TIMEOUT,
+            write_slow_node_threshold: DEFAULT_SLOW_NODE_THRESHOLD,
             write_min_copies: 1,
             insert_coalesce_duration: DEFAULT_COALESCE_DURATION,
             insert_coalesce_bytes: DEFAULT_COALESCE_BYTES,

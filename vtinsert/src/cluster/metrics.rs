@@ -34,6 +34,7 @@ impl PeerWriteMetrics {
 /// Metrics across all storage nodes.
 pub(super) struct ReplicatedWriteMetrics {
     pub hinted: Counter,
+    pub bypassed: Counter,
     pub under_replicated: Counter,
     pub rerouted: Counter,
     pub stale_markers: Counter,
@@ -44,6 +45,7 @@ impl ReplicatedWriteMetrics {
         describe();
         Self {
             hinted: counter!("vt_insert_hinted_requests_total"),
+            bypassed: counter!("vt_insert_bypassed_writes_total"),
             under_replicated: counter!("vt_insert_under_replicated_requests_total"),
             rerouted: counter!("vt_insert_stale_epoch_requests_total"),
             stale_markers: counter!("vt_insert_marks_total"),
@@ -91,6 +93,10 @@ fn describe() {
     describe_counter!(
         "vt_insert_stale_epoch_requests_total",
         "requests routed again because their epoch had ended"
+    );
+    describe_counter!(
+        "vt_insert_bypassed_writes_total",
+        "writes stored as hints instead of waiting for a slow storage node"
     );
     describe_counter!("vt_insert_marks_total", "requests to mark a storage node as stale");
 }

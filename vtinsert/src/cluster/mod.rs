@@ -1,5 +1,6 @@
 //! Replicated writes to a cluster. Each request is split by slot, parts for the same nodes are coalesced, and the
 //! result is sent to all replicas. A replica that is down is marked as stale and its writes are stored as hints.
+//! A persistently slow replica gets hints too (`bypass`).
 //! Storage nodes are accessed only through [`common_cluster::ClusterView`], so this module is independent of the
 //! transport and the storage format.
 //!
@@ -7,6 +8,7 @@
 //! which replicas are missing after a write (`outcomes`), which stale marker applies (`stale_markers`), and which nodes
 //! to skip (`health`).
 
+mod bypass;
 mod coalesce;
 mod config;
 mod epoch_switch;

@@ -6,8 +6,9 @@ use super::health::{PeerHealth, SendDecision};
 use super::message::MessagePacker;
 use super::metrics::{PeerWriteMetrics, ReplicatedWriteMetrics};
 use bytes::Bytes;
-use common_cluster::{ClusterMember, ClusterView, NodeId, ReplicaWrite, RequestPart, StorageNode};
+use common_cluster::{ClusterMember, ClusterView, NodeId, NodeOperation, ReplicaWrite, RequestPart, StorageNode};
 use common_plan::contract::WriteError;
+use common_server::node_latency::NodeLatencyMonitor;
 use futures::future::join_all;
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -25,6 +26,9 @@ const BYTES_PER_PERMIT: usize = 1 << 10;
 /// Delay before the single retry of a failed write. A broken connection is re-established within this time.
 const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 
+/// Minimum interval between the writes that measure the latency of a bypassed node.
+const LATENCY_PROBE_INTERVAL: Duration = Duration::from_millis(250);
+
 /// Retry delay sent to a client that is rejected because of overload.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
@@ -37,6 +41,7 @@ pub(super) struct StoragePeers {
     /// In-flight limit per node, in permits.
     max_permits: u32,
     peers: Mutex<HashMap<NodeId, Arc<StoragePeer>>>,
+    latency: Arc<NodeLatencyMonitor>,
     pub metrics: ReplicatedWriteMetrics,
 }
 
@@ -45,6 +50,7 @@ struct StoragePeer {
     /// Address of the node, for logs and error messages.
     addr: String,
     health: Mutex<PeerHealth>,
+    last_latency_probe: Mutex<Option<Instant>>,
     in_flight: Arc<Semaphore>,
     metrics: PeerWriteMetrics,
 }
@@ -69,6 +75,11 @@ impl StoragePeers {
     pub(super) fn new(view: Arc<dyn ClusterView>, config: &ReplicationConfig) -> Arc<Self> {
         let permits = config.insert_max_inflight_bytes_per_node.as_usize() / BYTES_PER_PERMIT;
         Arc::new(Self {
+            latency: NodeLatencyMonitor::new(
+                view.clone(),
+                NodeOperation::Write,
+                config.write_slow_node_threshold.as_duration(),
+            ),
             view,
             packer: Arc::default(),
             timeout: config.write_replica_timeout.as_duration(),
@@ -99,6 +110,17 @@ impl StoragePeers {
             .collect();
         unresponsive.sort_unstable();
         (!unresponsive.is_empty()).then(|| format!("no response from storage nodes {}", unresponsive.join(", ")))
+    }
+
+    /// True if the caller should send a write to a bypassed node to measure its latency.
+    pub(super) fn claim_latency_probe(&self, node: NodeId) -> bool {
+        let peer = self.peer(node);
+        let mut last_probe = peer.last_latency_probe.lock();
+        let is_due = last_probe.is_none_or(|time| time.elapsed() >= LATENCY_PROBE_INTERVAL);
+        if is_due {
+            *last_probe = Some(Instant::now());
+        }
+        is_due
     }
 
     pub(super) fn count_stale_marker(&self) {
@@ -143,7 +165,9 @@ impl StoragePeers {
     ) -> (NodeId, Result<(), WriteError>) {
         let outcome = match purpose {
             WritePurpose::Replica => self.write_replica(node, write).await,
-            WritePurpose::Hint { target, generation } => self.write_hint(node, target, generation, write).await,
+            WritePurpose::Hint { target, generation } | WritePurpose::MirroredHint { target, generation } => {
+                self.write_hint(node, purpose, target, generation, write).await
+            }
         };
         (node, outcome)
     }
@@ -242,8 +266,14 @@ impl StoragePeers {
             return Err(skipped_error(id));
         }
         let node = self.node(id)?;
+        let started = Instant::now();
         let outcome = timeout(self.timeout, write_with_retry(&*node, write)).await;
         drop(in_flight);
+        match &outcome {
+            Ok(Ok(())) => self.latency.record(id, started.elapsed()),
+            Ok(Err(WriteError::Overloaded { .. })) => self.latency.record_overload(id),
+            _ => {}
+        }
         let outcome = outcome.unwrap_or_else(|_| Err(timeout_error(id, self.timeout)));
         let outcome = outcome.map_err(|error| with_node_addr(error, &peer.addr));
         match &outcome {
@@ -259,6 +289,7 @@ impl StoragePeers {
     async fn write_hint(
         &self,
         id: NodeId,
+        purpose: WritePurpose,
         target: NodeId,
         generation: u64,
         write: ReplicaWrite,
@@ -267,7 +298,11 @@ impl StoragePeers {
         let size = write.payload.len();
         let in_flight = self.reserve_in_flight(id, &peer, size).await?;
         let node = self.node(id)?;
-        let outcome = timeout(self.timeout, node.hint(target, generation, write)).await;
+        let call = match purpose {
+            WritePurpose::MirroredHint { .. } => node.mirrored_hint(target, generation, write),
+            _ => node.hint(target, generation, write),
+        };
+        let outcome = timeout(self.timeout, call).await;
         drop(in_flight);
         match &outcome {
             Ok(Ok(())) => peer.metrics.hints.increment(size as u64),
@@ -328,6 +363,7 @@ impl StoragePeers {
             let addr = member.map_or_else(|| id.to_string(), |member| member.addr.clone());
             Arc::new(StoragePeer {
                 health: Mutex::default(),
+                last_latency_probe: Mutex::default(),
                 in_flight: Arc::new(Semaphore::new(usize::try_from(self.max_permits).unwrap_or(1))),
                 metrics: PeerWriteMetrics::new(&addr),
                 addr,

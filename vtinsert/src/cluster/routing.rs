@@ -74,6 +74,42 @@ impl RoutingTable {
         limited
     }
 
+    /// Returns a copy that routes nothing to `node`, and the slots that were routed to it. Returns `None` if one of
+    /// them is routed to no other node.
+    pub fn without_node(&self, node: NodeId) -> Option<(Self, SlotSet)> {
+        let without = |group: &NodeGroup| -> NodeGroup { group.iter().copied().filter(|id| *id != node).collect() };
+        let groups: Vec<NodeGroup> = self.groups.iter().map(without).collect();
+        let has_node = |index: &u16| {
+            self.groups
+                .get(usize::from(*index))
+                .is_some_and(|group| group.contains(&node))
+        };
+        let mut slot_groups = self.slot_groups.clone();
+        let mut slots = SlotSet::new();
+        for (slot, indexes) in (0..).map(Slot).zip(slot_groups.chunks_mut(self.width)) {
+            if !indexes.iter().any(has_node) {
+                continue;
+            }
+            slots.insert(slot);
+            for index in indexes.iter_mut() {
+                if groups.get(usize::from(*index)).is_some_and(|group| group.is_empty()) {
+                    *index = NO_GROUP;
+                }
+            }
+            // Moves the padding to the end.
+            indexes.sort_unstable();
+            if indexes.first() == Some(&NO_GROUP) {
+                return None;
+            }
+        }
+        let others = Self {
+            groups,
+            slot_groups,
+            ..*self
+        };
+        Some((others, slots))
+    }
+
     pub fn slots(&self) -> u16 {
         self.slots
     }

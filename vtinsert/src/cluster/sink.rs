@@ -1,11 +1,11 @@
 //! A span sink that writes each span to all replicas of its slot.
 
-use super::coalesce::{CoalesceKey, MAX_PART_BYTES, QueuedPart, WriteCoalescer, WritePurpose};
+use super::coalesce::{CoalesceKey, MAX_PART_BYTES, NodeWriteResults, QueuedPart, WriteCoalescer, WritePurpose};
 use super::config::ReplicationConfig;
 use super::epoch_switch::{EpochSwitch, WritePlacement};
 use super::outcomes::{ReplicaOutcome, ReplicationVerdict, evaluate_outcomes};
 use super::peers::StoragePeers;
-use super::routing::RoutingTable;
+use super::routing::{NodeGroup, RoutingTable};
 use super::split::{RequestPiece, split_with_size_limit};
 use super::stale_markers::{StaleMarkerTracker, no_state_error};
 use super::unfinished_requests::{UnfinishedRequests, WriteAttemptGuard};
@@ -17,6 +17,7 @@ use common_plan::contract::{BatchWrite, SpanSink, WriteError};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 /// Requests up to this size are split on the async task instead of a blocking thread.
@@ -41,6 +42,7 @@ pub struct ReplicatedSink {
     pub(super) peers: Arc<StoragePeers>,
     pub(super) stale_markers: Arc<StaleMarkerTracker>,
     pub(super) min_replicas: u8,
+    pub(super) bypasses_slow_nodes: bool,
     coalescer: Arc<WriteCoalescer>,
     timeout: Duration,
     epoch_switch: EpochSwitch,
@@ -48,6 +50,9 @@ pub struct ReplicatedSink {
     /// Routing table of the most recently used epoch.
     cached_route: ArcSwapOption<CachedRoutingTable>,
 }
+
+/// The nodes and slots of a queued piece of a request, and the channel for its results.
+type QueuedPiece = (NodeGroup, SlotSet, oneshot::Receiver<NodeWriteResults>);
 
 struct CachedRoutingTable {
     cluster: ClusterId,
@@ -62,6 +67,7 @@ impl ReplicatedSink {
         Self {
             stale_markers: StaleMarkerTracker::start(view.clone(), peers.clone()),
             min_replicas: config.write_min_copies,
+            bypasses_slow_nodes: !config.write_slow_node_threshold.is_zero(),
             coalescer: WriteCoalescer::new(
                 peers.clone(),
                 config.insert_coalesce_duration.as_duration(),
@@ -99,7 +105,7 @@ impl ReplicatedSink {
             if let Some(unplaced) = &unplaced {
                 route = Arc::new(route.limited_to(unplaced));
             }
-            let outcomes = self.send(batch, state.epoch, WritePurpose::Replica, route).await?;
+            let outcomes = self.send_to_owners(batch, state.epoch, route).await?;
             let incomplete = match evaluate_outcomes(&outcomes) {
                 ReplicationVerdict::Stored => {
                     // A node that has not seen this placement yet may hold a read lease and would serve reads without
@@ -140,14 +146,14 @@ impl ReplicatedSink {
         }
     }
 
-    /// Splits a batch, sends the pieces coalesced with those of other requests, and waits for all results.
-    pub(super) async fn send(
+    /// Splits a batch and queues the pieces. They are sent even if their results are dropped.
+    pub(super) async fn enqueue(
         &self,
         batch: &BatchWrite,
         epoch: Epoch,
         purpose: WritePurpose,
         route: Arc<RoutingTable>,
-    ) -> Result<Vec<ReplicaOutcome>, WriteError> {
+    ) -> Result<Vec<QueuedPiece>, WriteError> {
         let push = |piece: RequestPiece| {
             let key = CoalesceKey {
                 nodes: piece.group.clone(),
@@ -162,8 +168,19 @@ impl ReplicatedSink {
             };
             (piece.group, piece.slots, self.coalescer.push(key, part))
         };
+        Ok(split_batch(batch, route).await?.into_iter().map(push).collect())
+    }
+
+    /// Splits a batch, sends the pieces coalesced with those of other requests, and waits for all results.
+    pub(super) async fn send(
+        &self,
+        batch: &BatchWrite,
+        epoch: Epoch,
+        purpose: WritePurpose,
+        route: Arc<RoutingTable>,
+    ) -> Result<Vec<ReplicaOutcome>, WriteError> {
         // Queue all pieces before awaiting the first, so that the nodes work in parallel.
-        let pushed: Vec<_> = split_batch(batch, route).await?.into_iter().map(push).collect();
+        let pushed = self.enqueue(batch, epoch, purpose, route).await?;
         let mut outcomes = Vec::with_capacity(pushed.len());
         for (group, slots, results) in pushed {
             let results = match results.await {

@@ -159,6 +159,12 @@ impl StaleMarkerTracker {
         }
     }
 
+    /// True if the node has certainly lost its read lease. The marker of this generation must be committed.
+    pub(super) fn has_lost_lease(&self, target: NodeId, generation: u64) -> bool {
+        let entry = self.targets.lock().entry(target).or_default().clone();
+        entry.lease_has_expired(record_marker(&entry, generation))
+    }
+
     /// Checks whether the node's process has exited, unless another request is already checking. The state that
     /// provides the node's address must be at least as new as the marker. A process at another address that may hold a
     /// lease is then either listed in the state or aware of the marker.

@@ -31,6 +31,32 @@ impl HintGate {
         (target, generation): (NodeId, u64),
         state: impl FnOnce() -> Option<Arc<ClusterState>>,
     ) -> Option<HintPermit> {
+        self.admit_if(target, state, |member| {
+            accepts_hints(member, generation) && is_registered(member, holder)
+        })
+    }
+
+    /// Like [`Self::admit`], for a hint that the other holder of the target's bypass stores too.
+    pub(crate) fn admit_mirrored(
+        &self,
+        holder: NodeId,
+        (target, generation): (NodeId, u64),
+        state: impl FnOnce() -> Option<Arc<ClusterState>>,
+    ) -> Option<HintPermit> {
+        self.admit_if(target, state, |member| {
+            let bypass = member.slowness.active_bypass();
+            accepts_hints(member, generation)
+                && member.may_have_hints_on(holder)
+                && bypass.is_some_and(|bypass| bypass.holders.contains(&holder))
+        })
+    }
+
+    fn admit_if(
+        &self,
+        target: NodeId,
+        state: impl FnOnce() -> Option<Arc<ClusterState>>,
+        is_allowed: impl FnOnce(&ClusterMember) -> bool,
+    ) -> Option<HintPermit> {
         *self.in_flight.lock().entry(target).or_default() += 1;
         let permit = HintPermit {
             gate: self.clone(),
@@ -38,7 +64,7 @@ impl HintGate {
         };
         let state = state()?;
         let member = state.member(target)?;
-        (accepts_hints(member, generation) && member.may_have_hints_on(holder)).then_some(permit)
+        is_allowed(member).then_some(permit)
     }
 
     /// Returns the number of hints for `target` that are currently being stored.
@@ -54,6 +80,11 @@ pub(crate) fn accepts_hints(member: &ClusterMember, generation: u64) -> bool {
         closing: false,
     };
     member.stale_marker == Some(open)
+}
+
+/// True if the stale marker of `member` cannot be cleared without asking `holder` for its hints.
+pub(crate) fn is_registered(member: &ClusterMember, holder: NodeId) -> bool {
+    member.may_have_hints_on(holder) && !member.slowness.is_redundant_holder(holder)
 }
 
 impl Drop for HintPermit {

@@ -55,6 +55,10 @@ fn describe() {
         "1 while the leader has not heard recently from the member with this address; NaN once it has left"
     );
     describe_gauge!(
+        "vt_cluster_member_slow",
+        "1 while the member with this address is much slower than the others; NaN once it has left"
+    );
+    describe_gauge!(
         "vt_cluster_out_of_sync_members",
         "Members that are down or lack acknowledged writes"
     );
@@ -93,26 +97,29 @@ fn describe() {
     counter!("vt_unreadable_blocks_total").increment(0);
 }
 
-/// Exports for each member whether it is down, if the leader has reported the live nodes. `exported` holds the id and
-/// address of the members that were exported before.
+/// Exports for each member whether it is down or slow, if the leader has reported the live nodes. `exported` holds the
+/// id and address of the members that were exported before.
 fn update_member_gauges(cluster: &ClusterNode, exported: &mut BTreeSet<(String, String)>) {
     let live = cluster.live_nodes();
     let state = cluster.state();
     let Some(state) = state.filter(|_| cluster.has_quorum() && !live.is_empty()) else {
         return;
     };
-    let set_gauge = |(id, addr): &(String, String), value: f64| {
-        gauge!("vt_cluster_member_away", "node" => id.clone(), "addr" => addr.clone()).set(value);
+    let set_gauges = |(id, addr): &(String, String), down: f64, slow: f64| {
+        gauge!("vt_cluster_member_away", "node" => id.clone(), "addr" => addr.clone()).set(down);
+        gauge!("vt_cluster_member_slow", "node" => id.clone(), "addr" => addr.clone()).set(slow);
     };
-    let members = state.members.values();
-    let members = members.map(|member| ((member.id.to_string(), member.addr.clone()), !live.contains(&member.id)));
-    let members: Vec<((String, String), bool)> = members.collect();
+    let previous = std::mem::take(exported);
+    for member in state.members.values() {
+        let labels = (member.id.to_string(), member.addr.clone());
+        let is_down = !live.contains(&member.id);
+        let is_slow = !member.slowness.reports.is_empty();
+        set_gauges(&labels, f64::from(is_down), f64::from(is_slow));
+        exported.insert(labels);
+    }
     // A member that has left is neither up nor down. A series cannot be removed once it exists, so it is set to NaN.
-    exported.retain(|previous| members.iter().all(|(member, _)| member != previous));
-    exported.iter().for_each(|gone| set_gauge(gone, f64::NAN));
-    for (member, is_down) in members {
-        set_gauge(&member, f64::from(u8::from(is_down)));
-        exported.insert(member);
+    for gone in previous.difference(exported) {
+        set_gauges(gone, f64::NAN, f64::NAN);
     }
 }
 

@@ -31,6 +31,7 @@ mod ready;
 mod rebalancing;
 mod replication_report;
 mod settings;
+mod slow_nodes;
 mod standalone_status;
 mod state;
 mod status;

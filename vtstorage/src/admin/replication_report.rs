@@ -119,6 +119,9 @@ fn missing_node_reason(state: &ClusterState, replication: &ReplicationStatus, no
              repair {addr}` recreates its replicas on other nodes)"
         ),
         (false, true) => format!("{addr} is shutting down"),
+        (false, false) if member.is_some_and(|member| member.slowness.active_bypass().is_some()) => {
+            format!("{addr} is slow, so it receives its writes later than the other replicas")
+        }
         (false, false) => format!(
             "{addr} is running, but has not yet received all the writes that it missed{}",
             unreachable_hint_holders(state, replication, node)

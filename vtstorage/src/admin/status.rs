@@ -10,6 +10,7 @@ use super::replication_report::{
     bucket_warnings, cluster_warnings, lifecycle_summary, node_addr, node_id_strings, replication_summary,
 };
 use super::settings::{SettingsApi, settings_info};
+use super::slow_nodes::slow_node_warnings;
 use super::state::{AdminApiState, respond_with_state};
 use super::trash;
 use super::weight_warnings::weight_warning;
@@ -173,6 +174,7 @@ async fn overview(State(api): State<AdminApiState>) -> Response {
         let voter_warning = too_few_voters_warning(node).filter(|_| replication.is_some());
         summary.backlog.reasons.extend(voter_warning.map(str::to_owned));
         let mut warnings = cluster_warnings(state);
+        warnings.extend(slow_node_warnings(state));
         warnings.extend(bucket_warnings(state, &tiering_reports));
         warnings.extend(ZoneRisks::current(node).unwrap_or_default().warnings());
         warnings.extend(weight_warning(state, node.weight()));

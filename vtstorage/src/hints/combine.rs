@@ -10,7 +10,7 @@ use vtstorage_engine::store::Hint;
 /// Maximum size of a combined payload, well below the limit for messages between nodes.
 const MAX_PAYLOAD_BYTES: usize = 2 << 20;
 /// Maximum uncompressed size of a combined payload: the most that a node accepts in one piece.
-const MAX_UNCOMPRESSED_BYTES: u32 = 8 << 20;
+pub(super) const MAX_UNCOMPRESSED_BYTES: u32 = 8 << 20;
 /// Maximum size of the header that lists the requests in a message. It is sent whole, with the first frame of the
 /// payload. For small requests, it is larger than the spans.
 const MAX_HEADER_BYTES: usize = 1 << 20;
@@ -78,14 +78,14 @@ impl CombinedHintsBuilder {
     }
 }
 
-/// Combines hints of the same tenant and epoch. Uncompressed hints, and those listed in `send_separately`, each get
-/// their own message.
+/// Combines hints of the same tenant and epoch. Compressed and uncompressed hints are not mixed. Those listed in
+/// `send_separately` each get their own message.
 pub(super) fn combine(hints: Vec<Hint>, send_separately: &BTreeSet<u64>) -> Vec<CombinedHints> {
-    let mut builders: BTreeMap<(TenantId, Epoch), CombinedHintsBuilder> = BTreeMap::new();
+    let mut builders: BTreeMap<(TenantId, Epoch, bool), CombinedHintsBuilder> = BTreeMap::new();
     let mut messages = Vec::new();
     for hint in hints {
-        let key = (hint.write.tenant, hint.write.epoch);
-        if send_separately.contains(&hint.number) || !hint.write.compressed {
+        let key = (hint.write.tenant, hint.write.epoch, hint.write.compressed);
+        if send_separately.contains(&hint.number) {
             messages.push(CombinedHintsBuilder::new(hint).finish());
             continue;
         }
@@ -147,6 +147,19 @@ mod tests {
         assert_eq!((first.length, first.parts.len()), (40, 2));
         let payload = zstd::bulk::decompress(&first.payload, 100).unwrap();
         assert_eq!(payload, [vec![1; 10], vec![4; 30]].concat());
+    }
+
+    #[test]
+    fn uncompressed_writes_are_combined() {
+        let hints = [1, 2].map(|number| {
+            let mut hint = hint(number, 1, 2);
+            hint.write.payload = vec![number as u8; 2].into();
+            hint.write.compressed = false;
+            hint
+        });
+        let combined = combine(hints.into(), &BTreeSet::new());
+        assert_eq!(combined.len(), 1);
+        assert_eq!(combined[0].write.payload, vec![1u8, 1, 2, 2]);
     }
 
     #[test]

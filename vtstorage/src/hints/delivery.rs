@@ -1,7 +1,7 @@
 //! Runs one task per node that has hints here. The task reads the oldest hints, sends them, and deletes those that the
 //! node has accepted. While the node is down, it keeps retrying.
 
-use super::combine::{CombinedHints, combine};
+use super::combine::{CombinedHints, MAX_UNCOMPRESSED_BYTES, combine};
 use super::queue::HintQueue;
 use super::rate_limiter::ByteRateLimiter;
 use async_trait::async_trait;
@@ -20,8 +20,10 @@ use vtstorage_engine::store::Hint;
 
 /// Maximum payload bytes that are read per round.
 const MAX_BYTES_PER_ROUND: u64 = 16 << 20;
-/// Maximum number of messages in flight to one node.
-const MAX_MESSAGES_IN_FLIGHT: usize = 4;
+/// Maximum number of full-sized messages in flight to one node.
+const MAX_LARGE_MESSAGES_IN_FLIGHT: usize = 4;
+/// The same for small messages. Each tenant needs its own, and delivery must keep up with a node that responds late.
+const MAX_SMALL_MESSAGES_IN_FLIGHT: usize = 64;
 /// Timeout for delivering one message, after which it is retried.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Backoff between delivery attempts.
@@ -146,7 +148,8 @@ impl HintDeliveryWorker {
                 }
             }
         }
-        tracing::info!(%target, "all hints are delivered");
+        // For a bypassed node, this can happen after every write.
+        tracing::debug!(%target, "all hints are delivered");
     }
 
     /// Waits until another hint is stored, or for a short time.
@@ -181,11 +184,12 @@ impl HintDeliveryWorker {
             return Ok(DeliveryRoundOutcome::Failed(WriteError::Unavailable(reason.into())));
         }
         let messages = combine(hints, &rejections.send_separately);
+        let concurrency = max_in_flight(&messages);
         let failed = AtomicBool::new(false);
         let sending = messages
             .into_iter()
             .map(|message| self.send(target, &*recipient, message, &failed));
-        let mut outcomes = stream::iter(sending).buffer_unordered(MAX_MESSAGES_IN_FLIGHT);
+        let mut outcomes = stream::iter(sending).buffer_unordered(concurrency);
         let mut round = DeliveryRoundOutcome::Sent;
         while let Some((numbers, response)) = outcomes.try_next().await? {
             match response {
@@ -261,6 +265,13 @@ impl HintDeliveryWorker {
         }
         Ok((numbers, response))
     }
+}
+
+/// Returns how many of these messages need no more memory on the target than the allowed number of full-sized ones.
+fn max_in_flight(messages: &[CombinedHints]) -> usize {
+    let largest = messages.iter().map(|message| message.write.length).fold(1, u32::max);
+    let per_large_message = (MAX_UNCOMPRESSED_BYTES / largest).max(1) as usize;
+    MAX_SMALL_MESSAGES_IN_FLIGHT.min(MAX_LARGE_MESSAGES_IN_FLIGHT * per_large_message)
 }
 
 impl RejectedHints {

@@ -20,6 +20,11 @@ pub trait HintQueue: Send + Sync + 'static {
     /// Returns the number and size of the hints for `target`, including those being stored.
     fn count(&self, target: NodeId) -> HintCount;
 
+    /// True if there is space for hints that merely save time, beside those for nodes that are down.
+    fn has_spare_capacity(&self) -> bool {
+        true
+    }
+
     /// Returns the nodes for which there are hints.
     fn targets(&self) -> Vec<NodeId>;
 
@@ -48,6 +53,10 @@ impl HintQueue for HintStore {
 
     fn count(&self, target: NodeId) -> HintCount {
         Self::count(self, target)
+    }
+
+    fn has_spare_capacity(&self) -> bool {
+        Self::has_spare_capacity(self)
     }
 
     fn targets(&self) -> Vec<NodeId> {

@@ -13,8 +13,8 @@ use crate::transfer::{ClientWriteCounter, PeerLookup, ReplicaGcProgress, serve_p
 use async_trait::async_trait;
 use common_cluster::{
     ClusterState, DownsamplingAdmin, ErasureAdmin, HintCount, Incarnation, InsertNodeNotice, MemberState, NodeId,
-    NodeQuery, NodeResponsePart, NodeResponseStream, NodeTenantUsage, PeerNode, PullItemStream, RemoteWriteLease,
-    ReplicaWrite, SpanPullRequest, StorageNode, StoreStats,
+    NodeOperation, NodeQuery, NodeResponsePart, NodeResponseStream, NodeTenantUsage, PeerNode, PullItemStream,
+    RemoteWriteLease, ReplicaWrite, SpanPullRequest, StorageNode, StoreStats,
 };
 use common_model::date::Date;
 use common_model::ids::TenantId;
@@ -28,10 +28,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use vtstorage_engine::replicas::ReplicaStore;
-use vtstorage_raft::{ClusterNode, PeerError};
+use vtstorage_raft::{ClusterNode, HintPermit, PeerError};
 
 /// Maximum time that a write or query waits for the cluster state that it was planned with.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
+/// Writes wait for a slow node again once it is this far behind, because it must catch up quickly if another replica
+/// fails.
+const MAX_BYPASS_BACKLOG_BYTES: u64 = 128 << 20;
 /// Maximum time that a query waits for a read lease. Clients consider a node down if it is silent for a second.
 const LEASE_WAIT_TIMEOUT: Duration = Duration::from_millis(700);
 /// Maximum time that the target of a transfer waits for in-flight writes on this node to finish.
@@ -140,6 +143,23 @@ impl LocalNode {
         self.on_state_applied(&state);
         let guard = self.epochs.begin_write(write.epoch)?;
         Ok((state, guard))
+    }
+
+    async fn store_hint(&self, target: NodeId, write: ReplicaWrite, permit: HintPermit) -> Result<(), WriteError> {
+        let state = self.state()?;
+        // Check this only now that the state has the stale marker: if the marker was set after the epoch was sealed,
+        // the state has the seal too. So no node holds a hint for a span that the source of a transfer lacks (see the
+        // module comment of `common/cluster/src/apply/transfers.rs`).
+        if write.epoch <= state.sealed {
+            return Err(WriteError::StaleEpoch(write.epoch.0));
+        }
+        // Once this node has left, nobody asks it for hints, and the target would wrongly count as complete.
+        if self.is_leaving(&state) {
+            return Err(WriteError::Unavailable("this node is leaving the cluster".to_owned()));
+        }
+        let stored = self.hints.put(target, write).await;
+        drop(permit);
+        stored
     }
 
     /// True if the cluster knows this node with its current disk. Writes accepted before that would be lost, because
@@ -261,21 +281,8 @@ impl StorageNode for LocalNode {
     }
 
     async fn hint(&self, target: NodeId, generation: u64, write: ReplicaWrite) -> Result<(), WriteError> {
-        let guard = self.cluster.admit_hint(target, generation).await?;
-        let state = self.state()?;
-        // Check this only now that the state has the stale marker: if the marker was set after the epoch was sealed,
-        // the state has the seal too. So no node holds a hint for a span that the source of a transfer lacks (see the
-        // module comment of `common/cluster/src/apply/transfers.rs`).
-        if write.epoch <= state.sealed {
-            return Err(WriteError::StaleEpoch(write.epoch.0));
-        }
-        // Once this node has left, nobody asks it for hints, and the target would wrongly count as complete.
-        if self.is_leaving(&state) {
-            return Err(WriteError::Unavailable("this node is leaving the cluster".to_owned()));
-        }
-        let stored = self.hints.put(target, write).await;
-        drop(guard);
-        stored
+        let permit = self.cluster.admit_hint(target, generation).await?;
+        self.store_hint(target, write, permit).await
     }
 
     async fn relay(&self, target: NodeId, write: ReplicaWrite) -> Result<(), WriteError> {
@@ -285,6 +292,20 @@ impl StorageNode for LocalNode {
         let node = self.route.as_ref().and_then(|route| route(target));
         let node = node.ok_or_else(|| WriteError::Unavailable(format!("node {target} is not known here")))?;
         node.write(write).await
+    }
+
+    async fn mirrored_hint(&self, target: NodeId, generation: u64, write: ReplicaWrite) -> Result<(), WriteError> {
+        if self.hints.count(target).bytes >= MAX_BYPASS_BACKLOG_BYTES || !self.hints.has_spare_capacity() {
+            return Err(WriteError::Unavailable(format!(
+                "too many hints are pending to bypass node {target}"
+            )));
+        }
+        let permit = self.cluster.admit_mirrored_hint(target, generation)?;
+        self.store_hint(target, write, permit).await
+    }
+
+    async fn report_slow(&self, target: NodeId, operation: NodeOperation) -> Result<(), WriteError> {
+        self.cluster.report_slow(target, operation).await
     }
 
     async fn mark_stale(&self, target: NodeId) -> Result<u64, WriteError> {

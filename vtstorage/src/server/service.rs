@@ -8,7 +8,7 @@ use super::state_stream::{self, StateStream};
 use super::writes::{self, ReceivedWrite, write_status};
 use axum::Router;
 use common_base::available_memory::{available_memory_excluding, is_memory_nearly_full};
-use common_cluster::{ClusterState, InsertNodeNotice, NodeId, PeerNode, ReplicaWrite, StoreStats};
+use common_cluster::{ClusterState, InsertNodeNotice, NodeId, NodeOperation, PeerNode, ReplicaWrite, StoreStats};
 use common_model::ids::TenantId;
 use common_plan::contract::{QueryError, QueryMemoryPool, WriteError};
 use common_server::http::{ServerLifecycle, ServerPhase};
@@ -80,6 +80,10 @@ pub async fn routes(storage: StorageService, other_services: Routes, credentials
         .into_axum_router()
         .reset_fallback()
         .merge(authenticated)
+}
+
+fn no_hint_target_error() -> WriteError {
+    WriteError::Invalid("the hint has no target node".to_owned())
 }
 
 fn store_stats_to_proto(store: StoreStats) -> proto::StoreFigures {
@@ -206,8 +210,7 @@ impl Storage for StorageService {
 
     async fn hint(&self, frames: Request<Streaming<WriteFrame>>) -> Result<Response<Done>, Status> {
         let store_hint = |node: Arc<dyn PeerNode>, write, hint: Option<(NodeId, u64)>| async move {
-            let (target, generation) =
-                hint.ok_or_else(|| WriteError::Invalid("the hint has no target node".to_owned()))?;
+            let (target, generation) = hint.ok_or_else(no_hint_target_error)?;
             // A relayed write has the frames of a hint, with a reserved generation.
             match generation {
                 RELAY_GENERATION => node.relay(target, write).await,
@@ -215,6 +218,25 @@ impl Storage for StorageService {
             }
         };
         self.handle_write(frames, store_hint).await
+    }
+
+    async fn mirrored_hint(&self, frames: Request<Streaming<WriteFrame>>) -> Result<Response<Done>, Status> {
+        let store_hint = |node: Arc<dyn PeerNode>, write, hint: Option<(NodeId, u64)>| async move {
+            let (target, generation) = hint.ok_or_else(no_hint_target_error)?;
+            node.mirrored_hint(target, generation, write).await
+        };
+        self.handle_write(frames, store_hint).await
+    }
+
+    async fn report_slow(&self, request: Request<proto::ReportSlowRequest>) -> Result<Response<Done>, Status> {
+        let proto::ReportSlowRequest { node, writes } = request.into_inner();
+        let operation = if writes {
+            NodeOperation::Write
+        } else {
+            NodeOperation::Read
+        };
+        let reported = self.node.report_slow(NodeId(node), operation).await;
+        reported.map(|()| Response::new(Done {})).map_err(write_status)
     }
 
     async fn deliver(&self, frames: Request<Streaming<WriteFrame>>) -> Result<Response<Done>, Status> {

@@ -1,5 +1,6 @@
 //! Handles the loss of a node's data: its spans, and the hints that it stored for other nodes.
 
+use super::slowness::dismiss_redundant_holder;
 use super::stale_markers::mark_next_generation;
 use crate::state::event::{ClusterEvent, event_if};
 use crate::state::rejection::{CommandRejection, member_mut, require_member};
@@ -27,6 +28,9 @@ pub(super) fn remove_from_history(state: &mut ClusterState, node: NodeId, succes
 pub(super) fn handle_lost_hints(state: &mut ClusterState, holder: NodeId, last_day: Date) -> bool {
     if !state.tracks_hint_holders() {
         return false;
+    }
+    for member in state.members.values_mut() {
+        dismiss_redundant_holder(member, holder);
     }
     let is_affected = |id: &NodeId| {
         let member = state.member(*id);
@@ -56,11 +60,19 @@ pub(super) fn handle_lost_hints(state: &mut ClusterState, holder: NodeId, last_d
 }
 
 /// Returns the slots with epochs that only `affected` nodes hold and for which `holder` may have stored hints. A
-/// replica of a slot stores no hints for it.
+/// replica of a slot stores no hints for it, except for mirrored ones.
 fn incomplete_slots(state: &ClusterState, holder: NodeId, affected: &BTreeSet<NodeId>) -> SlotSet {
+    let loses_mirrored_hints = |id: &NodeId| {
+        state.member(*id).is_some_and(|member| {
+            let is_gone = |other: &NodeId| *other == holder || !member.may_have_hints_on(*other);
+            let bypass = member.slowness.bypass.as_ref();
+            bypass.is_some_and(|bypass| bypass.holders.contains(&holder) && bypass.holders.iter().all(is_gone))
+        })
+    };
     let is_incomplete = |entry: &PlacementEntry| {
         let replicas = &entry.replicas;
-        !replicas.is_empty() && !replicas.contains(&holder) && replicas.iter().all(|id| affected.contains(id))
+        let may_have_hints = !replicas.contains(&holder) || replicas.iter().any(loses_mirrored_hints);
+        !replicas.is_empty() && may_have_hints && replicas.iter().all(|id| *id == holder || affected.contains(id))
     };
     let slots = (0..state.settings.slots).map(Slot);
     slots

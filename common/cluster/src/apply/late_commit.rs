@@ -29,6 +29,8 @@ impl ClusterCommand {
             // The write that needed the marker has failed. A node that is back would become stale for no reason, and
             // stay stale as long as any possible hint holder is down.
             Self::MarkStale { .. } => false,
+            // The node may be fast again, or the nodes that would stand in for it may be down.
+            Self::Slowness { .. } => false,
             // These can delete partitions permanently, although there may be enough space again or the node's flags may
             // have changed.
             Self::SetOldestDay(_) | Self::SetToday { .. } | Self::ReportFlags { .. } => false,

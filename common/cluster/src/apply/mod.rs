@@ -15,6 +15,7 @@ pub(super) mod retention;
 mod settings;
 #[cfg(test)]
 mod settings_tests;
+mod slowness;
 mod split_brain;
 mod stale_markers;
 #[cfg(test)]
@@ -62,6 +63,7 @@ impl ClusterState {
         let mut events = apply_to_state(self, command)?;
         if !events.is_empty() {
             events.extend(transfers::reconcile(self));
+            slowness::reconcile(self);
             downsampling::reconcile(self, &events);
             tiering::reconcile(self, &events);
             tiering_after_loss::reconcile(self, &events);
@@ -133,6 +135,7 @@ fn apply_to_state(state: &mut ClusterState, command: &ClusterCommand) -> Result<
         } => stale_markers::register_hint_holder(state, *holder, *target, *generation),
         ClusterCommand::BeginClearStale { node, generation } => stale_markers::begin_clear(state, *node, *generation),
         ClusterCommand::ClearStale { node, generation } => stale_markers::clear(state, *node, *generation),
+        ClusterCommand::Slowness { node, change } => slowness::apply_change(state, *node, *change),
         ClusterCommand::SetFull { node, full } => {
             let node = *node;
             let full = *full;

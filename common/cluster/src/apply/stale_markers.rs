@@ -47,10 +47,17 @@ pub(super) fn register_hint_holder(
         ClusterMember {
             stale_marker: Some(marker),
             hint_holders,
+            slowness,
             ..
         } if *marker == open => {
             let is_new = hint_holders.as_mut().is_some_and(|holders| holders.insert(holder));
-            Ok(event_if(is_new, ClusterEvent::HintHolderRegistered { holder, target }))
+            // The holder is about to store a hint that is not mirrored.
+            let bypass = slowness.bypass.as_mut();
+            let was_redundant = bypass.is_some_and(|bypass| bypass.redundant_holders.remove(&holder));
+            Ok(event_if(
+                is_new || was_redundant,
+                ClusterEvent::HintHolderRegistered { holder, target },
+            ))
         }
         _ => Err(CommandRejection::NoSuchStaleMarker {
             node: target,

@@ -7,7 +7,7 @@ pub(super) mod erasure;
 pub(super) mod peer;
 pub(super) mod stats;
 
-use crate::{ClusterState, DownsamplingAdmin, ErasureAdmin, NodeId, RemoteWriteLease, Slot, SlotSet};
+use crate::{ClusterState, DownsamplingAdmin, ErasureAdmin, NodeId, NodeOperation, RemoteWriteLease, Slot, SlotSet};
 use async_trait::async_trait;
 use bytes::Bytes;
 use common_model::ids::{Epoch, RequestId, TenantId};
@@ -119,6 +119,21 @@ pub trait StorageNode: Send + Sync + 'static {
     /// Durably stores a write that `target` missed, until that node accepts it. Rejected unless `target` still has the
     /// stale marker of `generation` and the marker is not closing.
     async fn hint(&self, target: NodeId, generation: u64, write: ReplicaWrite) -> Result<(), WriteError>;
+
+    /// Like [`Self::hint`], for a write that is acknowledged only if both holders of the target's
+    /// [`crate::WriteBypass`] store it. Also rejected if that bypass has ended, or if the target is far behind.
+    async fn mirrored_hint(&self, _target: NodeId, _generation: u64, _write: ReplicaWrite) -> Result<(), WriteError> {
+        Err(WriteError::Unavailable(
+            "this node does not store mirrored hints".to_owned(),
+        ))
+    }
+
+    /// Records through Raft that `target` is a latency outlier. The report expires unless it is renewed.
+    async fn report_slow(&self, _target: NodeId, _operation: NodeOperation) -> Result<(), WriteError> {
+        Err(WriteError::Unavailable(
+            "this node does not track slow nodes".to_owned(),
+        ))
+    }
 
     /// Forwards a write to `target` for a writer that cannot reach it directly, and returns that node's response.
     ///

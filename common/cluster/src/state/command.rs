@@ -3,8 +3,8 @@
 use crate::{
     ClusterId, ClusterSettings, CountdownTick, DiskLimit, DownsamplingChange, ErasureChange, ExplicitFlags,
     FeatureLevel, LifecycleFlags, MembersKey, NewMember, NodeId, NodeWeight, PartitionReopening, PendingDiskLimit,
-    ReaderAssignment, RemoteWriteLease, ResolvedFlags, SlotOwners, SlotSet, SplitBrainBranch, TenantChange,
-    TieringChange, TransferSpec,
+    ReaderAssignment, RemoteWriteLease, ResolvedFlags, SlotOwners, SlotSet, SlownessChange, SplitBrainBranch,
+    TenantChange, TieringChange, TransferSpec,
 };
 use common_model::date::Date;
 use common_model::ids::Epoch;
@@ -234,6 +234,8 @@ pub enum ClusterCommand {
     /// Advances the upload of a partition to object storage, or its rewrite or removal there.
     #[serde(rename = "Bucket")]
     Tiering(TieringChange),
+    /// Records that a node is slow, or changes how writes treat it.
+    Slowness { node: NodeId, change: SlownessChange },
     /// A no-op. Its response carries the state version after all preceding commands.
     Barrier,
     /// Allows commands up to this feature level. `members` must be the complete membership, and all of them support the
@@ -275,6 +277,7 @@ impl ClusterCommand {
             | Self::SetDiskPressure { .. } => FeatureLevel::CONFIRMATIONS,
             Self::AgeTrash(_) | Self::EmptyTrash { .. } => FeatureLevel::TRASH,
             Self::KeepHistory { .. } => FeatureLevel::SCALE_OUT,
+            Self::Slowness { .. } => FeatureLevel::SCALE_OUT,
             Self::Erase(_) => FeatureLevel::ERASURE,
             Self::Tenant(_) => FeatureLevel::TENANTS,
             Self::Downsampling(_) => FeatureLevel::DOWNSAMPLING,

@@ -36,6 +36,8 @@ pub enum ClusterEvent {
         node: NodeId,
         generation: u64,
     },
+    /// The reports or the bypass of a slow node changed.
+    SlownessChanged(NodeId),
     /// The node's disk became full, or is no longer full.
     Full {
         node: NodeId,

@@ -1,6 +1,8 @@
 //! The record of a storage node in the cluster state.
 
-use crate::{ExplicitFlags, Incarnation, LifecycleFlags, MemberPendingChanges, NodeId, NodeWeight, ResolvedFlags};
+use crate::{
+    ExplicitFlags, Incarnation, LifecycleFlags, MemberPendingChanges, MemberSlowness, NodeId, NodeWeight, ResolvedFlags,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -53,6 +55,8 @@ pub struct ClusterMember {
     /// announced its return, so a write that it missed can be acknowledged without waiting for a lease to expire.
     #[serde(default)]
     pub stopped: bool,
+    #[serde(default)]
+    pub slowness: MemberSlowness,
     /// The values of its flags when they were last set; `None` until it has reported them. This and all following
     /// fields are only visible to storage nodes.
     #[serde(default)]
@@ -106,6 +110,7 @@ impl From<NewMember> for ClusterMember {
             full: false,
             disk_pressure: false,
             stopped: false,
+            slowness: MemberSlowness::default(),
             flags: None,
             explicit_flags: None,
             pending: MemberPendingChanges::default(),

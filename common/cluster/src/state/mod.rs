@@ -17,6 +17,7 @@ pub(super) mod rejection;
 pub(super) mod remote_write_lease;
 pub(super) mod retention_rules;
 pub(super) mod settings;
+pub(super) mod slowness;
 pub(super) mod split_brain;
 pub(super) mod standalone;
 pub(super) mod tenants;

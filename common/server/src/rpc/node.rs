@@ -16,8 +16,8 @@ use super::{MAX_MESSAGE_BYTES, MAX_STATE_MESSAGE_BYTES, messages, proto, status,
 use async_trait::async_trait;
 use common_cluster::{
     ClusterId, ClusterState, DownsamplingAdmin, ErasureAdmin, HintCount, Incarnation, InsertNodeNotice, NodeId,
-    NodeQuery, NodeResponsePart, NodeResponseStream, NodeTenantUsage, PeerNode, PullItem, PullItemStream,
-    RemoteWriteLease, ReplicaWrite, SpanPullRequest, StorageNode, StoreStats, TrashStats,
+    NodeOperation, NodeQuery, NodeResponsePart, NodeResponseStream, NodeTenantUsage, PeerNode, PullItem,
+    PullItemStream, RemoteWriteLease, ReplicaWrite, SpanPullRequest, StorageNode, StoreStats, TrashStats,
 };
 use common_model::date::Date;
 use common_model::ids::TenantId;
@@ -261,6 +261,19 @@ impl StorageNode for StorageNodeClient {
 
     async fn relay(&self, target: NodeId, write: ReplicaWrite) -> Result<(), WriteError> {
         self.hint(target, RELAY_GENERATION, write).await
+    }
+
+    async fn mirrored_hint(&self, target: NodeId, generation: u64, write: ReplicaWrite) -> Result<(), WriteError> {
+        let frames = stream::iter(write_frames::frames(write, Some((target, generation)))?);
+        to_unit_result(self.client.clone().mirrored_hint(frames).await)
+    }
+
+    async fn report_slow(&self, target: NodeId, operation: NodeOperation) -> Result<(), WriteError> {
+        let request = proto::ReportSlowRequest {
+            node: target.0,
+            writes: operation == NodeOperation::Write,
+        };
+        to_unit_result(self.client.clone().report_slow(request).await)
     }
 
     async fn mark_stale(&self, target: NodeId) -> Result<u64, WriteError> {

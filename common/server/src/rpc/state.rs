@@ -4,8 +4,9 @@ use super::messages::{id_from_bytes, id_to_bytes};
 use super::proto::{self, StateFrame};
 use super::tenant_messages::{tenants_from_proto, tenants_to_proto};
 use common_cluster::{
-    ClusterId, ClusterMember, ClusterSettings, ClusterState, DownsamplingState, FeatureLevel, Incarnation, MemberState,
-    NodeId, Placement, PlacementEntry, ReaderAssignment, RebalancingState, RemoteWriteLease, StaleMarker, TieringState,
+    ClusterId, ClusterMember, ClusterSettings, ClusterState, DownsamplingState, FeatureLevel, Incarnation,
+    MemberSlowness, MemberState, NodeId, NodeOperation, Placement, PlacementEntry, ReaderAssignment, RebalancingState,
+    RemoteWriteLease, StaleMarker, TieringState, WriteBypass,
 };
 use common_model::date::Date;
 use common_model::ids::Epoch;
@@ -126,6 +127,7 @@ fn member_to_proto(member: &ClusterMember) -> proto::Member {
         full,
         disk_pressure: _,
         stopped,
+        slowness,
         flags: _,
         explicit_flags: _,
         pending: _,
@@ -145,6 +147,13 @@ fn member_to_proto(member: &ClusterMember) -> proto::Member {
         generation: *generation,
         full: *full,
         stopped: *stopped,
+        slow_writes: slowness.reports.get(&NodeOperation::Write).copied().unwrap_or(0),
+        slow_reads: slowness.reports.get(&NodeOperation::Read).copied().unwrap_or(0),
+        bypass: slowness.active_bypass().map(|bypass| proto::WriteBypass {
+            generation: bypass.generation,
+            first_holder: bypass.holders[0].0,
+            second_holder: bypass.holders[1].0,
+        }),
     }
 }
 
@@ -229,6 +238,7 @@ fn settings_from_proto(settings: &proto::Settings) -> Result<ClusterSettings, St
 }
 
 fn member_from_proto(member: proto::Member) -> Result<ClusterMember, StateFrameError> {
+    let slowness = slowness_from_proto(&member);
     Ok(ClusterMember {
         id: NodeId(member.id),
         addr: member.addr,
@@ -247,6 +257,7 @@ fn member_from_proto(member: proto::Member) -> Result<ClusterMember, StateFrameE
         full: member.full,
         disk_pressure: false,
         stopped: member.stopped,
+        slowness,
         flags: None,
         explicit_flags: None,
         pending: Default::default(),
@@ -255,6 +266,22 @@ fn member_from_proto(member: proto::Member) -> Result<ClusterMember, StateFrameE
         lifecycle: None,
         weight: Default::default(),
     })
+}
+
+fn slowness_from_proto(member: &proto::Member) -> MemberSlowness {
+    let reports = [
+        (NodeOperation::Write, member.slow_writes),
+        (NodeOperation::Read, member.slow_reads),
+    ];
+    MemberSlowness {
+        reports: reports.into_iter().filter(|(_, version)| *version > 0).collect(),
+        bypass: member.bypass.as_ref().map(|bypass| WriteBypass {
+            generation: bypass.generation,
+            holders: [bypass.first_holder, bypass.second_holder].map(NodeId),
+            is_active: true,
+            redundant_holders: Default::default(),
+        }),
+    }
 }
 
 fn history_from_proto(history: proto::SlotHistory) -> Vec<PlacementEntry> {

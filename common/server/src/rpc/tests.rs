@@ -226,6 +226,7 @@ prop_compose! {
     fn member()(
         id in any::<u64>(), zone in "[a-z]{0,3}", incarnation in any::<u128>(), draining in any::<bool>(),
         mark in any::<Option<(u64, bool)>>(), generation in any::<u64>(), full in any::<bool>(), stopped in any::<bool>(),
+        slow_writes in any::<bool>(), bypass in any::<Option<(u64, [u64; 2])>>(),
     ) -> ClusterMember {
         ClusterMember {
             id: NodeId(id),
@@ -237,6 +238,15 @@ prop_compose! {
             generation,
             full,
             stopped,
+            slowness: MemberSlowness {
+                reports: [(if slow_writes { NodeOperation::Write } else { NodeOperation::Read }, 7)].into(),
+                bypass: bypass.map(|(generation, holders)| WriteBypass {
+                    generation,
+                    holders: holders.map(NodeId),
+                    is_active: true,
+                    redundant_holders: Default::default(),
+                }),
+            },
             flags: None,
             disk_pressure: false,
             explicit_flags: None,

@@ -2,8 +2,9 @@
 
 use async_trait::async_trait;
 use common_cluster::{
-    ClusterId, ClusterSettings, ClusterState, ClusterView, Incarnation, NewMember, NodeId, NodeQuery,
-    NodeResponseStream, Placement, PlacementEntry, ReplicaWrite, Slot, SlotSet, StaleMarker, StorageNode,
+    ClusterCommand, ClusterId, ClusterSettings, ClusterState, ClusterView, Incarnation, NewMember, NodeId,
+    NodeOperation, NodeQuery, NodeResponseStream, Placement, PlacementEntry, ReplicaWrite, Slot, SlotSet,
+    SlownessChange, StaleMarker, StorageNode,
 };
 use common_model::date::Date;
 use common_model::ids::{Epoch, RequestId, TraceId};
@@ -53,6 +54,7 @@ pub(super) enum CallKind {
     Write,
     Hint,
     Mark,
+    ReportSlow,
     /// A call to the node that relays a write.
     Relay,
     /// A relayed write arriving at its target.
@@ -286,6 +288,20 @@ impl StorageNode for MockStorageNode {
         self.call(CallKind::Relay, || Ok(())).await?;
         let target = self.cluster.upgrade().unwrap().nodes[&target].clone();
         target.call(CallKind::Relayed, || target.store(&write)).await
+    }
+
+    async fn mirrored_hint(&self, target: NodeId, generation: u64, write: ReplicaWrite) -> Result<(), WriteError> {
+        self.hint(target, generation, write).await
+    }
+
+    async fn report_slow(&self, target: NodeId, operation: NodeOperation) -> Result<(), WriteError> {
+        self.call(CallKind::ReportSlow, || Ok(())).await?;
+        let command = ClusterCommand::Slowness {
+            node: target,
+            change: SlownessChange::Report(operation),
+        };
+        self.cluster.upgrade().unwrap().state.lock().apply(&command).unwrap();
+        Ok(())
     }
 
     async fn mark_stale(&self, target: NodeId) -> Result<u64, WriteError> {

@@ -6,6 +6,7 @@ pub(super) mod memory;
 mod network_partition;
 mod placement;
 mod random;
+mod slow_nodes;
 
 use super::{ReplicatedSink, ReplicationConfig};
 use bytes::Bytes;

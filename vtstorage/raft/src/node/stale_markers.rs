@@ -1,10 +1,12 @@
 //! Stale markers of nodes that miss writes, and the hints that other nodes store for them.
 
 use super::ClusterNode;
-use crate::hints::{HintPermit, accepts_hints};
+use crate::hints::{HintPermit, accepts_hints, is_registered};
 use crate::peer::{Peer as _, PeerError};
 use crate::propose::ProposeError;
-use common_cluster::{ClusterCommand, ClusterMember, ClusterState, HintAction, HintActionFn, NodeId};
+use common_cluster::{
+    ClusterCommand, ClusterMember, ClusterState, HintAction, HintActionFn, NodeId, NodeOperation, SlownessChange,
+};
 use common_plan::contract::WriteError;
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,6 +59,30 @@ impl ClusterNode {
         })
     }
 
+    /// Like [`Self::admit_hint`], for a hint that the other holder of the target's bypass stores too.
+    ///
+    /// # Errors
+    /// [`WriteError::Unavailable`] unless this node is a holder of an active bypass of this generation.
+    pub fn admit_mirrored_hint(&self, target: NodeId, generation: u64) -> Result<HintPermit, WriteError> {
+        let permit = self
+            .core
+            .hints
+            .admit_mirrored(self.id(), (target, generation), || self.state());
+        permit.ok_or_else(|| WriteError::Unavailable(format!("node {target} is not bypassed")))
+    }
+
+    /// Records that a node is a latency outlier. The leader then decides whether to mark it as stale.
+    ///
+    /// # Errors
+    /// [`WriteError::Unavailable`] if the report is not known to be committed.
+    pub async fn report_slow(&self, node: NodeId, operation: NodeOperation) -> Result<(), WriteError> {
+        let change = SlownessChange::Report(operation);
+        let result = self.propose(ClusterCommand::Slowness { node, change }).await;
+        result
+            .map(drop)
+            .map_err(|error| WriteError::Unavailable(error.to_string()))
+    }
+
     /// Waits until the stale marker of this generation is applied locally, then registers this node as a hint holder
     /// for it. Each step has a timeout.
     async fn register_as_hint_holder(&self, target: NodeId, generation: u64) {
@@ -71,9 +97,10 @@ impl ClusterNode {
         let member = state.as_ref().and_then(|state| state.member(target));
         // Hints from before the registration are abandoned and will be deleted soon. Registering now would make them
         // count again.
-        let has_abandoned_hints = self.core.store.hints_for(target) > 0;
+        let is_holder = member.is_some_and(|member| member.may_have_hints_on(self.id()));
+        let has_abandoned_hints = !is_holder && self.core.store.hints_for(target) > 0;
         let needs_registration =
-            |member: &ClusterMember| accepts_hints(member, generation) && !member.may_have_hints_on(self.id());
+            |member: &ClusterMember| accepts_hints(member, generation) && !is_registered(member, self.id());
         if !has_abandoned_hints && member.is_some_and(needs_registration) {
             let command = ClusterCommand::RegisterHintHolder {
                 holder: self.id(),

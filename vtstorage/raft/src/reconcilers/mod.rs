@@ -11,6 +11,7 @@ mod membership;
 mod readers;
 mod rebalancing;
 mod self_report;
+mod slow_nodes;
 mod stale_markers;
 mod trash;
 mod voter_spread;
@@ -73,6 +74,7 @@ pub(super) async fn run_leader_tasks(core: Arc<ClusterCore>) {
     let mut leadership = core.consensus.watch_leadership();
     while leadership.wait_until_leader().await.is_some() {
         let mut membership = membership::MemberReconciler::default();
+        let mut slow_nodes = slow_nodes::SlowNodeReconciler::default();
         let mut stale_markers = stale_markers::StaleMarkerReconciler::default();
         let mut readers = readers::ReaderReconciler::default();
         let mut rebalancing = rebalancing::RebalanceReconciler::default();
@@ -88,6 +90,8 @@ pub(super) async fn run_leader_tasks(core: Arc<ClusterCore>) {
                     rebalancing.step(&core, &state).await;
                     cluster_rollback.step(&core, &state).await;
                     trash.step(&core, &state).await;
+                    // Last, because it may give up the leadership.
+                    slow_nodes.step(&core, &state).await;
                 }
                 _ => break,
             }

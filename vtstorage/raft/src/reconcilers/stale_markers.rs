@@ -34,7 +34,7 @@ impl StaleMarkerReconciler {
             .values()
             .filter_map(|member| Some((member, member.stale_marker?)));
         for (member, marker) in marked.filter(|(member, _)| is_healthy(core, member.id)) {
-            if self.may_get_hints(member, marker) {
+            if member.slowness.active_bypass().is_some() || self.may_get_hints(member, marker) {
                 continue;
             }
             if nobody_holds_hints(core, state, member.id, marker).await {

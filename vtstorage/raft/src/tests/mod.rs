@@ -17,6 +17,7 @@ mod replication_status;
 mod restored;
 mod scenarios;
 mod settings;
+mod slow_nodes;
 mod split_votes;
 mod stale_markers;
 mod topology;

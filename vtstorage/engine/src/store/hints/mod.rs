@@ -114,6 +114,13 @@ impl HintStore {
         self.log.index.lock().count(target)
     }
 
+    /// True if the hints use less than half of their size limit, and little of the disk space that spans need.
+    pub fn has_spare_capacity(&self) -> bool {
+        let pending = self.log.index.lock().total_bytes();
+        let on_disk = pending.saturating_add(self.log.deleted_bytes.load(Ordering::Relaxed));
+        pending < self.max_bytes / 2 && on_disk < self.log.admission.writable_bytes() / 4
+    }
+
     /// Returns the nodes that have pending hints.
     pub fn targets(&self) -> Vec<NodeId> {
         let targets = self.log.targets();

@@ -48,6 +48,11 @@ impl WriteAdmission {
         }
     }
 
+    /// Returns how much can be written before the store becomes read-only.
+    pub(crate) fn writable_bytes(&self) -> u64 {
+        self.disk.space().free.saturating_sub(self.disk.floor())
+    }
+
     /// Returns an error if the store is not accepting writes.
     pub(crate) fn ensure_writable(&self) -> Result<(), WriteError> {
         self.context.ensure_open()?;
