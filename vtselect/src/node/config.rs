@@ -2,8 +2,9 @@
 
 use crate::config::SelectConfig;
 use clap::{Args, Command};
-use common_base::config::ListenAddr;
+use common_base::config::{ListenAddr, Period};
 use common_base::telemetry::LoggerConfig;
+use common_cluster::DEFAULT_SLOW_NODE_THRESHOLD_MILLIS;
 use common_server::http::{ConnectionAgeConfig, HttpConfig, OriginPattern};
 use common_server::rpc::{SecretConfig, StorageNodesConfig};
 use common_server::tenancy::TenantConfig;
@@ -37,6 +38,15 @@ pub struct SelectNodeConfig {
         help_heading = "Queries"
     )]
     pub search_query_threads: usize,
+    /// A read is also sent to other replicas if one storage node is this late, and a node that is persistently this
+    /// late is avoided. 0: always wait
+    #[arg(
+        long = "search.slowNodeThreshold",
+        default_value_t = Period::from_millis(DEFAULT_SLOW_NODE_THRESHOLD_MILLIS),
+        value_name = "PERIOD",
+        help_heading = "Queries"
+    )]
+    pub search_slow_node_threshold: Period,
     #[command(flatten, next_help_heading = "Tenants")]
     pub tenants: TenantConfig,
     #[command(flatten)]

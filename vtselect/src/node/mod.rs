@@ -33,7 +33,8 @@ pub async fn run(config: SelectNodeConfig, flags: EffectiveFlags, metrics: Metri
         0 => QueryThreadPool::on_all_cpus("vt-query")?,
         threads => QueryThreadPool::new("vt-query", threads)?,
     };
-    let source = Arc::new(ClusterSource::new(node.view()));
+    let threshold = config.search_slow_node_threshold.as_duration();
+    let source = Arc::new(ClusterSource::with_slow_node_threshold(node.view(), threshold));
     let tenants = config.tenants.tenants()?;
     node.service.set_home(UI_HOME_PATH);
     node.service.set_tenants(tenants.clone());

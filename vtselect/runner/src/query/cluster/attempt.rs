@@ -30,6 +30,19 @@ pub(super) struct NodeReadAttempt {
     pub delivered: DeliveredRows,
 }
 
+/// A response whose first item has arrived. Dropping it cancels the query on the node.
+pub(super) struct StartedResponse {
+    first: NodeResponsePart,
+    rest: NodeResponseStream,
+}
+
+impl StartedResponse {
+    /// True if the node has declined the query. Otherwise, only the end of the response says whether it is in sync.
+    pub(super) fn is_out_of_sync(&self) -> bool {
+        matches!(self.first, NodeResponsePart::End { in_sync: false })
+    }
+}
+
 /// The outcome of a read attempt.
 #[derive(Debug)]
 pub(super) enum NodeReadOutcome {
@@ -66,8 +79,19 @@ impl NodeReadAttempt {
         output: ResultSender,
         health: &NodeHealthTracker,
     ) -> NodeReadOutcome {
+        let response = self.start(plan, &output, health).await;
+        self.finish(response, output, health).await
+    }
+
+    /// Sends the query and waits for the first item of the response. Forwards nothing, so it can be canceled.
+    pub(super) async fn start(
+        &self,
+        plan: &QueryPlan,
+        output: &ResultSender,
+        health: &NodeHealthTracker,
+    ) -> Result<StartedResponse, QueryError> {
         let Some(node) = &self.node else {
-            return NodeReadOutcome::NodeFailed(QueryError::Unavailable(format!("node {} is unknown", self.id)));
+            return Err(QueryError::Unavailable(format!("node {} is unknown", self.id)));
         };
         let query = NodeQuery {
             plan: restrict_to_extent(plan, &self.extent),
@@ -75,11 +99,23 @@ impl NodeReadAttempt {
             extent: self.extent.clone(),
             last_resort: self.last_resort,
         };
+        let response = timeout(RESPONSE_START_TIMEOUT, node.query(query, output.context.child())).await;
+        let mut rest = response.map_err(|_| self.not_responding_error())??;
+        let first = self.next_part(&mut rest, health).await?;
+        Ok(StartedResponse { first, rest })
+    }
+
+    /// Reads and forwards the response that [`Self::start`] returned.
+    pub(super) async fn finish(
+        &self,
+        response: Result<StartedResponse, QueryError>,
+        output: ResultSender,
+        health: &NodeHealthTracker,
+    ) -> NodeReadOutcome {
         let mut buffer = NodeResponseBuffer::new(output.clone(), self.delivered.clone());
-        let end = match timeout(RESPONSE_START_TIMEOUT, node.query(query, output.context.child())).await {
-            Ok(Ok(mut responses)) => self.receive_response(&mut responses, &mut buffer, health).await,
-            Ok(Err(error)) => Err(error.into()),
-            Err(_) => Err(self.not_responding_error().into()),
+        let end = match response {
+            Ok(response) => self.receive_response(response, &mut buffer, health).await,
+            Err(error) => Err(error.into()),
         };
         let error = match end {
             Ok(in_sync) if in_sync || self.last_resort => {
@@ -106,21 +142,15 @@ impl NodeReadAttempt {
     /// Reads the response to its end. Returns true if the node is in sync.
     async fn receive_response(
         &self,
-        responses: &mut NodeResponseStream,
+        response: StartedResponse,
         buffer: &mut NodeResponseBuffer,
         health: &NodeHealthTracker,
     ) -> Result<bool, NodeReadError> {
+        let StartedResponse {
+            first: mut part,
+            mut rest,
+        } = response;
         loop {
-            let part = match timeout(IDLE_PROBE_INTERVAL, responses.next()).await {
-                Ok(Some(part)) => part?,
-                Ok(None) => {
-                    return Err(
-                        QueryError::Unavailable(format!("the response of node {} was interrupted", self.id)).into(),
-                    );
-                }
-                Err(_) if health.is_responsive(self.id).await => continue,
-                Err(_) => return Err(self.not_responding_error().into()),
-            };
             let result = match part {
                 NodeResponsePart::Part(result) => result,
                 // Only an in-process node yields encoded parts here; network connections decode them.
@@ -128,6 +158,28 @@ impl NodeReadAttempt {
                 NodeResponsePart::End { in_sync } => return Ok(in_sync),
             };
             buffer.add(result).await.map_err(NodeReadError::Query)?;
+            part = self.next_part(&mut rest, health).await?;
+        }
+    }
+
+    /// Waits for the next item for as long as the node responds to probes.
+    async fn next_part(
+        &self,
+        responses: &mut NodeResponseStream,
+        health: &NodeHealthTracker,
+    ) -> Result<NodeResponsePart, QueryError> {
+        loop {
+            match timeout(IDLE_PROBE_INTERVAL, responses.next()).await {
+                Ok(Some(part)) => return part,
+                Ok(None) => {
+                    return Err(QueryError::Unavailable(format!(
+                        "the response of node {} was interrupted",
+                        self.id
+                    )));
+                }
+                Err(_) if health.is_responsive(self.id).await => {}
+                Err(_) => return Err(self.not_responding_error()),
+            }
         }
     }
 

@@ -3,6 +3,10 @@
 
 use super::attempt::{NodeReadAttempt, NodeReadOutcome};
 use super::health::{NodeHealthTracker, NodeLiveness};
+use super::hedge::{
+    FanoutProgress, FirstResponder, HedgeBudget, HedgeResponses, HedgedRead, may_use_rollups, plan_without,
+};
+use super::latency::ReadLatencyTracker;
 use super::plans::ReadPlanCache;
 use super::response_buffer::ResultSender;
 use super::sent_rows::DeliveredRows;
@@ -10,8 +14,9 @@ use super::unavailable::{NodeProblem, partial_cause, unavailable_error};
 use common_base::backoff::Backoff;
 use common_cluster::{ClusterState, ClusterView, Extent, NodeId, ReadPlan, plan_reads, plan_trace_reads};
 use common_plan::contract::QueryError;
-use common_plan::query::{QueryPlan, QueryShape};
+use common_plan::query::QueryPlan;
 use metrics::counter;
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,6 +42,8 @@ const STATE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub(super) struct FanoutContext {
     pub view: Arc<dyn ClusterView>,
     pub health: Arc<NodeHealthTracker>,
+    pub latency: Arc<ReadLatencyTracker>,
+    pub hedge_budget: Arc<HedgeBudget>,
     pub plans: Arc<ReadPlanCache>,
     pub output: ResultSender,
 }
@@ -76,6 +83,10 @@ impl PendingExtent {
         }
     }
 
+    fn is_first_attempt(&self) -> bool {
+        self.backoff.is_none() && self.unreachable.is_empty() && self.failed.is_empty() && self.out_of_sync.is_empty()
+    }
+
     fn failed_on(&self, id: NodeId) -> bool {
         [&self.unreachable, &self.failed, &self.out_of_sync]
             .iter()
@@ -106,6 +117,7 @@ struct LastResort(bool);
 /// The result of one of the reader's tasks.
 enum ExtentReadEvent {
     AttemptFinished(NodeReadAttempt, PendingExtent, NodeReadOutcome),
+    HedgeWon(PendingExtent, HedgeResponses),
     Retry(PendingExtent),
 }
 
@@ -114,6 +126,7 @@ pub(super) struct ExtentReader {
     fanout: FanoutContext,
     plan: Arc<QueryPlan>,
     tasks: JoinSet<ExtentReadEvent>,
+    progress: Arc<Mutex<FanoutProgress>>,
     /// The reads that are left to the caller, because they would split traces.
     deferred: Vec<ReadPlan>,
 }
@@ -141,6 +154,7 @@ impl ExtentReader {
             fanout,
             plan,
             tasks: JoinSet::new(),
+            progress: Arc::default(),
             deferred: Vec::new(),
         };
         reader.start(preferred, PendingExtent::new(extent))?;
@@ -149,6 +163,7 @@ impl ExtentReader {
                 Ok(ExtentReadEvent::AttemptFinished(attempt, pending, outcome)) => {
                     reader.handle_outcome(attempt, pending, outcome)?
                 }
+                Ok(ExtentReadEvent::HedgeWon(pending, responses)) => reader.finish_hedge(&pending, responses),
                 Ok(ExtentReadEvent::Retry(pending)) => reader.dispatch(pending)?,
                 Err(error) => return Err(QueryError::Storage(error.to_string())),
             }
@@ -164,8 +179,7 @@ impl ExtentReader {
             return Ok(());
         }
         let are_all_usable = state.members.keys().all(|id| self.fanout.is_usable(&state, *id));
-        let may_use_rollups = matches!(self.plan.shape, QueryShape::Aggregate(_) | QueryShape::ServiceGraph(_));
-        if are_all_usable || !may_use_rollups || preferred.is_some() {
+        if are_all_usable || !may_use_rollups(&self.plan) || preferred.is_some() {
             return self.dispatch(pending);
         }
         // A node has rollups for exactly the extent that it is asked for while all nodes are up. So it is asked for
@@ -214,6 +228,7 @@ impl ExtentReader {
         }
     }
 
+    /// Starts to read the pending extent from node `id`, or from other replicas if that node is slow.
     fn spawn_attempt(
         &mut self,
         state: &ClusterState,
@@ -221,6 +236,19 @@ impl ExtentReader {
         pending: PendingExtent,
         LastResort(last_resort): LastResort,
     ) {
+        // After a failure, a slow node may be the only one that can respond.
+        let may_hedge = !last_resort && pending.is_first_attempt() && !self.fanout.latency.threshold.is_zero();
+        let is_slow = may_hedge && self.fanout.latency.is_slow(state, id);
+        // With rollups, even a slow node may be faster than a replica that has to scan, so a hedge decides.
+        if is_slow
+            && !may_use_rollups(&self.plan)
+            && let Some(reads) = plan_without(&self.fanout, state, &self.plan, &pending.extent, id)
+        {
+            for (other, extent) in reads.nodes {
+                self.spawn_attempt(state, other, pending.with_extent(extent), LastResort(false));
+            }
+            return;
+        }
         let attempt = NodeReadAttempt {
             id,
             node: self.fanout.view.node(id),
@@ -231,10 +259,38 @@ impl ExtentReader {
         };
         let fanout = self.fanout.clone();
         let plan = self.plan.clone();
+        let progress = self.progress.clone();
         self.tasks.spawn(async move {
-            let outcome = attempt.run(&plan, fanout.output, &fanout.health).await;
+            let response = if may_hedge {
+                let read = HedgedRead {
+                    fanout: &fanout,
+                    plan: &plan,
+                    progress: &progress,
+                    attempt: &attempt,
+                    is_slow,
+                };
+                match read.start().await {
+                    FirstResponder::Original(response) => response,
+                    FirstResponder::Hedge(responses) => return ExtentReadEvent::HedgeWon(pending, responses),
+                }
+            } else {
+                attempt.start(&plan, &fanout.output, &fanout.health).await
+            };
+            let outcome = attempt.finish(response, fanout.output, &fanout.health).await;
             ExtentReadEvent::AttemptFinished(attempt, pending, outcome)
         });
+    }
+
+    /// Reads the responses of a hedge. From here on they are ordinary attempts, each with its own failover.
+    fn finish_hedge(&mut self, pending: &PendingExtent, responses: HedgeResponses) {
+        for (attempt, response) in responses {
+            let pending = pending.with_extent(attempt.extent.clone());
+            let fanout = self.fanout.clone();
+            self.tasks.spawn(async move {
+                let outcome = attempt.finish(Ok(response), fanout.output, &fanout.health).await;
+                ExtentReadEvent::AttemptFinished(attempt, pending, outcome)
+            });
+        }
     }
 
     fn handle_outcome(
@@ -264,6 +320,7 @@ impl ExtentReader {
                 self.dispatch(pending)
             }
             NodeReadOutcome::Overloaded(error) => {
+                self.fanout.latency.start_probing();
                 // Another replica may be less busy. Keep the error in case none is left.
                 pending.failed.insert(attempt.id);
                 pending.overload = Some(error);
@@ -428,7 +485,7 @@ impl FanoutContext {
         self.state()
     }
 
-    fn is_usable(&self, state: &ClusterState, id: NodeId) -> bool {
+    pub(super) fn is_usable(&self, state: &ClusterState, id: NodeId) -> bool {
         state.in_sync(id) && self.health.is_alive(id)
     }
 

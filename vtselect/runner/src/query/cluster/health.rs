@@ -81,7 +81,7 @@ impl NodeHealthTracker {
     pub(super) async fn is_responsive(&self, id: NodeId) -> bool {
         let Some(node) = self.view.node(id) else { return false };
         let first = async {
-            let first = probe(&*node).await?.next().await;
+            let first = probe(&*node, PROBE_INTERVAL).await?.next().await;
             first.unwrap_or_else(|| Err(QueryError::Unavailable("the response is truncated".into())))
         };
         match timeout(PROBE_INTERVAL, first).await {
@@ -94,7 +94,15 @@ impl NodeHealthTracker {
     /// Returns whether the node reports that it is in sync, or `None` if it does not respond.
     async fn is_in_sync(&self, id: NodeId) -> Option<bool> {
         let node = self.view.node(id)?;
-        let last = async { probe(&*node).await.ok()?.collect::<Vec<_>>().await.pop()?.ok() };
+        let last = async {
+            probe(&*node, PROBE_INTERVAL)
+                .await
+                .ok()?
+                .collect::<Vec<_>>()
+                .await
+                .pop()?
+                .ok()
+        };
         match timeout(PROBE_INTERVAL, last).await.ok()?? {
             NodeResponsePart::End { in_sync } => Some(in_sync),
             _ => None,
@@ -107,14 +115,14 @@ impl NodeHealthTracker {
 }
 
 /// Sends the cheapest possible query, one with an empty extent.
-async fn probe(node: &dyn StorageNode) -> Result<NodeResponseStream, QueryError> {
+pub(super) async fn probe(node: &dyn StorageNode, time_limit: Duration) -> Result<NodeResponseStream, QueryError> {
     let query = NodeQuery {
         plan: QueryPlan::catalog(TenantId::default(), CatalogQuery::Services),
         version: 0,
         extent: Extent::default(),
         last_resort: false,
     };
-    node.query(query, QueryContext::new(PROBE_INTERVAL, 1 << 20)).await
+    node.query(query, QueryContext::new(time_limit, 1 << 20)).await
 }
 
 async fn watch_failed(health: Weak<NodeHealthTracker>, id: NodeId) {

@@ -9,6 +9,7 @@
 //! | `whole_traces` | Runs plans that need whole traces, also if no single node holds them |
 //! | `extent_reader` | Runs one plan until its whole extent has been read exactly once |
 //! | `attempt` | Queries one node |
+//! | `hedge`, `latency` | Query other replicas if a node is late, and find persistently slow nodes |
 //! | `usage` | Queries every node for its storage usage |
 //! | `response_buffer` | Buffers a node's response until it is accepted |
 //! | `sent_rows` | Tracks rows that were forwarded early, so that another node can take over |
@@ -20,6 +21,8 @@
 mod attempt;
 mod extent_reader;
 mod health;
+mod hedge;
+mod latency;
 mod memory_size;
 mod plans;
 mod response_buffer;

@@ -2,17 +2,20 @@
 
 use super::extent_reader::{ExtentReader, FanoutContext};
 use super::health::NodeHealthTracker;
+use super::hedge::HedgeBudget;
+use super::latency::ReadLatencyTracker;
 use super::plans::ReadPlanCache;
 use super::response_buffer::{MAX_BUFFERED_ROW_BYTES, RESULT_CHANNEL_CAPACITY, ResultChunk, ResultSender};
 use super::search::{search, slots_of_traces};
 use super::usage;
 use super::whole_traces;
 use async_trait::async_trait;
-use common_cluster::{ClusterView, Extent};
+use common_cluster::{ClusterView, DEFAULT_SLOW_NODE_THRESHOLD_MILLIS, Extent};
 use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
 use common_plan::query::{QueryPlan, QueryResult, QueryShape};
 use futures::stream;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
@@ -22,18 +25,31 @@ use tokio::task::JoinSet;
 pub struct ClusterSource {
     view: Arc<dyn ClusterView>,
     health: Arc<NodeHealthTracker>,
+    latency: Arc<ReadLatencyTracker>,
+    hedge_budget: Arc<HedgeBudget>,
     plans: Arc<ReadPlanCache>,
     pub(super) max_buffered_row_bytes: usize,
 }
 
 impl ClusterSource {
     pub fn new(view: Arc<dyn ClusterView>) -> Self {
+        Self::with_slow_node_threshold(view, Duration::from_millis(DEFAULT_SLOW_NODE_THRESHOLD_MILLIS))
+    }
+
+    /// Reads are hedged after `threshold`, and nodes that are persistently this late are avoided. Zero turns both off.
+    pub fn with_slow_node_threshold(view: Arc<dyn ClusterView>, threshold: Duration) -> Self {
+        metrics::describe_counter!(
+            "vt_select_hedged_reads_total",
+            "reads that were also sent to other replicas because a storage node was late"
+        );
         metrics::describe_counter!(
             "vt_select_failovers_total",
             "query failures on storage nodes whose part of the query was retried on other replicas"
         );
         let health = NodeHealthTracker::new(view.clone());
         Self {
+            latency: ReadLatencyTracker::new(view.clone(), threshold),
+            hedge_budget: Arc::default(),
             view,
             health,
             plans: Arc::default(),
@@ -51,6 +67,8 @@ impl SpanSource for ClusterSource {
         let fanout = FanoutContext {
             view: self.view.clone(),
             health: self.health.clone(),
+            latency: self.latency.clone(),
+            hedge_budget: self.hedge_budget.clone(),
             plans: self.plans.clone(),
             output: ResultSender {
                 sender,

@@ -16,6 +16,8 @@ use futures::stream::{self, StreamExt as _};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
 
 pub(super) const SLOTS: u16 = 16;
 
@@ -38,6 +40,10 @@ pub(super) enum FakeNodeFault {
     Overloaded,
     /// The node fails only lookups by trace id.
     TraceLookupFails,
+    /// Every response starts this late.
+    Late(Duration),
+    /// Responses start at once, but reading spans takes this long.
+    ScansFor(Duration),
 }
 
 pub(super) struct FakeQueryNode {
@@ -122,6 +128,7 @@ impl StorageNode for FakeQueryNode {
         match fault {
             Some(FakeNodeFault::ConnectionRefused) => return Err(unavailable()),
             Some(FakeNodeFault::Hangs) => return futures::future::pending().await,
+            Some(FakeNodeFault::Late(delay)) => sleep(delay).await,
             Some(FakeNodeFault::DiskError) => return Err(QueryError::Storage("disk".into())),
             Some(FakeNodeFault::Overloaded) => return Err(QueryError::Overloaded("busy".into())),
             Some(FakeNodeFault::TraceLookupFails) if matches!(query.plan.shape, QueryShape::TracesById(_)) => {
@@ -146,6 +153,10 @@ impl StorageNode for FakeQueryNode {
                 response.take(count).chain(stream::iter([Err(unavailable())])).boxed()
             }
             Some(FakeNodeFault::HangsAfter(count)) => response.take(count).chain(stream::pending()).boxed(),
+            Some(FakeNodeFault::ScansFor(duration)) if !query.extent.ranges.is_empty() => {
+                let scan = stream::once(sleep(duration)).flat_map(|()| stream::empty());
+                scan.chain(response).boxed()
+            }
             _ => response.boxed(),
         })
     }

@@ -7,6 +7,7 @@ mod faults;
 mod missing;
 mod newest;
 mod quantiles;
+mod slow_nodes;
 mod summaries;
 
 use super::ClusterSource;
