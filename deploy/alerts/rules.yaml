@@ -21,6 +21,13 @@ groups:
         annotations:
           summary: "Storage node {{ $labels.addr }} of {{ $labels.job }} is unreachable from the cluster. Restart it or fix the network."
           runbook: docs/runbooks.md#vtstoragenodeaway
+      - alert: VtStorageNodeSlow
+        expr: max by (job, namespace, node, addr) (vt_cluster_member_slow) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Storage node {{ $labels.addr }} of {{ $labels.job }} is much slower than the others. Check its disk, CPU and network."
+          runbook: docs/runbooks.md#vtstoragenodeslow
       - alert: VtNodeCutOff
         # The counterpart of VtStorageNodeAway: Prometheus reaches the node, but the other nodes do not.
         expr: vt_raft_has_leader == 0 and on (job, namespace) max by (job, namespace) (vt_raft_has_leader) == 1

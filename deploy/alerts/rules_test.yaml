@@ -125,6 +125,20 @@ tests:
               summary: "Insert node i1 cannot reach storage node s1:10491. Fix the network between them."
               runbook: docs/runbooks.md#vtinsertnodecutoff
 
+  - name: one storage node is slow for long, and another briefly
+    interval: 1m
+    input_series:
+      - {series: 'vt_cluster_member_slow{job="vt",instance="s1",node="2",addr="s2:10491"}', values: '1x10'}
+      - {series: 'vt_cluster_member_slow{job="vt",instance="s1",node="3",addr="s3:10491"}', values: '0x8 1x1'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: VtStorageNodeSlow
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, node: "2", addr: "s2:10491"}
+            exp_annotations:
+              summary: "Storage node s2:10491 of vt is much slower than the others. Check its disk, CPU and network."
+              runbook: docs/runbooks.md#vtstoragenodeslow
+
   - name: a cluster that depends on one zone
     interval: 1m
     input_series:
