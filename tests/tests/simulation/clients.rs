@@ -31,6 +31,8 @@ pub const TENANT: TenantId = TenantId(0);
 /// shorter.
 const EPOCH_SWITCH_WINDOW: Duration = Duration::from_secs(3);
 const WRITERS: u64 = 3;
+/// Transfers are divided into steps by start time.
+const REQUESTS_PER_START_TIME: u64 = 100;
 /// Longer than any query is allowed to take.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
 const QUERY_MEMORY_LIMIT: usize = 1 << 30;
@@ -47,10 +49,13 @@ struct ClientRequest {
 impl ClientRequest {
     /// Creates six spans in three traces. The traces are shared with the previous or the next request.
     fn new(seed: u64, number: u64) -> Self {
+        let start = 1 + number / REQUESTS_PER_START_TIME;
         let span = |n: u64| OtlpSpan {
             trace_id: trace_id(seed, number / 2 * 3 + n % 3).0.to_vec(),
             span_id: (number * 10 + n + 1).to_be_bytes().to_vec(),
             name: format!("span {n}"),
+            start_time_unix_nano: start,
+            end_time_unix_nano: start,
             ..OtlpSpan::default()
         };
         let spans: Vec<OtlpSpan> = (0..6).map(span).collect();
@@ -121,6 +126,8 @@ pub fn encode_spans(spans: &[&Span]) -> Bytes {
         trace_id: span.trace_id.0.to_vec(),
         span_id: span.span_id.0.to_vec(),
         name: span.name.to_string(),
+        start_time_unix_nano: span.start.0,
+        end_time_unix_nano: span.start.0,
         ..OtlpSpan::default()
     };
     encode_request(spans.iter().map(span).collect())

@@ -1,6 +1,7 @@
 //! The fault schedule, which depends only on the seed.
 
 use super::rng::SimRng;
+use super::scenario::{Scenario, ZONES};
 use std::time::Duration;
 
 /// A temporary fault.
@@ -26,6 +27,10 @@ pub enum Fault {
     FullDisk(String),
     /// The storage node's machine is rolled back to its state at the start of the fault. This can also hit the leader.
     Rollback(String),
+    /// The storage node responds this much later.
+    SlowNode(String, Duration),
+    /// Other programs take the storage node's free space, so it rejects spans but keeps running.
+    NoFreeSpace(String),
 }
 
 /// A fault with its start and end, relative to the start of the workload.
@@ -36,9 +41,14 @@ pub struct ScheduledFault {
     pub fault: Fault,
 }
 
-/// Returns the faults of a seed, ordered by start time. All of them end within some seconds after `length`.
-pub fn schedule_faults(seed: u64, storage: &[String], clients: &[String], length: Duration) -> Vec<ScheduledFault> {
-    let mut rng = SimRng::new(seed, 1);
+/// Returns the faults of a seed. All of them end within some seconds after `length`.
+pub fn schedule_faults(
+    scenario: Scenario,
+    storage: &[String],
+    clients: &[String],
+    length: Duration,
+) -> Vec<ScheduledFault> {
+    let mut rng = SimRng::new(scenario.seed, 1);
     let mut from = rng.millis(500, 2_000);
     let mut schedule = Vec::new();
     while from < length {
@@ -59,7 +69,32 @@ pub fn schedule_faults(seed: u64, storage: &[String], clients: &[String], length
         schedule.push(ScheduledFault { from, until, fault });
         from += rng.millis(300, 5_000);
     }
+    schedule.extend(lasting_faults(scenario, storage, length));
     schedule
+}
+
+/// Returns faults to which the cluster reacts only after a while. They overlap with the short ones.
+fn lasting_faults(scenario: Scenario, storage: &[String], length: Duration) -> Vec<ScheduledFault> {
+    let mut rng = SimRng::new(scenario.seed, 2);
+    let node = rng.choose(storage).clone();
+    let fault = match rng.below(3) {
+        0 => Fault::NoFreeSpace(node),
+        _ => Fault::SlowNode(node, rng.millis(300, 900)),
+    };
+    let mut faults = vec![ScheduledFault {
+        from: rng.millis(0, 15_000),
+        until: length - rng.millis(0, 10_000),
+        fault,
+    }];
+    if scenario.doubles() {
+        let zone = storage.iter().skip(rng.below(ZONES as u64) as usize).step_by(ZONES);
+        faults.push(ScheduledFault {
+            from: length - rng.millis(2_000, 10_000),
+            until: length + rng.millis(0, 8_000),
+            fault: Fault::Crash(zone.cloned().collect()),
+        });
+    }
+    faults
 }
 
 fn random_fault(rng: &mut SimRng, storage: &[String], clients: &[String]) -> Fault {

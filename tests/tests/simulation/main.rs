@@ -1,11 +1,10 @@
 //! Deterministic simulation of a cluster on a simulated network and clock, with three storage nodes and several insert
 //! and select hosts. A seed determines the faults: crashes that lose unsynced data, network partitions (also one-way),
-//! lost, delayed and reordered messages, clocks that are off by days, disks that reject writes, and machines that are
-//! rolled back to a snapshot.
+//! lost, delayed and reordered messages, clocks that are off by days, disks that fill up or reject writes, slow nodes,
+//! zone outages, and machines that are rolled back to a snapshot.
 //!
-//! With odd seeds, a fourth node joins; with half of those, an operator also pauses transfers and starts to drain
-//! nodes. With half of the even seeds, nodes that are down are replaced automatically. With every third seed, disks are
-//! replaced by empty ones as soon as the cluster reports that all spans are fully replicated.
+//! The seed also determines the [`scenario`]: joins, drains, repairs, zones and the sizes of the disks. Nodes are
+//! restarted during the transfers that these cause.
 //!
 //! The simulation runs the production code for Raft, leases, stale markers, hints and their delivery, the sink and the
 //! source. In-memory fakes replace the engine, the Raft disk and the RPC transport over simulated TCP ([`rpc`]), so
@@ -17,7 +16,7 @@
 //! - No result contains a span twice, or a span that was never sent.
 //! - No term has two leaders.
 //! - After the last fault, all nodes get in sync, all writes succeed, results are complete, and the owners of each slot
-//!   hold the same spans.
+//!   hold the same spans. No other node holds them, and no zone has a quorum or all replicas of a slot.
 //!
 //! The seed determines the faults and their times, the load and all random numbers ([`entropy`]), and therefore the
 //! order of all events, so a failure is reproducible. Each seed runs in its own process, because some random values
@@ -39,6 +38,8 @@ mod operator;
 mod rng;
 mod rpc;
 mod scaling;
+mod scenario;
+mod space;
 mod storage;
 mod store;
 mod view;
@@ -47,8 +48,8 @@ mod world;
 use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The smallest number of seeds that covers every scenario in the module comment. `make test-long` runs more.
-const DEFAULT_SEEDS: u64 = 4;
+/// The smallest number of seeds that covers every part of [`scenario`]. `make test-long` runs more.
+const DEFAULT_SEEDS: u64 = 5;
 
 /// The environment variable that selects the seed for this process.
 const SEED_VARIABLE: &str = "VT_SIM_SEED";

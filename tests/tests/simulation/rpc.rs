@@ -52,6 +52,8 @@ struct NetworkState {
     responses: BTreeMap<u64, AnyResponse>,
     /// Addresses of the running processes.
     running: BTreeSet<String>,
+    /// How late the slow nodes respond, by address.
+    delays: BTreeMap<String, Duration>,
     /// The handler for each address, if there is no simulated network.
     direct_handlers: Option<BTreeMap<String, Arc<RpcHandler>>>,
     calls: CallCounts,
@@ -103,8 +105,16 @@ impl SimNetwork {
             return Ok(tokio::spawn(work(handler)).await?);
         }
         let mut stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(addr)).await??;
-        let work: BoxedCall =
-            Box::new(move |handler| Box::pin(async move { Box::new(work(handler).await) as AnyResponse }));
+        let delay = self.0.lock().delays.get(addr).copied();
+        let work: BoxedCall = Box::new(move |handler| {
+            Box::pin(async move {
+                let response = work(handler).await;
+                if let Some(delay) = delay {
+                    sleep(delay).await;
+                }
+                Box::new(response) as AnyResponse
+            })
+        });
         let ticket = {
             let mut state = self.0.lock();
             state.last_ticket += 1;
@@ -159,6 +169,15 @@ impl SimNetwork {
             running.insert(addr)
         } else {
             running.remove(&addr)
+        };
+    }
+
+    /// Delays the responses of the node at `addr`, or stops doing so.
+    pub fn set_delay(&self, addr: String, delay: Option<Duration>) {
+        let delays = &mut self.0.lock().delays;
+        match delay {
+            Some(delay) => delays.insert(addr, delay),
+            None => delays.remove(&addr),
         };
     }
 

@@ -2,6 +2,7 @@
 
 use super::rng::SimRng;
 use super::rpc::{PORT, RpcHandler, SimNetwork};
+use super::scenario::{INITIAL_NODES, Scenario};
 use super::store::{DiskImage, SimStore};
 use async_trait::async_trait;
 use common_base::config::{ByteSize, Period};
@@ -22,8 +23,6 @@ use vtstorage_raft::{
 };
 
 pub const SLOTS: u16 = 16;
-/// Number of nodes that bootstrap the cluster. Any others join later.
-pub const INITIAL_NODES: usize = 3;
 /// How long old epochs stay open. As in production, this is longer than any request may take.
 const EPOCH_GRACE: Duration = Duration::from_secs(20);
 
@@ -86,6 +85,7 @@ impl PeerResolver for IdentityResolver {
 #[derive(Clone)]
 pub struct SimMachine {
     pub host: String,
+    zone: String,
     pub store: SimStore,
     disk: Arc<Mutex<RaftDisk>>,
     consensus: ConsensusConfig,
@@ -150,6 +150,7 @@ pub fn addr(host: &str) -> String {
 
 impl SimMachine {
     pub fn new(seed: u64, index: usize, hosts: &[String]) -> Self {
+        let scenario = Scenario { seed };
         let mut rng = SimRng::new(seed, 300 + index as u64);
         let disk = RaftDisk::new(rng.clone(), Incarnation(index as u128 + 1));
         // Skip the number that the disk has used.
@@ -159,9 +160,10 @@ impl SimMachine {
         let election = Duration::from_millis(250 * index as u64) + rng.millis(525, 535);
         Self {
             host: hosts[index].clone(),
-            store: SimStore::new(SimRng::new(seed, 100 + index as u64)),
+            zone: scenario.zone(index),
+            store: SimStore::new(SimRng::new(seed, 100 + index as u64), scenario.disk(index)),
             disk: Arc::new(Mutex::new(disk)),
-            repair_after: (seed % 4 == 2).then_some(REPAIR_AFTER),
+            repair_after: scenario.repairs().then_some(REPAIR_AFTER),
             consensus: ConsensusConfig {
                 election_min: election,
                 election_max: election + Duration::from_millis(1),
@@ -257,7 +259,7 @@ impl SimMachine {
         let params = ClusterNodeParams {
             info: LocalNodeInfo {
                 addr: addr(&self.host),
-                zone: String::new(),
+                zone: self.zone,
                 weight: Default::default(),
                 incarnation: disk.incarnation,
                 standalone: false,

@@ -3,11 +3,12 @@
 
 use super::clients::{self, TENANT};
 use super::rng::SimRng;
+use super::space::{SPAN_BYTES, SimSpace};
 use async_trait::async_trait;
 use bytes::Bytes;
 use common_cluster::{
-    Extent, HintCount, NodeId, NodeResponsePart, NodeResponseStream, Placement, PullItem, PullItemStream, PullScope,
-    ReplicaWrite, RequestPart, Slot, SlotDigest, SlotSet, TransferStep,
+    DiskCapacity, Extent, HintCount, NodeId, NodeResponsePart, NodeResponseStream, Placement, PullItem, PullItemStream,
+    PullScope, ReplicaWrite, RequestPart, Slot, SlotDigest, SlotSet, TransferStep,
 };
 use common_model::date::Date;
 use common_model::ids::{Epoch, RequestId, SpanId, TraceId};
@@ -112,6 +113,7 @@ impl DiskContents {
 }
 
 struct SimDisk {
+    space: SimSpace,
     durable: DiskContents,
     /// The contents including unsynced changes.
     live: DiskContents,
@@ -137,8 +139,9 @@ pub struct SimStore {
 }
 
 impl SimStore {
-    pub fn new(rng: SimRng) -> Self {
+    pub fn new(rng: SimRng, space: SimSpace) -> Self {
         let disk = SimDisk {
+            space,
             durable: DiskContents::default(),
             live: DiskContents::default(),
             journal: Vec::new(),
@@ -228,6 +231,39 @@ impl SimStore {
         messages.collect()
     }
 
+    /// Lets other programs take the free space, or return it.
+    pub fn set_filled(&self, is_filled: bool) {
+        let disk = &mut *self.disk.lock();
+        if is_filled {
+            disk.space.fill(disk.live.spans.len());
+        } else {
+            disk.space.delete_unrelated_files();
+        }
+    }
+
+    fn with_space<T>(&self, read: impl FnOnce(SimSpace, usize) -> T) -> T {
+        let disk = self.disk.lock();
+        read(disk.space, disk.live.spans.len())
+    }
+
+    async fn store_spans(&self, write: ReplicaWrite, slots: u16, placement: &Placement) -> Result<(), WriteError> {
+        let mut changes = split_by_slot(&write, slots)?;
+        let _guard = self.write_lock.lock().await;
+        {
+            let disk = self.disk.lock();
+            let is_new = |change: &DiskChange| match change {
+                DiskChange::StoreSpans(request, slot, epoch, _) => {
+                    !disk.live.has_seen(*request, *slot, *epoch, placement)
+                }
+                DiskChange::AddHint(..) | DiskChange::RemoveHints(..) | DiskChange::Discard(..) => true,
+            };
+            changes.retain(is_new);
+        }
+        self.apply_changes(changes);
+        self.sync().await;
+        Ok(())
+    }
+
     fn apply_changes(&self, changes: impl IntoIterator<Item = DiskChange>) {
         let mut disk = self.disk.lock();
         for change in changes {
@@ -313,21 +349,17 @@ fn transfer_message(epoch: Epoch, stored: &[&StoredSpan]) -> ReplicaWrite {
 #[async_trait]
 impl ReplicaStore for SimStore {
     async fn write(&self, write: ReplicaWrite, slots: u16, placement: &Placement) -> Result<(), WriteError> {
-        let mut changes = split_by_slot(&write, slots)?;
-        let _guard = self.write_lock.lock().await;
-        {
-            let disk = self.disk.lock();
-            let is_new = |change: &DiskChange| match change {
-                DiskChange::StoreSpans(request, slot, epoch, _) => {
-                    !disk.live.has_seen(*request, *slot, *epoch, placement)
-                }
-                DiskChange::AddHint(..) | DiskChange::RemoveHints(..) | DiskChange::Discard(..) => true,
-            };
-            changes.retain(is_new);
-        }
-        self.apply_changes(changes);
-        self.sync().await;
-        Ok(())
+        self.with_space(SimSpace::admit)?;
+        self.store_spans(write, slots, placement).await
+    }
+
+    async fn write_urgent(&self, write: ReplicaWrite, slots: u16, placement: &Placement) -> Result<(), WriteError> {
+        self.with_space(SimSpace::admit_urgent)?;
+        self.store_spans(write, slots, placement).await
+    }
+
+    async fn transfer_space(&self) -> Result<u64, StorageError> {
+        Ok(self.with_space(SimSpace::transfer_space))
     }
 
     fn query(&self, plan: QueryPlan, extent: Extent, context: QueryContext) -> Result<NodeResponseStream, QueryError> {
@@ -365,6 +397,7 @@ impl ReplicaStore for SimStore {
         let digests = self.step_digest(extent, TimeRange::new(from, end)).await?;
         Ok(TransferStep {
             end,
+            bytes: digests.values().map(|digest| digest.spans * SPAN_BYTES).sum(),
             digests,
             ..TransferStep::default()
         })
@@ -451,6 +484,7 @@ impl Drop for HintWriteGuard<'_> {
 #[async_trait]
 impl HintQueue for SimStore {
     async fn put(&self, target: NodeId, write: ReplicaWrite) -> Result<(), WriteError> {
+        self.with_space(SimSpace::admit)?;
         let number = {
             let mut disk = self.disk.lock();
             *disk.hints_in_flight.entry(target).or_default() += 1;
@@ -518,7 +552,11 @@ impl LocalStore for SimStore {
     }
 
     fn is_full(&self) -> bool {
-        false
+        self.with_space(SimSpace::is_full)
+    }
+
+    fn disk_capacity(&self) -> Option<DiskCapacity> {
+        Some(self.with_space(SimSpace::capacity))
     }
 
     fn today(&self) -> Date {

@@ -1,13 +1,16 @@
 //! One simulation run: the hosts, the scheduled faults, and the invariant checks.
 
+mod rebalancing;
+
 use super::clients::{self, SimWorkload};
 use super::faults::{Fault, ScheduledFault, schedule_faults};
 use super::history::{History, RunStats};
 use super::operator;
 use super::rng::SimRng;
 use super::rpc::SimNetwork;
-use super::storage::{INITIAL_NODES, RunningNodes, SLOTS, SimMachine, addr};
-use common_cluster::{ClusterState, NodeId, Slot};
+use super::scenario::{INITIAL_NODES, Scenario};
+use super::storage::{RunningNodes, SLOTS, SimMachine, addr};
+use common_cluster::{ClusterState, Slot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,7 +25,7 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(180);
 /// How long the cluster must report full replication before a disk is replaced. This is longer than a dead node still
 /// counts as live. In production, `/cluster/in_sync` succeeds only if all members have just responded.
 const MIN_STABLE_TIME: Duration = Duration::from_secs(5);
-/// Interval between two checks for full replication.
+/// Interval between two checks of a condition that is waited for.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const MAX_LATENCY: Duration = Duration::from_millis(20);
 const MESSAGE_LOSS_RATE: f64 = 0.01;
@@ -54,15 +57,13 @@ struct Simulation<'a> {
 
 /// Runs the simulation of a seed.
 pub fn run(seed: u64) -> SimOutcome {
-    // With odd seeds, another node joins.
-    let hosts = INITIAL_NODES + usize::from(seed % 2 == 1);
-    let storage: Vec<String> = (1..=hosts).map(|n| format!("storage-{n}")).collect();
+    let scenario = Scenario { seed };
+    let storage: Vec<String> = (1..=scenario.storage_nodes()).map(|n| format!("storage-{n}")).collect();
     let mut clients: Vec<String> = ["insert-1", "insert-2", "select-1", "select-2"]
         .map(str::to_owned)
         .to_vec();
-    let faults = schedule_faults(seed, &storage, &clients, FAULT_PERIOD);
-    // With half of those seeds, an operator pauses the transfers to it.
-    clients.extend((seed % 4 == 3).then(|| "operator-1".to_owned()));
+    let faults = schedule_faults(scenario, &storage, &clients, FAULT_PERIOD);
+    clients.extend(scenario.has_operator().then(|| "operator-1".to_owned()));
     let mut simulation = Simulation::new(seed, &storage, &clients);
     simulation.run_until(
         "the cluster is bootstrapped",
@@ -75,7 +76,8 @@ pub fn run(seed: u64) -> SimOutcome {
     simulation.load.end();
     simulation.writes_ended.store(true, Ordering::Relaxed);
     simulation.faults_ended.store(true, Ordering::Relaxed);
-    if seed % 3 == 1 {
+    simulation.restart_during_transfers(seed)?;
+    if scenario.replaces_disks() {
         simulation.replace_disks(seed, &storage)?;
     }
     simulation.run_until(
@@ -83,6 +85,12 @@ pub fn run(seed: u64) -> SimOutcome {
         RECOVERY_TIMEOUT,
         |simulation| simulation.load.is_written() && simulation.is_in_sync() && simulation.is_rebalanced(),
     )?;
+    simulation.run_until("moved spans are dropped", RECOVERY_TIMEOUT, |simulation| {
+        simulation.is_rebalanced() && simulation.is_space_returned()
+    })?;
+    if scenario.doubles() {
+        simulation.run_until("any zone may fail", RECOVERY_TIMEOUT, Simulation::tolerates_zone_loss)?;
+    }
     let complete = simulation.history.stats().complete;
     // The first results may belong to queries that started earlier.
     simulation.run_until("responses are complete", RECOVERY_TIMEOUT, |simulation| {
@@ -226,13 +234,11 @@ impl Simulation<'_> {
         let end = self.sim.elapsed() + RECOVERY_TIMEOUT;
         let mut since = None;
         while self.sim.elapsed() < end {
-            let next = self.sim.elapsed() + POLL_INTERVAL;
-            while self.sim.elapsed() < next {
-                self.step()?;
-            }
+            self.run_for(POLL_INTERVAL)?;
+            let now = self.sim.elapsed();
             if !self.reports_full_replication() {
                 since = None;
-            } else if next - *since.get_or_insert(next) >= MIN_STABLE_TIME {
+            } else if now - *since.get_or_insert(now) >= MIN_STABLE_TIME {
                 return Ok(());
             }
         }
@@ -260,6 +266,14 @@ impl Simulation<'_> {
                     self.describe()
                 ));
             }
+            self.run_for(POLL_INTERVAL)?;
+        }
+        Ok(())
+    }
+
+    fn run_for(&mut self, duration: Duration) -> Result<(), String> {
+        let end = self.sim.elapsed() + duration;
+        while self.sim.elapsed() < end {
             self.step()?;
         }
         Ok(())
@@ -275,18 +289,6 @@ impl Simulation<'_> {
         let running = self.running.lock();
         let states = running.values().filter_map(|node| node.state());
         states.max_by_key(|state| state.version)
-    }
-
-    /// True if all spans are on the current owners of their slots and nowhere else, and every member owns slots. A node
-    /// that was replaced and has returned gets slots only after a short delay.
-    fn is_rebalanced(&self) -> bool {
-        self.newest_state().is_some_and(|state| {
-            let owners: BTreeSet<NodeId> = state.placement.all_owners().into_iter().flatten().collect();
-            let mut histories = state.placement.slots.iter();
-            histories.all(|history| history.len() == 1)
-                && state.transfers.running.is_empty()
-                && state.members.keys().all(|member| owners.contains(member))
-        })
     }
 
     fn is_in_sync(&self) -> bool {
@@ -309,6 +311,7 @@ impl Simulation<'_> {
 
     /// Describes the state of the simulation for failure messages.
     fn describe(&self) -> String {
+        let state = self.newest_state();
         let running = self.running.lock();
         let nodes = running.iter().map(|(host, node)| {
             let stale_markers = node.state().map(|state| {
@@ -327,7 +330,7 @@ impl Simulation<'_> {
         });
         let written = self.load.is_written();
         format!(
-            "written {written}, {:?}, {}",
+            "written {written}, {:?}, {}, {state:?}",
             self.history.stats(),
             nodes.collect::<Vec<_>>().join("; ")
         )
@@ -377,6 +380,8 @@ impl Simulation<'_> {
                 self.machines[host].set_disk_full(true);
             }
             Fault::Rollback(host) => self.machines[host].take_snapshot(),
+            Fault::SlowNode(host, delay) => self.network.set_delay(addr(host), Some(*delay)),
+            Fault::NoFreeSpace(host) => self.machines[host].store.set_filled(true),
         }
     }
 
@@ -410,6 +415,8 @@ impl Simulation<'_> {
                 self.restart(host);
             }
             Fault::Rollback(_) => {}
+            Fault::SlowNode(host, _) => self.network.set_delay(addr(host), None),
+            Fault::NoFreeSpace(host) => self.machines[host].store.set_filled(false),
         }
     }
 
