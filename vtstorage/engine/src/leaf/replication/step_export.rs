@@ -30,7 +30,7 @@ impl Leaf<'_> {
             sender,
         };
         background::spawn(move || {
-            if let Err(ExportAbort::Failed(error)) = exporter.export_view(&view) {
+            if let Err(ExportAbort::Failed(error)) = exporter.export_view(view) {
                 // The receiver may be gone.
                 let _ = exporter.sender.blocking_send(Err(error.into()));
             }
@@ -57,22 +57,26 @@ struct BlockExporter {
 }
 
 impl BlockExporter {
-    fn export_view(&mut self, view: &StoreView) -> Result<(), ExportAbort> {
-        let mut blocks = self.step.blocks(view);
+    fn export_view(&mut self, mut view: StoreView) -> Result<(), ExportAbort> {
+        let mut blocks: Vec<_> = self.step.blocks(&view).into_iter().cloned().collect();
+        // The target sets the pace. Pin only the blocks not yet read, because rewrites wait for their space.
+        let _pinned_partitions: Vec<_> = view.partitions().map(|day| day.partition.clone()).collect();
+        view.partitions = Arc::default();
         // Queries prune blocks by time, so each new block should cover a short time range.
         blocks.sort_by_key(|block| (block.epoch(), block.summary.max_start));
         for block in blocks {
             if self.sender.is_closed() {
                 return Err(ExportAbort::ReceiverDropped);
             }
-            let batches = self.read_block(view, block);
-            let batches = batches.inspect_err(|error| self.finder.report_unreadable(block, error))?;
+            let batches = self.read_block(&view, &block);
+            let batches = batches.inspect_err(|error| self.finder.report_unreadable(&block, error))?;
+            drop(block);
             for batch in batches {
                 self.add(Arc::new(batch), None)?;
             }
         }
         for head in view.batches() {
-            let rows = self.step.current_head_rows(view, head);
+            let rows = self.step.current_head_rows(&view, head);
             if !rows.is_empty() {
                 self.add(head.batch.clone(), Some(rows.complement()))?;
             }

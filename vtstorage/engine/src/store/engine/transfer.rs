@@ -19,7 +19,7 @@ impl Engine {
 
     pub(crate) async fn measure_transfer_space(&self) -> Result<u64, StorageError> {
         let inner = self.inner.clone();
-        blocking(move || inner.transfer_space()).await
+        blocking(move || Ok(inner.transfer_space())).await
     }
 
     pub(crate) async fn discard_without_provenance(&self, extent: Extent) -> Result<u64, StorageError> {

@@ -12,22 +12,20 @@ use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{CachePolicy, StoredBlock};
 use vtstorage_format::rows::RowSet;
 
-/// Transfers stop when the free space is within this fraction of the disk of the point at which writes are rejected.
-/// The margin is smaller than that of the trash, so the trash is emptied before a transfer has to wait.
-const DISK_BYTES_PER_MARGIN_BYTE: u64 = 50;
-const MAX_MARGIN_BYTES: u64 = 1 << 30;
+/// Of the space that ingestion does not need, transfers leave this fraction of the disk to merges. The trash must leave
+/// more, so it is emptied before a transfer has to wait.
+const DISK_BYTES_PER_MARGIN_BYTE: u64 = 100;
+const MAX_MARGIN_BYTES: u64 = 512 << 20;
 
 impl StoreInner {
-    /// Returns the free bytes that transfers may fill. It measures them, because transfers can fill a small disk
-    /// between two periodic checks.
-    pub(crate) fn transfer_space(&self) -> Result<u64, StorageError> {
+    /// Measures the free bytes that transfers may fill.
+    pub(crate) fn transfer_space(&self) -> u64 {
         if self.disk.is_read_only() {
-            return Ok(0);
+            return 0;
         }
-        let space = (self.context.environment.disk)(&self.rocks.directory().data);
-        let space = space.map_err(|error| StorageError::Directory(error.to_string()))?;
-        let margin = (space.total / DISK_BYTES_PER_MARGIN_BYTE).min(MAX_MARGIN_BYTES);
-        Ok(space.free.saturating_sub(self.disk.floor()).saturating_sub(margin))
+        let space = self.disk.rewrite_space();
+        let margin = (space.disk.total / DISK_BYTES_PER_MARGIN_BYTE).min(MAX_MARGIN_BYTES);
+        space.spare_bytes().saturating_sub(margin)
     }
 
     /// Drops the rows of a step from all blocks. Repeats until no block has any, because a merge may produce such a
@@ -59,11 +57,5 @@ fn removal(step: &StepFilter, block: &StoredBlock) -> Result<Option<BlockEdit>, 
     for tenant in &block.summary.tenants {
         removed.union(&step.tenant_rows(block, *tenant, &mut reader)?);
     }
-    Ok(if removed.is_empty() {
-        None
-    } else if removed.is_full() {
-        Some(BlockEdit::RemoveAll)
-    } else {
-        Some(BlockEdit::remove_rows(removed))
-    })
+    Ok((!removed.is_empty()).then(|| BlockEdit::remove_rows(removed)))
 }
