@@ -43,7 +43,9 @@ impl GcMode {
             stats.is_read_only || stats.free_bytes < stats.disk_bytes / 100 * LOW_FREE_SPACE_PERCENT
         };
         let has_disk_pressure = state.member(node).is_some_and(|member| member.disk_pressure);
-        if !has_pending_transfers(state, node) {
+        // Misplaced history that the operator keeps in place is not going to move.
+        let is_history_at_rest = state.transfers.keeps_history && state.transfers.running.is_empty();
+        if is_history_at_rest || !has_pending_transfers(state, node) {
             Self::Complete
         } else if has_disk_pressure || stats().is_some_and(is_short) {
             Self::Eager
@@ -401,6 +403,8 @@ mod tests {
         assert_eq!(mode(&state, 500), GcMode::Complete);
         state.placement.slots[1] = vec![entry(0, &[X]), entry(3, &[Y])];
         assert_eq!((mode(&state, 500), mode(&state, 150)), (GcMode::Lazy, GcMode::Eager));
+        state.transfers.keeps_history = true;
+        assert_eq!(mode(&state, 500), GcMode::Complete);
     }
 
     #[test]
