@@ -211,6 +211,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot delete the expired spans of a tenant. Check its log and its disk space."
           runbook: docs/runbooks.md#vttenantdaysnotdeleted
+      - alert: VtRewriteWaitsForSpace
+        expr: vt_rewrites_waiting_for_space > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} lacks the disk space to merge blocks or to delete spans from them. Delete snapshots or expand the disk."
+          runbook: docs/runbooks.md#vtrewritewaitsforspace
       - alert: VtWritesToDiskFail
         expr: increase(vt_flush_failures_total[10m]) + increase(vt_wal_sync_failures_total[10m]) + increase(vt_merge_failures_total[10m]) > 0
         labels: {severity: critical}

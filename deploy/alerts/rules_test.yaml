@@ -229,6 +229,21 @@ tests:
               summary: "s1 cannot delete the expired spans of a tenant. Check its log and its disk space."
               runbook: docs/runbooks.md#vttenantdaysnotdeleted
 
+  - name: a rewrite that waits for space
+    interval: 1m
+    input_series:
+      - {series: 'vt_rewrites_waiting_for_space{job="vt",instance="s1"}', values: '1x30'}
+      - {series: 'vt_rewrites_waiting_for_space{job="vt",instance="s2"}', values: '1x5 0x25'}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: VtRewriteWaitsForSpace}
+      - eval_time: 20m
+        alertname: VtRewriteWaitsForSpace
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, instance: s1}
+            exp_annotations:
+              summary: "s1 lacks the disk space to merge blocks or to delete spans from them. Delete snapshots or expand the disk."
+              runbook: docs/runbooks.md#vtrewritewaitsforspace
+
   - name: a disk that hangs, and one that is slow
     interval: 1m
     input_series:

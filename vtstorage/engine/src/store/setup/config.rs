@@ -72,7 +72,8 @@ pub struct StorageConfig {
     #[arg(long = "retention.maxDiskUsagePercent", default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..=100))]
     pub retention_max_disk_usage_percent: u8,
 
-    /// The node rejects writes when free disk space, minus the space that unflushed spans will need, is below this
+    /// The node rejects writes when free disk space, minus the space that unflushed spans will need, is below this. It
+    /// always keeps about 5 % of its data size free, up to 192 MiB, because deleting spans from blocks needs space
     #[arg(long = "storage.minFreeDiskSpaceBytes", default_value = "10MB")]
     pub storage_min_free_disk_space_bytes: ByteSize,
 
