@@ -35,11 +35,11 @@ impl StoreInner {
             let blocks: Vec<_> = step.blocks(&self.heads.view()).into_iter().cloned().collect();
             let mut is_clean = true;
             for block in blocks {
-                if self
+                let slots = step.extent.slots_at(block.epoch());
+                let removed = self
                     .rewriter
-                    .rewrite(block, None, |block| removal(step, block))?
-                    .is_some()
-                {
+                    .rewrite_within_slots(block, slots, |block| removal(step, block))?;
+                if removed.is_some() {
                     is_clean = false;
                 }
             }

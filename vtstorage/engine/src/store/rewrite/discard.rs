@@ -148,7 +148,8 @@ impl BlockRewriter {
         let mut cursor = step.from;
         while let Some(block) = self.block_at(cursor) {
             cursor = DiscardCursor::after_block(&block);
-            let is_step_complete = match self.replace_block(block, None, urgency, filter) {
+            let slots = step.extent.slots_at(block.epoch());
+            let is_step_complete = match self.replace_block(block, None, urgency, Some(slots), filter) {
                 Ok(None) => false,
                 Ok(Some(rows)) => {
                     progress.dropped_spans += rows;

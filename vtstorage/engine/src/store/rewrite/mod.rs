@@ -22,6 +22,7 @@ use crate::store::disk::compaction::CompactionReason;
 use crate::store::memory::heads::HeadManager;
 use crate::store::reclaim::{SpaceReclaimer, Urgency};
 use crate::store::span_codec::SpanCodec;
+use common_cluster::SlotSet;
 use common_model::ids::TenantId;
 use common_model::otlp::encode::protobuf;
 use common_model::span::Span;
@@ -122,19 +123,34 @@ impl BlockRewriter {
             Some(CompactionReason::Expiry) => Urgency::Deferrable,
             Some(CompactionReason::Erasure) | None => Urgency::Required,
         };
-        let rows = self.replace_block(block, compaction, urgency, filter)?;
+        let rows = self.replace_block(block, compaction, urgency, None, filter)?;
         if rows.is_some() {
             self.reclaimer.reclaim_if_due()?;
         }
         Ok(rows)
     }
 
-    /// Like [`Self::rewrite`], but the caller reclaims the space.
+    /// Like [`Self::rewrite`], for a filter that only removes rows of `slots`. Rollups of other slots remain valid.
+    pub(crate) fn rewrite_within_slots(
+        &self,
+        block: Arc<StoredBlock>,
+        slots: SlotSet,
+        filter: impl FnOnce(&StoredBlock) -> Result<Option<BlockEdit>, StorageError>,
+    ) -> Result<Option<u64>, StorageError> {
+        let rows = self.replace_block(block, None, Urgency::Required, Some(slots), filter)?;
+        if rows.is_some() {
+            self.reclaimer.reclaim_if_due()?;
+        }
+        Ok(rows)
+    }
+
+    /// Like [`Self::rewrite`], but the caller reclaims the space. With `dropped_slots`, the edit affects no others.
     fn replace_block(
         &self,
         block: Arc<StoredBlock>,
         compaction: Option<CompactionReason>,
         urgency: Urgency,
+        dropped_slots: Option<SlotSet>,
         filter: impl FnOnce(&StoredBlock) -> Result<Option<BlockEdit>, StorageError>,
     ) -> Result<Option<u64>, StorageError> {
         self.context.ensure_open()?;
@@ -157,6 +173,9 @@ impl BlockRewriter {
             self.context.rocks.request_compaction(reason, &[day])?;
         }
         let mut sources = BlockSources::default();
+        if let Some(slots) = dropped_slots {
+            sources.set_dropped_slots(slots);
+        }
         let (traces, rows) = match edit {
             BlockEdit::RemoveAll => (
                 index_entries(&block).inspect_err(report_unreadable)?,

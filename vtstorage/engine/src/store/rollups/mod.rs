@@ -21,6 +21,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64};
+use std::time::Instant;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{BlockId, BlockLocation};
 use vtstorage_format::rollup::{
@@ -39,7 +40,7 @@ pub(crate) struct Rollup {
     /// The name of the file. Numbers are not reused while the process runs.
     pub(crate) number: u64,
     header_offset: u64,
-    bytes: u64,
+    pub(crate) bytes: u64,
 }
 
 impl Rollup {
@@ -56,7 +57,9 @@ pub(crate) struct RollupIndex {
     pub(crate) by_tenant: BTreeMap<TenantId, Vec<Arc<Rollup>>>,
     /// No local block with a lower id has late spans of the traces in these rollups.
     pub(crate) checked_before: BlockId,
-    /// The most recent ones, oldest first.
+    /// When slots were last dropped from a block.
+    pub(crate) last_discard: Option<Instant>,
+    /// The most recent block replacements, oldest first.
     replacements: VecDeque<Arc<BlockReplacement>>,
 }
 

@@ -14,6 +14,7 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Instant;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{BlockId, BlockLocation, StoredBlock};
 use vtstorage_format::rollup::{BlockVersion, RollupHeader, RollupScope, encode_header};
@@ -145,6 +146,9 @@ impl RollupStore {
                 if let Some(entry) = existing.find(|entry| entry.number == rollup.number) {
                     *entry = rollup.into();
                 }
+            }
+            if !replacement.dropped_slots.is_empty() {
+                index.last_discard = Some(Instant::now());
             }
             if index.replacements.len() == MAX_RECENT_REPLACEMENTS {
                 index.replacements.pop_front();

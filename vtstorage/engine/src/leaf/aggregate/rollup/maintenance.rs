@@ -35,6 +35,11 @@ const MEMORY_LIMIT: usize = 256 << 20;
 /// Under load, there are always new blocks. So a node is prepared for the next readers at the latest when it has worked
 /// off their backlog this many times.
 const MAX_PREPARATION_PASSES: u32 = 3;
+/// A second set of rollups waits for garbage collection if one set exceeds both this share of the blocks and this size.
+const LARGE_ROLLUPS_PERCENT: u64 = 10;
+const LARGE_ROLLUPS_BYTES: u64 = 1 << 20;
+/// Garbage collection counts as idle after it has rewritten no block for this long.
+const GC_QUIET_PERIOD: Duration = Duration::from_secs(8);
 
 /// One of the cluster's assignments of readers to slots.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -79,6 +84,7 @@ pub struct RollupMaintenance {
     uncovered_since: Arc<HashMap<UncoveredBlock, Instant>>,
     /// While this is not 0, rollups for the next readers are built without `--rollups.delay`.
     preparation_passes: u32,
+    preparation_start: Instant,
 }
 
 impl RollupMaintenance {
@@ -102,12 +108,14 @@ impl RollupMaintenance {
             pool: pool.into(),
             uncovered_since: Arc::default(),
             preparation_passes: 0,
+            preparation_start: Instant::now(),
         }))
     }
 
     /// Call this when new readers are announced.
     pub fn begin_preparation(&mut self) {
         self.preparation_passes = MAX_PREPARATION_PASSES;
+        self.preparation_start = Instant::now();
     }
 
     /// True if a switch to the next readers has nothing to wait for: their rollups are built, or cannot be built.
@@ -146,22 +154,49 @@ impl RollupMaintenance {
         if outcome.is_ok() && !tasks.iter().any(is_for_next) {
             self.preparation_passes = 0;
         }
+        let is_deferred = !self.is_prepared() && self.should_wait_for_gc();
+        if is_deferred {
+            tasks.retain(|task| !is_for_next(task));
+        }
         tasks.sort_by_key(|(_, task)| task.blocks.last().map(|(last_start, _)| *last_start));
         let started = Instant::now();
         while started.elapsed() < MAX_BUILD_TIME_PER_ROUND
             && let Some((role, task)) = tasks.pop()
         {
-            if !self.engine.is_read_only() {
+            if self.has_space_for(role) {
                 outcome = outcome.and(self.build(role, task, sources).await);
             }
         }
-        if !tasks.iter().any(is_for_next) {
+        if !is_deferred && !tasks.iter().any(is_for_next) {
             self.preparation_passes = self.preparation_passes.saturating_sub(1);
         }
-        if !tasks.is_empty() || !self.is_prepared() {
+        if !tasks.is_empty() || (!self.is_prepared() && !is_deferred) {
             pause = Duration::ZERO;
+        } else if is_deferred {
+            pause = pause.min(GC_QUIET_PERIOD);
         }
         outcome.map(|()| pause)
+    }
+
+    /// True if a second set of rollups needs much space, and the node may be freeing that by dropping moved spans.
+    fn should_wait_for_gc(&self) -> bool {
+        let store = self.engine.rollups();
+        let mut activity = store.index().last_discard.into_iter().chain([self.preparation_start]);
+        if activity.all(|at| at.elapsed() >= GC_QUIET_PERIOD) {
+            return false;
+        }
+        let view = self.engine.view();
+        let sizes = view.partitions().flat_map(|partition| partition.chunk_bytes.values());
+        let block_bytes: u64 = sizes.copied().map(u64::from).sum();
+        let limit = (block_bytes / 100 * LARGE_ROLLUPS_PERCENT).max(LARGE_ROLLUPS_BYTES);
+        store.bytes() > limit.min(self.engine.spare_bytes())
+    }
+
+    /// A second set of rollups never takes the space that ingestion needs. The switch then happens without the rest.
+    fn has_space_for(&self, role: ReaderRole) -> bool {
+        let index = self.engine.rollups().index();
+        let largest = index.by_tenant.values().flatten().map(|rollup| rollup.bytes).max();
+        !self.engine.is_read_only() && (role != ReaderRole::Next || self.engine.spare_bytes() > largest.unwrap_or(0))
     }
 
     /// Returns the tenants that have rollups, or enough spans to get some.

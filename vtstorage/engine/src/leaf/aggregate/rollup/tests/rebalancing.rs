@@ -1,6 +1,7 @@
 //! Rollups while slots arrive, leave and change their readers.
 
 use super::*;
+use crate::leaf::aggregate::rollup::validity::valid_rollups;
 use common_cluster::{Placement, ReplicaWrite, RequestPart, SlotSet};
 use common_model::ids::{Epoch, RequestId};
 use common_model::otlp::encode::protobuf;
@@ -53,6 +54,22 @@ async fn rollup_use(engine: &Engine, extent: &Extent) -> [bool; 2] {
 }
 
 #[tokio::test]
+async fn a_rollup_survives_the_discard_of_other_slots_and_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = node_store(dir.path()).await;
+    for moved in [10..12, 6..10] {
+        assert!(engine.discard(slots(moved)).await.unwrap() > 0);
+        assert_eq!(rollup_use(&engine, &slots(0..6)).await, [true; 2]);
+    }
+    drop(engine);
+    let engine = open(dir.path(), &FLAGS);
+    assert_eq!(rollup_use(&engine, &slots(0..6)).await, [true; 2]);
+
+    engine.discard(slots(5..6)).await.unwrap();
+    assert_eq!(rollup_use(&engine, &slots(0..6)).await, [false; 2]);
+}
+
+#[tokio::test]
 async fn rollups_of_the_next_readers_are_built_beside_the_current_ones() {
     let dir = tempfile::tempdir().unwrap();
     drop(node_store(dir.path()).await);
@@ -84,7 +101,14 @@ async fn rollups_of_the_next_readers_are_built_beside_the_current_ones() {
 async fn a_rollup_survives_a_merge_of_its_own_blocks_only() {
     let dir = tempfile::tempdir().unwrap();
     let engine = node_store(dir.path()).await;
+    let index = Arc::new(engine.block_finder());
+    let pool = engine.query_pool().clone();
+    let earlier = LeafQuery::new(count_plan(), QueryContext::unlimited(), engine.view(), index, pool).unwrap();
+    let earlier = earlier.restrict(slots(0..6), CorruptionFlag::default());
     engine.force_merge().await.unwrap();
+    let valid = valid_rollups(&earlier, &engine.rollups().index(), RollupKind::Spans);
+    assert_eq!(valid.unwrap().len(), 1, "a query that began before the merge");
+    drop(earlier);
     assert_eq!(engine.view().blocks().count(), 1);
     assert_eq!(rollup_use(&engine, &slots(0..6)).await, [true; 2]);
 
