@@ -8,7 +8,10 @@ use super::context::{POLL_INTERVAL, TransferContext};
 use super::error::TransferError;
 use crate::job::BackgroundJob;
 use common_base::backoff::Backoff;
-use common_cluster::{ClusterState, Extent, ExtentRange, NodeId, Placement, Slot, SlotSet, StoreStats};
+use common_cluster::{
+    ClusterState, Extent, ExtentRange, HeartbeatReports, NodeId, Placement, Slot, SlotSet, StoreStats,
+    pending_replica_changes,
+};
 use common_model::ids::Epoch;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
@@ -118,7 +121,8 @@ fn foreign_slots(state: &ClusterState, node: NodeId, epoch: Epoch) -> SlotSet {
         // once the loss is accepted, provided that no other node owns the slot.
         let may_be_recovered = replicas.is_empty() && state.placement.owners(*slot) == [node];
         // The next transfer resumes from the partial copy that a canceled one has left.
-        let awaits_transfer = !replicas.is_empty() && state.placement.owners(*slot).contains(&node);
+        let awaits_transfer =
+            !replicas.is_empty() && state.placement.owners(*slot).contains(&node) && is_moving(state, *slot, node);
         !replicas.contains(&node) && !may_be_recovered && !awaits_transfer
     };
     let foreign: SlotSet = (0..state.settings.slots).map(Slot).filter(is_foreign).collect();
@@ -131,11 +135,17 @@ fn foreign_slots(state: &ClusterState, node: NodeId, epoch: Epoch) -> SlotSet {
 
 /// True if any spans that the node holds, or is to hold, still have to be transferred.
 fn has_pending_transfers(state: &ClusterState, node: NodeId) -> bool {
-    (0..state.settings.slots).map(Slot).any(|slot| {
-        let owners = state.placement.owners(slot);
-        state.placement.epoch_ranges(slot).any(|(_, entry)| {
-            entry.misplaced_count(owners) > 0 && (owners.contains(&node) || entry.replicas.contains(&node))
-        })
+    let mut running = state.transfers.running.values();
+    running.any(|transfer| transfer.spec.from == node || transfer.spec.to == node)
+        || (0..state.settings.slots).any(|slot| is_moving(state, Slot(slot), node))
+}
+
+/// Like [`has_pending_transfers`], for one slot. History that is kept in place does not count.
+fn is_moving(state: &ClusterState, slot: Slot, node: NodeId) -> bool {
+    let is_owner = state.placement.owners(slot).contains(&node);
+    state.placement.history(slot).iter().any(|entry| {
+        (is_owner || entry.replicas.contains(&node))
+            && pending_replica_changes(state, &HeartbeatReports::new(), slot, entry) > 0
     })
 }
 
@@ -452,5 +462,7 @@ mod tests {
                 && has_pending_transfers(&state, X)
                 && !has_pending_transfers(&state, NodeId(3))
         );
+        state.transfers.keeps_history = true;
+        assert!(!has_pending_transfers(&state, X) && !has_pending_transfers(&state, Y));
     }
 }

@@ -30,7 +30,14 @@ fn may_stay(state: &ClusterState, reports: &HeartbeatReports, slot: Slot, entry:
         !owners.contains(node) && (is_leaving || (is_short(node) && new_owner_has_space))
     };
     let uses_lifecycle = state.downsampling.rules.is_some() || state.tiering.folder.is_some();
-    let must_move = entry.replicas.len() != owners.len()
+    // A reader gives up all its entries at once, so a slot that has begun to leave it must move completely.
+    let has_surplus = state
+        .placement
+        .history(slot)
+        .iter()
+        .any(|other| other.replicas.len() > owners.len());
+    let must_move = has_surplus
+        || entry.replicas.len() < owners.len()
         || entry.replicas.iter().any(must_give_up)
         || zone_count(state, &entry.replicas) < zone_count(state, owners)
         || (uses_lifecycle && state.blocks_lifecycle(slot));

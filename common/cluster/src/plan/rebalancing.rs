@@ -218,23 +218,36 @@ impl TransferPlanner<'_> {
             .map(|target| target.id)
     }
 
+    /// True if a transfer to this node may wait indefinitely, because the node is stale or close to its disk limit.
+    fn may_stall(&self, target: NodeId) -> bool {
+        let capacity = self.reports.get(&target).and_then(|report| report.capacity);
+        !self.usable.contains(&target)
+            || is_short_of_space(self.state, self.reports, target)
+            || capacity.is_some_and(|capacity| capacity.data_bytes > capacity.limit_bytes / 5 * 4)
+    }
+
     /// Splits the groups into transfers until their nodes reach the limits. Repairs are counted separately, so that
-    /// they never wait for another transfer, which may take hours.
+    /// they never wait for another transfer, which may take hours. So are the transfers that may stall: two full nodes
+    /// that wait for each other's space could otherwise send nothing to a new node.
     fn within_limits(&self, limits: RebalanceLimits, groups: BTreeMap<TransferGroupKey, SlotSet>) -> Vec<TransferSpec> {
-        let mut sending: BTreeMap<(NodeId, bool), usize> = BTreeMap::new();
+        let mut sending: BTreeMap<(NodeId, bool, bool), usize> = BTreeMap::new();
         let mut receiving: BTreeMap<(NodeId, bool), usize> = BTreeMap::new();
         for transfer in self.state.transfers.running.values() {
             let spec = &transfer.spec;
             let is_at_risk = |slot| self.is_at_risk(slot, self.state.placement.replicas(slot, spec.epochs.0));
             let is_repair = spec.slots.iter().any(is_at_risk);
-            *sending.entry((spec.from, is_repair)).or_default() += 1;
+            *sending
+                .entry((spec.from, is_repair, self.may_stall(spec.to)))
+                .or_default() += 1;
             *receiving.entry((spec.to, is_repair)).or_default() += 1;
         }
         let mut begin = Vec::new();
         for (group, slots) in groups {
             let is_repair = group.priority == TransferPriority::Repair;
             let sources = if is_repair { REPAIR_SOURCES } else { 1 };
-            let sends = sending.entry((group.from, is_repair)).or_default();
+            let sends = sending
+                .entry((group.from, is_repair, self.may_stall(group.to)))
+                .or_default();
             let receives = receiving.entry((group.to, is_repair)).or_default();
             let slots: Vec<Slot> = slots.iter().collect();
             for chunk in slots.chunks(limits.slots.max(1)) {

@@ -334,3 +334,16 @@ fn downsampling_and_tiering_wait_only_for_slots_that_they_cannot_process() {
     state.apply(&ClusterCommand::PlanTransfers(transfers)).unwrap();
     assert_eq!(state.settled_holders(), Err(UnsettledReplicas::Transferring));
 }
+
+#[test]
+fn transfer_that_waits_for_space_does_not_block_its_source() {
+    let mut state = state_with_new_owners([1, 2], [1, 3]);
+    state.placement.slots[0][1].replicas = vec![NodeId(1), NodeId(4)];
+    let first = next_steps(&state, &all_live(&state)).begin;
+    state.apply(&ClusterCommand::PlanTransfers(first)).unwrap();
+    assert!(next_steps(&state, &disk_reports(&[50, 50, 10, 0])).begin.is_empty());
+    assert_eq!(
+        next_steps(&state, &disk_reports(&[50, 50, 95, 0])).begin[0].to,
+        NodeId(4)
+    );
+}

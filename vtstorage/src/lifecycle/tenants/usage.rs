@@ -22,21 +22,24 @@ impl TenantUsageEstimate {
     /// Combines the reports of a cluster with `replicas` replicas of each span. `unresponsive` has the addresses of the
     /// members that did not respond.
     pub(super) fn from_node_reports(nodes: &[NodeTenantUsage], unresponsive: &[String], replicas: u64) -> Self {
-        // During rebalancing, more nodes hold a span than the replication factor requires. But no node holds it twice.
+        // During rebalancing, more nodes hold a span than the replication factor requires. But no node holds it twice,
+        // and at most `replicas` settled nodes hold it.
         let is_settled = nodes.iter().all(|node| node.is_settled);
-        let per_replica = |reports: &[DailyUsage], metric: fn(&DailyUsage) -> u64| {
-            let largest = reports.iter().map(metric).max().unwrap_or_default();
-            let total = reports.iter().map(metric).fold(0, u64::saturating_add);
-            if is_settled {
-                largest.max(total / replicas.max(1))
-            } else {
-                largest
-            }
+        let per_replica = |reports: &[(DailyUsage, bool)], metric: fn(&DailyUsage) -> u64| {
+            let largest = reports.iter().map(|(usage, _)| metric(usage)).max().unwrap_or_default();
+            let settled = reports.iter().filter(|(_, is_settled)| *is_settled);
+            let total = settled.map(|(usage, _)| metric(usage)).fold(0, u64::saturating_add);
+            largest.max(total / replicas.max(1))
         };
-        let mut reported: BTreeMap<(TenantId, Date), Vec<DailyUsage>> = BTreeMap::new();
-        for (tenant, days) in nodes.iter().flat_map(|node| &node.tenants) {
-            for (day, usage) in days {
-                reported.entry((*tenant, *day)).or_default().push(*usage);
+        let mut reported: BTreeMap<(TenantId, Date), Vec<(DailyUsage, bool)>> = BTreeMap::new();
+        for node in nodes {
+            for (tenant, days) in &node.tenants {
+                for (day, usage) in days {
+                    reported
+                        .entry((*tenant, *day))
+                        .or_default()
+                        .push((*usage, node.is_settled));
+                }
             }
         }
         let mut tenants: BTreeMap<TenantId, UsageByDay> = BTreeMap::new();
@@ -98,5 +101,17 @@ mod tests {
         assert_eq!(estimate(&[200, 200], &["c:1".to_owned()], true), (200, true));
         // A fourth node has received its share, and the others have not dropped it yet.
         assert_eq!(estimate(&[200, 200, 200, 150], &[], false), (200, true));
+    }
+
+    #[test]
+    fn settled_nodes_count_while_others_are_rebalancing() {
+        let days = UsageByDay::from([(Date(5), DailyUsage { spans: 1, bytes: 100 })]);
+        let node = |index| NodeTenantUsage {
+            tenants: [(TenantId(1), days.clone())].into(),
+            is_settled: index < 8,
+        };
+        let nodes: Vec<_> = (0..10).map(node).collect();
+        let usage = TenantUsageEstimate::from_node_reports(&nodes, &[], 2);
+        assert_eq!(usage.for_tenant(TenantId(1))[&Date(5)].bytes, 400);
     }
 }
