@@ -48,9 +48,9 @@ impl WriteAdmission {
         }
     }
 
-    /// Returns how much can be written before the store becomes read-only.
+    /// Returns the free space above the minimum, as of the last check. Cheap enough to call for every write.
     pub(crate) fn writable_bytes(&self) -> u64 {
-        self.disk.space().free.saturating_sub(self.disk.floor())
+        self.disk.space().free.saturating_sub(self.disk.min_free_bytes())
     }
 
     /// Returns an error if the store is not accepting writes.
