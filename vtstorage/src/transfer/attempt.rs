@@ -57,7 +57,6 @@ impl TransferCursor {
             *self.spans.entry(*slot).or_default() += digest.spans;
         }
         self.progress = RunningTransfer {
-            copied_bytes: self.progress.copied_bytes.saturating_add(step.bytes),
             bytes_left: Some(step.later_bytes),
             waits_for_space: false,
         };

@@ -37,7 +37,6 @@ pub use block_repair::UnrepairablePartitions;
 pub use config::TransferConfig;
 pub use context::PeerLookup;
 pub use garbage::ReplicaGcProgress;
-pub use progress::{RunningTransfer, TransferProgress};
 pub(crate) use source::serve_pull;
 pub use throttle::ClientWriteCounter;
 pub use worker::TransferWorker;

@@ -1,28 +1,22 @@
-//! The progress of the transfers to this node, for status reports and metrics.
+//! The progress of the transfers to this node, for metrics.
 
 use metrics::gauge;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-/// The progress of one transfer. Sizes are the source's estimates of the stored size.
+/// The progress of one transfer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct RunningTransfer {
-    pub copied_bytes: u64,
-    /// `None` until the first step is done.
-    pub bytes_left: Option<u64>,
-    pub waits_for_space: bool,
+pub(super) struct RunningTransfer {
+    /// The source's estimate. `None` until the first step is done.
+    pub(super) bytes_left: Option<u64>,
+    pub(super) waits_for_space: bool,
 }
 
 /// The running transfers to this node, by id.
-#[derive(Clone, Debug, Default)]
-pub struct TransferProgress(Arc<Mutex<BTreeMap<u64, RunningTransfer>>>);
+#[derive(Debug, Default)]
+pub(super) struct TransferProgress(Mutex<BTreeMap<u64, RunningTransfer>>);
 
 impl TransferProgress {
-    pub fn snapshot(&self) -> BTreeMap<u64, RunningTransfer> {
-        self.0.lock().clone()
-    }
-
     pub(super) fn report(&self, id: u64, progress: RunningTransfer) {
         self.0.lock().insert(id, progress);
         self.publish_metrics();

@@ -91,11 +91,6 @@ impl TransferWorker {
         self.gc_progress.clone()
     }
 
-    /// Returns the handle that shows the progress of the transfers to this node.
-    pub fn progress(&self) -> TransferProgress {
-        self.context.progress.clone()
-    }
-
     /// Returns the partitions with corrupt data that no other node can supply.
     pub fn unrepairable(&self) -> UnrepairablePartitions {
         self.unrepairable.clone()
