@@ -48,7 +48,7 @@ pub enum StorageError {
     NoSpaceToMerge,
     /// A rewrite or a compaction was not started. It can be retried when there is more free space.
     #[error("waiting for free disk space: {0}")]
-    NoSpaceToRewrite(String),
+    NoSpaceToRewrite(#[from] SpaceShortage),
     #[error("RocksDB detected corruption, and rewrites no files until the damaged data has been located")]
     CompactionSuspended,
     /// Replaced blocks were not released in time, so their chunks cannot be deleted yet.
@@ -74,6 +74,19 @@ pub enum StorageError {
     /// The query was stopped by its deadline, its memory limit or cancellation.
     #[error(transparent)]
     Query(#[from] QueryError),
+}
+
+/// Why a rewrite or a compaction cannot get the space that it needs.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum SpaceShortage {
+    #[error("the next step needs {needed} bytes, and {available} are available")]
+    StepTooLarge { needed: u64, available: u64 },
+    #[error("the disk is full")]
+    DiskFull,
+    #[error("a snapshot holds the old files, so rewriting them would free nothing")]
+    HeldBySnapshot,
+    #[error("partition {0} has damaged files, which cannot be compacted")]
+    DamagedPartition(common_model::date::Date),
 }
 
 /// An invalid flag or setting of the store.

@@ -30,7 +30,7 @@ use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
-use vtstorage_disk::error::StorageError;
+use vtstorage_disk::error::{SpaceShortage, StorageError};
 use vtstorage_format::block::StoredBlock;
 use vtstorage_format::rows::RowSet;
 
@@ -120,8 +120,7 @@ impl ExpiryWorker {
                 Err(StorageError::Closed | StorageError::Failpoint(_)) => return,
                 Err(error) => tracing::warn!(%error, "cannot delete spans that are past their tenant's retention yet"),
             }
-            // A slow reader must not make retention evict visible partitions.
-            let has_failed = !matches!(outcome, Ok(()) | Err(StorageError::BlocksStillRead));
+            let has_failed = outcome.as_ref().is_err_and(|error| !is_waiting_for_release(error));
             self.has_failed.store(has_failed, Ordering::Relaxed);
             pause = match outcome {
                 Ok(()) if has_expired_heads => FLUSH_POLL_INTERVAL,
@@ -240,6 +239,14 @@ impl ExpiryWorker {
         }
         self.context.rocks.finish_compaction(CompactionReason::Expiry, &[day])
     }
+}
+
+/// True if a pass only waits for a reader or a snapshot. That must not make retention evict visible partitions.
+fn is_waiting_for_release(error: &StorageError) -> bool {
+    matches!(
+        error,
+        StorageError::BlocksStillRead | StorageError::NoSpaceToRewrite(SpaceShortage::HeldBySnapshot)
+    )
 }
 
 fn find_block_with_expired_rows(view: &PartitionView, stored_from: &TenantFirstDays) -> Option<Arc<StoredBlock>> {

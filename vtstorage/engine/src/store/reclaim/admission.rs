@@ -6,7 +6,7 @@ use super::{FileGroupsByDay, SpaceReclaimer, replacement_bytes};
 use crate::store::disk::keys;
 use crate::store::policy::compaction_plan::FileGroup;
 use std::sync::Arc;
-use vtstorage_disk::error::StorageError;
+use vtstorage_disk::error::{SpaceShortage, StorageError};
 use vtstorage_format::block::StoredBlock;
 
 impl SpaceReclaimer {
@@ -43,8 +43,7 @@ impl SpaceReclaimer {
             return Ok(reservation);
         }
         if !self.can_compact(block.day) {
-            let why = format!("partition {} has damaged files, which cannot be compacted", block.day);
-            return Err(StorageError::NoSpaceToRewrite(why));
+            return Err(SpaceShortage::DamagedPartition(block.day).into());
         }
         if self.disk.has_borrowed() {
             // The previous step has not given its space back yet.
@@ -57,7 +56,7 @@ impl SpaceReclaimer {
         let mut copied_bytes = 0;
         for group in groups.get(&block.day).into_iter().flatten().filter(has_block) {
             if self.is_in_snapshot(group) {
-                return Err(held_by_snapshot());
+                return Err(SpaceShortage::HeldBySnapshot.into());
             }
             copied_bytes += group.needed_bytes();
         }
@@ -83,7 +82,9 @@ impl SpaceReclaimer {
         urgency: Urgency,
     ) -> Result<SpaceReservation<'_>, StorageError> {
         if is_in_snapshot {
-            self.budget.reserve(bytes, urgency).map_err(|_| held_by_snapshot())
+            self.budget
+                .reserve(bytes, urgency)
+                .map_err(|_| SpaceShortage::HeldBySnapshot.into())
         } else {
             self.budget.borrow(bytes)
         }
@@ -93,8 +94,4 @@ impl SpaceReclaimer {
         let rocks = &self.context.rocks;
         group.file_names.iter().any(|name| rocks.is_hard_linked(name))
     }
-}
-
-fn held_by_snapshot() -> StorageError {
-    StorageError::NoSpaceToRewrite("a snapshot holds the old files, so rewriting them would free nothing".into())
 }

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use vtstorage_disk::error::StorageError;
+use vtstorage_disk::error::{SpaceShortage, StorageError};
 
 /// Work that has not asked for space again for this long is no longer waiting. Its partition may have expired.
 const WAIT_EXPIRY: Duration = Duration::from_secs(300);
@@ -95,9 +95,8 @@ impl SpaceBudget {
         space.unwritten_bytes += *reserved_bytes;
         let available = limit(space);
         if bytes > available {
-            return Err(StorageError::NoSpaceToRewrite(format!(
-                "the next step needs {bytes} bytes, and {available} are available"
-            )));
+            let needed = bytes;
+            return Err(SpaceShortage::StepTooLarge { needed, available }.into());
         }
         *reserved_bytes += bytes;
         Ok(SpaceReservation { budget: self, bytes })

@@ -10,7 +10,7 @@ use crate::store::policy::compaction_plan::{
 use common_model::date::Date;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
-use vtstorage_disk::error::StorageError;
+use vtstorage_disk::error::{SpaceShortage, StorageError};
 
 /// Even a compaction without output writes tombstones and RocksDB's manifest. If that fails, RocksDB rejects all writes.
 const MIN_FREE_BYTES_TO_COMPACT: u64 = 256 << 10;
@@ -57,7 +57,7 @@ impl SpaceReclaimer {
         self.context.ensure_open()?;
         let is_full = self.context.rocks.is_full() || self.disk.rewrite_space().disk.free < MIN_FREE_BYTES_TO_COMPACT;
         let outcome = if is_full {
-            Err(StorageError::NoSpaceToRewrite("the disk is full".into()))
+            Err(StorageError::from(SpaceShortage::DiskFull))
         } else {
             compact()
         };
