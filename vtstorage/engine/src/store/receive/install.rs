@@ -54,7 +54,11 @@ impl StoreInner {
             }
             drop(tombstones);
             self.merges.plan_after_flush(&new, &self.heads);
-            return Ok(());
+            for block in &new {
+                self.reclaimer
+                    .record_logged(block.chunk_bytes.into(), block.header.traces);
+            }
+            return self.reclaimer.truncate_log_if_due();
         }
     }
 

@@ -89,9 +89,7 @@ impl SpaceReclaimer {
                 outcome = outcome.and(self.remove_garbage(day, &groups, selection, Urgency::Deferrable));
             }
         }
-        if self.logged_bytes.load(Ordering::Relaxed) >= self.step_bytes().max(MIN_LOG_BYTES_TO_TRUNCATE) {
-            self.truncate_log()?;
-        }
+        self.truncate_log_if_due()?;
         outcome.and(self.compact_indexes()).and(self.combine_new_files())
     }
 
@@ -170,6 +168,13 @@ impl SpaceReclaimer {
         days.retain(|day| rocks.new_file_count(&Partition::new(*day).chunks) >= COMBINED_CHUNK_FILES);
         days.retain(|day| self.can_compact(*day));
         days
+    }
+
+    pub(crate) fn truncate_log_if_due(&self) -> Result<(), StorageError> {
+        if self.logged_bytes.load(Ordering::Relaxed) >= self.step_bytes().max(MIN_LOG_BYTES_TO_TRUNCATE) {
+            self.truncate_log()?;
+        }
+        Ok(())
     }
 
     /// Flushes all memtables if they fit on the disk. RocksDB then deletes its log, which it otherwise lets grow to

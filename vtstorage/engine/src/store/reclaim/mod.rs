@@ -53,7 +53,7 @@ pub(crate) struct SpaceReclaimer {
     rewritten_days: Mutex<BTreeSet<Date>>,
     /// The partitions whose index may have many tombstones.
     unchecked_indexes: Mutex<BTreeSet<Date>>,
-    /// What rewrites have added to RocksDB's log since they last truncated it.
+    /// What rewrites and transfers have added to RocksDB's log since they last truncated it.
     logged_bytes: AtomicU64,
     /// The files as `admission` listed them during this step.
     cached_groups: Mutex<Option<Arc<FileGroupsByDay>>>,
@@ -79,9 +79,15 @@ impl SpaceReclaimer {
     /// Records that a block was replaced in order to remove rows.
     pub(crate) fn record_rewrite(&self, block: &StoredBlock) {
         self.rewritten_days.lock().insert(block.day);
-        let mut logged_bytes = index_bytes(block);
-        if block.summary.bytes < self.context.environment.min_unlogged_block_bytes as u64 {
-            logged_bytes += block.summary.bytes;
+        self.record_logged(block.summary.bytes, block.summary.traces);
+    }
+
+    /// Records a block that was written without a flush of the heads. Its index entries go through RocksDB's log, and so
+    /// do its chunks if it is small.
+    pub(crate) fn record_logged(&self, block_bytes: u64, traces: u32) {
+        let mut logged_bytes = index_bytes(traces);
+        if block_bytes < self.context.environment.min_unlogged_block_bytes as u64 {
+            logged_bytes += block_bytes;
         }
         self.logged_bytes.fetch_add(logged_bytes, Ordering::Relaxed);
     }
@@ -129,11 +135,11 @@ impl SpaceReclaimer {
 }
 
 /// Returns the size of the index changes that replacing a block causes.
-fn index_bytes(block: &StoredBlock) -> u64 {
-    u64::from(block.summary.traces) * INDEX_BYTES_PER_TRACE
+fn index_bytes(traces: u32) -> u64 {
+    u64::from(traces) * INDEX_BYTES_PER_TRACE
 }
 
 /// Returns the space that replacing a block takes until the old one is reclaimed.
 pub(crate) fn replacement_bytes(block: &StoredBlock) -> u64 {
-    block.summary.bytes + index_bytes(block)
+    block.summary.bytes + index_bytes(block.summary.traces)
 }
