@@ -485,6 +485,8 @@ fn describe(result: QueryResult) -> String {
                 found.iter().map(|f| f.trace.spans.len()).sum::<usize>()
             )
         }
+        QueryResult::Inventory(inventory) => format!("{} days", inventory.days.len()),
+        QueryResult::TraceIds(traces) => format!("{} trace ids", traces.len()),
         QueryResult::Services(names) => format!("{} services", names.len()),
         QueryResult::Operations(names) => format!("{} operations", names.len()),
         QueryResult::AttributeNames(names) => format!("{} names", names.len()),

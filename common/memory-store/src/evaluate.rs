@@ -1,12 +1,13 @@
 //! Reference evaluation of a query plan over a list of spans.
 
-use super::{aggregate, differences, rows, usage};
+use super::{aggregate, differences, parts, rows, usage};
 use common_model::ids::TraceId;
 use common_model::span::{Span, SpanKind, Trace};
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::eval::{self, CompiledFilter};
 use common_plan::query::graph::{ServiceGraphQuery, add_trace_calls};
-use common_plan::query::traces::{CompiledSpanGroupsQuery, CompiledTraceQuery, SummariesQuery};
+use common_plan::query::parts::{RestrictedQuery, TraceGrouping};
+use common_plan::query::traces::{CompiledSpanGroupsQuery, CompiledTraceQuery, SpanGroupsQuery, SummariesQuery};
 use common_plan::query::{
     AttrLevel, CallEdge, CatalogQuery, QueryPlan, QueryResult, QueryShape, RankedTrace, ScanStats, ServiceOperation,
     TraceOrder, present_columns,
@@ -54,22 +55,15 @@ pub fn evaluate_plan(plan: &QueryPlan, spans: &[Span], context: &QueryContext) -
             groups: differences::over_time(query, *max_values, &matching_weighted(plan, spans, context)?)?,
             stats: scan_stats(spans),
         },
-        QueryShape::ServiceGraph(query) => service_graph(plan, query, spans, context)?,
+        QueryShape::ServiceGraph(query) => service_graph(plan, query, spans, &|_| false, context)?,
+        QueryShape::Part(query) => parts::evaluate(query, plan.range, spans, &matching(plan, spans)?),
+        QueryShape::Restricted(query) => restricted(plan, query, spans, context)?,
         QueryShape::Usage(query) => QueryResult::Groups {
             groups: usage::groups(query, &matching(plan, spans)?),
             stats: scan_stats(spans),
         },
         QueryShape::Columns => columns(&matching_weighted(plan, spans, context)?, spans),
-        QueryShape::SpanGroups(query) => {
-            let grouping = CompiledSpanGroupsQuery::new(&plan.filter, query, context.extrapolates())?;
-            let mut groups = query.empty_groups();
-            for trace in by_trace(spans).into_values() {
-                context.check()?;
-                grouping.add_trace(&trace, plan.range, &mut groups, context);
-            }
-            let stats = scan_stats(spans);
-            QueryResult::Groups { groups, stats }
-        }
+        QueryShape::SpanGroups(query) => span_groups(plan, query, spans, &|_| true, context)?,
         QueryShape::Summaries(query) => summaries(plan, query, spans, context)?,
     };
     result.finish(plan);
@@ -177,14 +171,56 @@ fn summaries(
     })
 }
 
+fn restricted(
+    plan: &QueryPlan,
+    query: &RestrictedQuery,
+    spans: &[Span],
+    context: &QueryContext,
+) -> Result<QueryResult, QueryError> {
+    let matchers: Vec<_> = query.hidden.iter().map(|hidden| hidden.traces.compile()).collect();
+    let is_hidden = |span: &Span| {
+        let mut all = query.hidden.iter().zip(&matchers);
+        all.any(|(hidden, traces)| hidden.starts.contains(span.start) && traces.matches(span.trace_id))
+    };
+    match &query.grouping {
+        TraceGrouping::Calls(query) => service_graph(plan, query, spans, &is_hidden, context),
+        TraceGrouping::Spans(query) => {
+            let filter = plan.candidate_filter().compile()?;
+            let is_candidate = |span: &Span| matches_plan(plan, &filter, span) && !is_hidden(span);
+            span_groups(plan, query, spans, &is_candidate, context)
+        }
+    }
+}
+
+/// Groups the spans of the traces that have a candidate span.
+fn span_groups(
+    plan: &QueryPlan,
+    query: &SpanGroupsQuery,
+    spans: &[Span],
+    is_candidate: &dyn Fn(&Span) -> bool,
+    context: &QueryContext,
+) -> Result<QueryResult, QueryError> {
+    let grouping = CompiledSpanGroupsQuery::new(&plan.filter, query, context.extrapolates())?;
+    let mut groups = query.empty_groups();
+    for trace in by_trace(spans).into_values() {
+        context.check()?;
+        if trace.spans.iter().any(is_candidate) {
+            grouping.add_trace(&trace, plan.range, &mut groups, context);
+        }
+    }
+    let stats = scan_stats(spans);
+    Ok(QueryResult::Groups { groups, stats })
+}
+
 fn service_graph(
     plan: &QueryPlan,
     query: &ServiceGraphQuery,
     spans: &[Span],
+    is_hidden: &dyn Fn(&Span) -> bool,
     context: &QueryContext,
 ) -> Result<QueryResult, QueryError> {
     let filter = plan.filter.compile()?;
-    let is_match = |span: &Span| matches_plan(plan, &filter, span);
+    let is_match = |span: &Span| matches_plan(plan, &filter, span) && !is_hidden(span);
     let mut groups = query.empty_groups();
     for trace in by_trace(spans).into_values() {
         add_trace_calls(query, &trace, &is_match, &mut groups, context)?;

@@ -5,6 +5,7 @@
 mod aggregate;
 mod differences;
 mod evaluate;
+mod parts;
 mod rows;
 mod store;
 mod usage;

@@ -116,6 +116,7 @@ impl SpanSource for RecordingSource {
             QueryShape::Summaries(_) => "Summaries",
             QueryShape::TracesById(_) => "TracesById",
             QueryShape::Usage(_) => "Usage",
+            QueryShape::Part(_) | QueryShape::Restricted(_) => unreachable!("only clusters use these shapes"),
         };
         self.shapes.lock().insert(name);
         self.engine.query(plan, context).await

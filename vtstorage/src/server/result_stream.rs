@@ -110,6 +110,8 @@ fn is_small(part: &NodeResponsePart) -> bool {
 fn item_count(result: &QueryResult) -> usize {
     match result {
         QueryResult::Traces { found, .. } => found.iter().map(|found| found.trace.spans.len()).sum(),
+        QueryResult::Inventory(inventory) => inventory.days.len(),
+        QueryResult::TraceIds(traces) => traces.len(),
         QueryResult::Services(names) => names.len(),
         QueryResult::Operations(operations) => operations.len(),
         QueryResult::AttributeNames(names) => names.len(),

@@ -23,23 +23,35 @@ pub fn plan_trace_reads(state: &ClusterState, requested: &Extent, usable: impl F
 impl ReadPlan {
     /// Returns the slots whose epochs are read from several nodes, or are partly missing.
     pub fn split_slots(&self) -> SlotSet {
-        let mut seen = self.missing.slot_set();
-        let mut split = SlotSet::new();
-        for extent in self.nodes.values() {
-            let slots = extent.slot_set();
-            split.extend(&slots.intersection(&seen));
-            seen.extend(&slots);
-        }
-        split
+        Extent::shared_slots(self.extents())
     }
 
-    /// Returns all data that the plan covers, including the missing data.
-    pub fn extent(&self) -> Extent {
-        let mut all = self.missing.clone();
-        for extent in self.nodes.values() {
-            all.slots = extent.slots;
+    /// Returns the extent of each node, and the missing extent.
+    pub fn extents(&self) -> impl Iterator<Item = &Extent> {
+        self.nodes.values().chain([&self.missing])
+    }
+}
+
+impl Extent {
+    /// Combines disjoint extents.
+    pub fn union<'e>(extents: impl Iterator<Item = &'e Self>) -> Self {
+        let mut all = Self::default();
+        for extent in extents {
+            all.slots = all.slots.max(extent.slots);
             all.ranges.extend_from_slice(&extent.ranges);
         }
         all
+    }
+
+    /// Returns the slots that occur in more than one of the extents.
+    pub fn shared_slots<'e>(extents: impl Iterator<Item = &'e Self>) -> SlotSet {
+        let mut seen = SlotSet::new();
+        let mut shared = SlotSet::new();
+        for extent in extents {
+            let slots = extent.slot_set();
+            shared.extend(&slots.intersection(&seen));
+            seen.extend(&slots);
+        }
+        shared
     }
 }

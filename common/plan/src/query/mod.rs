@@ -7,6 +7,7 @@
 //! | columns that are not stored | [`ComputedColumn`] |
 //! | results | [`QueryResult`], and [`AggregateGroups`] of spans with the [`states`] of their functions |
 //! | trace-level conditions | [`traces`] |
+//! | traces that are stored on several nodes | [`parts`] |
 //! | sampling rates that senders record | [`sampling`] |
 //! | storage and CPU usage | [`usage`] |
 //! | string matching | [`text_filter`], [`regexp`], [`TextMatch`] |
@@ -27,6 +28,7 @@ mod filter;
 pub mod graph;
 mod groups;
 pub mod natural_order;
+pub mod parts;
 mod plan;
 mod present;
 pub mod regexp;

@@ -1,5 +1,6 @@
 //! The query plan: which spans to select, and what to compute from them.
 
+use super::parts::{HiddenSpans, PartQuery, RestrictedQuery, TraceGrouping};
 use super::traces::{SpanGroupsQuery, SummariesQuery, candidate_filter};
 use super::{AggregateQuery, DifferencesQuery, RowsQuery, SpanFilter, TrackedFieldValues};
 use crate::contract::QueryError;
@@ -70,12 +71,19 @@ pub enum QueryShape {
     DifferencesOverTime(DifferencesQuery, usize),
     /// Disk usage of spans and CPU usage of queries: see [`super::usage`].
     Usage(super::usage::UsageQuery),
+    /// A step of the search for traces that continue in another store: see [`super::parts`].
+    Part(PartQuery),
+    /// [`Self::SpanGroups`] or [`Self::ServiceGraph`], without some traces.
+    Restricted(RestrictedQuery),
 }
 
 impl QueryShape {
     /// True if a store needs all spans of a trace to evaluate the plan for it.
     pub fn needs_whole_traces(&self) -> bool {
-        matches!(self, Self::Summaries(_) | Self::SpanGroups(_) | Self::ServiceGraph(_))
+        matches!(
+            self,
+            Self::Summaries(_) | Self::SpanGroups(_) | Self::ServiceGraph(_) | Self::Restricted(_)
+        )
     }
 
     /// True for interactive queries, where a user browses traces and waits for each page. The other shapes compute
@@ -126,6 +134,10 @@ impl QueryPlan {
             QueryShape::DifferencesOverTime(query, _) => query.selection.check_span_level()?,
             QueryShape::ServiceGraph(query) => query.check()?,
             QueryShape::Usage(query) => query.check()?,
+            QueryShape::Restricted(query) => match &query.grouping {
+                TraceGrouping::Spans(query) => return query.check(&self.filter),
+                TraceGrouping::Calls(query) => query.check()?,
+            },
             QueryShape::Aggregate(query) => {
                 query.check()?;
                 let mut conditions = query
@@ -144,9 +156,23 @@ impl QueryPlan {
     pub fn candidate_filter(&self) -> Cow<'_, SpanFilter> {
         match &self.shape {
             QueryShape::Summaries(query) => Cow::Owned(candidate_filter(&self.filter, &query.stages)),
-            QueryShape::SpanGroups(query) => Cow::Owned(candidate_filter(&self.filter, &query.stages)),
+            QueryShape::SpanGroups(query)
+            | QueryShape::Restricted(RestrictedQuery {
+                grouping: TraceGrouping::Spans(query),
+                ..
+            }) => Cow::Owned(candidate_filter(&self.filter, &query.stages)),
             _ => Cow::Borrowed(&self.filter),
         }
+    }
+
+    /// Replaces a [`QueryShape::Restricted`] with the shape that it restricts, and returns its hidden spans.
+    pub fn take_hidden_spans(&mut self) -> Vec<HiddenSpans> {
+        let QueryShape::Restricted(query) = &mut self.shape else {
+            return Vec::new();
+        };
+        let hidden = std::mem::take(&mut query.hidden);
+        self.shape = query.grouping.to_shape();
+        hidden
     }
 
     pub fn catalog(tenant: TenantId, query: CatalogQuery) -> Self {

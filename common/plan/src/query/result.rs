@@ -1,8 +1,10 @@
 //! Query results. Partial results can be merged across the blocks of a node and across nodes.
 
+use super::parts::{PartInventory, PartQuery, TraceGrouping};
 use super::traces::TraceSummary;
 use super::{AggregateGroups, AttrLevel, CatalogQuery, Column, QueryPlan, QueryShape, ResultRowBatch};
 use crate::contract::QueryContext;
+use common_model::ids::TraceId;
 use common_model::span::{SpanKind, Trace};
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
@@ -91,6 +93,10 @@ pub enum QueryResult {
         found: Vec<TraceSummary>,
         stats: ScanStats,
     },
+    /// For [`PartQuery::Inventory`].
+    Inventory(PartInventory),
+    /// For the other kinds of [`QueryShape::Part`]. A merged result may repeat ids.
+    TraceIds(Vec<TraceId>),
 }
 
 impl QueryResult {
@@ -121,6 +127,12 @@ impl QueryResult {
             | QueryShape::DifferencesOverTime(query, _) => from_groups(query.empty_groups()),
             QueryShape::ServiceGraph(query) => from_groups(query.empty_groups()),
             QueryShape::Usage(query) => from_groups(query.empty_groups()),
+            QueryShape::Restricted(query) => from_groups(match &query.grouping {
+                TraceGrouping::Spans(query) => query.empty_groups(),
+                TraceGrouping::Calls(query) => query.empty_groups(),
+            }),
+            QueryShape::Part(PartQuery::Inventory) => Self::Inventory(PartInventory::default()),
+            QueryShape::Part(_) => Self::TraceIds(Vec::new()),
             QueryShape::Columns => Self::Columns {
                 spans: BTreeMap::new(),
                 stats,
@@ -167,6 +179,8 @@ impl QueryResult {
                 found.extend(more);
                 stats.add(&s);
             }
+            (Self::Inventory(all), Self::Inventory(more)) => all.merge(&more),
+            (Self::TraceIds(all), Self::TraceIds(more)) => all.extend(more),
             _ => debug_assert!(false, "parts of one answer have one shape"),
         }
     }

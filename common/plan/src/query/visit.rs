@@ -1,5 +1,6 @@
 //! A mutable visitor over all columns that a plan references.
 
+use super::parts::TraceGrouping;
 use super::traces::{SpanGroupsQuery, SpanSelector, SpanSetAggregate, SpanSetScalar, SpanSetStage};
 use super::usage::UsageQuery;
 use super::{
@@ -19,6 +20,7 @@ impl QueryPlan {
             | QueryShape::Catalog(_)
             | QueryShape::Calls
             | QueryShape::Columns
+            | QueryShape::Part(_)
             | QueryShape::Ranking { .. }
             | QueryShape::Usage(UsageQuery::Disk | UsageQuery::Rewritten(_)) => {}
             QueryShape::Usage(UsageQuery::Spans(query)) => query.by.iter_mut().for_each(visit),
@@ -36,6 +38,10 @@ impl QueryPlan {
                 visit_filter(&mut query.selection, visit);
                 visit_fields(fields, visit);
             }
+            QueryShape::Restricted(query) => match &mut query.grouping {
+                TraceGrouping::Spans(query) => visit_span_groups_query(query, visit),
+                TraceGrouping::Calls(query) => query.by.iter_mut().for_each(|by| visit(&mut by.key.column)),
+            },
             QueryShape::SpanGroups(query) => visit_span_groups_query(query, visit),
         }
     }

@@ -18,11 +18,13 @@ pub enum WireSchema {
     /// Adds message wait times, calls identified only by an address, differences over time, and computed columns. A
     /// caller that uses it understands span weights.
     V3 = 3,
+    /// Adds the search for traces that are stored on several nodes, and groupings without them.
+    V4 = 4,
 }
 
 impl WireSchema {
     /// The schemas that this binary supports, oldest first.
-    const ALL: [Self; 3] = [Self::V1, Self::V2, Self::V3];
+    const ALL: [Self; 4] = [Self::V1, Self::V2, Self::V3, Self::V4];
 
     pub fn number(self) -> u32 {
         self as u32
@@ -69,6 +71,7 @@ impl WireSchema {
             QueryShape::ServiceGraph(query) if query.has_waits() || query.includes_address_peers() => Self::V3,
             QueryShape::ServiceGraph(_) => Self::V2,
             QueryShape::DifferencesOverTime(..) | QueryShape::Usage(_) => Self::V3,
+            QueryShape::Part(_) | QueryShape::Restricted(_) => Self::V4,
             QueryShape::Aggregate(query) => {
                 let conditions = query
                     .functions
@@ -112,7 +115,7 @@ mod tests {
         let negotiate = |offered: &[u32]| WireSchema::for_plan(&plan, offered);
         assert_eq!(negotiate(&[1]), Some(WireSchema::V1));
         // A later release still supports the newest schema of this one.
-        assert_eq!(negotiate(&[1, 2, 3, 4]), Some(WireSchema::V3));
+        assert_eq!(negotiate(&[1, 2, 3, 4, 5]), Some(WireSchema::V4));
         assert_eq!((negotiate(&[]), negotiate(&[7, 8])), (None, None));
         assert_eq!(negotiate(&WireSchema::offered()), WireSchema::ALL.last().copied());
         assert_eq!(

@@ -73,6 +73,7 @@ fn redact_scan_stats(mut result: QueryResult, hides_scan_stats: bool) -> QueryRe
         | QueryResult::Columns { stats, .. }
         | QueryResult::Summaries { stats, .. } => *stats = ScanStats::default(),
         QueryResult::Services(_) | QueryResult::Operations(_) | QueryResult::AttributeNames(_) => {}
+        QueryResult::Inventory(_) | QueryResult::TraceIds(_) => {}
     }
     result
 }

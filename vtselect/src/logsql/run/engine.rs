@@ -415,5 +415,6 @@ fn add_stats(total: &mut ScanStats, part: &QueryResult) {
         | QueryResult::Columns { stats, .. }
         | QueryResult::Summaries { stats, .. } => total.add(stats),
         QueryResult::Services(_) | QueryResult::Operations(_) | QueryResult::AttributeNames(_) => {}
+        QueryResult::Inventory(_) | QueryResult::TraceIds(_) => {}
     }
 }

@@ -41,7 +41,7 @@ use accumulator::GroupAccumulator;
 use columns::AggregateColumns;
 use common_plan::query::{AggregateGroups, exceeds_soft_limit, soft_memory_limit};
 use common_plan::schedule::with_memory_scope;
-pub(super) use graph::service_graph;
+pub(super) use graph::{rootless_traces, service_graph};
 use grouping::RowGrouping;
 use headers::HeaderCounts;
 use matched_rows::MatchedRows;

@@ -6,7 +6,7 @@ use super::query::LeafQuery;
 use super::stream::{self, LeafResultPart, LeafResultSender, LeafResultStream};
 use super::summaries::{PreparedSpanGroups, PreparedSummaries};
 use super::traces::TraceFetchScope;
-use super::{calls, catalog, columns, rows, search, traces, weights};
+use super::{calls, catalog, columns, parts, rows, search, traces, weights};
 use common_model::ids::TraceId;
 use common_model::span::Trace;
 use common_plan::contract::{QueryError, QueryResultStream};
@@ -135,6 +135,9 @@ fn execute(
             let stats = query.take_stats();
             Ok(sender.send(QueryResult::Columns { spans, stats }, 0)?)
         }
+        QueryShape::Part(spec) => Ok(sender.send(parts::execute(query, spec)?, 0)?),
+        // `LeafQuery::new` has replaced it with the shape that it restricts.
+        QueryShape::Restricted(_) => Ok(()),
         // Handled above as a `CompiledShape`.
         QueryShape::Aggregate(_) | QueryShape::Summaries(_) | QueryShape::SpanGroups(_) => Ok(()),
         QueryShape::Differences(_) | QueryShape::DifferencesOf(..) | QueryShape::DifferencesOverTime(..) => Ok(()),

@@ -8,7 +8,7 @@
 //! `weights` applies sampling weights, and `extent` restricts rows to the requested slots and epochs. `execute` runs a
 //! plan on the query pool, `fanout` parallelizes it over the pool's threads, and `stream` returns the result to the
 //! caller. `replication` compares and exchanges spans with other replicas. `cold` adds partitions in object storage to
-//! a query.
+//! a query. `parts` finds the traces that continue on another node, and `hidden` leaves them out.
 
 mod aggregate;
 mod attribute_keys;
@@ -20,6 +20,8 @@ mod execute;
 mod extent;
 mod fanout;
 pub mod filter;
+mod hidden;
+mod parts;
 mod query;
 mod replication;
 mod rows;

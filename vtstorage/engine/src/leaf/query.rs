@@ -2,6 +2,7 @@
 
 use super::extent::ExtentFilter;
 use super::filter::{FieldBound, RowFilter};
+use super::hidden::HiddenRowFilter;
 use super::weights;
 use crate::store::{HeadBatch, RollupStore, StoreView, UsageMeter};
 use common_cluster::{Extent, SlotSet};
@@ -60,6 +61,8 @@ pub(super) struct LeafQuery {
     pub(super) plan: QueryPlan,
     /// Selects the rows relevant to the plan: the compiled [`QueryPlan::candidate_filter`].
     pub(super) filter: RowFilter,
+    /// The rows that a restricted query leaves out. `plan` has the shape without the restriction.
+    pub(super) hidden: HiddenRowFilter,
     pub(super) context: QueryContext,
     pub(super) view: StoreView,
     pub(super) index: Arc<dyn TraceIndex>,
@@ -125,16 +128,18 @@ struct ScanCounters {
 impl LeafQuery {
     /// Fails if the filter cannot be compiled.
     pub(super) fn new(
-        plan: QueryPlan,
+        mut plan: QueryPlan,
         context: QueryContext,
         view: StoreView,
         index: Arc<dyn TraceIndex>,
         pool: Arc<QueryThreadPool>,
     ) -> Result<Self, QueryError> {
+        let hidden = HiddenRowFilter::compile(plan.take_hidden_spans())?;
         let filter = RowFilter::compile(&plan.candidate_filter())?;
         Ok(Self {
             plan,
             filter,
+            hidden,
             context,
             view,
             index,
@@ -191,7 +196,7 @@ impl LeafQuery {
         block.summary.rows_of(self.plan.tenant) > 0
     }
 
-    fn has_epoch(&self, epoch: Epoch) -> bool {
+    pub(super) fn has_epoch(&self, epoch: Epoch) -> bool {
         self.extent.as_ref().is_none_or(|extent| extent.has_epoch(epoch))
     }
 

@@ -7,6 +7,7 @@ use super::{ColdPartitions, Leaf, execute};
 use crate::store::{BlockFinder, Engine, FilterValueHashes, StoreView, VariantSelector};
 use async_trait::async_trait;
 use common_cluster::{Extent, NodeResponsePart, NodeResponseStream};
+use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::otlp::ResourceCache;
 use common_model::time::TimeRange;
@@ -47,6 +48,7 @@ fn required_time_range(plan: &QueryPlan) -> TimeRange {
         | QueryShape::SpanGroups(_) => TimeRange::ALL,
         QueryShape::Calls | QueryShape::ServiceGraph(_) => TimeRange::ALL,
         QueryShape::Ranking { .. } | QueryShape::Rows(_) | QueryShape::Columns | QueryShape::Aggregate(_) => plan.range,
+        QueryShape::Part(_) | QueryShape::Restricted(_) => TimeRange::ALL,
         QueryShape::Usage(_) => plan.range,
         QueryShape::Differences(_) | QueryShape::DifferencesOf(..) | QueryShape::DifferencesOverTime(..) => plan.range,
     }
@@ -161,6 +163,12 @@ impl PreparedLeafQuery {
     /// Adds cold partitions to the query's view.
     pub fn with_cold_partitions(mut self, cold: ColdPartitions) -> Self {
         cold.add_to(&mut self.query);
+        self
+    }
+
+    /// Removes the partitions before `day` from the query's view.
+    pub fn without_days_before(mut self, day: Date) -> Self {
+        self.query.view.retain_from(day);
         self
     }
 

@@ -263,6 +263,7 @@ fn may_be_counted(shape: &QueryShape) -> bool {
     match shape {
         // During rebalancing, vtselect requests all traces and groups their spans itself.
         QueryShape::Ranking { limit, .. } | QueryShape::Search { limit, .. } => *limit == usize::MAX,
+        QueryShape::Part(_) => false,
         shape => !shape.is_interactive(),
     }
 }

@@ -232,10 +232,8 @@ impl BucketStore {
             pool: is_cold.then(|| self.reader.pool.clone()),
         };
         // With many traces, these shapes search all blocks for the traces' other spans instead of using the index.
-        let searches_all = matches!(
-            plan.shape,
-            QueryShape::Summaries(_) | QueryShape::SpanGroups(_) | QueryShape::Calls | QueryShape::ServiceGraph(_)
-        );
+        let searches_all =
+            plan.shape.needs_whole_traces() || matches!(plan.shape, QueryShape::Calls | QueryShape::Part(_));
         // A rollup is used only if all of its blocks are in the view, including those outside the time range.
         let needs_all = searches_all || matches!(plan.shape, QueryShape::Aggregate(_));
         match &plan.shape {

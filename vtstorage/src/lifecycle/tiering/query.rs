@@ -93,6 +93,7 @@ impl ColdReadScope {
             QueryShape::Differences(_) | QueryShape::DifferencesOf(..) | QueryShape::DifferencesOverTime(..) => {
                 Self::InRange
             }
+            QueryShape::Part(_) | QueryShape::Restricted(_) => Self::WholeTraces,
             QueryShape::Usage(_) => Self::Nothing,
         }
     }
@@ -357,6 +358,11 @@ impl TieringService {
             plan.range = TimeRange::new(plan.range.start.max(first_local_day.start()), plan.range.end);
         }
         match &query.extent {
+            // The local copy of a cold partition would conceal that a trace continues in another node's part.
+            Some(extent) if matches!(plan.shape, QueryShape::Part(_)) => {
+                let prepared = Leaf(&self.engine).prepare_within(plan, extent.clone(), context)?;
+                prepared.without_days_before(first_local_day).start_for_node()
+            }
             Some(extent) => Leaf(&self.engine).query_within(plan, extent.clone(), context),
             None => Ok(self
                 .engine

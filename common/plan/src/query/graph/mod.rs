@@ -25,6 +25,7 @@ use super::{AggregateGroups, Column, GroupKey, GroupKeyValue};
 use crate::contract::QueryError;
 use common_model::time::UnixNanos;
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 pub use edge::CallGroup;
 pub use links::{MESSAGING_OPERATION_KEYS, RECEIVE_OPERATION, message_link_filter, message_links};
@@ -152,6 +153,10 @@ impl ConnectionType {
         Self::ALL.into_iter().find(|connection| connection.key() == key)
     }
 }
+
+/// Spans that start up to this long before or after the time range are considered as children of spans in it. Parents
+/// are found at any distance.
+pub const CHILD_SEARCH_MARGIN: Duration = Duration::from_secs(600);
 
 /// The client name for a call whose caller recorded no span and is not named by any attribute.
 pub const UNKNOWN_CALLER: &str = "user";

@@ -14,6 +14,7 @@ use proptest::prelude::*;
 use std::sync::Arc;
 
 mod graph;
+mod parts;
 mod plans;
 mod results;
 mod summaries;

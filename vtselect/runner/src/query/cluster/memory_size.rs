@@ -13,6 +13,8 @@ pub(super) fn result_bytes(result: &QueryResult) -> usize {
             size_of_val(found.as_slice()) + spans.map(span_bytes).sum::<usize>()
         }
         QueryResult::Rows { parts, .. } => parts.iter().map(rows_bytes).sum(),
+        QueryResult::Inventory(inventory) => 64 * inventory.days.len(),
+        QueryResult::TraceIds(traces) => size_of_val(traces.as_slice()),
         QueryResult::Services(names) => names.iter().map(|name| 64 + name.len()).sum(),
         QueryResult::Operations(operations) => operations.iter().map(|operation| 64 + operation.name.len()).sum(),
         QueryResult::AttributeNames(names) => names.iter().map(|(_, name)| 64 + name.len()).sum(),

@@ -121,7 +121,7 @@ async fn execute(fanout: FanoutContext, plan: QueryPlan, extent: Extent) -> Resu
             let order = *order;
             search(fanout, plan, limit, order, extent).await
         }
-        shape if shape.needs_whole_traces() => whole_traces::execute(fanout, Arc::new(plan), None, extent).await,
+        shape if shape.needs_whole_traces() => whole_traces::execute(fanout, Arc::new(plan), extent).await,
         QueryShape::Usage(_) => usage::execute(fanout, plan).await,
         _ => ExtentReader::run(fanout, Arc::new(plan), extent).await,
     }

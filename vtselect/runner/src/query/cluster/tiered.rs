@@ -56,6 +56,8 @@ fn last_day_read(plan: &QueryPlan) -> Option<Date> {
         | QueryShape::Summaries(_)
         | QueryShape::SpanGroups(_)
         | QueryShape::Calls
+        | QueryShape::Part(_)
+        | QueryShape::Restricted(_)
         | QueryShape::ServiceGraph(_) => Some(last_day + 1),
         QueryShape::TracesById(_) | QueryShape::Catalog(_) | QueryShape::Usage(_) => None,
     }

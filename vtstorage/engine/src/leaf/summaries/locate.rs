@@ -90,6 +90,25 @@ impl BlockTraceParts {
     }
 }
 
+/// Returns those of `traces` that the query's extent has in a head or block that overlaps the time range.
+pub(in crate::leaf) fn stored_traces(query: &Arc<LeafQuery>, traces: &[TraceId]) -> Result<Vec<TraceId>, StorageError> {
+    let traces = Arc::new(NumberedTraces::new(traces));
+    let mut found: Vec<u32> = Vec::new();
+    for block in BlockTraceParts::find(query, TraceWindow::new(query.plan.range), &traces)? {
+        found.extend(block.parts.iter().map(|part| part.trace));
+    }
+    for head in query.candidate_heads() {
+        for row in &head.batch.rows {
+            let number = traces.number(&row.trace_id);
+            found.extend(number.filter(|_| query.is_in_extent(head.batch.epoch, row.hash)));
+        }
+    }
+    found.sort_unstable();
+    found.dedup();
+    let ids = found.into_iter().filter_map(|number| traces.ids.get(number as usize));
+    Ok(ids.copied().collect())
+}
+
 fn find_parts_in_block(
     query: &LeafQuery,
     rows: &mut BlockRows<'_>,

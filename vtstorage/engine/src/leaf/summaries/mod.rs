@@ -24,12 +24,13 @@ mod tests;
 mod window;
 
 pub(super) use groups::PreparedSpanGroups;
+pub(super) use locate::stored_traces;
+pub(super) use window::TraceWindow;
 
 use self::batches::SpanLoadScope;
 use self::prefilter::TracePrefilter;
 use self::required::{RequiredSpan, RequiredTraces, estimate_trace_count};
 use self::slices::SourceSlice;
-use self::window::TraceWindow;
 use super::filter::RowFilter;
 use super::query::LeafQuery;
 use super::search::{self, SearchCandidates, TraceSearchSpec};

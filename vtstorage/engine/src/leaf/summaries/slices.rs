@@ -145,10 +145,14 @@ impl SourceSlice {
             let shared_memory = memory.clone();
             let shared_candidates = candidates.clone();
             scan::for_each(query, self.sources(query), move |query, reader| {
-                let Some(matching) = search::rows_reaching_threshold(query, reader.source(), order, threshold)? else {
+                let Some(mut matching) = search::rows_reaching_threshold(query, reader.source(), order, threshold)?
+                else {
                     return Ok(ControlFlow::Continue(()));
                 };
                 reader.record_scanned(query);
+                query
+                    .hidden
+                    .remove_from(reader.source(), query.tenant(), &mut matching)?;
                 let traces = reader.source().trace_runs(query.tenant(), &matching)?;
                 let mut found: Vec<TraceId> = traces.into_iter().map(|(trace, _)| trace).collect();
                 found.dedup();

@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::time::Duration;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{BlockId, StoredBlock};
 
@@ -30,11 +31,11 @@ const MIN_SEEKS: usize = 4;
 
 /// The range of span start times that is searched for the parts of traces.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct TraceWindow(TimeRange);
+pub(in crate::leaf) struct TraceWindow(TimeRange);
 
 /// A block that may hold spans of some traces.
-pub(super) struct BlockWithTraces {
-    pub(super) block: Arc<StoredBlock>,
+pub(in crate::leaf) struct BlockWithTraces {
+    pub(in crate::leaf) block: Arc<StoredBlock>,
     /// The indexes of these traces, or `None` if it is cheaper to scan all trace ids of the block.
     pub(super) traces: Option<Vec<u32>>,
 }
@@ -52,15 +53,24 @@ impl BlockWithTraces {
 impl TraceWindow {
     pub(super) const UNLIMITED: Self = Self(TimeRange::ALL);
 
+    pub(in crate::leaf) fn new(starts: TimeRange) -> Self {
+        Self(starts)
+    }
+
+    /// Returns how far from a span the other spans of its trace are searched, or `None` if there is no limit.
+    pub(in crate::leaf) fn margin(query: &LeafQuery) -> Option<Duration> {
+        let is_small_store = query.view.blocks().nth(SMALL_STORE_BLOCKS).is_none();
+        query.max_trace_duration.filter(|_| !is_small_store)
+    }
+
     /// Returns the window for traces that have a span in `range`.
     pub(super) fn around(query: &LeafQuery, range: TimeRange) -> Self {
-        let is_small_store = query.view.blocks().nth(SMALL_STORE_BLOCKS).is_none();
-        match query.max_trace_duration {
-            Some(margin) if !is_small_store => Self(TimeRange::new(
+        match Self::margin(query) {
+            Some(margin) => Self(TimeRange::new(
                 range.start.saturating_sub(margin),
                 range.end.saturating_add(margin),
             )),
-            _ => Self::UNLIMITED,
+            None => Self::UNLIMITED,
         }
     }
 
@@ -75,7 +85,7 @@ impl TraceWindow {
     }
 
     /// Returns the blocks in the window that have spans of the plan's tenant, ordered by day and id.
-    pub(super) fn blocks(self, query: &LeafQuery) -> Vec<Arc<StoredBlock>> {
+    pub(in crate::leaf) fn blocks(self, query: &LeafQuery) -> Vec<Arc<StoredBlock>> {
         let has_tenant = |block: &StoredBlock| block.summary.tenants.binary_search(&query.tenant()).is_ok();
         let partitions = query.view.partitions_within(self.0);
         partitions
@@ -87,7 +97,7 @@ impl TraceWindow {
 
     /// Returns the blocks in the window that may hold spans of `traces`, ordered by day and id. These are all blocks of
     /// the window, unless it is cheaper to look up each trace in the index.
-    pub(super) fn blocks_with(
+    pub(in crate::leaf) fn blocks_with(
         self,
         query: &Arc<LeafQuery>,
         traces: &[TraceId],

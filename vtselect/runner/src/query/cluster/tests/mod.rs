@@ -2,6 +2,7 @@
 //! possible is transferred.
 
 mod any_faults;
+mod crossing;
 mod fake;
 mod faults;
 mod missing;

@@ -11,6 +11,7 @@ use common_cluster::Extent;
 use common_model::ids::{TenantId, TraceId};
 use common_plan::contract::QueryError;
 use common_plan::query::{QueryPlan, QueryResult, RankedTrace, ScanStats, TraceOrder};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Large enough to amortize the round trip to the storage nodes.
@@ -65,6 +66,25 @@ impl CandidateReader {
             stats,
             _memory: memory,
         })
+    }
+
+    /// Reads these traces, in slot order, so that each batch comes from few nodes.
+    pub(super) fn for_traces(
+        fanout: &FanoutContext,
+        tenant: TenantId,
+        traces: &BTreeSet<TraceId>,
+        extent: Extent,
+    ) -> Self {
+        let mut unread: Vec<(u64, TraceId)> = traces.iter().map(|id| (id.hash(), *id)).collect();
+        unread.sort_unstable();
+        Self {
+            fanout: fanout.clone(),
+            tenant,
+            extent,
+            unread,
+            stats: ScanStats::default(),
+            _memory: Vec::new(),
+        }
     }
 
     pub(super) fn unread_count(&self) -> usize {

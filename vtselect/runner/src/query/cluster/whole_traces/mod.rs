@@ -1,41 +1,89 @@
 //! Runs plans that need whole traces. Normally one node holds all epochs of a slot and evaluates its traces. If no
-//! usable node does, the slot is *split*, and its traces are fetched and evaluated in this process.
+//! usable node does, the slot is *split* into *parts* on several nodes. Each node still evaluates its part. Only the
+//! *crossing* traces, which have spans in more than one part, are fetched and evaluated in this process.
+//!
+//! | Module | Purpose |
+//! |---|---|
+//! | `reads` | The assignment of the extent to nodes, which changes when one fails |
+//! | `parts` | Asks each part when its spans start, and derives which traces it must list |
+//! | `crossing` | Looks up the listed traces in the other parts |
+//! | `summaries`, `groups` | Combine the results of the nodes with those of the crossing traces |
+//! | `candidates`, `fetched` | Fetch traces in batches and evaluate them |
 
 mod candidates;
+mod crossing;
 mod fetched;
+mod groups;
+mod parts;
+mod reads;
+mod summaries;
 
 use super::extent_reader::{ExtentReader, FanoutContext};
-use common_cluster::{Extent, NodeId, ReadPlan};
+use common_cluster::{Extent, FeatureLevel, SlotSet};
 use common_plan::contract::QueryError;
-use common_plan::query::QueryPlan;
-use futures::future::{BoxFuture, try_join_all};
+use common_plan::query::parts::TraceGrouping;
+use common_plan::query::{QueryPlan, QueryShape};
+use reads::NodeReads;
 use std::sync::Arc;
 
-/// Executes a plan over `extent`, starting on `reader` if there is one. The future is boxed because a failover can
-/// split the extent further.
-pub(super) fn execute(
-    fanout: FanoutContext,
-    plan: Arc<QueryPlan>,
-    reader: Option<NodeId>,
-    extent: Extent,
-) -> BoxFuture<'static, Result<(), QueryError>> {
-    Box::pin(async move {
-        for reads in ExtentReader::run_from(fanout.clone(), plan.clone(), reader, extent).await? {
-            fetch_split_slots(&fanout, &plan, &reads).await?;
-        }
-        Ok(())
-    })
+/// Why an attempt to evaluate some reads has sent no result.
+enum Interruption {
+    /// A node has failed, and these reads replace the attempted ones. They have more parts, so the attempts end.
+    Reassigned(NodeReads),
+    /// The trace ids do not fit into one request, or into memory.
+    TooManyTraces,
+    Failed(QueryError),
 }
 
-/// Fetches all candidate traces of the split slots. The other slots are evaluated on their nodes.
-async fn fetch_split_slots(fanout: &FanoutContext, plan: &Arc<QueryPlan>, reads: &ReadPlan) -> Result<(), QueryError> {
-    let split_slots = reads.split_slots();
-    let extent = reads.extent();
-    fetched::evaluate_candidates(fanout, plan, extent.within(&split_slots)).await?;
-    let whole = reads.within(&extent.slot_set().without(&split_slots));
-    let mut runs = vec![execute(fanout.clone(), plan.clone(), None, whole.missing)];
-    for (id, extent) in whole.nodes {
-        runs.push(execute(fanout.clone(), plan.clone(), Some(id), extent));
+impl From<QueryError> for Interruption {
+    fn from(error: QueryError) -> Self {
+        Self::Failed(error)
     }
-    try_join_all(runs).await.map(drop)
+}
+
+/// Executes a plan that [needs whole traces](QueryShape::needs_whole_traces).
+pub(super) async fn execute(fanout: FanoutContext, plan: Arc<QueryPlan>, extent: Extent) -> Result<(), QueryError> {
+    let deferred = ExtentReader::run_from(fanout.clone(), plan.clone(), None, extent).await?;
+    if deferred.is_empty() {
+        return Ok(());
+    }
+    let state = fanout.state()?;
+    let mut pending = vec![NodeReads::new(&fanout, &state, deferred)];
+    while let Some(reads) = pending.pop() {
+        let split_slots = reads.split_slots();
+        // Nodes of earlier releases cannot search for crossing traces.
+        if state.level < FeatureLevel::SCALE_OUT && !split_slots.is_empty() {
+            pending.push(fetch_slots(&fanout, &plan, &reads, &split_slots).await?);
+            continue;
+        }
+        match evaluate(&fanout, &plan, &reads).await {
+            Ok(()) => {}
+            Err(Interruption::Failed(error)) => return Err(error),
+            Err(Interruption::Reassigned(reads)) => pending.push(reads),
+            Err(Interruption::TooManyTraces) if split_slots.len() > 1 => pending.extend(reads.subdivide()),
+            Err(Interruption::TooManyTraces) => pending.push(fetch_slots(&fanout, &plan, &reads, &split_slots).await?),
+        }
+    }
+    Ok(())
+}
+
+async fn evaluate(fanout: &FanoutContext, plan: &QueryPlan, reads: &NodeReads) -> Result<(), Interruption> {
+    let grouping = match &plan.shape {
+        QueryShape::Summaries(query) => return summaries::evaluate(fanout, plan, query, reads).await,
+        QueryShape::SpanGroups(query) => TraceGrouping::Spans(query.clone()),
+        QueryShape::ServiceGraph(query) => TraceGrouping::Calls(query.clone()),
+        _ => return Err(QueryError::Invalid("the plan cannot be evaluated in parts".into()).into()),
+    };
+    groups::evaluate(fanout, plan, &grouping, reads).await
+}
+
+/// Treats every candidate trace in `slots` as crossing, which is exact but slow. Returns the reads of the other slots.
+async fn fetch_slots(
+    fanout: &FanoutContext,
+    plan: &QueryPlan,
+    reads: &NodeReads,
+    slots: &SlotSet,
+) -> Result<NodeReads, QueryError> {
+    fetched::evaluate_candidates(fanout, plan, reads.extent().within(slots)).await?;
+    Ok(reads.without(slots))
 }

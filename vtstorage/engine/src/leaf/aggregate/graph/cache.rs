@@ -10,6 +10,7 @@ use std::hash::Hash;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::StoredBlock;
+use vtstorage_format::rows::RowSet;
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_128};
 
 /// Larger results are not cached, because they would evict data that other queries read.
@@ -21,6 +22,7 @@ pub(super) enum CachedValueKind {
     Directory,
     Neighbors,
     Calls,
+    TraceIds,
 }
 
 /// Returns the cache key of a value that depends on `inputs` and on the query's tenant.
@@ -63,6 +65,7 @@ impl CallCacheKeys {
         query: &LeafQuery,
         block: &StoredBlock,
         partners: &PartnerGraph,
+        hidden_rows: Option<&RowSet>,
     ) -> Option<u128> {
         let mut sources = fingerprint(query, block);
         for partner in partners
@@ -76,7 +79,7 @@ impl CallCacheKeys {
         Some(key(
             query,
             CachedValueKind::Calls,
-            (self.plan_hash, first, last, sources),
+            (self.plan_hash, first, last, sources, hidden_rows.map(RowSet::words)),
         ))
     }
 }

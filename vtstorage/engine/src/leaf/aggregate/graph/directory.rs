@@ -60,12 +60,15 @@ impl TraceDirectory {
         Ok(directory)
     }
 
-    /// Builds one directory for all heads together.
+    /// Builds one directory for all heads together. It records only the roots in the query's extent.
     pub(super) fn from_heads(query: &LeafQuery) -> Self {
-        let rows = query.heads().flat_map(|head| &head.batch.rows);
-        let mut spans: Vec<(u64, Option<NonZeroU64>)> = rows
-            .map(|row| (row.hash, NonZeroU64::new(row.start).filter(|_| row.parent.is_zero())))
-            .collect();
+        let mut spans: Vec<(u64, Option<NonZeroU64>)> = Vec::new();
+        for head in query.heads() {
+            spans.extend(head.batch.rows.iter().map(|row| {
+                let is_root = row.parent.is_zero() && query.is_in_extent(head.batch.epoch, row.hash);
+                (row.hash, NonZeroU64::new(row.start).filter(|_| is_root))
+            }));
+        }
         spans.sort_unstable_by_key(|(hash, _)| *hash);
         let mut directory = Self::default();
         let mut offset = 0;

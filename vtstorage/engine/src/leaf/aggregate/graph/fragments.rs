@@ -154,13 +154,16 @@ impl LoadedFragments {
             if rows_to_load.is_empty() {
                 continue;
             }
-            let matching = if is_target {
+            let mut matching = if is_target {
                 query
                     .filter
                     .select(&mut rows, query.tenant(), &[query.start_time_bound()])?
             } else {
                 None
             };
+            if let Some(matching) = &mut matching {
+                query.hidden.remove_from(&mut rows, query.tenant(), matching)?;
+            }
             let link_rows = rows.non_parent_link_rows();
             self.add_columns(
                 query,

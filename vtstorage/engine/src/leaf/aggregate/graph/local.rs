@@ -12,8 +12,8 @@ use vtstorage_format::block::StoredBlock;
 use vtstorage_format::block::{BlockParentIndex, BlockRows};
 use vtstorage_format::rows::{RowSet, RowSource as _};
 
-/// Returns the rows of a block that match the filter and the time range and that no rollup has counted, or
-/// `None` if there are none.
+/// Returns the rows of a block that match the filter and the time range, are not hidden and that no rollup has counted,
+/// or `None` if there are none.
 pub(super) fn matching_rows(
     graph: &RunningGraphQuery,
     block: &StoredBlock,
@@ -22,6 +22,9 @@ pub(super) fn matching_rows(
     let query = &graph.query;
     let mut matching = query.filter.select(rows, query.tenant(), &[query.start_time_bound()])?;
     if let Some(matching) = &mut matching {
+        if let Some(hidden) = graph.hidden.rows_of(block) {
+            matching.subtract(hidden);
+        }
         graph.coverage.remove_counted(block, rows, matching)?;
     }
     let matching = matching.filter(|matching| !matching.is_empty());

@@ -11,6 +11,7 @@
 //! | `neighbors`, `partners` | Find the partners of each source: in blocks close in time, then in the trace index |
 //! | `local` | Finds the calls of traces that are complete within a block |
 //! | `batch`, `fragments`, `join` | Join the split traces of a few blocks at a time, within a memory budget |
+//! | `rootless`, `hidden_calls` | List the traces that may continue on another node, and leave out those that do |
 //! | `cache` | Builds the keys of cached results |
 //! | `spans`, `peers`, `links`, `shared_ids`, `values`, `calls` | Read the required columns and group the calls |
 
@@ -19,12 +20,14 @@ mod cache;
 mod calls;
 mod directory;
 mod fragments;
+mod hidden_calls;
 mod join;
 mod links;
 mod local;
 mod neighbors;
 mod partners;
 mod peers;
+mod rootless;
 mod shared_ids;
 mod spans;
 #[cfg(test)]
@@ -39,11 +42,13 @@ use crate::leaf::query::LeafQuery;
 use crate::leaf::weights::RowWeight;
 use cache::{CachedCalls, CallCacheKeys};
 use common_plan::query::AggregateGroups;
+pub(super) use common_plan::query::graph::CHILD_SEARCH_MARGIN;
 use common_plan::query::graph::ServiceGraphQuery;
 use directory::TraceDirectory;
+use hidden_calls::HiddenCalls;
 use parking_lot::Mutex;
-pub(super) use partners::CHILD_SEARCH_MARGIN;
 use partners::{PartnerGraph, SourceId};
+pub(in crate::leaf) use rootless::rootless_traces;
 pub(super) use spans::for_each_int;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
@@ -65,11 +70,14 @@ pub(in crate::leaf) fn service_graph(
 ) -> Result<(AggregateGroups, usize), StorageError> {
     let mut blocks = query.candidate_blocks()?;
     let mut total = GroupAccumulator::with_groups(graph_query.empty_groups(), graph_query.new_states());
-    let coverage = rollup::add_rollups(query, rollup::plan_for_calls(query, graph_query), &mut total)?;
+    let (hidden, hidden_starts) = HiddenCalls::find(query)?;
+    let rollup_plan = rollup::plan_for_calls(query, graph_query, hidden_starts);
+    let coverage = rollup::add_rollups(query, rollup_plan, &mut total)?;
     blocks.retain(|block| coverage.needs_scan(block));
     let targets = (!coverage.is_empty()).then_some(blocks.as_slice());
     let graph = Arc::new(RunningGraphQuery {
         coverage,
+        hidden,
         ..RunningGraphQuery::new(query, graph_query, targets)?
     });
     graph.add_sources(blocks)?;
@@ -108,6 +116,7 @@ struct RunningGraphQuery {
     idle: Mutex<Vec<GroupAccumulator>>,
     /// The rows whose calls were taken from rollups.
     coverage: RollupCoverage,
+    hidden: HiddenCalls,
     /// If set, it receives the calls instead of the totals.
     rollup: Option<Mutex<CallRollupBuilder>>,
 }
@@ -137,6 +146,7 @@ impl RunningGraphQuery {
             heads,
             idle: Mutex::default(),
             coverage: RollupCoverage::default(),
+            hidden: HiddenCalls::default(),
             rollup: None,
         })
     }
@@ -163,7 +173,8 @@ impl RunningGraphQuery {
         if self.rollup.is_some() || self.coverage.includes(block) {
             return None;
         }
-        self.cache_keys.key_for_block(&self.query, block, &self.partners)
+        self.cache_keys
+            .key_for_block(&self.query, block, &self.partners, self.hidden.rows_of(block))
     }
 
     /// Adds the calls of a block if they are cached or if it has no partners. Otherwise returns the block, which needs

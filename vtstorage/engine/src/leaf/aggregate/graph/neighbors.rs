@@ -32,7 +32,7 @@ pub(super) struct SourceNeighbors {
     /// The day and id of each block in the search window that contains one of the open traces. This may include the
     /// source itself.
     pub(super) blocks: Vec<(Date, BlockId)>,
-    /// The hashes of the open traces that may have fragments elsewhere.
+    /// The hashes of the open traces that may have fragments elsewhere, in ascending order.
     pub(super) unresolved: Vec<u64>,
 }
 
@@ -163,7 +163,7 @@ impl NeighborFinder {
 
         let table = Arc::new(OpenFragmentTable::new(fragments, windows));
         if let Some(heads) = heads {
-            table.probe(heads, TimeRange::ALL);
+            table.probe(heads, TimeRange::ALL, |_| true);
         }
         let candidates = self.blocks.iter().filter(|block| table.is_in_any_window(block));
         let candidates: Vec<Arc<StoredBlock>> = candidates.cloned().collect();
@@ -171,7 +171,8 @@ impl NeighborFinder {
         let shared_table = table.clone();
         let matches = map_in_parallel(&self.query, candidates.clone(), move |block| {
             let directory = TraceDirectory::from_block(&query, &block)?;
-            Ok(directory.map(|directory| shared_table.probe(&directory, start_range(&block))))
+            let is_in_extent = |hash: u64| query.is_in_extent(block.epoch(), hash);
+            Ok(directory.map(|directory| shared_table.probe(&directory, start_range(&block), is_in_extent)))
         })?;
 
         for (block, shares_traces) in candidates.iter().zip(&matches) {
@@ -221,8 +222,8 @@ impl OpenFragmentTable {
     }
 
     /// Records the roots found in `directory`, whose spans start within `starts`. Returns for each source whether it
-    /// shares a trace with the directory.
-    fn probe(&self, directory: &TraceDirectory, starts: TimeRange) -> Vec<bool> {
+    /// shares a trace with the directory. A root outside the extent does not count, because another node reads it.
+    fn probe(&self, directory: &TraceDirectory, starts: TimeRange, is_in_extent: impl Fn(u64) -> bool) -> Vec<bool> {
         let mut shares_traces = vec![false; self.windows.len()];
         for (trace, hash) in directory.hashes().iter().enumerate() {
             let positions = self.index.positions(*hash);
@@ -238,7 +239,7 @@ impl OpenFragmentTable {
                     continue;
                 }
                 *shares = true;
-                if directory.root_start(trace).is_some_and(|start| window.contains(start)) {
+                if directory.root_start(trace).is_some_and(|start| window.contains(start)) && is_in_extent(*hash) {
                     has_root.store(true, Ordering::Relaxed);
                 }
             }

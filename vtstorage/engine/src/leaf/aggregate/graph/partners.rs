@@ -1,9 +1,9 @@
 //! Determines which sources share traces. The relation is made symmetric: a fragment with a missing parent finds the
 //! parent's source, which by itself cannot know that one of its spans has a child elsewhere.
 
-use super::MEMORY_PURPOSE;
 use super::directory::TraceDirectory;
 use super::neighbors::{NeighborFinder, OPEN_FRAGMENT_BYTES, SourceNeighbors, search_window, start_range};
+use super::{CHILD_SEARCH_MARGIN, MEMORY_PURPOSE};
 use crate::leaf::query::LeafQuery;
 use common_model::date::Date;
 use common_model::time::{TimeRange, UnixNanos};
@@ -15,10 +15,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{BlockId, StoredBlock};
-
-/// Spans that start up to this long before or after the time range are considered as children of spans in it. Parents
-/// are found at any distance.
-pub(in crate::leaf::aggregate) const CHILD_SEARCH_MARGIN: Duration = Duration::from_secs(600);
 
 /// A trace in more blocks than this, such as that of an endless loop, would link each of these blocks to all others.
 /// Its fragments are therefore joined only with those that are close in time, and with the earliest one, which has the
@@ -84,8 +80,7 @@ impl PartnerGraph {
         blocks.sort_by_key(|block| block.summary.max_start);
         let finder = NeighborFinder::new(query, distance_from_range(query.plan.range, &blocks));
 
-        let fragments_in_budget = query.context.memory_limit() / MEMORY_LIMIT_DIVISOR / OPEN_FRAGMENT_BYTES;
-        let max_fragments = fragments_in_budget.min(MAX_FRAGMENTS_PER_SEARCH);
+        let max_fragments = max_fragments_per_search(query);
         let mut rest = blocks.as_slice();
         while !rest.is_empty() {
             maybe_yield()?;
@@ -244,6 +239,11 @@ impl PartnerGraph {
     }
 }
 
+pub(super) fn max_fragments_per_search(query: &LeafQuery) -> usize {
+    let fragments_in_budget = query.context.memory_limit() / MEMORY_LIMIT_DIVISOR / OPEN_FRAGMENT_BYTES;
+    fragments_in_budget.min(MAX_FRAGMENTS_PER_SEARCH)
+}
+
 /// Returns the number of leading items whose total size is at most `limit`. The first item is always included, so that
 /// the caller makes progress.
 pub(super) fn fitting_prefix_len(sizes: impl Iterator<Item = usize>, limit: usize) -> usize {
@@ -273,7 +273,7 @@ fn retain_near(blocks: &mut Vec<Arc<StoredBlock>>, mut ranges: Vec<TimeRange>) {
 }
 
 /// Returns the maximum distance between `range` and a span start in `blocks`, but at least [`CHILD_SEARCH_MARGIN`].
-fn distance_from_range(range: TimeRange, blocks: &[Arc<StoredBlock>]) -> Duration {
+pub(super) fn distance_from_range(range: TimeRange, blocks: &[Arc<StoredBlock>]) -> Duration {
     let distances = blocks.iter().map(|block| {
         let before = range.start.0.saturating_sub(block.summary.min_start);
         let after = block.summary.max_start.saturating_sub(range.end.0);
@@ -283,7 +283,7 @@ fn distance_from_range(range: TimeRange, blocks: &[Arc<StoredBlock>]) -> Duratio
 }
 
 /// Returns the range of span start times in the heads, clamped to `bounds`, or `None` if no head overlaps `bounds`.
-fn head_starts(query: &LeafQuery, bounds: TimeRange) -> Option<TimeRange> {
+pub(super) fn head_starts(query: &LeafQuery, bounds: TimeRange) -> Option<TimeRange> {
     let starts = query
         .heads()
         .map(|head| (UnixNanos(head.min_start), UnixNanos(head.max_start)));

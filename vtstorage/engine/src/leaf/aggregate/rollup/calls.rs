@@ -8,6 +8,7 @@ use crate::leaf::query::LeafQuery;
 use crate::leaf::weights::RowWeight;
 use common_model::time::UnixNanos;
 use common_plan::query::graph::{CallFunction, CallMeasurement, CallSide, ServiceGraphQuery};
+use common_plan::query::parts::TimeRanges;
 use common_plan::query::{GroupKeyValue, SpanFilter};
 use serde::{Deserialize, Serialize};
 use vtstorage_disk::error::StorageError;
@@ -79,6 +80,7 @@ impl CallSeries {
 pub(in crate::leaf::aggregate) fn plan_for_calls(
     query: &LeafQuery,
     graph_query: &ServiceGraphQuery,
+    hidden_starts: TimeRanges,
 ) -> Option<RollupPlan> {
     if query.plan.filter != SpanFilter::All {
         return None;
@@ -121,6 +123,7 @@ pub(in crate::leaf::aggregate) fn plan_for_calls(
         keys,
         functions,
         durations: BucketRange::ALL,
+        hidden_starts,
         match_series: Box::new(match_series),
     })
 }

@@ -4,6 +4,7 @@ use super::durations::BucketRange;
 use crate::leaf::weights::RowWeight;
 use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::AttrValue;
+use common_plan::query::parts::TimeRanges;
 use common_plan::query::scalar::BucketSize;
 use common_plan::query::{Column, GroupKey, GroupKeyValue, SpanField};
 use vtstorage_format::rollup::{INTERVAL_NANOS, RollupKind};
@@ -18,6 +19,8 @@ pub(in crate::leaf::aggregate) struct RollupPlan {
     pub(super) functions: Vec<CellFunction>,
     /// The durations that match the plan's filter. If these are not all, every function is a count.
     pub(super) durations: BucketRange,
+    /// The start times of rows that must not be counted. Their intervals are left to the scan.
+    pub(super) hidden_starts: TimeRanges,
     pub(super) match_series: Box<SeriesMatcher>,
 }
 

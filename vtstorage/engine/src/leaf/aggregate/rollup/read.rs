@@ -75,7 +75,7 @@ impl RollupReader<'_> {
                 continue;
             }
             let is_in_range = self.range.contains(starts.start) && self.range.contains(starts.end);
-            if is_in_range && self.plan.is_in_one_time_bucket(starts) {
+            if is_in_range && self.plan.is_in_one_time_bucket(starts) && !self.plan.hidden_starts.overlaps(starts) {
                 intervals.push((starts, cells));
             } else if let Some(details) = interval.details {
                 self.read_table(details)?;

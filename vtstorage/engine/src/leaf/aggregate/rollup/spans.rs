@@ -14,6 +14,7 @@ use common_model::span::{Resource, Span, SpanKind, StatusCode};
 use common_model::time::UnixNanos;
 use common_model::value::{AttrValue, Attribute};
 use common_plan::query::eval::{self, CompiledFilter};
+use common_plan::query::parts::TimeRanges;
 use common_plan::query::scalar::BucketSize;
 use common_plan::query::states::{MinOrMax, PickStrategy};
 use common_plan::query::text_filter::TextFilter;
@@ -162,6 +163,7 @@ pub(in crate::leaf::aggregate) fn plan_for_spans(
         keys,
         functions,
         durations,
+        hidden_starts: TimeRanges::default(),
         match_series: Box::new(match_series),
     };
     // Of a part of a cell, only the number of spans is known.

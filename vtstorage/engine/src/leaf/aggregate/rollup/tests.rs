@@ -15,6 +15,7 @@ use common_model::time::{TimeRange, UnixNanos};
 use common_model::value::{AttrValue, Attribute};
 use common_plan::contract::{PlanHints, PlanOptions, QueryContext, QueryError};
 use common_plan::query::graph::{CallFunction, CallKey, CallSide, ServiceGraphQuery};
+use common_plan::query::parts::{HiddenSpans, HiddenTraces, RestrictedQuery, TraceGrouping};
 use common_plan::query::scalar::{BucketSize, BucketSpec};
 use common_plan::query::states::{MinOrMax, PickStrategy, State};
 use common_plan::query::text_filter::TextFilter;
@@ -357,6 +358,29 @@ async fn results_are_the_same_for_any_range_and_step() {
             assert!(compare(&engine, &plan, &extent).await > all_rows / 4, "{plan:?}");
         }
     }
+}
+
+#[tokio::test]
+async fn only_the_intervals_with_hidden_calls_are_scanned() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = filled_store(dir.path()).await;
+    let extent = Extent::all(SLOTS);
+    build_rollups(&engine, &extent).await;
+    let restricted = RestrictedQuery {
+        grouping: TraceGrouping::Calls(ServiceGraphQuery::details()),
+        hidden: vec![HiddenSpans {
+            starts: TimeRange::ALL.into(),
+            traces: HiddenTraces::Listed(vec![trace_id(7)]),
+        }],
+    };
+    let all_rows = compare(&engine, &graph_plan(), &extent).await;
+    let rows = compare(
+        &engine,
+        &plan(SpanFilter::All, QueryShape::Restricted(restricted)),
+        &extent,
+    )
+    .await;
+    assert!(all_rows / 2 < rows && rows < all_rows, "{rows} of {all_rows}");
 }
 
 #[tokio::test]

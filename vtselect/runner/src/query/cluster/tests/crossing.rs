@@ -1,0 +1,235 @@
+//! Tests plans that need whole traces while no usable node holds all epochs of a slot.
+
+use super::*;
+use common_cluster::FeatureLevel;
+use common_model::span::SpanKind;
+use common_model::time::UnixNanos;
+use common_model::value::Attribute;
+use common_plan::query::graph::{CallFunction, ServiceGraphQuery};
+use common_plan::query::traces::{SpanFunction, SpanGroupKey, SpanGroupsQuery, SummariesQuery};
+use common_plan::query::{AggregateGroups, Predicate, SpanExpr, TraceField};
+use std::ops::Range;
+
+/// Returns a client span and the server span that answers it. Alone, the client span is a call to a virtual node.
+fn call(trace: u64) -> [Span; 2] {
+    let client = Span {
+        kind: SpanKind::CLIENT,
+        attributes: vec![Attribute::new("peer.service", "gateway")],
+        ..span(trace, 0)
+    };
+    let mut server = Span {
+        kind: SpanKind::SERVER,
+        parent_span_id: Some(client.span_id),
+        ..span(trace, 1)
+    };
+    server.end = UnixNanos(server.end.0 + trace * 37 % 101);
+    [client, server]
+}
+
+/// Returns a cluster of four nodes with two epochs.
+fn cluster(history: impl Fn(u16, u32) -> Vec<u64>) -> FanoutFixture {
+    let fixture = FanoutFixture::new(FakeQueryCluster::new(4, 2, history));
+    fixture.cluster.state.lock().level = FeatureLevel::SCALE_OUT;
+    fixture
+}
+
+fn cluster_with_new_owners() -> FanoutFixture {
+    cluster(|_, epoch| if epoch == 1 { vec![1, 2] } else { vec![3, 4] })
+}
+
+/// Stores calls. `epochs` has the epoch of the client span and that of the server span.
+fn store(fixture: &mut FanoutFixture, traces: Range<u64>, epochs: [u32; 2]) {
+    for trace in traces {
+        for (span, epoch) in call(trace).into_iter().zip(epochs) {
+            fixture.cluster.store(epoch, &span);
+            fixture.spans.push(span);
+        }
+    }
+}
+
+/// Stores `count` calls in each epoch, and ten newer ones that cross.
+fn fill(fixture: &mut FanoutFixture, count: u64) {
+    store(fixture, 0..count, [1, 1]);
+    store(fixture, count..2 * count, [2, 2]);
+    store(fixture, 2 * count..2 * count + 5, [1, 2]);
+    store(fixture, 2 * count + 5..2 * count + 10, [2, 1]);
+}
+
+fn graph(function: CallFunction) -> QueryPlan {
+    plan(QueryShape::ServiceGraph(ServiceGraphQuery {
+        by: Vec::new(),
+        functions: vec![function],
+    }))
+}
+
+fn counts_by_root() -> QueryPlan {
+    plan(QueryShape::SpanGroups(SpanGroupsQuery {
+        stages: Vec::new(),
+        by: vec![SpanGroupKey {
+            expr: SpanExpr::Trace(TraceField::RootName),
+            bucket: None,
+        }],
+        functions: vec![SpanFunction {
+            kind: FunctionKind::Count,
+            input: None,
+        }],
+        per_field: Vec::new(),
+    }))
+}
+
+fn best(limit: usize, order: TraceOrder) -> QueryPlan {
+    plan(QueryShape::Summaries(SummariesQuery::new(limit, order, 2, Vec::new())))
+}
+
+/// Only the fragment of a trace can match this plan.
+fn without_root(plan: QueryPlan) -> QueryPlan {
+    let filter = !SpanFilter::value(SpanExpr::Trace(TraceField::RootName), Predicate::Exists);
+    QueryPlan { filter, ..plan }
+}
+
+fn all_plans() -> [QueryPlan; 6] {
+    [
+        graph(CallFunction::Calls),
+        counts_by_root(),
+        best(3, TraceOrder::Newest),
+        best(15, TraceOrder::Slowest),
+        best(1_000, TraceOrder::Newest),
+        without_root(best(2, TraceOrder::Newest)),
+    ]
+}
+
+fn describe_groups(groups: &AggregateGroups) -> Vec<String> {
+    let describe = |group: usize| {
+        format!(
+            "{:?} {:?}",
+            groups.key(group).collect::<Vec<_>>(),
+            groups.group_states(group)
+        )
+    };
+    let mut lines: Vec<String> = (0..groups.len()).map(describe).collect();
+    lines.sort();
+    lines
+}
+
+fn describe(result: &QueryResult) -> Vec<String> {
+    match result {
+        QueryResult::Groups { groups, .. } => describe_groups(groups),
+        QueryResult::Summaries { found, .. } => found.iter().map(|summary| format!("{summary:?}")).collect(),
+        other => panic!("{other:?}"),
+    }
+}
+
+/// Asserts that the result is exact, and returns the number of trace fragments that were fetched for it.
+async fn check(fixture: &FanoutFixture, plan: &QueryPlan) -> usize {
+    let fetched_before = fixture.cluster.traces_returned();
+    let (result, _) = fixture.query(plan, false).await.unwrap();
+    assert_eq!(describe(&result), describe(&fixture.expected(plan)), "{plan:?}");
+    fixture.cluster.traces_returned() - fetched_before
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_crossing_traces_are_fetched() {
+    let mut fixture = cluster_with_new_owners();
+    store(&mut fixture, 200..250, [1, 1]);
+    store(&mut fixture, 250..300, [2, 2]);
+    for plan in all_plans() {
+        assert_eq!(check(&fixture, &plan).await, 0, "{plan:?}");
+    }
+    fill(&mut fixture, 40);
+    for plan in [
+        graph(CallFunction::Calls),
+        counts_by_root(),
+        best(1_000, TraceOrder::Newest),
+    ] {
+        assert_eq!(check(&fixture, &plan).await, 20, "{plan:?}");
+    }
+    // The crossing traces are too old for this search.
+    assert_eq!(check(&fixture, &best(3, TraceOrder::Newest)).await, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn results_are_exact_with_nodes_of_any_release() {
+    let mut fixture = cluster(|slot, epoch| vec![u64::from(u32::from(slot % 3) * epoch % 4 + 1)]);
+    fill(&mut fixture, 40);
+    for level in [FeatureLevel::SCALE_OUT, FeatureLevel::FIRST] {
+        fixture.cluster.state.lock().level = level;
+        for plan in all_plans() {
+            check(&fixture, &plan).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn slots_are_split_when_their_only_complete_replica_fails() {
+    for fault in [
+        FakeNodeFault::ConnectionRefused,
+        FakeNodeFault::DiskError,
+        FakeNodeFault::NotInSync,
+    ] {
+        // Half of the slots are split from the start.
+        let mut fixture = cluster(|slot, epoch| match (slot % 2, epoch) {
+            (_, 1) => vec![1, 2],
+            (0, _) => vec![1, 3],
+            _ => vec![3, 4],
+        });
+        fill(&mut fixture, 20);
+        fixture.cluster.set_fault(1, fault);
+        for plan in all_plans() {
+            check(&fixture, &plan).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_missing_part_is_reported() {
+    let mut fixture = cluster(|_, epoch| vec![epoch.into()]);
+    fill(&mut fixture, 10);
+    fixture.cluster.set_fault(2, FakeNodeFault::ConnectionRefused);
+    for plan in all_plans() {
+        assert!(matches!(
+            fixture.query(&plan, false).await,
+            Err(QueryError::Unavailable(_))
+        ));
+        assert!(fixture.query(&plan, true).await.unwrap().1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn calls_cross_between_days_with_many_spans() {
+    let mut fixture = cluster(|_, epoch| vec![epoch.into()]);
+    fill(&mut fixture, 8_200);
+    assert_eq!(check(&fixture, &graph(CallFunction::Calls)).await, 20);
+}
+
+#[tokio::test(start_paused = true)]
+async fn trace_ids_need_not_fit_in_memory_together() {
+    let mut fixture = cluster(|_, epoch| vec![epoch.into()]);
+    fill(&mut fixture, 2_100);
+    let context = QueryContext::new(Duration::from_secs(60), 64 << 10);
+    let result = collect(&fixture.source, counts_by_root(), context).await.unwrap();
+    assert_eq!(describe(&result), describe(&fixture.expected(&counts_by_root())));
+    assert_eq!(fixture.cluster.traces_returned(), 20);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_fragment_that_arrives_during_a_query_is_not_evaluated_alone() {
+    const TRACES: u64 = 200;
+    // Each plan counts the late span only if it is evaluated without the other one.
+    for (plan, late) in [
+        (graph(CallFunction::ClientOnly), 0),
+        (without_root(counts_by_root()), 1),
+    ] {
+        let fixture = cluster_with_new_owners();
+        for trace in 0..TRACES {
+            fixture.cluster.store(1, &call(trace)[1 - late]);
+        }
+        let write = async {
+            for trace in 0..TRACES {
+                fixture.cluster.store(2, &call(trace)[late]);
+                tokio::task::yield_now().await;
+            }
+        };
+        let (result, ()) = tokio::join!(fixture.query(&plan, false), write);
+        assert_eq!(total_count(&result.unwrap().0), 0, "{plan:?}");
+    }
+}

@@ -1,0 +1,146 @@
+//! Finds the crossing traces: each part lists the ids of some traces, and the other parts of their slots look them up.
+
+use super::Interruption;
+use super::parts::{ListingScope, SplitPart, SplitParts};
+use crate::query::cluster::extent_reader::FanoutContext;
+use crate::query::cluster::response_buffer::ResultReservation;
+use common_cluster::Slot;
+use common_model::ids::TraceId;
+use common_model::time::TimeRange;
+use common_plan::contract::QueryError;
+use common_plan::query::parts::{PartQuery, TimeRanges};
+use common_plan::query::{QueryResult, SpanFilter};
+use futures::future::try_join_all;
+use std::collections::BTreeSet;
+
+/// Maximum number of trace ids in one request. They take 2 MiB of the 3 MiB that an encoded plan may have.
+pub(super) const MAX_TRACES_PER_REQUEST: usize = 1 << 17;
+
+/// All lists together use at most the query's memory limit divided by this number, because requests hold copies.
+const MEMORY_LIMIT_DIVISOR: usize = 8;
+
+/// Trace ids from one part, and the memory that is reserved for them.
+#[derive(Default)]
+pub(super) struct TraceList {
+    pub traces: Vec<TraceId>,
+    /// The times that were searched.
+    starts: Vec<TimeRange>,
+    memory: Vec<ResultReservation>,
+}
+
+impl TraceList {
+    /// Adds the traces that `query` returns at `starts`. Sends no request if the part has no spans then.
+    async fn add_from(
+        &mut self,
+        fanout: &FanoutContext,
+        part: &SplitPart,
+        starts: &TimeRanges,
+        filter: SpanFilter,
+        query: PartQuery,
+    ) -> Result<(), QueryError> {
+        let Some(range) = starts.intersection(&part.starts()).bounds() else {
+            return Ok(());
+        };
+        let (QueryResult::TraceIds(traces), memory) = part.query(fanout, range, filter, query).await? else {
+            return Err(QueryError::Storage("a storage node returned no trace ids".into()));
+        };
+        if !traces.is_empty() {
+            self.traces.extend(traces);
+            self.starts.push(range);
+            self.memory.extend(memory);
+        }
+        Ok(())
+    }
+}
+
+/// The result of the search.
+pub(super) struct CrossingTraces {
+    pub traces: BTreeSet<TraceId>,
+    /// The traces that each part has listed, whether or not they cross.
+    pub lists: Vec<TraceList>,
+    /// The times at which the listed traces were looked up. It is one range, or empty.
+    pub window: TimeRanges,
+}
+
+impl CrossingTraces {
+    /// `scopes` has one entry for each part.
+    pub(super) async fn find(
+        fanout: &FanoutContext,
+        split: &SplitParts,
+        scopes: &[ListingScope],
+    ) -> Result<Self, Interruption> {
+        let traces_in_budget = fanout.output.context.memory_limit() / MEMORY_LIMIT_DIVISOR / size_of::<TraceId>();
+        let limit = MAX_TRACES_PER_REQUEST.min(traces_in_budget / split.parts.len().max(1));
+        let mut listings = Vec::new();
+        for (part, scope) in split.parts.iter().zip(scopes) {
+            listings.push(list(fanout, part, scope, limit));
+        }
+        let lists = try_join_all(listings).await?;
+        let window = lookup_window(split, &lists);
+
+        let mut lookups = Vec::new();
+        for part in &split.parts {
+            lookups.push(look_up(fanout, part, &window, listed_by_others(split, &lists, part)));
+        }
+        let mut traces = BTreeSet::new();
+        for found in try_join_all(lookups).await? {
+            traces.extend(found.traces);
+        }
+        Ok(Self { traces, lists, window })
+    }
+}
+
+async fn list(
+    fanout: &FanoutContext,
+    part: &SplitPart,
+    scope: &ListingScope,
+    limit: usize,
+) -> Result<TraceList, Interruption> {
+    let mut list = TraceList::default();
+    let filter = scope.filter.clone().and(scope.matching.to_filter());
+    list.add_from(fanout, part, &scope.matching, filter, PartQuery::Matching { limit })
+        .await?;
+    let starts = scope.rootless.clone();
+    let rootless = PartQuery::Rootless { starts, limit };
+    list.add_from(fanout, part, &scope.rootless, SpanFilter::All, rootless)
+        .await?;
+    if list.traces.len() > limit {
+        return Err(Interruption::TooManyTraces);
+    }
+    Ok(list)
+}
+
+fn lookup_window(split: &SplitParts, lists: &[TraceList]) -> TimeRanges {
+    let listed: TimeRanges = lists.iter().flat_map(|list| &list.starts).copied().collect();
+    split.with_trace_margin(&listed).bounds().into_iter().collect()
+}
+
+/// Returns those of `traces` that the part has.
+async fn look_up(
+    fanout: &FanoutContext,
+    part: &SplitPart,
+    window: &TimeRanges,
+    traces: Vec<TraceId>,
+) -> Result<TraceList, QueryError> {
+    let mut found = TraceList::default();
+    for traces in traces.chunks(MAX_TRACES_PER_REQUEST) {
+        let query = PartQuery::Stored(traces.to_vec());
+        found.add_from(fanout, part, window, SpanFilter::All, query).await?;
+    }
+    Ok(found)
+}
+
+/// Returns the traces in the slots of `part` that other parts have listed.
+pub(super) fn listed_by_others(split: &SplitParts, lists: &[TraceList], part: &SplitPart) -> Vec<TraceId> {
+    let others = split
+        .parts
+        .iter()
+        .zip(lists)
+        .filter(|(other, _)| part.shares_slots_with(other));
+    in_slots_of(part, others.flat_map(|(_, list)| &list.traces))
+}
+
+pub(super) fn in_slots_of<'t>(part: &SplitPart, traces: impl Iterator<Item = &'t TraceId>) -> Vec<TraceId> {
+    let is_in_slots = |trace: &TraceId| part.slots.contains(Slot::for_trace(*trace, part.extent.slots));
+    traces.copied().filter(is_in_slots).collect()
+}
