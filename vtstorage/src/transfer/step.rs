@@ -54,15 +54,15 @@ impl StepCopier<'_> {
         let starts = TimeRange::new(from, step.end);
         let mut stored = context.replicas.step_digest(self.extent.clone(), starts).await?;
         if stored != step.digests {
-            context
-                .require_space(step.bytes.saturating_mul(SPACE_PER_STEP_BYTE))
-                .await?;
             let slots = stored.keys().chain(step.digests.keys()).copied();
             let differing: SlotSet = slots
                 .filter(|slot| stored.get(slot) != step.digests.get(slot))
                 .collect();
             let differing = self.extent.within(&differing);
             context.replicas.discard_range(differing.clone(), starts).await?;
+            context
+                .require_space(step.bytes.saturating_mul(SPACE_PER_STEP_BYTE))
+                .await?;
             self.fetch(differing, PullScope::Step(starts), starts).await?;
             stored = context.replicas.step_digest(self.extent.clone(), starts).await?;
         }

@@ -37,7 +37,7 @@ impl Leaf<'_> {
     ) -> Result<TransferStep, StorageError> {
         let starts = TimeRange::new(from, UnixNanos::MAX);
         let remaining = StepFilter { extent, starts };
-        let view = self.complete_view(&remaining)?;
+        let view = self.view_for_step(&remaining)?;
         let mut scan = StepScan::new(self, remaining.clone());
         background::run(move || {
             let blocks = remaining.blocks(&view);
@@ -61,7 +61,7 @@ impl Leaf<'_> {
     }
 
     pub(crate) async fn step_digest(self, step: StepFilter) -> Result<BTreeMap<Slot, SlotDigest>, StorageError> {
-        let view = self.complete_view(&step)?;
+        let view = self.view_for_step(&step)?;
         let mut scan = StepScan::new(self, step);
         background::run(move || {
             scan.visit_view(&view)?;
@@ -71,7 +71,7 @@ impl Leaf<'_> {
     }
 
     /// Returns a view of the partitions of a step, unless some of its spans may be missing.
-    pub(super) fn complete_view(self, step: &StepFilter) -> Result<StoreView, StorageError> {
+    pub(super) fn view_for_step(self, step: &StepFilter) -> Result<StoreView, StorageError> {
         let (view, is_incomplete) = self.0.checked_stored_view(step.starts, Some(&step.extent));
         if is_incomplete {
             return Err(StorageError::corrupt("store", "some data cannot be read"));

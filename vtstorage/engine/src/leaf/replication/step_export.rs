@@ -20,7 +20,7 @@ const MAX_PENDING_BYTES: usize = 48 << 20;
 impl Leaf<'_> {
     /// Exports every span of a step once. Dropping the stream stops the export and releases its view.
     pub(crate) fn export_step(self, step: StepFilter) -> Result<PullItemStream, StorageError> {
-        let view = self.complete_view(&step)?;
+        let view = self.view_for_step(&step)?;
         let (sender, mut receiver) = mpsc::channel(1);
         let mut exporter = BlockExporter {
             step,
