@@ -235,6 +235,7 @@ async fn change_membership(
     spreader.observe(&ready);
     let next = next_voters(state, &view.voters, &ready, core.id())
         // An interrupted change leaves a joint configuration, which Raft does not complete by itself.
+        // `view.voters` is then the union of both halves. `next_voters` has already reduced one that is too large.
         .or_else(|| view.changing.then(|| view.voters.clone()))
         .or_else(|| spreader.next_swap(state, &view.voters, core.id()));
     if let Some(voters) = next.filter(|voters| has_ready_quorum(voters, &ready)) {
