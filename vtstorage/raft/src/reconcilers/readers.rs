@@ -4,7 +4,7 @@
 use crate::core::ClusterCore;
 use common_cluster::{
     ClusterCommand, ClusterState, FeatureLevel, NodeId, ReaderAssignment, ReaderPlan, are_next_readers_outdated,
-    initial_readers, plan_readers,
+    initial_readers, is_short_of_space, plan_readers,
 };
 use std::time::Duration;
 use tokio::time::Instant;
@@ -37,6 +37,8 @@ pub(super) struct ReaderReconciler {
     /// The plan for the state of `planned_version`.
     plan: Option<ReaderPlan>,
     planned_version: u64,
+    /// True if a node has reached its disk limit, so that surplus replicas should not wait for a batch.
+    needs_space: bool,
     transfers_idle: ConditionTimer,
     releases_waiting: ConditionTimer,
     announced: ConditionTimer,
@@ -45,6 +47,8 @@ pub(super) struct ReaderReconciler {
 
 impl ReaderReconciler {
     pub(super) async fn step(&mut self, core: &ClusterCore, state: &ClusterState) {
+        let reports = core.grantor.live_reports();
+        self.needs_space = reports.keys().any(|node| is_short_of_space(state, &reports, *node));
         let prepared = |node| {
             let heartbeat = core.grantor.recent_heartbeat(node)?;
             heartbeat.healthy.then_some(heartbeat.prepared_readers)
@@ -98,6 +102,8 @@ impl ReaderReconciler {
     fn is_announcement_due(&mut self, state: &ClusterState) -> bool {
         // Transfers begin only when the previous epoch is sealed.
         let is_sealed = state.sealed.0 >= state.epoch.0.saturating_sub(1);
+        // Transfers yield to this work, and continue afterward.
+        let is_interrupted = state.downsampling.current_attempt.is_some() || state.tiering.current_upload().is_some();
         let idle_for = self
             .transfers_idle
             .update(is_sealed && state.transfers.running.is_empty());
@@ -108,14 +114,15 @@ impl ReaderReconciler {
         let Some(plan) = &self.plan else {
             return false;
         };
-        let min_idle = if releases > 0 {
-            IDLE_BEFORE_RELEASE
+        let is_idle = if releases > 0 {
+            idle_for >= IDLE_BEFORE_RELEASE
         } else {
-            IDLE_BEFORE_BALANCING
+            !is_interrupted && idle_for >= IDLE_BEFORE_BALANCING
         };
         plan.replaces_down_reader
             || releases * RELEASE_BATCHES >= usize::from(state.settings.slots)
-            || idle_for >= min_idle
+            || (releases > 0 && self.needs_space)
+            || is_idle
             || waiting_for >= MAX_WAIT
             || owners_hold_all_history(state)
     }
