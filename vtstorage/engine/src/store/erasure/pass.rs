@@ -135,9 +135,12 @@ impl Eraser {
         let logs = rocks.log_files()?;
         rocks.rotate_log()?;
         let reclaimer = self.rewriter.reclaimer();
+        // A later partition may free the space that an earlier one lacks.
+        let mut outcome = Ok(());
         for day in days {
-            reclaimer.compact_partition(*day, Urgency::Required)?;
+            outcome = outcome.and(reclaimer.compact_partition(*day, Urgency::Required));
         }
+        outcome?;
         for name in names {
             reclaimer.compact_family(name)?;
         }

@@ -235,7 +235,11 @@ impl ExpiryWorker {
         }
         // RocksDB stops permanently if a compaction reads a corrupt file. Such files are deleted with their partition.
         if !self.blocks.corruption().is_compaction_blocked(day) {
-            self.rewriter.reclaimer().compact_partition(day, Urgency::Deferrable)?;
+            match self.rewriter.reclaimer().compact_partition(day, Urgency::Deferrable) {
+                // The scrubber is still checking the partition.
+                Err(StorageError::CompactionSuspended) => return Ok(()),
+                compacted => compacted?,
+            }
         }
         self.context.rocks.finish_compaction(CompactionReason::Expiry, &[day])
     }

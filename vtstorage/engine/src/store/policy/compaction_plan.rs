@@ -42,7 +42,8 @@ pub(crate) struct FileGroup {
 }
 
 impl FileGroup {
-    /// A single file has no garbage, because a flush omits the chunks that its own tombstones delete.
+    /// A single file has no garbage, because a flush omits the chunks that its own tombstones delete. Erasure relies
+    /// on this, so the store must take no RocksDB snapshots, which would keep those chunks. Checkpoints do not.
     pub(crate) fn may_have_garbage(&self) -> bool {
         self.file_names.len() > 1
     }

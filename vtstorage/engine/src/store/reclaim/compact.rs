@@ -33,12 +33,31 @@ impl SpaceReclaimer {
     /// Removes all deleted data from the files of a partition.
     pub(crate) fn compact_partition(&self, day: Date, urgency: Urgency) -> Result<(), StorageError> {
         self.run_compactions(SpaceConsumer::RequestedCompaction, || {
+            if !self.can_compact(day) {
+                return Err(StorageError::CompactionSuspended);
+            }
             let partition = Partition::new(day);
             self.context.rocks.flush(&[&partition.chunks, &partition.index])?;
             let groups = self.file_groups()?.remove(&day).unwrap_or_default();
             let chunks = self.remove_garbage(day, &groups, GarbageSelection::All, urgency);
-            chunks.and(self.compact_whole(&partition.index, urgency))
+            chunks.and(self.compact_whole(&partition.index, urgency))?;
+            self.verify_compacted(day, &groups)
         })
+    }
+
+    /// Fails if files that overlapped before their compaction still do. RocksDB does not report a compaction that it has
+    /// skipped, and an erasure must not count as complete after one.
+    fn verify_compacted(&self, day: Date, before: &[FileGroup]) -> Result<(), StorageError> {
+        let compacted = before.iter().filter(|group| group.may_have_garbage());
+        let inputs: BTreeSet<&String> = compacted.flat_map(|group| &group.file_names).collect();
+        let after = self.context.rocks.chunk_file_groups()?.remove(&day).unwrap_or_default();
+        let count_inputs = |group: &FileGroup| group.file_names.iter().filter(|name| inputs.contains(name)).count();
+        if after.iter().any(|group| count_inputs(group) > 1) {
+            return Err(StorageError::RocksDb(format!(
+                "the files of partition {day} could not be rewritten"
+            )));
+        }
+        Ok(())
     }
 
     /// Removes all deleted data from a column family that belongs to no partition.

@@ -3,6 +3,7 @@
 
 use super::Engine;
 use crate::leaf::{KnownSpans, Leaf};
+use crate::store::disk::partition::Partition;
 use crate::store::setup::environment::StoreEnvironment;
 use crate::store::setup::failpoint::{Failpoint, FailpointConfig};
 use crate::store::testing::*;
@@ -152,6 +153,45 @@ async fn erased_data_is_removed_from_wal_blocks_and_files_of_merged_blocks() {
             assert_eq!(files_with_secret(dir.path()), 0);
         }
     }
+}
+
+#[tokio::test]
+async fn erased_data_is_removed_from_a_block_in_the_same_memtable_as_its_tombstone() {
+    for restarts in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut engine = open(dir.path(), &[]);
+        // Large enough to have chunks, and smaller than a step.
+        write_spans(&engine, &first_spans(150)).await;
+        let request = store_list(&engine, &erasure_list(ErasureTarget::Spans)).await;
+        engine.hide_erased(vec![request]).await.unwrap();
+        if restarts {
+            drop(engine);
+            engine = open(dir.path(), &[]);
+        }
+        engine.purge_erased().await.unwrap();
+        assert_eq!(files_with_secret(dir.path()), 0);
+    }
+}
+
+#[tokio::test]
+async fn erased_data_is_removed_from_a_compacted_file_with_other_blocks() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = open(dir.path(), &[]);
+    for part in first_spans(450).chunks(150) {
+        write_spans(&engine, part).await;
+        engine.flush().await.unwrap();
+    }
+    engine
+        .inner
+        .rocks
+        .compact_family(&Partition::new(TODAY).chunks)
+        .unwrap();
+    erase(&engine, ErasureTarget::Spans).await;
+    assert_eq!(files_with_secret(dir.path()), 0);
+    assert_eq!(
+        visible_spans(&engine.view()),
+        expected_remaining(450, &ErasureTarget::Spans)
+    );
 }
 
 #[tokio::test]
