@@ -15,6 +15,9 @@ use common_plan::query::QueryPlan;
 use std::collections::{BTreeMap, BTreeSet};
 use vtstorage_disk::error::StorageError;
 
+/// A store is short of space if its spans take more than this share of the space that they may use.
+const SHORT_OF_SPACE_PERCENT: u64 = 75;
+
 /// Stores this node's replicas of spans. [`Engine`] stores them on disk, and simulations in memory.
 #[async_trait]
 pub trait ReplicaStore: Send + Sync + 'static {
@@ -148,6 +151,11 @@ pub trait ReplicaStore: Send + Sync + 'static {
     /// been applied.
     fn apply_state(&self, _state: &ClusterState) {}
 
+    /// True if the store will soon reject writes, or evict partitions because of a disk usage limit.
+    fn is_short_of_space(&self) -> bool {
+        false
+    }
+
     /// Returns the store's usage statistics, if the implementation has any.
     fn store_stats(&self) -> Option<StoreStats> {
         None
@@ -171,6 +179,11 @@ impl ReplicaStore for Engine {
 
     fn store_stats(&self) -> Option<StoreStats> {
         Some(Self::summary(self))
+    }
+
+    fn is_short_of_space(&self) -> bool {
+        let capacity = self.disk_capacity(0);
+        self.is_read_only() || capacity.data_bytes > capacity.limit_bytes / 100 * SHORT_OF_SPACE_PERCENT
     }
 
     async fn usage_by_tenant(&self, tenants: Vec<TenantId>) -> Result<BTreeMap<TenantId, UsageByDay>, StorageError> {

@@ -9,8 +9,7 @@ use super::error::TransferError;
 use crate::job::BackgroundJob;
 use common_base::backoff::Backoff;
 use common_cluster::{
-    ClusterState, Extent, ExtentRange, HeartbeatReports, NodeId, Placement, Slot, SlotSet, StoreStats,
-    pending_replica_changes,
+    ClusterState, Extent, ExtentRange, HeartbeatReports, NodeId, Placement, Slot, SlotSet, pending_replica_changes,
 };
 use common_model::ids::Epoch;
 use parking_lot::Mutex;
@@ -22,9 +21,6 @@ use tokio::sync::RwLockWriteGuard;
 use tokio::time::{Instant, sleep, timeout};
 use vtstorage_disk::error::StorageError;
 use vtstorage_engine::store::{DiscardCursor, DiscardProgress, DiscardStep};
-
-/// A disk with less free space than this is short of space.
-const LOW_FREE_SPACE_PERCENT: u64 = 20;
 
 /// How long a step waits for the extents lock before it lets transfers run for as long.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
@@ -41,16 +37,11 @@ enum GcMode {
 }
 
 impl GcMode {
-    fn choose(state: &ClusterState, node: NodeId, stats: impl FnOnce() -> Option<StoreStats>) -> Self {
-        let is_short = |stats: StoreStats| {
-            stats.is_read_only || stats.free_bytes < stats.disk_bytes / 100 * LOW_FREE_SPACE_PERCENT
-        };
+    fn choose(state: &ClusterState, node: NodeId, is_short_of_space: bool) -> Self {
         let has_disk_pressure = state.member(node).is_some_and(|member| member.disk_pressure);
-        // Misplaced history that the operator keeps in place is not going to move.
-        let is_history_at_rest = state.transfers.keeps_history && state.transfers.running.is_empty();
-        if is_history_at_rest || !has_pending_transfers(state, node) {
+        if !has_pending_transfers(state, node) {
             Self::Complete
-        } else if has_disk_pressure || stats().is_some_and(is_short) {
+        } else if has_disk_pressure || is_short_of_space {
             Self::Eager
         } else {
             Self::Lazy
@@ -219,7 +210,7 @@ impl GcPass {
         if state.member(id).is_none() || extent.is_empty() {
             return Ok(DiscardProgress::default());
         }
-        let mode = GcMode::choose(&state, id, || context.replicas.store_stats());
+        let mode = GcMode::choose(&state, id, context.replicas.is_short_of_space());
         self.mode = self.mode.min(mode);
         let step = DiscardStep {
             extent,
@@ -304,12 +295,16 @@ impl ReplicaGcJob {
             return Ok(());
         };
         let id = cluster.id();
-        let mode = GcMode::choose(&state, id, || self.context.replicas.store_stats());
+        let mode = GcMode::choose(&state, id, self.context.replicas.is_short_of_space());
         let has_garbage = self
             .last_pass
             .as_ref()
             .is_none_or(|pass| pass.is_outdated(&state, id, mode));
-        if self.unfinished_pass.is_none() && has_garbage && self.last_gc.elapsed() >= mode.pause() {
+        // Hints for slots that have moved away can fill the disk again before the node has caught up.
+        let may_be_refilled = state.member(id).is_some_and(|member| member.full && !member.in_sync());
+        let paused = self.last_gc.elapsed();
+        let is_due = (has_garbage && paused >= mode.pause()) || (may_be_refilled && paused >= GcMode::Eager.pause());
+        if self.unfinished_pass.is_none() && is_due {
             self.unfinished_pass = Some(GcPass::new(state.clone(), mode));
         }
         let Some(pass) = &mut self.unfinished_pass else {
@@ -401,20 +396,13 @@ mod tests {
 
     #[test]
     fn collection_is_lazy_during_transfers_unless_the_disk_is_short_of_space() {
-        let mode = |state: &ClusterState, free_bytes| {
-            let stats = StoreStats {
-                disk_bytes: 1_000,
-                free_bytes,
-                ..StoreStats::default()
-            };
-            GcMode::choose(state, X, || Some(stats))
-        };
         let mut state = state();
-        assert_eq!(mode(&state, 500), GcMode::Complete);
+        assert_eq!(GcMode::choose(&state, X, false), GcMode::Complete);
         state.placement.slots[1] = vec![entry(0, &[X]), entry(3, &[Y])];
-        assert_eq!((mode(&state, 500), mode(&state, 150)), (GcMode::Lazy, GcMode::Eager));
+        assert_eq!(GcMode::choose(&state, X, false), GcMode::Lazy);
+        assert_eq!(GcMode::choose(&state, X, true), GcMode::Eager);
         state.transfers.keeps_history = true;
-        assert_eq!(mode(&state, 500), GcMode::Complete);
+        assert_eq!(GcMode::choose(&state, X, false), GcMode::Complete);
     }
 
     #[test]
