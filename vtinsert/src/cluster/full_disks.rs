@@ -36,9 +36,18 @@ impl ReplicatedSink {
             self.stale_markers.is_marked(member) && (member.full || self.peers.is_up(member.id))
         };
         let would_be_stale = |node: &NodeId| full.contains_key(node) || state.member(*node).is_some_and(is_behind);
+        let is_marked = |node: &NodeId| {
+            state
+                .member(*node)
+                .is_some_and(|member| self.stale_markers.is_marked(member))
+        };
+        let is_full = |node: &NodeId| full.contains_key(node) || state.member(*node).is_some_and(|member| member.full);
+        // If all are stale already and one has the space to catch up, a rejection would gain nothing.
+        let recovers = |replicas: &[NodeId]| replicas.iter().all(is_marked) && !replicas.iter().all(is_full);
         for entry in state.placement.slots.iter().flatten() {
             if let Some(error) = entry.replicas.iter().find_map(|node| full.get(node))
                 && entry.replicas.iter().all(would_be_stale)
+                && !recovers(&entry.replicas)
             {
                 return Err(WriteError::clone(error));
             }

@@ -11,9 +11,13 @@
 //! After a join, a node holds more than its share until rebalancing has moved the surplus and the node has dropped it.
 //! Meanwhile it may exceed its limit by a margin without losing slots or partitions.
 
-use crate::{ClusterMember, ClusterState, HeartbeatReport, HeartbeatReports, MemberState, NodeId, estimate_slot_bytes};
+use crate::{
+    ClusterMember, ClusterState, HeartbeatReport, HeartbeatReports, MemberState, NodeId, estimate_slot_bytes,
+    target_shares,
+};
 use std::cell::OnceCell;
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 /// A node's report on its disk, in bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -164,21 +168,28 @@ impl<'a> CapacityPlanner<'a> {
     fn can_relieve(&self, leaving: &[NodeId]) -> bool {
         let (leaving, staying): (Vec<&ClusterMember>, Vec<&ClusterMember>) =
             self.members.iter().partition(|member| leaving.contains(&member.id));
+        if staying.len() < self.replication_factor() {
+            return false;
+        }
         let moved_bytes: u64 = leaving
             .iter()
             .filter_map(|member| self.capacity(member))
             .map(|capacity| capacity.data_bytes)
             .sum();
-        let total_weight: f64 = staying.iter().map(|member| member.weight.as_f64()).sum();
+        let shares_before = target_shares(self.members.iter().copied(), &self.state.settings);
+        let mut gains = target_shares(staying.iter().copied(), &self.state.settings);
+        for (node, share) in &mut gains {
+            *share = (*share - shares_before.get(node).copied().unwrap_or(0.0)).max(0.0);
+        }
         let has_space = |member: &&&ClusterMember| {
             let capacity = self.capacity(member).filter(|_| !member.full);
             capacity.is_some_and(|capacity| {
                 // A node that has just joined is empty, but its share is on the way.
                 let own_bytes = capacity.data_bytes.max(self.share_bytes(member).unwrap_or(0));
-                own_bytes.saturating_add(weighted_part(moved_bytes, member, total_weight)) < capacity.limit_bytes
+                own_bytes.saturating_add(proportional_part(moved_bytes, &gains, member.id)) < capacity.limit_bytes
             })
         };
-        staying.iter().filter(has_space).count() == staying.len() && staying.len() >= self.replication_factor()
+        staying.iter().filter(has_space).count() == staying.len()
     }
 
     /// Returns the fullest node, provided that all nodes that are out of space can give up their slots.
@@ -215,8 +226,13 @@ impl<'a> CapacityPlanner<'a> {
             .map(|capacity| capacity.data_bytes)
             .sum::<u64>()
             .saturating_add(capacity.data_bytes);
-        let other_weights: f64 = self.members.iter().map(|other| other.weight.as_f64()).sum();
-        let share = weighted_part(total_bytes, member, other_weights + member.weight.as_f64());
+        let restored = ClusterMember {
+            disk_pressure: false,
+            ..member.clone()
+        };
+        let mut members: Vec<&ClusterMember> = self.members.clone();
+        members.push(&restored);
+        let share = proportional_part(total_bytes, &target_shares(members, &self.state.settings), member.id);
         // If the other nodes are out of space themselves, any relief helps, so no margin is required.
         let needed = if self.members.iter().any(|member| self.is_out_of_space(member)) {
             share
@@ -231,9 +247,11 @@ impl<'a> CapacityPlanner<'a> {
     }
 }
 
-/// Returns the member's part of `bytes` that are divided by weight.
-fn weighted_part(bytes: u64, member: &ClusterMember, total_weight: f64) -> u64 {
-    (bytes as f64 * member.weight.as_f64() / total_weight) as u64
+/// Returns the node's part of `bytes` that are divided in proportion to `shares`.
+fn proportional_part(bytes: u64, shares: &BTreeMap<NodeId, f64>, node: NodeId) -> u64 {
+    let total: f64 = shares.values().sum();
+    let share = shares.get(&node).copied().unwrap_or(0.0);
+    (bytes as f64 * share / total.max(f64::EPSILON)).round() as u64
 }
 
 #[cfg(test)]
@@ -430,6 +448,17 @@ mod tests {
             &disk_reports(&[94, 94, 94, 9]),
             NodeId(1)
         ));
+    }
+
+    #[test]
+    fn node_is_relieved_only_if_its_own_zone_has_the_space() {
+        let mut cluster = DiskFixture::new(2, &[500; 4]);
+        cluster.unrelated[0] = 400;
+        let members = cluster.state.as_mut().unwrap().members.values_mut();
+        for (member, zone) in members.zip(["a", "a", "b", "b"]) {
+            member.zone = zone.to_owned();
+        }
+        assert_eq!(cluster.settle(), [0u64; 0]);
     }
 
     proptest! {

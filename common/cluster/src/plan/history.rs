@@ -44,7 +44,7 @@ fn may_stay(state: &ClusterState, reports: &HeartbeatReports, slot: Slot, entry:
     !must_move
 }
 
-fn zone_count(state: &ClusterState, nodes: &[NodeId]) -> usize {
+pub(super) fn zone_count(state: &ClusterState, nodes: &[NodeId]) -> usize {
     let members = nodes.iter().filter_map(|node| state.member(*node));
     members.map(|member| &member.zone).collect::<BTreeSet<_>>().len()
 }

@@ -1,8 +1,9 @@
 //! Rebalancing: decides from the state which transfers to start next. Eventually all stored spans end up on the current
 //! owners of their slot, except those that `history` leaves in place.
 
+use super::history::zone_count;
 use crate::{
-    ClusterMember, ClusterState, HeartbeatReports, NodeId, PlacementEntry, Slot, SlotSet, TransferSpec,
+    ClusterMember, ClusterState, HeartbeatReports, MemberState, NodeId, PlacementEntry, Slot, SlotSet, TransferSpec,
     estimate_slot_bytes, is_short_of_space, pending_replica_changes,
 };
 use common_model::ids::Epoch;
@@ -134,17 +135,24 @@ struct TransferPlanner<'a> {
 impl TransferPlanner<'_> {
     /// True if queries read the slot from this node. It then keeps its replica until the readers have switched, because
     /// its rollups cover the slot. A node that needs the space does not wait for that.
-    fn is_serving_reads(&self, slot: Slot, node: NodeId) -> bool {
-        let has_space = |member: &ClusterMember| !member.full && !member.disk_pressure;
-        self.state.reader(slot) == Some(node)
-            && self.usable.contains(&node)
-            && self.state.member(node).is_some_and(has_space)
+    fn awaits_reader_switch(&self, slot: Slot, node: NodeId) -> bool {
+        let can_wait =
+            |member: &ClusterMember| member.state != MemberState::Down && !member.full && !member.disk_pressure;
+        self.state.reader(slot) == Some(node) && self.state.member(node).is_some_and(can_wait)
+    }
+
+    /// True if the entry would be in fewer zones than it is now and will be in the end.
+    fn loses_zone(&self, slot: Slot, entry: &PlacementEntry, replaces: Option<NodeId>, to: NodeId) -> bool {
+        let remaining = entry.replicas.iter().copied().filter(|node| Some(*node) != replaces);
+        let next: Vec<NodeId> = remaining.chain([to]).collect();
+        let zones = |nodes: &[NodeId]| zone_count(self.state, nodes);
+        zones(&next) < zones(&entry.replicas).min(zones(self.state.placement.owners(slot)))
     }
 
     /// While an owner is down or stale, a surplus replica may be the one that is needed.
     fn may_release(&self, slot: Slot, node: NodeId) -> bool {
         let owners = self.state.placement.owners(slot);
-        owners.iter().all(|owner| self.usable.contains(owner)) && !self.is_serving_reads(slot, node)
+        owners.iter().all(|owner| self.usable.contains(owner)) && !self.awaits_reader_switch(slot, node)
     }
 
     /// True if an entry lacks a replica, or has one that cannot be read on a former owner.
@@ -173,6 +181,11 @@ impl TransferPlanner<'_> {
         } else {
             TransferPriority::Balance
         };
+        let replaces = donor.filter(|node| !self.awaits_reader_switch(slot, *node));
+        // The owner in the donor's zone is unavailable, and only an urgent transfer cannot wait for it.
+        if priority > TransferPriority::FreeSpace && self.loses_zone(slot, entry, replaces, to) {
+            return None;
+        }
         let fill = self
             .fill_permille
             .get_or_init(|| fill_permille(self.state, self.reports));
@@ -182,7 +195,7 @@ impl TransferPlanner<'_> {
             epochs,
             from,
             to,
-            replaces: donor.filter(|node| !self.is_serving_reads(slot, *node)),
+            replaces,
         })
     }
 
@@ -196,7 +209,11 @@ impl TransferPlanner<'_> {
         let surplus = entry.replicas.iter().copied().filter(|node| !owners.contains(node));
         surplus.min_by_key(|node| {
             let stays = self.state.member(*node).is_some_and(ClusterMember::can_own_slots);
-            (self.usable.contains(node), self.is_serving_reads(slot, *node), stays)
+            (
+                self.usable.contains(node),
+                self.awaits_reader_switch(slot, *node),
+                stays,
+            )
         })
     }
 

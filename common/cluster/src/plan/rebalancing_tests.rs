@@ -216,6 +216,8 @@ fn reader_keeps_its_replica_until_the_readers_switch_or_its_disk_is_full() {
     assert_eq!(run_next_transfer(&mut state).replaces, Some(NodeId(2)));
     assert_eq!(run_next_transfer(&mut state).replaces, None);
     assert!(next_steps(&state, &reports).release.is_empty());
+    let during_restart = plan_rebalancing(&state, ONE_AT_A_TIME, &reports, |node| node != NodeId(1));
+    assert!(during_restart.release.is_empty());
 
     let mut full = state.clone();
     full.members.get_mut(&NodeId(1)).unwrap().full = true;
@@ -231,6 +233,8 @@ fn replicas_stay_in_different_zones_between_transfers() {
     for (member, zone) in state.members.values_mut().zip(["a", "b", "b", "a"]) {
         member.zone = zone.to_owned();
     }
+    let without_4 = plan_rebalancing(&state, ONE_AT_A_TIME, &all_live(&state), |node| node != NodeId(4));
+    assert!(without_4.begin.is_empty());
     let first = run_next_transfer(&mut state);
     assert_eq!((first.replaces, first.to), (Some(NodeId(1)), NodeId(4)));
 }

@@ -100,9 +100,12 @@ impl TieringService {
         }
         self.engine.hit_failpoint(Failpoint::TieringRunsVerified)?;
         let digest = |slot: Slot| (slot.0, local_digests.get(&slot).copied().unwrap_or_default());
-        // If this node holds only some epochs of a slot, the partition's spans may all be in the others.
+        // If this node holds only some epochs of a slot, the partition's spans may all be in the others. An assigned
+        // slot is always compared: it may have moved away since the leader chose this node, and was then uploaded empty.
         let is_comparable = |slot: &Slot| {
-            local_digests.contains_key(slot) || folder.snapshot.state.placement.is_complete_on(*slot, node)
+            local_digests.contains_key(slot)
+                || assigned_slots.contains(*slot)
+                || folder.snapshot.state.placement.is_complete_on(*slot, node)
         };
         // The move skips all days up to the earliest one that a node reports, within the bound that it started with.
         // All of these days must therefore be checked, including those that are no longer final because retention rules
