@@ -60,7 +60,7 @@ pub use plan::repair::plan_repair;
 pub use plan::replication::{
     HeartbeatReport, HeartbeatReports, NodeLogPosition, ReplicationStatus, replicas_to_restore, replication_status,
 };
-pub use plan::trace_reads::plan_trace_reads;
+pub use plan::trace_reads::{plan_call_reads, plan_trace_reads};
 pub use slots::SlotSet;
 pub use state::command::ClusterCommand;
 pub use state::downsampling::{

@@ -6,7 +6,7 @@ use super::metadata_store::MetadataStore;
 use crate::job::{BackgroundJob, JobRunner};
 use async_trait::async_trait;
 use common_base::backoff::Backoff;
-use common_cluster::{ClusterState, Extent, NodeId, plan_reads, plan_trace_reads};
+use common_cluster::{ClusterState, Extent, NodeId, plan_call_reads, plan_reads};
 use common_model::ids::TenantId;
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::QueryPlan;
@@ -145,7 +145,7 @@ impl RollupSources for NodeRollupSources<'_> {
             let all = Extent::all(state.settings.slots);
             let mut plan = match kind {
                 RollupKind::Spans => plan_reads(state, &all, |_| true),
-                RollupKind::Calls => plan_trace_reads(state, &all, |_| true),
+                RollupKind::Calls => plan_call_reads(state, &all),
             };
             plan.nodes.remove(&self.node).unwrap_or_else(|| all.without(&all))
         };

@@ -20,6 +20,16 @@ pub fn plan_trace_reads(state: &ClusterState, requested: &Extent, usable: impl F
     plan
 }
 
+/// Plans the reads of the service graph while all nodes are usable. Nodes build their rollups of calls for these
+/// extents, so a slot stays with its reader even if that splits it and another node holds all its epochs.
+pub fn plan_call_reads(state: &ClusterState, requested: &Extent) -> ReadPlan {
+    if state.readers.is_unassigned() {
+        plan_trace_reads(state, requested, |_| true)
+    } else {
+        plan_reads(state, requested, |_| true)
+    }
+}
+
 impl ReadPlan {
     /// Returns the slots whose epochs are read from several nodes, or are partly missing.
     pub fn split_slots(&self) -> SlotSet {

@@ -12,7 +12,9 @@ use super::response_buffer::ResultSender;
 use super::sent_rows::DeliveredRows;
 use super::unavailable::{NodeProblem, partial_cause, unavailable_error};
 use common_base::backoff::Backoff;
-use common_cluster::{ClusterState, ClusterView, Extent, NodeId, ReadPlan, plan_reads, plan_trace_reads};
+use common_cluster::{
+    ClusterState, ClusterView, Extent, NodeId, ReadPlan, plan_call_reads, plan_reads, plan_trace_reads,
+};
 use common_plan::contract::QueryError;
 use common_plan::query::QueryPlan;
 use metrics::counter;
@@ -178,13 +180,16 @@ impl ExtentReader {
             self.spawn_attempt(&state, id, pending, LastResort(false));
             return Ok(());
         }
-        let are_all_usable = state.members.keys().all(|id| self.fanout.is_usable(&state, *id));
-        if are_all_usable || !may_use_rollups(&self.plan) || preferred.is_some() {
+        if !may_use_rollups(&self.plan) || preferred.is_some() {
             return self.dispatch(pending);
         }
-        // A node has rollups for exactly the extent that it is asked for while all nodes are up. So it is asked for
-        // that extent now too, and separately for its share of the others.
-        let usual = self.plan_reads(&state, &pending.extent, |_| true);
+        // A node has rollups for exactly the extent that it is asked for while all nodes are up. So it is always asked
+        // for that extent, and separately for its share of the nodes that are not usable.
+        let usual = if self.plan.shape.needs_whole_traces() {
+            plan_call_reads(&state, &pending.extent)
+        } else {
+            self.plan_reads(&state, &pending.extent, |_| true)
+        };
         if self.defer_if_split(&usual) {
             return Ok(());
         }

@@ -1,7 +1,7 @@
 //! Tests plans that need whole traces while no usable node holds all epochs of a slot.
 
 use super::*;
-use common_cluster::FeatureLevel;
+use common_cluster::{FeatureLevel, NodeId};
 use common_model::span::SpanKind;
 use common_model::time::UnixNanos;
 use common_model::value::Attribute;
@@ -178,6 +178,17 @@ async fn slots_are_split_when_their_only_complete_replica_fails() {
             check(&fixture, &plan).await;
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_service_graph_stays_with_a_reader_that_lacks_the_new_epoch() {
+    let mut fixture = cluster(|_, epoch| if epoch == 1 { vec![1, 2] } else { vec![2, 3] });
+    fixture.cluster.state.lock().readers.current = vec![NodeId(1); usize::from(fake::SLOTS)];
+    fill(&mut fixture, 10);
+    assert_eq!(check(&fixture, &counts_by_root()).await, 0);
+    assert_eq!(fixture.cluster.query_count(1), 0);
+    check(&fixture, &graph(CallFunction::Calls)).await;
+    assert!(fixture.cluster.query_count(1) > 0);
 }
 
 #[tokio::test(start_paused = true)]
