@@ -46,6 +46,8 @@ pub(super) struct FanoutContext {
     pub health: Arc<NodeHealthTracker>,
     pub latency: Arc<ReadLatencyTracker>,
     pub hedge_budget: Arc<HedgeBudget>,
+    /// Shared by the readers of one query or subquery, whose attempts are compared with each other.
+    pub progress: Arc<Mutex<FanoutProgress>>,
     pub plans: Arc<ReadPlanCache>,
     pub output: ResultSender,
 }
@@ -128,7 +130,6 @@ pub(super) struct ExtentReader {
     fanout: FanoutContext,
     plan: Arc<QueryPlan>,
     tasks: JoinSet<ExtentReadEvent>,
-    progress: Arc<Mutex<FanoutProgress>>,
     /// The reads that are left to the caller, because they would split traces.
     deferred: Vec<ReadPlan>,
 }
@@ -156,7 +157,6 @@ impl ExtentReader {
             fanout,
             plan,
             tasks: JoinSet::new(),
-            progress: Arc::default(),
             deferred: Vec::new(),
         };
         reader.start(preferred, PendingExtent::new(extent))?;
@@ -264,13 +264,11 @@ impl ExtentReader {
         };
         let fanout = self.fanout.clone();
         let plan = self.plan.clone();
-        let progress = self.progress.clone();
         self.tasks.spawn(async move {
             let response = if may_hedge {
                 let read = HedgedRead {
                     fanout: &fanout,
                     plan: &plan,
-                    progress: &progress,
                     attempt: &attempt,
                     is_slow,
                 };

@@ -6,6 +6,7 @@ use super::attempt::{NodeReadAttempt, StartedResponse};
 use super::extent_reader::FanoutContext;
 use common_cluster::{ClusterState, Extent, NodeId, ReadPlan, plan_reads, plan_trace_reads};
 use common_plan::contract::QueryError;
+use common_plan::query::parts::{PartQuery, TraceGrouping};
 use common_plan::query::{QueryPlan, QueryShape};
 use futures::future::try_join_all;
 use metrics::counter;
@@ -45,7 +46,7 @@ impl HedgeBudget {
     }
 }
 
-/// The response times of the attempts for one plan.
+/// The response times of the attempts for one query or subquery.
 #[derive(Default)]
 pub(super) struct FanoutProgress {
     attempts: usize,
@@ -73,7 +74,6 @@ pub(super) enum FirstResponder {
 pub(super) struct HedgedRead<'a> {
     pub fanout: &'a FanoutContext,
     pub plan: &'a QueryPlan,
-    pub progress: &'a Mutex<FanoutProgress>,
     pub attempt: &'a NodeReadAttempt,
     /// True if the node is known to be slow. The hedge then starts immediately.
     pub is_slow: bool,
@@ -82,7 +82,7 @@ pub(super) struct HedgedRead<'a> {
 impl HedgedRead<'_> {
     pub(super) async fn start(&self) -> FirstResponder {
         let started = Instant::now();
-        self.progress.lock().attempts += 1;
+        self.fanout.progress.lock().attempts += 1;
         self.fanout.hedge_budget.credit(1);
         let first = tokio::select! {
             biased;
@@ -91,7 +91,7 @@ impl HedgedRead<'_> {
             }
             Some(responses) = self.hedge(started) => FirstResponder::Hedge(responses),
         };
-        let mut progress = self.progress.lock();
+        let mut progress = self.fanout.progress.lock();
         progress.responses += 1;
         progress.slowest_response = progress.slowest_response.max(started.elapsed());
         first
@@ -114,8 +114,14 @@ impl HedgedRead<'_> {
             .into_iter()
             .map(|(id, extent)| self.start_on(id, extent, state.version))
             .collect();
+        let hedge_started = Instant::now();
         let responses = try_join_all(starts).await.ok()?;
-        // A hedge that wins replaces the original attempt, so its work is not wasted.
+        // Several nodes can also beat a healthy one, simply by sharing its work.
+        let total_seconds = hedge_started.elapsed().as_secs_f64() * responses.len() as f64;
+        if !self.is_slow && started.elapsed().as_secs_f64() < total_seconds * f64::from(STRAGGLER_FACTOR) {
+            return Some(responses);
+        }
+        // The hedge has replaced an attempt on a slow node, so its work is not wasted.
         fanout.hedge_budget.credit(ATTEMPTS_PER_HEDGE);
         // Without a head start, losing is no evidence against the node.
         if !self.is_slow {
@@ -137,7 +143,7 @@ impl HedgedRead<'_> {
             sleep(threshold).await;
             self.fanout.latency.start_probing();
             let waited = started.elapsed();
-            if waited >= threshold.saturating_mul(factor) && self.progress.lock().is_straggler(waited) {
+            if waited >= threshold.saturating_mul(factor) && self.fanout.progress.lock().is_straggler(waited) {
                 return;
             }
         }
@@ -167,9 +173,14 @@ impl HedgedRead<'_> {
     }
 }
 
-/// True if the usual reader of an extent may have rollups for the plan. Other replicas have none.
+/// True if the usual reader of an extent may have rollups or cached results for the plan. Other replicas have none.
 pub(super) fn may_use_rollups(plan: &QueryPlan) -> bool {
-    matches!(plan.shape, QueryShape::Aggregate(_) | QueryShape::ServiceGraph(_))
+    match &plan.shape {
+        QueryShape::Aggregate(_) | QueryShape::ServiceGraph(_) => true,
+        QueryShape::Restricted(query) => matches!(query.grouping, TraceGrouping::Calls(_)),
+        QueryShape::Part(PartQuery::Rootless { .. }) => true,
+        _ => false,
+    }
 }
 
 /// Assigns `extent` to fast nodes other than `avoided`. Returns `None` unless they can read all of it, because the

@@ -107,6 +107,7 @@ impl FanoutContext {
         let (sender, receiver) = mpsc::channel(RESULT_CHANNEL_CAPACITY);
         let mut inner = self.clone();
         inner.output.sender = sender;
+        inner.progress = Arc::default();
         (inner, receiver)
     }
 }

@@ -69,6 +69,7 @@ impl SpanSource for ClusterSource {
             health: self.health.clone(),
             latency: self.latency.clone(),
             hedge_budget: self.hedge_budget.clone(),
+            progress: Arc::default(),
             plans: self.plans.clone(),
             output: ResultSender {
                 sender,

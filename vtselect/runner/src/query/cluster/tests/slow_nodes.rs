@@ -86,6 +86,23 @@ async fn heavy_query_is_not_hedged() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn node_that_loses_narrowly_is_not_avoided() {
+    // A hedge for node 2 goes to both other nodes.
+    let fixture = FanoutFixture::new(FakeQueryCluster::new(3, 1, |slot, _| match slot {
+        0..7 => vec![1],
+        7..14 => vec![3],
+        14 => vec![2, 1],
+        _ => vec![2, 3],
+    }));
+    (1..=3).for_each(|id| fixture.cluster.set_fault(id, FakeNodeFault::ScansFor(DELAY)));
+    fixture.cluster.set_fault(2, FakeNodeFault::ScansFor(DELAY * 5));
+    for _ in 0..10 {
+        duration_of(&fixture, &rows()).await;
+    }
+    assert_eq!(fixture.cluster.query_count(2), 10);
+}
+
+#[tokio::test(start_paused = true)]
 async fn useless_hedges_are_limited() {
     let fixture = FanoutFixture::simple();
     (1..=3).for_each(|id| fixture.cluster.set_fault(id, FakeNodeFault::ScansFor(DELAY)));
