@@ -19,6 +19,8 @@ pub struct NodeLatencyMonitor {
     view: Arc<dyn ClusterView>,
     operation: NodeOperation,
     detector: Mutex<OutlierDetector>,
+    /// The outliers that were recently reported with success, and when.
+    last_reports: Mutex<BTreeMap<NodeId, Instant>>,
     /// Starts the background task with the first sample.
     start: Once,
 }
@@ -35,6 +37,7 @@ impl NodeLatencyMonitor {
             view,
             operation,
             detector: Mutex::new(OutlierDetector::new(threshold)),
+            last_reports: Mutex::default(),
             start: Once::new(),
         })
     }
@@ -79,45 +82,28 @@ impl NodeLatencyMonitor {
     }
 
     /// Reports in the background. Each round uses another node, so a report that fails is soon repeated elsewhere.
-    fn report(&self, state: &ClusterState, outlier: NodeId, round: usize) {
+    fn report(self: &Arc<Self>, state: &ClusterState, outlier: NodeId, round: usize) {
         let is_eligible = |member: &&ClusterMember| member.in_sync() && !self.is_outlier(member.id);
         let eligible: Vec<&ClusterMember> = state.members.values().filter(is_eligible).collect();
         let chosen = eligible.get(round % eligible.len().max(1));
         let Some(node) = chosen.and_then(|member| self.view.node(member.id)) else {
             return;
         };
-        let operation = self.operation;
+        let monitor = self.clone();
         tokio::spawn(async move {
-            if let Ok(Err(error)) = timeout(SLOW_REPORT_INTERVAL, node.report_slow(outlier, operation)).await {
-                tracing::debug!(node = %outlier, %error, "cannot report a slow storage node");
+            let sent_at = Instant::now();
+            match timeout(SLOW_REPORT_INTERVAL, node.report_slow(outlier, monitor.operation)).await {
+                Ok(Ok(())) => {
+                    monitor.last_reports.lock().insert(outlier, sent_at);
+                }
+                outcome => tracing::debug!(node = %outlier, ?outcome, "cannot report a slow storage node"),
             }
         });
     }
 }
 
-/// The latest report of each outlier in the cluster state, and when this process first saw it. Reports of other
-/// processes count too, so that the number of Raft commands does not grow with the number of processes.
-#[derive(Default)]
-struct SeenReports(BTreeMap<NodeId, (u64, Instant)>);
-
-impl SeenReports {
-    fn is_report_due(&mut self, member: &ClusterMember, operation: NodeOperation) -> bool {
-        let Some(&version) = member.slowness.reports.get(&operation) else {
-            return true;
-        };
-        match self.0.get(&member.id) {
-            Some((seen, since)) if *seen == version => since.elapsed() + OutlierDetector::ROUND >= SLOW_REPORT_INTERVAL,
-            _ => {
-                self.0.insert(member.id, (version, Instant::now()));
-                false
-            }
-        }
-    }
-}
-
 async fn run_rounds(monitor: Weak<NodeLatencyMonitor>) {
     let mut exported = BTreeSet::new();
-    let mut seen = SeenReports::default();
     for round in 0usize.. {
         sleep(OutlierDetector::ROUND).await;
         let Some(monitor) = monitor.upgrade() else { return };
@@ -127,9 +113,13 @@ async fn run_rounds(monitor: Weak<NodeLatencyMonitor>) {
         if state.level < FeatureLevel::SCALE_OUT {
             continue;
         }
-        for member in state.members.values() {
-            if monitor.is_outlier(member.id) && seen.is_report_due(member, monitor.operation) {
-                monitor.report(&state, member.id, round);
+        monitor
+            .last_reports
+            .lock()
+            .retain(|_, time| time.elapsed() < SLOW_REPORT_INTERVAL);
+        for id in state.members.keys() {
+            if monitor.is_outlier(*id) && !monitor.last_reports.lock().contains_key(id) {
+                monitor.report(&state, *id, round);
             }
         }
     }

@@ -11,6 +11,7 @@ use super::moved_members::PeerRouter;
 use super::peer::{NodeIntroduction, PeerConnector};
 use super::propose::{CommandProposer, ProposeError};
 use super::raft::RaftConsensus;
+use super::slow_reports::SlowReportCounts;
 use super::split_brain::SplitBrainPeer;
 use common_cluster::{
     ClusterCommand, ClusterId, ClusterMember, ClusterSettings, ClusterState, DiskCapacity, DiskLimit, ErasureRegistry,
@@ -191,6 +192,7 @@ pub(crate) struct ClusterCore {
     /// The highest cluster state version that an insert or select node has reported.
     pub(crate) max_client_version: AtomicU64,
     pub(crate) hints: HintGate,
+    pub(crate) slow_reports: SlowReportCounts,
     pub(crate) rebalancing: RebalanceConfig,
     /// Nodes without a cluster that this node discovered while it had none either, including itself.
     pub(crate) discovered: Mutex<BTreeSet<NodeId>>,

@@ -31,6 +31,7 @@ mod reconcilers;
 mod rejoin;
 mod restore;
 mod rollback_detection;
+mod slow_reports;
 mod split_brain;
 #[cfg(any(test, feature = "testing"))]
 #[allow(

@@ -71,6 +71,7 @@ impl Peer for ClusterCore {
     }
 
     async fn forward(&self, command: ClusterCommand) -> Result<ForwardOutcome, PeerError> {
+        self.count_slow_report(&command);
         // This node's clock may be behind. It would then keep rejecting the deletions that a full disk needs.
         let cluster_today = self.state().and_then(|state| state.today).unwrap_or_default();
         let today = self.store.today().max(cluster_today);

@@ -10,11 +10,10 @@ pub(super) fn apply_change(
     node: NodeId,
     change: SlownessChange,
 ) -> Result<Vec<ClusterEvent>, CommandRejection> {
-    let version = state.version;
     let member = member_mut(state, node)?;
     let changed = match change {
-        SlownessChange::Report(operation) => member.slowness.reports.insert(operation, version) != Some(version),
-        SlownessChange::Expire(operation) => member.slowness.reports.remove(&operation).is_some(),
+        SlownessChange::Report(operation) => member.slowness.reports.insert(operation),
+        SlownessChange::Expire(operation) => member.slowness.reports.remove(&operation),
         SlownessChange::BeginBypass { holders } => return begin_bypass(state, node, holders),
         SlownessChange::EndBypass => {
             let bypass = member.slowness.bypass.as_mut();

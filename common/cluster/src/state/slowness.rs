@@ -2,7 +2,7 @@
 
 use crate::{ClusterMember, ClusterState, NodeId};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Interval at which insert and select nodes renew their report of a slow node.
@@ -28,8 +28,8 @@ impl NodeOperation {
 /// Records whether a member is a latency outlier.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct MemberSlowness {
-    /// The operations for which the node is slow, each with the state version at its latest report.
-    pub reports: BTreeMap<NodeOperation, u64>,
+    /// The operations for which the node is slow.
+    pub reports: BTreeSet<NodeOperation>,
     /// Present from the start of a bypass until the node is in sync again.
     pub bypass: Option<WriteBypass>,
 }
@@ -68,7 +68,7 @@ pub enum SlownessChange {
 
 impl MemberSlowness {
     pub fn is_slow(&self, operation: NodeOperation) -> bool {
-        self.reports.contains_key(&operation)
+        self.reports.contains(&operation)
     }
 
     pub fn active_bypass(&self) -> Option<&WriteBypass> {

@@ -147,8 +147,8 @@ fn member_to_proto(member: &ClusterMember) -> proto::Member {
         generation: *generation,
         full: *full,
         stopped: *stopped,
-        slow_writes: slowness.reports.get(&NodeOperation::Write).copied().unwrap_or(0),
-        slow_reads: slowness.reports.get(&NodeOperation::Read).copied().unwrap_or(0),
+        slow_writes: slowness.is_slow(NodeOperation::Write),
+        slow_reads: slowness.is_slow(NodeOperation::Read),
         bypass: slowness.active_bypass().map(|bypass| proto::WriteBypass {
             generation: bypass.generation,
             first_holder: bypass.holders[0].0,
@@ -274,7 +274,10 @@ fn slowness_from_proto(member: &proto::Member) -> MemberSlowness {
         (NodeOperation::Read, member.slow_reads),
     ];
     MemberSlowness {
-        reports: reports.into_iter().filter(|(_, version)| *version > 0).collect(),
+        reports: reports
+            .into_iter()
+            .filter_map(|(operation, is_slow)| is_slow.then_some(operation))
+            .collect(),
         bypass: member.bypass.as_ref().map(|bypass| WriteBypass {
             generation: bypass.generation,
             holders: [bypass.first_holder, bypass.second_holder].map(NodeId),

@@ -239,7 +239,7 @@ prop_compose! {
             full,
             stopped,
             slowness: MemberSlowness {
-                reports: [(if slow_writes { NodeOperation::Write } else { NodeOperation::Read }, 7)].into(),
+                reports: [if slow_writes { NodeOperation::Write } else { NodeOperation::Read }].into(),
                 bypass: bypass.map(|(generation, holders)| WriteBypass {
                     generation,
                     holders: holders.map(NodeId),

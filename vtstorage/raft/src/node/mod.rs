@@ -106,6 +106,7 @@ impl ClusterNode {
             log_positions,
             max_client_version: Default::default(),
             hints: Default::default(),
+            slow_reports: Default::default(),
             rebalancing: params.rebalancing,
             is_member: watch::Sender::new(None),
             fatal_error: watch::Sender::new(None),

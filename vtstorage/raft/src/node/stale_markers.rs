@@ -77,7 +77,9 @@ impl ClusterNode {
     /// [`WriteError::Unavailable`] if the report is not known to be committed.
     pub async fn report_slow(&self, node: NodeId, operation: NodeOperation) -> Result<(), WriteError> {
         let change = SlownessChange::Report(operation);
-        let result = self.propose(ClusterCommand::Slowness { node, change }).await;
+        let command = ClusterCommand::Slowness { node, change };
+        self.core.count_slow_report(&command);
+        let result = self.propose(command).await;
         result
             .map(drop)
             .map_err(|error| WriteError::Unavailable(error.to_string()))

@@ -33,30 +33,30 @@ pub(super) struct SlowNodeReconciler {
     last_handover: Option<Instant>,
 }
 
-/// Measures the age of a report, which the cluster state identifies by a version.
+/// Measures the time since the number of reports last changed.
 struct ReportTimer {
-    version: u64,
+    count: u64,
     renewed_at: Instant,
     lifetime: Duration,
 }
 
 impl ReportTimer {
-    fn new(version: u64) -> Self {
+    fn new(count: u64) -> Self {
         Self {
-            version,
+            count,
             renewed_at: Instant::now(),
             lifetime: MIN_REPORT_LIFETIME,
         }
     }
 
-    fn observe(&mut self, version: u64) {
-        if version == self.version {
+    fn observe(&mut self, count: u64) {
+        if count == self.count {
             return;
         }
         if self.has_expired() {
             self.lifetime = MAX_REPORT_LIFETIME.min(self.lifetime * 2);
         }
-        self.version = version;
+        self.count = count;
         self.renewed_at = Instant::now();
     }
 
@@ -90,12 +90,13 @@ impl SlowNodeReconciler {
         state: &ClusterState,
         member: &ClusterMember,
     ) -> Option<SlownessChange> {
-        for (&operation, &version) in &member.slowness.reports {
+        for &operation in &member.slowness.reports {
+            let count = core.slow_reports.get(member.id, operation);
             let timer = self
                 .reports
                 .entry((member.id, operation))
-                .or_insert_with(|| ReportTimer::new(version));
-            timer.observe(version);
+                .or_insert_with(|| ReportTimer::new(count));
+            timer.observe(count);
             if timer.has_expired() {
                 return Some(SlownessChange::Expire(operation));
             }

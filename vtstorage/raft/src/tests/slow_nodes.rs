@@ -28,6 +28,13 @@ async fn slow_node_keeps_one_stale_marker_until_the_reports_end() {
         sleep(SLOW_REPORT_INTERVAL).await;
         assert!(holder.admit_mirrored_hint(slow, generation).is_ok());
     }
+    let version = holder.newest_state().await.unwrap().version;
+    holder.report_slow(slow, NodeOperation::Write).await.unwrap();
+    assert_eq!(
+        holder.newest_state().await.unwrap().version,
+        version,
+        "a renewal would disturb backups"
+    );
     let is_redundant = || {
         holder.state().unwrap().members[&slow]
             .slowness
