@@ -1,7 +1,9 @@
 //! A cluster is upgraded node by node from an earlier release, in the documented order: storage nodes first, then
 //! insert and select nodes.
 
+use super::killed_in_transfer::{slow_transfer_layout, wait_for_transfer};
 use super::under_load;
+use serde_json::json;
 use tests::cluster::ClusterLayout;
 use tests::process::Server;
 use tests::release;
@@ -19,6 +21,47 @@ fn nodes_of_release_0_3_0_serve_with_current_nodes() {
 #[test]
 fn nodes_of_the_last_release_serve_with_current_nodes() {
     upgrade_from("5fe604ee");
+}
+
+#[test]
+fn rebalancing_that_the_last_release_began_continues_during_the_upgrade() {
+    const TARGET: usize = 3;
+    let Some(bin_dir) = release::binary_dir("5fe604ee") else {
+        return;
+    };
+    let _turn = under_load::acquire_cluster_permit();
+    let mut layout = slow_transfer_layout();
+    layout.binary_dir = Some(bin_dir);
+    // Enough transfers for every stage of the upgrade.
+    layout.storage_flags.push("--cluster.transferSlots=16".to_owned());
+    let mut cluster = layout.clone().start();
+    let load = under_load::load(149);
+    under_load::preload(&cluster, &load, 200);
+    under_load::run(&mut cluster, &load, |cluster| {
+        load.expect_rebalancing();
+        cluster.join(&layout);
+        // In this order, the target has sources of the other release both before and after its own upgrade.
+        for node in [0, TARGET, 1, 2] {
+            wait_for_transfer(cluster);
+            // Otherwise rebalancing could end during a slow restart. Running transfers stay in the cluster state.
+            cluster.admin_request("/cluster/transfers/pause", &json!({}));
+            assert!(cluster.storage[node].stop().success());
+            cluster.storage[node].start_upgraded();
+            cluster.wait("the node is ready", || cluster.storage[node].get("/-/ready").0 == 200);
+            cluster.wait_in_sync();
+            let completed = || {
+                let count = cluster.storage[TARGET].metric("vt_transfers_completed_total");
+                count.unwrap_or_default()
+            };
+            let completed_before = completed();
+            cluster.admin_request("/cluster/transfers/resume", &json!({}));
+            cluster.wait("another transfer is complete", || completed() > completed_before);
+            load.check_one(&cluster.select[0]);
+        }
+        cluster.wait_until_rebalanced();
+    });
+    load.check(&cluster.select[0]);
+    cluster.wait_for_equal_digests();
 }
 
 /// Upgrades a cluster from `commit`, so that nodes of that release and of the current build are members side by side.
