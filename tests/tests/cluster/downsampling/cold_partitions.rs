@@ -60,6 +60,96 @@ mod long {
         (cluster, fixture)
     }
 
+    /// Waits until the partitions are downsampled, makes that final, and moves them to the bucket. Each node restarts
+    /// for that, without waiting for rebalancing.
+    fn downsample_and_tier(cluster: &mut Cluster, fixture: &DownsamplingFixture, bucket: &Path) {
+        let both = [fixture.first_day, fixture.first_day + 1];
+        send_admin_request(cluster, &set_rules_request());
+        fixture.wait_for(cluster, &both);
+        for day in fixture.first_day.through(fixture.first_day + 2) {
+            send_admin_request(cluster, &DownsamplingRequest::Confirm { day });
+        }
+        for node in 0..cluster.storage.len() {
+            cluster.wait("a node may be stopped", || {
+                cluster.storage[node].get("/cluster/in_sync?allow_rebalancing=true").0 == 200
+            });
+            assert!(cluster.storage[node].stop().success());
+            // The other replicas have the downsampled copy too, including those that lack the newest epoch.
+            fixture.wait_for(cluster, &both);
+            cluster.storage[node].start_again_with_flags(&flags(bucket));
+        }
+        cluster.wait("the partitions are in object storage", || {
+            fixture.check(cluster);
+            tiering_report(cluster).first_day_on_disk > fixture.first_day + 2
+        });
+        fixture.wait_for(cluster, &both);
+    }
+
+    /// Transfers take precedence on a nearly full disk, and the test must not depend on the machine's.
+    fn layout_without_disk_pressure(folder: &Path) -> ClusterLayout {
+        let mut layout = layout(folder);
+        layout.storage_flags.push("--cluster.maxDiskUsagePercent=0".to_owned());
+        layout
+    }
+
+    #[test]
+    fn partitions_are_downsampled_and_tiered_during_rebalancing() {
+        let _turn = under_load::acquire_cluster_permit();
+        let folder = tempfile::tempdir().unwrap();
+        let bucket = tempfile::tempdir().unwrap();
+        let mut layout = layout_without_disk_pressure(folder.path());
+        let (mut cluster, fixture) = start_cluster_with_spans(&layout);
+        // Today's spans stay on the disks, so at this rate rebalancing cannot end.
+        let load = under_load::heavy_load(71);
+        under_load::preload(&cluster, &load, 200);
+        layout
+            .storage_flags
+            .push("--cluster.transferBytesPerSecond=10".to_owned());
+        cluster.join(&layout);
+        crate::killed_in_transfer::wait_for_transfer(&cluster);
+        downsample_and_tier(&mut cluster, &fixture, bucket.path());
+        assert!(cluster.status("/cluster/transfers")["slots_left"].as_u64() > Some(0));
+
+        cluster.storage[3].kill();
+        cluster.storage[3].start_again_without_flag("--cluster.transferBytesPerSecond");
+        cluster.wait("rebalancing has finished", || {
+            cluster.storage[0].get("/cluster/in_sync").0 == 200
+        });
+        fixture.wait_for(&cluster, &[fixture.first_day, fixture.first_day + 1]);
+        load.check(&cluster.select[0]);
+    }
+
+    #[test]
+    fn kept_history_moves_only_where_a_due_partition_has_spans_from_after_the_join() {
+        let _turn = under_load::acquire_cluster_permit();
+        let folder = tempfile::tempdir().unwrap();
+        let bucket = tempfile::tempdir().unwrap();
+        let layout = layout_without_disk_pressure(folder.path());
+        let (mut cluster, fixture) = start_cluster_with_spans(&layout);
+        cluster.admin_request("/cluster/transfers/keep_history", &Value::Null);
+        cluster.join(&layout);
+        let kept_slots = |cluster: &Cluster| {
+            let response = cluster.status("/cluster/slots");
+            let slots = response["slots"].as_array().unwrap().iter();
+            slots
+                .filter(|slot| slot["history"].as_array().unwrap().len() > 1)
+                .count()
+        };
+        cluster.wait("the new node receives all writes of its slots", || {
+            let has_joined = kept_slots(&cluster) > 0;
+            let transfers = cluster.status("/cluster/transfers");
+            has_joined && transfers["sealed"].as_u64().map(|sealed| sealed + 1) == transfers["epoch"].as_u64()
+        });
+        let kept_before = kept_slots(&cluster);
+        // These traces have failed, so the rules keep them.
+        let late = fixture.request_for_service("late", (TRACES..TRACES + 20).map(|trace| trace * 10));
+        assert_eq!(cluster.insert[0].post_protobuf("/v1/traces", &late).0, 200);
+        downsample_and_tier(&mut cluster, &fixture, bucket.path());
+        assert!((1..kept_before).contains(&kept_slots(&cluster)));
+        let (status, rows) = cluster.select[0].get("/select/logsql/query?query=%22resource_attr:service.name%22:late");
+        assert_eq!((status, rows.lines().count()), (200, 60));
+    }
+
     /// Waits for the first node to crash, and restarts it without its failpoint.
     fn restart_first_crashed_node(cluster: &mut Cluster, fixture: &DownsamplingFixture) {
         let crashed = || cluster.storage.iter().position(Server::has_exited);
