@@ -129,6 +129,8 @@ pub(crate) enum CliCommand {
     Drain {
         /// Address or id of the node, as in `vtctl members`
         node: String,
+        /// Further nodes to drain. None is drained unless the spans of all fit on the remaining nodes
+        other_nodes: Vec<String>,
     },
     /// Stop draining a node, and make it active again
     ///
@@ -562,7 +564,7 @@ pub(crate) mod tests {
             ("status --username me", "--passwordFile"),
             ("--yes", "subcommand"),
             ("drain", "<NODE>"),
-            ("drain a:1 b:1", "'b:1'"),
+            ("remove a:1 b:1", "'b:1'"),
             ("repair", "<NODE>"),
             ("repair a:1 majority", "majority"),
             ("repair majority a:1", "'a:1'"),

@@ -14,7 +14,7 @@ use super::snapshots::SnapshotOperation;
 use super::usage::UsageArguments;
 use clap_complete::Shell;
 use common_model::ids::TenantId;
-use common_server::api::membership::{ClusterRepairRequest, NodeAdminRequest, NodeSelector};
+use common_server::api::membership::{ClusterRepairRequest, DrainRequest, NodeAdminRequest, NodeSelector};
 use common_server::api::queries::CancelQueryRequest;
 use common_server::api::settings::{ClusterSettingsRequest, TrashAction};
 use common_server::api::tiering::ReopenRequest;
@@ -146,7 +146,7 @@ pub(crate) fn to_request(command: &CliCommand, tenant: Option<TenantId>, default
             let body = NodeSelector { node: node.clone() };
             immediate("/cluster/join", json!(body).to_string())
         }
-        CliCommand::Drain { node } => drain(node),
+        CliCommand::Drain { node, other_nodes } => drain(node, other_nodes),
         CliCommand::Remove { node } => remove(node),
         CliCommand::Repair { node } => repair(node),
         CliCommand::Bucket { action: None } => CliRequest::GetJson("/cluster/bucket"),
@@ -223,12 +223,18 @@ fn node_request(node: &str) -> NodeAdminRequest {
     }
 }
 
-fn drain(node: &str) -> CliRequest {
+fn drain(node: &str, other_nodes: &[String]) -> CliRequest {
     let fallback_text = format!(
         "Node {node} will receive no new spans. All its spans will move to the other nodes, which need enough disk \
          space for them. Then the node leaves the cluster. `vtctl cancel-drain {node}` stops this."
     );
-    needing_confirmation("/cluster/drain", &node_request(node), Some(fallback_text))
+    let body = DrainRequest {
+        node: node.to_owned(),
+        other_nodes: other_nodes.to_vec(),
+        dry_run: false,
+    };
+    // A release that cannot describe the effect cannot drain several nodes either.
+    needing_confirmation("/cluster/drain", &body, other_nodes.is_empty().then_some(fallback_text))
 }
 
 fn remove(node: &str) -> CliRequest {
@@ -313,6 +319,7 @@ mod tests {
     #[test]
     fn irreversible_commands_need_confirmation() {
         for (line, path, body) in [
+            ("drain a b", "/cluster/drain", r#"{"node":"a","other_nodes":["b"]}"#),
             ("drain a\"b", "/cluster/drain", r#"{"node":"a\"b"}"#),
             ("remove n1:1", "/cluster/remove", r#"{"node":"n1:1"}"#),
             ("repair n1:1", "/cluster/repair", r#"{"node":"n1:1"}"#),

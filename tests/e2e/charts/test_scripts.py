@@ -33,6 +33,7 @@ STUBS = {
         fi
     """
     """
+        if [[ $1 == drain && $* != *--yes* ]]; then cat dry_run >&2; exit 1; fi
         printf '%s\\n' "$*" >>calls
         case $1 in
           members)
@@ -424,6 +425,14 @@ def test_a_pod_does_not_wait_for_an_unresponsive_api(cluster):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         cluster.write("api", f"http://127.0.0.1:{silent.getsockname()[1]}")
         cluster.run(leave(), POD_NAME=f"{PODS}-0", SECONDS="45")
+
+
+def test_no_node_is_drained_unless_all_fit(cluster):
+    cluster.members(6)
+    cluster.write("dry_run", "status 409: the spans do not fit on the remaining nodes")
+    with pytest.raises(AssertionError, match="do not fit"):
+        cluster.run(drain(4))
+    assert not cluster.calls("drain")
 
 
 @pytest.mark.parametrize("status", [400, 503])

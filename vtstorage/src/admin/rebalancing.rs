@@ -21,10 +21,11 @@ use common_cluster::{
 };
 use common_server::api::admin::{AdminEffectResponse, AdminErrorResponse};
 use common_server::api::membership::{
-    ClusterRepairOutcome, ClusterRepairRequest, CommittedCommandResponse, ForcedRecoveryResponse, NodeAdminOutcome,
-    NodeAdminRequest, NodeSelector, SlotTransferInfo, TransfersResponse,
+    ClusterRepairOutcome, ClusterRepairRequest, CommittedCommandResponse, DrainRequest, ForcedRecoveryResponse,
+    NodeAdminOutcome, NodeAdminRequest, NodeSelector, SlotTransferInfo, TransfersResponse,
 };
 use common_server::audit::AuditContext;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use utoipa::OpenApi;
 use vtstorage_raft::ProposeError;
@@ -233,7 +234,7 @@ async fn join(State(api): State<AdminApiState>, audit: AuditContext, selector: J
     path = "/cluster/drain",
     operation_id = "drain_node",
     tag = "membership",
-    request_body = NodeAdminRequest,
+    request_body = DrainRequest,
     responses(
         (status = 200, description = "The change was committed, or the dry run succeeded", body = NodeAdminOutcome),
         (status = 400, description = "The request is invalid", body = AdminErrorResponse),
@@ -242,16 +243,30 @@ async fn join(State(api): State<AdminApiState>, audit: AuditContext, selector: J
         (status = 503, description = "Not applied, or the outcome is unknown", body = AdminErrorResponse),
     )
 )]
-async fn drain(
-    State(api): State<AdminApiState>,
-    audit: AuditContext,
-    request: JsonRequest<NodeAdminRequest>,
-) -> Response {
-    let (selector, dry_run) = split_request(request, &audit);
-    match resolve_member(&api, &audit, selector) {
-        Ok((node, state)) if dry_run => checked_dry_run_response(&api, node, describe_drain(&state, node)).await,
-        Ok((node, _)) => start_drain(&api, node, None).await,
-        Err(response) => *response,
+async fn drain(State(api): State<AdminApiState>, audit: AuditContext, request: JsonRequest<DrainRequest>) -> Response {
+    let request = match request {
+        Ok(Json(request)) => request,
+        Err(error) => return error_response(StatusCode::BAD_REQUEST, error.body_text()),
+    };
+    if request.dry_run {
+        audit.mark_read_only();
+    }
+    if !request.other_nodes.is_empty() {
+        audit.add_detail("other_nodes", &request.other_nodes);
+    }
+    let mut effects = BTreeMap::new();
+    // The audit log records the last one as `node`.
+    for node in request.other_nodes.into_iter().chain([request.node]) {
+        match resolve_member(&api, &audit, Ok(Json(NodeSelector { node }))) {
+            Ok((node, state)) => effects.insert(node, describe_drain(&state, node)),
+            Err(response) => return *response,
+        };
+    }
+    let (nodes, effects): (Vec<NodeId>, Vec<String>) = effects.into_iter().unzip();
+    if request.dry_run {
+        checked_dry_run_response(&api, &nodes, effects.join("\n")).await
+    } else {
+        start_drain(&api, &nodes, None).await
     }
 }
 
@@ -267,32 +282,39 @@ fn split_request(request: JsonRequest<NodeAdminRequest>, audit: &AuditContext) -
 }
 
 /// Responds to the dry run of a drain or removal with its effect, or with an error if the request would be rejected.
-async fn checked_dry_run_response(api: &AdminApiState, node: NodeId, effect: String) -> Response {
-    match drain_objection(api, node).await {
+async fn checked_dry_run_response(api: &AdminApiState, nodes: &[NodeId], effect: String) -> Response {
+    match drain_objection(api, nodes).await {
         Ok(None) => effect_response(effect),
         Ok(Some(objection)) => error_response(StatusCode::CONFLICT, objection),
         Err(error) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
     }
 }
 
-async fn start_drain(api: &AdminApiState, node: NodeId, note: Option<String>) -> Response {
+async fn start_drain(api: &AdminApiState, nodes: &[NodeId], note: Option<String>) -> Response {
     let _guard = api.drain_lock.lock().await;
-    match drain_objection(api, node).await {
-        Ok(None) => execute_with_note(api, ClusterCommand::Drain { node }, note).await,
+    match drain_objection(api, nodes).await {
+        Ok(None) => {
+            let commands = nodes.iter().map(|node| ClusterCommand::Drain { node: *node }).collect();
+            execute_all(api, commands, note).await
+        }
         Ok(Some(objection)) => error_response(StatusCode::CONFLICT, objection),
-        Err(error) => propose_error_response(error, check_hint_for(&ClusterCommand::Drain { node })),
+        Err(error) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
     }
 }
 
-/// Returns the reason why the other nodes cannot take over the spans of `node`, if any.
-async fn drain_objection(api: &AdminApiState, node: NodeId) -> Result<Option<String>, ProposeError> {
+/// Returns the reason why the other nodes cannot take over the spans of `nodes`, if any.
+async fn drain_objection(api: &AdminApiState, nodes: &[NodeId]) -> Result<Option<String>, ProposeError> {
     let state = api.cluster.newest_state().await?;
-    if let Err(rejection) = check_drain(&state, node) {
-        return Ok(Some(rejection.to_string()));
+    let mut draining = ClusterState::clone(&state);
+    for node in nodes.iter().copied() {
+        let applied = check_drain(&draining, node).and_then(|()| draining.apply(&ClusterCommand::Drain { node }));
+        if let Err(rejection) = applied {
+            return Ok(Some(rejection.to_string()));
+        }
     }
     // The disk reports are unknown for a moment after an election.
     api.cluster.wait_for_live_nodes().await?;
-    let fits = check_drain_fits(&state, &api.cluster.heartbeat_reports(), node);
+    let fits = check_drain_fits(&state, &api.cluster.heartbeat_reports(), nodes);
     Ok(fits.err().map(|error| error.to_string()))
 }
 
@@ -332,7 +354,7 @@ async fn remove(
         if leaves_immediately || !api.cluster.live_nodes().contains(&node) {
             effect.extend(describe_discarded_hints(&state, node));
         }
-        return checked_dry_run_response(&api, node, effect).await;
+        return checked_dry_run_response(&api, &[node], effect).await;
     }
     if let Err(error) = api.cluster.abandon_hints(node, leaves_immediately).await {
         return propose_error_response(error, "`vtctl members` shows whether the node is still a member");
@@ -344,7 +366,7 @@ async fn remove(
             "{} still holds spans and is being drained: it leaves the cluster when `vtctl members` no longer lists it",
             node_addr(&state, node)
         );
-        start_drain(&api, node, Some(note)).await
+        start_drain(&api, &[node], Some(note)).await
     }
 }
 
@@ -442,28 +464,35 @@ async fn force_recovery(api: &AdminApiState, dry_run: bool) -> Response {
 }
 
 async fn execute(api: &AdminApiState, command: ClusterCommand) -> Response {
-    execute_with_note(api, command, None).await
+    execute_all(api, vec![command], None).await
 }
 
-/// Like [`execute`]. `note` tells the operator what happens next, if the request has follow-up work.
-async fn execute_with_note(api: &AdminApiState, command: ClusterCommand, note: Option<String>) -> Response {
-    let check_hint = check_hint_for(&command);
-    match api.cluster.propose(command).await {
-        Ok(committed) => {
-            // The client will probably ask this node for the result next, so wait until it is applied here. It is
-            // committed in any case.
-            api.cluster
-                .wait_for_version(committed.applied.version, CATCH_UP_TIMEOUT)
-                .await;
-            let body = CommittedCommandResponse {
-                version: committed.applied.version,
-                changed: !committed.applied.events.is_empty(),
-                note,
-            };
-            json_response(StatusCode::OK, body)
+/// Commits the commands in order, until one fails. `note` tells the operator what happens next, if the request has
+/// follow-up work.
+async fn execute_all(api: &AdminApiState, commands: Vec<ClusterCommand>, note: Option<String>) -> Response {
+    let mut body = CommittedCommandResponse {
+        version: 0,
+        changed: false,
+        note,
+    };
+    for command in commands {
+        let check_hint = check_hint_for(&command);
+        match api.cluster.propose(command).await {
+            Ok(committed) => {
+                body.version = committed.applied.version;
+                body.changed |= !committed.applied.events.is_empty();
+            }
+            Err(error) if body.changed => {
+                let message = format!("only part of the request was applied. For the rest: {error}. {check_hint}");
+                return error_response(StatusCode::SERVICE_UNAVAILABLE, message);
+            }
+            Err(error) => return propose_error_response(error, check_hint),
         }
-        Err(error) => propose_error_response(error, check_hint),
     }
+    // The client will probably ask this node for the result next, so wait until it is applied here. It is committed in
+    // any case.
+    api.cluster.wait_for_version(body.version, CATCH_UP_TIMEOUT).await;
+    json_response(StatusCode::OK, body)
 }
 
 fn propose_error_response(error: ProposeError, check_hint: &str) -> Response {

@@ -35,17 +35,24 @@ pub fn check_drain(state: &ClusterState, node: NodeId) -> Result<(), CommandReje
     }
 }
 
-/// Checks that each node has space for its slots once this drain and all running ones are done. Nodes that have not
-/// reported their disk are assumed to have space. Always succeeds for a node that is already draining or down.
+/// Checks that each node has space for its slots once `nodes` and all draining ones are gone. Nodes that have not
+/// reported their disk are assumed to have space. Always succeeds if `nodes` are already draining or down.
 ///
 /// # Errors
 /// Names the node that lacks the most space.
-pub fn check_drain_fits(state: &ClusterState, reports: &HeartbeatReports, node: NodeId) -> Result<(), DrainDoesNotFit> {
+pub fn check_drain_fits(
+    state: &ClusterState,
+    reports: &HeartbeatReports,
+    nodes: &[NodeId],
+) -> Result<(), DrainDoesNotFit> {
     let mut members = state.members.clone();
-    let Some(drained) = members.get_mut(&node).filter(|member| member.is_active()) else {
+    let drained = members
+        .values_mut()
+        .filter(|member| member.is_active() && nodes.contains(&member.id));
+    drained.for_each(|member| member.state = MemberState::Draining);
+    if members == state.members {
         return Ok(());
-    };
-    drained.state = MemberState::Draining;
+    }
     // A full node gets no slots now, but would get its share as soon as it had any space.
     members.values_mut().for_each(|member| member.full = false);
     let slot_bytes = estimate_slot_bytes(state, reports).unwrap_or(0);
@@ -117,8 +124,9 @@ mod tests {
     #[test]
     fn drain_must_fit_together_with_running_drains() {
         let mut state = state_after_join(6, 6);
-        let check = |state: &ClusterState, percent| check_drain_fits(state, &disk_reports(&[percent; 6]), NodeId(5));
+        let check = |state: &ClusterState, percent| check_drain_fits(state, &disk_reports(&[percent; 6]), &[NodeId(5)]);
         assert_eq!(check(&state, 66), Ok(()));
+        assert!(check_drain_fits(&state, &disk_reports(&[66; 6]), &[NodeId(5), NodeId(6)]).is_err());
         state.members.get_mut(&NodeId(6)).unwrap().state = MemberState::Draining;
         assert_eq!(check(&state, 54), Ok(()), "four nodes end at 81 %");
         assert!(
@@ -133,12 +141,12 @@ mod tests {
     fn drain_must_fit_into_the_zone() {
         let mut state = state_after_join(4, 4);
         let reports = disk_reports(&[50; 4]);
-        assert_eq!(check_drain_fits(&state, &reports, NodeId(1)), Ok(()));
+        assert_eq!(check_drain_fits(&state, &reports, &[NodeId(1)]), Ok(()));
         for (member, zone) in state.members.values_mut().zip(["a", "a", "b", "b"]) {
             member.zone = zone.to_owned();
         }
         assert_eq!(
-            check_drain_fits(&state, &reports, NodeId(1)).unwrap_err().addr,
+            check_drain_fits(&state, &reports, &[NodeId(1)]).unwrap_err().addr,
             "node-2:1"
         );
     }

@@ -68,6 +68,20 @@ pub struct NodeAdminRequest {
     pub dry_run: bool,
 }
 
+/// A request to drain one or more nodes.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct DrainRequest {
+    /// The node's id or address.
+    pub node: String,
+    /// Further nodes to drain. None is drained unless the remaining nodes can take over the spans of all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_nodes: Vec<String>,
+    /// Only describe the effect.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub dry_run: bool,
+}
+
 /// A request to recover from lost nodes. Specify exactly one of `node`, `accept_loss` and `majority`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

@@ -1387,6 +1387,14 @@ spec:
                 sleep 5
               done
               
+              # A dry run checks all nodes together, before any data moves. Earlier releases fail it with another error.
+              nodes=()
+              for node in $leaving; do nodes+=("$node"); done
+              if [ "${#nodes[@]}" -gt 1 ]; then
+                output=$(vtctl drain "${nodes[@]}" --addr "$remaining" "${flags[@]}" 2>&1 </dev/null) || :
+                [[ $output != *'the spans do not fit'* ]] || give_up "$output. No pod was removed."
+              fi
+              
               # Prints why the drain is blocked and how to fix it: for example, the replication factor is too high, or transfers are paused.
               blocking_reason() {
                 vtctl status --json --addr "$remaining" "${flags[@]}" | sed -nE 's/.*"([^"]* cannot be drained, [^"]*|transfers are paused[^"]*)".*/\1/p'
