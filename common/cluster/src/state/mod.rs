@@ -218,7 +218,7 @@ pub struct ClusterState {
     #[serde(default)]
     #[serde(rename = "bucket")]
     pub tiering: Arc<TieringState>,
-    #[serde(default, skip_serializing_if = "ReaderAssignment::is_unassigned")]
+    #[serde(default)]
     pub readers: ReaderAssignment,
 }
 
