@@ -39,7 +39,7 @@ pub struct RebalancingState {
     /// True if no new transfers may be started.
     pub paused: bool,
     /// True if stored spans are not moved merely for balance. The only field that insert and select nodes see.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default)]
     pub keeps_history: bool,
     pub running: BTreeMap<u64, SlotTransfer>,
 }
