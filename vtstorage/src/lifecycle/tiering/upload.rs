@@ -5,7 +5,9 @@ use super::folder::OwnedFolder;
 use super::gc::ObjectGcState;
 use super::{TieringError, TieringService, to_cold_run};
 use crate::lifecycle::metadata_store::held_extent;
-use common_cluster::{Extent, Slot, SlotDigest, SlotSet, TieringChange, TieringState, UploadReport};
+use common_cluster::{
+    ClusterState, Extent, NodeId, Slot, SlotDigest, SlotSet, TieringChange, TieringState, UploadReport,
+};
 use common_model::date::Date;
 use std::collections::BTreeMap;
 use vtstorage_engine::leaf::Leaf;
@@ -99,14 +101,7 @@ impl TieringService {
             runs.extend((run.spans > 0).then(|| to_cold_run(run, slots)));
         }
         self.engine.hit_failpoint(Failpoint::TieringRunsVerified)?;
-        let digest = |slot: Slot| (slot.0, local_digests.get(&slot).copied().unwrap_or_default());
-        // If this node holds only some epochs of a slot, the partition's spans may all be in the others. An assigned
-        // slot is always compared: it may have moved away since the leader chose this node, and was then uploaded empty.
-        let is_comparable = |slot: &Slot| {
-            local_digests.contains_key(slot)
-                || assigned_slots.contains(*slot)
-                || folder.snapshot.state.placement.is_complete_on(*slot, node)
-        };
+        let digests = digests_to_report(&folder.snapshot.state, node, assigned_slots, &local_digests);
         // The move skips all days up to the earliest one that a node reports, within the bound that it started with.
         // All of these days must therefore be checked, including those that are no longer final because retention rules
         // were set since.
@@ -120,12 +115,7 @@ impl TieringService {
             node,
             generation,
             runs,
-            digests: held_extent
-                .slot_set()
-                .iter()
-                .filter(is_comparable)
-                .map(digest)
-                .collect(),
+            digests,
             next_day: later.range(day + 1..).next().copied().unwrap_or(Date::MAX),
         };
         self.metadata.commit(TieringChange::Uploaded(report.into())).await?;
@@ -140,6 +130,30 @@ impl TieringService {
     pub(super) async fn abort_job(&self, generation: u64, reason: Option<String>) -> Result<(), TieringError> {
         self.metadata.commit(TieringChange::Abort { generation, reason }).await
     }
+}
+
+/// Returns the digests that are compared with those of the other replicas.
+///
+/// If a node holds only some epochs of a slot, the partition's spans may all be in the others, so it reports no empty
+/// digest. An assigned slot is always reported, even if the node holds none of it: it may have moved away since the
+/// leader chose this node, and was then uploaded empty.
+fn digests_to_report(
+    state: &ClusterState,
+    node: NodeId,
+    assigned_slots: &SlotSet,
+    local_digests: &SlotDigestMap,
+) -> BTreeMap<u16, SlotDigest> {
+    let is_comparable = |slot: &Slot| {
+        local_digests.contains_key(slot)
+            || assigned_slots.contains(*slot)
+            || state.placement.is_complete_on(*slot, node)
+    };
+    let digest = |slot: Slot| (slot.0, local_digests.get(&slot).copied().unwrap_or_default());
+    (0..state.settings.slots)
+        .map(Slot)
+        .filter(is_comparable)
+        .map(digest)
+        .collect()
 }
 
 /// Splits `assigned_slots` into groups of adjacent slots, each about the size of one run.
@@ -163,6 +177,7 @@ fn split_into_runs(assigned_slots: &SlotSet, digests: &SlotDigestMap) -> Vec<Slo
 #[cfg(test)]
 mod tests {
     use super::*;
+    use common_cluster::{ClusterId, ClusterSettings, Placement};
 
     #[test]
     fn slots_are_split_into_disjoint_runs_of_bounded_size() {
@@ -179,5 +194,24 @@ mod tests {
             [vec![0, 1, 2], vec![3], vec![4]]
         );
         assert!(split_into_runs(&SlotSet::new(), &digests).is_empty());
+    }
+
+    #[test]
+    fn assigned_slot_that_has_moved_away_is_reported_as_empty() {
+        let settings = ClusterSettings {
+            replication_factor: 1,
+            slots: 4,
+            retention_seconds: 86_400,
+        };
+        let mut state = ClusterState::new(ClusterId(1), settings);
+        state.placement = Placement::new([1, 1, 2, 2].map(|owner| vec![NodeId(owner)]).into());
+        let assigned_slots: SlotSet = [Slot(0), Slot(2)].into_iter().collect();
+        let stored = SlotDigest { spans: 5, sum: 7 };
+        let local_digests = BTreeMap::from([(Slot(0), stored)]);
+        let empty = SlotDigest::default();
+        assert_eq!(
+            digests_to_report(&state, NodeId(1), &assigned_slots, &local_digests),
+            BTreeMap::from([(0, stored), (1, empty), (2, empty)])
+        );
     }
 }
