@@ -1,6 +1,7 @@
 //! Disk space that is reserved for when the disk is full. RocksDB writes while it opens, and Raft must write to elect a
 //! leader, so without some free space a node on a full disk could not even serve queries. The reserve file is then
-//! released in steps, and is refilled when there is free space again.
+//! released in steps, and is refilled when there is free space again. It also lets a full node drop the spans that have
+//! moved to other nodes, which takes space before it frees any.
 
 use parking_lot::Mutex;
 use rustix::fs::{FallocateFlags, fallocate};
@@ -12,6 +13,8 @@ use std::path::Path;
 /// Size of the reserve, and the amount released at a time. Opening both stores takes about a megabyte.
 const RESERVE_BYTES: u64 = 32 << 20;
 const RELEASE_STEP_BYTES: u64 = 4 << 20;
+/// The part of the reserve that [`DiskReserve::release`] leaves for Raft and for the next start.
+const ESSENTIAL_BYTES: u64 = 2 * RELEASE_STEP_BYTES;
 /// The reserve is filled only if much more than its size is free.
 const MIN_FREE_BYTES_TO_FILL: u64 = 4 * RESERVE_BYTES;
 /// With more free space than this, one step is enough: the disk cannot fill up between two checks, but it may while the
@@ -36,15 +39,15 @@ impl DiskReserve {
     pub fn release_step(&self) -> bool {
         let file = self.0.lock();
         let length = file.metadata().map_or(0, |file| file.len());
-        if length == 0 {
-            return false;
-        }
-        let remaining = length.saturating_sub(RELEASE_STEP_BYTES);
-        tracing::warn!(
-            left_bytes = remaining,
-            "the disk is full: releasing part of the reserved space"
-        );
-        file.set_len(remaining).is_ok()
+        length > 0 && shrink(&file, length.saturating_sub(RELEASE_STEP_BYTES))
+    }
+
+    /// Releases at least `bytes`, or nothing if the reserve cannot spare that much. Returns true if it released any.
+    pub fn release(&self, bytes: u64) -> bool {
+        let file = self.0.lock();
+        let length = file.metadata().map_or(0, |file| file.len());
+        let remaining = length.saturating_sub(bytes.div_ceil(RELEASE_STEP_BYTES).saturating_mul(RELEASE_STEP_BYTES));
+        bytes > 0 && remaining >= ESSENTIAL_BYTES && shrink(&file, remaining)
     }
 
     /// Tests whether `bytes` more can be allocated. The free space that a file system reports does not account for
@@ -63,11 +66,14 @@ impl DiskReserve {
     }
 
     /// Grows the reserve to the size that `free` bytes on the file system call for, if there is enough space.
-    pub fn fill(&self, free: u64) {
-        let size = if free < AMPLE_FREE_BYTES {
-            RESERVE_BYTES
-        } else {
+    /// `extra_bytes` are added to its full size.
+    pub fn fill(&self, free: u64, extra_bytes: u64) {
+        let size = if free >= AMPLE_FREE_BYTES {
             RELEASE_STEP_BYTES
+        } else if free >= MIN_FREE_BYTES_TO_FILL + 2 * extra_bytes {
+            RESERVE_BYTES + extra_bytes
+        } else {
+            RESERVE_BYTES
         };
         let file = self.0.lock();
         let is_filled = file.metadata().is_ok_and(|file| file.len() >= size);
@@ -79,6 +85,11 @@ impl DiskReserve {
             tracing::debug!(%error, "no disk space can be reserved");
         }
     }
+}
+
+fn shrink(file: &File, left_bytes: u64) -> bool {
+    tracing::warn!(left_bytes, "the disk is full: releasing part of the reserved space");
+    file.set_len(left_bytes).is_ok()
 }
 
 #[cfg(test)]
@@ -102,17 +113,33 @@ mod tests {
         let path = dir.path().join("reserve");
         let reserve = DiskReserve::open(&path).unwrap();
         let length = || std::fs::metadata(&path).unwrap().len();
-        reserve.fill(MIN_FREE_BYTES_TO_FILL - 1);
+        reserve.fill(MIN_FREE_BYTES_TO_FILL - 1, 0);
         assert!(length() == 0 && !reserve.release_step());
-        reserve.fill(AMPLE_FREE_BYTES);
+        reserve.fill(AMPLE_FREE_BYTES, 0);
         if length() == 0 {
             common_testing::skip::skip_test("needs a file system with fallocate");
             return;
         }
         assert_eq!(length(), RELEASE_STEP_BYTES);
-        reserve.fill(AMPLE_FREE_BYTES - 1);
+        reserve.fill(AMPLE_FREE_BYTES - 1, 0);
         assert!(length() == RESERVE_BYTES && reserve.release_step() && length() == RESERVE_BYTES - RELEASE_STEP_BYTES);
-        reserve.fill(MIN_FREE_BYTES_TO_FILL);
+        reserve.fill(MIN_FREE_BYTES_TO_FILL, 0);
         assert_eq!(length(), RESERVE_BYTES);
+        reserve.fill(MIN_FREE_BYTES_TO_FILL, RELEASE_STEP_BYTES);
+        assert_eq!(length(), RESERVE_BYTES);
+        reserve.fill(AMPLE_FREE_BYTES - 1, RELEASE_STEP_BYTES);
+        assert_eq!(length(), RESERVE_BYTES + RELEASE_STEP_BYTES);
+    }
+
+    #[test]
+    fn release_is_all_or_nothing_and_leaves_space_for_raft() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        file.as_file().set_len(RESERVE_BYTES).unwrap();
+        let reserve = DiskReserve::open(file.path()).unwrap();
+        assert!(!reserve.release(0));
+        assert!(!reserve.release(RESERVE_BYTES));
+        assert!(reserve.release(RESERVE_BYTES - ESSENTIAL_BYTES - 1));
+        assert!(!reserve.release(1));
+        assert_eq!(file.as_file().metadata().unwrap().len(), ESSENTIAL_BYTES);
     }
 }

@@ -106,6 +106,12 @@ impl DiskMonitor {
         self.store_bytes.load(Ordering::Relaxed)
     }
 
+    /// Overrides the size of the store until the next check.
+    #[cfg(test)]
+    pub(crate) fn set_store_bytes(&self, bytes: u64) {
+        self.store_bytes.store(bytes, Ordering::Relaxed);
+    }
+
     /// Measures the free space now, because a rewrite can take many steps between two checks.
     pub(crate) fn rewrite_space(&self) -> RewriteSpace {
         let measured = (self.context.environment.disk)(&self.context.rocks.directory().data);
@@ -178,17 +184,25 @@ impl DiskMonitor {
         let path = &rocks.directory().data;
         let mut space = (self.context.environment.disk)(path).map_err(|e| StorageError::Directory(e.to_string()))?;
         let was_full = rocks.is_full();
-        if was_full && space.free >= RESUME_FREE_BYTES && !rocks.directory().reserve.can_allocate(RESUME_FREE_BYTES) {
+        let reserve = &rocks.directory().reserve;
+        let floor = self.floor();
+        let reopen_bytes = free_bytes_to_reopen(space.total, floor);
+        if was_full && space.free >= reopen_bytes && !reserve.can_allocate(reopen_bytes) {
             // A quota is exhausted: the reported free space is not available to this process.
             space.free = 0;
         }
         *self.space.lock() = space;
-        let floor = self.floor();
         let was_read_only = self.is_read_only();
-        let is_rejecting = was_full && rocks.probe_write(space.free).is_err();
+        let is_rejecting = was_full && rocks.probe_write(space.free >= reopen_bytes).is_err();
+        if is_rejecting {
+            // Until RocksDB resumes, spans that have moved away cannot be dropped, so adding a node would free nothing.
+            reserve.release(RESUME_FREE_BYTES.saturating_sub(space.free));
+        }
         let read_only = is_rejecting || is_read_only(space, floor.saturating_sub(credit), was_read_only);
         self.read_only.store(read_only, Ordering::Relaxed);
-        rocks.directory().reserve.fill(space.free.saturating_sub(floor));
+        if !is_rejecting {
+            reserve.fill(space.free.saturating_sub(floor), extra_reserve_bytes(store_bytes));
+        }
         match (was_read_only, read_only) {
             (false, true) => tracing::warn!(
                 free_bytes = space.free,
@@ -218,5 +232,36 @@ impl DiskMonitor {
             .ok()
             .and_then(|failure| failure.clone())
             .unwrap_or(StorageError::Closed)
+    }
+}
+
+/// Returns the free space with which a RocksDB that keeps rejecting writes is reopened. A small disk may never have
+/// enough for it to resume by itself.
+fn free_bytes_to_reopen(disk_bytes: u64, floor: u64) -> u64 {
+    floor.saturating_add(disk_bytes / 10).min(RESUME_FREE_BYTES)
+}
+
+/// Returns the space that is reserved so that RocksDB can resume on a completely full disk. For a small store, that
+/// would be too large a share of the disk.
+fn extra_reserve_bytes(store_bytes: u64) -> u64 {
+    let bytes = working_bytes(store_bytes);
+    if bytes >= RESUME_FREE_BYTES { bytes } else { 0 }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn small_store_is_reopened_with_less_free_space() {
+        assert_eq!(free_bytes_to_reopen(100 << 20, 10 << 20), 20 << 20);
+        assert_eq!(free_bytes_to_reopen(4 << 40, 10 << 20), RESUME_FREE_BYTES);
+    }
+
+    #[test]
+    fn large_store_reserves_the_space_to_resume() {
+        assert_eq!(extra_reserve_bytes(1 << 30), 0);
+        assert!(extra_reserve_bytes(3_000_000_000) >= RESUME_FREE_BYTES);
+        assert_eq!(extra_reserve_bytes(4 << 40), 192 << 20);
     }
 }

@@ -397,7 +397,7 @@ mod tests {
     async fn reserve_is_released_on_a_full_disk() {
         let Some(small) = SmallDisk::new(200) else { return };
         let reserve = Arc::new(DiskReserve::open(&small.path().join("reserve")).unwrap());
-        reserve.fill(180 << 20);
+        reserve.fill(180 << 20, 0);
         let path = small.path().join("meta");
         for key in 0..2 {
             small.fill();

@@ -22,9 +22,9 @@ use vtstorage_disk::error::StorageError;
 /// Memtable sizes of the WAL family above which [`RocksStore::trim_wal`] may flush it, and must flush it.
 const WAL_MEMTABLE_FLUSH_THRESHOLDS: (u64, u64) = (8 * MIB as u64, 32 * MIB as u64);
 
-/// How long RocksDB may keep rejecting writes while `RESUME_FREE_BYTES` are free. RocksDB itself requires the size of
-/// one write buffer.
+/// How long RocksDB may keep rejecting writes although there is free space.
 const RESUME_TIMEOUT: Duration = Duration::from_secs(30);
+/// With this much free space, RocksDB can resume by itself. It waits for the size of one write buffer, and then flushes.
 pub(crate) const RESUME_FREE_BYTES: u64 = 2 * WRITE_BUFFER_BYTES as u64;
 
 /// RocksDB's error message when an operation succeeded, but it could not then write its options file. It never reads
@@ -214,22 +214,19 @@ impl RocksStore {
 
     /// Probes whether RocksDB accepts writes again after the disk was full, because it does not report when it resumes.
     /// It usually resumes a few seconds after space is freed; otherwise it must be reopened.
-    pub(crate) fn probe_write(&self, free_bytes: u64) -> Result<(), StorageError> {
+    pub(crate) fn probe_write(&self, has_space: bool) -> Result<(), StorageError> {
         let mut probe = WriteBatch::default();
         probe.delete_cf(&self.family(META)?, keys::WRITE_PROBE);
         let result = self.write(probe);
         let mut rejecting_since = self.rejecting_since.lock();
         match &result {
             Ok(()) => self.full.store(false, Ordering::Relaxed),
-            Err(error)
-                if free_bytes >= RESUME_FREE_BYTES
-                    && rejecting_since.get_or_insert_with(Instant::now).elapsed() >= RESUME_TIMEOUT =>
-            {
+            Err(error) if has_space && rejecting_since.get_or_insert_with(Instant::now).elapsed() >= RESUME_TIMEOUT => {
                 self.fatal_error.get_or_init(|| error.clone());
             }
             Err(_) => {}
         }
-        if result.is_ok() || free_bytes < RESUME_FREE_BYTES {
+        if result.is_ok() || !has_space {
             *rejecting_since = None;
         }
         result

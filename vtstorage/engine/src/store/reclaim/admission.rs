@@ -33,8 +33,21 @@ impl SpaceReclaimer {
             self.reclaim()?;
             outcome = self.reserve_for_rewrite(block, urgency);
         }
+        // One release may not suffice, because memtables can claim more than is free.
+        while let Err(StorageError::NoSpaceToRewrite(SpaceShortage::StepTooLarge { needed, available })) = outcome
+            && self.release_reserve(needed.saturating_sub(available))
+        {
+            outcome = self.reserve_for_rewrite(block, urgency);
+        }
         self.budget.report(SpaceConsumer::Rewrite, &outcome);
         outcome
+    }
+
+    /// The last resort on a disk that has filled up beyond the floor. While the store accepts writes, they would take the
+    /// released space, and while RocksDB rejects them, no rewrite could use it.
+    fn release_reserve(&self, bytes: u64) -> bool {
+        let rocks = &self.context.rocks;
+        self.disk.is_read_only() && !rocks.is_full() && rocks.directory().reserve.release(bytes)
     }
 
     fn reserve_for_rewrite(&self, block: &StoredBlock, urgency: Urgency) -> Result<SpaceReservation<'_>, StorageError> {

@@ -77,6 +77,32 @@ async fn urgent_write_may_use_part_of_the_minimum_free_space() {
     }
 }
 
+#[tokio::test]
+async fn space_for_urgent_writes_grows_with_the_store() {
+    let dir = tempfile::tempdir().unwrap();
+    let environment = StoreEnvironment {
+        disk: Arc::new(|_| {
+            Ok(DiskSpace {
+                free: 0,
+                total: 4 << 40,
+            })
+        }),
+        ..environment()
+    };
+    let engine = open_with(dir.path(), &[], environment);
+    engine.inner.maintenance_signal.stop();
+    engine.maintain().await.unwrap();
+    assert!(engine.is_read_only());
+    let disk = &engine.inner.disk;
+    disk.set_store_bytes(4 << 40);
+    disk.set_free_bytes(disk.floor() - (50 << 20));
+    let write = replica_write(1, [(1, spans(0, 10, 2), slots(0..SLOT_COUNT))]);
+    engine
+        .write_urgent(write, SLOT_COUNT, &Placement::default())
+        .await
+        .unwrap();
+}
+
 fn rows_by_epoch(view: &StoreView) -> BTreeMap<u32, u32> {
     let mut rows = BTreeMap::new();
     for head in view.batches() {

@@ -175,6 +175,29 @@ async fn rewrites_and_merges_wait_for_space() {
 }
 
 #[tokio::test]
+async fn discard_on_a_completely_full_disk_uses_the_reserve() {
+    let TestStore { engine, dir, .. } = TestStore::new(2).await;
+    drop(engine);
+    let path = dir.path().join("store");
+    let reserve_bytes: u64 = 32 << 20;
+    let reserve = std::fs::File::create(path.join("reserve")).unwrap();
+    reserve.set_len(reserve_bytes).unwrap();
+    let environment = StoreEnvironment {
+        disk: Arc::new(move |_| {
+            Ok(DiskSpace {
+                free: reserve_bytes - reserve.metadata().unwrap().len(),
+                total: DISK_BYTES,
+            })
+        }),
+        ..environment()
+    };
+    let engine = open_with(&path, &[], environment);
+    assert!(engine.is_read_only());
+    discard_in_steps(&engine).await.unwrap();
+    assert_contains_exactly(&engine.view(), kept_spans(2));
+}
+
+#[tokio::test]
 async fn discard_on_a_nearly_full_disk_waits_until_a_snapshot_is_deleted() {
     let store = TestStore::new(1).await;
     let snapshot = store.dir.path().join("snapshot");

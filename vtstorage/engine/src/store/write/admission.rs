@@ -75,7 +75,7 @@ impl WriteAdmission {
     /// Like [`Self::ensure_writable`], for a write of `bytes` that may be accepted on a nearly full disk.
     pub(super) fn ensure_space(&self, allowance: SpaceAllowance, bytes: u64) -> Result<(), WriteError> {
         if allowance == SpaceAllowance::IntoFloor && !self.context.rocks.is_full() {
-            let extra = self.context.config.storage_min_free_disk_space_bytes.bytes() / 3;
+            let extra = self.disk.min_free_bytes() / 3;
             if self.disk.space().free.saturating_add(extra) >= self.disk.floor().saturating_add(bytes) {
                 self.context.ensure_open()?;
                 return Ok(());
