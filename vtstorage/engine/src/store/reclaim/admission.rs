@@ -55,6 +55,9 @@ impl SpaceReclaimer {
         if let Ok(reservation) = self.budget.reserve(bytes, urgency) {
             return Ok(reservation);
         }
+        if urgency == Urgency::RequiredUnlessInSnapshot && !self.is_block_in_snapshot(block)? {
+            return self.reserve_for_rewrite(block, Urgency::Required);
+        }
         if !self.can_compact(block.day) {
             return Err(SpaceShortage::DamagedPartition(block.day).into());
         }
@@ -62,12 +65,10 @@ impl SpaceReclaimer {
             // The previous step has not given its space back yet.
             self.wait_for_readers()?;
         }
-        let (first_key, last_key) = keys::chunk_range(block.id);
-        let has_block = |group: &&FileGroup| group.first_key <= last_key && first_key <= group.last_key;
         let groups = self.cached_file_groups()?;
         // The other blocks in its files have to be copied before these can be deleted.
         let mut copied_bytes = 0;
-        for group in groups.get(&block.day).into_iter().flatten().filter(has_block) {
+        for group in groups_with_block(&groups, block) {
             if self.is_in_snapshot(group) {
                 return Err(SpaceShortage::HeldBySnapshot.into());
             }
@@ -75,6 +76,13 @@ impl SpaceReclaimer {
         }
         self.budget
             .borrow(bytes + copied_bytes.saturating_sub(block.summary.bytes))
+    }
+
+    fn is_block_in_snapshot(&self, block: &StoredBlock) -> Result<bool, StorageError> {
+        let groups = self.cached_file_groups()?;
+        Ok(groups_with_block(&groups, block)
+            .into_iter()
+            .any(|group| self.is_in_snapshot(group)))
     }
 
     fn cached_file_groups(&self) -> Result<Arc<FileGroupsByDay>, StorageError> {
@@ -107,4 +115,10 @@ impl SpaceReclaimer {
         let rocks = &self.context.rocks;
         group.file_names.iter().any(|name| rocks.is_hard_linked(name))
     }
+}
+
+fn groups_with_block<'a>(groups: &'a FileGroupsByDay, block: &StoredBlock) -> Vec<&'a FileGroup> {
+    let (first_key, last_key) = keys::chunk_range(block.id);
+    let has_block = |group: &&FileGroup| group.first_key <= last_key && first_key <= group.last_key;
+    groups.get(&block.day).into_iter().flatten().filter(has_block).collect()
 }

@@ -119,7 +119,7 @@ impl BlockRewriter {
         };
         let mut dropped = 0;
         loop {
-            let progress = self.discard_step(&step, Urgency::Required)?;
+            let progress = self.discard_step(&step, Urgency::RequiredUnlessInSnapshot)?;
             if let Some(error) = progress.error {
                 return Err(error);
             }

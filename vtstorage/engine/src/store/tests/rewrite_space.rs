@@ -211,6 +211,27 @@ async fn discard_on_a_nearly_full_disk_waits_until_a_snapshot_is_deleted() {
 }
 
 #[tokio::test]
+async fn source_and_target_of_a_transfer_wait_for_a_snapshot_on_a_disk_that_is_80_percent_full() {
+    let store = TestStore::new(1).await;
+    let engine = &store.engine;
+    let snapshot = store.dir.path().join("snapshot");
+    engine.checkpoint(snapshot.clone()).await.unwrap();
+    store.set_free_bytes(DISK_BYTES / 5);
+    engine.inner.disk.set_store_bytes(DISK_BYTES * 4 / 5);
+    let before = chunk_files(engine);
+    let on_source = discard_in_steps(engine).await.unwrap_err();
+    let on_target = engine.discard(moved_extent()).await.unwrap_err();
+    for error in [on_source, on_target] {
+        assert!(error.to_string().contains("snapshot"), "{error}");
+    }
+    assert_eq!(chunk_files(engine), before);
+
+    std::fs::remove_dir_all(snapshot).unwrap();
+    engine.discard(moved_extent()).await.unwrap();
+    assert_contains_exactly(&engine.view(), kept_spans(1));
+}
+
+#[tokio::test]
 async fn step_ends_when_a_view_pins_replaced_blocks() {
     let store = TestStore::new(2).await;
     let engine = &store.engine;
