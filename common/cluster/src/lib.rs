@@ -48,7 +48,7 @@ pub use placement::{
     DiskCapacity, compute_placement, is_short_of_space, min_unrelated_permille, must_drop_days,
     next_disk_pressure_change, next_placement,
 };
-pub use plan::drain::{DrainDoesNotFit, check_drain, check_drain_fits};
+pub use plan::drain::{DrainDoesNotFit, check_drain, check_drain_fits, drain_commands};
 pub use plan::hint_action::{HintAction, HintActionFn};
 pub use plan::history::pending_replica_changes;
 pub use plan::peer_sync::plan_peer_sync;

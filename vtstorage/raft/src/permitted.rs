@@ -42,6 +42,7 @@ pub(crate) fn is_allowed_from_members(command: &ClusterCommand, today: Date) -> 
         | ClusterCommand::EmptyTrash { .. }
         | ClusterCommand::ReopenPartitions(_)
         | ClusterCommand::Drain { .. }
+        | ClusterCommand::DrainOnto { .. }
         | ClusterCommand::Remove { .. }
         | ClusterCommand::Rejoin { .. }
         | ClusterCommand::SetDown { .. }

@@ -16,8 +16,8 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use axum::routing::{get, post};
 use common_cluster::{
-    ClusterCommand, ClusterState, HeartbeatReports, MemberState, NodeId, SlotTransfer, check_drain, check_drain_fits,
-    plan_rebalancing, replication_status,
+    ClusterCommand, ClusterState, CommandRejection, HeartbeatReports, MemberState, NodeId, SlotTransfer, check_drain,
+    check_drain_fits, drain_commands, plan_rebalancing, replication_status,
 };
 use common_server::api::admin::{AdminEffectResponse, AdminErrorResponse};
 use common_server::api::membership::{
@@ -283,39 +283,43 @@ fn split_request(request: JsonRequest<NodeAdminRequest>, audit: &AuditContext) -
 
 /// Responds to the dry run of a drain or removal with its effect, or with an error if the request would be rejected.
 async fn checked_dry_run_response(api: &AdminApiState, nodes: &[NodeId], effect: String) -> Response {
-    match drain_objection(api, nodes).await {
-        Ok(None) => effect_response(effect),
-        Ok(Some(objection)) => error_response(StatusCode::CONFLICT, objection),
-        Err(error) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
+    match plan_drain(api, nodes).await {
+        Ok(_) => effect_response(effect),
+        Err(response) => *response,
     }
 }
 
 async fn start_drain(api: &AdminApiState, nodes: &[NodeId], note: Option<String>) -> Response {
     let _guard = api.drain_lock.lock().await;
-    match drain_objection(api, nodes).await {
-        Ok(None) => {
-            let commands = nodes.iter().map(|node| ClusterCommand::Drain { node: *node }).collect();
-            execute_all(api, commands, note).await
+    loop {
+        let commands = match plan_drain(api, nodes).await {
+            Ok(commands) => commands,
+            Err(response) => return *response,
+        };
+        match commit_all(api, commands, note.clone()).await {
+            Ok(response) => return response,
+            // Another drain came first, so check this one again. This ends, because fewer nodes are active each time.
+            Err(CommandRejection::NoLongerActive(_)) => {}
+            Err(rejection) => return error_response(StatusCode::CONFLICT, rejection),
         }
-        Ok(Some(objection)) => error_response(StatusCode::CONFLICT, objection),
-        Err(error) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
     }
 }
 
-/// Returns the reason why the other nodes cannot take over the spans of `nodes`, if any.
-async fn drain_objection(api: &AdminApiState, nodes: &[NodeId]) -> Result<Option<String>, ProposeError> {
-    let state = api.cluster.newest_state().await?;
+/// Returns the commands that drain `nodes`, or an error response if the other nodes cannot take over their spans.
+async fn plan_drain(api: &AdminApiState, nodes: &[NodeId]) -> Result<Vec<ClusterCommand>, Box<Response>> {
+    let unavailable = |error: ProposeError| Box::new(error_response(StatusCode::SERVICE_UNAVAILABLE, error));
+    let conflict = |reason: String| Box::new(error_response(StatusCode::CONFLICT, reason));
+    let state = api.cluster.newest_state().await.map_err(unavailable)?;
     let mut draining = ClusterState::clone(&state);
     for node in nodes.iter().copied() {
-        let applied = check_drain(&draining, node).and_then(|()| draining.apply(&ClusterCommand::Drain { node }));
-        if let Err(rejection) = applied {
-            return Ok(Some(rejection.to_string()));
-        }
+        check_drain(&draining, node)
+            .and_then(|()| draining.apply(&ClusterCommand::Drain { node }))
+            .map_err(|rejection| conflict(rejection.to_string()))?;
     }
     // The disk reports are unknown for a moment after an election.
-    api.cluster.wait_for_live_nodes().await?;
-    let fits = check_drain_fits(&state, &api.cluster.heartbeat_reports(), nodes);
-    Ok(fits.err().map(|error| error.to_string()))
+    api.cluster.wait_for_live_nodes().await.map_err(unavailable)?;
+    check_drain_fits(&state, &api.cluster.heartbeat_reports(), nodes).map_err(|error| conflict(error.to_string()))?;
+    Ok(drain_commands(&state, nodes))
 }
 
 /// Removes a node.
@@ -464,12 +468,17 @@ async fn force_recovery(api: &AdminApiState, dry_run: bool) -> Response {
 }
 
 async fn execute(api: &AdminApiState, command: ClusterCommand) -> Response {
-    execute_all(api, vec![command], None).await
+    let committed = commit_all(api, vec![command], None).await;
+    committed.unwrap_or_else(|rejection| error_response(StatusCode::CONFLICT, rejection))
 }
 
 /// Commits the commands in order, until one fails. `note` tells the operator what happens next, if the request has
-/// follow-up work.
-async fn execute_all(api: &AdminApiState, commands: Vec<ClusterCommand>, note: Option<String>) -> Response {
+/// follow-up work. A rejection before any change is left to the caller, who may retry.
+async fn commit_all(
+    api: &AdminApiState,
+    commands: Vec<ClusterCommand>,
+    note: Option<String>,
+) -> Result<Response, CommandRejection> {
     let mut body = CommittedCommandResponse {
         version: 0,
         changed: false,
@@ -484,15 +493,16 @@ async fn execute_all(api: &AdminApiState, commands: Vec<ClusterCommand>, note: O
             }
             Err(error) if body.changed => {
                 let message = format!("only part of the request was applied. For the rest: {error}. {check_hint}");
-                return error_response(StatusCode::SERVICE_UNAVAILABLE, message);
+                return Ok(error_response(StatusCode::SERVICE_UNAVAILABLE, message));
             }
-            Err(error) => return propose_error_response(error, check_hint),
+            Err(ProposeError::Rejected(rejection)) => return Err(rejection),
+            Err(error) => return Ok(not_applied_response(error, check_hint)),
         }
     }
     // The client will probably ask this node for the result next, so wait until it is applied here. It is committed in
     // any case.
     api.cluster.wait_for_version(body.version, CATCH_UP_TIMEOUT).await;
-    json_response(StatusCode::OK, body)
+    Ok(json_response(StatusCode::OK, body))
 }
 
 fn propose_error_response(error: ProposeError, check_hint: &str) -> Response {
@@ -505,7 +515,7 @@ fn propose_error_response(error: ProposeError, check_hint: &str) -> Response {
 /// Tells the operator how to check whether a command was applied, and how to undo it.
 fn check_hint_for(command: &ClusterCommand) -> &'static str {
     match command {
-        ClusterCommand::Drain { .. } | ClusterCommand::SetDown { .. } => {
+        ClusterCommand::Drain { .. } | ClusterCommand::DrainOnto { .. } | ClusterCommand::SetDown { .. } => {
             "`vtctl members` shows the state of the node; `vtctl cancel-drain` makes it active again"
         }
         ClusterCommand::PauseTransfers { .. } => "`vtctl transfers` shows whether they are paused",

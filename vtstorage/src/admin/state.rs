@@ -23,6 +23,7 @@ pub(crate) struct AdminApiState {
     pub(crate) route: PeerLookup,
     pub(crate) progress: Arc<ProgressEstimator>,
     /// Held from the check of a drain until it is committed, so that each of two simultaneous drains counts the other.
+    /// Unlike `ClusterCommand::DrainOnto`, it also works during a rolling upgrade, but only for requests to this node.
     pub(crate) drain_lock: Arc<tokio::sync::Mutex<()>>,
 }
 

@@ -17,6 +17,7 @@ impl ClusterCommand {
             | Self::ConfirmDiskLimit(_)
             | Self::RestoreDaysFrom(_)
             | Self::Drain { .. }
+            | Self::DrainOnto { .. }
             | Self::Remove { .. }
             | Self::Rejoin { .. }
             | Self::SetDown { .. }

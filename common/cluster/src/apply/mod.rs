@@ -27,8 +27,8 @@ mod transfers;
 use crate::state::event::{ClusterEvent, CommandOutcome, event_if};
 use crate::state::rejection::{CommandRejection, member_mut, require_member};
 use crate::{
-    ClusterCommand, ClusterState, FeatureLevel, MemberState, NewMember, NodeId, NodeWeight, Placement, PlacementEntry,
-    SlotOwners,
+    ClusterCommand, ClusterMember, ClusterState, FeatureLevel, MemberState, NewMember, NodeId, NodeWeight, Placement,
+    PlacementEntry, SlotOwners,
 };
 use common_model::date::Date;
 use common_model::ids::Epoch;
@@ -184,11 +184,8 @@ fn apply_to_state(state: &mut ClusterState, command: &ClusterCommand) -> Result<
             owners,
             last_day,
         } => replace_owners(state, *epoch, owners, *last_day),
-        ClusterCommand::Drain { node } => {
-            let member = member_mut(state, *node)?;
-            let before = std::mem::replace(&mut member.state, MemberState::Draining);
-            Ok(event_if(before != MemberState::Draining, ClusterEvent::Draining(*node)))
-        }
+        ClusterCommand::Drain { node } => drain(state, *node),
+        ClusterCommand::DrainOnto { nodes, remaining } => drain_onto(state, nodes, remaining),
         ClusterCommand::Remove { node } => remove(state, *node),
         ClusterCommand::Rejoin { node } => transfers::rejoin(state, *node),
         ClusterCommand::SetDown { node } => transfers::set_down(state, *node),
@@ -374,6 +371,33 @@ fn raise_level(
     let raised = level > state.level;
     state.level = state.level.max(level);
     Ok(event_if(raised, ClusterEvent::LevelRaised(level)))
+}
+
+fn drain(state: &mut ClusterState, node: NodeId) -> Result<Vec<ClusterEvent>, CommandRejection> {
+    let member = member_mut(state, node)?;
+    let before = std::mem::replace(&mut member.state, MemberState::Draining);
+    Ok(event_if(before != MemberState::Draining, ClusterEvent::Draining(node)))
+}
+
+fn drain_onto(
+    state: &mut ClusterState,
+    nodes: &[NodeId],
+    remaining: &BTreeSet<NodeId>,
+) -> Result<Vec<ClusterEvent>, CommandRejection> {
+    for node in remaining {
+        if !state.member(*node).is_some_and(ClusterMember::is_active) {
+            return Err(CommandRejection::NoLongerActive(*node));
+        }
+    }
+    // All are checked first, because a rejected command must change nothing.
+    for node in nodes {
+        require_member(state, *node)?;
+    }
+    let mut events = Vec::new();
+    for node in nodes {
+        events.extend(drain(state, *node)?);
+    }
+    Ok(events)
 }
 
 fn remove(state: &mut ClusterState, node: NodeId) -> Result<Vec<ClusterEvent>, CommandRejection> {

@@ -2,7 +2,10 @@
 //! finish would leave the node without new spans, and the cluster without its capacity.
 
 use crate::state::rejection::{CommandRejection, require_member};
-use crate::{ClusterState, HeartbeatReports, MemberState, NodeId, estimate_slot_bytes, next_placement};
+use crate::{
+    ClusterCommand, ClusterState, FeatureLevel, HeartbeatReports, MemberState, NodeId, estimate_slot_bytes,
+    next_placement,
+};
 
 /// A drain would give some node more spans than it has space for.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -71,6 +74,22 @@ pub fn check_drain_fits(
     overfull
         .max_by_key(|error| error.needed_mib - error.available_mib)
         .map_or(Ok(()), Err)
+}
+
+/// Returns the commands that drain `nodes`, once they have passed the checks in `state`. A drain that is committed in
+/// between makes them fail, unless some member runs a release without that condition.
+pub fn drain_commands(state: &ClusterState, nodes: &[NodeId]) -> Vec<ClusterCommand> {
+    if state.level < FeatureLevel::SCALE_OUT {
+        return nodes.iter().map(|node| ClusterCommand::Drain { node: *node }).collect();
+    }
+    let remaining = state
+        .members
+        .values()
+        .filter(|member| member.is_active() && !nodes.contains(&member.id));
+    vec![ClusterCommand::DrainOnto {
+        nodes: nodes.to_vec(),
+        remaining: remaining.map(|member| member.id).collect(),
+    }]
 }
 
 #[cfg(test)]
@@ -149,5 +168,32 @@ mod tests {
             check_drain_fits(&state, &reports, &[NodeId(1)]).unwrap_err().addr,
             "node-2:1"
         );
+    }
+
+    #[test]
+    fn second_of_two_simultaneous_drains_must_be_checked_again() {
+        let mut state = state_after_join(6, 6);
+        let first = drain_commands(&state, &[NodeId(6)]).remove(0);
+        let second = drain_commands(&state, &[NodeId(4), NodeId(5)]).remove(0);
+        let active_count = |state: &ClusterState| state.members.values().filter(|member| member.is_active()).count();
+        state.apply(&first).unwrap();
+        assert!(
+            state.apply(&first).unwrap().events.is_empty(),
+            "a command may be resent"
+        );
+        assert_eq!(state.apply(&second), Err(CommandRejection::NoLongerActive(NodeId(6))));
+        assert_eq!(active_count(&state), 5);
+
+        let checked_again = drain_commands(&state, &[NodeId(4), NodeId(5)]).remove(0);
+        state.apply(&checked_again).unwrap();
+        assert_eq!(active_count(&state), 3);
+    }
+
+    #[test]
+    fn drain_uses_the_released_command_during_an_upgrade() {
+        let mut state = cluster(2, 3);
+        state.level = FeatureLevel::FIRST;
+        let node = NodeId(1);
+        assert_eq!(drain_commands(&state, &[node]), [ClusterCommand::Drain { node }]);
     }
 }

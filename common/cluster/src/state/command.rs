@@ -179,6 +179,11 @@ pub enum ClusterCommand {
     },
     /// Starts moving all data off the node.
     Drain { node: NodeId },
+    /// Drains all of `nodes`, provided that the `remaining` ones, on which their data was found to fit, are still active.
+    DrainOnto {
+        nodes: Vec<NodeId>,
+        remaining: BTreeSet<NodeId>,
+    },
     /// Removes a node that holds no data from the cluster.
     Remove { node: NodeId },
     /// Makes a draining or down member active again.
@@ -276,7 +281,7 @@ impl ClusterCommand {
             | Self::ConfirmDiskLimit(_)
             | Self::SetDiskPressure { .. } => FeatureLevel::CONFIRMATIONS,
             Self::AgeTrash(_) | Self::EmptyTrash { .. } => FeatureLevel::TRASH,
-            Self::KeepHistory { .. } => FeatureLevel::SCALE_OUT,
+            Self::KeepHistory { .. } | Self::DrainOnto { .. } => FeatureLevel::SCALE_OUT,
             Self::Slowness { .. } => FeatureLevel::SCALE_OUT,
             Self::Erase(_) => FeatureLevel::ERASURE,
             Self::Tenant(_) => FeatureLevel::TENANTS,

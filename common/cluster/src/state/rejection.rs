@@ -62,6 +62,9 @@ pub enum CommandRejection {
     /// Draining the node would leave too few nodes to hold its spans.
     #[error("{}", too_few(*remaining, *copies))]
     TooFewRemain { remaining: usize, copies: u8 },
+    /// A drain relies on a node that has been drained, declared down or removed since the drain was checked.
+    #[error("node {0} is no longer active")]
+    NoLongerActive(NodeId),
     /// A rejection from a leader of a later release that this release does not know.
     #[error("rejected for a reason that this release does not know: {0}")]
     #[serde(untagged)]
