@@ -252,6 +252,25 @@ fn block_format_matches_golden_files() {
     assert_eq!(found, by_identity(expected(&[request])));
 }
 
+/// Nodes of different releases exchange packed blocks in transfers.
+#[test]
+fn packed_block_matches_golden_file() {
+    let request = fixed_request(3);
+    let options = BlockOptions {
+        max_rows: 10_000,
+        max_columns: 6,
+    };
+    let input = batches(std::slice::from_ref(&request), DecodeLimits { max_columns: 6 });
+    let block = encode(&input, &options).unwrap().remove(0);
+    let packed = block.pack().unwrap();
+    golden::assert_bytes_match("block.txt", "packed block", &packed);
+    let (unpacked, rows) = EncodedBlock::unpack(&packed).unwrap();
+    assert_eq!(unpacked.catalog, block.catalog);
+    let spans: Vec<Span> = rows.iter().flat_map(read_spans).collect();
+    let found = by_identity(spans.into_iter().map(|span| (TenantId(0), span)));
+    assert_eq!(found, by_identity(expected(&[request])));
+}
+
 fn columns() -> Vec<Column> {
     use SpanField::{
         Duration, End, Kind, Name, ParentSpanId, ScopeName, SpanId, Start, StatusCode, StatusMessage, TraceId,

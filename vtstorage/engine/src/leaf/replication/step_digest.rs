@@ -239,3 +239,54 @@ impl StepScan {
         into_digests(hashes).collect()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::testing::{TODAY, open, trace_id};
+    use common_model::ids::{SpanId, TenantId};
+    use common_model::otlp::encode::protobuf;
+    use common_model::span::Span;
+    use vtstorage_format::batch::DecodeLimits;
+
+    const SPAN_COUNT: u32 = 8;
+
+    fn weighted_span(number: u32) -> Span {
+        let start = TODAY.start().0 + u64::from(number);
+        let mut span = Span {
+            trace_id: trace_id(u64::from(number)),
+            span_id: SpanId([1; 8]),
+            name: "checkout".into(),
+            start: UnixNanos(start),
+            end: UnixNanos(start + 5),
+            ..Span::default()
+        };
+        span.set_weight(number + 1);
+        span
+    }
+
+    /// Nodes of different releases compare these digests in each step of a transfer.
+    #[tokio::test]
+    async fn step_digests_match_golden_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = open(dir.path(), &[]);
+        let spans: Vec<Span> = (0..SPAN_COUNT).map(weighted_span).collect();
+        for (name, epoch) in [("step", Epoch(3)), ("downsampled step", Epoch(3).downsampled())] {
+            let batch =
+                SpanBatch::decode(TenantId(7), epoch, protobuf(&spans), DecodeLimits { max_columns: 6 }).unwrap();
+            let step = StepFilter {
+                extent: Extent::all(4),
+                starts: TimeRange::ALL,
+            };
+            let mut scan = StepScan::new(Leaf(&engine), step);
+            scan.visit_batch(&batch, &RowSet::from_range(SPAN_COUNT, 0..SPAN_COUNT))
+                .unwrap();
+            assert_eq!(scan.spans.len(), spans.len());
+            let digests = scan.into_digests().into_iter();
+            let digests: Vec<_> = digests
+                .map(|(slot, digest)| (slot.0, digest.spans, digest.sum))
+                .collect();
+            common_testing::golden::assert_text_matches("digests.txt", name, &format!("{digests:?}"));
+        }
+    }
+}

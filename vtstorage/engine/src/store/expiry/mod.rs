@@ -246,7 +246,7 @@ impl ExpiryWorker {
 }
 
 /// True if a pass only waits for a reader or a snapshot. That must not make retention evict visible partitions.
-fn is_waiting_for_release(error: &StorageError) -> bool {
+pub(super) fn is_waiting_for_release(error: &StorageError) -> bool {
     matches!(
         error,
         StorageError::BlocksStillRead | StorageError::NoSpaceToRewrite(SpaceShortage::HeldBySnapshot)

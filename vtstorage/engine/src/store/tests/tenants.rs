@@ -5,6 +5,7 @@ use super::Engine;
 use super::simulated_env::{SimulatedEnv, spans_over_days};
 use crate::leaf::Leaf;
 use crate::store::disk::compaction::CompactionReason;
+use crate::store::expiry::is_waiting_for_release;
 use crate::store::setup::environment::StoreEnvironment;
 use crate::store::setup::failpoint::{Failpoint, FailpointConfig};
 use crate::store::testing::*;
@@ -267,4 +268,24 @@ async fn tenant_trash_is_evicted_before_any_visible_partition() {
         (stored_rows(&engine).await, visible_counts(&engine).await),
         (5_000, vec![2_000, 1_000, 2_000])
     );
+}
+
+#[tokio::test]
+async fn expiry_on_a_nearly_full_disk_waits_until_a_snapshot_is_deleted() {
+    let dir = tempfile::tempdir().unwrap();
+    let env = SimulatedEnv::new();
+    let engine = open_populated(&env, &dir.path().join("store"), 10).await;
+    let snapshot = dir.path().join("snapshot");
+    engine.checkpoint(snapshot.clone()).await.unwrap();
+    env.disk.lock().free = 200 << 20;
+    engine.maintain().await.unwrap();
+    expire_trash(&env, &engine).await;
+    let error = engine.expire().await.unwrap_err();
+    assert!(error.to_string().contains("snapshot"), "{error}");
+    assert!(is_waiting_for_release(&error), "a failure would allow eviction");
+    assert_eq!(engine.stats().rows, 120);
+
+    std::fs::remove_dir_all(snapshot).unwrap();
+    assert_eq!(stored_rows(&engine).await, 100);
+    assert_eq!(visible_counts(&engine).await, [40, 20, 40]);
 }

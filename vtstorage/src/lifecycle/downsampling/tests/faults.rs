@@ -158,6 +158,31 @@ async fn full_disk_blocks_downsampling_but_not_deleting_a_full_variant() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn downsampling_leaves_the_last_free_space_to_ingestion() {
+    let dir = tempfile::tempdir().unwrap();
+    // Above the floor, but within the margin for ingestion.
+    let space = DiskSpace {
+        free: 200 << 20,
+        total: 1 << 40,
+    };
+    let nearly_full = StoreEnvironment {
+        disk: Arc::new(move |_| Ok(space)),
+        ..environment()
+    };
+    let service = open_in(dir.path(), nearly_full);
+    fill(&service.engine).await;
+    service
+        .submit(DownsamplingRequest::SetRules(Some(retention_rules())))
+        .await
+        .unwrap();
+    let error = run_until_idle(&service).await.unwrap_err();
+    assert!(error.to_string().contains("the downsampled copy need"), "{error}");
+    assert!(!service.engine.is_read_only());
+    assert_eq!(stored_variants(&service, DAY - 1), (true, false));
+    assert!(visible_spans(&service.engine) == expected(&[]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backup_keeps_both_variants_after_the_store_deletes_one() {
     let [dir, other] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let service = open_with_spans(dir.path()).await;
