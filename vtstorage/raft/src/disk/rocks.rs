@@ -220,7 +220,8 @@ fn options(mode: DBRecoveryMode) -> io::Result<Options> {
     options.set_manifest_preallocation_size(64 << 10);
     options.create_if_missing(true);
     options.create_missing_column_families(true);
-    options.set_max_total_wal_size(8 << 20);
+    // Each command logs the whole state. On a full node, that takes the space in which moved spans are dropped.
+    options.set_max_total_wal_size(2 << 20);
     options.set_keep_log_file_num(2);
     options.set_max_open_files(64);
     options.set_paranoid_checks(true);
@@ -361,6 +362,29 @@ mod tests {
         let files = std::fs::read_dir(root.path()).unwrap();
         let used_bytes: u64 = files.map(|file| file.unwrap().metadata().unwrap().blocks() * 512).sum();
         assert!(used_bytes < 1 << 20, "{used_bytes} bytes");
+    }
+
+    #[tokio::test]
+    async fn wal_stays_small_while_the_state_is_rewritten() {
+        let root = tempfile::tempdir().unwrap();
+        let disk = RocksDisk::open(root.path()).unwrap();
+        let wal_bytes = || -> u64 {
+            let paths = std::fs::read_dir(root.path()).unwrap().map(|file| file.unwrap().path());
+            let logs = paths.filter(|path| path.extension().is_some_and(|extension| extension == "log"));
+            logs.filter_map(|path| path.metadata().ok())
+                .map(|file| file.len())
+                .sum()
+        };
+        for round in 0..14_u8 {
+            let mut batch = MetaBatch::default();
+            batch.put(MetaFamily::State, [0], vec![round; 256 << 10]);
+            disk.commit(batch).await.unwrap();
+        }
+        let deadline = Instant::now() + Duration::from_secs(60);
+        while wal_bytes() > 3 << 20 {
+            assert!(Instant::now() < deadline, "the WAL has {} bytes", wal_bytes());
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
     }
 
     #[tokio::test]
