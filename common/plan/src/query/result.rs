@@ -131,7 +131,7 @@ impl QueryResult {
                 TraceGrouping::Spans(query) => query.empty_groups(),
                 TraceGrouping::Calls(query) => query.empty_groups(),
             }),
-            QueryShape::Part(PartQuery::Inventory) => Self::Inventory(PartInventory::default()),
+            QueryShape::Part(PartQuery::Inventory { .. }) => Self::Inventory(PartInventory::default()),
             QueryShape::Part(_) => Self::TraceIds(Vec::new()),
             QueryShape::Columns => Self::Columns {
                 spans: BTreeMap::new(),

@@ -5,6 +5,7 @@ use super::{aggregate, scan, summaries};
 use common_model::ids::TraceId;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::QueryResult;
+use common_plan::query::graph::CHILD_SEARCH_MARGIN;
 use common_plan::query::parts::{PartInventory, PartQuery};
 use hashbrown::HashSet;
 use parking_lot::Mutex;
@@ -21,7 +22,7 @@ pub(super) const BYTES_PER_LISTED_TRACE: usize = 2 * size_of::<TraceId>();
 
 pub(super) fn execute(query: &Arc<LeafQuery>, part_query: &PartQuery) -> Result<QueryResult, StorageError> {
     let traces = match part_query {
-        PartQuery::Inventory => return Ok(QueryResult::Inventory(inventory(query))),
+        PartQuery::Inventory { all_days } => return Ok(QueryResult::Inventory(inventory(query, *all_days))),
         PartQuery::Matching { limit } => matching_traces(query, *limit)?,
         PartQuery::Rootless { starts, limit } => aggregate::rootless_traces(query, starts, *limit)?,
         PartQuery::Stored(traces) => summaries::stored_traces(query, traces)?,
@@ -29,15 +30,19 @@ pub(super) fn execute(query: &Arc<LeafQuery>, part_query: &PartQuery) -> Result<
     Ok(QueryResult::TraceIds(traces))
 }
 
-fn inventory(query: &LeafQuery) -> PartInventory {
+fn inventory(query: &LeafQuery, all_days: bool) -> PartInventory {
     let mut inventory = PartInventory {
         max_trace_duration: summaries::TraceWindow::margin(query),
         ..PartInventory::default()
     };
-    for block in query.blocks_near(inventory.max_trace_duration.unwrap_or(Duration::MAX)) {
+    let distance = inventory.max_trace_duration.filter(|_| !all_days);
+    for block in query.blocks_near(distance.unwrap_or(Duration::MAX)) {
         let summary = &block.summary;
         let starts = TimeRange::new(UnixNanos(summary.min_start), UnixNanos(summary.max_start));
         inventory.add(starts, summary.rows_of(query.tenant()).into());
+    }
+    for block in query.blocks_near(CHILD_SEARCH_MARGIN) {
+        let summary = &block.summary;
         let length = Duration::from_nanos(summary.max_start.saturating_sub(summary.min_start));
         inventory.longest_block = inventory.longest_block.max(length);
     }

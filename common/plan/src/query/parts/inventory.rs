@@ -12,7 +12,7 @@ pub struct PartInventory {
     pub days: BTreeMap<Date, DayInventory>,
     /// How far from a span the store searches for the other spans of its trace. `None` if there is no limit.
     pub max_trace_duration: Option<Duration>,
-    /// The longest time between two span starts in one block.
+    /// The longest time between two span starts in one block near the time range.
     pub longest_block: Duration,
 }
 

@@ -18,8 +18,9 @@ use serde::{Deserialize, Serialize};
 /// stop listing once it has more than `limit` of them.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum PartQuery {
-    /// The [`PartInventory`] of the spans that may share a trace with a span in the time range. Ignores the filter.
-    Inventory,
+    /// The [`PartInventory`] of the spans within the maximum trace duration of the time range or, with `all_days`, of
+    /// all spans that a query for this range can see. Ignores the filter.
+    Inventory { all_days: bool },
     /// The traces with a span that matches the filter and the time range.
     Matching { limit: usize },
     /// At least the traces that have a span with a missing parent within `starts`, and no root in a nearby block.

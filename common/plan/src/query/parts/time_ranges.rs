@@ -41,12 +41,18 @@ impl TimeRanges {
     }
 
     #[must_use]
+    pub fn union(&self, other: &Self) -> Self {
+        self.iter().chain(other.iter()).collect()
+    }
+
+    #[must_use]
     pub fn intersection(&self, other: &Self) -> Self {
-        self.complement()
-            .iter()
-            .chain(other.complement().iter())
-            .collect::<Self>()
-            .complement()
+        self.without(&other.complement())
+    }
+
+    #[must_use]
+    pub fn without(&self, other: &Self) -> Self {
+        self.complement().union(other).complement()
     }
 
     /// Returns all times that are not in the set.

@@ -30,7 +30,7 @@ fn plans_for_parts_require_schema_v4() {
     };
     let starts = STARTS.into();
     for (name, shape) in [
-        ("inventory", QueryShape::Part(PartQuery::Inventory)),
+        ("inventory", QueryShape::Part(PartQuery::Inventory { all_days: true })),
         ("matching traces", QueryShape::Part(PartQuery::Matching { limit: 9 })),
         (
             "rootless traces",

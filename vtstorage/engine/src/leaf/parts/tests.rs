@@ -52,8 +52,8 @@ fn layouts() -> [SpanLayout; 2] {
 }
 
 /// Runs a query on the second and third source. `earlier` adds a range for the epoch of the first one.
-fn run(layout: SpanLayout, part_query: PartQuery, earlier: Option<SlotSet>) -> QueryResult {
-    let view = view_with_epochs(&spans(), layout, |source| Epoch(u32::from(source > 0)));
+fn run(spans: &[Span], layout: SpanLayout, part_query: PartQuery, earlier: Option<SlotSet>) -> QueryResult {
+    let view = view_with_epochs(spans, layout, |source| Epoch(u32::from(source > 0)));
     let range = |epoch, slots| ExtentRange {
         epochs: (Epoch(epoch), Epoch(epoch)),
         slots,
@@ -69,7 +69,8 @@ fn run(layout: SpanLayout, part_query: PartQuery, earlier: Option<SlotSet>) -> Q
 #[test]
 fn inventory_covers_the_epochs_of_the_extent() {
     for layout in layouts() {
-        let QueryResult::Inventory(inventory) = run(layout, PartQuery::Inventory, None) else {
+        let QueryResult::Inventory(inventory) = run(&spans(), layout, PartQuery::Inventory { all_days: false }, None)
+        else {
             panic!("expected an inventory");
         };
         let day = inventory.days[&UnixNanos(NOON).day()];
@@ -82,7 +83,7 @@ fn inventory_covers_the_epochs_of_the_extent() {
 fn lists_ignore_stored_spans_outside_the_extent() {
     for layout in layouts() {
         let list = |part_query| {
-            let QueryResult::TraceIds(mut traces) = run(layout, part_query, Some(SlotSet::new())) else {
+            let QueryResult::TraceIds(mut traces) = run(&spans(), layout, part_query, Some(SlotSet::new())) else {
                 panic!("expected trace ids");
             };
             traces.sort_unstable();
@@ -93,6 +94,17 @@ fn lists_ignore_stored_spans_outside_the_extent() {
         assert_eq!(list(PartQuery::Stored(ids(1..9))), ids(6..9));
         let starts = TimeRange::ALL.into();
         assert_eq!(list(PartQuery::Rootless { starts, limit: 100 }), ids(6..11));
+    }
+}
+
+#[test]
+fn a_single_open_trace_is_not_listed_if_its_root_is_nearby() {
+    let mut spans = spans();
+    spans.retain(|span| [TraceId([1; 16]), TraceId([11; 16])].contains(&span.trace_id));
+    for layout in layouts() {
+        let starts = TimeRange::ALL.into();
+        let listed = run(&spans, layout, PartQuery::Rootless { starts, limit: 100 }, None);
+        assert_eq!(listed, QueryResult::TraceIds(Vec::new()));
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::*;
 use common_cluster::{FeatureLevel, NodeId};
+use common_model::ids::Epoch;
 use common_model::span::SpanKind;
 use common_model::time::UnixNanos;
 use common_model::value::Attribute;
@@ -9,6 +10,8 @@ use common_plan::query::graph::{CallFunction, ServiceGraphQuery};
 use common_plan::query::traces::{SpanFunction, SpanGroupKey, SpanGroupsQuery, SummariesQuery};
 use common_plan::query::{AggregateGroups, Predicate, SpanExpr, TraceField};
 use std::ops::Range;
+
+const HOUR: u64 = 3_600_000_000_000;
 
 /// Returns a client span and the server span that answers it. Alone, the client span is a call to a virtual node.
 fn call(trace: u64) -> [Span; 2] {
@@ -35,6 +38,22 @@ fn cluster(history: impl Fn(u16, u32) -> Vec<u64>) -> FanoutFixture {
 
 fn cluster_with_new_owners() -> FanoutFixture {
     cluster(|_, epoch| if epoch == 1 { vec![1, 2] } else { vec![3, 4] })
+}
+
+/// Returns a cluster in which node 1 has the first epoch, and node 2 the second. The `large` nodes report dense days.
+fn cluster_with_large_nodes(large: &[u64]) -> FanoutFixture {
+    let fixture = cluster(|_, epoch| vec![epoch.into()]);
+    for id in large {
+        *fixture.cluster.nodes[&NodeId(*id)].is_large.lock() = true;
+    }
+    fixture
+}
+
+fn store_at_hour(fixture: &mut FanoutFixture, epoch: u32, mut span: Span, hour: u64) {
+    span.start.0 += hour * HOUR;
+    span.end.0 += hour * HOUR;
+    fixture.cluster.store(epoch, &span);
+    fixture.spans.push(span);
 }
 
 /// Stores calls. `epochs` has the epoch of the client span and that of the server span.
@@ -243,4 +262,83 @@ async fn a_fragment_that_arrives_during_a_query_is_not_evaluated_alone() {
         let (result, ()) = tokio::join!(fixture.query(&plan, false), write);
         assert_eq!(total_count(&result.unwrap().0), 0, "{plan:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_export_that_is_stored_under_both_placements_counts_once() {
+    for large in [&[1, 2][..], &[1], &[2], &[]] {
+        let mut fixture = cluster_with_large_nodes(large);
+        store(&mut fixture, 0..20, [1, 1]);
+        store(&mut fixture, 20..40, [2, 2]);
+        // The retry has one whole trace, and only the root of another.
+        for span in call(10).into_iter().chain(call(15)).take(3) {
+            fixture.cluster.store(2, &span);
+        }
+        for plan in [graph(CallFunction::Calls), counts_by_root()] {
+            assert_eq!(check(&fixture, &plan).await, 4, "{large:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn duplicates_are_found_in_an_overlap_whose_ids_do_not_fit_in_memory() {
+    let mut fixture = cluster_with_large_nodes(&[1, 2]);
+    store(&mut fixture, 0..400, [1, 1]);
+    store(&mut fixture, 400..800, [2, 2]);
+    fixture.cluster.store(2, &call(0)[0]);
+    fixture.cluster.store(1, &call(799)[0]);
+    let plan = graph(CallFunction::Calls);
+    let context = QueryContext::new(Duration::from_secs(60), 64 << 10);
+    let result = collect(&fixture.source, plan.clone(), context).await.unwrap();
+    assert_eq!(describe(&result), describe(&fixture.expected(&plan)));
+    assert_eq!(fixture.cluster.traces_returned(), 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn calls_cross_despite_clock_skew_or_long_delays() {
+    for large in [&[1, 2][..], &[1], &[2], &[]] {
+        for (client_hour, server_hour) in [(3, 1), (30, 10), (1, 100)] {
+            for [client_epoch, server_epoch] in [[1, 2], [2, 1]] {
+                let mut fixture = cluster_with_large_nodes(large);
+                let [client, server] = call(0);
+                store_at_hour(&mut fixture, client_epoch, client, client_hour);
+                store_at_hour(&mut fixture, server_epoch, server, server_hour);
+                let mut plan = graph(CallFunction::Calls);
+                assert_eq!(check(&fixture, &plan).await, 2);
+                plan.range = TimeRange::new(UnixNanos(server_hour * HOUR), UnixNanos((server_hour + 1) * HOUR));
+                assert_eq!(check(&fixture, &plan).await, 2);
+            }
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_span_that_arrives_between_its_root_and_its_server_span_is_answered() {
+    let mut fixture = cluster_with_large_nodes(&[1, 2]);
+    store(&mut fixture, 0..10, [1, 1]);
+    store(&mut fixture, 10..20, [2, 2]);
+    let root = span(20, 2);
+    let [mut client, server] = call(20);
+    client.parent_span_id = Some(root.span_id);
+    store_at_hour(&mut fixture, 1, root, 0);
+    store_at_hour(&mut fixture, 1, server, 0);
+    fixture.spans.push(client.clone());
+    fixture.cluster.nodes[&NodeId(2)]
+        .arriving
+        .lock()
+        .push((Epoch(2), client));
+    check(&fixture, &graph(CallFunction::Calls)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_child_that_arrives_during_a_query_does_not_repeat_it() {
+    let mut fixture = cluster_with_large_nodes(&[1, 2]);
+    store(&mut fixture, 0..10, [2, 2]);
+    let [client, server] = call(10);
+    store_at_hour(&mut fixture, 1, client, 0);
+    fixture.cluster.nodes[&NodeId(2)]
+        .arriving
+        .lock()
+        .push((Epoch(2), server));
+    assert_eq!(check(&fixture, &graph(CallFunction::Calls)).await, 1);
 }

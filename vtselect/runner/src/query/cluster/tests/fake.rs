@@ -54,6 +54,10 @@ pub(super) struct FakeQueryNode {
     pub(super) query_count: Mutex<usize>,
     /// Number of traces returned with their spans.
     pub(super) traces_returned: Mutex<usize>,
+    /// If true, inventories describe a store with many spans per day, and a maximum trace duration of one day.
+    pub(super) is_large: Mutex<bool>,
+    /// Spans that are stored just before the node next evaluates whole traces.
+    pub(super) arriving: Mutex<Vec<(Epoch, Span)>>,
 }
 
 impl FakeQueryNode {
@@ -82,7 +86,20 @@ impl FakeQueryNode {
         if let QueryShape::Catalog(_) = query.plan.shape {
             return common_memory_store::evaluate_plan(&query.plan, &self.all_spans(), &context);
         }
-        common_memory_store::evaluate_plan(&query.plan, &self.spans_in_extent(&query.extent), &context)
+        if query.plan.shape.needs_whole_traces() {
+            self.spans.lock().append(&mut self.arriving.lock());
+        }
+        let mut result =
+            common_memory_store::evaluate_plan(&query.plan, &self.spans_in_extent(&query.extent), &context)?;
+        if let QueryResult::Inventory(inventory) = &mut result
+            && *self.is_large.lock()
+        {
+            inventory.max_trace_duration = Some(Duration::from_secs(86_400));
+            for day in inventory.days.values_mut() {
+                day.spans *= 1_000_000;
+            }
+        }
+        Ok(result)
     }
 }
 
@@ -216,6 +233,8 @@ impl FakeQueryCluster {
             fault: Mutex::default(),
             query_count: Mutex::default(),
             traces_returned: Mutex::default(),
+            is_large: Mutex::default(),
+            arriving: Mutex::default(),
         };
         Self {
             state: Mutex::new(state),

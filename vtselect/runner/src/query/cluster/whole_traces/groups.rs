@@ -3,16 +3,16 @@
 //!
 //! A write between these two steps can make another trace cross. Its new fragment must not be evaluated alone, so the
 //! nodes also leave out what the search would have listed but has not seen. That write was concurrent with the query,
-//! which therefore need not include it.
+//! which therefore need not include it. Where the service graph cannot leave it out, [`late_parents`] detects it.
 
 use super::candidates::CandidateReader;
-use super::crossing::{CrossingTraces, MAX_TRACES_PER_REQUEST, in_slots_of, listed_by_others};
+use super::crossing::{CrossingTraces, MAX_TRACES_PER_REQUEST, TraceList, in_slots_of, listed_by_others};
 use super::parts::{ListingScope, SplitParts};
 use super::reads::NodeReads;
-use super::{Interruption, fetched};
+use super::{Interruption, calls, fetched, late_parents};
 use crate::query::cluster::extent_reader::FanoutContext;
 use common_cluster::Slot;
-use common_plan::query::parts::{HiddenSpans, HiddenTraces, RestrictedQuery, TimeRanges, TraceGrouping};
+use common_plan::query::parts::{HiddenSpans, HiddenTraces, RestrictedQuery, TraceGrouping};
 use common_plan::query::{QueryPlan, QueryShape};
 use std::sync::Arc;
 
@@ -23,18 +23,23 @@ pub(super) async fn evaluate(
     grouping: &TraceGrouping,
     reads: &NodeReads,
 ) -> Result<(), Interruption> {
-    let split = SplitParts::load(fanout, reads, plan.tenant, plan.range).await?;
-    let scopes = match grouping {
-        TraceGrouping::Spans(_) => split.candidate_scopes(&plan.candidate_filter()),
-        TraceGrouping::Calls(_) => split.call_scopes(),
+    let split = SplitParts::load(fanout, reads, plan, plan.range).await?;
+    let is_graph = matches!(grouping, TraceGrouping::Calls(_));
+    let (crossing, scopes) = if is_graph {
+        let scopes = calls::scopes(&split);
+        let crossing = calls::find_crossing(fanout, &split, &scopes).await?;
+        (crossing, scopes)
+    } else {
+        let scopes = split.candidate_scopes(&plan.candidate_filter());
+        let crossing = CrossingTraces::find(fanout, &split, &scopes).await?;
+        (crossing, scopes)
     };
-    let crossing = CrossingTraces::find(fanout, &split, &scopes).await?;
     let division = WorkDivision {
         plan,
         grouping,
-        split,
-        scopes,
-        crossing,
+        split: &split,
+        scopes: &scopes,
+        crossing: &crossing,
     };
 
     let mut node_plans = Vec::new();
@@ -42,14 +47,15 @@ pub(super) async fn evaluate(
         node_plans.push(Arc::new(division.node_plan(read)?));
     }
     let (result, memory) = reads.run(fanout, plan, node_plans).await?;
+    if is_graph && late_parents::have_arrived(fanout, plan.tenant, &split, &scopes, &crossing).await? {
+        return Err(Interruption::ConcurrentWrite);
+    }
     // The consumer reserves the memory of the result itself.
     drop(memory);
     fanout.output.send(Ok(result), None).await?;
 
-    if let Some(range) = division.fetched_starts().bounds() {
-        let traces = CandidateReader::for_traces(fanout, plan.tenant, &division.crossing.traces, reads.extent());
-        fetched::send_groups(fanout, &QueryPlan { range, ..plan.clone() }, traces).await?;
-    }
+    let traces = CandidateReader::for_traces(fanout, plan.tenant, &crossing.traces, reads.extent());
+    fetched::send_groups(fanout, plan, traces).await?;
     Ok(())
 }
 
@@ -57,22 +63,12 @@ pub(super) async fn evaluate(
 struct WorkDivision<'p> {
     plan: &'p QueryPlan,
     grouping: &'p TraceGrouping,
-    split: SplitParts,
-    scopes: Vec<ListingScope>,
-    crossing: CrossingTraces,
+    split: &'p SplitParts,
+    scopes: &'p [ListingScope],
+    crossing: &'p CrossingTraces,
 }
 
 impl WorkDivision<'_> {
-    /// Returns the range in which this process counts the spans or calls of crossing traces, and the nodes do not.
-    fn fetched_starts(&self) -> TimeRanges {
-        let range = TimeRanges::from(self.plan.range);
-        match self.grouping {
-            TraceGrouping::Spans(_) => range,
-            // Otherwise the nodes would have to search for these traces on days that they answer from rollups.
-            TraceGrouping::Calls(_) => range.intersection(&self.crossing.window),
-        }
-    }
-
     /// Returns the plan for the read with this index.
     fn node_plan(&self, read: usize) -> Result<QueryPlan, Interruption> {
         let mut plan = self.plan.clone();
@@ -91,15 +87,16 @@ impl WorkDivision<'_> {
     fn hidden_spans(&self, read: usize) -> Vec<HiddenSpans> {
         let lists = &self.crossing.lists;
         let mut hidden = Vec::new();
-        let mut evaluated_elsewhere = Vec::new();
-        for ((part, scope), list) in self.split.parts.iter().zip(&self.scopes).zip(lists) {
+        let mut crossing = Vec::new();
+        let mut listed_elsewhere = Vec::new();
+        for ((part, scope), list) in self.split.parts.iter().zip(self.scopes).zip(lists) {
             if part.read != read {
                 continue;
             }
-            evaluated_elsewhere.extend(in_slots_of(part, self.crossing.traces.iter()));
+            crossing.extend(in_slots_of(part, self.crossing.traces.iter()));
             if matches!(self.grouping, TraceGrouping::Calls(_)) {
                 // If the missing parent of such a trace arrives here now, it would count as an unanswered call.
-                evaluated_elsewhere.extend(listed_by_others(&self.split, lists, part));
+                listed_elsewhere.extend(listed_by_others(self.split, lists, TraceList::all, part));
             }
             if !scope.matching.is_empty() {
                 let slots = (0..part.extent.slots)
@@ -112,13 +109,17 @@ impl WorkDivision<'_> {
                 });
             }
         }
-        if !evaluated_elsewhere.is_empty() {
-            evaluated_elsewhere.sort_unstable();
-            evaluated_elsewhere.dedup();
-            hidden.push(HiddenSpans {
-                starts: self.fetched_starts(),
-                traces: HiddenTraces::Listed(evaluated_elsewhere),
-            });
+        listed_elsewhere.retain(|trace| !self.crossing.traces.contains(trace));
+        listed_elsewhere.sort_unstable();
+        listed_elsewhere.dedup();
+        for (starts, traces) in [
+            (self.crossing.window.clone(), listed_elsewhere),
+            (self.plan.range.into(), crossing),
+        ] {
+            if !traces.is_empty() {
+                let traces = HiddenTraces::Listed(traces);
+                hidden.push(HiddenSpans { starts, traces });
+            }
         }
         hidden
     }

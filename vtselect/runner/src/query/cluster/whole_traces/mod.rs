@@ -7,13 +7,17 @@
 //! | `reads` | The assignment of the extent to nodes, which changes when one fails |
 //! | `parts` | Asks each part when its spans start, and derives which traces it must list |
 //! | `crossing` | Looks up the listed traces in the other parts |
+//! | `calls`, `duplicates`, `late_parents` | The search of the service graph, which lists far fewer traces |
 //! | `summaries`, `groups` | Combine the results of the nodes with those of the crossing traces |
 //! | `candidates`, `fetched` | Fetch traces in batches and evaluate them |
 
+mod calls;
 mod candidates;
 mod crossing;
+mod duplicates;
 mod fetched;
 mod groups;
+mod late_parents;
 mod parts;
 mod reads;
 mod summaries;
@@ -25,6 +29,10 @@ use common_plan::query::parts::TraceGrouping;
 use common_plan::query::{QueryPlan, QueryShape};
 use reads::NodeReads;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// Limits the load of a query that is repeated while the traces in flight at a placement change are completed.
+const CONCURRENT_WRITE_BACKOFF: Duration = Duration::from_millis(250);
 
 /// Why an attempt to evaluate some reads has sent no result.
 enum Interruption {
@@ -32,6 +40,8 @@ enum Interruption {
     Reassigned(NodeReads),
     /// The trace ids do not fit into one request, or into memory.
     TooManyTraces,
+    /// A missing parent has arrived in another part. Ended epochs gain no further orphans, so the attempts end.
+    ConcurrentWrite,
     Failed(QueryError),
 }
 
@@ -60,6 +70,11 @@ pub(super) async fn execute(fanout: FanoutContext, plan: Arc<QueryPlan>, extent:
             Ok(()) => {}
             Err(Interruption::Failed(error)) => return Err(error),
             Err(Interruption::Reassigned(reads)) => pending.push(reads),
+            Err(Interruption::ConcurrentWrite) => {
+                tokio::time::sleep(CONCURRENT_WRITE_BACKOFF).await;
+                fanout.output.context.check()?;
+                pending.push(reads);
+            }
             Err(Interruption::TooManyTraces) if split_slots.len() > 1 => pending.extend(reads.subdivide()),
             Err(Interruption::TooManyTraces) => pending.push(fetch_slots(&fanout, &plan, &reads, &split_slots).await?),
         }

@@ -1,24 +1,19 @@
-//! The parts of split slots, and the times at which their traces can cross. A trace can cross only within the maximum
-//! trace duration of another part's spans, so the search does not grow with the number of days in a query.
+//! The parts of split slots, and the times at which they have spans.
 
 use super::reads::NodeReads;
 use crate::query::cluster::extent_reader::{ExtentReader, FanoutContext};
 use crate::query::cluster::response_buffer::ResultReservation;
 use crate::query::cluster::search::merge_chunks;
-use common_cluster::{Extent, NodeId, SlotSet};
-use common_model::ids::TenantId;
+use common_cluster::{Extent, NodeId, Slot, SlotSet};
+use common_model::ids::{Epoch, TenantId};
 use common_model::time::TimeRange;
 use common_plan::contract::QueryError;
-use common_plan::query::graph::CHILD_SEARCH_MARGIN;
 use common_plan::query::parts::{PartInventory, PartQuery, TimeRanges};
 use common_plan::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
 use futures::future::try_join_all;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// For the service graph, a part lists all its traces of a day with at most this many spans. The other parts then need
-/// not search that day, which matters if a few late spans arrive for many old days.
-const MAX_SPARSE_DAY_SPANS: u64 = 1 << 14;
 
 /// Some split slots, with the epochs that one read has of them.
 pub(super) struct SplitPart {
@@ -28,7 +23,7 @@ pub(super) struct SplitPart {
     pub extent: Extent,
     node: Option<NodeId>,
     tenant: TenantId,
-    inventory: PartInventory,
+    pub inventory: PartInventory,
 }
 
 /// Says which traces a part lists, so that they are looked up in the other parts.
@@ -63,8 +58,14 @@ impl SplitPart {
         Ok(merged)
     }
 
-    async fn with_inventory(mut self, fanout: &FanoutContext, range: TimeRange) -> Result<Self, QueryError> {
-        let (result, _memory) = self.query(fanout, range, SpanFilter::All, PartQuery::Inventory).await?;
+    async fn with_inventory(
+        mut self,
+        fanout: &FanoutContext,
+        range: TimeRange,
+        all_days: bool,
+    ) -> Result<Self, QueryError> {
+        let query = PartQuery::Inventory { all_days };
+        let (result, _memory) = self.query(fanout, range, SpanFilter::All, query).await?;
         let QueryResult::Inventory(inventory) = result else {
             return Err(QueryError::Storage("a storage node returned no inventory".into()));
         };
@@ -82,15 +83,8 @@ impl SplitPart {
         self.inventory.days.values().map(|day| day.starts).collect()
     }
 
-    /// Like [`Self::starts`], without sparse days. A margin includes the spans that arrive during the query.
-    fn dense_starts(&self) -> TimeRanges {
-        let dense = self
-            .inventory
-            .days
-            .values()
-            .filter(|day| day.spans > MAX_SPARSE_DAY_SPANS);
-        let starts: TimeRanges = dense.map(|day| day.starts).collect();
-        starts.widened(Duration::ZERO, CHILD_SEARCH_MARGIN)
+    pub(super) fn last_epoch(&self) -> Option<Epoch> {
+        self.extent.ranges.iter().map(|range| range.epochs.1).max()
     }
 }
 
@@ -99,7 +93,7 @@ pub(super) struct SplitParts {
     pub parts: Vec<SplitPart>,
     /// The lowest limit of any part, or [`Duration::MAX`].
     pub max_trace_duration: Duration,
-    range: TimeRange,
+    pub range: TimeRange,
 }
 
 impl SplitParts {
@@ -107,9 +101,10 @@ impl SplitParts {
     pub(super) async fn load(
         fanout: &FanoutContext,
         reads: &NodeReads,
-        tenant: TenantId,
+        plan: &QueryPlan,
         range: TimeRange,
     ) -> Result<Self, QueryError> {
+        let is_graph = matches!(plan.shape, QueryShape::ServiceGraph(_));
         let split_slots = reads.split_slots();
         let current_epoch = fanout.state()?.epoch;
         let mut loading = Vec::new();
@@ -117,8 +112,13 @@ impl SplitParts {
             // A node may have the history of some slots and the new spans of others. One inventory for both would
             // overlap with the other parts on every day.
             let own_slots = read.extent.slot_set().intersection(&split_slots);
-            let current = read.extent.slots_at(current_epoch).intersection(&own_slots);
-            for slots in [own_slots.without(&current), current] {
+            let groups = if is_graph {
+                group_by_epochs(&read.extent, &own_slots)
+            } else {
+                let current = read.extent.slots_at(current_epoch).intersection(&own_slots);
+                vec![own_slots.without(&current), current]
+            };
+            for slots in groups {
                 if slots.is_empty() {
                     continue;
                 }
@@ -127,10 +127,10 @@ impl SplitParts {
                     extent: read.extent.within(&slots),
                     slots,
                     node: read.node,
-                    tenant,
+                    tenant: plan.tenant,
                     inventory: PartInventory::default(),
                 };
-                loading.push(part.with_inventory(fanout, range));
+                loading.push(part.with_inventory(fanout, range, is_graph));
             }
         }
         let parts = try_join_all(loading).await?;
@@ -157,43 +157,31 @@ impl SplitParts {
         self.parts.iter().map(scope).collect()
     }
 
-    /// Returns a scope for each part. Together they include every trace in which a call of the time range crosses.
-    ///
-    /// Rollups make the service graph too cheap to list all its traces. But if a call crosses, one part has spans whose
-    /// ancestors are in another part, and these start earlier, apart from clock skew.
-    pub(super) fn call_scopes(&self) -> Vec<ListingScope> {
-        let range = TimeRanges::from(self.range);
-        // A part does not list a trace whose root is in the same block. If it lacks a span in between, the part that
-        // has this span must list the trace.
-        let longest_block = self.parts.iter().map(|part| part.inventory.longest_block).max();
-        let lookback = longest_block.unwrap_or_default().saturating_add(CHILD_SEARCH_MARGIN);
-        let near_range = range.widened(lookback, CHILD_SEARCH_MARGIN);
-        let scope = |part: &SplitPart| {
-            let dense = part.dense_starts();
-            let near_others = self.with_trace_margin(&self.times_of_others(part, SplitPart::starts));
-            let dense_in_others = self.times_of_others(part, SplitPart::dense_starts);
-            let after_others = dense_in_others.widened(CHILD_SEARCH_MARGIN, self.max_trace_duration);
-            ListingScope {
-                matching: near_others
-                    .intersection(&self.with_trace_margin(&range))
-                    .intersection(&dense.complement()),
-                filter: SpanFilter::All,
-                rootless: after_others.intersection(&near_range).intersection(&dense),
-            }
-        };
-        self.parts.iter().map(scope).collect()
-    }
-
     /// Returns the times at which traces with a span at `starts` can have other spans.
     pub(super) fn with_trace_margin(&self, starts: &TimeRanges) -> TimeRanges {
         starts.widened(self.max_trace_duration, self.max_trace_duration)
     }
 
-    fn times_of_others(&self, part: &SplitPart, times: fn(&SplitPart) -> TimeRanges) -> TimeRanges {
+    /// Returns the union of `times` over the other parts of the slots of `part`.
+    pub(super) fn times_of_others(&self, part: &SplitPart, times: impl Fn(&SplitPart) -> TimeRanges) -> TimeRanges {
         let mut ranges = Vec::new();
         for other in self.parts.iter().filter(|other| part.shares_slots_with(other)) {
             ranges.extend(times(other).iter());
         }
         ranges.into_iter().collect()
     }
+}
+
+/// Groups `slots` by their first and last epoch in `extent`. An inventory covers all slots of its epochs, so parts that
+/// share an epoch would appear to overlap for its whole duration.
+fn group_by_epochs(extent: &Extent, slots: &SlotSet) -> Vec<SlotSet> {
+    let mut groups: BTreeMap<_, Vec<Slot>> = BTreeMap::new();
+    for slot in slots.iter() {
+        let ranges = extent.ranges.iter().filter(|range| range.slots.contains(slot));
+        let epochs = ranges
+            .map(|range| range.epochs)
+            .reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)));
+        groups.entry(epochs).or_default().push(slot);
+    }
+    groups.into_values().map(SlotSet::from_iter).collect()
 }

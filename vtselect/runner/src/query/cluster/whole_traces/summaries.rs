@@ -93,7 +93,7 @@ async fn find_crossing(
             filter = filter.and(SpanFilter::Test(Column::Field(SpanField::Duration), long_enough));
         }
     }
-    let split = SplitParts::load(fanout, reads, plan.tenant, range).await?;
+    let split = SplitParts::load(fanout, reads, plan, range).await?;
     let scopes = split.candidate_scopes(&filter);
     let mut crossing = CrossingTraces::find(fanout, &split, &scopes).await?.traces;
     if split.max_trace_duration != Duration::MAX {

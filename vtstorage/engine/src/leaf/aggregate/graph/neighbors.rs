@@ -54,6 +54,8 @@ pub(super) struct NeighborFinder {
     blocks: Vec<Arc<StoredBlock>>,
     by_first_start: FingerprintSums,
     by_last_start: FingerprintSums,
+    /// A source with at most this many open fragments is not searched, and all of them stay unresolved.
+    max_index_lookups: usize,
 }
 
 impl NeighborFinder {
@@ -68,7 +70,14 @@ impl NeighborFinder {
             by_first_start: FingerprintSums::new(first_starts, &fingerprints),
             by_last_start: FingerprintSums::new(last_starts, &fingerprints),
             blocks,
+            max_index_lookups: query.index.lookups_per_block_scan(),
         }
+    }
+
+    /// Also searches for the sources with few open fragments, so that only traces without a nearby root are unresolved.
+    pub(super) fn exhaustive(mut self) -> Self {
+        self.max_index_lookups = 0;
+        self
     }
 
     /// Returns the neighbors of each block. They are cached until a block enters or leaves the search window, or has a
@@ -134,7 +143,8 @@ impl NeighborFinder {
         let window = search_window(start_range(block));
         let started = self.by_first_start.sum_while(|start| start <= window.end.0);
         let ended = self.by_last_start.sum_while(|start| start < window.start.0);
-        cache::key(&self.query, CachedValueKind::Neighbors, started.wrapping_sub(ended))
+        let inputs = (started.wrapping_sub(ended), self.max_index_lookups == 0);
+        cache::key(&self.query, CachedValueKind::Neighbors, inputs)
     }
 
     /// Searches for all sources at once, so that each directory is scanned once. The returned flag is true if all
@@ -149,7 +159,7 @@ impl NeighborFinder {
         let mut fragments = Vec::new();
         for (source_index, (source, neighbors)) in sources.into_iter().zip(&mut found).enumerate() {
             // A few index lookups are cheaper than reading the directories of other blocks.
-            if source.hashes.len() <= self.query.index.lookups_per_block_scan() {
+            if source.hashes.len() <= self.max_index_lookups {
                 neighbors.unresolved = source.hashes;
                 windows.push(None);
             } else {

@@ -27,7 +27,7 @@ pub(in crate::leaf) fn rootless_traces(
     let mut blocks = query.blocks_near(Duration::ZERO);
     blocks.retain(|block| starts.overlaps(start_range(block)));
     blocks.sort_by_key(|block| block.summary.max_start);
-    let finder = NeighborFinder::new(query, distance_from_range(query.plan.range, &blocks));
+    let finder = NeighborFinder::new(query, distance_from_range(query.plan.range, &blocks)).exhaustive();
 
     let memory = query.context.scoped();
     let mut found = rootless_in_heads(query, &finder, starts)?;
@@ -56,6 +56,9 @@ fn rootless_in_heads(
     starts: &TimeRanges,
 ) -> Result<HashSet<TraceId>, StorageError> {
     let mut found = HashSet::new();
+    if query.candidate_heads().next().is_none() {
+        return Ok(found);
+    }
     let Some(bounds) = head_starts(query, query.plan.range) else {
         return Ok(found);
     };
