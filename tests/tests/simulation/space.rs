@@ -6,6 +6,8 @@ use std::time::Duration;
 
 pub const SPAN_BYTES: u64 = 1 << 10;
 
+/// From this usage on, a node drops moved spans without waiting for further transfers.
+const SHORT_PERCENT: u64 = 65;
 /// Above this usage, a node gives its slots away if it can.
 const PRESSURE_PERCENT: u64 = 85;
 /// Transfers stop at this usage.
@@ -39,6 +41,10 @@ impl SimSpace {
 
     pub fn is_full(self, spans: usize) -> bool {
         self.free_below(FULL_PERCENT, spans) == 0
+    }
+
+    pub fn is_short(self, spans: usize) -> bool {
+        self.free_below(SHORT_PERCENT, spans) == 0
     }
 
     pub fn transfer_space(self, spans: usize) -> u64 {

@@ -348,6 +348,10 @@ fn transfer_message(epoch: Epoch, stored: &[&StoredSpan]) -> ReplicaWrite {
 
 #[async_trait]
 impl ReplicaStore for SimStore {
+    fn is_short_of_space(&self) -> bool {
+        self.with_space(SimSpace::is_short)
+    }
+
     async fn write(&self, write: ReplicaWrite, slots: u16, placement: &Placement) -> Result<(), WriteError> {
         self.with_space(SimSpace::admit)?;
         self.store_spans(write, slots, placement).await
