@@ -45,8 +45,8 @@ pub use placement::ring::NodeRing;
 pub use placement::shares::target_shares;
 pub use placement::slot_size::estimate_slot_bytes;
 pub use placement::{
-    DiskCapacity, compute_placement, is_short_of_space, min_unrelated_permille, must_drop_days,
-    next_disk_pressure_change, next_placement,
+    DiskCapacity, compute_placement, due_disk_pressure_changes, is_short_of_space, min_unrelated_permille,
+    must_drop_days, next_placement,
 };
 pub use plan::drain::{DrainDoesNotFit, check_drain, check_drain_fits, drain_commands};
 pub use plan::hint_action::{HintAction, HintActionFn};

@@ -47,7 +47,7 @@ fn out_of_sync_reasons(state: &ClusterState, replication: Option<&ReplicationSta
         .missing
         .iter()
         .map(|node| missing_node_reason(state, replication, *node));
-    let stuck = stuck_drain_reason(state);
+    let stuck = stuck_drain_reason(state).or_else(|| drain_without_space_reason(state));
     let counted = [
         (
             replication.lost.len(),
@@ -99,6 +99,24 @@ fn stuck_drain_reason(state: &ClusterState) -> Option<String> {
             "{} cannot be drained, because a replication factor of {copies} requires {copies} other nodes, and there \
              are {others}: start another node,{lower_factor_hint} or cancel the drain (`vtctl cancel-drain`)",
             draining.addr
+        )
+    })
+}
+
+/// Explains why draining is stuck, if too few of the remaining nodes have the disk space to accept slots.
+fn drain_without_space_reason(state: &ClusterState) -> Option<String> {
+    let members = || state.members.values();
+    let draining = members().find(|member| member.state == MemberState::Draining)?;
+    let (without_space, with_space): (Vec<&ClusterMember>, Vec<&ClusterMember>) = members()
+        .filter(|member| member.is_active())
+        .partition(|member| member.full || member.disk_pressure);
+    let addrs: Vec<&str> = without_space.iter().map(|member| member.addr.as_str()).collect();
+    (with_space.len() < usize::from(state.settings.replication_factor)).then(|| {
+        format!(
+            "{} cannot be drained, because there is too little free disk space on {}: free or add space there, start \
+             another node, or cancel the drain (`vtctl cancel-drain`)",
+            draining.addr,
+            addrs.join(", ")
         )
     })
 }
@@ -366,5 +384,19 @@ mod tests {
             all.contains("there are 0") && !all.contains("replication_factor=0"),
             "{all}"
         );
+    }
+
+    #[test]
+    fn drain_onto_nodes_without_space_is_explained() {
+        for (full, disk_pressure) in [(true, false), (false, true)] {
+            let mut state = state_with_members(1..=3);
+            state.settings.replication_factor = 2;
+            state.members.get_mut(&NodeId(3)).unwrap().state = MemberState::Draining;
+            let member = state.members.get_mut(&NodeId(2)).unwrap();
+            (member.full, member.disk_pressure) = (full, disk_pressure);
+            let reason = out_of_sync_reasons(&state, Some(&ReplicationStatus::default())).concat();
+            assert!(reason.starts_with("n3:1 cannot be drained"), "{reason}");
+            assert!(reason.contains("disk space on n2:1"), "{reason}");
+        }
     }
 }

@@ -98,15 +98,24 @@ pub fn must_drop_days(state: &ClusterState, reports: &HeartbeatReports, node: No
     (member.full || all_reported) && !planner.will_fit(member) && !planner.can_relieve(&[node])
 }
 
-/// Returns the next node that should give up its slots for lack of space (`true`) or get its share back (`false`).
-pub fn next_disk_pressure_change(state: &ClusterState, reports: &HeartbeatReports) -> Option<(NodeId, bool)> {
+/// Returns the nodes that should get their share back (`false`), or else those that should give up their slots for lack
+/// of space (`true`), most urgent first. Each change invalidates the rest of the list.
+pub fn due_disk_pressure_changes(state: &ClusterState, reports: &HeartbeatReports) -> Vec<(NodeId, bool)> {
     // A newly elected leader has no reports yet.
     if reports.is_empty() {
-        return None;
+        return Vec::new();
     }
     let planner = CapacityPlanner::new(state, reports);
-    let restored = planner.next_to_restore().map(|node| (node, false));
-    restored.or_else(|| planner.next_to_relieve().map(|node| (node, true)))
+    let restored = planner.nodes_to_restore();
+    if restored.is_empty() {
+        planner
+            .nodes_to_relieve()
+            .into_iter()
+            .map(|node| (node, true))
+            .collect()
+    } else {
+        restored.into_iter().map(|node| (node, false)).collect()
+    }
 }
 
 /// Evaluates the disk capacity of the members that currently have a share of the slots.
@@ -192,8 +201,8 @@ impl<'a> CapacityPlanner<'a> {
         staying.iter().filter(has_space).count() == staying.len()
     }
 
-    /// Returns the fullest node, provided that all nodes that are out of space can give up their slots.
-    fn next_to_relieve(&self) -> Option<NodeId> {
+    /// Returns the nodes that are out of space, fullest first, provided that all of them can give up their slots.
+    fn nodes_to_relieve(&self) -> Vec<NodeId> {
         let out_of_space = self.members.iter().filter(|member| self.is_out_of_space(member));
         let mut out_of_space: Vec<&ClusterMember> = out_of_space.copied().collect();
         out_of_space.sort_by_key(|member| {
@@ -201,20 +210,31 @@ impl<'a> CapacityPlanner<'a> {
             Reverse((member.full, capacity.data_bytes.saturating_sub(capacity.limit_bytes)))
         });
         let nodes: Vec<NodeId> = out_of_space.iter().map(|member| member.id).collect();
-        let first = nodes.first().copied()?;
-        self.can_relieve(&nodes).then_some(first)
+        // Without a report, the amount to move is unknown. The node may also be restarting with a larger disk.
+        let all_reported = nodes.iter().all(|node| self.reports.contains_key(node));
+        if !nodes.is_empty() && all_reported && self.can_relieve(&nodes) {
+            nodes
+        } else {
+            Vec::new()
+        }
     }
 
-    /// Returns a node that has space for its share again, or that is needed to reach the replication factor.
-    fn next_to_restore(&self) -> Option<NodeId> {
-        let active = self.state.members.values().filter(|member| member.is_active());
-        let under_pressure = active.filter(|member| member.disk_pressure);
-        let emptiest = under_pressure.max_by_key(|member| {
-            let capacity = self.capacity(member).unwrap_or_default();
-            (!member.full, capacity.limit_bytes.saturating_sub(capacity.data_bytes))
-        })?;
+    /// Returns the nodes that have space for their share again, emptiest first. If the replication factor requires
+    /// another node, all qualify.
+    fn nodes_to_restore(&self) -> Vec<NodeId> {
         let is_needed = self.members.len() < self.replication_factor();
-        (is_needed || self.has_space_for_share(emptiest)).then_some(emptiest.id)
+        let active = self.state.members.values().filter(|member| member.is_active());
+        let mut restored: Vec<&ClusterMember> = active
+            .filter(|member| member.disk_pressure && (is_needed || self.has_space_for_share(member)))
+            .collect();
+        restored.sort_by_key(|member| {
+            let capacity = self.capacity(member).unwrap_or_default();
+            (
+                member.full,
+                Reverse(capacity.limit_bytes.saturating_sub(capacity.data_bytes)),
+            )
+        });
+        restored.iter().map(|member| member.id).collect()
     }
 
     fn has_space_for_share(&self, member: &ClusterMember) -> bool {
@@ -318,7 +338,8 @@ mod tests {
         fn settle(&mut self) -> Vec<u64> {
             for _ in 0..20 {
                 let state = self.state.as_ref().unwrap();
-                let Some((node, disk_pressure)) = next_disk_pressure_change(state, &self.reports()) else {
+                let Some((node, disk_pressure)) = due_disk_pressure_changes(state, &self.reports()).first().copied()
+                else {
                     let under_pressure = state.members.values().filter(|member| member.disk_pressure);
                     return under_pressure.map(|member| member.id.0).collect();
                 };
@@ -431,7 +452,10 @@ mod tests {
         for percentages in [&[87, 86, 80, 0][..], &[87, 86, 80, 60], &[87, 60, 60, 20, 20, 20]] {
             let state = state_after_join(3, percentages.len() as u64);
             let reports = disk_reports(percentages);
-            assert_eq!(next_disk_pressure_change(&state, &reports), None, "{percentages:?}");
+            assert!(
+                due_disk_pressure_changes(&state, &reports).is_empty(),
+                "{percentages:?}"
+            );
             assert!(!must_drop_days(&state, &reports, NodeId(1)), "{percentages:?}");
         }
     }

@@ -19,7 +19,7 @@ use builder::PlacementBuilder;
 use holders::SlotHolders;
 
 pub use disk_pressure::{
-    DiskCapacity, is_short_of_space, min_unrelated_permille, must_drop_days, next_disk_pressure_change,
+    DiskCapacity, due_disk_pressure_changes, is_short_of_space, min_unrelated_permille, must_drop_days,
 };
 
 /// Computes the next owners of all slots from the current members and owners. Owners are kept where possible. The
