@@ -167,9 +167,10 @@ pub(crate) async fn execute(
     let send = async |members: &[MemberAddress], call: SnapshotCall<'_>| send_to_all(client, members, call).await;
     Ok(match operation {
         SnapshotOperation::Create(name) => SnapshotOutput::Done(create(name, &members, send).await?),
-        SnapshotOperation::Delete(name) => {
-            SnapshotOutput::Done(build_report(name, send(&members, SnapshotCall::Delete { name }).await))
-        }
+        SnapshotOperation::Delete(name) => SnapshotOutput::Done(build_deletion_report(
+            name,
+            send(&members, SnapshotCall::Delete { name }).await,
+        )),
         SnapshotOperation::List => SnapshotOutput::Listed(build_list(send(&members, SnapshotCall::List).await)),
     })
 }
@@ -334,6 +335,19 @@ fn build_report(name: &str, responses: MemberResponses) -> SnapshotReport {
         members: responses.into_iter().map(member).collect(),
         lagging: Vec::new(),
     }
+}
+
+/// A member that does not have the snapshot, such as one that joined later, counts as done. If no member has deleted
+/// it, the name is probably wrong, and the errors remain.
+fn build_deletion_report(name: &str, mut responses: MemberResponses) -> SnapshotReport {
+    if responses.iter().any(|(_, response)| response.is_ok()) {
+        for (_, response) in &mut responses {
+            if matches!(response, Err(NodeRequestError::Rejected { status: 404, .. })) {
+                *response = Ok(String::new());
+            }
+        }
+    }
+    build_report(name, responses)
 }
 
 fn build_list(responses: MemberResponses) -> ClusterSnapshotList {
@@ -625,5 +639,24 @@ mod tests {
         assert!(some.snapshots.iter().all(|listing| !listing.complete));
         assert_eq!(some.unknown.len(), 1);
         assert!(SnapshotOutput::Listed(some).failure(&SnapshotOperation::List).is_some());
+    }
+
+    #[test]
+    fn deletion_succeeds_if_other_members_do_not_have_the_snapshot() {
+        let not_found = || -> MockResponse {
+            Err(NodeRequestError::Rejected {
+                addr: "b:1".to_owned(),
+                status: 404,
+                code: None,
+                message: "there is no snapshot monday".to_owned(),
+                advice: "",
+            })
+        };
+        let failed_count = |first: MockResponse, second: MockResponse| {
+            build_deletion_report("monday", vec![(member("a"), first), (member("b"), second)]).failed_count()
+        };
+        assert_eq!(failed_count(Ok(String::new()), not_found()), 0);
+        assert_eq!(failed_count(Ok(String::new()), unreachable("b:1")), 1);
+        assert_eq!(failed_count(not_found(), not_found()), 2);
     }
 }
