@@ -6,7 +6,7 @@ use crate::store::control::merges::MergeControl;
 use crate::store::disk::families;
 use crate::store::disk::rocks::RESUME_FREE_BYTES;
 use crate::store::memory::heads::HeadManager;
-use crate::store::policy::disk_floor::is_read_only;
+use crate::store::policy::disk_floor::{free_bytes_to_resume, is_read_only};
 use crate::store::policy::rewrite_space::{RewriteSpace, working_bytes};
 use crate::store::setup::disk_space::DiskSpace;
 use parking_lot::Mutex;
@@ -69,6 +69,30 @@ impl DiskMonitor {
     /// True if writes are rejected because the disk is nearly full.
     pub(crate) fn is_read_only(&self) -> bool {
         self.read_only.load(Ordering::Relaxed)
+    }
+
+    /// Explains why writes are rejected, and how much free space they need.
+    pub(crate) fn read_only_reason(&self) -> String {
+        let DiskSpace { free, total } = self.space();
+        let floor = self.floor();
+        let needed = free_bytes_to_resume(floor);
+        if self.context.rocks.is_full() {
+            let needed = needed.max(free_bytes_to_reopen(total, floor));
+            return format!(
+                "a write has failed for lack of disk space: the store needs {needed} free bytes to recover, and has {free}"
+            );
+        }
+        let configured = self.context.config.storage_min_free_disk_space_bytes;
+        let min_free = self.min_free_bytes();
+        let minimum = if min_free > configured.bytes() {
+            format!("the {min_free} bytes that are kept for rewriting data")
+        } else {
+            format!("{configured} (--storage.minFreeDiskSpaceBytes)")
+        };
+        format!(
+            "free disk space is below {minimum} plus the space for unflushed spans: writes need {needed} free bytes, \
+             and there are {free}"
+        )
     }
 
     /// True if the free space is so close to the floor that it must be checked more than once a second.
@@ -207,6 +231,7 @@ impl DiskMonitor {
             (false, true) => tracing::warn!(
                 free_bytes = space.free,
                 floor_bytes = floor,
+                why = %self.read_only_reason(),
                 "the disk is nearly full: this node rejects writes"
             ),
             (true, false) => {

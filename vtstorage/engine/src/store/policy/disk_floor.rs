@@ -6,11 +6,16 @@ use crate::store::setup::disk_space::DiskSpace;
 /// it resumes, so that it does not flap.
 pub(crate) fn is_read_only(space: DiskSpace, floor: u64, was_read_only: bool) -> bool {
     let floor = if was_read_only {
-        floor.saturating_add(floor / 20)
+        free_bytes_to_resume(floor)
     } else {
         floor
     };
     space.free < floor
+}
+
+/// Returns the free space with which a read-only node accepts writes again.
+pub(crate) fn free_bytes_to_resume(floor: u64) -> u64 {
+    floor.saturating_add(floor / 20)
 }
 
 #[cfg(test)]

@@ -426,6 +426,9 @@ async fn store_becomes_read_only_on_low_disk_space_and_recovers_automatically() 
         matches!(&rejected, Err(WriteError::ReadOnly { reason, .. }) if reason.contains("1GiB")),
         "{rejected:?}"
     );
+    let reason = rejected.unwrap_err().to_string();
+    assert!(reason.contains("plus the space for unflushed spans"), "{reason}");
+    assert!(reason.contains("there are 536870912"), "{reason}");
     assert!(engine.stats().read_only);
     assert_contains_exactly(&engine.view(), spans(0, 10, 2));
     engine.force_flush().await.unwrap();

@@ -57,15 +57,8 @@ impl WriteAdmission {
     pub(crate) fn ensure_writable(&self) -> Result<(), WriteError> {
         self.context.ensure_open()?;
         if self.disk.is_read_only() {
-            let min_free = self.context.config.storage_min_free_disk_space_bytes;
-            let required = self.disk.min_free_bytes();
-            let reason = if required > min_free.bytes() {
-                format!("free disk space is below the {required} bytes that are kept for rewriting data")
-            } else {
-                format!("free disk space is below {min_free} (--storage.minFreeDiskSpaceBytes)")
-            };
             return Err(WriteError::ReadOnly {
-                reason,
+                reason: self.disk.read_only_reason(),
                 retry_after: RETRY_AFTER_READ_ONLY,
             });
         }
