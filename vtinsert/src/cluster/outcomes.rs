@@ -96,6 +96,19 @@ pub(super) fn evaluate_outcomes(outcomes: &[ReplicaOutcome]) -> ReplicationVerdi
     })
 }
 
+/// Returns the slots that all their owners have stored.
+pub(super) fn fully_stored_slots(outcomes: &[ReplicaOutcome]) -> SlotSet {
+    let mut stored = SlotSet::new();
+    let mut failed = SlotSet::new();
+    for replica in outcomes {
+        match replica.result {
+            Ok(()) => stored.extend(&replica.slots),
+            Err(_) => failed.extend(&replica.slots),
+        }
+    }
+    stored.without(&failed)
+}
+
 /// Returns the error to pass on to the client, if any: the message is invalid, or a node is overloaded. Among overload
 /// errors, the one with the longest retry delay is chosen.
 fn client_error(outcomes: &[ReplicaOutcome]) -> Option<WriteError> {

@@ -6,7 +6,9 @@ use super::health::{PeerHealth, SendDecision};
 use super::message::MessagePacker;
 use super::metrics::{PeerWriteMetrics, ReplicatedWriteMetrics};
 use bytes::Bytes;
-use common_cluster::{ClusterMember, ClusterView, NodeId, NodeOperation, ReplicaWrite, RequestPart, StorageNode};
+use common_cluster::{
+    ClusterMember, ClusterState, ClusterView, NodeId, NodeOperation, ReplicaWrite, RequestPart, StorageNode,
+};
 use common_plan::contract::WriteError;
 use common_server::node_latency::NodeLatencyMonitor;
 use futures::future::join_all;
@@ -32,6 +34,9 @@ const LATENCY_PROBE_INTERVAL: Duration = Duration::from_millis(250);
 /// Retry delay sent to a client that is rejected because of overload.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
+/// How long a node counts as full after it has rejected a write. By then, the cluster state usually says so.
+const DISK_FULL_TTL: Duration = Duration::from_secs(1);
+
 /// The storage nodes that this process writes to.
 pub(super) struct StoragePeers {
     view: Arc<dyn ClusterView>,
@@ -41,6 +46,8 @@ pub(super) struct StoragePeers {
     /// In-flight limit per node, in permits.
     max_permits: u32,
     peers: Mutex<HashMap<NodeId, Arc<StoragePeer>>>,
+    /// The time and error of the last write that each node rejected because of a full disk.
+    disk_full_errors: Mutex<HashMap<NodeId, (Instant, WriteError)>>,
     latency: Arc<NodeLatencyMonitor>,
     pub metrics: ReplicatedWriteMetrics,
 }
@@ -85,6 +92,7 @@ impl StoragePeers {
             timeout: config.write_replica_timeout.as_duration(),
             max_permits: u32::try_from(permits.clamp(1, Semaphore::MAX_PERMITS)).unwrap_or(u32::MAX),
             peers: Mutex::default(),
+            disk_full_errors: Mutex::default(),
             metrics: ReplicatedWriteMetrics::new(),
         })
     }
@@ -99,6 +107,18 @@ impl StoragePeers {
     pub(super) fn has_recovered(&self, node: NodeId) -> bool {
         let recovered = self.with_member(node, recovered_generation);
         recovered.is_some() && self.peer(node).health.lock().has_recovered(recovered)
+    }
+
+    /// Returns the members whose disks are known to be full, each with the error for a write to it.
+    pub(super) fn full_nodes(&self, state: &ClusterState) -> HashMap<NodeId, WriteError> {
+        let mut full = HashMap::new();
+        for member in state.members.values().filter(|member| member.full) {
+            full.insert(member.id, with_node_addr(disk_full_error(), &member.addr));
+        }
+        let mut errors = self.disk_full_errors.lock();
+        errors.retain(|_, (rejected_at, _)| rejected_at.elapsed() < DISK_FULL_TTL);
+        full.extend(errors.iter().map(|(node, (_, error))| (*node, error.clone())));
+        full
     }
 
     /// Returns a message listing the members that did not respond to the last write, if there are any.
@@ -276,6 +296,9 @@ impl StoragePeers {
         }
         let outcome = outcome.unwrap_or_else(|_| Err(timeout_error(id, self.timeout)));
         let outcome = outcome.map_err(|error| with_node_addr(error, &peer.addr));
+        if let Err(error @ WriteError::ReadOnly { .. }) = &outcome {
+            self.disk_full_errors.lock().insert(id, (Instant::now(), error.clone()));
+        }
         match &outcome {
             Ok(()) => peer.record_success(size),
             Err(WriteError::Unavailable(reason)) if attempt == WriteAttemptKind::DirectProbe => {

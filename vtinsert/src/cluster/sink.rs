@@ -3,7 +3,7 @@
 use super::coalesce::{CoalesceKey, MAX_PART_BYTES, NodeWriteResults, QueuedPart, WriteCoalescer, WritePurpose};
 use super::config::ReplicationConfig;
 use super::epoch_switch::{EpochSwitch, WritePlacement};
-use super::outcomes::{ReplicaOutcome, ReplicationVerdict, evaluate_outcomes};
+use super::outcomes::{ReplicaOutcome, ReplicationVerdict, evaluate_outcomes, fully_stored_slots};
 use super::peers::StoragePeers;
 use super::routing::{NodeGroup, RoutingTable};
 use super::split::{RequestPiece, split_with_size_limit};
@@ -11,10 +11,9 @@ use super::stale_markers::{StaleMarkerTracker, no_state_error};
 use super::unfinished_requests::{UnfinishedRequests, WriteAttemptGuard};
 use arc_swap::ArcSwapOption;
 use async_trait::async_trait;
-use common_cluster::{ClusterId, ClusterState, ClusterView, FeatureLevel, MemberState, NodeId, SlotSet};
+use common_cluster::{ClusterId, ClusterState, ClusterView, FeatureLevel, SlotSet};
 use common_model::ids::Epoch;
 use common_plan::contract::{BatchWrite, SpanSink, WriteError};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -26,9 +25,6 @@ const MAX_INLINE_SPLIT_BYTES: usize = 1 << 20;
 /// Time to wait for a newer cluster state after a storage node has rejected the epoch of a write.
 const NEW_EPOCH_TIMEOUT: Duration = Duration::from_secs(1);
 const EPOCH_POLL_INTERVAL: Duration = Duration::from_millis(20);
-
-/// Time to wait for the cluster to reassign the slots of nodes whose disks are full.
-const DISK_FULL_REASSIGN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Time to wait for a new cluster to agree on its feature level.
 const FEATURE_LEVEL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -84,12 +80,15 @@ impl ReplicatedSink {
 
     /// Writes a batch under an epoch that all nodes know. Slots that are rejected because the epoch has closed are
     /// retried under the next one.
-    async fn replicate(&self, batch: &BatchWrite, attempt: &WriteAttemptGuard<'_>) -> Result<(), WriteError> {
+    async fn replicate(&self, batch: &BatchWrite, attempt: &mut WriteAttemptGuard<'_>) -> Result<(), WriteError> {
         // An earlier attempt of this request may have stored spans under its placement. Using another placement would
         // store them twice.
-        let first_attempt = self.unfinished.placement(batch.request_id, Instant::now());
+        let newest = self.state()?;
+        let (first_attempt, stored, mut ack_after) = match attempt.resume(&newest) {
+            Some(progress) => (Some(progress.placement), progress.stored, progress.ack_after),
+            None => (None, SlotSet::new(), Instant::now()),
+        };
         let mut unplaced: Option<SlotSet> = None;
-        let mut ack_after = Instant::now();
         loop {
             let WritePlacement {
                 state,
@@ -97,15 +96,21 @@ impl ReplicatedSink {
             } = self
                 .epoch_switch
                 .choose(self.state()?, first_attempt.clone(), unplaced.is_some(), Instant::now());
-            // Record the placement before sending: the timeout may drop this future at any await point, and the next
-            // attempt needs to know it.
-            attempt.record_placement(&state);
             ack_after = ack_after.max(placement_ack_after);
             let mut route = self.routing_table(&state)?;
             if let Some(unplaced) = &unplaced {
                 route = Arc::new(route.limited_to(unplaced));
+            } else {
+                if !stored.is_empty() {
+                    route = Arc::new(route.limited_to(&SlotSet::all(route.slots()).without(&stored)));
+                }
+                self.check_known_full_disks(batch, state.clone(), route.clone()).await?;
             }
+            // Record the placement before sending: the timeout may drop this future at any await point, and the next
+            // attempt needs to know it.
+            attempt.record_placement(&state, ack_after);
             let outcomes = self.send_to_owners(batch, state.epoch, route).await?;
+            attempt.record_stored(&fully_stored_slots(&outcomes));
             let incomplete = match evaluate_outcomes(&outcomes) {
                 ReplicationVerdict::Stored => {
                     // A node that has not seen this placement yet may hold a read lease and would serve reads without
@@ -118,10 +123,12 @@ impl ReplicatedSink {
             };
             if !incomplete.missing.is_empty() {
                 self.check_full_replicas(&outcomes, &incomplete)?;
+                let hinted: SlotSet = incomplete.missing.values().flat_map(SlotSet::iter).collect();
                 // Before the write is acknowledged, an owner that missed its part must have lost its lease, and another
                 // node must hold the hint. Otherwise reads could miss an acknowledged span.
                 self.hand_off_missed_writes(batch, state.epoch, incomplete.tracker, incomplete.missing)
                     .await?;
+                attempt.record_stored(&hinted);
             }
             if incomplete.unplaced.is_empty() {
                 tokio::time::sleep_until(ack_after).await;
@@ -134,13 +141,7 @@ impl ReplicatedSink {
                 // Retry even without a newer epoch: the node that rejected the write may be the one with outdated
                 // state.
                 None => drop(self.wait_for_newer_epoch(&state, NEW_EPOCH_TIMEOUT).await),
-                Some(disk_full_error) => {
-                    // If all disks are full there will be no new placement, so the client need not wait for one.
-                    let may_move = has_free_space_elsewhere(&state, &outcomes);
-                    if !may_move || !self.wait_for_newer_epoch(&state, DISK_FULL_REASSIGN_TIMEOUT).await {
-                        return Err(disk_full_error);
-                    }
-                }
+                Some(error) => self.wait_for_reassignment(&state, error).await?,
             }
             unplaced = Some(incomplete.unplaced);
         }
@@ -214,7 +215,7 @@ impl ReplicatedSink {
         self.view.state().ok_or_else(no_state_error)
     }
 
-    fn routing_table(&self, state: &ClusterState) -> Result<Arc<RoutingTable>, WriteError> {
+    pub(super) fn routing_table(&self, state: &ClusterState) -> Result<Arc<RoutingTable>, WriteError> {
         // Owners change only with the epoch. Epochs of another cluster, such as one restored from a backup, are
         // unrelated.
         if let Some(cached) = &*self.cached_route.load()
@@ -235,7 +236,7 @@ impl ReplicatedSink {
 
     /// Waits for an epoch newer than that of `old`, and returns true if one appeared. The wait is bounded because the
     /// node that rejected the epoch may itself have outdated state.
-    async fn wait_for_newer_epoch(&self, old: &ClusterState, timeout: Duration) -> bool {
+    pub(super) async fn wait_for_newer_epoch(&self, old: &ClusterState, timeout: Duration) -> bool {
         self.wait_for_state(old, timeout, |state| state.epoch > old.epoch).await
     }
 
@@ -269,8 +270,9 @@ impl ReplicatedSink {
 #[async_trait]
 impl SpanSink for ReplicatedSink {
     async fn write(&self, batch: BatchWrite) -> Result<(), WriteError> {
-        let attempt = self.unfinished.begin_attempt(batch.request_id);
-        match tokio::time::timeout(self.timeout, self.replicate(&batch, &attempt)).await {
+        let mut attempt = self.unfinished.begin_attempt(batch.request_id);
+        let outcome = tokio::time::timeout(self.timeout, self.replicate(&batch, &mut attempt)).await;
+        match outcome {
             Ok(Ok(())) => {
                 attempt.mark_stored();
                 Ok(())
@@ -297,19 +299,7 @@ impl SpanSink for ReplicatedSink {
     }
 }
 
-/// True if some active node is not known to be full, and could therefore take over the slots of the full nodes.
-fn has_free_space_elsewhere(state: &ClusterState, outcomes: &[ReplicaOutcome]) -> bool {
-    let is_full = |outcome: &ReplicaOutcome| matches!(outcome.result, Err(WriteError::ReadOnly { .. }));
-    let full: BTreeSet<NodeId> = outcomes
-        .iter()
-        .filter(|outcome| is_full(outcome))
-        .map(|outcome| outcome.node)
-        .collect();
-    let mut members = state.members.values();
-    members.any(|member| member.state == MemberState::Active && !member.full && !full.contains(&member.id))
-}
-
-async fn split_batch(batch: &BatchWrite, route: Arc<RoutingTable>) -> Result<Vec<RequestPiece>, WriteError> {
+pub(super) async fn split_batch(batch: &BatchWrite, route: Arc<RoutingTable>) -> Result<Vec<RequestPiece>, WriteError> {
     let otlp = batch.otlp.clone();
     let split = move || split_with_size_limit(&otlp, &route, MAX_PART_BYTES);
     let result = if batch.otlp.len() <= MAX_INLINE_SPLIT_BYTES {

@@ -2,7 +2,7 @@
 
 use super::memory::{CallFault, CallKind, MemoryCluster};
 use super::{batch, sink};
-use common_cluster::NodeId;
+use common_cluster::{Incarnation, NodeId};
 use common_plan::contract::{SpanSink as _, WriteError};
 use std::sync::Arc;
 use std::time::Duration;
@@ -137,4 +137,65 @@ async fn full_disks_never_make_both_replicas_of_a_slot_stale() {
     let error = sink.write(batch(2, 200)).await.unwrap_err();
     assert!(matches!(error, WriteError::ReadOnly { .. }), "{error}");
     assert!(cluster.state.lock().in_sync(NodeId(2)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn request_that_full_disks_would_reject_is_not_sent() {
+    for factor in [1, 2] {
+        let cluster = MemoryCluster::new(4, factor);
+        (1..=2).for_each(|id| set_full_in_state(&cluster, id));
+        let error = sink(&cluster).write(batch(1, 200)).await.unwrap_err();
+        assert!(matches!(error, WriteError::ReadOnly { .. }), "{error}");
+        assert_eq!((cluster.calls(CallKind::Write), cluster.calls(CallKind::Hint)), (0, 0));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn rejection_by_full_disks_is_remembered_briefly() {
+    let cluster = MemoryCluster::new(4, 2);
+    let sink = sink(&cluster);
+    (1..=2).for_each(|id| cluster.mock_node(id).set_fault(disk_full()));
+    sink.write(batch(1, 200)).await.unwrap_err();
+    let write_calls = cluster.calls(CallKind::Write);
+    sink.write(batch(2, 200)).await.unwrap_err();
+    assert_eq!(cluster.calls(CallKind::Write), write_calls);
+
+    (1..=2).for_each(|id| cluster.mock_node(id).set_fault(CallFault::None));
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    sink.write(batch(2, 200)).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn late_retry_does_not_send_stored_slots_again() {
+    let cluster = MemoryCluster::new(3, 1);
+    let sink = sink(&cluster);
+    let batch = batch(1, 200);
+    cluster.mock_node(1).set_fault(disk_full());
+    for _ in 0..5 {
+        sink.write(batch.clone()).await.unwrap_err();
+        set_full_in_state(&cluster, 1);
+        tokio::time::sleep(Duration::from_secs(30)).await;
+    }
+    cluster.mock_node(1).set_fault(CallFault::None);
+    cluster.update_state(|state| {
+        state.members.get_mut(&NodeId(1)).unwrap().full = false;
+        state.sealed = state.epoch;
+    });
+    cluster.next_epoch();
+    sink.write(batch.clone()).await.unwrap();
+    assert_eq!(cluster.check_acknowledged(batch.request_id, &batch.otlp), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn retry_sends_stored_slots_again_after_a_disk_is_lost() {
+    let cluster = MemoryCluster::new(3, 1);
+    let sink = sink(&cluster);
+    let batch = batch(1, 200);
+    cluster.mock_node(1).set_fault(disk_full());
+    sink.write(batch.clone()).await.unwrap_err();
+    cluster.mock_node(1).set_fault(CallFault::None);
+    cluster.mock_node(2).stored.lock().clear();
+    cluster.update_state(|state| state.members.get_mut(&NodeId(2)).unwrap().incarnation = Incarnation(1));
+    sink.write(batch.clone()).await.unwrap();
+    assert_eq!(cluster.check_acknowledged(batch.request_id, &batch.otlp), 1);
 }
