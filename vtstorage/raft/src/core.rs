@@ -52,6 +52,11 @@ pub trait LocalStore: Send + Sync + 'static {
         false
     }
 
+    /// True if a rewrite that drops spans is waiting for free disk space.
+    fn is_rewrite_waiting(&self) -> bool {
+        false
+    }
+
     /// Returns the number of the WAL's last durable sync marker. It grows while spans arrive and with each start. 0 if
     /// the store does not report it.
     fn last_sync_marker(&self) -> u64 {

@@ -1,7 +1,9 @@
 //! Reports the replication status with the same fields and messages in `/cluster/in_sync`, `/cluster/status` and
 //! `/cluster/transfers`.
 
-use common_cluster::{ClusterMember, ClusterState, MemberState, NodeId, ReplicationStatus, TieringReport};
+use common_cluster::{
+    ClusterMember, ClusterState, HeartbeatReports, MemberState, NodeId, ReplicationStatus, TieringReport,
+};
 use common_server::api::cluster_status::{ReplicationBacklog, ReplicationSummary};
 use std::collections::BTreeMap;
 
@@ -190,6 +192,19 @@ pub(super) fn cluster_warnings(state: &ClusterState) -> Vec<String> {
         .collect()
 }
 
+/// One warning for each node that cannot free disk space, because that takes some space first.
+pub(super) fn rewrite_warnings(state: &ClusterState, reports: &HeartbeatReports) -> Vec<String> {
+    let warning = |node: NodeId| {
+        format!(
+            "{} is waiting for disk space to drop moved or deleted spans, and another node would not help: delete \
+             snapshots or enlarge its disk (see VtRewriteWaitsForSpace in docs/runbooks.md)",
+            node_addr(state, node)
+        )
+    };
+    let waiting = reports.iter().filter(|(_, report)| report.is_rewrite_waiting);
+    waiting.map(|(node, _)| warning(*node)).collect()
+}
+
 pub(super) fn pending_changes_warning() -> String {
     "flag changes that would delete spans or replicas need confirmation (`vtctl settings` shows their effect and \
      the command to confirm them)"
@@ -249,7 +264,7 @@ pub(super) fn lifecycle_summary(state: &ClusterState) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use common_cluster::StaleMarker;
+    use common_cluster::{HeartbeatReport, StaleMarker};
     use serde_json::{Value, json};
     use vtstorage_raft::testing::state_with_members;
 
@@ -398,5 +413,17 @@ mod tests {
             assert!(reason.starts_with("n3:1 cannot be drained"), "{reason}");
             assert!(reason.contains("disk space on n2:1"), "{reason}");
         }
+    }
+
+    #[test]
+    fn waiting_rewrite_causes_a_warning() {
+        let waiting = HeartbeatReport {
+            is_rewrite_waiting: true,
+            ..HeartbeatReport::default()
+        };
+        let reports = HeartbeatReports::from([(NodeId(1), HeartbeatReport::default()), (NodeId(2), waiting)]);
+        let warnings = rewrite_warnings(&state_with_members(1..=3), &reports);
+        assert_eq!(warnings.len(), 1);
+        assert!(warnings[0].starts_with("n2:1 is waiting for disk space"));
     }
 }

@@ -8,6 +8,7 @@ use super::pending_changes;
 use super::rebalancing::rebalancing_router;
 use super::replication_report::{
     bucket_warnings, cluster_warnings, lifecycle_summary, node_addr, node_id_strings, replication_summary,
+    rewrite_warnings,
 };
 use super::settings::{SettingsApi, settings_info};
 use super::slow_nodes::slow_node_warnings;
@@ -174,6 +175,7 @@ async fn overview(State(api): State<AdminApiState>) -> Response {
         let voter_warning = too_few_voters_warning(node).filter(|_| replication.is_some());
         summary.backlog.reasons.extend(voter_warning.map(str::to_owned));
         let mut warnings = cluster_warnings(state);
+        warnings.extend(rewrite_warnings(state, &node.heartbeat_reports()));
         warnings.extend(slow_node_warnings(state));
         warnings.extend(bucket_warnings(state, &tiering_reports));
         warnings.extend(ZoneRisks::current(node).unwrap_or_default().warnings());

@@ -46,6 +46,10 @@ impl LocalStore for EngineStoreAdapter {
         self.engine.unresponsive_disk().is_some()
     }
 
+    fn is_rewrite_waiting(&self) -> bool {
+        self.engine.is_rewrite_waiting()
+    }
+
     fn last_sync_marker(&self) -> u64 {
         self.engine.last_sync_marker()
     }

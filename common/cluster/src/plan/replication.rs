@@ -19,6 +19,8 @@ pub struct HeartbeatReport {
     pub corrupt_items: u32,
     /// True if its disk is unresponsive, so it cannot store anything.
     pub is_disk_stalled: bool,
+    /// True if it lacks the disk space to rewrite blocks, so it cannot drop spans that have moved away.
+    pub is_rewrite_waiting: bool,
     /// Disk capacity; `None` from nodes of earlier releases.
     pub capacity: Option<DiskCapacity>,
     pub position: NodeLogPosition,

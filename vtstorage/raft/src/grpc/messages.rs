@@ -166,6 +166,7 @@ pub(super) fn lease_request_to_proto(request: LeaseRequest) -> proto::LeaseReque
         has_spans_of_today: request.dates.has_spans_of_today,
         damaged: request.report.corrupt_items,
         disk_hangs: request.report.is_disk_stalled,
+        rewrite_waits: request.report.is_rewrite_waiting,
         room: request.report.capacity.map(disk_capacity_to_proto),
         log_mark: request.report.position.sync_marker,
     }
@@ -215,6 +216,7 @@ pub(super) fn lease_request_from_proto(message: &proto::LeaseRequest) -> Result<
         report: HeartbeatReport {
             corrupt_items: message.damaged,
             is_disk_stalled: message.disk_hangs,
+            is_rewrite_waiting: message.rewrite_waits,
             capacity: message.room.as_ref().map(disk_capacity_from_proto),
             position: NodeLogPosition {
                 sync_marker: message.log_mark,
@@ -249,6 +251,7 @@ fn report_to_proto((node, report): (&NodeId, &HeartbeatReport)) -> proto::NodeRe
         node: node.0,
         damaged: report.corrupt_items,
         disk_hangs: report.is_disk_stalled,
+        rewrite_waits: report.is_rewrite_waiting,
         room: report.capacity.map(disk_capacity_to_proto),
         log_mark: report.position.sync_marker,
         version: report.position.version,
@@ -268,6 +271,7 @@ pub(super) fn lease_reply_from_proto(message: &proto::LeaseResponse) -> LeaseRep
         let report = report.map_or_else(HeartbeatReport::default, |report| HeartbeatReport {
             corrupt_items: report.damaged,
             is_disk_stalled: report.disk_hangs,
+            is_rewrite_waiting: report.rewrite_waits,
             capacity: report.room.as_ref().map(disk_capacity_from_proto),
             position: NodeLogPosition {
                 sync_marker: report.log_mark,
@@ -324,6 +328,7 @@ mod tests {
         let report = HeartbeatReport {
             corrupt_items: 6,
             is_disk_stalled: true,
+            is_rewrite_waiting: true,
             capacity: Some(DiskCapacity {
                 disk_bytes: 7,
                 data_bytes: 8,

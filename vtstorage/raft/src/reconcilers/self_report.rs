@@ -144,6 +144,7 @@ pub(crate) fn lease_request(core: &ClusterCore) -> LeaseRequest {
             ),
             position: core.log_position().progress,
             is_disk_stalled: core.store.is_disk_stalled(),
+            is_rewrite_waiting: core.store.is_rewrite_waiting(),
             capacity: core.store.disk_capacity(),
         },
     }

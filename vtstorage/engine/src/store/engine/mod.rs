@@ -198,6 +198,11 @@ impl Engine {
         self.inner.disk.is_read_only()
     }
 
+    /// True if a rewrite that drops spans is waiting for free disk space.
+    pub fn is_rewrite_waiting(&self) -> bool {
+        self.inner.reclaimer.is_rewrite_waiting()
+    }
+
     /// Returns the free disk space that ingestion does not need.
     pub(crate) fn spare_bytes(&self) -> u64 {
         self.inner.disk.spare_bytes()

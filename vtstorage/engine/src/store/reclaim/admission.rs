@@ -43,6 +43,11 @@ impl SpaceReclaimer {
         outcome
     }
 
+    /// True if a rewrite that drops spans is waiting for free disk space.
+    pub(crate) fn is_rewrite_waiting(&self) -> bool {
+        self.budget.is_waiting(SpaceConsumer::Rewrite)
+    }
+
     /// The last resort on a disk that has filled up beyond the floor. While the store accepts writes, they would take the
     /// released space, and while RocksDB rejects them, no rewrite could use it.
     fn release_reserve(&self, bytes: u64) -> bool {
