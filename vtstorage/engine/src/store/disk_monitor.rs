@@ -79,7 +79,7 @@ impl DiskMonitor {
         if self.context.rocks.is_full() {
             let needed = needed.max(free_bytes_to_reopen(total, floor));
             return format!(
-                "a write has failed for lack of disk space: the store needs {needed} free bytes to recover, and has {free}"
+                "a write has failed for lack of disk space: recovery needs {needed} free bytes, and there are {free}"
             );
         }
         let configured = self.context.config.storage_min_free_disk_space_bytes;
