@@ -199,6 +199,8 @@ pub(crate) struct ClusterCore {
     pub(crate) hints: HintGate,
     pub(crate) slow_reports: SlowReportCounts,
     pub(crate) rebalancing: RebalanceConfig,
+    /// The ids of the transfers to this node that are waiting for disk space.
+    pub(crate) waiting_transfers: Mutex<BTreeSet<u64>>,
     /// Nodes without a cluster that this node discovered while it had none either, including itself.
     pub(crate) discovered: Mutex<BTreeSet<NodeId>>,
     /// Whether this node is a member, according to the last response from a leader.
@@ -210,6 +212,10 @@ pub(crate) struct ClusterCore {
 impl ClusterCore {
     pub(crate) fn id(&self) -> NodeId {
         self.identity.node()
+    }
+
+    pub(crate) fn is_transfer_waiting(&self) -> bool {
+        !self.waiting_transfers.lock().is_empty()
     }
 
     /// Returns the locally applied cluster state.

@@ -7,6 +7,7 @@ use super::membership_effects::{
 };
 use super::replication_report::{node_addr, replication_summary};
 use super::state::{AdminApiState, respond_with_state};
+use super::zone_risks::drained_zone_warning;
 use crate::admin_response::{effect_response, error_response, json_response, not_applied_response};
 use axum::Json;
 use axum::Router;
@@ -284,13 +285,26 @@ fn split_request(request: JsonRequest<NodeAdminRequest>, audit: &AuditContext) -
 /// Responds to the dry run of a drain or removal with its effect, or with an error if the request would be rejected.
 async fn checked_dry_run_response(api: &AdminApiState, nodes: &[NodeId], effect: String) -> Response {
     match plan_drain(api, nodes).await {
-        Ok(_) => effect_response(effect),
+        Ok(_) => effect_response(with_zone_warning(api, nodes, Some(effect)).unwrap_or_default()),
         Err(response) => *response,
+    }
+}
+
+/// Appends the warning about the zones that draining `nodes` empties, if there is one.
+fn with_zone_warning(api: &AdminApiState, nodes: &[NodeId], text: Option<String>) -> Option<String> {
+    let warning = api
+        .cluster
+        .state()
+        .and_then(|state| drained_zone_warning(&state, nodes));
+    match (text, warning) {
+        (Some(text), Some(warning)) => Some(format!("{text}\n{warning}")),
+        (text, warning) => text.or(warning),
     }
 }
 
 async fn start_drain(api: &AdminApiState, nodes: &[NodeId], note: Option<String>) -> Response {
     let _guard = api.drain_lock.lock().await;
+    let note = with_zone_warning(api, nodes, note);
     loop {
         let commands = match plan_drain(api, nodes).await {
             Ok(commands) => commands,

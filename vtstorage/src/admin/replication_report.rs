@@ -205,6 +205,19 @@ pub(super) fn rewrite_warnings(state: &ClusterState, reports: &HeartbeatReports)
     waiting.map(|(node, _)| warning(*node)).collect()
 }
 
+/// One warning for each node that holds up a drain, a repair or rebalancing for lack of disk space.
+pub(super) fn transfer_warnings(state: &ClusterState, reports: &HeartbeatReports) -> Vec<String> {
+    let warning = |node: NodeId| {
+        format!(
+            "transfers to {} are waiting for disk space: free space on it, enlarge its disk, or add a storage node \
+             (see VtTransferWaitsForSpace in docs/runbooks.md)",
+            node_addr(state, node)
+        )
+    };
+    let waiting = reports.iter().filter(|(_, report)| report.is_transfer_waiting);
+    waiting.map(|(node, _)| warning(*node)).collect()
+}
+
 pub(super) fn pending_changes_warning() -> String {
     "flag changes that would delete spans or replicas need confirmation (`vtctl settings` shows their effect and \
      the command to confirm them)"
@@ -425,5 +438,17 @@ mod tests {
         let warnings = rewrite_warnings(&state_with_members(1..=3), &reports);
         assert_eq!(warnings.len(), 1);
         assert!(warnings[0].starts_with("n2:1 is waiting for disk space"));
+    }
+
+    #[test]
+    fn waiting_transfer_causes_a_warning() {
+        let waiting = HeartbeatReport {
+            is_transfer_waiting: true,
+            ..HeartbeatReport::default()
+        };
+        let reports = HeartbeatReports::from([(NodeId(1), HeartbeatReport::default()), (NodeId(2), waiting)]);
+        let warnings = transfer_warnings(&state_with_members(1..=3), &reports);
+        assert_eq!(warnings.len(), 1);
+        assert!(warnings[0].starts_with("transfers to n2:1 are waiting"));
     }
 }

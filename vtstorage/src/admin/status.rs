@@ -8,7 +8,7 @@ use super::pending_changes;
 use super::rebalancing::rebalancing_router;
 use super::replication_report::{
     bucket_warnings, cluster_warnings, lifecycle_summary, node_addr, node_id_strings, replication_summary,
-    rewrite_warnings,
+    rewrite_warnings, transfer_warnings,
 };
 use super::settings::{SettingsApi, settings_info};
 use super::slow_nodes::slow_node_warnings;
@@ -175,7 +175,9 @@ async fn overview(State(api): State<AdminApiState>) -> Response {
         let voter_warning = too_few_voters_warning(node).filter(|_| replication.is_some());
         summary.backlog.reasons.extend(voter_warning.map(str::to_owned));
         let mut warnings = cluster_warnings(state);
-        warnings.extend(rewrite_warnings(state, &node.heartbeat_reports()));
+        let reports = node.heartbeat_reports();
+        warnings.extend(rewrite_warnings(state, &reports));
+        warnings.extend(transfer_warnings(state, &reports));
         warnings.extend(slow_node_warnings(state));
         warnings.extend(bucket_warnings(state, &tiering_reports));
         warnings.extend(ZoneRisks::current(node).unwrap_or_default().warnings());

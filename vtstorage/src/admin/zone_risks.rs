@@ -97,6 +97,25 @@ impl ZoneRisks {
     }
 }
 
+/// Warns if draining `nodes` empties a zone, and leaves too few zones to survive the loss of one.
+pub(super) fn drained_zone_warning(state: &ClusterState, nodes: &[NodeId]) -> Option<String> {
+    let zones_without = |excluded: &[NodeId]| -> BTreeSet<String> {
+        let members = state
+            .members
+            .values()
+            .filter(|member| member.is_active() && !excluded.contains(&member.id));
+        members.map(|member| member.zone.clone()).collect()
+    };
+    let remaining = zones_without(nodes);
+    let emptied: BTreeSet<String> = zones_without(&[]).difference(&remaining).cloned().collect();
+    (!emptied.is_empty() && remaining.len() < 3).then(|| {
+        format!(
+            "This drains all of {}. With fewer than three zones, the loss of one can cost the Raft quorum.",
+            describe_zones(&emptied)
+        )
+    })
+}
+
 fn describe_zones(zones: &BTreeSet<String>) -> String {
     let describe = |zone: &String| {
         if zone.is_empty() {
@@ -147,5 +166,13 @@ mod tests {
     fn history_in_one_zone_is_reported_although_the_owners_are_spread() {
         let warnings = warnings(&["a", "b", "c", "a"], &[[1, 4], [1, 2]], &[]);
         assert!(matches!(&warnings[..], [only] if only.contains("of zone a would make spans unreadable")));
+    }
+
+    #[test]
+    fn draining_the_third_zone_causes_a_warning() {
+        let state = state_with_zones(&["a", "a", "b", "c"]);
+        assert_eq!(drained_zone_warning(&state, &[NodeId(1)]), None);
+        let warning = drained_zone_warning(&state, &[NodeId(1), NodeId(2)]).unwrap();
+        assert!(warning.starts_with("This drains all of zone a."), "{warning}");
     }
 }

@@ -87,6 +87,7 @@ impl TransferContext {
                 Err(error) => return Err(error),
             }
             self.progress.report(id, cursor.progress);
+            self.cluster.set_transfer_waiting(id, cursor.progress.waits_for_space);
             if cursor.progress.waits_for_space {
                 sleep(SPACE_POLL_INTERVAL).await;
             }

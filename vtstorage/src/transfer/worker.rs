@@ -156,5 +156,6 @@ impl TransferContext {
             sleep(backoff.next_delay()).await;
         }
         self.progress.remove(transfer.id);
+        self.cluster.set_transfer_waiting(transfer.id, false);
     }
 }

@@ -21,6 +21,8 @@ pub struct HeartbeatReport {
     pub is_disk_stalled: bool,
     /// True if it lacks the disk space to rewrite blocks, so it cannot drop spans that have moved away.
     pub is_rewrite_waiting: bool,
+    /// True if it lacks the disk space to receive a transfer.
+    pub is_transfer_waiting: bool,
     /// Disk capacity; `None` from nodes of earlier releases.
     pub capacity: Option<DiskCapacity>,
     pub position: NodeLogPosition,

@@ -167,6 +167,7 @@ pub(super) fn lease_request_to_proto(request: LeaseRequest) -> proto::LeaseReque
         damaged: request.report.corrupt_items,
         disk_hangs: request.report.is_disk_stalled,
         rewrite_waits: request.report.is_rewrite_waiting,
+        transfer_waits: request.report.is_transfer_waiting,
         room: request.report.capacity.map(disk_capacity_to_proto),
         log_mark: request.report.position.sync_marker,
     }
@@ -217,6 +218,7 @@ pub(super) fn lease_request_from_proto(message: &proto::LeaseRequest) -> Result<
             corrupt_items: message.damaged,
             is_disk_stalled: message.disk_hangs,
             is_rewrite_waiting: message.rewrite_waits,
+            is_transfer_waiting: message.transfer_waits,
             capacity: message.room.as_ref().map(disk_capacity_from_proto),
             position: NodeLogPosition {
                 sync_marker: message.log_mark,
@@ -252,6 +254,7 @@ fn report_to_proto((node, report): (&NodeId, &HeartbeatReport)) -> proto::NodeRe
         damaged: report.corrupt_items,
         disk_hangs: report.is_disk_stalled,
         rewrite_waits: report.is_rewrite_waiting,
+        transfer_waits: report.is_transfer_waiting,
         room: report.capacity.map(disk_capacity_to_proto),
         log_mark: report.position.sync_marker,
         version: report.position.version,
@@ -272,6 +275,7 @@ pub(super) fn lease_reply_from_proto(message: &proto::LeaseResponse) -> LeaseRep
             corrupt_items: report.damaged,
             is_disk_stalled: report.disk_hangs,
             is_rewrite_waiting: report.rewrite_waits,
+            is_transfer_waiting: report.transfer_waits,
             capacity: report.room.as_ref().map(disk_capacity_from_proto),
             position: NodeLogPosition {
                 sync_marker: report.log_mark,
@@ -329,6 +333,7 @@ mod tests {
             corrupt_items: 6,
             is_disk_stalled: true,
             is_rewrite_waiting: true,
+            is_transfer_waiting: true,
             capacity: Some(DiskCapacity {
                 disk_bytes: 7,
                 data_bytes: 8,

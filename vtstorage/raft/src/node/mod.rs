@@ -108,6 +108,7 @@ impl ClusterNode {
             hints: Default::default(),
             slow_reports: Default::default(),
             rebalancing: params.rebalancing,
+            waiting_transfers: Default::default(),
             is_member: watch::Sender::new(None),
             fatal_error: watch::Sender::new(None),
         });
@@ -266,6 +267,16 @@ impl ClusterNode {
     /// Returns the latest reports of the live nodes. Empty while they are unknown.
     pub fn heartbeat_reports(&self) -> HeartbeatReports {
         self.core.live_nodes.reports().unwrap_or_default()
+    }
+
+    /// Records for the heartbeat report whether a transfer to this node is waiting for disk space.
+    pub fn set_transfer_waiting(&self, id: u64, is_waiting: bool) {
+        let mut waiting = self.core.waiting_transfers.lock();
+        if is_waiting {
+            waiting.insert(id);
+        } else {
+            waiting.remove(&id);
+        }
     }
 
     /// Returns the replication status of all spans as far as this node knows it. `None` while it is unknown: there is
