@@ -19,6 +19,7 @@ use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span as O
 use parking_lot::Mutex;
 use prost::Message as _;
 use std::collections::VecDeque;
+use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -44,6 +45,7 @@ struct ClientRequest {
     spans: Vec<SpanIdentity>,
     /// The first and last epoch under which the request may have been written so far.
     epoch_range: Option<(Epoch, Epoch)>,
+    is_retry: bool,
 }
 
 impl ClientRequest {
@@ -72,6 +74,7 @@ impl ClientRequest {
             },
             spans: (0..6).map(identity).collect(),
             epoch_range: None,
+            is_retry: false,
         }
     }
 
@@ -82,7 +85,8 @@ impl ClientRequest {
         let (from, to) = before.unwrap_or((first, last));
         let epoch_range = (from.min(first), to.max(last));
         self.epoch_range = Some(epoch_range);
-        before.is_some() && epoch_range.0 < epoch_range.1
+        self.is_retry = before.is_some();
+        self.is_retry && epoch_range.0 < epoch_range.1
     }
 }
 
@@ -219,7 +223,15 @@ impl SimWorkload {
         let Some(request) = in_flight.request.clone() else {
             return;
         };
-        match sink.write(request.batch).await {
+        let mut write = sink.write(request.batch);
+        // The sink moves on to a newer placement in the middle of an attempt if all owners of a slot reject it.
+        let watched_write = poll_fn(|context| {
+            if request.is_retry && view.state().is_some_and(|state| state.epoch > epochs.1) {
+                self.history.resent_under_new_placement(&request.spans);
+            }
+            write.as_mut().poll(context)
+        });
+        match watched_write.await {
             Ok(()) => {
                 in_flight.request = None;
                 self.history.acknowledged(&request.spans);
