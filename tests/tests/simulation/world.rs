@@ -96,6 +96,8 @@ pub fn run(seed: u64) -> SimOutcome {
     simulation.run_until("responses are complete", RECOVERY_TIMEOUT, |simulation| {
         simulation.history.stats().complete > complete + 4
     })?;
+    // A node whose disk was full may have got its share back meanwhile.
+    simulation.run_until("rebalancing has ended", RECOVERY_TIMEOUT, Simulation::is_rebalanced)?;
     // A span that is stored under two placements may be duplicated on only one of its owners.
     if !simulation.history.may_have_duplicates() {
         simulation.check_replicas_agree()?;
