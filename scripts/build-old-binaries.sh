@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # build-old-binaries.sh COMMIT: builds and caches the binaries of an earlier commit, and prints their directory. Compatibility tests run them
-# next to the current ones. Dependencies are reused from the current build, so this takes a minute or two.
+# next to the current ones. Dependencies are reused from the current build, so this takes a few minutes.
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
