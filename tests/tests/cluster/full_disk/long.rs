@@ -112,6 +112,12 @@ impl LoadedCluster {
         for (disk, free_mib) in self.disks.iter().zip([16, 19, 20]) {
             disk.resize(disk.used_bytes() + (free_mib << 20));
         }
+        self.cluster.wait("full disks reject exports", || {
+            !self.export(SPANS_PER_REQUEST, 0) && self.members_with("full") >= 2
+        });
+        // Rejected requests store nothing, so they cannot fill the last disk.
+        let last = &self.disks[2];
+        last.resize(last.used_bytes() + (9 << 20));
         self.cluster.wait("all disks are full", || {
             !self.export(SPANS_PER_REQUEST, 0) && self.members_with("full") == 3
         });
