@@ -128,6 +128,11 @@ mod long {
         cluster
     }
 
+    fn count_reader_switches(cluster: &Cluster) -> usize {
+        let count = |node: &Server| node.log().matches("queries have switched to other replicas").count();
+        cluster.storage.iter().map(count).sum()
+    }
+
     #[test]
     fn a_backup_during_rebalancing_is_fully_restored() {
         let _turn = under_load::acquire_cluster_permit();
@@ -141,11 +146,16 @@ mod long {
         };
         run(&["transfers", "pause", "--yes"], &addr);
         run(&["snapshot", "create", "during"], &addr);
+        let earlier_switches = count_reader_switches(&cluster);
         run(&["transfers", "resume"], &addr);
 
         // The source nodes drop the transferred spans after the target's snapshot and before their own.
         cluster.wait("all transfers are complete", || {
             cluster.status("/cluster/transfers")["slots_left"] == 0
+        });
+        // This is the last change of the cluster state, whose version all snapshots must share.
+        cluster.wait("the new node serves reads", || {
+            count_reader_switches(&cluster) > earlier_switches
         });
         wait_for_same_state_version(&cluster);
         prepare_all(&cluster, "after");
