@@ -164,9 +164,13 @@ fn check_snapshots_of_all_members(cluster: &Cluster) {
     );
     cluster.storage[0].admin_request("/internal/snapshot/delete?name=monday", "text/plain", b"");
     assert_eq!(complete(), [false]);
-    let rest = vtctl(&["snapshot", "delete", "monday", "--yes", "--addr", &addr], &[]);
-    assert!(rest.stderr.contains("not deleted on 1 of 3"), "{rest:?}");
+    let delete = || vtctl(&["snapshot", "delete", "monday", "--yes", "--addr", &addr], &[]);
+    let rest = delete();
+    assert!(rest.status.success(), "{rest:?}");
     assert!(complete().is_empty());
+    let unknown = delete();
+    assert_eq!(unknown.status.code(), Some(1), "{unknown:?}");
+    assert!(unknown.stderr.contains("not deleted on 3 of 3"), "{unknown:?}");
 }
 
 #[test]
