@@ -124,12 +124,20 @@ suite_ui() {
 }
 
 suite_integrations() {
-  local script
+  local script charts=tests/e2e/charts.sh charts_job
   build compile_tests
   FILTER='' step 'Rust tests with outside servers' run_tests integrations
+  # Each script uses about one core, and this one takes longest. Its output is held back, so that it does not mix with the others'.
+  (
+    TMPDIR=$scratch step "$charts" bash "$charts"
+    [ "$failures" = 0 ]
+  ) >"$scratch/charts.log" 2>&1 &
+  charts_job=$!
   for script in tests/e2e/*.sh; do
-    TMPDIR=$scratch step "$script" bash "$script"
+    [ "$script" = "$charts" ] || TMPDIR=$scratch step "$script" bash "$script"
   done
+  wait "$charts_job" || failures=$((failures + 1))
+  cat "$scratch/charts.log"
 }
 
 for suite in "${@:-}"; do
