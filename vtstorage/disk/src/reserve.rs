@@ -50,6 +50,13 @@ impl DiskReserve {
         bytes > 0 && remaining >= ESSENTIAL_BYTES && shrink(&file, remaining)
     }
 
+    /// True if the node can start again with `free` bytes on the file system, without the essential part of the
+    /// reserve. Repeated restarts would otherwise use that up.
+    pub fn can_afford_restart(&self, free: u64) -> bool {
+        let length = self.0.lock().metadata().map_or(0, |file| file.len());
+        free.saturating_add(length.saturating_sub(ESSENTIAL_BYTES)) >= RELEASE_STEP_BYTES
+    }
+
     /// Tests whether `bytes` more can be allocated. The free space that a file system reports does not account for
     /// quotas.
     pub fn can_allocate(&self, bytes: u64) -> bool {
@@ -129,6 +136,18 @@ mod tests {
         assert_eq!(length(), RESERVE_BYTES);
         reserve.fill(AMPLE_FREE_BYTES - 1, RELEASE_STEP_BYTES);
         assert_eq!(length(), RESERVE_BYTES + RELEASE_STEP_BYTES);
+    }
+
+    #[test]
+    fn restart_needs_free_space_or_a_spare_step() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let reserve = DiskReserve::open(file.path()).unwrap();
+        assert!(reserve.can_afford_restart(RELEASE_STEP_BYTES));
+        assert!(!reserve.can_afford_restart(RELEASE_STEP_BYTES - 1));
+        file.as_file().set_len(ESSENTIAL_BYTES + RELEASE_STEP_BYTES).unwrap();
+        assert!(reserve.can_afford_restart(0));
+        assert!(reserve.release_step());
+        assert!(!reserve.can_afford_restart(0));
     }
 
     #[test]

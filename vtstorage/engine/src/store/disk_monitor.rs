@@ -12,6 +12,7 @@ use crate::store::setup::disk_space::DiskSpace;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 use tokio::sync::watch;
 use vtstorage_disk::error::StorageError;
 
@@ -19,6 +20,14 @@ use vtstorage_disk::error::StorageError;
 const LOW_SPACE_MARGIN_BYTES: u64 = 1 << 30;
 /// Spans take at most their memory in heads, divided by this, once they are in blocks.
 const MIN_COMPRESSION_RATIO: u64 = 2;
+
+/// How long RocksDB may keep rejecting writes although there is ample free space.
+const RESUME_TIMEOUT: Duration = Duration::from_secs(30);
+/// The same with little free space. It is longer, because more space may be freed, which makes a restart unnecessary.
+const LOW_SPACE_RESUME_TIMEOUT: Duration = Duration::from_secs(120);
+/// The same if the last restart has not helped. Kubernetes delays the start of a container that keeps exiting within
+/// ten minutes.
+const REPEATED_RESUME_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// The state of the disk as of the last check.
 #[derive(Debug)]
@@ -29,6 +38,8 @@ pub(crate) struct DiskMonitor {
     corruption: Arc<CorruptionTracker>,
     space: Mutex<DiskSpace>,
     read_only: AtomicBool,
+    /// True if the free space has been above the floor at any check since the start.
+    has_had_space: AtomicBool,
     /// The size of the files of all partitions.
     store_bytes: AtomicU64,
     /// The space beyond the spare space that rewrites have taken, and will give back at the end of their step.
@@ -47,6 +58,7 @@ impl DiskMonitor {
         Self {
             space: Mutex::default(),
             read_only: AtomicBool::default(),
+            has_had_space: AtomicBool::default(),
             store_bytes: AtomicU64::default(),
             borrowed_bytes: AtomicU64::default(),
             failure: watch::Sender::new(None),
@@ -79,7 +91,8 @@ impl DiskMonitor {
         if self.context.rocks.is_full() {
             let needed = needed.max(free_bytes_to_reopen(total, floor));
             return format!(
-                "a write has failed for lack of disk space: recovery needs {needed} free bytes, and there are {free}"
+                "a write has failed for lack of disk space: a fast recovery needs {needed} free bytes, \
+                 and there are {free}"
             );
         }
         let configured = self.context.config.storage_min_free_disk_space_bytes;
@@ -211,13 +224,19 @@ impl DiskMonitor {
         let reserve = &rocks.directory().reserve;
         let floor = self.floor();
         let reopen_bytes = free_bytes_to_reopen(space.total, floor);
-        if was_full && space.free >= reopen_bytes && !reserve.can_allocate(reopen_bytes) {
-            // A quota is exhausted: the reported free space is not available to this process.
+        let is_quota_exhausted = was_full && space.free >= reopen_bytes && !reserve.can_allocate(reopen_bytes);
+        if is_quota_exhausted {
+            // The reported free space is not available to this process.
             space.free = 0;
         }
         *self.space.lock() = space;
         let was_read_only = self.is_read_only();
-        let is_rejecting = was_full && rocks.probe_write(space.free >= reopen_bytes).is_err();
+        self.has_had_space.fetch_or(space.free >= floor, Ordering::Relaxed);
+        // After a restart, the node would not know about the quota, and would run into it again at once.
+        let timeout = self
+            .resume_timeout(space.free, reopen_bytes)
+            .filter(|_| !is_quota_exhausted);
+        let is_rejecting = was_full && rocks.probe_write(timeout).is_err();
         if is_rejecting {
             // Until RocksDB resumes, spans that have moved away cannot be dropped, so adding a node would free nothing.
             reserve.release(RESUME_FREE_BYTES.saturating_sub(space.free));
@@ -249,6 +268,20 @@ impl DiskMonitor {
         Ok(space)
     }
 
+    /// Returns how long RocksDB may reject writes before it is reopened, or `None` if the node might not start again.
+    /// Reopening helps even below the floor, because the rewrites that free space need a RocksDB that accepts writes.
+    pub(crate) fn resume_timeout(&self, free: u64, reopen_bytes: u64) -> Option<Duration> {
+        if free >= reopen_bytes {
+            Some(RESUME_TIMEOUT)
+        } else if !self.context.rocks.directory().reserve.can_afford_restart(free) {
+            None
+        } else if self.has_had_space.load(Ordering::Relaxed) {
+            Some(LOW_SPACE_RESUME_TIMEOUT)
+        } else {
+            Some(REPEATED_RESUME_TIMEOUT)
+        }
+    }
+
     /// Waits until the store can accept no more writes without being reopened, and returns the cause.
     pub(crate) async fn wait_for_failure(&self) -> StorageError {
         let mut failure = self.failure.subscribe();
@@ -260,8 +293,8 @@ impl DiskMonitor {
     }
 }
 
-/// Returns the free space with which a RocksDB that keeps rejecting writes is reopened. A small disk may never have
-/// enough for it to resume by itself.
+/// Returns the free space with which a RocksDB that keeps rejecting writes is reopened soon. A small disk may never
+/// have enough for it to resume by itself.
 fn free_bytes_to_reopen(disk_bytes: u64, floor: u64) -> u64 {
     floor.saturating_add(disk_bytes / 10).min(RESUME_FREE_BYTES)
 }

@@ -22,8 +22,6 @@ use vtstorage_disk::error::StorageError;
 /// Memtable sizes of the WAL family above which [`RocksStore::trim_wal`] may flush it, and must flush it.
 const WAL_MEMTABLE_FLUSH_THRESHOLDS: (u64, u64) = (8 * MIB as u64, 32 * MIB as u64);
 
-/// How long RocksDB may keep rejecting writes although there is free space.
-const RESUME_TIMEOUT: Duration = Duration::from_secs(30);
 /// With this much free space, RocksDB can resume by itself. It waits for the size of one write buffer, and then flushes.
 pub(crate) const RESUME_FREE_BYTES: u64 = 2 * WRITE_BUFFER_BYTES as u64;
 
@@ -44,8 +42,8 @@ pub(crate) struct RocksStore {
     fatal_error: OnceLock<StorageError>,
     /// True while RocksDB rejects writes because the disk is full.
     full: AtomicBool,
-    /// Since when RocksDB has been rejecting writes although there is free space.
-    rejecting_since: Mutex<Option<Instant>>,
+    /// When RocksDB must be reopened if it still rejects writes.
+    resume_deadline: Mutex<Option<Instant>>,
 }
 
 /// RocksDB's background error and write stall statistics.
@@ -104,7 +102,7 @@ impl RocksStore {
             stopped_days: Mutex::new(stopped_days),
             fatal_error: OnceLock::new(),
             full: AtomicBool::default(),
-            rejecting_since: Mutex::default(),
+            resume_deadline: Mutex::default(),
         };
         Ok((rocks, wal_integrity))
     }
@@ -213,23 +211,33 @@ impl RocksStore {
     }
 
     /// Probes whether RocksDB accepts writes again after the disk was full, because it does not report when it resumes.
-    /// It usually resumes a few seconds after space is freed; otherwise it must be reopened.
-    pub(crate) fn probe_write(&self, has_space: bool) -> Result<(), StorageError> {
+    /// It usually resumes a few seconds after space is freed; otherwise it must be reopened after `timeout`. The
+    /// earliest deadline of consecutive probes applies, and a probe without a timeout cancels it.
+    pub(crate) fn probe_write(&self, timeout: Option<Duration>) -> Result<(), StorageError> {
         let mut probe = WriteBatch::default();
         probe.delete_cf(&self.family(META)?, keys::WRITE_PROBE);
         let result = self.write(probe);
-        let mut rejecting_since = self.rejecting_since.lock();
+        let now = Instant::now();
+        let mut deadline = self.resume_deadline.lock();
+        let previous = *deadline;
+        let latest = timeout.filter(|_| result.is_err()).map(|timeout| now + timeout);
+        *deadline = latest.map(|latest| previous.unwrap_or(latest).min(latest));
         match &result {
             Ok(()) => self.full.store(false, Ordering::Relaxed),
-            Err(error) if has_space && rejecting_since.get_or_insert_with(Instant::now).elapsed() >= RESUME_TIMEOUT => {
+            Err(error) if deadline.is_some_and(|deadline| now >= deadline) => {
                 self.fatal_error.get_or_init(|| error.clone());
             }
             Err(_) => {}
         }
-        if result.is_ok() || !has_space {
-            *rejecting_since = None;
-        }
         result
+    }
+
+    /// Lets the deadline of [`Self::probe_write`] pass. Returns false if there is none.
+    #[cfg(test)]
+    pub(crate) fn expire_resume_deadline(&self) -> bool {
+        let mut deadline = self.resume_deadline.lock();
+        *deadline = deadline.and(Some(Instant::now()));
+        deadline.is_some()
     }
 
     /// Disables compactions of a partition, because RocksDB stops if a compaction reads a corrupt file.

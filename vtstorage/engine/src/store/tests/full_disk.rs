@@ -24,6 +24,18 @@ fn with_ample_space() -> StoreEnvironment {
     }
 }
 
+/// Returns an environment that reports a disk of 100 MiB with `free_mib` free, which is too small for a reserve.
+fn with_small_disk(free_mib: Arc<AtomicU64>) -> StoreEnvironment {
+    let space = move || DiskSpace {
+        free: free_mib.load(Ordering::SeqCst) << 20,
+        total: 100 << 20,
+    };
+    StoreEnvironment {
+        disk: Arc::new(move |_| Ok(space())),
+        ..environment()
+    }
+}
+
 /// Retries a write until it succeeds.
 async fn write_until_accepted(engine: &Engine, first: u64) {
     let deadline = Instant::now() + Duration::from_secs(60);
@@ -116,6 +128,51 @@ async fn wal_can_be_synced_and_store_resumes_after_running_out_of_space() {
     write_until_accepted(&engine, written).await;
     assert!(!engine.has_failed());
     assert_contains_exactly(&engine.view(), spans(0, written + 10, 2));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn store_is_reopened_below_the_floor_if_it_can_start_again() {
+    let Some(disk) = SmallDisk::new(40) else { return };
+    let path = disk.path().join("store");
+    let free_mib = Arc::new(AtomicU64::new(90));
+    let engine = Engine::open_with_environment(config(&path, &[]), with_small_disk(free_mib.clone())).unwrap();
+    disk.fill();
+    let mut written = 0;
+    while write(&engine, message("shop", spans(written, 1_000, 2))).await.is_ok() {
+        written += 1_000;
+    }
+    assert!(engine.inner.rocks.is_full());
+
+    free_mib.store(1, Ordering::SeqCst);
+    engine.inner.disk.check_space().unwrap();
+    assert!(!engine.inner.rocks.expire_resume_deadline());
+
+    free_mib.store(6, Ordering::SeqCst);
+    wait_until("the store must be reopened", async || {
+        engine.inner.disk.check_space().unwrap();
+        engine.inner.rocks.expire_resume_deadline();
+        engine.has_failed()
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restart_that_has_not_helped_is_repeated_later() {
+    let directory = tempfile::tempdir().unwrap();
+    let free_mib = Arc::new(AtomicU64::new(0));
+    let environment = with_small_disk(free_mib.clone());
+    let engine = Engine::open_with_environment(config(directory.path(), &[]), environment).unwrap();
+    let timeout = |free: u64| {
+        engine
+            .inner
+            .disk
+            .resume_timeout(free, 20 << 20)
+            .map(|timeout| timeout.as_secs())
+    };
+    assert_eq!(timeout(6 << 20), Some(900));
+    free_mib.store(90, Ordering::SeqCst);
+    engine.inner.disk.check_space().unwrap();
+    assert_eq!([1 << 20, 6 << 20, 20 << 20].map(timeout), [None, Some(120), Some(30)]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
