@@ -188,7 +188,8 @@ groups:
           summary: "{{ $value }} pending changes of {{ $labels.job }} would delete data. Confirm or decline them with vtctl settings."
           runbook: docs/runbooks.md#vtsettingswait
       - alert: VtTenantNearQuota
-        # Excludes tenants with drop_oldest_day, which always stay near their quota.
+        # Warns before the quota takes effect, whatever at_limit is. Excludes tenants whose oldest days are already being
+        # deleted, because they always stay near their quota.
         expr: >-
           max by (job, namespace, tenant) (vt_tenant_quota_used_ratio) > 0.9
           unless max by (job, namespace, tenant) (vt_tenant_quota_dropping + vt_tenant_quota_refusing) > 0

@@ -229,6 +229,22 @@ tests:
               summary: "s1 cannot delete the expired spans of a tenant. Check its log and its disk space."
               runbook: docs/runbooks.md#vttenantdaysnotdeleted
 
+  - name: a tenant with drop_oldest_day is reported until its first day is deleted
+    interval: 1m
+    input_series:
+      - {series: 'vt_tenant_quota_used_ratio{job="vt",instance="s1",tenant="2:0"}', values: '0.95x60'}
+      - {series: 'vt_tenant_quota_refusing{job="vt",instance="s1",tenant="2:0"}', values: '0x60'}
+      - {series: 'vt_tenant_quota_dropping{job="vt",instance="s1",tenant="2:0"}', values: '0x30 1x30'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VtTenantNearQuota
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, tenant: "2:0"}
+            exp_annotations:
+              summary: "Tenant 2:0 uses over 90% of its storage quota. Raise the quota or shorten its retention."
+              runbook: docs/runbooks.md#vttenantnearquota
+      - {eval_time: 55m, alertname: VtTenantNearQuota}
+
   - name: a rewrite that waits for space
     interval: 1m
     input_series:
