@@ -108,12 +108,12 @@ struct ClusterSnapshotEntry {
     made: String,
     /// Number of members that have the snapshot.
     members: usize,
-    /// Addresses of the members that lack it.
+    /// Addresses of the members that lack it, except those that joined later.
     missing: Vec<String>,
     versions: BTreeSet<u64>,
     backup_ids: BTreeSet<String>,
-    /// True if all members have it, with the same state version and backup id, so that the cluster can be restored from
-    /// it.
+    /// True if all nodes that were members at its creation have it, with the same state version and backup id, so that
+    /// the cluster can be restored from it.
     complete: bool,
 }
 
@@ -352,7 +352,7 @@ fn build_deletion_report(name: &str, mut responses: MemberResponses) -> Snapshot
 
 fn build_list(responses: MemberResponses) -> ClusterSnapshotList {
     let mut unknown = Vec::new();
-    let mut responding: Vec<String> = Vec::new();
+    let mut responding: Vec<MemberAddress> = Vec::new();
     let mut by_name: BTreeMap<String, Vec<(String, SnapshotInfo)>> = BTreeMap::new();
     for (member, response) in responses {
         let records = response
@@ -360,7 +360,7 @@ fn build_list(responses: MemberResponses) -> ClusterSnapshotList {
             .and_then(|body| serde_json::from_str::<SnapshotListResponse>(&body).map_err(|error| error.to_string()));
         match records {
             Ok(SnapshotListResponse { snapshots }) => {
-                responding.push(member.addr.clone());
+                responding.push(member.clone());
                 for record in snapshots {
                     let holders = by_name.entry(record.name.clone()).or_default();
                     holders.push((member.addr.clone(), record));
@@ -386,11 +386,22 @@ fn build_list(responses: MemberResponses) -> ClusterSnapshotList {
 fn build_entry(
     name: String,
     holders: &[(String, SnapshotInfo)],
-    responding: &[String],
+    responding: &[MemberAddress],
     all_responded: bool,
 ) -> ClusterSnapshotEntry {
-    let has = |addr: &&String| holders.iter().any(|(holder, _)| holder == *addr);
-    let missing: Vec<String> = responding.iter().filter(|addr| !has(addr)).cloned().collect();
+    // Earlier releases do not record the members, so all current ones must have their snapshots.
+    let recorded_ids = holders.iter().find_map(|(_, record)| record.members.as_ref());
+    let expected: Vec<&MemberAddress> = responding
+        .iter()
+        .filter(|member| recorded_ids.is_none_or(|ids| ids.contains(&member.id)))
+        .collect();
+    // The snapshot of a member that has been removed cannot be checked.
+    let all_checked = all_responded && recorded_ids.is_none_or(|ids| ids.len() == expected.len());
+    let missing: Vec<String> = expected
+        .iter()
+        .map(|member| member.addr.clone())
+        .filter(|addr| !holders.iter().any(|(holder, _)| holder == addr))
+        .collect();
     let versions: BTreeSet<u64> = holders.iter().filter_map(|(_, record)| record.version).collect();
     let backup_ids: BTreeSet<Option<&String>> = holders.iter().map(|(_, record)| record.backup_id.as_ref()).collect();
     let first = holders.iter().map(|(_, record)| record.made_unix_ms).min().unwrap_or(0);
@@ -398,7 +409,7 @@ fn build_entry(
         name,
         made: format_rfc3339_seconds(UnixNanos::from_millis(first).0.cast_signed()),
         members: holders.len(),
-        complete: all_responded && missing.is_empty() && versions.len() <= 1 && backup_ids.len() <= 1,
+        complete: all_checked && missing.is_empty() && versions.len() <= 1 && backup_ids.len() <= 1,
         backup_ids: backup_ids.into_iter().flatten().cloned().collect(),
         missing,
         versions,
@@ -615,6 +626,25 @@ mod tests {
         assert!(is_complete([Some("1"), Some("1")]));
         assert!(!is_complete([Some("1"), Some("2")]));
         assert!(!is_complete([Some("1"), None]));
+    }
+
+    #[test]
+    fn snapshot_is_complete_if_the_members_at_its_creation_have_it() {
+        let record = serde_json::json!({ "name": "x", "made_unix_ms": 0, "version": 1, "members": ["a", "b"] });
+        let with = |id: &str| {
+            (
+                member(id),
+                Ok(serde_json::json!({ "snapshots": [&record] }).to_string()),
+            )
+        };
+        let without = |id: &str| (member(id), Ok(r#"{"snapshots":[]}"#.to_owned()));
+        let joined = build_list(vec![with("a"), with("b"), without("c")]).snapshots;
+        assert!(joined[0].complete && joined[0].missing.is_empty());
+        let deleted = build_list(vec![with("a"), without("b"), without("c")]).snapshots;
+        assert!(!deleted[0].complete);
+        assert_eq!(deleted[0].missing, ["b:1"]);
+        let replaced = build_list(vec![with("a"), without("c")]).snapshots;
+        assert!(!replaced[0].complete);
     }
 
     #[test]

@@ -193,7 +193,10 @@ impl SnapshotManager {
         };
         manifest.cluster = node.cluster().map(|id| id.to_string());
         manifest.node = Some(node.id().to_string());
-        manifest.version = node.state().map(|state| state.version);
+        if let Some(state) = node.state() {
+            manifest.version = Some(state.version);
+            manifest.members = Some(state.members.keys().map(ToString::to_string).collect());
+        }
         manifest
     }
 }

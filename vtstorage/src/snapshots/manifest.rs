@@ -25,6 +25,9 @@ pub struct SnapshotManifest {
     /// first of these snapshots until this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_id: Option<String>,
+    /// The ids of all members when the snapshot was created. Absent on a standalone node, and before 0.5.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub members: Option<Vec<String>>,
 }
 
 impl SnapshotManifest {
@@ -37,6 +40,7 @@ impl SnapshotManifest {
             node: None,
             version: None,
             backup_id: None,
+            members: None,
         }
     }
 
@@ -70,6 +74,7 @@ impl From<SnapshotManifest> for SnapshotInfo {
             node: manifest.node,
             version: manifest.version,
             backup_id: manifest.backup_id,
+            members: manifest.members,
         }
     }
 }
@@ -91,10 +96,15 @@ mod tests {
             backup_id: Some("c0ffee".into()),
             ..member.clone()
         };
+        let with_members = SnapshotManifest {
+            members: Some(vec!["05".into(), "06".into()]),
+            ..member.clone()
+        };
         for (name, manifest) in [
             ("snapshot", standalone),
             ("snapshot of a member", member),
             ("snapshot with a backup id", with_id),
+            ("snapshot with members", with_members),
         ] {
             let directory = tempfile::tempdir().unwrap();
             manifest.write(directory.path()).unwrap();
