@@ -109,6 +109,7 @@ impl ReplicatedSink {
             // Record the placement before sending: the timeout may drop this future at any await point, and the next
             // attempt needs to know it.
             attempt.record_placement(&state, ack_after);
+            attempt.track_disks(&self.state()?);
             let outcomes = self.send_to_owners(batch, state.epoch, route).await?;
             attempt.record_stored(&fully_stored_slots(&outcomes));
             let incomplete = match evaluate_outcomes(&outcomes) {
@@ -129,6 +130,7 @@ impl ReplicatedSink {
                 self.hand_off_missed_writes(batch, state.epoch, incomplete.tracker, incomplete.missing)
                     .await?;
                 attempt.record_stored(&hinted);
+                attempt.track_disks(&self.state()?);
             }
             if incomplete.unplaced.is_empty() {
                 tokio::time::sleep_until(ack_after).await;

@@ -24,11 +24,14 @@ pub(super) struct RequestProgress {
     pub stored: SlotSet,
     /// Earliest time at which these slots may be acknowledged.
     pub ack_after: Instant,
+    /// The state whose members hold these slots. Rerouted slots and hints can be on nodes that `placement` lacks.
+    holders: Arc<ClusterState>,
 }
 
 impl RequestProgress {
     fn new(placement: Arc<ClusterState>, ack_after: Instant) -> Self {
         Self {
+            holders: placement.clone(),
             placement,
             stored: SlotSet::new(),
             ack_after,
@@ -53,12 +56,20 @@ pub(super) struct WriteAttemptGuard<'b> {
 
 impl WriteAttemptGuard<'_> {
     /// Returns the progress of earlier attempts. No slot counts as stored if a disk has been lost since.
-    pub(super) fn resume(&mut self, newest: &ClusterState) -> Option<RequestProgress> {
-        let progress = self.progress.as_mut()?;
-        if !has_kept_all_disks(&progress.placement, newest) {
+    pub(super) fn resume(&mut self, newest: &Arc<ClusterState>) -> Option<RequestProgress> {
+        self.track_disks(newest);
+        self.progress.clone()
+    }
+
+    /// Forgets the stored slots if a disk has been lost. From now on, that applies to all members of `newest`.
+    pub(super) fn track_disks(&mut self, newest: &Arc<ClusterState>) {
+        let Some(progress) = &mut self.progress else {
+            return;
+        };
+        if !Arc::ptr_eq(&progress.holders, newest) && !has_kept_all_disks(&progress.holders, newest) {
             progress.stored = SlotSet::new();
         }
-        Some(progress.clone())
+        progress.holders = newest.clone();
     }
 
     /// Records that the request is about to be written under this placement. A retry uses the attempt's first one.

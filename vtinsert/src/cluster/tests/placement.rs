@@ -3,7 +3,7 @@
 use super::faults::{busy, down};
 use super::memory::{CallFault, CallKind, MemoryCluster};
 use super::{batch, sink};
-use common_cluster::NodeId;
+use common_cluster::{Incarnation, NodeId};
 use common_model::ids::Epoch;
 use common_plan::contract::{SpanSink as _, WriteError};
 use std::sync::Arc;
@@ -130,4 +130,27 @@ async fn removed_owner_needs_no_hints() {
         assert_eq!(outcome.is_ok(), is_stored, "{outcome:?}");
         assert_eq!((cluster.calls(CallKind::Mark), cluster.calls(CallKind::Hint)), (0, 0));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn retry_sends_rerouted_slots_again_after_a_new_node_loses_its_disk() {
+    let cluster = MemoryCluster::new(3, 1);
+    // The first attempt begins before node 3 is known.
+    *cluster.frozen.lock() = Some(Arc::new(super::memory::state(2, 1)));
+    cluster.next_epoch();
+    (1..=2).for_each(|id| *cluster.mock_node(id).closed_epoch.lock() = Epoch(1));
+    let mut next_fault = CallFault::None;
+    cluster
+        .mock_node(1)
+        .set_fault_fn(move |_| std::mem::replace(&mut next_fault, CallFault::Reject(busy())));
+    let sink = sink(&cluster);
+    let batch = batch(1, 200);
+    sink.write(batch.clone()).await.unwrap_err();
+
+    let lost = std::mem::take(&mut *cluster.mock_node(3).stored.lock());
+    assert!(!lost.is_empty());
+    cluster.update_state(|state| state.members.get_mut(&NodeId(3)).unwrap().incarnation = Incarnation(1));
+    cluster.mock_node(1).set_fault(CallFault::None);
+    sink.write(batch.clone()).await.unwrap();
+    assert_eq!(cluster.check_acknowledged(batch.request_id, &batch.otlp), 1);
 }
