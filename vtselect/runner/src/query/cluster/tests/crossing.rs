@@ -342,3 +342,19 @@ async fn a_child_that_arrives_during_a_query_does_not_repeat_it() {
         .push((Epoch(2), server));
     assert_eq!(check(&fixture, &graph(CallFunction::Calls)).await, 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_retry_that_arrives_during_a_query_counts_once() {
+    // If the newer part has thousands of traces in the overlap, the older one makes the list.
+    for retried in [20, 4_200] {
+        let mut fixture = cluster_with_large_nodes(&[1, 2]);
+        store(&mut fixture, 0..10, [1, 1]);
+        store(&mut fixture, 10..retried, [2, 2]);
+        store(&mut fixture, retried..retried + 10, [1, 1]);
+        store(&mut fixture, retried + 10..retried + 20, [2, 2]);
+        let arriving = &fixture.cluster.nodes[&NodeId(2)].arriving;
+        arriving.lock().extend(call(retried).map(|span| (Epoch(2), span)));
+        assert_eq!(check(&fixture, &graph(CallFunction::Calls)).await, 0);
+        assert!(arriving.lock().is_empty());
+    }
+}

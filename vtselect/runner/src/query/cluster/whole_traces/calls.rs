@@ -4,6 +4,7 @@
 use super::crossing::{
     CrossingTraces, MAX_TRACES_PER_REQUEST, TraceList, list_in_parts, listed_starts, look_up_in_parts,
 };
+use super::late_retries::LateRetries;
 use super::parts::{ListingScope, SplitPart, SplitParts};
 use super::{Interruption, duplicates};
 use crate::query::cluster::extent_reader::FanoutContext;
@@ -46,7 +47,7 @@ pub(super) async fn find_crossing(
     fanout: &FanoutContext,
     split: &SplitParts,
     scopes: &[ListingScope],
-) -> Result<CrossingTraces, Interruption> {
+) -> Result<(CrossingTraces, LateRetries), Interruption> {
     let relevant = relevant_starts(split);
     let lists = list_in_parts(fanout, split, scopes, MAX_TRACES_PER_REQUEST).await?;
     let listed = listed_starts(&lists);
@@ -62,9 +63,9 @@ pub(super) async fn find_crossing(
     for part in &split.parts {
         unlisted.push(unlisted_starts(split, part).intersection(&relevant));
     }
-    let mut traces = duplicates::find(fanout, split, &unlisted).await?;
+    let (mut traces, retries) = duplicates::find(fanout, split, &unlisted).await?;
     traces.extend(found.into_iter().flatten());
-    Ok(CrossingTraces { traces, lists, window })
+    Ok((CrossingTraces { traces, lists, window }, retries))
 }
 
 /// Returns the time range with a margin. A part does not list a trace whose root is in the same block. If it lacks a

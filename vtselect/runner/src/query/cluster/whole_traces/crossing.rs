@@ -9,7 +9,7 @@ use common_model::ids::TraceId;
 use common_model::time::TimeRange;
 use common_plan::contract::QueryError;
 use common_plan::query::graph::CHILD_SEARCH_MARGIN;
-use common_plan::query::parts::{PartQuery, TimeRanges};
+use common_plan::query::parts::{HiddenSpans, HiddenTraces, PartQuery, TimeRanges};
 use common_plan::query::{QueryResult, SpanFilter};
 use futures::future::try_join_all;
 use std::collections::BTreeSet;
@@ -42,6 +42,21 @@ impl TraceList {
 
     pub(super) fn rootless(&self) -> &[TraceId] {
         self.traces.get(self.matching_count..).unwrap_or_default()
+    }
+
+    /// Returns the spans that `part` has gained in `scope.matching` since it made this list, except in listed traces.
+    pub(super) fn unlisted_spans(&self, part: &SplitPart, scope: &ListingScope) -> Option<HiddenSpans> {
+        if scope.matching.is_empty() {
+            return None;
+        }
+        let slots = (0..part.extent.slots)
+            .map(|slot| part.slots.contains(Slot(slot)))
+            .collect();
+        let listed = self.traces.clone();
+        Some(HiddenSpans {
+            starts: scope.matching.clone(),
+            traces: HiddenTraces::Unlisted { slots, listed },
+        })
     }
 
     /// Adds the traces that `query` returns at `starts`. Sends no request if the part has no spans then.
@@ -97,6 +112,17 @@ impl CrossingTraces {
     }
 }
 
+/// Returns the number of trace ids that `hidden` adds to a request.
+pub(super) fn trace_count(hidden: &[HiddenSpans]) -> usize {
+    hidden.iter().map(|spans| spans.traces.listed().len()).sum()
+}
+
+/// Returns the length up to which a list for each part fits into memory.
+pub(super) fn traces_per_part_in_budget(fanout: &FanoutContext, split: &SplitParts) -> usize {
+    let traces_in_budget = fanout.output.context.memory_limit() / MEMORY_LIMIT_DIVISOR / size_of::<TraceId>();
+    traces_in_budget / split.parts.len().max(1)
+}
+
 /// Returns the list of each part. Fails if one has more than `limit` traces, or more than fit into memory.
 pub(super) async fn list_in_parts(
     fanout: &FanoutContext,
@@ -104,8 +130,7 @@ pub(super) async fn list_in_parts(
     scopes: &[ListingScope],
     limit: usize,
 ) -> Result<Vec<TraceList>, Interruption> {
-    let traces_in_budget = fanout.output.context.memory_limit() / MEMORY_LIMIT_DIVISOR / size_of::<TraceId>();
-    let limit = limit.min(traces_in_budget / split.parts.len().max(1));
+    let limit = limit.min(traces_per_part_in_budget(fanout, split));
     let mut listings = Vec::new();
     for (part, scope) in split.parts.iter().zip(scopes) {
         listings.push(list(fanout, part, scope, limit));

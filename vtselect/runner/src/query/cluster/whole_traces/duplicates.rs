@@ -6,6 +6,7 @@
 
 use super::Interruption;
 use super::crossing::{MAX_TRACES_PER_REQUEST, TraceList, list_in_parts, listed_starts, look_up_in_parts};
+use super::late_retries::LateRetries;
 use super::parts::{ListingScope, SplitParts};
 use crate::query::cluster::extent_reader::FanoutContext;
 use common_model::ids::TraceId;
@@ -29,17 +30,19 @@ pub(super) async fn find(
     fanout: &FanoutContext,
     split: &SplitParts,
     starts: &[TimeRanges],
-) -> Result<BTreeSet<TraceId>, Interruption> {
+) -> Result<(BTreeSet<TraceId>, LateRetries), Interruption> {
     let mut overlap = TimeRanges::default();
     for scope in scopes(split, starts, ListingSide::Newer, TimeRange::ALL) {
         overlap = overlap.union(&scope.matching);
     }
     let mut pending: Vec<TimeRange> = overlap.iter().collect();
     let mut traces = BTreeSet::new();
+    let mut retries = LateRetries::new(fanout, split);
     while let Some(range) = pending.pop() {
-        if let Some(lists) = list_either_side(fanout, split, starts, range).await? {
+        if let Some((scopes, lists)) = list_either_side(fanout, split, starts, range).await? {
             let found = look_up_in_parts(fanout, split, &lists, TraceList::all, &listed_starts(&lists)).await?;
             traces.extend(found.into_iter().flatten());
+            retries.add_overlap(split, &scopes, &lists);
         } else if range.start < range.end {
             let middle = range.start.0.midpoint(range.end.0);
             pending.push(TimeRange::new(range.start, UnixNanos(middle)));
@@ -51,24 +54,26 @@ pub(super) async fn find(
             return Err(Interruption::TooManyTraces);
         }
     }
-    Ok(traces)
+    Ok((traces, retries))
 }
 
-/// Returns the list of each part, or `None` if `range` has too many traces.
+/// Returns the scope and the list of each part, or `None` if `range` has too many traces.
 async fn list_either_side(
     fanout: &FanoutContext,
     split: &SplitParts,
     starts: &[TimeRanges],
     range: TimeRange,
-) -> Result<Option<Vec<TraceList>>, Interruption> {
+) -> Result<Option<(Vec<ListingScope>, Vec<TraceList>)>, Interruption> {
     for (side, limit) in [
         (ListingSide::Newer, SHORT_LIST_TRACES),
         (ListingSide::Older, SHORT_LIST_TRACES),
         (ListingSide::Newer, MAX_TRACES_PER_REQUEST),
     ] {
-        match list_in_parts(fanout, split, &scopes(split, starts, side, range), limit).await {
+        let scopes = scopes(split, starts, side, range);
+        let outcome = list_in_parts(fanout, split, &scopes, limit).await;
+        match outcome {
             Err(Interruption::TooManyTraces) => {}
-            outcome => return outcome.map(Some),
+            outcome => return outcome.map(|lists| Some((scopes, lists))),
         }
     }
     Ok(None)

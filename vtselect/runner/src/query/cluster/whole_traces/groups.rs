@@ -6,12 +6,12 @@
 //! which therefore need not include it. Where the service graph cannot leave it out, [`late_parents`] detects it.
 
 use super::candidates::CandidateReader;
-use super::crossing::{CrossingTraces, MAX_TRACES_PER_REQUEST, TraceList, in_slots_of, listed_by_others};
+use super::crossing::{CrossingTraces, MAX_TRACES_PER_REQUEST, TraceList, in_slots_of, listed_by_others, trace_count};
+use super::late_retries::LateRetries;
 use super::parts::{ListingScope, SplitParts};
 use super::reads::NodeReads;
 use super::{Interruption, calls, fetched, late_parents};
 use crate::query::cluster::extent_reader::FanoutContext;
-use common_cluster::Slot;
 use common_plan::query::parts::{HiddenSpans, HiddenTraces, RestrictedQuery, TraceGrouping};
 use common_plan::query::{QueryPlan, QueryShape};
 use std::sync::Arc;
@@ -25,14 +25,14 @@ pub(super) async fn evaluate(
 ) -> Result<(), Interruption> {
     let split = SplitParts::load(fanout, reads, plan, plan.range).await?;
     let is_graph = matches!(grouping, TraceGrouping::Calls(_));
-    let (crossing, scopes) = if is_graph {
+    let (crossing, scopes, retries) = if is_graph {
         let scopes = calls::scopes(&split);
-        let crossing = calls::find_crossing(fanout, &split, &scopes).await?;
-        (crossing, scopes)
+        let (crossing, retries) = calls::find_crossing(fanout, &split, &scopes).await?;
+        (crossing, scopes, retries)
     } else {
         let scopes = split.candidate_scopes(&plan.candidate_filter());
         let crossing = CrossingTraces::find(fanout, &split, &scopes).await?;
-        (crossing, scopes)
+        (crossing, scopes, LateRetries::default())
     };
     let division = WorkDivision {
         plan,
@@ -40,6 +40,7 @@ pub(super) async fn evaluate(
         split: &split,
         scopes: &scopes,
         crossing: &crossing,
+        retries: &retries,
     };
 
     let mut node_plans = Vec::new();
@@ -66,16 +67,21 @@ struct WorkDivision<'p> {
     split: &'p SplitParts,
     scopes: &'p [ListingScope],
     crossing: &'p CrossingTraces,
+    retries: &'p LateRetries,
 }
 
 impl WorkDivision<'_> {
     /// Returns the plan for the read with this index.
     fn node_plan(&self, read: usize) -> Result<QueryPlan, Interruption> {
         let mut plan = self.plan.clone();
-        let hidden = self.hidden_spans(read);
-        let trace_count: usize = hidden.iter().map(|spans| spans.traces.listed().len()).sum();
-        if trace_count > MAX_TRACES_PER_REQUEST {
+        let mut hidden = self.hidden_spans(read);
+        if trace_count(&hidden) > MAX_TRACES_PER_REQUEST {
             return Err(Interruption::TooManyTraces);
+        }
+        // The chance of a concurrent retry does not justify smaller slot groups, which cannot use rollups.
+        let retries = self.retries.hidden_spans(self.split, read);
+        if trace_count(&hidden) + trace_count(&retries) <= MAX_TRACES_PER_REQUEST {
+            hidden.extend(retries);
         }
         if !hidden.is_empty() {
             let grouping = self.grouping.clone();
@@ -98,16 +104,7 @@ impl WorkDivision<'_> {
                 // If the missing parent of such a trace arrives here now, it would count as an unanswered call.
                 listed_elsewhere.extend(listed_by_others(self.split, lists, TraceList::all, part));
             }
-            if !scope.matching.is_empty() {
-                let slots = (0..part.extent.slots)
-                    .map(|slot| part.slots.contains(Slot(slot)))
-                    .collect();
-                let listed = list.traces.clone();
-                hidden.push(HiddenSpans {
-                    starts: scope.matching.clone(),
-                    traces: HiddenTraces::Unlisted { slots, listed },
-                });
-            }
+            hidden.extend(list.unlisted_spans(part, scope));
         }
         listed_elsewhere.retain(|trace| !self.crossing.traces.contains(trace));
         listed_elsewhere.sort_unstable();

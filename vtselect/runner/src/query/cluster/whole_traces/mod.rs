@@ -7,7 +7,8 @@
 //! | `reads` | The assignment of the extent to nodes, which changes when one fails |
 //! | `parts` | Asks each part when its spans start, and derives which traces it must list |
 //! | `crossing` | Looks up the listed traces in the other parts |
-//! | `calls`, `duplicates`, `late_parents` | The search of the service graph, which lists far fewer traces |
+//! | `calls`, `duplicates` | The search of the service graph, which lists far fewer traces |
+//! | `late_parents`, `late_retries` | Handle the spans that arrive after that search |
 //! | `summaries`, `groups` | Combine the results of the nodes with those of the crossing traces |
 //! | `candidates`, `fetched` | Fetch traces in batches and evaluate them |
 
@@ -18,6 +19,7 @@ mod duplicates;
 mod fetched;
 mod groups;
 mod late_parents;
+mod late_retries;
 mod parts;
 mod reads;
 mod summaries;
