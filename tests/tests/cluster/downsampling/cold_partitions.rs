@@ -141,8 +141,15 @@ mod long {
             has_joined && transfers["sealed"].as_u64().map(|sealed| sealed + 1) == transfers["epoch"].as_u64()
         });
         let kept_before = kept_slots(&cluster);
-        // These traces have failed, so the rules keep them.
-        let late = fixture.request_for_service("late", (TRACES..TRACES + 20).map(|trace| trace * 10));
+        // A slot only moves if one of its partitions has spans from both before and after the join. All these traces
+        // have failed, so the rules keep them.
+        let slots = cluster.status("/cluster/slots")["slots"].as_array().unwrap().len() as u16;
+        let location = |trace: u64| (fixture.day_of(trace), Slot::for_trace(trace_id(trace), slots));
+        let late_traces = (0..TRACES).step_by(10).take(20).map(|old| {
+            let mut candidates = (TRACES * (old + 1)..).step_by(10);
+            candidates.find(|late| location(*late) == location(old)).unwrap()
+        });
+        let late = fixture.request_for_service("late", late_traces);
         assert_eq!(cluster.insert[0].post_protobuf("/v1/traces", &late).0, 200);
         downsample_and_tier(&mut cluster, &fixture, bucket.path());
         assert!((1..kept_before).contains(&kept_slots(&cluster)));
