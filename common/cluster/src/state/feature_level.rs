@@ -34,8 +34,10 @@ impl FeatureLevel {
     pub const RECOVERY: Self = Self(10);
     /// Slots have assigned readers, nodes have weights, and history can stay where it was written.
     pub const SCALE_OUT: Self = Self(11);
+    /// Each restore has its own identity, and backups belong to a deployment.
+    pub const SAFE_RESTORES: Self = Self(12);
     /// The highest level that this binary supports.
-    pub const NEWEST: Self = Self::SCALE_OUT;
+    pub const NEWEST: Self = Self::SAFE_RESTORES;
 }
 
 impl Default for FeatureLevel {
