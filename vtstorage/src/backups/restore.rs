@@ -4,7 +4,7 @@ use super::error::BackupError;
 use super::format::{BackedUpNode, NodeManifest};
 use super::location::{BackupLocation, StoredBackup};
 use super::{CONCURRENT_CHUNKS, blocking};
-use crate::snapshots::{DATA_DIR, META_DIR, RESTORED_ERASURES_DIR, RestoreMode, StagedRestore};
+use crate::snapshots::{DATA_DIR, META_DIR, RESTORED_ERASURES_DIR, RestoreMode, RestoreRecord, StagedRestore};
 use futures::{StreamExt as _, stream};
 use std::fs::{self, File};
 use std::io;
@@ -77,7 +77,14 @@ impl RestoreSource {
         let erasures_dir = staging_dir.join(RESTORED_ERASURES_DIR);
         let downloaded = self.location.download_erasures(&backup.record, erasures_dir).await;
         downloaded.map_err(failed)?;
-        staged.finish(&manifest.snapshot).await?;
+        let record = RestoreRecord {
+            from: self.location.url(),
+            name: name.clone(),
+            created_unix_ms: backup.record.created_unix_ms,
+            deployment: Some(backup.record.deployment.clone()),
+            node: Some(selector.map_or(0, |selector| selector.position)),
+        };
+        staged.finish(&manifest.snapshot, record).await?;
         tracing::info!(name, from = self.location.url(), "restored a backup");
         Ok(())
     }

@@ -16,6 +16,7 @@ mod manifest;
 mod name;
 mod prepared;
 mod restore;
+mod restore_record;
 mod router;
 
 pub use config::SnapshotConfig;
@@ -24,6 +25,7 @@ pub use manifest::SnapshotManifest;
 pub use name::{BackupId, SnapshotName};
 pub use restore::RestoreMode;
 pub(crate) use restore::{StagedRestore, restore};
+pub use restore_record::RestoreRecord;
 pub(crate) use router::SnapshotApiDoc;
 pub use router::snapshot_router;
 

@@ -1,6 +1,6 @@
 //! Restores a node's data directory from a snapshot.
 
-use super::{DATA_DIR, MANIFEST_FILE, META_DIR, RESTORED_ERASURES_DIR, SnapshotManifest};
+use super::{DATA_DIR, MANIFEST_FILE, META_DIR, RESTORED_ERASURES_DIR, RestoreRecord, SnapshotManifest};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -59,7 +59,7 @@ impl StagedRestore {
     }
 
     /// Atomically turns the staged files, which must be durable, into the node's data.
-    pub(crate) async fn finish(self, manifest: &SnapshotManifest) -> io::Result<()> {
+    pub(crate) async fn finish(self, manifest: &SnapshotManifest, record: RestoreRecord) -> io::Result<()> {
         let restoring = self.path.join(RESTORING_DIR);
         if manifest.cluster.is_some() {
             let disk = RocksDisk::open(&restoring.join(META_DIR))?;
@@ -71,7 +71,11 @@ impl StagedRestore {
             let (old, new) = enter_restored_cluster(&disk, &backup).await?;
             tracing::info!(%old, %new, %backup, "the restored node belongs to a new cluster, not to that of the backup");
         }
-        tokio::task::spawn_blocking(move || move_into_place(&restoring, &self.path)).await?
+        let commit = move || {
+            record.write(&restoring)?;
+            move_into_place(&restoring, &self.path)
+        };
+        tokio::task::spawn_blocking(commit).await?
     }
 }
 
@@ -88,7 +92,13 @@ pub(crate) async fn restore(path: &Path, from: &Path, mode: RestoreMode) -> io::
     let source = from.to_owned();
     let target = staged.staging_dir(&manifest).await?;
     tokio::task::spawn_blocking(move || copy_snapshot(&source, &target)).await??;
-    staged.finish(&manifest).await?;
+    let record = RestoreRecord {
+        from: from.display().to_string(),
+        name: manifest.name.clone(),
+        created_unix_ms: manifest.made_unix_ms,
+        ..RestoreRecord::default()
+    };
+    staged.finish(&manifest, record).await?;
     tracing::info!(name = manifest.name, from = %from.display(), "restored a snapshot");
     Ok(())
 }
