@@ -196,7 +196,11 @@ impl BucketClient {
             let payload = bytes.clone().into();
             async move { store.put(&path, payload).await }
         };
-        self.retry(|| self.request(WRITE, name, length, put)).await?;
+        if let Err(error) = self.retry(|| self.request(WRITE, name, length, put)).await {
+            // A write-once bucket also refuses a repeated write, such as the retry after a lost response.
+            let is_stored = error.is_denied() && self.get(name, length).await.is_ok_and(|stored| stored == bytes);
+            return if is_stored { Ok(()) } else { Err(error) };
+        }
         self.count_bytes(WRITE, length);
         Ok(())
     }

@@ -42,7 +42,13 @@ fn checked_settings(
 ) -> Result<Vec<CloudSetting>, BucketError> {
     settings::check_direct_variables(cloud, variables)?;
     let mut settings = match &config.bucket_secrets_dir {
-        Some(folder) => settings::from_secrets(cloud, folder)?,
+        Some(folder) => {
+            // Other variables could mix the credentials or endpoints of two buckets.
+            let shared = variables.iter().filter(|(name, _)| name == "AWS_CONDITIONAL_PUT");
+            let mut settings = settings::from_environment(cloud, &Vec::from_iter(shared.cloned()))?;
+            settings.extend(settings::from_secrets(cloud, folder)?);
+            settings
+        }
         None => settings::from_environment(cloud, variables)?,
     };
     // A value that a flag overrides is never used, so it need not be valid.

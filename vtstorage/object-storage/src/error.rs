@@ -4,6 +4,23 @@ use axum::http::StatusCode;
 use common_plan::contract::QueryError;
 use vtstorage_disk::error::StorageError;
 
+/// Error codes and messages with which stores refuse to replace or delete a protected object, in lower case. The status
+/// does not identify these responses: it is 400, 403 or 409.
+const WRITE_ONCE_RESPONSES: [&str; 9] = [
+    // GCS
+    "retentionpolicynotmet",
+    "objectunderactivehold",
+    "cannot be deleted, overwritten",
+    // Azure. The error for a deletion has only the message.
+    "blobimmutabledueto",
+    "blob is immutable",
+    // S3 and compatible stores
+    "protected by object lock",
+    "worm protected",
+    "objectlocked",
+    "objectunderretention",
+];
+
 /// An error of the bucket, or of the local store whose partition is being uploaded.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum BucketError {
@@ -33,6 +50,8 @@ pub enum BucketError {
 pub enum BucketRequestFailure {
     #[error("status {0}")]
     Status(StatusCode),
+    #[error("the object is write-once (retention policy, object lock or legal hold)")]
+    WriteOnce,
     #[error("the request timed out")]
     Timeout,
     #[error("the connection failed")]
@@ -44,19 +63,24 @@ pub enum BucketRequestFailure {
 impl BucketRequestFailure {
     /// Classifies an error of `object_store` by its message, because the error type that has the status is private.
     pub(super) fn from_message(message: &str) -> Self {
-        let status = message
-            .split_once("status code: ")
-            .and_then(|(_, rest)| rest.get(..3)?.parse().ok());
+        let response = message.split_once("status code: ").map(|(_, response)| response);
+        let status = response.and_then(|response| response.get(..3)?.parse().ok());
+        let text = response.unwrap_or(message).to_ascii_lowercase();
+        let is_write_once = WRITE_ONCE_RESPONSES.iter().any(|known| text.contains(known));
         match status {
+            Some(StatusCode::BAD_REQUEST | StatusCode::FORBIDDEN | StatusCode::CONFLICT) if is_write_once => {
+                Self::WriteOnce
+            }
             Some(status) => Self::Status(status),
             None if message.contains("HTTP error: ") => Self::Connection,
+            None if is_write_once => Self::WriteOnce,
             None => Self::Other,
         }
     }
 
     fn is_transient(self) -> bool {
         match self {
-            Self::Status(StatusCode::NOT_IMPLEMENTED) | Self::Other => false,
+            Self::Status(StatusCode::NOT_IMPLEMENTED) | Self::WriteOnce | Self::Other => false,
             Self::Status(StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS) => true,
             Self::Status(status) => status.is_server_error(),
             Self::Timeout | Self::Connection => true,
@@ -68,6 +92,18 @@ impl BucketError {
     /// True if the same request may succeed when it is retried.
     pub(super) fn is_transient(&self) -> bool {
         matches!(self, Self::Request { cause, .. } if cause.is_transient())
+    }
+
+    /// True if the store refused to replace or delete an object, and named a retention policy, lock or hold as the reason.
+    pub fn is_write_once(&self) -> bool {
+        matches!(self, Self::Request { cause, .. } if *cause == BucketRequestFailure::WriteOnce)
+    }
+
+    /// True if the object is write-once, or the credentials lack a permission. A bucket can also be made write-once by
+    /// permissions alone, and its response then gives no reason.
+    pub fn is_denied(&self) -> bool {
+        let forbidden = BucketRequestFailure::Status(StatusCode::FORBIDDEN);
+        self.is_write_once() || matches!(self, Self::Request { cause, .. } if *cause == forbidden)
     }
 
     /// Returns the name of the affected object, if any.

@@ -2,7 +2,7 @@
 //! readable without its cluster. Queries never list a folder.
 
 use super::BucketStore;
-use super::client::{MAX_CONCURRENT_REQUESTS, VersionedObject};
+use super::client::{BucketRetryPolicy, MAX_CONCURRENT_REQUESTS, VersionedObject};
 use super::error::{BucketError, BucketRequestFailure};
 use super::format::{RunDescriptor, decode_partition_record, encode_partition_record};
 use super::paths::{self, WriterIdentity};
@@ -11,6 +11,11 @@ use common_model::date::Date;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::time::Duration;
+
+/// R2 and GCS accept one write per second to an object. The retries outlast that limit, but end long before those of a
+/// job would, because a writer must soon learn that it cannot renew its lease.
+const CONDITIONAL_WRITE_RETRIES: BucketRetryPolicy = BucketRetryPolicy::Query(Duration::from_secs(10));
 
 impl BucketStore {
     /// Records that a partition consists of `runs`, and deletes all other objects that the owner has written for it up
@@ -106,7 +111,7 @@ impl BucketStore {
     }
 
     /// Writes a small object if it still matches `expected`, or is still absent if `expected` is `None`. Returns false
-    /// otherwise.
+    /// otherwise, unless the object already has this content.
     ///
     /// # Errors
     /// Fails if a request fails.
@@ -116,7 +121,8 @@ impl BucketStore {
         bytes: Bytes,
         expected: Option<&VersionedObject>,
     ) -> Result<bool, BucketError> {
-        self.client.put_if_unchanged(name, bytes, expected).await
+        let client = self.client.with_retries(CONDITIONAL_WRITE_RETRIES);
+        client.put_if_unchanged(name, bytes, expected).await
     }
 
     /// Returns the names of all manifests and objects of a partition's runs.

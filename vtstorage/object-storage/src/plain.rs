@@ -60,20 +60,14 @@ impl PlainBucket {
     }
 
     /// Writes a small object if it still matches `expected`, or is still absent if `expected` is `None`. Returns false
-    /// otherwise.
+    /// otherwise, unless the object already has this content.
     pub async fn put_if_unchanged(
         &self,
         name: &str,
         bytes: Bytes,
         expected: Option<&VersionedObject>,
     ) -> Result<bool, BucketError> {
-        let put = || self.client.put_if_unchanged(name, bytes.clone(), expected);
-        if self.client.retry(put).await? {
-            return Ok(true);
-        }
-        // The conflict may be with an earlier attempt whose response was lost.
-        let current = self.get_versioned(name).await?;
-        Ok(current.is_some_and(|current| current.bytes == bytes))
+        self.client.put_if_unchanged(name, bytes, expected).await
     }
 
     /// Returns the local path of a folder if the bucket is a directory in a file system.

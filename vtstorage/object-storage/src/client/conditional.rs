@@ -1,7 +1,7 @@
 //! Compare-and-swap on small objects: an object is replaced only if it has not changed since it was read.
 
-use super::{BucketClient, READ, WRITE};
-use crate::error::BucketError;
+use super::{BucketClient, READ, WRITE, format_with_sources};
+use crate::error::{BucketError, BucketRequestFailure};
 use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
@@ -15,8 +15,23 @@ pub struct VersionedObject {
     version: UpdateVersion,
 }
 
+impl VersionedObject {
+    /// Returns the version with its ETag unquoted, or `None` if it has no quoted ETag.
+    fn unquoted_version(&self) -> Option<UpdateVersion> {
+        let e_tag = self.version.e_tag.as_deref()?.strip_prefix('"')?.strip_suffix('"')?;
+        Some(UpdateVersion {
+            e_tag: Some(e_tag.to_owned()),
+            version: self.version.version.clone(),
+        })
+    }
+}
+
+#[derive(PartialEq, Eq)]
 enum PutOutcome {
     Written,
+    /// The object does not have the expected version.
+    PreconditionFailed,
+    /// The object exists already, or another write to it is in progress.
     Conflict,
     Unsupported,
 }
@@ -39,26 +54,71 @@ impl BucketClient {
     }
 
     /// Writes an object if it still matches `expected`, or is still absent if `expected` is `None`. Returns false
-    /// otherwise.
+    /// otherwise, unless the object already has this content. Competing writers must therefore write different content.
     pub(crate) async fn put_if_unchanged(
         &self,
         name: &str,
         bytes: Bytes,
         expected: Option<&VersionedObject>,
     ) -> Result<bool, BucketError> {
-        let mode = match expected {
-            None => Some(PutMode::Create),
-            Some(read) if read.version.e_tag.is_some() => Some(PutMode::Update(read.version.clone())),
-            Some(_) => None,
+        // Every attempt has the same condition, so none can replace another writer's content.
+        let attempt = || self.try_put_if_unchanged(name, bytes.clone(), expected);
+        let denial = match self.retry(attempt).await {
+            Ok(true) => return Ok(true),
+            Ok(false) => None,
+            // A write-once bucket may refuse an existing object before it evaluates the condition.
+            Err(error) if error.is_denied() && expected.is_none() => Some(error),
+            Err(error) => return Err(error),
         };
-        if let Some(mode) = mode.filter(|_| self.local_path(name).is_none()) {
-            match self.put_with_mode(name, bytes.clone(), mode).await? {
-                PutOutcome::Written => return Ok(true),
-                PutOutcome::Conflict => return Ok(false),
-                PutOutcome::Unsupported => {}
-            }
+        match (self.retry(|| self.get_versioned(name)).await, denial) {
+            // The conflict may be with an earlier attempt whose response was lost.
+            (Ok(Some(current)), _) => Ok(current.bytes == bytes),
+            (Ok(None), None) => Ok(false),
+            (_, Some(error)) | (Err(error), None) => Err(error),
         }
-        self.compare_then_put(name, bytes, expected).await
+    }
+
+    async fn try_put_if_unchanged(
+        &self,
+        name: &str,
+        bytes: Bytes,
+        expected: Option<&VersionedObject>,
+    ) -> Result<bool, BucketError> {
+        let is_directory = self.local_path(name).is_some();
+        let outcome = match expected {
+            None => match self.put_with_mode(name, bytes.clone(), PutMode::Create).await {
+                // An atomic creation needs hard links, which some file systems lack.
+                Err(_) if is_directory => PutOutcome::Unsupported,
+                outcome => outcome?,
+            },
+            Some(read) if is_directory || read.version.e_tag.is_none() => PutOutcome::Unsupported,
+            Some(read) => self.replace_version(name, bytes.clone(), read).await?,
+        };
+        match outcome {
+            PutOutcome::Written => Ok(true),
+            PutOutcome::PreconditionFailed | PutOutcome::Conflict => Ok(false),
+            PutOutcome::Unsupported => self.compare_then_put(name, bytes, expected).await,
+        }
+    }
+
+    /// Ceph RGW returns a quoted ETag, but matches only an unquoted one. Another server might ignore that nonstandard
+    /// form, so it is sent only after the server has rejected the ETag that the object still has.
+    async fn replace_version(
+        &self,
+        name: &str,
+        bytes: Bytes,
+        expected: &VersionedObject,
+    ) -> Result<PutOutcome, BucketError> {
+        let mode = PutMode::Update(expected.version.clone());
+        let outcome = self.put_with_mode(name, bytes.clone(), mode).await?;
+        if outcome == PutOutcome::PreconditionFailed
+            && let Some(unquoted) = expected.unquoted_version()
+            && let Some(current) = self.get_versioned(name).await?
+            && current.version == expected.version
+        {
+            return self.put_with_mode(name, bytes, PutMode::Update(unquoted)).await;
+        }
+        Ok(outcome)
     }
 
     async fn put_with_mode(&self, name: &str, bytes: Bytes, mode: PutMode) -> Result<PutOutcome, BucketError> {
@@ -66,7 +126,10 @@ impl BucketClient {
         let put = move |store: Arc<dyn ObjectStore>, path: Path| async move {
             match store.put_opts(&path, bytes.into(), mode.into()).await {
                 Ok(_) => Ok(PutOutcome::Written),
-                Err(Precondition { .. } | AlreadyExists { .. }) => Ok(PutOutcome::Conflict),
+                // Azure refuses with status 409, which the library reports as `AlreadyExists`.
+                Err(error) if is_write_once(&error) => Err(error),
+                Err(Precondition { .. }) => Ok(PutOutcome::PreconditionFailed),
+                Err(AlreadyExists { .. }) => Ok(PutOutcome::Conflict),
                 Err(NotImplemented { .. }) => Ok(PutOutcome::Unsupported),
                 // The library has no variant for this status.
                 Err(Generic { source, .. }) if source.to_string().contains("501 Not Implemented") => {
@@ -104,4 +167,8 @@ impl BucketClient {
         let written = self.put_with_mode(name, bytes, PutMode::Overwrite).await?;
         Ok(matches!(written, PutOutcome::Written))
     }
+}
+
+fn is_write_once(error: &object_store::Error) -> bool {
+    BucketRequestFailure::from_message(&format_with_sources(error)) == BucketRequestFailure::WriteOnce
 }

@@ -38,6 +38,27 @@ fn trailing_line_breaks_are_trimmed_and_unused_variables_are_ignored() {
 }
 
 #[test]
+fn only_the_conditional_put_variable_applies_with_a_secrets_directory() {
+    let secrets = tempfile::tempdir().unwrap();
+    for name in ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"] {
+        std::fs::write(secrets.path().join(name), "made-up").unwrap();
+    }
+    let config = BucketConfig {
+        bucket_secrets_dir: Some(secrets.path().to_owned()),
+        ..with_endpoint("http://127.0.0.1:1")
+    };
+    let variables: [(&str, &[u8]); 2] = [("AWS_CONDITIONAL_PUT", b"disabled"), ("AWS_SESSION_TOKEN", b"other")];
+    let value = |key: &str| {
+        let settings = read(CloudProvider::S3, &config, &variables).unwrap();
+        find(&settings, key).map(|setting| setting.value.clone())
+    };
+    assert_eq!(value("aws_conditional_put").as_deref(), Some("disabled"));
+    assert_eq!(value("aws_session_token"), None);
+    std::fs::write(secrets.path().join("AWS_CONDITIONAL_PUT"), "etag").unwrap();
+    assert_eq!(value("aws_conditional_put").as_deref(), Some("etag"));
+}
+
+#[test]
 fn value_that_would_panic_a_client_is_rejected_by_name() {
     let long = "secret".repeat(20_000);
     let mut token_file = tempfile::NamedTempFile::new().unwrap();
