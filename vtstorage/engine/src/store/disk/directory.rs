@@ -8,6 +8,7 @@
 //!     format          version of the layout
 //!     incarnation     random id of this data: a new one means that the disk was lost or replaced
 //!     damage          corrupt data, if any: see `corruption_record`
+//!     restored.json   the backup that this data was restored from, if any; the engine does not read it
 //!     rollups/        precomputed span metrics, which can be rebuilt: see `rollups`
 //!     witness         the last synced WAL position: see `wal::sync_markers`
 //! ```
@@ -88,7 +89,7 @@ impl DataDirectory {
     pub(crate) fn enable_variants(&self) -> Result<(), StorageError> {
         let _upgrade_guard = self.upgrade_lock.lock();
         if !self.may_have_variants() {
-            write(&self.data.join("format"), &format!("{FORMAT_PREFIX}{FORMAT}\n"))?;
+            write_current_format(&self.data)?;
             self.allows_variants.store(true, Ordering::SeqCst);
         }
         Ok(())
@@ -123,7 +124,7 @@ pub(crate) fn file_error(path: &Path, error: &std::io::Error) -> StorageError {
     }
 }
 
-fn lock(path: &Path) -> Result<File, StorageError> {
+pub(crate) fn lock(path: &Path) -> Result<File, StorageError> {
     let open = OpenOptions::new().create(true).truncate(false).write(true).open(path);
     let file = open.map_err(|e| directory_error(path, &e))?;
     match file.try_lock() {
@@ -131,6 +132,10 @@ fn lock(path: &Path) -> Result<File, StorageError> {
         Err(TryLockError::WouldBlock) => Err(directory_error(path, &"in use by another process")),
         Err(TryLockError::Error(e)) => Err(directory_error(path, &e)),
     }
+}
+
+pub(super) fn write_current_format(data: &Path) -> Result<(), StorageError> {
+    write(&data.join("format"), &format!("{FORMAT_PREFIX}{FORMAT}\n"))
 }
 
 fn check_format(path: &Path) -> Result<u32, StorageError> {

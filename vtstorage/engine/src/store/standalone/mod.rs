@@ -10,8 +10,10 @@ mod record;
 mod retention;
 #[cfg(test)]
 mod tests;
+mod unused;
 
 pub use retention::UNLIMITED_RETENTION;
+pub use unused::UnusedStore;
 
 use crate::store::control::standalone::StandaloneWriter;
 use crate::store::inner::StoreInner;

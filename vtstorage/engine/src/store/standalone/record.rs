@@ -106,8 +106,12 @@ impl LifecycleRecord {
         let Some(bytes) = rocks.meta_record(keys::LIFECYCLE)? else {
             return Ok(None);
         };
-        match parse_json::<RecordHeader>(RECORD_NAME, &bytes)?.format {
-            FORMAT => parse_json(RECORD_NAME, &bytes).map(Some),
+        Self::parse(&bytes).map(Some)
+    }
+
+    pub(super) fn parse(bytes: &[u8]) -> Result<Self, StorageError> {
+        match parse_json::<RecordHeader>(RECORD_NAME, bytes)?.format {
+            FORMAT => parse_json(RECORD_NAME, bytes),
             found => Err(StorageError::newer_format(RECORD_NAME, found, FORMAT)),
         }
     }
