@@ -193,13 +193,14 @@ pub(crate) enum CliCommand {
     DiscardTrash,
     /// Make read-only partitions accept spans again, and keep others from becoming read-only for a while
     ///
-    /// Partitions become read-only before they are downsampled or moved to object storage. Those after the newest one that
-    /// is downsampled or in object storage can be reopened. Run this before an import, or before a long queue is drained.
+    /// Partitions become read-only before they are downsampled or moved to object storage. Run this before an import,
+    /// or before a long queue is drained. To include downsampled or moved partitions, name the first day.
     ///
     /// Without --yes, only shows what would happen.
     #[command(verbatim_doc_comment)]
     Reopen {
-        /// The first partition to reopen, such as 2026-12-01. Default: the earliest possible one
+        /// The first partition to reopen, such as 2026-12-01. Default: the one after the newest partition that is
+        /// downsampled or in object storage
         day: Option<Date>,
         /// The date from which partitions become read-only again, at 00:00 UTC. Today's date ends a pause. Default: the day
         /// after tomorrow

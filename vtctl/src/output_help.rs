@@ -188,6 +188,7 @@ Output (empty if tiered storage is not configured):
   moving        the partition that is being moved
   awaited       ids of the nodes that the move is waiting for
   downsampling  the partition that is being downsampled in object storage
+  reopened_before  earlier partitions were reopened, and their new spans are not merged yet
   days          one row per partition in object storage:
     day, spans, bytes  its date, and the size of the copy that queries read
     hidden_bytes       size of its other copy, while both a full and a downsampled one exist

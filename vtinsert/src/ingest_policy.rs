@@ -20,6 +20,8 @@ pub struct IngestPolicy {
     tenant_retention: Option<TenantRetention>,
     /// True if the retention would allow earlier spans, but their partitions are read-only.
     pub(crate) is_limited_by_read_only: bool,
+    /// Queries read earlier days only from object storage, even if their partitions are reopened.
+    pub(crate) bucket_only_before: Date,
 }
 
 impl IngestPolicy {
@@ -46,6 +48,7 @@ impl IngestPolicy {
             retention_start: start_range.start,
             tenant_retention: tenant_retention.cloned(),
             is_limited_by_read_only: false,
+            bucket_only_before: Date::MIN,
         }
     }
 
@@ -55,6 +58,13 @@ impl IngestPolicy {
         let midnight = day.start();
         self.is_limited_by_read_only = midnight > self.start_range.start;
         self.start_range.start = self.start_range.start.max(midnight);
+        self
+    }
+
+    /// Records that queries read the days before `day` only from object storage.
+    #[must_use]
+    pub fn with_bucket_only_before(mut self, day: Date) -> Self {
+        self.bucket_only_before = day;
         self
     }
 
@@ -92,7 +102,7 @@ impl IngestPolicy {
             let first = self.start_range.start.day();
             return Some(format!(
                 "partitions before {first} are read-only because of retention rules or tiered storage; `vtctl reopen` \
-                 makes them writable again unless they are downsampled or in the bucket"
+                 with a date makes them writable again"
             ));
         }
         self.quota_eviction_warning().or_else(|| {

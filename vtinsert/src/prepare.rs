@@ -45,6 +45,8 @@ pub(crate) enum PayloadFormat {
     /// OTLP/JSON from `vtctl import`, which may be allowed to keep downsampling weights.
     Import {
         keeps_weights: bool,
+        /// Part of the request id. A later import of the same file is not a retry: its spans may have been deleted.
+        run: u64,
     },
     /// OTLP logs, of which only `gen_ai.*` events are accepted.
     LogsProtobuf,
@@ -102,9 +104,13 @@ impl ReceivedRequest {
             }
             None => (validated.otlp, MaskMatchCounts::default()),
         };
+        // Hash the masked bytes: the ID is stored, and a short secret could be guessed from a hash that covers it.
+        let mut request_id = RequestId::from_body(self.tenant, &otlp);
+        if let PayloadFormat::Import { run, .. } = self.format {
+            request_id.0 ^= u128::from(run);
+        }
         Ok(PreparedRequest {
-            // Hash the masked bytes: the ID is stored, and a short secret could be guessed from a hash that covers it.
-            request_id: RequestId::from_body(self.tenant, &otlp),
+            request_id,
             report,
             otlp,
             spans: validated.spans,

@@ -196,7 +196,13 @@ impl SpanReceiver {
         let _permit = self.admission.acquire_permit().await?;
         let policy = self.ingest_policy(tenant)?;
         let is_import = matches!(received.format, PayloadFormat::Import { .. });
-        let keeps_weights = matches!(received.format, PayloadFormat::Import { keeps_weights: true });
+        let keeps_weights = matches!(
+            received.format,
+            PayloadFormat::Import {
+                keeps_weights: true,
+                ..
+            }
+        );
         let validator = RequestValidator::new(self.limits, policy.start_range).with_weights(keeps_weights);
         let limit = self.body_limits.max_size;
         let masker = self.masker.as_ref().map(HotReloaded::load_full);

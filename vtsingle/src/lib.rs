@@ -259,6 +259,7 @@ fn intake(engine: &Engine, future: Duration, tenant: TenantId) -> IngestPolicy {
         listed.get(tenant),
     )
     .with_read_only_before(engine.downsampling().closed_before())
+    .with_bucket_only_before(engine.cold_partitions().bucket_only_before)
 }
 
 /// Rejects the data directory of a cluster node, which holds only part of the cluster's spans. The cluster would delete

@@ -6,7 +6,7 @@ mod parquet_file;
 pub(crate) mod parquet_remainder;
 mod slices;
 
-pub(crate) use parquet_file::parquet_schema;
+pub(crate) use parquet_file::{PARQUET_TENANT_KEY, parquet_schema};
 
 use super::argument_error::ArgumentError;
 use super::connection::NodeHttpClient;
@@ -132,7 +132,7 @@ pub(crate) async fn run(
     let mut files = Vec::new();
     for day in days {
         let slices = DaySliceReader::new(client, addrs, day, arguments.traceql.as_deref());
-        files.extend(write_day(slices, arguments.format, &arguments.path(tenant, day)).await?);
+        files.extend(write_day(slices, arguments.format, tenant, &arguments.path(tenant, day)).await?);
     }
     if files.is_empty() {
         Err(ExportCommandError::NoSpans)
@@ -158,6 +158,7 @@ impl ExportArguments {
 async fn write_day(
     slices: DaySliceReader<'_>,
     format: ExportFormat,
+    tenant: Option<TenantId>,
     path: &Path,
 ) -> Result<Option<ExportedFile>, ExportCommandError> {
     let partial = path.with_extension(format!("{}.partial", std::process::id()));
@@ -168,7 +169,7 @@ async fn write_day(
         .create_new(true)
         .mode(0o600)
         .open(&partial);
-    let written = match write_spans(file.map_err(file_error)?, slices, format, path).await {
+    let written = match write_spans(file.map_err(file_error)?, slices, format, tenant, path).await {
         Ok(Some(written)) => fs::rename(&partial, path).map(|()| Some(written)).map_err(file_error),
         other => other,
     };
@@ -182,11 +183,12 @@ async fn write_spans(
     file: File,
     mut slices: DaySliceReader<'_>,
     format: ExportFormat,
+    tenant: Option<TenantId>,
     path: &Path,
 ) -> Result<Option<ExportedFile>, ExportCommandError> {
     let file_error = |error| ExportCommandError::File(path.to_owned(), error);
     let mut writer: Box<dyn SpanFileWriter> = match format {
-        ExportFormat::Parquet => Box::new(parquet_file::ParquetFileWriter::new(file).map_err(file_error)?),
+        ExportFormat::Parquet => Box::new(parquet_file::ParquetFileWriter::new(file, tenant).map_err(file_error)?),
         ExportFormat::Otlp => Box::new(otlp_file::OtlpFileWriter(file)),
     };
     let mut spans = 0;

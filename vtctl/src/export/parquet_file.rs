@@ -2,12 +2,14 @@
 //! files of many days form one table.
 
 use super::{SpanFileWriter, parquet_remainder};
+use common_model::ids::TenantId;
 use common_model::span::{Span, StatusCode};
 use common_model::value::{AttrValue, Attribute};
 use hyper::body::Bytes;
 use parquet::basic::{Compression, ZstdLevel};
 use parquet::data_type::{BoolType, ByteArray, ByteArrayType, DataType, DoubleType, Int64Type};
 use parquet::errors::{ParquetError, Result};
+use parquet::file::metadata::KeyValue;
 use parquet::file::properties::WriterProperties;
 use parquet::file::writer::{SerializedFileWriter, SerializedRowGroupWriter};
 use parquet::schema::parser::parse_message_type;
@@ -16,6 +18,9 @@ use std::collections::HashSet;
 use std::fs::File;
 use std::io;
 use std::sync::Arc;
+
+/// The key of the file metadata that names the exported tenant. Unlike the file's name, it survives a rename.
+pub(crate) const PARQUET_TENANT_KEY: &str = "vt.tenant";
 
 /// Schema of the fixed columns. [`RowGroupEncoder::write`] fills them in this order. Timestamps are in microseconds,
 /// because Spark supports no finer unit.
@@ -71,9 +76,13 @@ pub(super) struct ParquetFileWriter {
 }
 
 impl ParquetFileWriter {
-    pub(super) fn new(file: File) -> io::Result<Self> {
+    pub(super) fn new(file: File, tenant: Option<TenantId>) -> io::Result<Self> {
         let compression = Compression::ZSTD(ZstdLevel::default());
-        let properties = WriterProperties::builder().set_compression(compression).build();
+        let metadata = tenant.map(|tenant| vec![KeyValue::new(PARQUET_TENANT_KEY.to_owned(), tenant.to_string())]);
+        let properties = WriterProperties::builder()
+            .set_key_value_metadata(metadata)
+            .set_compression(compression)
+            .build();
         let schema = parquet_schema()?;
         Ok(Self {
             writer: SerializedFileWriter::new(file, Arc::new(schema), Arc::new(properties))?,
@@ -362,7 +371,7 @@ mod tests {
             }
         };
         let rows = 3 * (BATCH_VALUES / MAX_LINEAR_SCAN_KEYS) as u64;
-        let mut file = Box::new(ParquetFileWriter::new(tempfile::tempfile().unwrap()).unwrap());
+        let mut file = Box::new(ParquetFileWriter::new(tempfile::tempfile().unwrap(), None).unwrap());
         file.add((0..rows).map(span).collect()).unwrap();
 
         let reader = SerializedFileReader::new(file.finish().unwrap()).unwrap();

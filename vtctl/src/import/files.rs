@@ -17,8 +17,8 @@ use std::path::{Path, PathBuf};
 /// A record with a description of its location, or an error that includes its location.
 type FileRecord = Result<(String, ParsedSpans), Box<dyn Error>>;
 
-struct InputFile {
-    path: PathBuf,
+pub(super) struct InputFile {
+    pub(super) path: PathBuf,
     /// Identifies the file in a checkpoint. It changes with the file, which is then read from its start.
     key: String,
 }
@@ -26,8 +26,8 @@ struct InputFile {
 pub(super) async fn import(
     session: &mut ImportSession<'_>,
     arguments: &ImportArguments,
+    files: &[InputFile],
 ) -> Result<(), ImportCommandError> {
-    let files = list_files(arguments)?;
     let limits = TraceFileLimits {
         max_record_bytes: arguments.max_record_size.as_usize(),
         max_file_bytes: u64::MAX,
@@ -36,7 +36,8 @@ pub(super) async fn import(
     session.checkpoint.retain_inputs(|key| keys.contains(key));
     if session.uploader.has_restrictions() {
         print("Checking the files before anything is sent.");
-        check_files(session, &files, limits)?;
+        let oldest = check_files(session, files, limits)?;
+        session.uploader.wait_until_writable(oldest).await?;
     }
     for (index, file) in files.iter().enumerate() {
         let name = format!("file {} of {}, {}", index + 1, files.len(), file.path.display());
@@ -46,7 +47,7 @@ pub(super) async fn import(
 }
 
 /// Replaces directories with their files. A path that is missing is reported now, not hours into the import.
-fn list_files(arguments: &ImportArguments) -> Result<Vec<InputFile>, ImportCommandError> {
+pub(super) fn list_files(arguments: &ImportArguments) -> Result<Vec<InputFile>, ImportCommandError> {
     let checkpoint = arguments.checkpoint.as_ref().and_then(|path| path.canonicalize().ok());
     let mut paths = Vec::new();
     for path in &arguments.files {
@@ -94,12 +95,13 @@ fn checkpoint_key(path: &Path) -> io::Result<String> {
     ))
 }
 
-/// Fails if the node would not accept the spans that remain to be imported. Damaged records are reported later.
+/// Returns the earliest start of the spans that remain to be imported, or fails if the node would remove their
+/// weights. Damaged records are reported later.
 fn check_files(
     session: &ImportSession<'_>,
     files: &[InputFile],
     limits: TraceFileLimits,
-) -> Result<(), ImportCommandError> {
+) -> Result<UnixNanos, ImportCommandError> {
     let mut oldest = UnixNanos::MAX;
     for file in files {
         let progress = session.checkpoint.progress(&file.key);
@@ -115,7 +117,7 @@ fn check_files(
             oldest = oldest.min(span.start);
         }
     }
-    session.uploader.check_writable(oldest)
+    Ok(oldest)
 }
 
 async fn import_file(

@@ -3,16 +3,20 @@
 
 mod arguments;
 mod checkpoint;
+mod cold_merge;
 mod files;
 mod parquet_file;
 mod session;
 mod source;
+mod target_tenant;
 mod uploader;
 
 pub(crate) use arguments::ImportArguments;
 
 use super::connection::NodeHttpClient;
 use super::requests::NodeRequestError;
+use super::routing::RoutingError;
+use super::tenant::TenantRef;
 use checkpoint::{CheckpointError, ImportCheckpoint, ImportCounts};
 use common_model::date::Date;
 use common_model::ids::TenantId;
@@ -31,7 +35,7 @@ pub(crate) enum ImportCommandError {
     Request(#[from] NodeRequestError),
     #[error("{0}. This command needs a vtinsert or vtsingle of a release that supports import")]
     WrongNode(NodeRequestError),
-    #[error("invalid response from the insert node: {0}")]
+    #[error("invalid response from the node: {0}")]
     InvalidResponse(#[from] serde_json::Error),
     #[error(transparent)]
     Source(#[from] SourceError),
@@ -56,6 +60,13 @@ pub(crate) enum ImportCommandError {
          \"admin\" permission in addition to \"insert\""
     )]
     WeightsNotAllowed,
+    #[error(
+        "the files are from several tenants: {0}. Import the files of each tenant with a separate command. Files that \
+         name no tenant count as 0:0"
+    )]
+    SeveralTenants(String),
+    #[error(transparent)]
+    Routing(#[from] RoutingError),
 }
 
 /// The result of an import, which may have been stopped by an error.
@@ -75,6 +86,9 @@ pub(crate) async fn run(
     arguments: &ImportArguments,
     tenant: Option<TenantId>,
 ) -> Result<ImportOutcome, ImportCommandError> {
+    let input_files = files::list_files(arguments)?;
+    let tenant = target_tenant::choose(input_files.iter().map(|file| file.path.as_path()), tenant)?;
+    client.set_tenant(tenant.map(TenantRef::Id));
     let tenant = tenant.map_or_else(|| "default".to_owned(), |id| id.to_string());
     let mut sorted_addrs = addrs.to_vec();
     sorted_addrs.sort();
@@ -92,18 +106,30 @@ pub(crate) async fn run(
     if range.is_empty() {
         return Err(ImportCommandError::EmptyRange);
     }
-    let uploader = SpanUploader::connect(client, addrs).await?;
+    let uploader = SpanUploader::connect(client, addrs, checkpoint.started_at()).await?;
+    let may_have_resumed_cold_import = checkpoint.totals().accepted > 0 && uploader.has_reopened_cold_partitions();
     let mut session = ImportSession::new(uploader, checkpoint, range);
     let result = if arguments.files.is_empty() {
         source::import(&mut session, arguments).await
     } else {
-        files::import(&mut session, arguments).await
+        files::import(&mut session, arguments, &input_files).await
     };
     let counts = session.checkpoint.totals();
     let failure = match result {
         Ok(()) => {
             session.checkpoint.delete()?;
-            describe_losses(&counts)
+            let mut failures = Vec::from_iter(describe_losses(&counts));
+            if (may_have_resumed_cold_import || session.uploader.has_sent_cold_spans())
+                && let Err(error) = cold_merge::merge_and_wait(client, addrs).await
+            {
+                failures.push(format!(
+                    "{error}\nThe accepted spans are stored, but queries do not see them until they are merged into the \
+                     bucket. As an admin, run `vtctl reopen --until {} --yes`, and wait until `vtctl bucket` no longer \
+                     shows reopened_before.",
+                    UnixNanos::now().day()
+                ));
+            }
+            (!failures.is_empty()).then(|| failures.join("\n"))
         }
         Err(error) if counts == ImportCounts::default() => return Err(error),
         Err(error) => {

@@ -12,7 +12,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 /// Minimum interval between progress messages.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+pub(super) const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Maximum number of warnings that are printed, and separately of rejections. Both tend to repeat in every request.
 const MAX_MESSAGES: u32 = 20;

@@ -21,12 +21,17 @@ const MAX_REQUEST_BYTES: usize = 4 << 20;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 /// Maximum number of retries of one request. The backoff grows by one second each time.
 const MAX_RETRIES: u64 = 15;
+/// Time for an insert node to learn of a `vtctl reopen` that ran just before the import.
+const REOPEN_DELAY: Duration = Duration::from_secs(1);
 
 /// The response to `GET /insert/import`.
 #[derive(Deserialize)]
 struct ImportLimits {
     retention_start: UnixNanos,
     writable_start: UnixNanos,
+    /// Earlier releases cannot reopen cold partitions, and omit it.
+    #[serde(default)]
+    cold_end: UnixNanos,
     keeps_weights: bool,
     max_request_bytes: usize,
 }
@@ -58,11 +63,18 @@ pub(super) struct SpanUploader<'a> {
     /// The node that responded last comes first.
     addrs: Vec<String>,
     limits: ImportLimits,
+    /// Includes the number by which nodes tell a retry from another import of the same spans.
+    path: String,
+    has_sent_cold_spans: bool,
 }
 
 impl<'a> SpanUploader<'a> {
     /// Asks a node which spans it accepts.
-    pub(super) async fn connect(client: &'a NodeHttpClient, addrs: &[String]) -> Result<Self, ImportCommandError> {
+    pub(super) async fn connect(
+        client: &'a NodeHttpClient,
+        addrs: &[String],
+        started_at: UnixNanos,
+    ) -> Result<Self, ImportCommandError> {
         let limits = match requests::get(client, addrs, IMPORT_PATH).await {
             Err(error @ NodeRequestError::Rejected { status: 404, .. }) => Err(ImportCommandError::WrongNode(error)),
             response => Ok(serde_json::from_str(&response?)?),
@@ -71,12 +83,24 @@ impl<'a> SpanUploader<'a> {
             client,
             addrs: addrs.to_vec(),
             limits,
+            path: format!("{IMPORT_PATH}?run={}", started_at.0),
+            has_sent_cold_spans: false,
         })
     }
 
     /// Returns the earliest start time that the retention allows.
     pub(super) fn retention_start(&self) -> UnixNanos {
         self.limits.retention_start
+    }
+
+    /// True if partitions in the bucket accept spans.
+    pub(super) fn has_reopened_cold_partitions(&self) -> bool {
+        self.limits.writable_start < self.limits.cold_end
+    }
+
+    /// True if spans were sent to such partitions.
+    pub(super) fn has_sent_cold_spans(&self) -> bool {
+        self.has_sent_cold_spans
     }
 
     /// True if some partitions are read-only, or if weights are not allowed.
@@ -93,6 +117,15 @@ impl<'a> SpanUploader<'a> {
             oldest: start.day(),
             writable: self.limits.writable_start.day(),
         })
+    }
+
+    /// Like [`Self::check_writable`], but asks the node a second time before it fails.
+    pub(super) async fn wait_until_writable(&mut self, start: UnixNanos) -> Result<(), ImportCommandError> {
+        if self.check_writable(start).is_err() {
+            tokio::time::sleep(REOPEN_DELAY).await;
+            self.limits = serde_json::from_str(&self.send(Method::GET, "").await?)?;
+        }
+        self.check_writable(start)
     }
 
     /// Fails if the node would remove the span's weight.
@@ -114,6 +147,8 @@ impl<'a> SpanUploader<'a> {
     /// Returns when a node has acknowledged or rejected every span.
     pub(super) async fn upload(&mut self, spans: &[Span]) -> Result<UploadReport, ImportCommandError> {
         self.check_spans(spans)?;
+        let cold_range = self.limits.writable_start..self.limits.cold_end;
+        self.has_sent_cold_spans |= spans.iter().any(|span| cold_range.contains(&span.start));
         let mut report = UploadReport::default();
         let mut pending: Vec<&[Span]> = spans.chunks(SPANS_PER_REQUEST).rev().collect();
         while let Some(part) = pending.pop() {
@@ -159,7 +194,7 @@ impl<'a> SpanUploader<'a> {
         let mut failures = 0;
         loop {
             let addr = self.addrs.first().ok_or(NodeRequestError::NoAddress)?;
-            match requests::send(self.client, addr, method.clone(), IMPORT_PATH, body, REQUEST_TIMEOUT).await {
+            match requests::send(self.client, addr, method.clone(), &self.path, body, REQUEST_TIMEOUT).await {
                 Err(error) if is_transient(&error) && failures < MAX_RETRIES => {
                     failures += 1;
                     super::session::print(&format!("{error}. Retrying in {failures}s"));

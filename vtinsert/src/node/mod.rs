@@ -82,5 +82,6 @@ fn ingest_policy_fn(
             state.tenants.get(tenant),
         )
         .with_read_only_before(state.downsampling.closed_before())
+        .with_bucket_only_before(state.tiering.bucket_only_before)
     }
 }

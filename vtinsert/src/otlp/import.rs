@@ -41,6 +41,9 @@ struct ImportLimits {
     retention_start: u64,
     /// Spans that start before this time are rejected. It is after `retention_start` if partitions are read-only.
     writable_start: u64,
+    /// Accepted spans that start before this time belong to reopened partitions in the bucket. Queries see them after
+    /// these partitions have become read-only again.
+    cold_end: u64,
     /// True if the caller may import downsampling weights.
     keeps_weights: bool,
     /// The maximum size of a request.
@@ -86,6 +89,7 @@ async fn get_limits(State(endpoint): State<Arc<ImportEndpoint>>, request: Reques
         Ok(policy) => Json(ImportLimits {
             retention_start: policy.retention_start.0,
             writable_start: policy.start_range.start.0,
+            cold_end: policy.bucket_only_before.start().0,
             keeps_weights: may_import_weights(request.extensions()),
             max_request_bytes: endpoint.receiver.body_limits().max_size.as_usize(),
         })
@@ -103,13 +107,17 @@ async fn get_limits(State(endpoint): State<Arc<ImportEndpoint>>, request: Reques
     path = "/insert/import",
     operation_id = "import_spans",
     tag = "import",
+    params(("run" = Option<u64>, Query, description = "A request counts as a retry only of one with the same number.")),
     request_body(description = "An OTLP `ExportTraceServiceRequest`.", content = Object),
     responses((status = 200, description = "An OTLP `ExportTraceServiceResponse`.", body = Object))
 )]
 async fn import_spans(State(endpoint): State<Arc<ImportEndpoint>>, request: Request) -> Response {
     let started = Instant::now();
     let (head, body) = request.into_parts();
+    let mut parameters = head.uri.query().unwrap_or_default().split('&');
+    let run = parameters.find_map(|parameter| parameter.strip_prefix("run=")?.parse::<u64>().ok());
     let format = PayloadFormat::Import {
+        run: run.unwrap_or_default(),
         keeps_weights: may_import_weights(&head.extensions),
     };
     let receiver = &endpoint.receiver;

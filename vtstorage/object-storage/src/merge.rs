@@ -11,8 +11,16 @@ use common_cluster::{PartitionSampling, SlotSet};
 use common_model::span::weight::{self, WEIGHT_KEY};
 use std::collections::BTreeSet;
 use vtstorage_engine::leaf::identity_hashes;
+use vtstorage_format::batch::SpanReader;
 use vtstorage_format::block::BlockHeader;
 use vtstorage_format::block::header::ColumnField;
+
+/// The spans of a run that take part in a comparison.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ComparedSpans {
+    All,
+    Unweighted,
+}
 
 impl BucketStore {
     /// Returns the slots that a run covers.
@@ -69,6 +77,30 @@ impl BucketStore {
         others: &[RunDescriptor],
         writer: &WriterIdentity,
     ) -> Result<Option<RunDescriptor>, BucketError> {
+        self.subtract_spans(run, others, ComparedSpans::All, writer).await
+    }
+
+    /// Like [`Self::subtract`], but ignores the spans of `others` that have a downsampling weight.
+    ///
+    /// # Errors
+    /// Fails if a run cannot be read, or the new one cannot be written.
+    pub async fn subtract_unweighted(
+        &self,
+        run: &RunDescriptor,
+        others: &[RunDescriptor],
+        writer: &WriterIdentity,
+    ) -> Result<Option<RunDescriptor>, BucketError> {
+        self.subtract_spans(run, others, ComparedSpans::Unweighted, writer)
+            .await
+    }
+
+    async fn subtract_spans(
+        &self,
+        run: &RunDescriptor,
+        others: &[RunDescriptor],
+        compared: ComparedSpans,
+        writer: &WriterIdentity,
+    ) -> Result<Option<RunDescriptor>, BucketError> {
         let manifest = self.client.get_manifest(run).await?;
         let mut overlapping = Vec::new();
         for other in others {
@@ -77,7 +109,7 @@ impl BucketStore {
                 overlapping.push(other);
             }
         }
-        let compare = move |worker: &BucketWorker| shared_spans(worker, &manifest, &overlapping);
+        let compare = move |worker: &BucketWorker| shared_spans(worker, &manifest, &overlapping, compared);
         let (spans, all_shared) = self.run_job(compare).await?;
         if all_shared {
             return Ok(None);
@@ -106,14 +138,15 @@ fn shared_spans(
     worker: &BucketWorker,
     run: &RunManifest,
     others: &[RunManifest],
+    compared: ComparedSpans,
 ) -> Result<(Vec<u64>, bool), BucketError> {
     let mut hashes = Vec::new();
-    for_each_span(worker, run, |hash| hashes.push(hash))?;
+    for_each_span(worker, run, ComparedSpans::All, |hash| hashes.push(hash))?;
     hashes.sort_unstable();
     hashes.dedup();
     let mut is_shared = vec![false; hashes.len()];
     for other in others {
-        for_each_span(worker, other, |hash| {
+        for_each_span(worker, other, compared, |hash| {
             if let Ok(index) = hashes.binary_search(&hash) {
                 is_shared[index] = true;
             }
@@ -125,11 +158,29 @@ fn shared_spans(
     Ok((hashes, all_shared))
 }
 
-fn for_each_span(worker: &BucketWorker, run: &RunManifest, mut visit: impl FnMut(u64)) -> Result<(), BucketError> {
+fn for_each_span(
+    worker: &BucketWorker,
+    run: &RunManifest,
+    compared: ComparedSpans,
+    mut visit: impl FnMut(u64),
+) -> Result<(), BucketError> {
     for object in &run.objects {
+        let mut decoded = Ok(());
         worker.read_back(run.day, object, |batch| {
-            identity_hashes(batch).into_iter().for_each(&mut visit);
+            let mut reader = SpanReader::new(batch);
+            for (row, hash) in identity_hashes(batch).into_iter().enumerate() {
+                let is_compared = match compared {
+                    ComparedSpans::All => Ok(true),
+                    ComparedSpans::Unweighted => reader.span(row).map(|span| span.weight() == 1),
+                };
+                match is_compared {
+                    Ok(true) => visit(hash),
+                    Ok(false) => {}
+                    Err(error) => decoded = Err(error),
+                }
+            }
         })?;
+        decoded?;
     }
     Ok(())
 }

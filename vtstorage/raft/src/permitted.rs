@@ -40,7 +40,7 @@ pub(crate) fn is_allowed_from_members(command: &ClusterCommand, today: Date) -> 
         | ClusterCommand::ConfirmDiskLimit(_)
         | ClusterCommand::RestoreDaysFrom(_)
         | ClusterCommand::EmptyTrash { .. }
-        | ClusterCommand::ReopenPartitions(_)
+        | ClusterCommand::ReopenPartitions(_) | ClusterCommand::ReopenFinalPartitions(_)
         | ClusterCommand::Drain { .. }
         | ClusterCommand::DrainOnto { .. }
         | ClusterCommand::Remove { .. }

@@ -384,6 +384,7 @@ impl DownsamplingState {
             attempts: imported.attempts.max(1),
             differing_slots: SlotSet::new(),
             closing_paused_until: self.closing_paused_until,
+            reopened: imported.reopened.clone(),
         };
         Ok(())
     }
@@ -391,6 +392,7 @@ impl DownsamplingState {
     /// Removes the records of days that are no longer stored.
     fn forget_before(&mut self, first_day: Date) {
         self.days = self.days.split_off(&first_day);
+        self.reopened = self.reopened.split_off(&first_day);
         self.current_attempt.take_if(|attempt| attempt.day < first_day);
         // Only leading boundaries can be removed: without a later one, its predecessor would apply to its epochs.
         let obsolete_count = self

@@ -42,7 +42,7 @@ impl ClusterCommand {
             // The node may have been restarted with longer periods by then.
             Self::ReportLifecycle { .. } => false,
             // The operator was told that the request failed.
-            Self::ReopenPartitions(_) => false,
+            Self::ReopenPartitions(_) | Self::ReopenFinalPartitions(_) => false,
             // The user who submitted or withdrew the request was told that it failed.
             Self::Erase(_) => false,
             // The same applies to a retention or a quota, and the tenant may store less by now.

@@ -168,6 +168,7 @@ fn apply_to_state(state: &mut ClusterState, command: &ClusterCommand) -> Result<
         }
         ClusterCommand::ReportLifecycle { node, flags } => settings::report_lifecycle(state, *node, *flags),
         ClusterCommand::ReopenPartitions(reopening) => reopen::reopen(state, *reopening),
+        ClusterCommand::ReopenFinalPartitions(reopening) => reopen::reopen_final(state, *reopening),
         ClusterCommand::SetPendingDiskLimit { node, pending } => {
             settings::set_pending_disk_limit(state, *node, *pending)
         }

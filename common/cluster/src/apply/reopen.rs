@@ -1,7 +1,8 @@
 //! Makes read-only partitions writable again.
 //!
 //! Partitions are made read-only, downsampled and uploaded in order, and each step is recorded as a single boundary.
-//! Therefore only the partitions after the newest downsampled or cold partition can be reopened.
+//! For the partitions after the newest downsampled or cold one, these boundaries are moved back. The earlier, *final*
+//! partitions stay downsampled or cold, and new spans are added to them.
 
 use crate::state::event::{ClusterEvent, event_if};
 use crate::state::rejection::CommandRejection;
@@ -12,7 +13,7 @@ use common_model::date::Date;
 use common_model::ids::Epoch;
 use std::sync::Arc;
 
-/// The newest partition that cannot be reopened, and why.
+/// The newest partition that a reopening cannot include, and why.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ReopenError {
     #[error("{0} is in the bucket, so it and all earlier partitions stay read-only")]
@@ -26,7 +27,7 @@ pub enum ReopenError {
 }
 
 impl ReopenError {
-    /// Finds the newest partition that cannot be reopened. Returns `None` if all can be.
+    /// Finds the newest partition that is downsampled or cold.
     pub fn find(downsampling: &DownsamplingState, tiering: &TieringState) -> Option<Self> {
         let downsampled = downsampling.days.iter().rfind(|(_, record)| record.is_downsampled());
         let downsampled = downsampled.map(|(day, record)| match record.stage {
@@ -56,6 +57,68 @@ impl PartitionReopening {
         error.map_or(Ok(()), Err)
     }
 
+    /// Like [`Self::check`], for a reopening that includes final partitions.
+    ///
+    /// # Errors
+    /// If a partition has two variants, or if partitions before a cold one are being uploaded again.
+    pub fn check_final(self, downsampling: &DownsamplingState, tiering: &TieringState) -> Result<(), ReopenError> {
+        let mut records = downsampling.days.range(self.from..);
+        if let Some((day, _)) = records.rfind(|(_, record)| matches!(record.stage, DownsamplingStage::Undoable { .. }))
+        {
+            return Err(ReopenError::Undoable(*day));
+        }
+        match tiering.days.range(self.from.max(tiering.cold_before())..).next_back() {
+            Some((day, _)) => Err(ReopenError::InBucket(*day)),
+            None => Ok(()),
+        }
+    }
+
+    fn not_before(self, day: Date) -> Self {
+        Self {
+            from: self.from.max(day),
+            ..self
+        }
+    }
+
+    /// Lets the disks collect new spans of the cold partitions, and schedules another upload. Nothing is downloaded,
+    /// because there may be far more cold partitions than the disks can hold.
+    fn reopen_cold_partitions(self, tiering: &mut TieringState, context: &TieringContext) {
+        let cold_end = tiering
+            .days
+            .last_key_value()
+            .map_or(Date::MIN, |(day, _)| day.saturating_add(1));
+        self.not_before(cold_end).rewind_tiering(tiering, context);
+        if self.from >= cold_end {
+            return;
+        }
+        tiering.job = None;
+        tiering.read_from_bucket(cold_end, context);
+        tiering.bucket_only_before = tiering.bucket_only_before.max(cold_end);
+        tiering.reopened_before = tiering.reopened_before.max(Some(cold_end));
+        tiering.moved_before = tiering.moved_before.min(self.from);
+        tiering.first_day_on_disk = tiering.first_day_on_disk.min(self.from);
+    }
+
+    /// Like [`Self::open_partitions`], but keeps the records of the final partitions.
+    fn open_final_partitions(self, downsampling: &mut DownsamplingState, tiering: &TieringState, next_epoch: Epoch) {
+        let final_end = ReopenError::find(downsampling, tiering).map_or(Date::MIN, ReopenError::first_reopenable);
+        self.not_before(final_end)
+            .open_partitions(downsampling, tiering, next_epoch);
+        if self.from >= downsampling.closed_before() {
+            return;
+        }
+        let records = downsampling.days.range(self.from..);
+        let downsampled_days = records
+            .filter(|(_, record)| record.is_downsampled())
+            .map(|(day, _)| *day);
+        let cold_days = tiering.days.range(self.from..).map(|(day, _)| *day);
+        for day in downsampled_days.chain(cold_days) {
+            downsampling.reopened.entry(day).or_insert(next_epoch);
+        }
+        downsampling.current_attempt = None;
+        downsampling.add_read_only_boundary(next_epoch, self.from);
+    }
+
     /// First step: clears the record that tiering skipped these partitions as empty. Otherwise their new spans would be
     /// hidden from queries and deleted from the disks.
     fn rewind_tiering(self, tiering: &mut TieringState, context: &TieringContext) {
@@ -80,6 +143,7 @@ impl PartitionReopening {
         downsampling.current_attempt = None;
         downsampling.differing_slots = SlotSet::new();
         downsampling.days.retain(|day, _| *day < self.from);
+        downsampling.reopened.retain(|day, _| *day < self.from);
         downsampling.processed_before = downsampling.processed_before.min(self.from);
         // Local downsampling needs the previous partition, to keep traces that cross midnight. The newest cold
         // partition may have been evicted from the disks, so the partition after it is only downsampled in object
@@ -103,6 +167,27 @@ pub(super) fn reopen(
     let next_epoch = state.next_epoch();
     reopening.rewind_tiering(Arc::make_mut(&mut state.tiering), &context);
     reopening.open_partitions(Arc::make_mut(&mut state.downsampling), &state.tiering, next_epoch);
+    Ok(start_epoch_if_reopened(state, &context))
+}
+
+pub(super) fn reopen_final(
+    state: &mut ClusterState,
+    reopening: PartitionReopening,
+) -> Result<Vec<ClusterEvent>, CommandRejection> {
+    let checked = reopening.check_final(&state.downsampling, &state.tiering);
+    checked.map_err(|error| CommandRejection::BadDownsampling(error.to_string()))?;
+    let context = TieringContext::from_state(state);
+    let next_epoch = state.next_epoch();
+    if reopening.from < state.downsampling.closed_before() {
+        reopening.reopen_cold_partitions(Arc::make_mut(&mut state.tiering), &context);
+    }
+    reopening.open_final_partitions(Arc::make_mut(&mut state.downsampling), &state.tiering, next_epoch);
+    Ok(start_epoch_if_reopened(state, &context))
+}
+
+/// Returns the events of a reopening. `context` describes the state before it.
+fn start_epoch_if_reopened(state: &mut ClusterState, context: &TieringContext) -> Vec<ClusterEvent> {
+    let next_epoch = state.next_epoch();
     let mut events = event_if(
         state.downsampling != context.downsampling,
         ClusterEvent::DownsamplingChanged,
@@ -111,7 +196,7 @@ pub(super) fn reopen(
         state.epoch = next_epoch;
         events.push(ClusterEvent::Placed(next_epoch));
     }
-    Ok(events)
+    events
 }
 
 #[cfg(test)]
@@ -119,7 +204,7 @@ mod tests {
     use super::*;
     use crate::{
         ClusterCommand, ClusterId, ClusterSettings, ColdPartition, DownsamplingChange, DownsamplingRecord,
-        PartitionOrigin, apply,
+        PartitionOrigin, TieringChange, apply,
     };
 
     const TODAY: Date = Date(20_000);
@@ -197,6 +282,27 @@ mod tests {
             applied(&state, &close).unwrap().downsampling.closed_before(),
             CLOSED_BEFORE
         );
+    }
+
+    #[test]
+    fn a_reopened_cold_partition_is_read_from_the_bucket_and_keeps_its_new_spans_on_disk() {
+        let day = TODAY - 6;
+        let mut moved = closed();
+        let partition = ColdPartition::new(Vec::new(), PartitionOrigin::Own);
+        Arc::make_mut(&mut moved.tiering).days.insert(day, partition);
+        let reopen = ClusterCommand::ReopenFinalPartitions(PartitionReopening {
+            from: day,
+            pause_until: TODAY + 1,
+        });
+        let state = applied(&moved, &reopen).unwrap();
+        assert_eq!(state.downsampling.closed_at(state.epoch), day);
+        assert_eq!(state.tiering.days, moved.tiering.days);
+        assert_eq!(state.tiering.read_before, day + 1);
+        assert_eq!(state.tiering.first_day_on_disk, day);
+        assert!(!state.tiering.is_on_disks(day));
+        let late_release = ClusterCommand::Tiering(TieringChange::Release { before: day + 1 });
+        assert!(applied(&state, &late_release).is_err());
+        assert_eq!(applied(&state, &reopen), Ok(state), "a retry changes nothing");
     }
 
     #[test]

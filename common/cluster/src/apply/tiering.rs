@@ -151,6 +151,7 @@ impl TieringState {
             TieringChange::Inherit { days, store } => next.inherit(days, store)?,
             TieringChange::Recover(change) => next.recover(change, context)?,
         }
+        next.end_reopening_if_merged(context);
         let changed = next != *self;
         *self = next;
         Ok(changed)
@@ -160,6 +161,14 @@ impl TieringState {
     /// and must no longer change on the local disks.
     pub fn upload_started_before(&self) -> Date {
         self.current_upload().map_or(self.moved_before, |upload| upload.day + 1)
+    }
+
+    fn end_reopening_if_merged(&mut self, context: &TieringContext) {
+        let next_day = self.next_day(context.first_day);
+        if self.reopened_before.is_some_and(|before| before <= next_day) && !self.has_unmerged_runs() {
+            self.moved_before = self.cold_before();
+            self.reopened_before = None;
+        }
     }
 
     fn set_folder(&mut self, folder: &TieringFolder) {
@@ -270,7 +279,11 @@ impl TieringState {
             };
             matches!(&existing.origin, PartitionOrigin::Adopted(folder) if self.predecessors.get(folder).is_some_and(has_adopted))
         };
-        if !upload.runs.is_empty() && !self.days.get(&upload.day).is_some_and(is_merged) {
+        let is_superseded = self.days.get(&upload.day).is_some_and(is_merged);
+        let is_reopened = self.reopened_before.is_some_and(|before| upload.day < before);
+        if is_reopened && let Some(existing) = self.days.get_mut(&upload.day) {
+            existing.unmerged.extend(upload.runs.iter().cloned());
+        } else if !upload.runs.is_empty() && !is_superseded {
             let partition = ColdPartition::new(upload.runs.clone(), PartitionOrigin::Own);
             self.days.insert(upload.day, partition);
         }
@@ -323,13 +336,15 @@ impl TieringState {
     /// Marks day `from` and later days as not uploaded. The local disks still have them, unless they are adopted or
     /// empty.
     pub(super) fn revert_uploads_from(&mut self, from: Date, context: &TieringContext) {
-        if from >= self.moved_before {
+        if from >= self.cold_before() {
             return;
         }
         self.days
             .retain(|day, partition| *day < from || matches!(partition.origin, PartitionOrigin::Adopted(_)));
         self.to_repair.retain(|day| self.days.contains_key(day));
-        (self.moved_before, self.job) = (from, None);
+        self.moved_before = self.moved_before.min(from);
+        self.reopened_before = self.reopened_before.map(|before| before.min(from));
+        self.job = None;
         self.read_before = self.read_before.min(from);
         // Queries that started with a different boundary must restart.
         self.read_before_history.clear();
@@ -355,7 +370,9 @@ impl TieringState {
     }
 
     fn release(&mut self, before: Date) -> Result<(), TieringRejection> {
-        if before > self.read_before {
+        // The leader may have decided on this before the partitions were reopened.
+        let has_new_spans = self.reopened_before.is_some() && before > self.moved_before;
+        if before > self.read_before || has_new_spans {
             return Err(TieringRejection::StillReadLocally(before));
         }
         self.first_day_on_disk = self.first_day_on_disk.max(before);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 /// Runs after every command that has changed the state.
 pub(super) fn reconcile(state: &mut ClusterState, events: &[ClusterEvent]) {
-    let moved_before = state.tiering.moved_before;
+    let moved_before = state.tiering.cold_before();
     let is_settled = state.tiering.bucket_only_before == moved_before && state.tiering.read_before >= moved_before;
     // Members of earlier releases must reach the same state.
     if state.level < FeatureLevel::RECOVERY || is_settled {

@@ -137,6 +137,8 @@ pub enum ClusterCommand {
     ReportLifecycle { node: NodeId, flags: LifecycleFlags },
     /// An administrator makes read-only partitions writable again, and pauses making others read-only.
     ReopenPartitions(PartitionReopening),
+    /// Like `ReopenPartitions`, but includes partitions that are cold or permanently downsampled.
+    ReopenFinalPartitions(PartitionReopening),
     /// Sets or clears a pending disk limit: a new limit in a member's flags that its disk already exceeds, and that
     /// needs an operator's confirmation.
     #[serde(rename = "AskLimit")]
@@ -285,6 +287,10 @@ impl ClusterCommand {
             Self::Slowness { .. } => FeatureLevel::SCALE_OUT,
             Self::Erase(_) => FeatureLevel::ERASURE,
             Self::Tenant(_) => FeatureLevel::TENANTS,
+            Self::ReopenFinalPartitions(_) => FeatureLevel::SAFE_RESTORES,
+            Self::Downsampling(DownsamplingChange::Adopt(imported)) if !imported.reopened.is_empty() => {
+                FeatureLevel::SAFE_RESTORES
+            }
             Self::Downsampling(_) => FeatureLevel::DOWNSAMPLING,
             Self::Tiering(change) => change.level(),
             Self::ReportLifecycle { .. } | Self::ReopenPartitions(_) => FeatureLevel::RECOVERY,

@@ -37,6 +37,10 @@ pub struct DownsamplingState {
     /// No partition is made read-only before this day starts; see [`PartitionReopening`].
     #[serde(default)]
     pub closing_paused_until: Option<Date>,
+    /// The downsampled or cold partitions that were ever reopened, each with the epoch of its first reopening. Local
+    /// rows from that epoch on belong to the partition, whichever variant is visible.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub reopened: BTreeMap<Date, Epoch>,
 }
 
 /// An administrator's request to accept spans for old days again.

@@ -21,6 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A partition is first uploaded, then read from object storage, and finally evicted from the disks. So the boundaries
 /// advance in this order: `first_day_on_disk <= read_before <= moved_before`. `bucket_only_before` is not one of these
 /// steps: when replicas are lost, it and `read_before` both jump to `moved_before`.
+/// While cold partitions are reopened, `moved_before` may be less than `read_before`: see `reopened_before`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct TieringState {
     #[serde(rename = "home")]
@@ -38,6 +39,10 @@ pub struct TieringState {
     /// their spans. Select nodes also see this field.
     #[serde(default)]
     pub bucket_only_before: Date,
+    /// Set from the reopening of cold partitions until their new spans are merged into them. Queries keep reading the
+    /// days before this one from object storage, while the disks collect the new spans and then upload them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reopened_before: Option<Date>,
     /// Maps each state version at which `read_before` increased to its previous value, for as long as the local disks
     /// still have those days.
     #[serde(rename = "earlier")]
@@ -83,12 +88,16 @@ pub struct TieringFolder {
 /// A partition that is stored in object storage.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ColdPartition {
-    /// No two runs share a span, nor a slot unless the partition was merged with a predecessor's. If there are two
-    /// variants, these runs are the full one.
+    /// No two runs share a span, nor a slot unless the partition was reopened or merged with a predecessor's. If
+    /// there are two variants, these runs are the full one.
     pub runs: Vec<ColdRun>,
     /// The downsampled variant, for as long as the full one also exists.
     #[serde(rename = "thinned")]
     pub downsampled: Option<Vec<ColdRun>>,
+    /// Runs that were uploaded after the partition was reopened. They may repeat spans of `runs`, so queries do not
+    /// read them until a rewrite job has merged them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unmerged: Vec<ColdRun>,
     pub origin: PartitionOrigin,
 }
 
@@ -249,6 +258,7 @@ impl TieringChange {
     pub fn level(&self) -> FeatureLevel {
         match self {
             Self::Recover(_) => FeatureLevel::RECOVERY,
+            Self::Inherit { days, .. } if days.reopened_before.is_some() => FeatureLevel::SAFE_RESTORES,
             Self::Inherit { days, .. } if !days.predecessors.is_empty() => FeatureLevel::RECOVERY,
             _ => FeatureLevel::TIERING,
         }
@@ -302,6 +312,7 @@ impl ColdPartition {
         Self {
             runs,
             downsampled,
+            unmerged: Vec::new(),
             origin,
         }
     }
@@ -311,9 +322,12 @@ impl ColdPartition {
         self.runs.iter().map(|run| run.spans).sum()
     }
 
-    /// Returns the runs of all variants.
+    /// Returns the runs of all variants, and the unmerged ones.
     pub fn all_runs(&self) -> impl Iterator<Item = &ColdRun> {
-        self.runs.iter().chain(self.downsampled.iter().flatten())
+        self.runs
+            .iter()
+            .chain(self.downsampled.iter().flatten())
+            .chain(&self.unmerged)
     }
 
     /// Returns the runs that queries read, according to the partition's record in [`DownsamplingState`]. The result is
@@ -350,6 +364,15 @@ impl TieringState {
         self.moved_before.max(first_day)
     }
 
+    /// Returns the day before which all partitions are in object storage, including those that are reopened.
+    pub fn cold_before(&self) -> Date {
+        self.moved_before.max(self.reopened_before.unwrap_or(Date::MIN))
+    }
+
+    pub fn has_unmerged_runs(&self) -> bool {
+        self.days.values().any(|partition| !partition.unmerged.is_empty())
+    }
+
     pub fn current_upload(&self) -> Option<&UploadAttempt> {
         match &self.job.as_ref()?.task {
             TieringTask::Upload(upload) => Some(upload),
@@ -380,7 +403,8 @@ impl TieringState {
         };
         let old = self.days.range(..before.min(downsampling.due_before(today)));
         let owned = old.filter(|(_, partition)| !self.is_foreign(partition) && !partition.runs.is_empty());
-        owned.map(|(day, _)| *day).filter(is_full_variant)
+        let merged = owned.filter(|(_, partition)| partition.unmerged.is_empty());
+        merged.map(|(day, _)| *day).filter(is_full_variant)
     }
 
     /// True if the local disks have a complete copy of this cold partition.

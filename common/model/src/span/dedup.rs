@@ -11,6 +11,7 @@
 //! So a client span and a server span that share an id remain two spans, as do finished spans that got the same id by
 //! mistake.
 
+use super::weight::WEIGHT_KEY;
 use super::{Span, SpanKind, StatusCode};
 use crate::time::UnixNanos;
 use crate::value::{Attribute, find};
@@ -151,6 +152,14 @@ pub fn merge_records(records: &[Span], indexes: &[usize]) -> Option<MergedSpan> 
     let mut has_changed = false;
     for (_, other) in others {
         has_changed |= complete_from(completed.get_or_insert_with(|| (*best).clone()), other);
+    }
+    // A record without a weight comes from a full copy, which also has the spans that the weight represented.
+    if let Some(span) = &mut completed
+        && span.weight() > 1
+        && selected.iter().any(|(_, record)| record.weight() == 1)
+    {
+        span.attributes.retain(|attribute| &*attribute.key != WEIGHT_KEY);
+        has_changed = true;
     }
     Some(match completed.filter(|_| has_changed) {
         Some(span) => MergedSpan::New(span.into()),

@@ -23,6 +23,9 @@ pub struct BucketStatusResponse {
     pub thinning: Option<String>,
     /// Number of partitions on this node that are due to be moved.
     pub days_waiting: u32,
+    /// Partitions in the bucket before this date were reopened. Absent once their new spans are merged into them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reopened_before: Option<String>,
     pub predecessors: Vec<PredecessorFolderInfo>,
     /// The last error, or the reason why the next partition cannot move.
     pub trouble: Option<String>,
@@ -87,7 +90,8 @@ pub struct BucketDiscardRequest {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ReopenRequest {
-    /// Date of the first partition to make writable. Defaults to the earliest possible one.
+    /// Date of the first partition to make writable. Defaults to the one after the newest partition that is
+    /// downsampled or in the bucket.
     pub from: Option<String>,
     /// The date from which partitions become read-only again. Defaults to the day after tomorrow.
     pub until: Option<String>,

@@ -54,6 +54,30 @@ fn an_export_is_imported_exactly_and_only_once() {
     }
 }
 
+#[test]
+fn a_renamed_export_returns_to_its_tenant_and_is_not_mixed_with_another() {
+    let folder = tempfile::tempdir().unwrap();
+    let source = ServerOptions::default().start();
+    let addr = source.http_addr().to_string();
+    let start = history_start();
+    let day = start.day().to_string();
+    let out = folder.path().to_str().unwrap();
+    for tenant in ["5", "7"] {
+        send(&source.with_headers(&[("AccountID", tenant)]), &history(start, 1, 1));
+        vtctl_json(&["export", &day, "--tenant", tenant, "--out", out, "--addr", &addr]);
+    }
+    let renamed = folder.path().join("shop.parquet");
+    fs::rename(folder.path().join(format!("spans-5-0-{day}.parquet")), &renamed).unwrap();
+    let target = ServerOptions::default().start();
+    assert_fails_with(&run_import(&target, &[out]), "several tenants: 5:0, 7:0");
+    assert_counts(&run_import(&target, &[renamed.to_str().unwrap()]), [2, 0, 0]);
+    let count_in = |tenant: &str| {
+        let client = target.with_headers(&[("AccountID", tenant)]);
+        client.get_json("/select/logsql/query?query=*%7Cstats+count()+n")["n"].clone()
+    };
+    assert_eq!(["0", "5", "7"].map(count_in), ["0", "2", "0"]);
+}
+
 /// Starts a node whose only partition is downsampled, and therefore read-only.
 fn start_downsampled(folder: &Path, start: UnixNanos) -> Server {
     let server = ServerOptions::default().start();

@@ -96,6 +96,7 @@ mod tests {
     fn state_with(days: &[(Date, &str)]) -> ClusterState {
         let cold_partition = |folder: &str| ColdPartition {
             downsampled: None,
+            unmerged: Vec::new(),
             runs: Vec::new(),
             origin: PartitionOrigin::Adopted(folder.to_owned()),
         };

@@ -117,9 +117,9 @@ impl ErasureAdmin for ErasureService {
             }
         }
         let tiering = self.engine.cold_partitions();
-        let first_unmoved = tiering
-            .current_upload()
-            .map_or(tiering.moved_before, |moving| moving.day + 1);
+        let first_unmoved = tiering.current_upload().map_or(tiering.cold_before(), |moving| {
+            tiering.cold_before().max(moving.day + 1)
+        });
         Ok(ErasureReport {
             bucket: tiering.folder.as_ref().map(|home| (home.url.clone(), first_unmoved)),
             version: current.version,

@@ -55,7 +55,12 @@ impl TieringService {
         let adopted_before = last_to_adopt
             .map_or(Date::MIN, |day| day + 1)
             .min(today.saturating_sub(1));
-        today.saturating_sub(schedule.after_days).max(adopted_before)
+        // New spans of cold partitions must move even if the schedule has become longer.
+        let reopened_before = snapshot.tiering.reopened_before.unwrap_or(Date::MIN);
+        today
+            .saturating_sub(schedule.after_days)
+            .max(adopted_before)
+            .max(reopened_before)
     }
 
     /// Makes due partitions read-only. Every node does this for the spans on its own disk: see

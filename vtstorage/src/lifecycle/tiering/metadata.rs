@@ -82,6 +82,11 @@ impl TieringMetadata {
         Ok(self.store.commit(ClusterCommand::Downsampling(change)).await?)
     }
 
+    pub(super) async fn reopen_final(&self, reopening: PartitionReopening) -> Result<(), TieringError> {
+        let command = ClusterCommand::ReopenFinalPartitions(reopening);
+        Ok(self.store.commit_when_supported(command).await?)
+    }
+
     pub(super) async fn reopen(&self, reopening: PartitionReopening) -> Result<(), TieringError> {
         let command = ClusterCommand::ReopenPartitions(reopening);
         Ok(self.store.commit_when_supported(command).await?)

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `query` | Runs queries over local and cold partitions together |
 //! | `closing`, `reopen` | Makes partitions read-only when they are due, and writable again on request |
+//! | `merge_reopened` | Leader task: adds the new spans of a reopened cold partition to it |
 //! | `upload` | Uploads this node's share of a partition and verifies it |
 //! | `leader`, `rewrite` | Leader tasks: starting the next move, releasing local copies, retention, erasure |
 //! | `downsample` | Leader task: downsamples partitions that were moved in full |
@@ -29,6 +30,7 @@ mod leader;
 mod lease;
 mod marker;
 mod merge;
+mod merge_reopened;
 mod metadata;
 mod query;
 mod reopen;

@@ -2,6 +2,7 @@
 //! reads that slot's cold partitions, in the same view as its local data. Traces that cross midnight therefore stay
 //! complete, and select nodes need not know about object storage.
 
+use super::reopen::unmerged_spans_warning;
 use super::{TieringService, runs_of_all_variants, visible_runs};
 use async_trait::async_trait;
 use common_cluster::DEFAULT_SLOT_COUNT;
@@ -44,6 +45,17 @@ struct TieredQuery {
 }
 
 impl TieredQuery {
+    /// Fails if this is the search of an erasure, and would miss the new spans of reopened cold partitions.
+    fn check_erasure_sees_all_spans(&self, tiering: &TieringState) -> Result<(), QueryError> {
+        let is_search = self.context.is_for_erasure() && !matches!(self.plan.shape, QueryShape::TracesById(_));
+        match tiering.reopened_before {
+            Some(before) if is_search && self.plan.range.start.day() < before => {
+                Err(QueryError::Storage(unmerged_spans_warning(before)))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Returns the slots to read from object storage, or `None` for all.
     fn slots(&self) -> Option<SlotSet> {
         let requested_slots = self
@@ -191,6 +203,7 @@ impl TieringService {
     async fn execute(&self, query: &TieredQuery) -> Result<NodeResponseStream, QueryError> {
         for _ in 0..MAX_QUERY_ATTEMPTS {
             let (tiering, first_local_day) = self.tier_boundary(query)?;
+            query.check_erasure_sees_all_spans(&tiering)?;
             let outcome = self.execute_with_boundary(query, &tiering, first_local_day).await;
             // The query has taken its view of the store by now.
             let has_all_days = self.engine.cold_partitions().first_day_on_disk <= first_local_day;

@@ -1,7 +1,7 @@
 //! `POST /cluster/reopen`: makes read-only partitions writable again, and pauses the closing of partitions.
 
-use super::TieringService;
 use super::metadata::TieringSnapshot;
+use super::{TieringError, TieringService};
 use crate::admin_response::{effect_response, error_response};
 use axum::Json;
 use axum::extract::State;
@@ -63,18 +63,49 @@ pub(super) async fn handle_reopen(
         Ok(reopening) => reopening,
         Err(error) => return error_response(StatusCode::BAD_REQUEST, error),
     };
-    if let Err(rejection) = reopening.check(&snapshot.context.downsampling, &snapshot.tiering) {
+    if let Err(rejection) = reopening.check_final(&snapshot.context.downsampling, &snapshot.tiering) {
         let message = format!("{rejection}. Without a date, `vtctl reopen` reopens all later partitions");
         return error_response(StatusCode::CONFLICT, message);
     }
     let effect = describe(reopening, &snapshot);
     audit.add_detail("effect", &effect);
     if !request.dry_run
-        && let Err(error) = service.metadata.reopen(reopening).await
+        && let Err(error) = service.reopen(reopening, &snapshot).await
     {
         return error_response(StatusCode::SERVICE_UNAVAILABLE, error);
     }
     effect_response(effect)
+}
+
+impl TieringService {
+    pub(super) async fn reopen(
+        &self,
+        reopening: PartitionReopening,
+        snapshot: &TieringSnapshot,
+    ) -> Result<(), TieringError> {
+        // Nodes of earlier releases also support this command.
+        if reopening
+            .check(&snapshot.context.downsampling, &snapshot.tiering)
+            .is_ok()
+        {
+            return self.metadata.reopen(reopening).await;
+        }
+        // A standalone store has one epoch, so it could not tell the new spans from the rest of a full variant.
+        while snapshot.state.is_standalone()
+            && let Some(obsolete) = self.engine.obsolete_blocks()
+        {
+            self.engine.delete_obsolete(obsolete).await?;
+        }
+        self.metadata.reopen_final(reopening).await
+    }
+}
+
+pub(super) fn unmerged_spans_warning(reopened_before: Date) -> String {
+    format!(
+        "partitions in the bucket before {reopened_before} were reopened, and queries and erasures do not find their new \
+         spans until these are merged. The merge starts when `vtctl import` finishes, or when you run `vtctl reopen \
+         --until DAY --yes` with today's date"
+    )
 }
 
 fn describe(reopening: PartitionReopening, snapshot: &TieringSnapshot) -> String {
@@ -85,8 +116,34 @@ fn describe(reopening: PartitionReopening, snapshot: &TieringSnapshot) -> String
         Date::MIN => "All partitions within the retention accept spans again.".to_owned(),
         from => format!("Partitions from {from} on accept spans again."),
     }];
-    sentences.extend(ReopenError::find(downsampling, &snapshot.tiering).map(|limit| format!("{limit}.")));
-    if reopening.from < closed_before && downsampling.days.range(reopening.from..).next().is_some() {
+    let newest_final = ReopenError::find(downsampling, &snapshot.tiering);
+    let final_end = newest_final.map_or(Date::MIN, ReopenError::first_reopenable);
+    if newest_final.is_some() && reopening.from == final_end && final_end <= closed_before {
+        sentences.push(format!(
+            "To reopen partitions before {final_end}, which are downsampled or in the bucket, name the first day."
+        ));
+    }
+    if snapshot.tiering.days.range(reopening.from..).next().is_some() {
+        sentences.push(
+            "Partitions in the bucket stay there. Queries see their new spans after a merge, which starts when `vtctl \
+             import` finishes or the pause ends. Until then, erasures by filter fail for these days."
+                .to_owned(),
+        );
+    }
+    if downsampling
+        .days
+        .range(reopening.from..)
+        .any(|(_, record)| record.is_downsampled())
+    {
+        sentences.push("Downsampled partitions keep all their new spans.".to_owned());
+    }
+    if reopening.from < closed_before
+        && downsampling
+            .days
+            .range(reopening.from.max(final_end)..)
+            .next()
+            .is_some()
+    {
         sentences.push(
             "Reopened partitions whose downsampling was undone are downsampled again when they become read-only."
                 .to_owned(),

@@ -2,6 +2,7 @@
 
 use super::lease::LeaseStatus;
 use super::metadata::TieringSnapshot;
+use super::reopen::unmerged_spans_warning;
 use super::{POLL_INTERVAL, TieringError, TieringService, reopen, repair, take_over};
 use crate::admin_response::json_response;
 use axum::Router;
@@ -120,7 +121,10 @@ impl TieringService {
                 .map(|own_folder| own_folder.name.clone()),
             after_days,
             days: snapshot.tiering.days.iter().map(size).collect(),
-            first_day_on_disk: snapshot.tiering.first_day_on_disk,
+            first_day_on_disk: snapshot
+                .tiering
+                .reopened_before
+                .unwrap_or(snapshot.tiering.first_day_on_disk),
             moving: snapshot.tiering.current_upload().map(|moving| moving.day),
             downsampling: snapshot.tiering.downsampling_day(),
             waiting: u32::try_from(waiting).unwrap_or(u32::MAX),
@@ -200,6 +204,7 @@ impl TieringService {
                  until the lease expires. If the lease is renewed, this deployment is a clone and gets its own folder"
             ));
         }
+        warnings.extend(snapshot.tiering.reopened_before.map(unmerged_spans_warning));
         let pending: BTreeSet<Date> = snapshot
             .tiering
             .to_adopt(snapshot.context.first_day)
@@ -297,6 +302,7 @@ async fn handle_status(State(service): State<Arc<TieringService>>) -> Response {
         awaited: awaited.map(ToString::to_string).collect(),
         thinning: report.downsampling.map(|day| day.to_string()),
         days_waiting: report.waiting,
+        reopened_before: tiering.reopened_before.map(|day| day.to_string()),
         predecessors: tiering.predecessors.iter().map(predecessor).collect(),
         trouble: report.last_error,
         warnings: report.warnings,

@@ -32,6 +32,7 @@ impl TieringService {
         let adoptions = predecessors.due_adoptions(snapshot);
         let has_other_work = !adoptions.is_empty()
             || inventory.has_expired_tenant_data(&self.engine, snapshot)
+            || tiering.has_unmerged_runs()
             || tiering.days.iter().any(has_obsolete_variant);
         // A job found here was left unfinished by another leader, or by this one before a restart.
         let is_unfinished = tiering.job.is_some() && tiering.current_upload().is_none();
@@ -175,6 +176,7 @@ impl RewriteJob<'_> {
         if self.snapshot.tiering.to_repair.contains(&day) {
             partition.runs = self.salvage_runs(day, &partition.runs).await?;
         }
+        Box::pin(self.merge_reopened(day, &mut partition)).await?;
         partition.runs = self.filter_runs(day, &partition.runs).await?;
         if let Some(downsampled) = &mut partition.downsampled {
             *downsampled = self.filter_runs(day, downsampled).await?;

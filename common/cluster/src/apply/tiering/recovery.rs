@@ -101,7 +101,11 @@ impl TieringState {
         predecessor.adopted.insert(*day, adoption.version);
         if let Some(merged) = &adoption.merged {
             let origin = PartitionOrigin::Adopted(folder.clone());
-            self.days.insert(*day, ColdPartition::new(merged.runs.clone(), origin));
+            let mut partition = ColdPartition::new(merged.runs.clone(), origin);
+            if let Some(existing) = self.days.remove(day) {
+                partition.unmerged = existing.unmerged;
+            }
+            self.days.insert(*day, partition);
             self.to_repair.remove(day);
             // The local disks do not have all of its spans, even if it is the newest cold partition.
             self.read_from_bucket(*day + 1, context);

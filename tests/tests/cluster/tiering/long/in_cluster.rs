@@ -19,7 +19,7 @@ pub(super) fn start_cluster_with_spans(
 }
 
 /// Restarts one storage node with additional flags, as in a rolling restart.
-fn restart_with_flags(cluster: &mut Cluster, node: usize, flags: &[String]) {
+pub(super) fn restart_with_flags(cluster: &mut Cluster, node: usize, flags: &[String]) {
     assert!(cluster.storage[node].stop().success());
     cluster.storage[node].start_again_with_flags(flags);
 }

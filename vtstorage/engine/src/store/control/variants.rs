@@ -45,6 +45,7 @@ impl VariantControl {
             Some(standalone) => Arc::new(DownsamplingState {
                 days: standalone.days.clone(),
                 attempts: standalone.attempts,
+                reopened: standalone.reopened.clone(),
                 ..DownsamplingState::clone(cluster_state)
             }),
         };

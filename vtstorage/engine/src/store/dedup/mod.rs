@@ -156,8 +156,8 @@ impl SpanDeduplicator {
 /// such record, returns the span to store in their place, and that epoch.
 fn supersede(found: &FoundRecords, mut indices: Vec<usize>, outcome: &mut DedupOutcome) -> Option<(Epoch, Span)> {
     let epoch_at = |index: usize| found.epochs.get(index).copied();
-    // Among equal records, `join` keeps the first.
-    indices.sort_by_key(|index| epoch_at(*index));
+    // Among equal records, `join` keeps the first. In a reopened partition, the downsampled variant is the older one.
+    indices.sort_by_key(|index| epoch_at(*index).map(|epoch| (epoch.placement_epoch(), !epoch.is_downsampled())));
     let earliest = epoch_at(*indices.first()?)?;
     outcome.duplicates += indices.len() as u64 - 1;
     let replacement = match merge_records(&found.records, &indices)? {

@@ -21,7 +21,7 @@ impl StoreInner {
             *by_day.entry(day).or_default() += spans;
         }
         let cold = self.tiering.cold_partitions();
-        let only_cold = cold.days.range(..cold.first_day_on_disk);
+        let only_cold = cold.days.range(..cold.first_day_on_disk.max(cold.bucket_only_before));
         for (day, partition) in only_cold.filter(|(day, _)| days.contains(day)) {
             by_day.insert(*day, partition.spans());
         }

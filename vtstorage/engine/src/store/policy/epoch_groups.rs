@@ -5,7 +5,7 @@
 //! entries are merged over time, but not split. So a row may represent a record of another epoch if and only if both
 //! epochs are in the same entry.
 
-use common_cluster::{ClusterState, ReadOnlyBoundary, Slot, SlotSet};
+use common_cluster::{ClusterState, DownsamplingRecord, ReadOnlyBoundary, Slot, SlotSet};
 use common_model::date::Date;
 use common_model::ids::Epoch;
 use common_model::span::Span;
@@ -22,6 +22,9 @@ pub(crate) struct EpochGroups {
     /// For each epoch, the slots whose history has an entry that begins with it
     boundaries: BTreeMap<Epoch, SlotSet>,
     closings: Vec<ReadOnlyBoundary>,
+    /// The downsampled partitions that were reopened, each with the epoch of its first reopening.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    reopened: BTreeMap<Date, Epoch>,
 }
 
 impl EpochGroups {
@@ -32,16 +35,37 @@ impl EpochGroups {
                 boundaries.entry(entry.from).or_default().insert(slot);
             }
         }
+        let mut reopened = state.downsampling.reopened.clone();
+        reopened.retain(|day, _| {
+            state
+                .downsampling
+                .days
+                .get(day)
+                .is_some_and(DownsamplingRecord::is_downsampled)
+        });
         Self {
             newest: state.epoch,
             slots: state.settings.slots,
             boundaries,
             closings: state.downsampling.read_only_boundaries.clone(),
+            reopened,
         }
     }
 
     /// True if a record that is stored under `stored_in` may be joined with one that arrives under `arriving_in`.
     pub(crate) fn may_join(&self, stored: &Span, stored_in: Epoch, arriving_in: Epoch) -> bool {
+        let reopened_in = self.reopened.get(&stored.start.day());
+        match reopened_in.filter(|first| !arriving_in.is_downsampled() && arriving_in >= **first) {
+            // Queries see the new spans together with the downsampled variant.
+            Some(_) if stored_in.is_downsampled() => self.share_entry(stored, stored_in.placement_epoch(), arriving_in),
+            // This row belongs to the full variant, which is about to be deleted.
+            Some(first) if stored_in < *first => false,
+            _ => self.share_entry(stored, stored_in, arriving_in),
+        }
+    }
+
+    /// True if both epochs are in the same entry of the span's slot, and its partition is writable in the later one.
+    fn share_entry(&self, stored: &Span, stored_in: Epoch, arriving_in: Epoch) -> bool {
         if stored_in == arriving_in {
             return true;
         }

@@ -60,6 +60,7 @@ impl VariantSnapshot {
                 .copied()
                 .filter(DownsamplingRecord::is_downsampled),
             is_permanent: self.permanently_downsampled.contains(&day),
+            reopened_in: self.downsampling.reopened.get(&day).copied(),
             is_being_built: self
                 .downsampling
                 .current_attempt
@@ -76,6 +77,8 @@ pub(crate) struct VariantVisibility {
     downsampled: Option<DownsamplingRecord>,
     is_permanent: bool,
     is_being_built: bool,
+    /// See [`DownsamplingState::reopened`].
+    reopened_in: Option<Epoch>,
 }
 
 impl VariantVisibility {
@@ -84,6 +87,7 @@ impl VariantVisibility {
         let is_downsampled = epoch.is_downsampled();
         match (selector, self.downsampled) {
             (VariantSelector::Downsampled, _) => is_downsampled,
+            _ if !is_downsampled && self.reopened_in.is_some_and(|first| epoch >= first) => true,
             (VariantSelector::Replicated, None) if self.is_permanent => true,
             (_, None) => is_downsampled == self.is_permanent,
             // These rows come from a split-brain branch of the cluster, which may have downsampled them independently.

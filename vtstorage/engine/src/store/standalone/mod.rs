@@ -196,6 +196,10 @@ impl StoreInner {
         if state.tiering != previous.tiering {
             *self.tiering.cold_partitions.lock() = state.tiering.clone();
         }
+        // With a single epoch, only reopened partitions affect deduplication.
+        if !state.downsampling.reopened.is_empty() || !previous.downsampling.reopened.is_empty() {
+            self.writer.deduplicator().follow_placement(&state);
+        }
         if state.downsampling != previous.downsampling {
             // Writers check for read-only partitions while they hold the tombstone lock. Taking it ensures that no
             // write based on the previous state is still in flight.

@@ -16,6 +16,8 @@ use std::time::Duration;
 use vtstorage_disk::error::StorageError;
 
 const FORMAT: u32 = 1;
+/// The format of a record with reopened final partitions, of which an earlier release would delete spans.
+const FORMAT_WITH_REOPENED: u32 = 2;
 const RECORD_NAME: &str = "the record of retention, erasure, downsampling and tiering";
 
 /// The persisted part of a standalone [`ClusterState`], whose fields these are. The rest follows from the flags.
@@ -52,7 +54,11 @@ impl LifecycleRecord {
     pub(super) fn from_state(state: &ClusterState) -> Self {
         let retention = state.standalone_retention();
         Self {
-            format: FORMAT,
+            format: if state.downsampling.reopened.is_empty() {
+                FORMAT
+            } else {
+                FORMAT_WITH_REOPENED
+            },
             version: state.version,
             today: state.today,
             retention_seconds: Some(retention.current).filter(|seconds| *seconds != UNLIMITED_RETENTION),
@@ -111,8 +117,8 @@ impl LifecycleRecord {
 
     pub(super) fn parse(bytes: &[u8]) -> Result<Self, StorageError> {
         match parse_json::<RecordHeader>(RECORD_NAME, bytes)?.format {
-            FORMAT => parse_json(RECORD_NAME, bytes),
-            found => Err(StorageError::newer_format(RECORD_NAME, found, FORMAT)),
+            FORMAT | FORMAT_WITH_REOPENED => parse_json(RECORD_NAME, bytes),
+            found => Err(StorageError::newer_format(RECORD_NAME, found, FORMAT_WITH_REOPENED)),
         }
     }
 

@@ -172,6 +172,7 @@ impl SpanWriter {
             received: now,
         };
         let record = self.codec.encode_record(&header, &decoded.batch)?;
+        self.deduplicator.activate_epoch_groups()?;
         Ok(self.log_record(decoded, &record, now, tickets, DedupMode::WithPartialRecords)?)
     }
 

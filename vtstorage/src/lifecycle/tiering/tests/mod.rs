@@ -4,6 +4,7 @@
 mod disk_space;
 mod downsampling;
 mod losses;
+mod partial_restore;
 mod reopening;
 mod restores;
 mod unreadable;
