@@ -223,7 +223,10 @@ Output, one row per backup, oldest first:
   size        the files of all storage nodes
   uploaded    the part of them that earlier backups did not have
   deployment  `this`, or the id of another cluster or vtsingle, such as the one that this one was restored from
-  nodes       the storage nodes, with their numbers for --storage.restoreNode";
+  nodes       the storage nodes, with their numbers for --storage.restoreNode
+  spans       the spans in the backup; replicas count once. --json has them by day
+  tiered_days the days that are only in tiered storage, and not in the backup
+Below the table are the backups that lack data. A degraded backup lacks data that an earlier one has.";
 
 pub(crate) const SNAPSHOT_CREATE: &str = "\
 Output:

@@ -14,7 +14,7 @@ pub(crate) enum BackupAction {
     /// An interrupted backup stays incomplete, and the next one reuses its uploads.
     ///
     /// After a success, it deletes the backups that neither --keep-last nor --keep-within keeps, without needing --yes.
-    /// Without these flags, it keeps all complete backups.
+    /// Without these flags, it keeps all complete backups. A backup that lacks data of an earlier one expires nothing.
     #[command(verbatim_doc_comment)]
     Create {
         /// Letters, digits, '-' and '_'. Default: the current time, such as 20261220T030000Z
@@ -22,6 +22,9 @@ pub(crate) enum BackupAction {
         name: Option<String>,
         #[command(flatten)]
         policy: ExpiryArguments,
+        /// Let this backup replace earlier ones even if they have data that it lacks. Do not use it in a scheduled job
+        #[arg(long)]
+        accept_loss: bool,
     },
     /// List the backups in the backup location
     #[command(after_long_help = output_help::BACKUP_LIST)]
@@ -32,7 +35,7 @@ pub(crate) enum BackupAction {
     /// next backup uploads that data again. The exit status is 1 if anything is damaged.
     #[command(verbatim_doc_comment)]
     Verify {
-        /// Name of the backup, or `latest` for the newest complete one
+        /// Name of the backup, or `latest` for this deployment's newest complete one
         #[arg(value_parser = parse_snapshot_name, default_value = LATEST_BACKUP)]
         name: String,
     },

@@ -26,6 +26,8 @@ use std::time::Duration;
 use task::run_task;
 
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(120);
+/// Maximum number of default names that a backup tries.
+const MAX_DEFAULT_NAMES: u32 = 5;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BackupCommandError {
@@ -77,9 +79,11 @@ pub(crate) async fn run(
 ) -> Result<BackupOutcome, BackupCommandError> {
     let command = BackupCommand { client, addrs };
     match action {
-        BackupAction::Create { name, policy } => {
-            command.create(name.clone().unwrap_or_else(default_name), policy).await
-        }
+        BackupAction::Create {
+            name,
+            policy,
+            accept_loss,
+        } => command.create(name.as_deref(), policy, *accept_loss).await,
         BackupAction::List => {
             let list: BackupListResult = command.run_on_any_node("list", &json!({})).await?;
             Ok(BackupOutcome::new(output::describe_list(&list), &list))
@@ -126,14 +130,42 @@ impl BackupCommand<'_> {
         outcome
     }
 
-    async fn create(&self, name: String, policy: &ExpiryArguments) -> Result<BackupOutcome, BackupCommandError> {
+    /// Begins a backup, and returns its name.
+    async fn begin(&self, name: Option<&str>) -> Result<String, BackupCommandError> {
+        let mut attempts = 1;
+        loop {
+            let request = BackupNameRequest {
+                name: name.map_or_else(default_name, str::to_owned),
+            };
+            match self.run_on_any_node::<BackupInfo>("begin", &request).await {
+                // A copy of this deployment has the same schedule, and may have taken the name of this second.
+                Err(BackupCommandError::Task { message, .. })
+                    if name.is_none() && message.contains(&request.name) && attempts < MAX_DEFAULT_NAMES =>
+                {
+                    attempts += 1
+                }
+                begun => return begun.map(|backup| backup.name),
+            }
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    }
+
+    async fn create(
+        &self,
+        name: Option<&str>,
+        policy: &ExpiryArguments,
+        accept_loss: bool,
+    ) -> Result<BackupOutcome, BackupCommandError> {
         let members = snapshots::list_members(self.client, self.addrs).await?;
-        let request = BackupNameRequest { name: name.clone() };
-        self.run_on_any_node::<BackupInfo>("begin", &request).await?;
+        let name = self.begin(name).await?;
         self.flush(&members).await;
         let snapshot = snapshots::create_for_backup(self.client, &members).await?;
         let manifests = self.upload(&members, &name, snapshot).await?;
-        let request = BackupCommitRequest { name, manifests };
+        let request = BackupCommitRequest {
+            name,
+            manifests,
+            accept_loss,
+        };
         let backup: BackupInfo = self.run_on_any_node("commit", &request).await?;
 
         let mut outcome = BackupOutcome::new(output::describe_created(&backup), &backup);

@@ -1,7 +1,9 @@
 //! The first and the last step of a backup, which one node takes for all.
 
+use super::contents::{BackupContents, count_lost_slots};
 use super::error::BackupError;
 use super::format::{BackedUpNode, BackupRecord, NodeManifest, ObjectName};
+use super::location::BackupCatalog;
 use super::service::BackupService;
 use crate::lifecycle::random_u64;
 use common_model::time::UnixNanos;
@@ -15,11 +17,14 @@ impl BackupService {
         let location = self.location()?;
         let deployment = self.deployment()?;
         let previous = location.read_record(name).await?;
-        let id = match previous.as_ref().map(|previous| &previous.record) {
-            None => format!("{:016x}", random_u64()),
-            // A retry keeps the objects that the failed attempt has uploaded.
-            Some(failed) if !failed.is_committed() && failed.deployment == deployment => failed.id.clone(),
-            Some(_) => return Err(BackupError::Exists(name.to_owned())),
+        let failed = previous.as_ref().map(|previous| &previous.record);
+        if failed.is_some_and(|failed| failed.is_committed() || failed.deployment != deployment) {
+            return Err(BackupError::Exists(name.to_owned()));
+        }
+        let id = match failed {
+            // A retry keeps the objects that the failed attempt has uploaded, unless it would have to replace one.
+            Some(failed) if !has_damaged_uploads(&location.catalog().await?, &failed.id) => failed.id.clone(),
+            _ => format!("{:016x}", random_u64()),
         };
         // A restore of this backup must not find a request that was withdrawn before it.
         let state = self.metadata.require_state()?;
@@ -28,15 +33,19 @@ impl BackupService {
             id,
             deployment,
             created_unix_ms: UnixNanos::now().0 / 1_000_000,
-            nodes: Vec::new(),
-            damaged_objects: BTreeSet::new(),
+            ..BackupRecord::default()
         };
-        location.write_record(name, &record, previous.as_ref()).await?;
+        self.store_record(name, &record, previous.as_ref()).await?;
         Ok(record.to_info(name))
     }
 
     /// Completes a backup, after checking that the manifests cover all nodes at one moment.
-    pub(super) async fn commit(&self, name: &str, manifest_names: Vec<String>) -> Result<BackupInfo, BackupError> {
+    pub(super) async fn commit(
+        &self,
+        name: &str,
+        manifest_names: Vec<String>,
+        accepts_loss: bool,
+    ) -> Result<BackupInfo, BackupError> {
         let location = self.location()?;
         let backup = location.find_in_progress(name, &self.deployment()?).await?;
         let mut nodes = Vec::new();
@@ -59,18 +68,42 @@ impl BackupService {
         check_consistency(&manifests)?;
         // In this order, the position of a StatefulSet's pod is its ordinal.
         nodes.sort_by(|a, b| compare_natural(&a.addr, &b.addr));
+        let counted: Vec<_> = manifests.into_iter().filter_map(|manifest| manifest.contents).collect();
+        let is_fully_counted = counted.len() == nodes.len();
+        let damaged_days = counted.iter().flat_map(|node| &node.damaged_days).copied().collect();
+        let lost_slots = match counted.first() {
+            Some(node) => node.lost_slots,
+            None => count_lost_slots(&*self.metadata.require_state()?),
+        };
+        let contents = counted.into_iter().map(|node| node.share).reduce(BackupContents::merge);
         let record = BackupRecord {
             nodes,
+            contents: contents.filter(|_| is_fully_counted),
+            lost_slots,
+            damaged_days,
+            accepts_loss,
             ..backup.record.clone()
         };
-        location.write_record(name, &record, Some(&backup)).await?;
+        self.store_record(name, &record, Some(&backup)).await?;
         let info = record.to_info(name);
         tracing::info!(name, info.bytes, info.uploaded_bytes, "created a backup");
-        if let Err(error) = self.refresh_catalog().await {
-            tracing::warn!(%error, "cannot update the time of the last backup yet");
+        match self.list().await {
+            Ok(list) => Ok(list
+                .backups
+                .into_iter()
+                .find(|listed| listed.name == name)
+                .unwrap_or(info)),
+            Err(error) => {
+                tracing::warn!(%error, "cannot compare the backup with earlier ones, or update its metric yet");
+                Ok(info)
+            }
         }
-        Ok(info)
     }
+}
+
+fn has_damaged_uploads(catalog: &BackupCatalog, backup_id: &str) -> bool {
+    let mut damaged = catalog.backups.iter().flat_map(|backup| &backup.record.damaged_objects);
+    damaged.any(|object| object.backup_id() == backup_id)
 }
 
 fn check_consistency(manifests: &[NodeManifest]) -> Result<(), BackupError> {

@@ -28,6 +28,10 @@ pub(super) enum BackupError {
     NotFound { name: String, url: String },
     #[error("there is no complete backup in {0}")]
     NoCompleteBackup(String),
+    #[error("this deployment has no complete backup in {0}: give the name of a backup from `vtctl backup list`")]
+    NoOwnBackup(String),
+    #[error("`latest` is ambiguous, because {reason}. Use one of these names instead: {}", .candidates.join("; "))]
+    AmbiguousLatest { reason: String, candidates: Vec<String> },
     #[error("backup {0} is incomplete: it is still running, has failed or was interrupted")]
     Incomplete(String),
     #[error(
@@ -68,6 +72,11 @@ pub(super) enum BackupError {
 }
 
 impl BackupError {
+    /// True if the location does not allow a request, for example because it is a write-once bucket.
+    pub(super) fn is_refusal(&self) -> bool {
+        matches!(self, Self::Bucket(error) if error.is_denied())
+    }
+
     /// True if the location responded, and an object is missing or corrupt.
     pub(super) fn is_damage(&self) -> bool {
         matches!(self, Self::MissingObject(_) | Self::CorruptObject(_))

@@ -1,13 +1,15 @@
 //! The objects in a backup location. Every byte is covered by a checksum: chunks and manifests are named after theirs,
 //! and the other objects start with a header line that has it.
 
+use super::contents::{BackupContents, NodeContents};
 use super::error::BackupError;
 use crate::snapshots::{DATA_DIR, META_DIR, SnapshotManifest, SnapshotName};
 use bytes::Bytes;
+use common_model::date::Date;
 use common_model::erasure::sha256;
 use common_model::time::UnixNanos;
 use common_plan::query::scalar::format_rfc3339_seconds;
-use common_server::api::backups::{BackupInfo, BackupState, LATEST_BACKUP};
+use common_server::api::backups::{BackupInfo, BackupState, BackupSummary, LATEST_BACKUP};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -21,8 +23,8 @@ pub(super) const ERASURES_FOLDER: &str = "erasures";
 /// Files are stored in chunks of this size, so that memory and the cost of a retry are bounded.
 pub(super) const CHUNK_BYTES: u64 = 16 << 20;
 
-/// The record of a backup, and the only object that is ever modified.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+/// The record of a backup. Release 0.4.0 ignores the fields that have a default, and does not write them.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(super) struct BackupRecord {
     /// Names the folders of the objects that this backup uploads. It is never used again, unlike the backup's name.
     pub(super) id: String,
@@ -33,6 +35,20 @@ pub(super) struct BackupRecord {
     pub(super) nodes: Vec<BackedUpNode>,
     /// The objects that a verification found missing or corrupt.
     pub(super) damaged_objects: BTreeSet<ObjectName>,
+    /// The name of an incomplete backup, whose record is stored under another name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) attempt_of: Option<String>,
+    /// `None` unless all nodes have counted their spans.
+    #[serde(default)]
+    pub(super) contents: Option<BackupContents>,
+    #[serde(default)]
+    pub(super) lost_slots: usize,
+    /// The days of which some node had damaged data.
+    #[serde(default)]
+    pub(super) damaged_days: BTreeSet<Date>,
+    /// True if the operator has accepted that earlier backups may have more data.
+    #[serde(default)]
+    pub(super) accepts_loss: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -64,6 +80,10 @@ impl BackupRecord {
         }
     }
 
+    pub(super) fn bytes(&self) -> u64 {
+        self.nodes.iter().map(|node| node.bytes).sum()
+    }
+
     pub(super) fn to_info(&self, name: &str) -> BackupInfo {
         let created = UnixNanos::from_millis(self.created_unix_ms);
         BackupInfo {
@@ -72,8 +92,15 @@ impl BackupRecord {
             created: Some(format_rfc3339_seconds(created.0.cast_signed())),
             deployment: Some(self.deployment.clone()),
             nodes: self.nodes.iter().map(|node| node.addr.clone()).collect(),
-            bytes: self.nodes.iter().map(|node| node.bytes).sum(),
+            bytes: self.bytes(),
             uploaded_bytes: self.nodes.iter().map(|node| node.uploaded_bytes).sum(),
+            contents: BackupSummary {
+                spans: self.contents.as_ref().map(BackupContents::spans),
+                days: self.contents.iter().flat_map(BackupContents::to_days).collect(),
+                lost_slots: self.lost_slots,
+                damaged_days: self.damaged_days.iter().map(ToString::to_string).collect(),
+                degraded: None,
+            },
         }
     }
 }
@@ -87,6 +114,9 @@ pub(super) struct NodeManifest {
     pub(super) members: Vec<String>,
     pub(super) uploaded_bytes: u64,
     pub(super) files: Vec<BackedUpFile>,
+    /// `None` in release 0.4.0, and if the node has restarted between the snapshot and the upload.
+    #[serde(default)]
+    pub(super) contents: Option<NodeContents>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

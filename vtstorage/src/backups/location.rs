@@ -1,28 +1,27 @@
-//! Reads and writes the records, manifests and chunks in a backup location, and checks their checksums.
+//! Finds the backups in a backup location, reads their manifests and chunks, and checks their checksums.
 
 use super::error::BackupError;
-use super::format::{
-    BackupRecord, CHUNK_BYTES, NodeManifest, ObjectName, RECORDS_FOLDER, add_header, check_backup_name, strip_header,
-};
+use super::format::{BackupRecord, CHUNK_BYTES, NodeManifest, ObjectName};
 use super::{CONCURRENT_SMALL_REQUESTS, blocking};
 use bytes::Bytes;
 use common_model::erasure::sha256;
-use common_server::api::backups::{BackupInfo, BackupState, LATEST_BACKUP};
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use common_server::api::backups::{BackupInfo, BackupState, BackupSummary, LATEST_BACKUP};
+use futures::{StreamExt as _, stream};
 use std::collections::{BTreeMap, BTreeSet};
-use vtstorage_object_storage::{PlainBucket, VersionedObject};
+use vtstorage_object_storage::PlainBucket;
 
 #[derive(Clone)]
 pub(super) struct BackupLocation {
     pub(super) bucket: PlainBucket,
 }
 
-/// A record as it was read. It can be replaced as long as nobody else has done so.
+/// The current record of a backup.
 #[derive(Clone, Debug)]
 pub(super) struct StoredBackup {
     pub(super) name: String,
     pub(super) record: BackupRecord,
-    version: VersionedObject,
+    /// The name of the object that holds the record, within its folder.
+    pub(super) object: String,
 }
 
 /// All records of a location.
@@ -41,6 +40,15 @@ impl BackupCatalog {
         newest_first.filter(|backup| backup.record.state() == BackupState::Complete)
     }
 
+    /// Returns the committed backups of some deployments, oldest first, except those that are dated in the future.
+    pub(super) fn history(&self, deployments: &BTreeSet<String>) -> Vec<&StoredBackup> {
+        self.backups
+            .iter()
+            .filter(|backup| deployments.contains(&backup.record.deployment))
+            .filter(|backup| backup.record.is_committed() && !backup.record.is_from_the_future())
+            .collect()
+    }
+
     pub(super) fn to_infos(&self) -> Vec<BackupInfo> {
         let unreadable = self.unreadable.iter().map(|name| BackupInfo {
             name: name.clone(),
@@ -50,6 +58,7 @@ impl BackupCatalog {
             nodes: Vec::new(),
             bytes: 0,
             uploaded_bytes: 0,
+            contents: BackupSummary::default(),
         });
         let readable = self.backups.iter().map(|backup| backup.record.to_info(&backup.name));
         unreadable.chain(readable).collect()
@@ -65,48 +74,10 @@ impl BackupLocation {
         self.bucket.url().to_owned()
     }
 
-    pub(super) async fn catalog(&self) -> Result<BackupCatalog, BackupError> {
-        let objects = self.bucket.list_names(RECORDS_FOLDER).await?;
-        let prefix = format!("{RECORDS_FOLDER}/");
-        let names = objects.iter().filter_map(|object| object.strip_prefix(&prefix));
-        let names = names.filter(|name| check_backup_name(name).is_ok());
-        let names: Vec<String> = names.map(str::to_owned).collect();
-        let reads = stream::iter(names).map(|name| async move { (self.read_record(&name).await, name) });
-        let mut reads = reads.buffered(CONCURRENT_SMALL_REQUESTS);
-        let mut catalog = BackupCatalog::default();
-        while let Some((read, name)) = reads.next().await {
-            match read {
-                Ok(backup) => catalog.backups.extend(backup),
-                Err(error) if error.is_damage() => catalog.unreadable.push(name),
-                Err(error) => return Err(error),
-            }
-        }
-        catalog.backups.sort_by_key(|backup| backup.record.created_unix_ms);
-        Ok(catalog)
-    }
-
-    pub(super) async fn read_record(&self, name: &str) -> Result<Option<StoredBackup>, BackupError> {
-        check_backup_name(name)?;
-        let object = record_object(name);
-        let Some(version) = self.bucket.get_versioned(&object).await? else {
-            return Ok(None);
-        };
-        let content = strip_header(&object, &version.bytes)?;
-        Ok(Some(StoredBackup {
-            name: name.to_owned(),
-            record: serde_json::from_slice(&content).map_err(|_| BackupError::CorruptObject(object))?,
-            version,
-        }))
-    }
-
     /// Returns a committed backup by its name, or the newest complete one for [`LATEST_BACKUP`].
     pub(super) async fn find_committed(&self, name: &str) -> Result<StoredBackup, BackupError> {
         if name == LATEST_BACKUP {
-            let newest = self.catalog().await?.complete().next().cloned();
-            return match newest {
-                Some(backup) if backup.record.is_from_the_future() => Err(BackupError::FromTheFuture(backup.name)),
-                newest => newest.ok_or_else(|| BackupError::NoCompleteBackup(self.url())),
-            };
+            return self.find_latest().await;
         }
         match self.read_record(name).await? {
             Some(backup) if backup.record.is_committed() => Ok(backup),
@@ -130,30 +101,6 @@ impl BackupLocation {
             name: name.to_owned(),
             url: self.url(),
         }
-    }
-
-    /// Writes a record, provided that the stored one is still `previous`.
-    pub(super) async fn write_record(
-        &self,
-        name: &str,
-        record: &BackupRecord,
-        previous: Option<&StoredBackup>,
-    ) -> Result<(), BackupError> {
-        let bytes = add_header(&serde_json::to_vec(record)?);
-        let expected = previous.map(|previous| &previous.version);
-        if self
-            .bucket
-            .put_if_unchanged(&record_object(name), bytes, expected)
-            .await?
-        {
-            Ok(())
-        } else {
-            Err(BackupError::Conflict(name.to_owned()))
-        }
-    }
-
-    pub(super) async fn delete_record(&self, name: &str) -> Result<(), BackupError> {
-        Ok(self.bucket.delete(record_object(name)).await?)
     }
 
     /// Reads a chunk or a manifest.
@@ -190,13 +137,17 @@ impl BackupLocation {
         Ok(own.collect())
     }
 
+    /// Continues after a refusal, because a write-once bucket may allow deleting the other objects.
     pub(super) async fn delete_objects(&self, names: Vec<String>) -> Result<(), BackupError> {
         let deletions = stream::iter(names).map(|name| self.bucket.delete(name));
-        let deletions = deletions.buffer_unordered(CONCURRENT_SMALL_REQUESTS);
-        Ok(deletions.try_collect().await?)
+        let mut deletions = deletions.buffer_unordered(CONCURRENT_SMALL_REQUESTS);
+        let mut outcome = Ok(());
+        while let Some(deleted) = deletions.next().await {
+            match deleted {
+                Err(error) if error.is_denied() => outcome = Err(BackupError::from(error)),
+                deleted => deleted?,
+            }
+        }
+        outcome
     }
-}
-
-fn record_object(name: &str) -> String {
-    format!("{RECORDS_FOLDER}/{name}")
 }

@@ -9,27 +9,33 @@
 //!
 //! `vtctl` coordinates a backup. It *begins* it on one node, which writes an incomplete record. It then creates a
 //! snapshot on all nodes, and each *uploads* the chunks that the location lacks. Finally one node *commits* the backup
-//! by replacing the record in one conditional write, so an interrupted backup never looks complete.
+//! by creating the complete record as another object, so an interrupted backup never looks complete.
 //!
 //! | Module | Purpose |
 //! |---|---|
 //! | `config`, `error` | Flags and the error type |
-//! | `format`, `location` | The stored objects, and reading and writing them |
+//! | `format`, `location`, `records` | The stored objects, and reading and writing them |
 //! | `service`, `router`, `tasks` | The service with its background job, and its API |
 //! | `create`, `upload` | Beginning and committing a backup; uploading one node's snapshot |
+//! | `contents`, `comparison`, `latest` | Span counts and losses; finding degraded backups; resolving `latest` |
 //! | `verify` | Reading a backup back |
-//! | `delete`, `gc` | Expiry of backups; deleting the objects that no backup needs |
+//! | `expiry`, `delete`, `gc` | Expiry of backups; deleting the objects that no backup needs |
 //! | `restore` | Downloading one node of a backup |
 //! | `erasures` | Copying erasure requests to the location, and applying them after a restore |
 
+mod comparison;
 mod config;
+mod contents;
 mod create;
 mod delete;
 mod erasures;
 mod error;
+mod expiry;
 mod format;
 mod gc;
+mod latest;
 mod location;
+mod records;
 mod restore;
 mod router;
 mod service;

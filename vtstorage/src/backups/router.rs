@@ -120,8 +120,11 @@ async fn commit(
     Json(request): Json<BackupCommitRequest>,
 ) -> Response {
     audit.add_detail("backup", &request.name);
+    audit.add_detail("accept_loss", request.accept_loss);
     start_task(&service, "commit", |service, _| async move {
-        service.commit(&request.name, request.manifests).await
+        service
+            .commit(&request.name, request.manifests, request.accept_loss)
+            .await
     })
 }
 

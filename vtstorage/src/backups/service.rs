@@ -18,6 +18,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use vtstorage_engine::leaf::SpanCounter;
 use vtstorage_engine::store::Engine;
 
 /// How often a node reads the location, which other nodes and operators also change.
@@ -35,6 +36,7 @@ pub struct BackupService {
     pub(super) tasks: BackupTasks,
     /// The snapshots that are being uploaded.
     pub(super) uploading: Mutex<BTreeSet<SnapshotName>>,
+    pub(super) span_counter: Arc<Mutex<SpanCounter>>,
 }
 
 impl BackupService {
@@ -59,6 +61,7 @@ impl BackupService {
             snapshots,
             tasks: BackupTasks::default(),
             uploading: Mutex::default(),
+            span_counter: Arc::default(),
         }))
     }
 
@@ -115,7 +118,7 @@ impl BackupService {
         Ok(BackupListResult {
             url: self.location()?.url(),
             deployment: self.deployment()?,
-            backups: self.refresh_catalog().await?.to_infos(),
+            backups: self.location()?.describe(&self.refresh_catalog().await?).await?,
         })
     }
 }

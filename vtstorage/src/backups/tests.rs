@@ -1,5 +1,7 @@
 //! Tests of whole backups of a standalone store in a directory.
 
+mod records;
+
 use super::error::BackupError;
 use super::format::CHUNK_BYTES;
 use super::gc::{GcObstacle, collect_garbage};
@@ -105,7 +107,7 @@ impl BackupFixture {
 
     async fn back_up(&self, name: &str) -> BackupInfo {
         let manifest = self.upload(name).await;
-        self.service.commit(name, vec![manifest]).await.unwrap()
+        self.service.commit(name, vec![manifest], false).await.unwrap()
     }
 
     async fn states(&self) -> Vec<BackupState> {
@@ -199,7 +201,7 @@ async fn an_interrupted_backup_is_incomplete_and_its_uploads_are_reused() {
         assert!(fixture.restore_into(target.path(), name).await.is_err(), "{name}");
     }
     for manifests in [vec![], vec![manifest.clone()]] {
-        let committed = fixture.service.commit("begun", manifests).await;
+        let committed = fixture.service.commit("begun", manifests, false).await;
         assert!(matches!(committed, Err(BackupError::MixedSnapshots)));
     }
 
@@ -210,7 +212,7 @@ async fn an_interrupted_backup_is_incomplete_and_its_uploads_are_reused() {
         Err(BackupError::Exists(_))
     ));
     assert_eq!(fixture.delete(None).await.deleted, ["uploaded"]);
-    let late = fixture.service.commit("uploaded", vec![manifest]).await;
+    let late = fixture.service.commit("uploaded", vec![manifest], false).await;
     assert!(matches!(late, Err(BackupError::NotInProgress { .. })));
     fixture.assert_restores("begun", 2_000).await;
 }
@@ -229,7 +231,7 @@ async fn garbage_collection_spares_a_backup_that_it_does_not_know_yet() {
     assert_eq!(fixture.delete(Some("first")).await.freed_bytes, 0);
     let collected = collect_garbage(location, &outdated).await.unwrap();
     assert!(matches!(collected, Err(GcObstacle::Incomplete(_))));
-    fixture.service.commit("second", vec![manifest]).await.unwrap();
+    fixture.service.commit("second", vec![manifest], false).await.unwrap();
     fixture.delete(None).await;
     fixture.assert_restores("second", 100).await;
 }
@@ -295,7 +297,7 @@ async fn empty_files_and_files_of_several_chunks_are_restored() {
     fs::write(directory.join("data/large"), &large).unwrap();
     fs::write(directory.join("data/empty"), "").unwrap();
     let manifest = fixture.upload_snapshot("monday", &snapshot).await.unwrap();
-    fixture.service.commit("monday", vec![manifest]).await.unwrap();
+    fixture.service.commit("monday", vec![manifest], false).await.unwrap();
     let target = tempfile::tempdir().unwrap();
     fixture.restore_into(target.path(), "monday").await.unwrap();
     assert!(fs::read(target.path().join("data/large")).unwrap() == large);

@@ -13,7 +13,8 @@ use common_model::erasure::sha256;
 use common_model::time::UnixNanos;
 use common_server::api::backups::{BACKUP_SNAPSHOT_PREFIX, BackupUploadResult};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use std::collections::{BTreeMap, HashMap};
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt as _;
@@ -75,6 +76,11 @@ impl BackupService {
         let location = self.location()?;
         let state = self.metadata.require_state()?;
         let backup = location.find_in_progress(name, &self.deployment()?).await?;
+        // First, because the view keeps deleted blocks on disk.
+        let contents = match self.snapshots.take_view(snapshot) {
+            Some(view) => Some(self.count_snapshot(view).await?),
+            None => None,
+        };
         let directory = self.snapshots.directory(snapshot);
         let listed = directory.clone();
         let (snapshot, files) = blocking(move || Ok((SnapshotManifest::read(&listed)?, list_files(&listed)?))).await?;
@@ -87,6 +93,7 @@ impl BackupService {
             backup_id: backup.record.id,
             progress,
             uploaded_bytes: AtomicU64::new(0),
+            written: Mutex::default(),
         };
         let files = upload.store_files(files).await?;
         let mut manifest = NodeManifest {
@@ -95,6 +102,7 @@ impl BackupService {
             members: Vec::new(),
             uploaded_bytes: upload.uploaded_bytes.load(Ordering::Relaxed),
             files,
+            contents,
         };
         if !state.is_standalone() {
             let member = state.member(self.metadata.node_id());
@@ -240,6 +248,8 @@ struct SnapshotUpload<'u> {
     backup_id: String,
     progress: &'u TaskProgress,
     uploaded_bytes: AtomicU64,
+    /// The objects that this upload has written or is writing.
+    written: Mutex<BTreeSet<ObjectName>>,
 }
 
 impl SnapshotUpload<'_> {
@@ -287,7 +297,11 @@ impl SnapshotUpload<'_> {
 
     async fn put(&self, sha256: &str, content: Bytes) -> Result<ObjectName, BackupError> {
         let object = ObjectName::new(&self.node, &self.backup_id, sha256);
-        self.location.bucket.put(object.as_str(), content).await?;
+        // Files may have equal chunks. If the first write fails, so does the whole upload.
+        let is_new = self.written.lock().insert(object.clone());
+        if is_new {
+            self.location.bucket.put(object.as_str(), content).await?;
+        }
         Ok(object)
     }
 }

@@ -4,10 +4,10 @@
 use super::CONCURRENT_CHUNKS;
 use super::error::BackupError;
 use super::format::{BackupRecord, ObjectName};
-use super::location::{BackupLocation, StoredBackup};
+use super::location::StoredBackup;
 use super::service::BackupService;
 use super::tasks::TaskProgress;
-use common_server::api::backups::BackupVerifyResult;
+use common_server::api::backups::{BackupVerifyResult, LATEST_BACKUP};
 use futures::{StreamExt as _, stream};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,11 @@ const MAX_PROBLEMS: usize = 20;
 impl BackupService {
     pub(super) async fn verify(&self, name: &str, progress: &TaskProgress) -> Result<BackupVerifyResult, BackupError> {
         let location = self.location()?;
-        let backup = location.find_committed(name).await?;
+        let backup = if name == LATEST_BACKUP {
+            location.find_newest_of(&self.deployment()?).await?
+        } else {
+            location.find_committed(name).await?
+        };
         let mut damage = BTreeMap::new();
         let mut chunks = BTreeMap::new();
         for node in &backup.record.nodes {
@@ -49,7 +53,7 @@ impl BackupService {
         }
         problems.extend(location.check_erasures(&backup.record).await?);
         let damaged_objects = damage.into_keys().collect();
-        let damaged_backups = match record_damage(location, &backup, &damaged_objects).await {
+        let damaged_backups = match record_damage(self, &backup, &damaged_objects).await {
             Ok(names) => names,
             // The finding matters more, and the credentials may be read-only.
             Err(error) if !problems.is_empty() => {
@@ -58,28 +62,31 @@ impl BackupService {
             }
             Err(error) => return Err(error),
         };
-        self.refresh_catalog().await?;
+        let backups = self.list().await?.backups;
+        let listed = backups.into_iter().find(|listed| listed.name == backup.name);
         Ok(BackupVerifyResult {
             name: backup.name,
             objects,
             bytes,
             problems,
             damaged_backups,
+            contents: listed.map(|listed| listed.contents).unwrap_or_default(),
         })
     }
 }
 
 /// Updates the records with the result of a verification, and returns the names of the affected backups.
 async fn record_damage(
-    location: &BackupLocation,
+    service: &BackupService,
     verified: &StoredBackup,
     damaged: &BTreeSet<ObjectName>,
 ) -> Result<Vec<String>, BackupError> {
     // This also clears the mark after an operator has put the objects back.
-    set_damaged_objects(location, verified, damaged.clone()).await?;
+    set_damaged_objects(service, verified, damaged.clone()).await?;
     if damaged.is_empty() {
         return Ok(Vec::new());
     }
+    let location = service.location()?;
     let mut names = vec![verified.name.clone()];
     for other in location.catalog().await?.backups {
         if other.name == verified.name {
@@ -92,7 +99,7 @@ async fn record_damage(
         let mut shared: BTreeSet<ObjectName> = referenced.intersection(damaged).cloned().collect();
         if !shared.is_empty() {
             shared.extend(other.record.damaged_objects.iter().cloned());
-            set_damaged_objects(location, &other, shared).await?;
+            set_damaged_objects(service, &other, shared).await?;
             names.push(other.name);
         }
     }
@@ -100,16 +107,24 @@ async fn record_damage(
 }
 
 async fn set_damaged_objects(
-    location: &BackupLocation,
+    service: &BackupService,
     backup: &StoredBackup,
     damaged_objects: BTreeSet<ObjectName>,
 ) -> Result<(), BackupError> {
     if backup.record.damaged_objects == damaged_objects {
         return Ok(());
     }
+    // A copy reports damage in its original's backups, but does not write to them.
+    let location = service.location()?;
+    let catalog = location.catalog().await?;
+    let deployment = service.owned_deployment().await?;
+    let lineage = location.lineage(&catalog, &deployment).await?;
+    if !lineage.contains(&backup.record.deployment) {
+        return Ok(());
+    }
     let record = BackupRecord {
         damaged_objects,
         ..backup.record.clone()
     };
-    location.write_record(&backup.name, &record, Some(backup)).await
+    service.store_record(&backup.name, &record, Some(backup)).await
 }

@@ -3,7 +3,9 @@
 use super::name::{InvalidBackupId, InvalidSnapshotName};
 use super::prepared::{PREPARE_TIMEOUT, PreparedBackup};
 use super::{BackupId, DATA_DIR, META_DIR, SnapshotManifest, SnapshotName};
+use common_cluster::ClusterState;
 use common_model::time::UnixNanos;
+use common_server::api::backups::BACKUP_SNAPSHOT_PREFIX;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -11,7 +13,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
-use vtstorage_engine::store::Engine;
+use vtstorage_engine::store::{CheckpointContents, Engine};
 use vtstorage_raft::disk::RocksDisk;
 use vtstorage_raft::{ClusterNode, metadata};
 
@@ -53,6 +55,12 @@ pub struct ClusterSnapshotSource {
     pub node: Arc<ClusterNode>,
 }
 
+/// The spans and the metadata of a snapshot, in a form that can be read without opening its files.
+pub(crate) struct SnapshotView {
+    pub(crate) state: Arc<ClusterState>,
+    pub(crate) checkpoint: CheckpointContents,
+}
+
 /// Manages the snapshots of one node.
 pub struct SnapshotManager {
     engine: Arc<Engine>,
@@ -61,6 +69,9 @@ pub struct SnapshotManager {
     /// Serializes the creation and deletion of snapshots.
     change_lock: tokio::sync::Mutex<()>,
     prepared: Mutex<HashMap<SnapshotName, PreparedBackup>>,
+    /// The views of the snapshots that `vtctl backup` is about to upload. Counting their spans may take too long for
+    /// the request that creates them.
+    views: Mutex<HashMap<SnapshotName, SnapshotView>>,
 }
 
 impl SnapshotManager {
@@ -77,6 +88,7 @@ impl SnapshotManager {
             folder,
             change_lock: tokio::sync::Mutex::default(),
             prepared: Mutex::default(),
+            views: Mutex::default(),
         }
     }
 
@@ -122,7 +134,12 @@ impl SnapshotManager {
                 return Err(SnapshotError::Exists(name));
             }
             let mut manifest = self.new_manifest(&name);
-            let version = self.checkpoint(&staging_dir).await?;
+            let state = match &self.cluster {
+                Some(cluster) => cluster.node.state(),
+                None => Some(self.engine.standalone_state()),
+            };
+            let checkpoint = self.engine.checkpoint(staging_dir.join(DATA_DIR)).await?;
+            let version = self.checkpoint_metadata(&staging_dir).await?;
             if let Some(id) = &id {
                 // After the checkpoint: the pin must have lasted until then.
                 if !prepared.as_ref().is_some_and(|prepared| prepared.covers(id)) {
@@ -135,16 +152,18 @@ impl SnapshotManager {
                 let written = manifest.clone();
                 blocking(move || commit_snapshot(&written, &staging_dir, &path)).await?;
                 tracing::info!(%name, backup_id = manifest.backup_id, "created a snapshot");
+                if let Some(state) = state.filter(|_| name.as_str().starts_with(BACKUP_SNAPSHOT_PREFIX)) {
+                    self.views.lock().insert(name, SnapshotView { state, checkpoint });
+                }
                 return Ok(manifest);
             }
         }
         Err(SnapshotError::StateKeepsChanging)
     }
 
-    /// Hard-links the data and then the metadata into a directory. Returns the version of the cluster state in that
+    /// Hard-links the metadata into a directory, after the data. Returns the version of the cluster state in that
     /// copy, which may be durable shortly before the node exposes it.
-    async fn checkpoint(&self, target: &Path) -> Result<Option<u64>, SnapshotError> {
-        self.engine.checkpoint(target.join(DATA_DIR)).await?;
+    async fn checkpoint_metadata(&self, target: &Path) -> Result<Option<u64>, SnapshotError> {
         let Some(cluster) = &self.cluster else {
             return Ok(None);
         };
@@ -155,6 +174,11 @@ impl SnapshotManager {
             metadata::state_version(&meta)
         });
         Ok(version.await?)
+    }
+
+    /// Returns the view of a backup's snapshot once. A restart loses it.
+    pub(crate) fn take_view(&self, name: &SnapshotName) -> Option<SnapshotView> {
+        self.views.lock().remove(name)
     }
 
     /// Returns the directory of a snapshot, which may not exist.
@@ -178,6 +202,7 @@ impl SnapshotManager {
     pub async fn delete(&self, name: SnapshotName) -> Result<(), SnapshotError> {
         let _guard = self.change_lock.lock().await;
         let path = self.directory(&name);
+        drop(self.take_view(&name));
         let deleting = self.folder.join(DELETING_DIR);
         if !blocking(move || delete_snapshot_dir(&path, &deleting)).await? {
             return Err(SnapshotError::NotFound(name));

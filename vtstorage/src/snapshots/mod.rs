@@ -20,6 +20,7 @@ mod restore_record;
 mod router;
 
 pub use config::SnapshotConfig;
+pub(crate) use manager::SnapshotView;
 pub use manager::{ClusterSnapshotSource, SnapshotError, SnapshotManager};
 pub use manifest::SnapshotManifest;
 pub use name::{BackupId, SnapshotName};

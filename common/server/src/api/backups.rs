@@ -34,6 +34,9 @@ pub struct BackupCommitRequest {
     pub name: String,
     /// The `manifest` of each node's upload.
     pub manifests: Vec<String>,
+    /// Let this backup replace earlier ones even if they have data that it lacks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accept_loss: bool,
 }
 
 /// Deletes one backup, or the backups that a policy does not keep. Without a name, it also deletes abandoned
@@ -95,6 +98,34 @@ pub struct BackupInfo {
     pub bytes: u64,
     /// The part of `bytes` that the location did not have yet.
     pub uploaded_bytes: u64,
+    #[serde(default)]
+    pub contents: BackupSummary,
+}
+
+/// The spans that a backup has, and those that it lacks.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct BackupSummary {
+    /// Number of stored spans, without the trash and tiered storage. Replicas count once. `null` if they were not
+    /// counted, as in release 0.4.0.
+    pub spans: Option<u64>,
+    /// Oldest first.
+    pub days: Vec<BackupDay>,
+    /// Number of slots that had lost all replicas of some spans.
+    pub lost_slots: usize,
+    /// The days of which a node had quarantined data, or data that a restore had skipped.
+    pub damaged_days: Vec<String>,
+    /// Set if an earlier backup has data that this one lacks. This one then expires no others.
+    pub degraded: Option<String>,
+}
+
+/// The spans of one day at the time of a backup.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+pub struct BackupDay {
+    /// A UTC date, such as `2026-12-20`.
+    pub day: String,
+    pub spans: u64,
+    /// True if these spans are only in tiered storage, and not in the backup.
+    pub tiered_only: bool,
 }
 
 /// The backups in the backup location, oldest first.
@@ -124,6 +155,8 @@ pub struct BackupVerifyResult {
     pub problems: Vec<String>,
     /// The backups that need these objects.
     pub damaged_backups: Vec<String>,
+    #[serde(default)]
+    pub contents: BackupSummary,
 }
 
 /// The result of deleting backups.

@@ -27,6 +27,7 @@ mod replication;
 mod rows;
 mod scan;
 mod search;
+mod span_counts;
 mod span_source;
 mod stream;
 mod summaries;
@@ -47,6 +48,7 @@ pub use replication::{
     DigestBuilder, DownsampleRequest, ExportStream, KnownSpans, TenantTraceSet, WalRepairState, downsample_block,
     identity_hashes, traces_in_block,
 };
+pub use span_counts::{SpanCounter, SpansByTenant};
 pub use vtstorage_format::rollup::RollupKind;
 
 /// Approximate memory size of owned spans, as a multiple of the size of the batch rows they are built from.

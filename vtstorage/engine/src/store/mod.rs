@@ -80,7 +80,7 @@ pub use control::query_cpu::{CpuAccount, FilterValueHashes};
 pub use disk::catalog::{PartitionCatalog, SeenInterval, SpanName};
 pub use disk::corruption_record::CorruptPart;
 pub use disk::salvage::{SalvageError, salvage_metadata, salvage_store};
-pub use engine::{Engine, ObsoleteBlocks};
+pub use engine::{CheckpointContents, Engine, ObsoleteBlocks};
 pub use hints::{Hint, HintPin, HintStore};
 pub use maintenance::gauges::EngineStats;
 pub use memory::view::{HeadBatch, PartitionView, StoreView};

@@ -20,6 +20,7 @@ pub use variants::ObsoleteBlocks;
 use crate::store::blocks::BlockFinder;
 use crate::store::control::background::{blocking, thread_spawn_error};
 use crate::store::corruption::Scrubber;
+use crate::store::disk::corruption_record::CorruptPart;
 use crate::store::inner::StoreInner;
 use crate::store::maintenance::gauges::{self, EngineStats};
 use crate::store::memory::view::StoreView;
@@ -51,6 +52,14 @@ pub struct Engine {
     pool: Arc<QueryThreadPool>,
     disk_watchdog: DiskWatchdog,
     threads: Mutex<Vec<JoinHandle<()>>>,
+}
+
+/// The state of the store when a checkpoint began. The checkpoint has at least the spans of `view`.
+#[derive(Debug)]
+pub struct CheckpointContents {
+    /// As from [`Engine::view`].
+    pub view: StoreView,
+    pub corrupt_parts: Vec<CorruptPart>,
 }
 
 impl Engine {
@@ -119,9 +128,7 @@ impl Engine {
     /// Returns the current snapshot for queries: every acknowledged span that is not in the trash, exactly once. It
     /// covers the days that are visible to any tenant; [`Self::tenant_view`] covers those of one tenant.
     pub fn view(&self) -> StoreView {
-        let mut view = self.inner.view_for(VariantSelector::Visible);
-        view.retain_from_per_tenant(self.inner.retention_floor.visible_from());
-        view
+        visible_view(&self.inner)
     }
 
     /// Returns a handle that finds the blocks of traces. It stays usable after the engine is dropped.
@@ -212,6 +219,12 @@ impl Engine {
     /// completely.
     pub fn disk_capacity(&self, max_percent: u8) -> DiskCapacity {
         self.inner.disk_capacity(max_percent)
+    }
+
+    /// True if a disk usage limit is in effect.
+    pub fn has_disk_limit(&self) -> bool {
+        let limits = self.inner.limits.lock().effective;
+        limits.max_bytes > 0 || limits.max_percent > 0
     }
 
     /// Returns the disk usage limit that needs confirmation because it would delete partitions.
@@ -323,7 +336,7 @@ impl Engine {
     ///
     /// # Errors
     /// If the copy cannot be created, or the store is shut down.
-    pub async fn checkpoint(&self, data: PathBuf) -> Result<(), StorageError> {
+    pub async fn checkpoint(&self, data: PathBuf) -> Result<CheckpointContents, StorageError> {
         let inner = self.inner.clone();
         blocking(move || {
             inner.context.ensure_open()?;
@@ -331,10 +344,21 @@ impl Engine {
             // repaired concurrently could be missing from the copy's corruption record while the copy still lacks the
             // affected spans.
             let _commit = inner.blocks.lock_commit();
-            inner.rocks.checkpoint(&data)
+            let contents = CheckpointContents {
+                view: visible_view(&inner),
+                corrupt_parts: inner.blocks.corruption().parts(),
+            };
+            inner.rocks.checkpoint(&data)?;
+            Ok(contents)
         })
         .await
     }
+}
+
+fn visible_view(inner: &StoreInner) -> StoreView {
+    let mut view = inner.view_for(VariantSelector::Visible);
+    view.retain_from_per_tenant(inner.retention_floor.visible_from());
+    view
 }
 
 fn stop(inner: &StoreInner, threads: Vec<JoinHandle<()>>) {

@@ -1,0 +1,190 @@
+//! Finds the *degraded* backups: those that lack data that an earlier backup has, for a reason other than the normal
+//! lifecycle. They expire nothing, and `latest` does not select them. This module does no I/O.
+//!
+//! The result is computed from the existing records and is not stored. So a loss stops counting when the better
+//! backups are deleted, or when the lost days would have left the retention anyway.
+
+use super::contents::BackupContents;
+use super::format::BackupRecord;
+use super::location::StoredBackup;
+use common_model::date::Date;
+use common_model::ids::TenantId;
+use common_server::api::backups::BackupState;
+use std::collections::BTreeMap;
+
+const SECONDS_PER_DAY: u64 = 86_400;
+/// Allows for the time between the start of a backup and its snapshots, and for clock skew.
+const RETENTION_MARGIN_SECONDS: u64 = 3_600;
+/// A cluster's count for a day may fall by one in this many spans without a loss: replicas differ by unacknowledged
+/// writes, and rebalancing merges spans that were sent twice.
+const CLUSTER_COUNT_TOLERANCE: u64 = 10_000;
+
+/// The reason why a backup cannot replace an earlier one.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub(super) enum Shortfall {
+    #[error("it lacks {spans} spans, the oldest of {first_day}")]
+    MissingSpans { spans: u64, first_day: Date },
+    #[error("{0} slots lost all their replicas in between")]
+    LostSlots(usize),
+    #[error("its data of {0} is damaged")]
+    DamagedDay(Date),
+    #[error("it has no span counts, because a node had restarted or ran an earlier release")]
+    NotCounted,
+    #[error("it is empty or less than half the size")]
+    Smaller,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("worse than backup {better}: {shortfall}")]
+pub(super) struct Degradation {
+    pub(super) better: String,
+    pub(super) shortfall: Shortfall,
+}
+
+/// Returns the degraded backups by name. `history` has the committed backups of one lineage, oldest first.
+pub(super) fn find_degraded(history: &[&StoredBackup]) -> BTreeMap<String, Degradation> {
+    let mut degraded = BTreeMap::new();
+    // A backup that is not degraded has all that earlier ones have, so comparisons need not go back any further.
+    let mut baseline = 0;
+    for (index, backup) in history.iter().enumerate() {
+        if backup.record.accepts_loss {
+            baseline = index;
+        }
+        let degradation = (baseline..index).find_map(|earlier| {
+            // New spans can hide a loss from the counts, so lost slots still matter after they were discarded.
+            let later = history[earlier + 1..=index].iter();
+            let lost_slots = later.map(|later| later.record.lost_slots).max().unwrap_or(0);
+            let shortfall = compare(&history[earlier].record, &backup.record, lost_slots)?;
+            let better = history[earlier].name.clone();
+            Some(Degradation { better, shortfall })
+        });
+        if let Some(degradation) = degradation {
+            degraded.insert(backup.name.clone(), degradation);
+        } else if backup.record.state() == BackupState::Complete {
+            baseline = index;
+        }
+    }
+    degraded
+}
+
+fn compare(older: &BackupRecord, newer: &BackupRecord, lost_slots: usize) -> Option<Shortfall> {
+    let now = newer.created_unix_ms / 1_000 + RETENTION_MARGIN_SECONDS;
+    let last_day = Date::from_unix_secs(older.created_unix_ms / 1_000);
+    let settings = older.contents.as_ref().or(newer.contents.as_ref());
+    if settings.is_some_and(|settings| has_expired(last_day, settings.longest_retention_seconds(), now)) {
+        return None;
+    }
+    let by_counts = match (&older.contents, &newer.contents) {
+        (Some(before), Some(after)) => find_missing_spans(before, after, now, older.nodes.len() > 1),
+        (Some(_), None) => Some(Shortfall::NotCounted),
+        (None, Some(after)) => {
+            let is_emptied = after.days.is_empty() && after.cold_days.is_empty() && newer.bytes() < older.bytes();
+            (is_emptied || newer.bytes() < older.bytes() / 2).then_some(Shortfall::Smaller)
+        }
+        (None, None) => None,
+    };
+    let by_slots = (lost_slots > older.lost_slots).then_some(Shortfall::LostSlots(lost_slots));
+    let damaged_day = newer.damaged_days.difference(&older.damaged_days).next();
+    by_counts
+        .or(by_slots)
+        .or(damaged_day.copied().map(Shortfall::DamagedDay))
+}
+
+fn find_missing_spans(
+    before: &BackupContents,
+    after: &BackupContents,
+    now: u64,
+    is_cluster: bool,
+) -> Option<Shortfall> {
+    let mut missing_by_day = BTreeMap::<Date, u64>::new();
+    for (day, tenants) in &before.days {
+        let mut expected: u64 = 0;
+        let mut found: u64 = 0;
+        for (tenant, spans) in tenants {
+            // The earlier retention applies, because shortening it may have been the mistake.
+            if before.has_expired(*tenant, *day, now) || was_evicted(before, after, *tenant, *day) {
+                continue;
+            }
+            expected += spans;
+            if let Some(remaining) = after.days.get(day).and_then(|tenants| tenants.get(tenant)) {
+                found += spans.min(remaining);
+            } else if after.cold_days.contains_key(day) && !after.has_expired(*tenant, *day, now) {
+                found += spans;
+            }
+        }
+        // Only the total of a cold day is known.
+        if let Some(cold) = after.cold_days.get(day) {
+            found = found.min(*cold);
+        }
+        let missing = (expected - found).saturating_sub(removed_on_purpose(before, after, *day));
+        let tolerance = if is_cluster {
+            expected / CLUSTER_COUNT_TOLERANCE
+        } else {
+            0
+        };
+        if missing > tolerance {
+            missing_by_day.insert(*day, missing);
+        }
+    }
+    Some(Shortfall::MissingSpans {
+        spans: missing_by_day.values().sum(),
+        first_day: *missing_by_day.keys().next()?,
+    })
+}
+
+/// Returns an upper bound for the spans of a day that downsampling and erasure have removed between two backups.
+fn removed_on_purpose(before: &BackupContents, after: &BackupContents, day: Date) -> u64 {
+    let downsampled = |contents: &BackupContents| contents.removed_by_downsampling.get(&day).copied().unwrap_or(0);
+    let mut removed = downsampled(after).saturating_sub(downsampled(before));
+    for (id, erased) in &after.erasures {
+        let had_ended = before.erasures.get(id).is_some_and(|erased| erased.has_ended);
+        if erased.days.contains(&day) && !had_ended {
+            removed = removed.saturating_add(erased.spans);
+        }
+    }
+    removed
+}
+
+/// True if a disk limit or a quota explains that a day is gone: it was set at both backups, and has deleted only the
+/// oldest days, leaving at least half as many as before.
+fn was_evicted(before: &BackupContents, after: &BackupContents, tenant: TenantId, day: Date) -> bool {
+    let is_explained = |scope: Option<TenantId>| {
+        after.days_of(scope).next().is_some_and(|first| day < first)
+            && 2 * after.days_of(scope).count() >= before.days_of(scope).count()
+    };
+    let has_disk_limit = before.has_disk_limit && after.has_disk_limit && after.cold_days.is_empty();
+    let has_quota = before.tenants_with_quota.contains(&tenant) && after.tenants_with_quota.contains(&tenant);
+    after.tenant_retention_seconds(tenant) >= before.tenant_retention_seconds(tenant)
+        && ((has_disk_limit && is_explained(None)) || (has_quota && is_explained(Some(tenant))))
+}
+
+/// `now` is in seconds since 1970.
+fn has_expired(day: Date, retention_seconds: u64, now: u64) -> bool {
+    day < Date::from_unix_secs(now.saturating_sub(retention_seconds))
+}
+
+impl BackupContents {
+    fn has_expired(&self, tenant: TenantId, day: Date, now: u64) -> bool {
+        has_expired(day, self.tenant_retention_seconds(tenant), now)
+    }
+
+    fn tenant_retention_seconds(&self, tenant: TenantId) -> u64 {
+        let days = self.tenant_retention_days.get(&tenant);
+        days.map_or(self.retention_seconds, |days| u64::from(*days) * SECONDS_PER_DAY)
+    }
+
+    fn longest_retention_seconds(&self) -> u64 {
+        let tenants = self.tenant_retention_days.keys();
+        tenants
+            .map(|tenant| self.tenant_retention_seconds(*tenant))
+            .fold(self.retention_seconds, u64::max)
+    }
+
+    /// Returns the days with spans of one tenant, or of any, oldest first.
+    fn days_of(&self, tenant: Option<TenantId>) -> impl Iterator<Item = Date> {
+        self.days
+            .iter()
+            .filter(move |(_, tenants)| tenant.is_none_or(|tenant| tenants.contains_key(&tenant)))
+            .map(|(day, _)| *day)
+    }
+}

@@ -1,0 +1,89 @@
+//! Selects the backups that an expiry policy deletes. This module does no I/O.
+
+use super::comparison::find_degraded;
+use super::location::{BackupCatalog, StoredBackup};
+use common_server::api::backups::{BackupDeleteRequest, BackupDeleteResult, BackupState};
+use std::collections::BTreeSet;
+
+#[cfg(test)]
+mod tests;
+
+/// A backup is kept if either rule keeps it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ExpiryPolicy {
+    keep_last: usize,
+    keep_within_ms: u64,
+}
+
+impl ExpiryPolicy {
+    pub(super) fn from_request(request: &BackupDeleteRequest) -> Option<Self> {
+        (request.keep_last.is_some() || request.keep_within_seconds.is_some()).then(|| Self {
+            keep_last: request.keep_last.unwrap_or(0) as usize,
+            keep_within_ms: request.keep_within_seconds.unwrap_or(0).saturating_mul(1_000),
+        })
+    }
+
+    /// Returns the expired backups of `history`, oldest first. Only complete backups for which `counts` is true
+    /// displace others. Ages count from the newest of these, not from the clock, so nothing expires while backups fail.
+    fn expired(self, history: &[&StoredBackup], counts: impl Fn(&str) -> bool) -> Vec<String> {
+        let mut newest_ms: Option<u64> = None;
+        let mut newer_backups = 0;
+        let mut expired = Vec::new();
+        for backup in history.iter().rev() {
+            let created_ms = backup.record.created_unix_ms;
+            let is_old = newest_ms.is_some_and(|newest_ms| newest_ms.saturating_sub(created_ms) > self.keep_within_ms);
+            if is_old && newer_backups >= self.keep_last {
+                expired.push(backup.name.clone());
+            }
+            if backup.record.state() == BackupState::Complete && counts(&backup.name) {
+                newest_ms.get_or_insert(created_ms);
+                newer_backups += 1;
+            }
+        }
+        expired.reverse();
+        expired
+    }
+}
+
+/// Selects the backups of `lineage` to delete: the expired ones, and incomplete ones that a complete one has followed.
+/// Backups from the future are ignored, or each new backup would expire as soon as it is complete.
+pub(super) fn plan_expiry(
+    catalog: &BackupCatalog,
+    lineage: &BTreeSet<String>,
+    policy: Option<ExpiryPolicy>,
+) -> BackupDeleteResult {
+    let mut plan = BackupDeleteResult::default();
+    let history = catalog.history(lineage);
+    let Some(newest) = history
+        .iter()
+        .rfind(|backup| backup.record.state() == BackupState::Complete)
+    else {
+        return plan;
+    };
+    let mut expired = Vec::new();
+    if let Some(policy) = policy {
+        let degraded = find_degraded(&history);
+        if let Some(degradation) = degraded.get(&newest.name) {
+            let held_back = policy.expired(&history, |_| true);
+            let held_back = if held_back.is_empty() {
+                "none yet".to_owned()
+            } else {
+                held_back.join(", ")
+            };
+            plan.warnings.push(format!(
+                "no backup expires, because {} is {degradation}. Held back: {held_back}. Restore the data if you need \
+                 it. To resume expiry, run `vtctl backup create --accept-loss` once",
+                newest.name
+            ));
+        } else {
+            expired = policy.expired(&history, |name| !degraded.contains_key(name));
+        }
+    }
+    for backup in catalog.backups.iter().take_while(|backup| backup.name != newest.name) {
+        let is_abandoned = !backup.record.is_committed() && lineage.contains(&backup.record.deployment);
+        if is_abandoned || expired.contains(&backup.name) {
+            plan.deleted.push(backup.name.clone());
+        }
+    }
+    plan
+}

@@ -1,0 +1,279 @@
+//! Tests of expiry and `latest` on records. Each backup is named after the day on which it was made.
+
+use super::*;
+use crate::backups::contents::{BackupContents, ErasedSpans};
+use crate::backups::format::{BackedUpNode, BackupRecord, ObjectName};
+use crate::backups::latest::check_ambiguity;
+use BackupState::{Complete, Damaged, Incomplete};
+use common_cluster::ErasureId;
+use common_model::date::Date;
+use common_model::ids::TenantId;
+
+const DAY_MS: u64 = 86_400_000;
+const RETENTION_DAYS: u32 = 30;
+const TENANT: TenantId = TenantId(5);
+/// The day whose spans the tests remove after the backup of day 100.
+const CHANGED_DAY: Date = Date(90);
+
+type ContentsChange = fn(&mut BackupContents);
+
+/// Returns a record without counts, as release 0.4.0 writes it.
+fn record(deployment: &str, day: u64, state: BackupState) -> BackupRecord {
+    let manifest = ObjectName::new("n", "1", "0");
+    let node = BackedUpNode {
+        addr: String::new(),
+        manifest: manifest.clone(),
+        bytes: 1_000,
+        uploaded_bytes: 0,
+    };
+    BackupRecord {
+        deployment: deployment.to_owned(),
+        created_unix_ms: day * DAY_MS,
+        nodes: (state != Incomplete).then_some(node).into_iter().collect(),
+        damaged_objects: (state == Damaged).then_some(manifest).into_iter().collect(),
+        ..BackupRecord::default()
+    }
+}
+
+/// Returns a backup in which two tenants have 100 spans on each retained day, before `change`.
+fn counted(today: u32, change: impl Fn(&mut BackupContents)) -> BackupRecord {
+    let days = Date(today - RETENTION_DAYS).through(Date(today));
+    let mut contents = BackupContents {
+        days: days
+            .map(|day| (day, [(TenantId(0), 100), (TENANT, 100)].into()))
+            .collect(),
+        retention_seconds: u64::from(RETENTION_DAYS) * 86_400,
+        ..BackupContents::default()
+    };
+    change(&mut contents);
+    BackupRecord {
+        contents: Some(contents),
+        ..record("own", today.into(), Complete)
+    }
+}
+
+fn healthy(today: u32) -> BackupRecord {
+    counted(today, |_| {})
+}
+
+fn lose_day(contents: &mut BackupContents) {
+    contents.days.remove(&CHANGED_DAY);
+}
+
+fn set_spans(contents: &mut BackupContents, tenant: TenantId, spans: u64) {
+    contents.days.entry(CHANGED_DAY).or_default().insert(tenant, spans);
+}
+
+fn erase_ten(contents: &mut BackupContents) {
+    set_spans(contents, TENANT, 90);
+    let erased = ErasedSpans {
+        days: [CHANGED_DAY].into(),
+        spans: 10,
+        has_ended: true,
+    };
+    contents.erasures.insert(ErasureId(1), erased);
+}
+
+fn move_to_bucket(contents: &mut BackupContents) {
+    let tenants = contents.days.remove(&CHANGED_DAY).unwrap();
+    contents.cold_days.insert(CHANGED_DAY, tenants.values().sum());
+}
+
+fn catalog(records: &[BackupRecord]) -> BackupCatalog {
+    let stored = |record: &BackupRecord| StoredBackup {
+        name: (record.created_unix_ms / DAY_MS).to_string(),
+        record: record.clone(),
+        object: String::new(),
+    };
+    BackupCatalog {
+        backups: records.iter().map(stored).collect(),
+        unreadable: Vec::new(),
+    }
+}
+
+fn lineage(deployments: &str) -> BTreeSet<String> {
+    deployments.split(' ').map(str::to_owned).collect()
+}
+
+/// Returns the days of the expired backups. The policy is a number of backups and a number of days.
+fn expired(records: &[BackupRecord], policy: Option<(usize, u64)>) -> String {
+    let policy = policy.map(|(keep_last, days)| ExpiryPolicy {
+        keep_last,
+        keep_within_ms: days * DAY_MS,
+    });
+    plan_expiry(&catalog(records), &lineage("predecessor own"), policy)
+        .deleted
+        .join(" ")
+}
+
+fn expired_by_newest(records: &[BackupRecord]) -> String {
+    expired(records, Some((1, 0)))
+}
+
+#[test]
+fn either_rule_keeps_a_backup_and_the_newest_always_stays() {
+    let records = [1, 2, 3, 4, 5].map(|day| record("own", day, Complete));
+    assert_eq!(expired(&records, None), "");
+    assert_eq!(expired(&records, Some((2, 0))), "1 2 3");
+    assert_eq!(expired(&records, Some((0, 2))), "1 2");
+    assert_eq!(expired(&records, Some((4, 1))), "1");
+    assert_eq!(expired(&records, Some((0, 0))), "1 2 3 4");
+}
+
+#[test]
+fn failed_and_damaged_backups_do_not_displace_complete_ones() {
+    let states = [Damaged, Complete, Incomplete, Damaged, Complete, Damaged, Incomplete];
+    let records: Vec<_> = (1..)
+        .zip(states)
+        .map(|(day, state)| record("own", day, state))
+        .collect();
+    assert_eq!(expired(&records, Some((2, 0))), "1 3");
+    assert_eq!(expired(&records, None), "3");
+    assert_eq!(expired(&records[5..], Some((0, 0))), "");
+}
+
+#[test]
+fn backup_from_the_future_neither_expires_nor_displaces_others() {
+    let records = [1, 2, 3, 1_000_000].map(|day| record("own", day, Complete));
+    assert_eq!(expired(&records, Some((0, 1))), "1");
+    assert_eq!(expired(&records, Some((1, 0))), "1 2");
+}
+
+#[test]
+fn only_backups_of_the_own_lineage_expire() {
+    let records = [
+        record("other", 1, Complete),
+        record("other", 2, Incomplete),
+        record("predecessor", 3, Complete),
+        record("own", 10, Complete),
+        record("other", 11, Complete),
+    ];
+    assert_eq!(expired_by_newest(&records), "3");
+}
+
+#[test]
+fn no_number_of_worse_backups_expires_a_better_one() {
+    let losses: [ContentsChange; 6] = [
+        lose_day,
+        |contents| contents.days.clear(),
+        |contents| {
+            set_spans(contents, TENANT, 99);
+            set_spans(contents, TenantId(0), 5_000);
+        },
+        |contents| {
+            contents.tenant_retention_days.insert(TENANT, 1);
+            move_to_bucket(contents);
+        },
+        |contents| {
+            set_spans(contents, TENANT, 50);
+            move_to_bucket(contents);
+        },
+        |contents| {
+            erase_ten(contents);
+            set_spans(contents, TENANT, 89);
+        },
+    ];
+    for (index, loss) in losses.into_iter().enumerate() {
+        let mut records = vec![healthy(99), healthy(100)];
+        for today in 101..110 {
+            records.push(counted(today, loss));
+            assert_eq!(expired_by_newest(&records), "", "loss {index} on day {today}");
+            assert_eq!(expired(&records, Some((0, 1))), "", "loss {index} on day {today}");
+        }
+    }
+}
+
+#[test]
+fn the_normal_lifecycle_does_not_stop_expiry() {
+    let changes: [ContentsChange; 4] = [
+        |_| {},
+        erase_ten,
+        move_to_bucket,
+        |contents| {
+            set_spans(contents, TENANT, 10);
+            contents.removed_by_downsampling.insert(CHANGED_DAY, 90);
+        },
+    ];
+    for (index, change) in changes.into_iter().enumerate() {
+        let records = [healthy(100), counted(101, change), counted(102, change)];
+        assert_eq!(expired_by_newest(&records), "100 101", "change {index}");
+    }
+}
+
+#[test]
+fn an_erasure_explains_missing_spans_only_once() {
+    let second_loss = counted(101, |contents| {
+        erase_ten(contents);
+        set_spans(contents, TENANT, 80);
+    });
+    assert_eq!(expired_by_newest(&[counted(100, erase_ten), second_loss]), "");
+}
+
+#[test]
+fn a_disk_limit_explains_only_gradual_eviction() {
+    let limited = |today: u32, first_day: u32| {
+        counted(today, move |contents| {
+            contents.has_disk_limit = true;
+            contents.days.retain(|day, _| *day >= Date(first_day));
+        })
+    };
+    assert_eq!(expired_by_newest(&[limited(100, 90), limited(101, 92)]), "100");
+    assert_eq!(expired_by_newest(&[limited(100, 90), limited(101, 100)]), "");
+    assert_eq!(expired_by_newest(&[healthy(100), limited(101, 75)]), "");
+}
+
+#[test]
+fn expiry_resumes_when_the_loss_is_repaired_accepted_or_past_the_retention() {
+    let after_loss = |last| expired_by_newest(&[healthy(100), counted(101, lose_day), last]);
+    assert_eq!(after_loss(healthy(102)), "100 101");
+    assert_eq!(after_loss(counted(120, lose_day)), "");
+    assert_eq!(after_loss(counted(121, lose_day)), "100 101");
+    let accepted = BackupRecord {
+        accepts_loss: true,
+        ..counted(101, lose_day)
+    };
+    assert_eq!(
+        expired_by_newest(&[healthy(100), accepted.clone(), counted(102, lose_day)]),
+        "100 101"
+    );
+    let emptied = counted(102, |contents| contents.days.clear());
+    assert_eq!(expired_by_newest(&[healthy(100), accepted, emptied]), "");
+}
+
+#[test]
+fn discarded_slots_hold_back_expiry_even_if_new_spans_make_up_the_counts() {
+    let damaged = BackupRecord {
+        lost_slots: 3,
+        ..healthy(101)
+    };
+    for good in [healthy(100), record("own", 100, Complete)] {
+        assert_eq!(expired_by_newest(&[good.clone(), damaged.clone(), healthy(102)]), "");
+        assert_eq!(expired_by_newest(&[good, damaged.clone(), healthy(131)]), "100 101");
+    }
+}
+
+#[test]
+fn backups_without_counts_expire_but_displace_none_with_counts() {
+    let released = record("own", 100, Complete);
+    assert_eq!(expired_by_newest(&[released.clone(), healthy(101)]), "100");
+    assert_eq!(expired_by_newest(&[healthy(99), released.clone()]), "");
+    let mut shrunk = healthy(101);
+    shrunk.nodes[0].bytes = 400;
+    assert_eq!(expired_by_newest(&[released, shrunk]), "");
+}
+
+#[test]
+fn latest_is_ambiguous_between_deployments_unless_one_took_over() {
+    let catalog = catalog(&[
+        record("lost", 99, Complete),
+        record("lost", 100, Complete),
+        healthy(101),
+    ]);
+    check_ambiguity(&catalog, &[lineage("lost own")]).unwrap();
+    let error = check_ambiguity(&catalog, &[lineage("lost"), lineage("own")]).unwrap_err();
+    assert_eq!(
+        error.to_string(),
+        "`latest` is ambiguous, because the location has backups of 2 deployments. Use one of these names instead: \
+         100 (1970-04-11T00:00:00Z, 1000 bytes, deployment lost); 101 (1970-04-12T00:00:00Z, 6200 spans, deployment own)"
+    );
+}

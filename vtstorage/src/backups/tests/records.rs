@@ -1,0 +1,142 @@
+//! Tests of what a backup records, and of how its record is stored.
+
+use super::BackupFixture;
+use crate::backups::error::BackupError;
+use crate::backups::format::{BackupRecord, check_backup_name, strip_header};
+use common_server::api::backups::{BackupDeleteRequest, BackupDeleteResult, BackupState};
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use vtstorage_engine::store::UNLIMITED_RETENTION;
+use vtstorage_engine::store::testing::{flip_bit, noon, quarantine_one_block};
+
+async fn keep_last(fixture: &BackupFixture) -> BackupDeleteResult {
+    let request = BackupDeleteRequest {
+        keep_last: Some(1),
+        ..BackupDeleteRequest::default()
+    };
+    fixture.service.delete(&request).await.unwrap()
+}
+
+/// Returns the states of the backups that release 0.4.0 finds: one per object with a valid backup name.
+fn states_in_first_release(fixture: &BackupFixture) -> Vec<BackupState> {
+    let mut states = Vec::new();
+    for entry in fs::read_dir(fixture.location.path().join("backups")).unwrap().flatten() {
+        if check_backup_name(&entry.file_name().to_string_lossy()).is_ok() {
+            let content = strip_header("x", &fs::read(entry.path()).unwrap().into()).unwrap();
+            states.push(serde_json::from_slice::<BackupRecord>(&content).unwrap().state());
+        }
+    }
+    states
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn counts_are_those_of_the_snapshot() {
+    let fixture = BackupFixture::new();
+    fixture.write(0, 100).await;
+    fixture.service.begin("monday").await.unwrap();
+    let (snapshot, _) = fixture.snapshot("monday").await;
+    fixture.write(100, 100).await;
+    let manifest = fixture.upload_snapshot("monday", &snapshot).await.unwrap();
+    let backup = fixture.service.commit("monday", vec![manifest], false).await.unwrap();
+    assert_eq!(backup.contents.spans, Some(100));
+    assert_eq!(backup.contents.days[0].day, noon().day().to_string());
+    assert_eq!(fixture.verify("latest").await.unwrap().contents, backup.contents);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_of_a_damaged_store_expires_nothing_until_the_loss_is_accepted() {
+    let fixture = BackupFixture::new();
+    // The store's clock is fixed, but backups are dated by the real one.
+    fixture.service.engine.set_retention(UNLIMITED_RETENTION).await.unwrap();
+    fixture.write(0, 100).await;
+    fixture.back_up("monday").await;
+    quarantine_one_block(&fixture.service.engine, noon().day()).await;
+    let contents = fixture.back_up("tuesday").await.contents;
+    assert_eq!(contents.damaged_days, [noon().day().to_string()]);
+    assert!(contents.degraded.unwrap().starts_with("worse than backup monday"));
+    let expiry = keep_last(&fixture).await;
+    assert_eq!(expiry.deleted, [""; 0]);
+    assert!(expiry.warnings[0].contains("Held back: monday."), "{expiry:?}");
+    let latest = fixture.service.location().unwrap().find_committed("latest").await;
+    assert!(matches!(latest, Err(BackupError::AmbiguousLatest { candidates, .. }) if candidates.len() == 2));
+
+    let manifest = fixture.upload("wednesday").await;
+    fixture.service.commit("wednesday", vec![manifest], true).await.unwrap();
+    assert_eq!(keep_last(&fixture).await.deleted, ["monday", "tuesday"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_object_is_ever_replaced() {
+    let fixture = BackupFixture::new();
+    let mut inodes = BTreeMap::new();
+    // A directory replaces an object by renaming another file.
+    let mut assert_none_replaced = || {
+        for path in fixture.objects() {
+            let inode = path.metadata().unwrap().ino();
+            assert_eq!(*inodes.entry(path.clone()).or_insert(inode), inode, "{path:?}");
+        }
+    };
+    fixture.write(0, 2_000).await;
+    fixture.upload("monday").await;
+    assert_none_replaced();
+    fixture.back_up("monday").await;
+    assert_none_replaced();
+    for expected in [BackupState::Damaged, BackupState::Complete, BackupState::Damaged] {
+        flip_bit(&fixture.largest_object(), 0, 0);
+        fixture.verify("monday").await.unwrap();
+        assert_eq!(fixture.states().await, [expected]);
+        assert_none_replaced();
+    }
+    fixture.back_up("tuesday").await;
+    assert_none_replaced();
+    fixture.assert_restores("tuesday", 2_000).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_first_release_sees_a_running_backup_as_incomplete_and_a_committed_one_as_complete() {
+    let fixture = BackupFixture::new();
+    let manifest = fixture.upload("monday").await;
+    assert_eq!(states_in_first_release(&fixture), [BackupState::Incomplete]);
+    let attempt = fixture
+        .service
+        .location()
+        .unwrap()
+        .read_record("monday")
+        .await
+        .unwrap()
+        .unwrap();
+    let path = fixture.location.path().join("backups").join(attempt.object);
+    let content = fs::read(&path).unwrap();
+    fixture.service.commit("monday", vec![manifest], false).await.unwrap();
+    assert_eq!(states_in_first_release(&fixture), [BackupState::Complete]);
+
+    // A write-once bucket keeps the attempt.
+    fs::write(&path, content).unwrap();
+    assert_eq!(fixture.states().await, [BackupState::Complete]);
+    fixture.delete(Some("monday")).await;
+    assert!(!path.exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_in_the_first_format_is_committed_verified_restored_and_expired() {
+    let fixture = BackupFixture::new();
+    fixture.write(0, 100).await;
+    let record = BackupRecord {
+        id: "1f".to_owned(),
+        deployment: fixture.service.owned_deployment().await.unwrap(),
+        created_unix_ms: 1_000,
+        ..BackupRecord::default()
+    };
+    let location = fixture.service.location().unwrap();
+    location.replace_record("old", &record, None).await.unwrap();
+    let (snapshot, _) = fixture.snapshot("old").await;
+    drop(fixture.service.snapshots.take_view(&snapshot.parse().unwrap()));
+    let manifest = fixture.upload_snapshot("old", &snapshot).await.unwrap();
+    let backup = fixture.service.commit("old", vec![manifest], false).await.unwrap();
+    assert_eq!(backup.contents.spans, None);
+    assert_eq!(fixture.verify("latest").await.unwrap().problems, [""; 0]);
+    fixture.assert_restores("latest", 100).await;
+    fixture.back_up("new").await;
+    assert_eq!(keep_last(&fixture).await.deleted, ["old"]);
+}
