@@ -1,6 +1,6 @@
 //! Describes the effect of a settings change for the operator who has to confirm it.
 
-use crate::lifecycle::trash_period_for_display;
+use crate::lifecycle::{describe_recovery_after_trash, trash_period_for_display};
 use common_base::config::Period;
 use common_cluster::{ClusterState, FeatureLevel, MemberState, TenantOverrides, TenantRetention, TrashState};
 use common_model::date::Date;
@@ -130,22 +130,21 @@ impl<'a> RetentionOverview<'a> {
 
     fn describe_empty_default_trash(&self, before: Date) -> String {
         let deleted = self.deletion_clause(self.deleted_before()..before, " immediately");
-        format!("Spans in the trash that started before {before} {deleted} After that, only a backup can restore them.")
+        let recovery = describe_recovery_after_trash(self.has_bucket);
+        format!("Spans in the trash that started before {before} {deleted} {recovery}")
     }
 
     fn describe_deletion(&self, first_day: Date, undo: &str) -> String {
         let days = self.first_day..first_day;
         let period = self.trash_period;
         let spans = format!("Spans that started before {first_day}");
+        let recovery = describe_recovery_after_trash(self.has_bucket);
         if period.is_zero() {
-            format!(
-                "{spans} {} After that, only a backup can restore them.",
-                self.deletion_clause(days, " immediately")
-            )
+            format!("{spans} {} {recovery}", self.deletion_clause(days, " immediately"))
         } else {
             format!(
                 "{spans} {} They disappear from queries immediately, and stay in the trash for {period} unless their \
-                 disk space is needed: until then, {undo}. After that, only a backup can restore them.",
+                 disk space is needed: until then, {undo}. {recovery}",
                 self.deletion_clause(days, "")
             )
         }

@@ -32,4 +32,4 @@ pub use services::LifecycleServices;
 pub(crate) use tenants::{TenantsApiDoc, quota_warnings};
 pub use tiering::{ConfiguredBucket, TieringConfig, TieringService};
 pub(crate) use tiering::{TieringApiDoc, load_store_name, random_u64};
-pub(crate) use trash_period::{trash_period, trash_period_for_display};
+pub(crate) use trash_period::{describe_recovery_after_trash, trash_period, trash_period_for_display};

@@ -19,3 +19,12 @@ pub(crate) fn trash_period(state: Option<&ClusterState>, engine: &Engine) -> Eff
 pub(crate) fn trash_period_for_display(state: Option<&ClusterState>, engine: &Engine) -> Period {
     Period::from_secs(trash_period(state, engine).value.as_secs())
 }
+
+/// Tells the operator who confirms a deletion whether the spans can be restored after the trash period.
+pub(crate) fn describe_recovery_after_trash(uses_tiering: bool) -> &'static str {
+    if uses_tiering {
+        "After that, the days in tiered storage are lost, unless a backup was made while they were still on disk."
+    } else {
+        "After that, only a backup can restore them."
+    }
+}

@@ -1,6 +1,7 @@
 //! Describes the effect and cost of changing a tenant's retention or quota, for the operator who has to confirm it. It
 //! does no I/O.
 
+use crate::lifecycle::describe_recovery_after_trash;
 use common_base::config::{ByteSize, Period};
 use common_cluster::{DailyUsage, QuotaAction, TenantPolicy, TenantRetention, UsageByDay};
 use common_model::date::Date;
@@ -20,6 +21,8 @@ pub(super) struct TenantPolicyEffect<'a> {
     pub(super) today: Date,
     pub(super) default_retention: Period,
     pub(super) trash_period: Period,
+    /// True if partitions move to object storage.
+    pub(super) has_bucket: bool,
     /// The `--addr` flag with which `vtctl` reaches this process, with a leading space.
     pub(super) addr_flag: &'a str,
 }
@@ -111,12 +114,13 @@ impl TenantPolicyEffect<'_> {
             "Its spans that started before {first} will be deleted: {}.",
             format_usage(usage)
         );
+        let recovery = describe_recovery_after_trash(self.has_bucket);
         if self.trash_period.is_zero() {
-            format!("{deleted} After that, only a backup can restore them.")
+            format!("{deleted} {recovery}")
         } else {
             format!(
                 "{deleted} They disappear from queries immediately, and stay in the trash for {} unless their disk \
-                 space is needed: until then, `{}` restores them. After that, only a backup can restore them.",
+                 space is needed: until then, `{}` restores them. {recovery}",
                 self.trash_period,
                 tenants_command(
                     self.tenant,
@@ -269,6 +273,7 @@ mod tests {
             today: TODAY,
             default_retention: Period::from_days(7),
             trash_period: Period::from_secs(12 * 3_600),
+            has_bucket: false,
             addr_flag: "",
         };
         outcome.describe()
@@ -317,5 +322,23 @@ mod tests {
             let effect = effect(&policies);
             assert!(effect.contains(part), "{effect}");
         }
+    }
+
+    #[test]
+    fn no_backup_is_promised_for_days_in_tiered_storage() {
+        let retention = TenantRetention::default();
+        let effect = TenantPolicyEffect {
+            tenant: TenantId(5),
+            before: &retention,
+            after: &retention,
+            usage_by_day: &UsageByDay::from([(TODAY - 9, DailyUsage { spans: 1, bytes: 1 })]),
+            today: TODAY,
+            default_retention: Period::from_days(30),
+            trash_period: Period::from_days(1),
+            has_bucket: true,
+            addr_flag: "",
+        };
+        let text = effect.describe_deletion(Date::MIN..TODAY);
+        assert!(text.contains("the days in tiered storage are lost"), "{text}");
     }
 }

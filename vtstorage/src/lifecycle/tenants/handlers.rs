@@ -188,6 +188,7 @@ fn plan_changes(
         today,
         default_retention: Period::from_secs(snapshot.retention_seconds),
         trash_period: service.trash_period(),
+        has_bucket: service.engine.uses_tiering(),
         addr_flag: &service.addr_flag,
     };
     let replica_note = snapshot.has_replicas.then(|| "Sizes are per replica.".to_owned());
