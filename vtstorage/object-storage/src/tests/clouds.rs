@@ -9,7 +9,15 @@ use common_plan::query::{
     CatalogQuery, Column, Predicate, QueryShape, RowOrder, RowProjection, RowsQuery, SpanFilter, TextMatch, TraceOrder,
 };
 
-const S3_KEYS: &[(&str, &str)] = &[("AWS_ACCESS_KEY_ID", "made-up\n"), ("AWS_SECRET_ACCESS_KEY", "made up")];
+pub(super) const S3_KEYS: &[(&str, &str)] = &[("AWS_ACCESS_KEY_ID", "made-up\n"), ("AWS_SECRET_ACCESS_KEY", "made up")];
+pub(super) const GCS_KEYS: &[(&str, &str)] = &[(
+    "GOOGLE_SERVICE_ACCOUNT_KEY",
+    "{\n\"private_key\": \"\", \"private_key_id\": \"\", \"client_email\": \"\", \"disable_oauth\": true\n}",
+)];
+pub(super) const AZURE_KEYS: &[(&str, &str)] = &[
+    ("AZURE_STORAGE_ACCOUNT_NAME", "madeup"),
+    ("AZURE_STORAGE_ACCOUNT_KEY", "bWFkZSB1cA=="),
+];
 
 struct CloudFixture {
     fixture: BucketFixture,
@@ -230,7 +238,7 @@ async fn queries_fail_during_a_bucket_outage_and_succeed_afterwards() {
 }
 
 /// The HTTP client gives up after this many responses with status 503.
-const QUICK_ATTEMPTS: usize = 4;
+pub(super) const QUICK_ATTEMPTS: usize = 4;
 
 #[tokio::test]
 async fn uploads_and_queries_retry_on_a_busy_bucket_and_health_checks_do_not() {
@@ -317,15 +325,7 @@ async fn s3_partitions_are_committed_listed_and_deleted_under_the_prefix() {
 
 #[tokio::test]
 async fn gcs_and_azure_are_written_and_read() {
-    let key = "{\n\"private_key\": \"\", \"private_key_id\": \"\", \"client_email\": \"\", \"disable_oauth\": true\n}";
-    let azure = [
-        ("AZURE_STORAGE_ACCOUNT_NAME", "madeup"),
-        ("AZURE_STORAGE_ACCOUNT_KEY", "bWFkZSB1cA=="),
-    ];
-    for (url, secrets) in [
-        ("gs://traces", &[("GOOGLE_SERVICE_ACCOUNT_KEY", key)][..]),
-        ("az://traces/", &azure[..]),
-    ] {
+    for (url, secrets) in [("gs://traces", GCS_KEYS), ("az://traces/", AZURE_KEYS)] {
         let cloud = CloudFixture::new(url, secrets).await;
         let runs = cloud.upload_days(1).await;
         assert_eq!(cloud.fixture.count(&cloud.open(&[]), &runs, by_id(3)).await.unwrap(), 4);

@@ -2,6 +2,7 @@
 //! results.
 
 mod clouds;
+mod conditional;
 mod flags;
 mod partitions;
 mod runs;
