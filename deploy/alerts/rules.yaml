@@ -14,6 +14,13 @@ groups:
         annotations:
           summary: "{{ $labels.app }} {{ $labels.instance }} is down or cannot be scraped. Check its log and restart it."
           runbook: docs/runbooks.md#vtnodedown
+      - alert: VtMetricsAbsent
+        expr: absent(vt_app_version)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "No vt process is scraped, so the other alerts cannot fire. Check the scrape configuration."
+          runbook: docs/runbooks.md#vtmetricsabsent
       - alert: VtStorageNodeAway
         expr: max by (job, namespace, node, addr) (vt_cluster_member_away) == 1
         for: 2m

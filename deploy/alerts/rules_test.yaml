@@ -2,6 +2,20 @@
 rule_files: [rules.yaml]
 evaluation_interval: 1m
 tests:
+  - name: nothing is scraped until the configuration is corrected
+    interval: 1m
+    input_series:
+      - {series: 'vt_app_version{job="vt",instance="s1",app="vtsingle",version="1"}', values: '_x20 1x10'}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: VtMetricsAbsent}
+      - eval_time: 16m
+        alertname: VtMetricsAbsent
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: "No vt process is scraped, so the other alerts cannot fire. Check the scrape configuration."
+              runbook: docs/runbooks.md#vtmetricsabsent
+      - {eval_time: 25m, alertname: VtMetricsAbsent}
   - name: a storage node that is killed, and its hints
     interval: 1m
     input_series:

@@ -158,6 +158,16 @@ backup:
   # -- Backup that storage pods restore if their volumes are empty: a location followed by `/NAME` or `/latest`.
   # `vtstorage.replicaCount` must equal the backup's number of nodes. Unset it after the restore
   restoreFrom: ""
+  # -- Restore the backup even if some of its objects are missing or corrupt. Their spans are repaired from replicas, or reported as damaged
+  restoreSkipDamaged: false
+
+jobs:
+  # -- Resources of the backup, drain, secret and test pods. They replace the default: requests of 0 and a memory limit of 64Mi
+  resources: {}
+  # -- Labels of these pods, such as `sidecar.istio.io/inject: "false"`
+  podLabels: {}
+  # -- Annotations of these pods
+  podAnnotations: {}
 
 confirm:
   # -- Repeat a shorter `vtstorage.retentionPeriod` here to confirm that it deletes spans. Until then, the previous period stays in effect
@@ -174,7 +184,8 @@ alerts:
   enabled: false
   # -- `PrometheusRule` for the Prometheus operator, or `VMRule` for the VictoriaMetrics operator
   kind: PrometheusRule
-  # -- Labels by which the operator selects rules, such as `release: prometheus`
+  # -- Labels by which the operator selects rules, such as `release: prometheus`. ServiceMonitors and VMServiceScrapes get them too, even if
+  # `enabled` is false
   labels: {}
 
 dashboards:

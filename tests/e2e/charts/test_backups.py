@@ -112,6 +112,14 @@ def test_a_restore_test_does_not_write_to_the_location(chart: str, component: st
     assert set(given) <= set(re.findall(r"--[\w.]+", help_text))
 
 
+@pytest.mark.parametrize("chart, component", CHARTS)
+def test_a_restore_skips_damaged_objects_only_on_request(chart: str, component: str) -> None:
+    for value in ("true", "false"):
+        objects = template(chart, None, f"--set=backup.restoreFrom=s3://ours/vt/monday,backup.restoreSkipDamaged={value}")
+        given = flags(find(objects, "StatefulSet", component)["spec"]["template"])
+        assert given.get("--storage.restoreSkipDamaged", "false") == value
+
+
 def test_the_network_policy_of_a_single_node_admits_the_cron_job() -> None:
     values = f"--set={SINGLE_WITHOUT_USERS},server.networkPolicy.enabled=true"
     (rule,) = find(template("vt-single", None, values), "NetworkPolicy", "server")["spec"]["ingress"]
@@ -129,6 +137,7 @@ def test_the_network_policy_of_a_single_node_admits_the_cron_job() -> None:
         ("vt-cluster", "backup.url=s3://ours/vt,backup.schedule=,backup.keepLast=1", "no effect without backup.schedule"),
         ("vt-cluster", "backup.url=s3://ours/vt,backup.keepWithin=30days", "keepWithin"),
         ("vt-cluster", "backup.url=s3://ours/vt,backup.restoreFrom=s3://ours/vt/", "append /NAME or /latest"),
+        ("vt-single", "backup.restoreSkipDamaged=true", "no effect without backup.restoreFrom"),
         ("vt-cluster", "backup.restoreFrom=latest", "restoreFrom"),
         ("vt-cluster", "backup.url=s3://ours/vt,rbac.create=false", "set cluster.secretName"),
         ("vt-single", "backup.url=s3://ours/vt", "set auth.operatorSecretName"),

@@ -13,9 +13,8 @@ podFailurePolicy:
       onExitCodes: {containerName: vtctl, operator: In, values: [3]}
 template:
   metadata:
-    labels:
-      {{- /* Not the labels of storage pods: services must not select this pod. */}}
-      {{- include "vt.labels" (dict "root" .root "name" "hook") | nindent 6 }}
+    {{- /* Not the labels of storage pods: services must not select this pod. */}}
+    {{- include "vt.vtctl.podMetadata" (dict "root" .root "name" "hook") | nindent 4 }}
   spec:
     {{- include "vt.vtctl.pod" (merge (dict "name" "vtstorage") .) | nindent 4 }}
 {{- end -}}

@@ -16,6 +16,7 @@
 {{- if $backup.secretName }}{{ $_ := set $flags "backup.secretsDir" "/etc/vt/backup" }}{{ end -}}
 {{- if $backup.restoreFrom -}}
 {{- $_ := set $flags "storage.restoreFrom" $backup.restoreFrom -}}
+{{- if $backup.restoreSkipDamaged }}{{ $_ := set $flags "storage.restoreSkipDamaged" "true" }}{{ end -}}
 {{- if eq .name "vtstorage" }}{{ $_ := set $flags "storage.restoreNode" "$(POD_NAME)" }}{{ end -}}
 {{- end -}}
 {{- toJson $flags -}}
@@ -54,8 +55,7 @@ spec:
       activeDeadlineSeconds: {{ int $backup.timeoutSeconds }}
       template:
         metadata:
-          labels:
-            {{- include "vt.labels" $own | nindent 12 }}
+          {{- include "vt.vtctl.podMetadata" $own | nindent 10 }}
         spec:
           {{- include "vt.vtctl.pod" $pod | nindent 10 }}
 {{- end }}
@@ -80,6 +80,9 @@ spec:
 {{- $errors = append $errors (printf "backup.%s has no effect without backup.url" $name) -}}
 {{- end -}}
 {{- end -}}
+{{- if and $backup.restoreSkipDamaged (not $backup.restoreFrom) -}}
+{{- $errors = append $errors "backup.restoreSkipDamaged has no effect without backup.restoreFrom" -}}
+{{- end -}}
 {{- if and $backup.restoreFrom (eq (trimSuffix "/" $backup.restoreFrom) (trimSuffix "/" (default "" $backup.url))) -}}
 {{- $errors = append $errors "backup.restoreFrom names no backup: append /NAME or /latest to the location" -}}
 {{- end -}}
@@ -101,5 +104,12 @@ To test the scheduled backup now, run
 
 WARNING: every pod with an empty volume restores {{ . }}. Pods with data ignore it.
 Unset backup.restoreFrom once the pods are ready, so that a replaced volume does not restore it again.
+{{- range $name := list "server" "vtinsert" "vtselect" }}
+{{- range $kind, $exposure := pick (default (dict) (get $.root.Values $name)) "ingress" "route" }}
+{{- if ($exposure).enabled }}
+WARNING: {{ $name }}.{{ $kind }} may receive the original's traffic. Disable it for a restore test.
+{{- end }}
+{{- end }}
+{{- end }}
 {{- end }}
 {{- end -}}

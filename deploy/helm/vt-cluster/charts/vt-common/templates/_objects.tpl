@@ -160,7 +160,12 @@ apiVersion: operator.victoriametrics.com/v1beta1
 kind: VMServiceScrape
 {{- end }}
 metadata:
-  {{- $metadata := include "vt.metadata" (merge (dict "labels" .scrape.extraLabels "annotations" .scrape.annotations) .) | fromYaml }}
+  {{- /* kube-prometheus-stack selects rules and scrape objects by the same label. Earlier entries take precedence. */}}
+  {{- $labels := dict }}
+  {{- range compact (list .scrape.extraLabels .root.Values.global.extraLabels .root.Values.alerts.labels) }}
+  {{- $labels = merge $labels . }}
+  {{- end }}
+  {{- $metadata := include "vt.metadata" (merge (dict "labels" $labels "annotations" .scrape.annotations) .) | fromYaml }}
   {{- with .scrape.namespace }}{{ $_ := set $metadata "namespace" . }}{{ end }}
   {{- toYaml $metadata | nindent 2 }}
 spec:

@@ -4,11 +4,12 @@
 {{- define "vt.test.pod" -}}
 {{- $access := include "vt.vtctl.access" . | fromJson -}}
 {{- $annotations := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation" -}}
+{{- $annotations = merge $annotations (default (dict) .root.Values.jobs.podAnnotations) -}}
 apiVersion: v1
 kind: Pod
 metadata:
   {{- /* Not the labels of the component: its service must not select this pod. */}}
-  {{- $metadata := include "vt.metadata" (dict "root" .root "name" "hook" "annotations" $annotations) | fromYaml }}
+  {{- $metadata := include "vt.metadata" (dict "root" .root "name" "hook" "labels" .root.Values.jobs.podLabels "annotations" $annotations) | fromYaml }}
   {{- toYaml (set $metadata "name" (printf "%s-test" (include "vt.component" .))) | nindent 2 }}
 spec:
   {{- include "vt.vtctl.pod" (merge (dict "root" .root "name" .name "arguments" (concat (list "get" .path) $access.flags)) $access) | nindent 2 }}

@@ -70,6 +70,16 @@ optional, because an Argo CD hook runs before they exist. */}}
 {{- toJson (dict "mounts" $mounts "volumes" $volumes "flags" $arguments) -}}
 {{- end -}}
 
+{{/* The metadata of a Job's pods. "name" is their component label. */}}
+{{- define "vt.vtctl.podMetadata" -}}
+labels:
+  {{- include "vt.labels" (dict "root" .root "name" .name "labels" .root.Values.jobs.podLabels) | nindent 2 }}
+{{- with .root.Values.jobs.podAnnotations }}
+annotations:
+  {{- include "vt.stringMap" . | nindent 2 }}
+{{- end }}
+{{- end -}}
+
 {{/* The spec of a pod that runs vtctl. Takes "root", the component "name" whose image and scheduling it shares, and:
   script            the file with a script, or empty to run vtctl itself
   arguments
@@ -135,10 +145,15 @@ containers:
     {{- with include "vt.securityContext" (dict "root" .root "context" $values.securityContext) }}
     {{- . | nindent 4 }}
     {{- end }}
+    {{- with .root.Values.jobs.resources }}
+    resources:
+      {{- toYaml . | nindent 6 }}
+    {{- else }}
     # Must fit on a full host, because the upgrade may be what frees resources.
     resources:
       requests: {cpu: 0, memory: 0}
       limits: {memory: 64Mi}
+    {{- end }}
     {{- with .mounts }}
     volumeMounts:
       {{- toYaml . | nindent 6 }}
