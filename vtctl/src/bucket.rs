@@ -18,6 +18,7 @@ pub(crate) enum BucketAction {
     /// A restored store reads that folder, but deletes nothing there. After the takeover, retention, downsampling
     /// and erasure apply to it. The command fails if the original store still renews its lease, and waits up to
     /// --bucket.leasePeriod (30s) to be sure. Never run it on a test copy whose original will start again.
+    /// With --backup.url, it includes `vtctl backup take-over`.
     ///
     /// Without --yes, only shows what would happen.
     #[command(verbatim_doc_comment)]

@@ -196,14 +196,19 @@ async fn run_command(client: &NodeHttpClient, arguments: &CliArguments, out: &mu
         }
         CliRequest::Bucket(action) => {
             let body = bucket::send(client, addrs, &action, arguments.yes).await?;
-            let effect = serde_json::from_str::<AdminEffectResponse>(&body)?.effect;
+            let mut effect = serde_json::from_str::<AdminEffectResponse>(&body)?.effect;
+            if action == bucket::BucketAction::TakeOver
+                && let Some(backups) = backup::take_over_with_bucket(client, addrs, arguments.yes).await
+            {
+                effect = format!("{effect}\n{backups}");
+            }
             if !arguments.yes {
                 return Err(CliError::NotConfirmed(effect));
             }
             if !arguments.json {
                 return Ok(writeln!(out, "{effect}")?);
             }
-            body
+            serde_json::to_string(&AdminEffectResponse { effect })?
         }
         CliRequest::Export(command_args) => {
             serde_json::to_string(&export::run(client, addrs, &command_args, tenant).await?)?

@@ -21,6 +21,7 @@ mod job;
 pub mod lifecycle;
 pub mod local_node;
 pub mod node;
+mod ownership;
 pub mod server;
 pub mod snapshots;
 pub mod transfer;

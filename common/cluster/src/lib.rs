@@ -62,6 +62,7 @@ pub use plan::replication::{
 };
 pub use plan::trace_reads::{plan_call_reads, plan_trace_reads};
 pub use slots::SlotSet;
+pub use state::backup_owner::{BackupOwner, BackupOwnerChange};
 pub use state::command::ClusterCommand;
 pub use state::downsampling::{
     AttemptReport, DownsamplingAttempt, DownsamplingChange, DownsamplingRecord, DownsamplingRequest, DownsamplingStage,

@@ -92,7 +92,7 @@ fn restore_options(url: &str) -> ServerOptions {
 fn backups_are_created_listed_and_expired() {
     let location = tempfile::tempdir().unwrap();
     let url = file_url(location.path());
-    let mut node = Server::new();
+    let mut node = ServerOptions::default().flag("--backup.leasePeriod=1s").start();
     assert_fails(&run(&node, "backup create"), "no --backup.url");
     node.stop();
     node.start_again_with_flag(format!("--backup.url={url}"));
@@ -222,7 +222,8 @@ mod long {
         run_ok(&node, "backup verify");
         load.check(&with_credentials(restore_options(&format!("{url}/latest"))).start());
         run_ok(&node, "backup delete second --yes");
-        assert_eq!(s3.keys(), [""; 0]);
+        let keys = s3.keys();
+        assert!(keys.iter().all(|key| key.contains("/owners/")), "{keys:?}");
         assert_eq!(node.metric("vt_bucket_requests_total{kind=\"write\"}"), None);
     }
 

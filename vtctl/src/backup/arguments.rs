@@ -55,6 +55,18 @@ pub(crate) enum BackupAction {
         #[command(flatten)]
         policy: ExpiryArguments,
     },
+    /// After a restore, declare the original deployment gone and take ownership of its backups
+    ///
+    /// From then on, --keep-last and --keep-within apply to them, and this deployment's erasures apply when they are
+    /// restored. The command fails if the original is running, and waits up to --backup.leasePeriod (30s) to be sure.
+    /// Never run it on a test copy whose original will start again.
+    ///
+    /// Without --yes, only shows what would happen.
+    #[command(verbatim_doc_comment)]
+    TakeOver {
+        /// Id of the deployment. Default: the one that this deployment was restored or cloned from
+        deployment: Option<String>,
+    },
 }
 
 #[derive(Args, Clone, PartialEq, Eq, Debug)]

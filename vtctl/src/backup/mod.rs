@@ -2,9 +2,11 @@
 
 mod arguments;
 mod output;
+mod take_over;
 mod task;
 
 pub(crate) use arguments::BackupAction;
+pub(crate) use take_over::take_over_with_bucket;
 
 use super::connection::NodeHttpClient;
 use super::requests::{self, NodeRequestError};
@@ -89,6 +91,7 @@ pub(crate) async fn run(
             Ok(BackupOutcome::new(output::describe_list(&list), &list))
         }
         BackupAction::Verify { name } => command.verify(name.clone()).await,
+        BackupAction::TakeOver { deployment } => command.take_over(deployment.clone(), is_confirmed).await,
         BackupAction::Delete { name, policy } => {
             let request = BackupDeleteRequest {
                 name: name.clone(),

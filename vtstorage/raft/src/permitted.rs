@@ -32,6 +32,7 @@ pub(crate) fn is_allowed_from_members(command: &ClusterCommand, today: Date) -> 
         | ClusterCommand::Downsampling(_)
         // A node reports what it has written to object storage.
         | ClusterCommand::Tiering(_)
+        | ClusterCommand::BackupOwner(_)
         | ClusterCommand::Barrier
         // An operator sends these through any node.
         | ClusterCommand::SetSettings(_)

@@ -4,10 +4,12 @@ use super::error::BackupError;
 use super::location::BackupLocation;
 use super::restore::{RestoreNodeSelector, RestoreSource};
 use crate::lifecycle::TieringConfig;
+use crate::ownership::{DEFAULT_LEASE_PERIOD, MAX_LEASE_PERIOD, MIN_LEASE_PERIOD};
 use crate::snapshots::{self, RestoreMode, SnapshotConfig, StagedRestore};
 use common_base::config::Period;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use vtstorage_object_storage::{BucketConfig, PlainBucket};
 
 const DEFAULT_TIMEOUT: Period = Period::from_secs(20);
@@ -43,6 +45,11 @@ pub struct BackupConfig {
     /// error. After that, the backup or restore fails
     #[arg(long = "backup.retryPeriod", default_value_t = DEFAULT_RETRY_PERIOD)]
     pub backup_retry_period: Period,
+
+    /// How long other deployments wait for this one to renew its lease in the backup location, from 1s to 10m. After a
+    /// reboot or a move, the first backup waits up to this long. Default: --bucket.leasePeriod, or 30s
+    #[arg(long = "backup.leasePeriod")]
+    pub backup_lease_period: Option<Period>,
 }
 
 impl Default for BackupConfig {
@@ -54,6 +61,7 @@ impl Default for BackupConfig {
             backup_secrets_dir: None,
             backup_timeout: DEFAULT_TIMEOUT,
             backup_retry_period: DEFAULT_RETRY_PERIOD,
+            backup_lease_period: None,
         }
     }
 }
@@ -87,6 +95,7 @@ impl BackupConfig {
 /// stop the process immediately.
 pub struct ConfiguredBackups {
     pub(super) location: Option<BackupLocation>,
+    pub(super) lease_period: Duration,
     config: BackupConfig,
     restore_from: Option<PathBuf>,
 }
@@ -104,10 +113,18 @@ impl ConfiguredBackups {
                 "--backup.url must differ from --bucket.url: use another bucket or prefix",
             ));
         }
+        let lease_period = config.backup_lease_period.or(tiering.bucket_lease_period);
+        let lease_period = lease_period.map_or(DEFAULT_LEASE_PERIOD, Duration::from);
+        if config.backup_lease_period.is_some() && !(MIN_LEASE_PERIOD..=MAX_LEASE_PERIOD).contains(&lease_period) {
+            return Err(io::Error::other(format!(
+                "--backup.leasePeriod must be from 1s to 10m, got {lease_period:?}"
+            )));
+        }
         let restore_from = snapshots.storage_restore_from.clone();
         let location = config.open(config.url(), restore_from.as_deref().and_then(as_url));
         Ok(Self {
             location: location.map_err(io::Error::other)?,
+            lease_period,
             config: config.clone(),
             restore_from,
         })

@@ -15,7 +15,7 @@ impl BackupService {
     /// Writes the record of an incomplete backup. While it exists, garbage collection deletes nothing.
     pub(super) async fn begin(&self, name: &str) -> Result<BackupInfo, BackupError> {
         let location = self.location()?;
-        let deployment = self.deployment()?;
+        let deployment = self.start_job().await?;
         let previous = location.read_record(name).await?;
         let failed = previous.as_ref().map(|previous| &previous.record);
         if failed.is_some_and(|failed| failed.is_committed() || failed.deployment != deployment) {
@@ -47,7 +47,7 @@ impl BackupService {
         accepts_loss: bool,
     ) -> Result<BackupInfo, BackupError> {
         let location = self.location()?;
-        let backup = location.find_in_progress(name, &self.deployment()?).await?;
+        let backup = location.find_in_progress(name, &self.start_job().await?).await?;
         let mut nodes = Vec::new();
         let mut manifests = Vec::new();
         for manifest_name in manifest_names {

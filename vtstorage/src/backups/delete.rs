@@ -11,7 +11,7 @@ impl BackupService {
     pub(super) async fn delete(&self, request: &BackupDeleteRequest) -> Result<BackupDeleteResult, BackupError> {
         let location = self.location()?;
         let policy = ExpiryPolicy::from_request(request);
-        let deployment = self.deployment()?;
+        let deployment = self.deployment_for_request(request.dry_run).await?;
         let catalog = location.catalog().await?;
         let records = catalog
             .backups
@@ -48,9 +48,13 @@ impl BackupService {
                 ));
             }
         }
+        location
+            .spare_backups_of_others(&catalog, &deployment, request, &mut result)
+            .await?;
         if request.dry_run {
             return Ok(result);
         }
+        location.delete_old_marker_versions(&deployment).await?;
         for name in std::mem::take(&mut result.deleted) {
             match location.delete_record(&name).await {
                 Ok(()) => {

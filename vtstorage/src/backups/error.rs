@@ -50,6 +50,17 @@ pub(super) enum BackupError {
     MixedSnapshots,
     #[error("the backup lacks storage node {0}, which may have joined meanwhile: create the backup again")]
     MissingNode(String),
+    #[error(
+        "the backups belong to deployment {deployment}, which is running on {host}. Manage them there, or stop it \
+         permanently first. Nothing was changed"
+    )]
+    LiveOwner { deployment: String, host: String },
+    #[error("name the deployment to take over, as in `vtctl backup take-over ID`. These have backups here: {0}")]
+    UnknownPredecessor(String),
+    #[error("another process has changed the marker of deployment {0} at the same time: try again")]
+    MarkerChanged(String),
+    #[error("the marker {0} is corrupt: delete that object, and repeat `vtctl backup take-over` if you have run it")]
+    CorruptMarker(String),
     #[error("object {0} is missing")]
     MissingObject(String),
     #[error("object {0} is corrupt")]

@@ -5,6 +5,7 @@
 //!   backups/<name>                 the record of a backup, which names one manifest per node
 //!   objects/<node>/<id>/<sha256>   chunks of files, and the manifests that list them; <id> is the uploading backup
 //!   erasures/<time>-<id>           erasure requests, which a restore of an older backup applies again
+//!   owners/<deployment>/<version>  the marker that keeps copies of a deployment from using its id
 //! ```
 //!
 //! `vtctl` coordinates a backup. It *begins* it on one node, which writes an incomplete record. It then creates a
@@ -18,6 +19,7 @@
 //! | `service`, `router`, `tasks` | The service with its background job, and its API |
 //! | `create`, `upload` | Beginning and committing a backup; uploading one node's snapshot |
 //! | `contents`, `comparison`, `latest` | Span counts and losses; finding degraded backups; resolving `latest` |
+//! | `marker`, `ownership`, `take_over` | The id under which a deployment writes, and access to the backups of others |
 //! | `verify` | Reading a backup back |
 //! | `expiry`, `delete`, `gc` | Expiry of backups; deleting the objects that no backup needs |
 //! | `restore` | Downloading one node of a backup |
@@ -35,10 +37,15 @@ mod format;
 mod gc;
 mod latest;
 mod location;
+mod marker;
+mod ownership;
+#[cfg(test)]
+mod ownership_tests;
 mod records;
 mod restore;
 mod router;
 mod service;
+mod take_over;
 mod tasks;
 #[cfg(test)]
 mod tests;

@@ -10,10 +10,10 @@ use axum::middleware::from_fn;
 use axum::response::Response;
 use axum::routing::post;
 use axum::{Json, Router};
-use common_server::api::admin::AdminErrorResponse;
+use common_server::api::admin::{AdminEffectResponse, AdminErrorResponse};
 use common_server::api::backups::{
     BackupCommitRequest, BackupDeleteRequest, BackupDeleteResult, BackupInfo, BackupListResult, BackupNameRequest,
-    BackupTaskId, BackupTaskStatus, BackupUploadRequest, BackupUploadResult, BackupVerifyResult,
+    BackupTakeOverRequest, BackupTaskId, BackupTaskStatus, BackupUploadRequest, BackupUploadResult, BackupVerifyResult,
 };
 use common_server::audit::AuditContext;
 use common_server::http::count_requests;
@@ -23,8 +23,9 @@ use utoipa::OpenApi;
 
 #[derive(OpenApi)]
 #[openapi(
-    paths(begin, upload, commit, list, verify, delete, poll_task),
+    paths(begin, upload, commit, list, verify, delete, take_over, poll_task),
     components(schemas(
+        AdminEffectResponse,
         BackupInfo,
         BackupUploadResult,
         BackupListResult,
@@ -44,6 +45,7 @@ impl BackupService {
             .route("/internal/backup/list", post(list))
             .route("/internal/backup/verify", post(verify))
             .route("/internal/backup/delete", post(delete))
+            .route("/internal/backup/take-over", post(take_over))
             .route("/internal/backup/task", post(poll_task))
             .layer(from_fn(count_requests))
             .with_state(self.clone())
@@ -198,6 +200,34 @@ async fn delete(
     audit.add_detail("keep_within_seconds", request.keep_within_seconds);
     start_task(&service, "delete", |service, _| async move {
         service.delete(&request).await
+    })
+}
+
+/// Takes over the backups of a deployment that is permanently gone.
+///
+/// Waits until its lease has expired. The task's result is an `AdminEffectResponse`.
+#[utoipa::path(
+    post,
+    path = "/internal/backup/take-over",
+    operation_id = "take_over_backups",
+    tag = "backups",
+    request_body = BackupTakeOverRequest,
+    responses(
+        (status = 200, description = "The task has started", body = BackupTaskId),
+        (status = 409, description = "The node has no `--backup.url`, or too many tasks", body = AdminErrorResponse),
+    )
+)]
+async fn take_over(
+    State(service): State<Arc<BackupService>>,
+    audit: AuditContext,
+    Json(request): Json<BackupTakeOverRequest>,
+) -> Response {
+    if request.dry_run {
+        audit.mark_read_only();
+    }
+    audit.add_detail("deployment", &request.deployment);
+    start_task(&service, "take-over", |service, _| async move {
+        service.take_over(&request).await
     })
 }
 

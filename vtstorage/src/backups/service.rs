@@ -3,12 +3,13 @@
 use super::config::ConfiguredBackups;
 use super::error::BackupError;
 use super::location::{BackupCatalog, BackupLocation};
+use super::ownership::{BackupLeaseJob, NodeOwnership};
 use super::tasks::BackupTasks;
 use crate::job::{BackgroundJob, JobRunner};
 use crate::lifecycle::{MetadataStore, load_store_name};
 use crate::snapshots::{SnapshotManager, SnapshotName};
 use common_base::backoff::Backoff;
-use common_cluster::ErasureId;
+use common_cluster::{BackupOwner, ClusterState, ErasureId};
 use common_server::api::backups::BackupListResult;
 use metrics::{describe_gauge, gauge};
 use parking_lot::Mutex;
@@ -29,7 +30,8 @@ pub struct BackupService {
     /// The node's `--storageDataPath`.
     pub(super) path: PathBuf,
     /// Identifies a standalone store. A restored store gets a new name, just as a restored cluster gets a new id.
-    standalone_name: String,
+    pub(super) standalone_name: String,
+    pub(super) ownership: NodeOwnership,
     pub(super) engine: Arc<Engine>,
     pub(super) metadata: Arc<dyn MetadataStore>,
     pub(super) snapshots: Arc<SnapshotManager>,
@@ -56,6 +58,7 @@ impl BackupService {
             location: configured.location,
             path: path.to_owned(),
             standalone_name: load_store_name(path, needs_name)?,
+            ownership: NodeOwnership::load(path, configured.lease_period),
             engine,
             metadata,
             snapshots,
@@ -82,22 +85,30 @@ impl BackupService {
         let job = BackupLocationJob {
             service: self,
             refreshed_at: None,
+            deployment: String::new(),
             exported: None,
         };
-        JobRunner::watching(self.metadata.states()).run(job).await;
+        let runner = JobRunner::watching(self.metadata.states());
+        let lease_runner = JobRunner::default();
+        tokio::join!(runner.run(job), lease_runner.run(BackupLeaseJob::new(self)));
     }
 
     pub(super) fn location(&self) -> Result<&BackupLocation, BackupError> {
         self.location.as_ref().ok_or(BackupError::NotConfigured)
     }
 
-    /// Returns the id under which this cluster or standalone store makes backups.
+    /// Returns the id of this deployment's backups, for reading. A clone may still have the id of its original, so
+    /// writers use [`Self::owned_deployment`].
     pub(super) fn deployment(&self) -> Result<String, BackupError> {
         let state = self.metadata.require_state()?;
+        Ok(self.owner(&state).deployment)
+    }
+
+    pub(super) fn owner(&self, state: &ClusterState) -> BackupOwner {
         if state.is_standalone() {
-            Ok(self.standalone_name.clone())
+            state.backup_owner.for_store(&self.standalone_name)
         } else {
-            Ok(state.cluster.to_string())
+            state.backup_owner.for_store(&state.cluster.to_string())
         }
     }
 
@@ -126,6 +137,8 @@ impl BackupService {
 struct BackupLocationJob<'s> {
     service: &'s BackupService,
     refreshed_at: Option<Instant>,
+    /// The deployment id at the last refresh.
+    deployment: String,
     /// The erasure requests that the location is known to reflect, and whether each was active.
     exported: Option<BTreeMap<ErasureId, bool>>,
 }
@@ -141,10 +154,12 @@ impl BackgroundJob for BackupLocationJob<'_> {
         let Some(state) = self.service.metadata.state() else {
             return Ok(());
         };
-        if self.refreshed_at.is_none_or(|at| at.elapsed() >= REFRESH_INTERVAL) {
+        let deployment = self.service.owner(&state).deployment;
+        if self.deployment != deployment || self.refreshed_at.is_none_or(|at| at.elapsed() >= REFRESH_INTERVAL) {
             self.service.delete_abandoned_snapshots().await?;
             self.service.refresh_catalog().await?;
             self.refreshed_at = Some(Instant::now());
+            self.deployment = deployment;
             self.exported = None;
         }
         let erasures = state.erasures.0.iter();

@@ -141,7 +141,10 @@ impl BackupFixture {
     }
 
     fn objects(&self) -> BTreeSet<PathBuf> {
-        files_below(self.location.path())
+        let markers = self.location.path().join("owners");
+        let mut objects = files_below(self.location.path());
+        objects.retain(|path| !path.starts_with(&markers));
+        objects
     }
 
     fn stored_bytes(&self) -> u64 {

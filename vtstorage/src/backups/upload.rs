@@ -75,7 +75,7 @@ impl BackupService {
     ) -> Result<ObjectName, BackupError> {
         let location = self.location()?;
         let state = self.metadata.require_state()?;
-        let backup = location.find_in_progress(name, &self.deployment()?).await?;
+        let backup = location.find_in_progress(name, &self.owned_deployment().await?).await?;
         // First, because the view keeps deleted blocks on disk.
         let contents = match self.snapshots.take_view(snapshot) {
             Some(view) => Some(self.count_snapshot(view).await?),

@@ -8,8 +8,8 @@ use super::metadata_store::{MetadataError, MetadataStore};
 use crate::job::BackgroundJob;
 use common_base::backoff::Backoff;
 use common_cluster::{
-    ClusterCommand, ClusterState, DownsamplingChange, DownsamplingState, ErasureChange, FeatureLevel, TenantChange,
-    TieringChange, TieringState,
+    BackupOwner, BackupOwnerChange, ClusterCommand, ClusterState, DownsamplingChange, DownsamplingState, ErasureChange,
+    FeatureLevel, TenantChange, TieringChange, TieringState,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,6 +42,7 @@ impl BackgroundJob for StandaloneImportJob {
 impl StandaloneImportJob {
     async fn import(&self, local: &ClusterState, state: &ClusterState) -> Result<(), MetadataError> {
         let tenants_result = self.import_tenants(local, state).await;
+        self.import_backup_owner(local, state).await?;
         // Downsampling precedes tiering, because a cold variant without its record would be dropped. Erasures come
         // last, because they would count as done without the cold partitions.
         self.import_downsampling(local, state).await?;
@@ -63,6 +64,22 @@ impl StandaloneImportJob {
             }
         }
         let remove = |local: &mut ClusterState| local.tenants = Arc::default();
+        Ok(self.engine.edit_standalone_state(remove).await?)
+    }
+
+    /// The cluster continues the store's backups, unless it has already written to the location under its own id.
+    async fn import_backup_owner(&self, local: &ClusterState, state: &ClusterState) -> Result<(), MetadataError> {
+        if local.backup_owner.is_empty() || state.level < FeatureLevel::SAFE_RESTORES {
+            return Ok(());
+        }
+        let mut owner = local.backup_owner.clone();
+        // In a restored store, the record is the predecessor's.
+        if owner.store == self.store_name {
+            owner.store = state.cluster.to_string();
+        }
+        let change = BackupOwnerChange::Inherit(owner);
+        self.metadata.commit(ClusterCommand::BackupOwner(change)).await?;
+        let remove = |local: &mut ClusterState| local.backup_owner = BackupOwner::default();
         Ok(self.engine.edit_standalone_state(remove).await?)
     }
 

@@ -51,6 +51,8 @@ impl ClusterCommand {
             Self::Downsampling(_) => false,
             // These delete data from disks or object storage, based on a safety check that would be long outdated.
             Self::Tiering(_) => false,
+            // The marker that the node has read is outdated by then.
+            Self::BackupOwner(_) => false,
             // It is retried until the cluster exists.
             Self::Init { .. } => true,
             // The holder may be dead by then, and could not be asked whether it has hints.

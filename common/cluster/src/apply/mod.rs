@@ -220,6 +220,10 @@ fn apply_rebalancing_or_upgrade(
         ClusterCommand::CompleteTransfer { id, attempt } => transfers::complete(state, *id, *attempt),
         ClusterCommand::CancelTransfer { id } => Ok(transfers::cancel(state, *id)),
         ClusterCommand::Release { slots, epochs, node } => transfers::release(state, slots, *epochs, *node),
+        ClusterCommand::BackupOwner(change) => Ok(event_if(
+            state.backup_owner.apply(change),
+            ClusterEvent::BackupOwnerChanged,
+        )),
         ClusterCommand::SetReaders(assignment) => readers::set(state, assignment),
         ClusterCommand::PauseTransfers { paused } => Ok(transfers::pause(state, *paused)),
         ClusterCommand::KeepHistory { keep } => Ok(transfers::keep_history(state, *keep)),

@@ -1,10 +1,10 @@
 //! Commands of the replicated state machine. Every state change is exactly one command.
 
 use crate::{
-    ClusterId, ClusterSettings, CountdownTick, DiskLimit, DownsamplingChange, ErasureChange, ExplicitFlags,
-    FeatureLevel, LifecycleFlags, MembersKey, NewMember, NodeId, NodeWeight, PartitionReopening, PendingDiskLimit,
-    ReaderAssignment, RemoteWriteLease, ResolvedFlags, SlotOwners, SlotSet, SlownessChange, SplitBrainBranch,
-    TenantChange, TieringChange, TransferSpec,
+    BackupOwnerChange, ClusterId, ClusterSettings, CountdownTick, DiskLimit, DownsamplingChange, ErasureChange,
+    ExplicitFlags, FeatureLevel, LifecycleFlags, MembersKey, NewMember, NodeId, NodeWeight, PartitionReopening,
+    PendingDiskLimit, ReaderAssignment, RemoteWriteLease, ResolvedFlags, SlotOwners, SlotSet, SlownessChange,
+    SplitBrainBranch, TenantChange, TieringChange, TransferSpec,
 };
 use common_model::date::Date;
 use common_model::ids::Epoch;
@@ -219,6 +219,8 @@ pub enum ClusterCommand {
     },
     /// Announces the next readers of the slots, or switches to them.
     SetReaders(ReaderAssignment),
+    /// Changes the deployment's identity in its backup location.
+    BackupOwner(BackupOwnerChange),
     /// Pauses or resumes rebalancing.
     PauseTransfers { paused: bool },
     /// Sets whether stored spans stay on their nodes when slots are reassigned for balance.
@@ -294,6 +296,7 @@ impl ClusterCommand {
             Self::Downsampling(_) => FeatureLevel::DOWNSAMPLING,
             Self::Tiering(change) => change.level(),
             Self::ReportLifecycle { .. } | Self::ReopenPartitions(_) => FeatureLevel::RECOVERY,
+            Self::BackupOwner(_) => FeatureLevel::SAFE_RESTORES,
             Self::SetReaders(_) => FeatureLevel::SCALE_OUT,
             Self::SetWeights(_) => FeatureLevel::SCALE_OUT,
             Self::Init { .. }

@@ -119,6 +119,8 @@ pub enum ClusterEvent {
     /// A partition advanced on its way into or out of object storage.
     #[serde(rename = "BucketChanged")]
     TieringChanged,
+    /// The deployment has a new job or a new id in its backup location.
+    BackupOwnerChanged,
     /// An event from a leader of a later release that this release does not know.
     #[serde(untagged)]
     Newer(serde_json::Value),

@@ -1,5 +1,6 @@
 //! The replicated state of a cluster. It is small, and identical on every node at the same version.
 
+pub(super) mod backup_owner;
 pub(super) mod command;
 pub(super) mod downsampling;
 pub(super) mod erasure;
@@ -27,7 +28,7 @@ pub(super) mod trash;
 pub(super) mod weight;
 
 use crate::{
-    ClusterId, ClusterMember, ClusterSettings, FeatureLevel, MembersKeyState, NodeId, ReaderAssignment,
+    BackupOwner, ClusterId, ClusterMember, ClusterSettings, FeatureLevel, MembersKeyState, NodeId, ReaderAssignment,
     RebalancingState, RemoteWriteLease, SettledFlagValues, Slot,
 };
 use common_model::date::Date;
@@ -220,6 +221,9 @@ pub struct ClusterState {
     pub tiering: Arc<TieringState>,
     #[serde(default)]
     pub readers: ReaderAssignment,
+    /// Only visible to storage nodes.
+    #[serde(default, skip_serializing_if = "BackupOwner::is_empty")]
+    pub backup_owner: BackupOwner,
 }
 
 impl ClusterState {
@@ -250,6 +254,7 @@ impl ClusterState {
             downsampling: Arc::default(),
             tiering: Arc::default(),
             readers: ReaderAssignment::default(),
+            backup_owner: BackupOwner::default(),
         }
     }
 

@@ -54,6 +54,16 @@ pub struct BackupDeleteRequest {
     pub dry_run: bool,
 }
 
+/// Makes this deployment the successor of another in the backup location.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct BackupTakeOverRequest {
+    /// The other deployment's id. By default, the one that this deployment was restored or cloned from.
+    pub deployment: Option<String>,
+    /// Only describe the effect.
+    pub dry_run: bool,
+}
+
 /// Identifies a task on the node that started it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

@@ -75,6 +75,7 @@ fn state_to_proto(state: &ClusterState) -> proto::ClusterState {
         // Never sent, because anyone can request the state if no secret is configured.
         members_key: _,
         erasures: _,
+        backup_owner: _,
         tenants,
         downsampling,
         tiering: bucket,
@@ -201,6 +202,7 @@ fn state_from_proto(state: proto::ClusterState) -> Result<ClusterState, StateFra
         rejoined_branches: Default::default(),
         members_key: None,
         erasures: Default::default(),
+        backup_owner: Default::default(),
         tenants: tenants_from_proto(&state.tenants).into(),
         tiering: TieringState {
             bucket_only_before: Date(state.bucket_only_before),

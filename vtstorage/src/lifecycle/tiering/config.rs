@@ -1,5 +1,6 @@
 //! Flags that control which partitions move to object storage, and when.
 
+use crate::ownership::{DEFAULT_LEASE_PERIOD, MAX_LEASE_PERIOD, MIN_LEASE_PERIOD};
 use common_base::config::Period;
 use common_cluster::TieringSchedule;
 use std::time::Duration;
@@ -8,10 +9,6 @@ use vtstorage_object_storage::BucketConfig;
 const SECONDS_PER_DAY: u64 = 86_400;
 const DEFAULT_AFTER_DAYS: u32 = 7;
 const DEFAULT_LOCAL_COPY_PERIOD: Duration = Duration::from_secs(3_600);
-const DEFAULT_LEASE_PERIOD: Duration = Duration::from_secs(30);
-const MIN_LEASE_PERIOD: Duration = Duration::from_secs(1);
-/// The period is bounded because `vtctl bucket take-over` waits for a lease to expire.
-pub(super) const MAX_LEASE_PERIOD: Duration = Duration::from_secs(600);
 
 /// All flags for tiered storage.
 #[derive(Clone, Debug, Default, clap::Args)]

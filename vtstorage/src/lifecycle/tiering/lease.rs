@@ -5,17 +5,15 @@
 //! marker. If the lease stays unchanged for its period, the holder is gone. If it is renewed, this store is a copy of a
 //! running one.
 
-use super::folder::random_u64;
-use super::marker::{FolderLease, FolderMarker, JobId, StoredMarker};
+use super::marker::{FolderMarker, JobId, StoredMarker};
 use super::metadata::TieringSnapshot;
 use super::{TieringError, TieringService};
+use crate::ownership::Lease;
 use parking_lot::Mutex;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::Duration;
 use tokio::time::Instant;
 use vtstorage_object_storage::BucketStore;
-use xxhash_rust::xxh3::xxh3_64;
 
 const RENEWALS_PER_PERIOD: u32 = 3;
 
@@ -25,9 +23,7 @@ const RENEWALS_TO_PROVE_LIVENESS: u32 = 2;
 
 /// Acquires and renews the folder lease on behalf of this node.
 pub(super) struct LeaseHolder {
-    id: u64,
-    host: String,
-    period: Duration,
+    own: Lease,
     status: Mutex<LeaseStatus>,
     /// Held from reading the marker until writing it. Renewals run concurrently with jobs, and their conditional writes
     /// would otherwise conflict.
@@ -46,7 +42,7 @@ pub(super) enum LeaseStatus {
 /// A leader's observations of another holder's lease during one Raft term.
 pub(super) struct LeaseWatch {
     term: u64,
-    lease: FolderLease,
+    lease: Lease,
     unchanged_since: Instant,
     renewals_seen: u32,
 }
@@ -62,22 +58,19 @@ pub(super) enum LeaseVerdict {
 impl LeaseHolder {
     /// Creates the holder for the process that uses this data directory.
     pub(super) fn new(directory: &Path, period: Duration) -> Self {
-        let host = std::fs::read_to_string("/proc/sys/kernel/hostname");
         Self {
-            id: holder_id(directory).unwrap_or_else(random_u64),
-            host: host.map_or_else(|_| "an unknown host".to_owned(), |name| name.trim().to_owned()),
-            period,
+            own: Lease::for_directory(directory, period),
             status: Mutex::new(LeaseStatus::NotHeld),
             write_lock: tokio::sync::Mutex::default(),
         }
     }
 
     pub(super) fn period(&self) -> Duration {
-        self.period
+        self.own.period()
     }
 
     pub(super) fn renewal_interval(&self) -> Duration {
-        self.period / RENEWALS_PER_PERIOD
+        self.period() / RENEWALS_PER_PERIOD
     }
 
     pub(super) fn status(&self) -> LeaseStatus {
@@ -89,7 +82,10 @@ impl LeaseHolder {
     }
 
     pub(super) fn holds(&self, marker: &FolderMarker) -> bool {
-        marker.lease.as_ref().is_some_and(|lease| lease.holder == self.id)
+        marker
+            .lease
+            .as_ref()
+            .is_some_and(|lease| lease.holder == self.own.holder)
     }
 
     /// Decides whether the lease is free. Must be called after each read of the marker, by a leader that has confirmed
@@ -139,12 +135,7 @@ impl LeaseHolder {
     }
 
     fn with_renewed_lease(&self, marker: FolderMarker, snapshot: &TieringSnapshot) -> FolderMarker {
-        let lease = FolderLease {
-            holder: self.id,
-            host: self.host.clone(),
-            renewals: marker.lease.as_ref().map_or(0, |lease| lease.renewals.wrapping_add(1)),
-            period_ms: u64::try_from(self.period.as_millis()).unwrap_or(u64::MAX),
-        };
+        let lease = self.own.replacing(marker.lease.as_ref());
         FolderMarker {
             lease: Some(lease),
             days_kept: Some(snapshot.days_kept()),
@@ -174,16 +165,6 @@ impl LeaseHolder {
         self.update_marker(bucket, folder, |marker| FolderMarker { job, ..marker })
             .await
     }
-}
-
-/// Returns an id that is the same for all processes that use `directory` until the machine reboots, and different for
-/// any copy of the directory. Only one of these processes runs at a time, so a restart need not wait for the lease to
-/// expire.
-fn holder_id(directory: &Path) -> Option<u64> {
-    let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
-    let directory = std::fs::metadata(directory).ok()?;
-    let identity = format!("{} {} {}", boot.trim(), directory.dev(), directory.ino());
-    Some(xxh3_64(identity.as_bytes()))
 }
 
 impl TieringService {
@@ -231,7 +212,7 @@ mod tests {
     const PERIOD: Duration = Duration::from_secs(30);
 
     fn held_by(holder: u64, renewals: u64) -> FolderMarker {
-        let lease = FolderLease {
+        let lease = Lease {
             holder,
             host: "elsewhere".to_owned(),
             renewals,
@@ -247,7 +228,7 @@ mod tests {
     async fn a_lease_is_free_after_a_period_without_renewal() {
         let holder = LeaseHolder::new(Path::new("."), Duration::from_secs(1));
         let mut watch = None;
-        let mut evaluate = |renewals| holder.evaluate(&held_by(holder.id ^ 1, renewals), 1, &mut watch);
+        let mut evaluate = |renewals| holder.evaluate(&held_by(holder.own.holder ^ 1, renewals), 1, &mut watch);
         assert_eq!(evaluate(7), LeaseVerdict::Undecided);
         tokio::time::advance(PERIOD / 2).await;
         assert_eq!(
@@ -265,13 +246,14 @@ mod tests {
     async fn a_holder_is_alive_after_two_renewals_within_one_term() {
         let holder = LeaseHolder::new(Path::new("."), PERIOD);
         let mut watch = None;
-        let mut evaluate = |renewals, term| holder.evaluate(&held_by(holder.id ^ 1, renewals), term, &mut watch);
+        let mut evaluate =
+            |renewals, term| holder.evaluate(&held_by(holder.own.holder ^ 1, renewals), term, &mut watch);
         for (renewals, term) in [(1, 1), (2, 1), (3, 3), (4, 3)] {
             assert_eq!(evaluate(renewals, term), LeaseVerdict::Undecided);
         }
         assert_eq!(evaluate(5, 3), LeaseVerdict::HolderIsAlive);
         assert_eq!(
-            holder.evaluate(&held_by(holder.id, 9), 3, &mut watch),
+            holder.evaluate(&held_by(holder.own.holder, 9), 3, &mut watch),
             LeaseVerdict::Free
         );
     }

@@ -2,9 +2,9 @@
 //! folder's lease, and is only replaced by conditional writes.
 
 use super::TieringError;
+use crate::ownership::Lease;
 use common_cluster::TieringState;
 use serde::{Deserialize, Serialize};
-use std::time::Duration;
 use vtstorage_object_storage::{BucketError, BucketStore, VersionedObject};
 
 /// Identifies a tiering job.
@@ -20,7 +20,7 @@ pub(super) struct FolderMarker {
     #[serde(flatten)]
     pub(super) job: JobId,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) lease: Option<FolderLease>,
+    pub(super) lease: Option<Lease>,
     /// Number of past days that the owner retains. It keeps a store with a shorter retention from taking over the
     /// folder by accident.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -28,17 +28,6 @@ pub(super) struct FolderMarker {
     /// The folder of the store that has taken over this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) successor: Option<String>,
-}
-
-/// The lease on a folder. It has no expiry time, because clocks differ: an observer considers it expired after seeing
-/// it unchanged for its period.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(super) struct FolderLease {
-    pub(super) holder: u64,
-    /// The holder's host name. Used only in messages.
-    pub(super) host: String,
-    pub(super) renewals: u64,
-    pub(super) period_ms: u64,
 }
 
 /// A marker together with the object version that a conditional write must match.
@@ -65,12 +54,6 @@ impl JobId {
     /// True if a store with this state can have started the job.
     pub(super) fn is_known_to(self, tiering: &TieringState) -> bool {
         self.generation < tiering.generation || self == Self::last(tiering)
-    }
-}
-
-impl FolderLease {
-    pub(super) fn period(&self) -> Duration {
-        Duration::from_millis(self.period_ms)
     }
 }
 

@@ -17,13 +17,8 @@ use common_server::audit::AuditContext;
 use futures::future::try_join_all;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use vtstorage_object_storage::BucketStore;
-
-/// Number of times that a predecessor's marker is read per lease period, so that a takeover is rejected early if the
-/// lease is renewed.
-const MARKER_READS_PER_PERIOD: u32 = 10;
 
 /// Takes over the folders of predecessors that are permanently gone.
 ///
@@ -185,20 +180,19 @@ async fn count_expired_partitions(
 
 /// Waits until the folder's lease has not been renewed for its period, and returns the marker.
 async fn wait_for_lease_expiry(bucket: &BucketStore, folder: &str) -> Result<Option<StoredMarker>, TieringError> {
-    let mut stored = FolderMarker::read(bucket, folder).await?;
+    let stored = FolderMarker::read(bucket, folder).await?;
     let Some(lease) = stored.as_ref().and_then(|stored| stored.marker.lease.clone()) else {
         return Ok(stored);
     };
-    let period: Duration = lease.period().min(super::config::MAX_LEASE_PERIOD);
-    for _ in 0..MARKER_READS_PER_PERIOD {
-        sleep(period / MARKER_READS_PER_PERIOD).await;
-        stored = FolderMarker::read(bucket, folder).await?;
-        if stored.as_ref().and_then(|stored| stored.marker.lease.as_ref()) != Some(&lease) {
-            return Err(TieringError::Rejected(TakeOverRejection::LiveOwner {
-                folder: folder.to_owned(),
-                host: lease.host,
-            }));
-        }
+    let read = || async move {
+        let stored = FolderMarker::read(bucket, folder).await;
+        stored.map(|stored| stored.and_then(|stored| stored.marker.lease))
+    };
+    if lease.wait_for_renewal(read).await? {
+        return Err(TieringError::Rejected(TakeOverRejection::LiveOwner {
+            folder: folder.to_owned(),
+            host: lease.host,
+        }));
     }
     Ok(stored)
 }

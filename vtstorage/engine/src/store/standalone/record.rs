@@ -5,7 +5,8 @@ use super::retention::UNLIMITED_RETENTION;
 use crate::store::disk::rocks::RocksStore;
 use crate::store::disk::{families, keys};
 use common_cluster::{
-    ClusterState, DownsamplingState, ErasureRegistry, FlagSetting, TenantOverrides, TieringState, TrashState,
+    BackupOwner, ClusterState, DownsamplingState, ErasureRegistry, FlagSetting, TenantOverrides, TieringState,
+    TrashState,
 };
 use common_model::date::Date;
 use rocksdb::WriteBatch;
@@ -38,6 +39,8 @@ pub(super) struct LifecycleRecord {
     pub(super) erasures: Arc<ErasureRegistry>,
     pub(super) downsampling: Arc<DownsamplingState>,
     pub(super) tiering: Arc<TieringState>,
+    #[serde(default, skip_serializing_if = "BackupOwner::is_empty")]
+    pub(super) backup_owner: BackupOwner,
 }
 
 /// The field that every versioned JSON record has.
@@ -71,6 +74,7 @@ impl LifecycleRecord {
             erasures: state.erasures.clone(),
             downsampling: state.downsampling.clone(),
             tiering: state.tiering.clone(),
+            backup_owner: state.backup_owner.clone(),
         }
     }
 
@@ -86,6 +90,7 @@ impl LifecycleRecord {
             erasures: self.erasures,
             downsampling: self.downsampling,
             tiering: self.tiering,
+            backup_owner: self.backup_owner,
             ..ClusterState::standalone(retention, trash_period)
         }
     }
@@ -105,6 +110,7 @@ impl LifecycleRecord {
             || !self.erasures.is_empty()
             || *self.downsampling != DownsamplingState::default()
             || self.tiering.folder.is_some()
+            || !self.backup_owner.is_empty()
     }
 
     /// Returns `None` for a new store, and for one that only earlier releases have opened.

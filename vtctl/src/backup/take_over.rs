@@ -1,0 +1,48 @@
+//! `vtctl backup take-over`, which `vtctl bucket take-over` includes.
+
+use super::{BackupCommand, BackupCommandError, BackupOutcome};
+use crate::connection::NodeHttpClient;
+use crate::requests::NodeRequestError;
+use common_server::api::admin::AdminEffectResponse;
+use common_server::api::backups::BackupTakeOverRequest;
+
+impl BackupCommand<'_> {
+    pub(super) async fn take_over(
+        &self,
+        deployment: Option<String>,
+        is_confirmed: bool,
+    ) -> Result<BackupOutcome, BackupCommandError> {
+        let dry_run = !is_confirmed;
+        let request = BackupTakeOverRequest { deployment, dry_run };
+        let response: AdminEffectResponse = self.run_on_any_node("take-over", &request).await?;
+        let text = format!("{}\n", response.effect);
+        if dry_run {
+            return Err(BackupCommandError::NotConfirmed(text));
+        }
+        Ok(BackupOutcome::new(text, &response))
+    }
+}
+
+/// Takes over the predecessor's backups after its folder in the bucket, and describes the result. A failure is only
+/// described, because the folder has been taken over by then. Returns `None` if the node has no backups to manage.
+pub(crate) async fn take_over_with_bucket(
+    client: &NodeHttpClient,
+    addrs: &[String],
+    is_confirmed: bool,
+) -> Option<String> {
+    let command = BackupCommand { client, addrs };
+    match command.take_over(None, is_confirmed).await {
+        Ok(BackupOutcome { text, .. }) | Err(BackupCommandError::NotConfirmed(text)) => {
+            Some(text.trim_end().to_owned())
+        }
+        Err(BackupCommandError::Unsupported(_)) => None,
+        Err(BackupCommandError::Request(error @ NodeRequestError::Rejected { status: 409, .. }))
+            if error.to_string().contains("no --backup.url") =>
+        {
+            None
+        }
+        Err(error) => Some(format!(
+            "The backups are not taken over, so run `vtctl backup take-over` too: {error}"
+        )),
+    }
+}
