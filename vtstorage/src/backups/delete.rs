@@ -44,7 +44,7 @@ impl BackupService {
             if foreign > 0 && policy.is_some() {
                 result.warnings.push(format!(
                     "the policy does not apply to the backups of other deployments, such as the one that this one was \
-                     restored from. The location has {foreign}: delete them by name"
+                     restored from. The location has {foreign}: delete them by name, or run `vtctl backup take-over`"
                 ));
             }
         }

@@ -74,7 +74,7 @@ impl BackupLocation {
     }
 
     /// Returns `deployment` itself if it has no successor.
-    async fn last_successor(&self, deployment: &str) -> Result<String, BackupError> {
+    pub(super) async fn last_successor(&self, deployment: &str) -> Result<String, BackupError> {
         let last = self.successors(deployment).await?.pop();
         Ok(last.unwrap_or_else(|| deployment.to_owned()))
     }

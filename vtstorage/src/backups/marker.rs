@@ -24,6 +24,8 @@ pub(super) struct DeploymentMarker {
     /// The owner's last job. Like the lease, it is `None` once nobody may use the id any more.
     pub(super) job: Option<u64>,
     pub(super) lease: Option<Lease>,
+    /// The last job before the id was retired.
+    pub(super) retired_job: Option<u64>,
     pub(super) is_renewal_requested: bool,
     /// The deployment that has taken over this one.
     pub(super) successor: Option<String>,
@@ -56,7 +58,7 @@ impl DeploymentMarker {
 
     /// Makes every deployment that has this id take a new one.
     pub(super) fn retire(&mut self) {
-        self.job = None;
+        self.retired_job = self.job.take().or(self.retired_job);
         self.lease = None;
     }
 }

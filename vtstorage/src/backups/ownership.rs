@@ -217,13 +217,20 @@ impl BackupService {
     /// Handles a marker whose job this deployment does not know. Usually this deployment is the copy. But if the other
     /// one acquired the lease while this one was down, this one may be the original, and must not lose its backups.
     async fn resolve_fork(&self, owner: &BackupOwner, mut marker: DeploymentMarker) -> Result<(), BackupError> {
+        let new_id = format!("{:016x}", random_u64());
+        if marker.successor.is_some() {
+            return self.rename(owner, new_id).await;
+        }
+        if marker.retired_job.is_some_and(|job| owner.knows(job)) {
+            // This deployment may be the real one, whose old volume was started by mistake.
+            return self.claim_and_rename(owner, marker, new_id, u64::MAX).await;
+        }
         // A confirmed node still runs on the volume that had the lease.
         let is_original = self.is_confirmed(&owner.deployment)?;
         let displacement = marker.acquisitions.iter().copied().rfind(|acquisition| {
             !owner.knows(acquisition.job) && acquisition.replaced_job.map_or(!is_original, |job| owner.knows(job))
         });
-        let new_id = format!("{:016x}", random_u64());
-        let Some(displacement) = displacement.filter(|_| marker.successor.is_none()) else {
+        let Some(displacement) = displacement else {
             return self.rename(owner, new_id).await;
         };
         if is_original && marker.job == Some(displacement.job) {
@@ -239,6 +246,17 @@ impl BackupService {
             // Otherwise, the clone's future erasures would apply to the original's backups.
             marker.retire();
         }
+        self.claim_and_rename(owner, marker, new_id, shared_until_unix_ms).await
+    }
+
+    /// Takes a new id, and keeps a right to the backups up to the given start time. Does nothing if the marker has changed.
+    async fn claim_and_rename(
+        &self,
+        owner: &BackupOwner,
+        mut marker: DeploymentMarker,
+        new_id: String,
+        shared_until_unix_ms: u64,
+    ) -> Result<(), BackupError> {
         // The claim comes first, because a renamed deployment no longer reads this marker.
         marker.claims.insert(new_id.clone(), shared_until_unix_ms);
         if self.location()?.write_marker(&owner.deployment, marker).await? {

@@ -205,6 +205,8 @@ async fn a_displaced_original_keeps_the_shared_backups() {
         assert_ne!(original.id().await, id);
         assert_eq!(original.run_during(clone.back_up("b")).await, "");
         assert_eq!(clone.id().await == id, is_rebooted);
+        let marker = clone.service.location().unwrap().read_marker(&id).await.unwrap();
+        assert_eq!(marker.claims.contains_key(&clone.id().await), !is_rebooted);
     }
 }
 

@@ -11,12 +11,6 @@ use common_server::api::backups::{BackupDeleteRequest, BackupDeleteResult, Backu
 use std::collections::{BTreeMap, BTreeSet};
 
 impl BackupLocation {
-    /// Returns the last successor of a deployment, or the deployment itself.
-    async fn current_owner(&self, deployment: &str) -> Result<String, BackupError> {
-        let last = self.successors(deployment).await?.pop();
-        Ok(last.unwrap_or_else(|| deployment.to_owned()))
-    }
-
     /// Returns the deployments other than `own` that have a right to backups of `deployment`, each with the latest start
     /// time that its right covers.
     async fn other_owners(&self, deployment: &str, own: &str) -> Result<BTreeMap<String, u64>, BackupError> {
@@ -27,7 +21,7 @@ impl BackupLocation {
         claims.insert(deployment.to_owned(), u64::MAX);
         let mut owners = BTreeMap::new();
         for (claimant, until_unix_ms) in claims {
-            let owner = self.current_owner(&claimant).await?;
+            let owner = self.last_successor(&claimant).await?;
             let latest = owners.entry(owner).or_insert(until_unix_ms);
             *latest = until_unix_ms.max(*latest);
         }
@@ -99,7 +93,7 @@ impl BackupService {
         let catalog = location.catalog().await?;
         let mut foreign_owners = BTreeMap::new();
         for deployment in deployments(&catalog) {
-            let owner = location.current_owner(&deployment).await?;
+            let owner = location.last_successor(&deployment).await?;
             if owner != own {
                 foreign_owners.insert(deployment, owner);
             }
@@ -111,7 +105,7 @@ impl BackupService {
         // If a lost replacement has taken over the predecessor before, this deployment succeeds that replacement.
         let target =
             match predecessor.filter(|id| !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_alphanumeric())) {
-                Some(predecessor) => Some(location.current_owner(&predecessor).await?),
+                Some(predecessor) => Some(location.last_successor(&predecessor).await?),
                 None => None,
             };
         if foreign_owners.is_empty() || target.as_ref() == Some(&own) {
