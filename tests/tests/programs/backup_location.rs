@@ -165,7 +165,10 @@ fn a_cluster_is_restored_from_a_url_without_later_erased_spans() {
     (1..=3).for_each(|trace| send_trace(&old.insert[0], trace));
     let operator = OperatorShell::for_node(old.storage[0].http_addr());
     let commands = ManualPage::open("operate/backup.md").commands("Create a backup");
-    assert!(operator.run(&commands.concat()).contains("is intact"));
+    let output = operator.run(&commands.concat());
+    assert!(output.contains("is intact"));
+    let span_count = load.stored_spans() + 3;
+    assert!(output.contains(&format!("It has {span_count} spans")), "{output}");
     let secret_flag = format!("--cluster.secretFile={}", secrets.path().join("secret").display());
     run_ok(
         &old.select[0],

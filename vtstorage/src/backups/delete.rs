@@ -1,5 +1,6 @@
 //! Deletes backups by name or by an expiry policy.
 
+use super::comparison::find_degraded;
 use super::error::BackupError;
 use super::expiry::{ExpiryPolicy, plan_expiry};
 use super::format::{BackupRecord, check_backup_name};
@@ -13,6 +14,7 @@ impl BackupService {
         let policy = ExpiryPolicy::from_request(request);
         let deployment = self.deployment_for_request(request.dry_run).await?;
         let catalog = location.catalog().await?;
+        let lineage = location.lineage(&catalog, &deployment).await?;
         let records = catalog
             .backups
             .iter()
@@ -30,9 +32,12 @@ impl BackupService {
             if catalog.complete().map(|backup| &backup.name).eq([name]) {
                 result.warnings.push(format!("{name} is the only complete backup"));
             }
+            let degraded = find_degraded(&catalog.history(&lineage));
+            if degraded.values().any(|degradation| degradation.better == *name) {
+                result.warnings.push(format!("{name} has data that later backups lack"));
+            }
             result.deleted.push(name.clone());
         } else {
-            let lineage = location.lineage(&catalog, &deployment).await?;
             result = plan_expiry(&catalog, &lineage, policy);
             for (name, _) in records.iter().filter(|(_, record)| record.is_from_the_future()) {
                 result.warnings.push(format!(
@@ -64,7 +69,7 @@ impl BackupService {
                 // A write-once bucket allows it later. A deletion by name has no next run, so it fails.
                 Err(error) if error.is_refusal() && request.name.is_none() => {
                     result.warnings.push(format!(
-                        "backup {name} has expired, but the location refuses to delete it yet: {error}"
+                        "the location refuses to delete backup {name}, so the next run tries again: {error}"
                     ));
                 }
                 Err(error) => return Err(error),
@@ -72,9 +77,9 @@ impl BackupService {
         }
         match self.free_space(&mut result).await {
             Err(error) if error.is_refusal() => {
-                result.warnings.push(format!(
-                    "the location refuses to delete some unused objects yet: {error}"
-                ));
+                result
+                    .warnings
+                    .push(format!("the location refuses to delete some unused objects: {error}"));
             }
             freed => freed?,
         }

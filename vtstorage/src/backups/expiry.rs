@@ -8,6 +8,10 @@ use std::collections::BTreeSet;
 #[cfg(test)]
 mod tests;
 
+/// An incomplete backup of another deployment counts as abandoned once a complete backup is this much newer. Until it is
+/// deleted, it blocks garbage collection.
+const FOREIGN_INCOMPLETE_MAX_AGE_MS: u64 = 7 * 86_400_000;
+
 /// A backup is kept if either rule keeps it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ExpiryPolicy {
@@ -80,7 +84,12 @@ pub(super) fn plan_expiry(
         }
     }
     for backup in catalog.backups.iter().take_while(|backup| backup.name != newest.name) {
-        let is_abandoned = !backup.record.is_committed() && lineage.contains(&backup.record.deployment);
+        let age_ms = newest
+            .record
+            .created_unix_ms
+            .saturating_sub(backup.record.created_unix_ms);
+        let is_own = lineage.contains(&backup.record.deployment);
+        let is_abandoned = !backup.record.is_committed() && (is_own || age_ms > FOREIGN_INCOMPLETE_MAX_AGE_MS);
         if is_abandoned || expired.contains(&backup.name) {
             plan.deleted.push(backup.name.clone());
         }

@@ -66,7 +66,7 @@ impl BackupLocation {
         others.remove(deployment);
         let mut lineage = BTreeSet::from([deployment.to_owned()]);
         for other in others {
-            if self.last_successor(&other).await? == deployment {
+            if self.lineage_head(&other).await? == deployment {
                 lineage.insert(other);
             }
         }
@@ -79,6 +79,14 @@ impl BackupLocation {
         Ok(last.unwrap_or_else(|| deployment.to_owned()))
     }
 
+    /// Like [`Self::last_successor`], but a corrupt marker only separates lineages: it must not make backups unreadable.
+    async fn lineage_head(&self, deployment: &str) -> Result<String, BackupError> {
+        match self.last_successor(deployment).await {
+            Err(BackupError::CorruptMarker(_)) => Ok(deployment.to_owned()),
+            owner => owner,
+        }
+    }
+
     /// Groups the deployments that have committed backups by their last successor.
     async fn lineages(&self, catalog: &BackupCatalog) -> Result<Vec<BTreeSet<String>>, BackupError> {
         let deployments: BTreeSet<String> = catalog
@@ -89,7 +97,7 @@ impl BackupLocation {
             .collect();
         let mut lineages = BTreeMap::<String, BTreeSet<String>>::new();
         for deployment in deployments {
-            let last = self.last_successor(&deployment).await?;
+            let last = self.lineage_head(&deployment).await?;
             lineages.entry(last).or_default().insert(deployment);
         }
         Ok(lineages.into_values().collect())

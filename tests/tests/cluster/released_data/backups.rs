@@ -1,4 +1,4 @@
-//! Backups that a release has made of its lifecycle state. The current build restores, lists and verifies them.
+//! Backups that a release has made of its lifecycle state. The current build restores, verifies and expires them.
 
 use super::deployment::{BACKUP, Deployment, RestoreSource, StartOptions, Topology, ensure, eventually};
 use super::lifecycle::{LifecycleRecord, WRITABLE, check_state};
@@ -39,6 +39,11 @@ fn check_backup(release: &Path, topology: Topology) {
         "released: {released}\nnow:      {found}"
     );
     check_state(&deployment, &LifecycleRecord::read(release, topology));
+    if topology == Topology::Single {
+        deployment.run_admin_command("backup take-over");
+        let created = deployment.run_admin_command("backup create current --keep-last 1");
+        assert_eq!(created["expiry"]["deleted"], json!([BACKUP]), "{created}");
+    }
 }
 
 fn a_single_node_restores_the_backup(release: &Path) {

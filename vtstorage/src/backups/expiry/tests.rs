@@ -140,15 +140,16 @@ fn backup_from_the_future_neither_expires_nor_displaces_others() {
 }
 
 #[test]
-fn only_backups_of_the_own_lineage_expire() {
+fn only_long_abandoned_backups_of_other_lineages_expire() {
     let records = [
         record("other", 1, Complete),
         record("other", 2, Incomplete),
         record("predecessor", 3, Complete),
+        record("other", 9, Incomplete),
         record("own", 10, Complete),
         record("other", 11, Complete),
     ];
-    assert_eq!(expired_by_newest(&records), "3");
+    assert_eq!(expired_by_newest(&records), "2 3");
 }
 
 #[test]
