@@ -230,13 +230,16 @@ pub fn unique_loopback_ip() -> Ipv4Addr {
     Ipv4Addr::new(127, 128 | high, middle, low)
 }
 
+/// Allocates a new port of [`unique_loopback_ip`] on each call.
+pub fn next_loopback_addr() -> SocketAddr {
+    static NEXT_PORT: AtomicU16 = AtomicU16::new(20_000);
+    (unique_loopback_ip(), NEXT_PORT.fetch_add(1, Ordering::Relaxed)).into()
+}
+
 impl NodeLocation {
-    /// Allocates a new port on each call.
     fn on_loopback() -> Self {
-        static NEXT_PORT: AtomicU16 = AtomicU16::new(20_000);
-        let port = NEXT_PORT.fetch_add(1, Ordering::Relaxed);
         Self {
-            addr: (unique_loopback_ip(), port).into(),
+            addr: next_loopback_addr(),
             prefix: Vec::new(),
         }
     }

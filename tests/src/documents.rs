@@ -35,12 +35,21 @@ impl ManualPage {
     /// # Panics
     /// If there are none, which may mean that the heading was renamed.
     pub fn commands(&self, heading: &str) -> Vec<String> {
+        self.code_blocks(heading, "sh")
+    }
+
+    /// Like [`Self::commands`], for the code blocks in any language.
+    ///
+    /// # Panics
+    /// If there are none.
+    pub fn code_blocks(&self, heading: &str, language: &str) -> Vec<String> {
+        let opening_fence = format!("```{language}");
         let lines = self.text.lines().skip_while(|line| title(line) != Some(heading));
         let mut blocks: Vec<String> = Vec::new();
         let mut in_block = false;
         for line in lines.skip(1) {
             match (in_block, line.trim()) {
-                (false, "```sh") => {
+                (false, fence) if fence == opening_fence => {
                     blocks.push(String::new());
                     in_block = true;
                 }
@@ -55,7 +64,7 @@ impl ManualPage {
                 (false, _) => {}
             }
         }
-        assert!(!blocks.is_empty(), "{} has no commands below {heading:?}", self.name);
+        assert!(!blocks.is_empty(), "{} has no {language} below {heading:?}", self.name);
         blocks
     }
 }

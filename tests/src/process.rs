@@ -118,7 +118,15 @@ impl ServerOptions {
     /// # Panics
     /// If it fails to start. The message includes its log.
     pub fn start(self) -> Server {
-        Server::start(self)
+        let mut server = self.spawn();
+        server.wait_until_listening();
+        server
+    }
+
+    /// Starts the server without waiting for it, for cases in which it may exit or never become ready. Requests reach
+    /// it only if it has a fixed [address](Self::addr).
+    pub fn spawn(self) -> Server {
+        Server::spawn(self)
     }
 
     /// Runs the process to completion without waiting for it to listen. Use it to test startup failures.
@@ -213,21 +221,19 @@ impl Server {
         ServerOptions::default().start()
     }
 
-    fn start(options: ServerOptions) -> Self {
+    fn spawn(options: ServerOptions) -> Self {
         let (data_dir, temp_dir) = options.directory();
         let (child, log) = spawn(&options, &data_dir);
-        let unset = SocketAddr::from(([0; 4], 0));
-        let mut server = Self {
+        let addr = options.addr.unwrap_or_else(|| SocketAddr::from(([0; 4], 0)));
+        Self {
             child,
             options,
             data_dir,
             temp_dir,
             log,
-            client: Client::new(unset, None),
+            client: Client::new(addr, None),
             grpc: None,
-        };
-        server.wait_until_listening();
-        server
+        }
     }
 
     /// Returns the address of the OTLP/gRPC receiver.
@@ -395,7 +401,11 @@ impl Server {
         self.start_again();
     }
 
-    fn wait_until_listening(&mut self) {
+    /// Waits until a server that was [spawned](ServerOptions::spawn) is listening.
+    ///
+    /// # Panics
+    /// If it fails to start. The message includes its log.
+    pub fn wait_until_listening(&mut self) {
         match self.log.wait_for("ready to serve") {
             Ok(_) => {}
             Err(log) => panic!("the server did not start:\n{log}"),

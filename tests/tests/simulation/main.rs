@@ -23,13 +23,15 @@
 //! depend on those that the process has drawn before.
 //!
 //! [`scaling`] runs larger clusters without faults. [`lifecycle`] runs downsampling, tiered storage, erasure,
-//! retention, backup and restore under faults, on real processes.
+//! retention, backup and restore under faults, on real processes. [`copies`] runs restored and cloned deployments
+//! beside their original.
 //!
 //! `VT_SIM_SEED=n` runs one seed and `VT_SIM_SEEDS=n` runs seeds 1 to n. `VT_SIM_TRACE=1` prints the faults.
 //! `VT_SIM_EVENTS=1` prints the events that clients observe, which helps to find where two runs diverge.
 //! `VT_SIM_STRICT=1` tolerates no duplicate spans, even from requests that were retried under a different placement.
 
 mod clients;
+mod copies;
 mod entropy;
 mod faults;
 mod history;
@@ -39,6 +41,7 @@ mod rng;
 mod rpc;
 mod scaling;
 mod scenario;
+mod seeds;
 mod space;
 mod storage;
 mod store;

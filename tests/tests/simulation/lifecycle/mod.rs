@@ -10,7 +10,6 @@
 //! and placement of nodes, and how far background work has come when a fault hits. A seed that failed may therefore
 //! pass the next time. A failure prints the steps and the logs of all processes.
 //!
-//! `VT_SIM_SEED=n` runs one seed, `VT_SIM_SEEDS=n` the seeds from 1 to n, and `VT_SIM_PARALLEL=n` that many at a time.
 //! `VT_SIM_TRACE=1` prints each step when it begins.
 
 mod api;
@@ -22,38 +21,13 @@ mod recovery;
 mod scenario;
 mod traces;
 
-use crate::{SEED_VARIABLE, env_number};
-use parking_lot::Mutex;
-use std::thread;
+pub use self::deployment::wait_until;
+use crate::seeds::run_seeds;
 
 /// Number of seeds by default. `make test-long` runs more.
 const DEFAULT_SEEDS: u64 = 3;
-/// Number of seeds that run in parallel. A seed mostly waits for timers.
-const DEFAULT_PARALLEL: u64 = 3;
 
 #[test]
 fn every_trace_is_where_the_oracle_expects_it() {
-    let seeds = match env_number(SEED_VARIABLE) {
-        Some(seed) => seed..=seed,
-        None => 1..=env_number("VT_SIM_SEEDS").unwrap_or(DEFAULT_SEEDS),
-    };
-    let seeds = Mutex::new(seeds);
-    let next_seed = || seeds.lock().next();
-    let failed = Mutex::new(Vec::new());
-    thread::scope(|scope| {
-        for _ in 0..env_number("VT_SIM_PARALLEL").unwrap_or(DEFAULT_PARALLEL) {
-            scope.spawn(|| {
-                while let Some(seed) = next_seed() {
-                    // On its own thread, so that the panic of one seed does not stop the others.
-                    let runner = thread::Builder::new().name(format!("{SEED_VARIABLE}={seed}"));
-                    match runner.spawn(move || scenario::run(seed)).unwrap().join() {
-                        Ok(summary) => println!("seed {seed} passed: {summary}"),
-                        Err(_) => failed.lock().push(seed),
-                    }
-                }
-            });
-        }
-    });
-    let failed = failed.into_inner();
-    assert!(failed.is_empty(), "failed seeds: {failed:?}");
+    run_seeds(DEFAULT_SEEDS, scenario::run);
 }
