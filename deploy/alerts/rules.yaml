@@ -253,6 +253,12 @@ groups:
         annotations:
           summary: "There is no complete backup from the last 26 hours. See vtctl backup list."
           runbook: docs/runbooks.md#vtbackuptooold
+      - alert: VtRestoreIncomplete
+        expr: vt_restore_warnings > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The restore of {{ $labels.instance }} had no effect or was incomplete. See vtctl status."
+          runbook: docs/runbooks.md#vtrestoreincomplete
       - alert: VtErasureStuck
         expr: vt_erasures_pending > 0
         for: 1h

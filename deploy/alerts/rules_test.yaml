@@ -325,6 +325,20 @@ tests:
               summary: "s2 has corrupt data that it could not repair. Check the other replicas, or restore a backup."
               runbook: docs/runbooks.md#vtdatadamaged
 
+  - name: a restore flag without effect, which is then removed
+    interval: 1m
+    input_series:
+      - {series: 'vt_restore_warnings{job="vt",instance="s1"}', values: '1x5 0x10'}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: VtRestoreIncomplete
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, instance: s1}
+            exp_annotations:
+              summary: "The restore of s1 had no effect or was incomplete. See vtctl status."
+              runbook: docs/runbooks.md#vtrestoreincomplete
+      - {eval_time: 15m, alertname: VtRestoreIncomplete}
+
   - name: a backup that only one node has seen, and then no more backups
     interval: 5m
     input_series:

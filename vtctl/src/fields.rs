@@ -24,6 +24,7 @@ const FIELD_ORDER: &[&str] = &[
     "reasons",
     "warnings",
     "failing_jobs",
+    "restore",
     "app_version",
     "commit",
     "disk",

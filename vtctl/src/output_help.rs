@@ -11,6 +11,7 @@ Output for a cluster:
   reasons                 why in_sync is not true, and how to fix it
   warnings                other problems, such as a disk that is nearly full
   note                    a problem of the responding node, and how to fix it
+  restore                 the backup that the responding node was restored from, and the number of restored spans
   has_quorum              false: there is no Raft quorum. Nothing can be changed, and the other fields may be outdated
   as_of                   when the information about other nodes was last current
   members, live           number of storage nodes, and how many of them are up
@@ -44,6 +45,7 @@ Output for a vtsingle, followed by that of `vtctl settings`:
   reasons                    why it is not healthy, and how to fix it
   warnings                   other problems, such as a tenant over its quota
   failing_jobs               background jobs whose last step failed. They are retried
+  restore                    the backup that it was restored from, and the number of restored spans
   app_version, commit        the release of the vtsingle, and the commit that it was built from
   disk                       the disk that holds the data directory:
     total_bytes, free_bytes  its size and its free space

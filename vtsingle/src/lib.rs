@@ -71,6 +71,8 @@ pub async fn run(
         .map_err(SetupError::Io)?;
     let engine = open_engine(config.storage.clone()).await?;
     engine.accept_wal_loss();
+    let restore = backups.report_restore(path, engine.clone(), None).await;
+    let restore = restore.map_err(SetupError::Io)?;
     hide_restored_erasures(path, &engine).await.map_err(SetupError::Io)?;
     if !frontend.service.access().has_users() {
         let optional = config.http.access.admin_token_optional;
@@ -99,7 +101,11 @@ pub async fn run(
     let admin_routes = internal_router(engine.clone())
         .merge(services.router())
         .merge(settings.router())
-        .merge(standalone_status_router(settings, frontend.service.metrics().clone()))
+        .merge(standalone_status_router(
+            settings,
+            frontend.service.metrics().clone(),
+            restore,
+        ))
         .merge(backups.router())
         .merge(snapshot_router(snapshots));
     let quotas = frontend.quotas.clone();

@@ -204,6 +204,52 @@ mod long {
     use tests::process::binary_path;
 
     #[test]
+    fn replicas_repair_the_files_that_a_restore_has_skipped() {
+        let location = tempfile::tempdir().unwrap();
+        let url = file_url(location.path());
+        let mut layout = ClusterLayout::default();
+        layout.storage_flags.push(format!("--backup.url={url}"));
+        let secrets = tempfile::tempdir().unwrap();
+        let old = layout.with_secret(secrets.path()).start();
+        let load = Workload::new(load::now(), 8, &[0]).light();
+        load.run(0, &old.insert[0].url(""), 20);
+        run_ok(&old.storage[0], "backup create monday");
+        drop(old);
+
+        // One node loses all its partitions. A table file contains the name of its column family.
+        let children = |folder: &Path| -> Vec<_> {
+            std::fs::read_dir(folder)
+                .unwrap()
+                .map(|entry| entry.unwrap().path())
+                .collect()
+        };
+        let node_folder = &children(&location.path().join("objects"))[0];
+        for object in children(&children(node_folder)[0]) {
+            let content = String::from_utf8_lossy(&std::fs::read(&object).unwrap()).into_owned();
+            let is_table = content.contains("rocksdb.properties");
+            if is_table && (content.contains("day@2") || content.contains("index@2")) {
+                std::fs::remove_file(object).unwrap();
+            }
+        }
+        let mut layout = ClusterLayout {
+            restore_from: vec![format!("{url}/monday").into(); 3],
+            ..ClusterLayout::default()
+        };
+        layout.storage_flags.push("--storage.restoreSkipDamaged".to_owned());
+        let restored = layout.start();
+        load.check(&restored.select[0]);
+        for node in &restored.storage {
+            restored.wait("the loss is reported and repaired", || {
+                let status = node.get_json("/cluster/status");
+                status["in_sync"] == true
+                    && status["node"]["damaged_blocks"] == 0
+                    && status["warnings"].to_string().contains("the restore ")
+            });
+        }
+        load.check(&restored.select[0]);
+    }
+
+    #[test]
     fn a_backup_on_a_real_s3_server_is_verified_restored_and_deleted() {
         let Some(s3) = SeaweedFs::start() else { return };
         let url = SeaweedFs::url("backups/prod");

@@ -57,6 +57,11 @@ pub trait LocalStore: Send + Sync + 'static {
         false
     }
 
+    /// True if the restore flags had no effect, or the restore was incomplete.
+    fn has_restore_warnings(&self) -> bool {
+        false
+    }
+
     /// Returns the number of the WAL's last durable sync marker. It grows while spans arrive and with each start. 0 if
     /// the store does not report it.
     fn last_sync_marker(&self) -> u64 {

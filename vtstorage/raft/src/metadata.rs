@@ -5,7 +5,7 @@
 
 use super::disk::{MetaDisk as _, MetaFamily, RocksDisk};
 use super::raft;
-use common_cluster::MembersKeyState;
+use common_cluster::{ClusterState, MembersKeyState};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -51,8 +51,15 @@ pub fn members_key(disk: &RocksDisk) -> io::Result<Option<MembersKeyState>> {
 /// # Errors
 /// Fails if the directory cannot be read.
 pub fn state_version(path: &Path) -> io::Result<Option<u64>> {
-    let state = raft::decode_state(RocksDisk::load_read_only(path, MetaFamily::State)?)?;
-    Ok(state.map(|state| state.version))
+    Ok(read_state(path)?.map(|state| state.version))
+}
+
+/// Like [`state_version`], for the whole state.
+///
+/// # Errors
+/// Fails if the directory cannot be read.
+pub fn read_state(path: &Path) -> io::Result<Option<ClusterState>> {
+    raft::decode_state(RocksDisk::load_read_only(path, MetaFamily::State)?)
 }
 
 /// True if the readable part of the metadata shows that this node was the only member.

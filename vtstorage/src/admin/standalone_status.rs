@@ -4,6 +4,7 @@ use super::fault::NodeFault;
 use super::replication_report::{bucket_warnings, lifecycle_warnings, pending_changes_warning};
 use super::settings::SettingsApi;
 use crate::admin_response::json_response;
+use crate::backups::RestoreReport;
 use crate::job;
 use crate::lifecycle::quota_warnings;
 use axum::Router;
@@ -27,14 +28,19 @@ pub(super) struct StandaloneStatusApiDoc;
 struct StandaloneStatusApi {
     settings: SettingsApi,
     metrics: MetricsRegistry,
+    restore: RestoreReport,
 }
 
 /// Returns the route for `/cluster/status`.
-pub fn standalone_status_router(settings: SettingsApi, metrics: MetricsRegistry) -> Router {
+pub fn standalone_status_router(settings: SettingsApi, metrics: MetricsRegistry, restore: RestoreReport) -> Router {
     Router::new()
         .route("/cluster/status", get(overview))
         .layer(from_fn(count_requests))
-        .with_state(StandaloneStatusApi { settings, metrics })
+        .with_state(StandaloneStatusApi {
+            settings,
+            metrics,
+            restore,
+        })
 }
 
 /// Returns an overview of this standalone node.
@@ -53,10 +59,13 @@ async fn overview(State(api): State<StandaloneStatusApi>) -> Response {
     let settings = api.settings.standalone_settings();
     let failing_jobs = job::failing_jobs(&api.metrics.render());
     let reasons = describe_faults(engine.unresponsive_disk(), &stats, &failing_jobs);
+    let mut warnings = collect_warnings(engine, !settings.waiting.is_empty());
+    warnings.extend(api.restore.warnings);
     let status = StandaloneStatusResponse {
         healthy: reasons.is_empty(),
         reasons,
-        warnings: collect_warnings(engine, !settings.waiting.is_empty()),
+        warnings,
+        restore: api.restore.summary,
         failing_jobs,
         app_version: env!("CARGO_PKG_VERSION").to_owned(),
         commit: common_base::version::commit().to_owned(),

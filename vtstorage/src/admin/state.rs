@@ -2,6 +2,7 @@
 
 use super::progress::ProgressEstimator;
 use crate::admin_response::{error_response, json_response};
+use crate::backups::RestoreReport;
 use crate::lifecycle::MetadataStore;
 use crate::transfer::PeerLookup;
 use axum::http::StatusCode;
@@ -22,6 +23,7 @@ pub(crate) struct AdminApiState {
     pub(crate) rebalance_config: RebalanceConfig,
     pub(crate) route: PeerLookup,
     pub(crate) progress: Arc<ProgressEstimator>,
+    pub(crate) restore: RestoreReport,
     /// Held from the check of a drain until it is committed, so that each of two simultaneous drains counts the other.
     /// Unlike `ClusterCommand::DrainOnto`, it also works during a rolling upgrade, but only for requests to this node.
     pub(crate) drain_lock: Arc<tokio::sync::Mutex<()>>,

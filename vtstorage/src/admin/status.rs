@@ -24,7 +24,8 @@ use axum::middleware::from_fn;
 use axum::response::Response;
 use axum::routing::get;
 use common_cluster::{
-    ClusterMember, ClusterState, Extent, MemberState, NodeId, PlacementEntry, ReplicationStatus, Slot, TieringReport,
+    ClusterMember, ClusterState, Extent, HeartbeatReports, MemberState, NodeId, PlacementEntry, ReplicationStatus,
+    Slot, TieringReport,
 };
 use common_model::time::UnixNanos;
 use common_plan::query::scalar::format_rfc3339_seconds;
@@ -123,6 +124,23 @@ fn node_addrs(state: &ClusterState, nodes: &[NodeId]) -> Vec<String> {
     nodes.iter().map(|node| node_addr(state, *node)).collect()
 }
 
+/// Returns this node's warnings about its restore, and names the other nodes that have any.
+fn restore_warnings(api: &AdminApiState, state: &ClusterState, reports: &HeartbeatReports) -> Vec<String> {
+    let others: Vec<String> = reports
+        .iter()
+        .filter(|(id, report)| report.has_restore_warnings && **id != api.cluster.id())
+        .map(|(id, _)| node_addr(state, *id))
+        .collect();
+    let mut warnings = api.restore.warnings.clone();
+    if !others.is_empty() {
+        warnings.push(format!(
+            "the restore had no effect or was incomplete on {}: run `vtctl status --addr` with each address for details",
+            others.join(", ")
+        ));
+    }
+    warnings
+}
+
 /// Collects the tiering reports of this node and all live nodes, by address. Each node has its own credentials and
 /// reads its own slots, so a failure may show on one node only.
 async fn collect_tiering_reports(api: &AdminApiState, live: &BTreeSet<NodeId>) -> Vec<(String, TieringReport)> {
@@ -178,6 +196,7 @@ async fn overview(State(api): State<AdminApiState>) -> Response {
         let reports = node.heartbeat_reports();
         warnings.extend(rewrite_warnings(state, &reports));
         warnings.extend(transfer_warnings(state, &reports));
+        warnings.extend(restore_warnings(&api, state, &reports));
         warnings.extend(slow_node_warnings(state));
         warnings.extend(bucket_warnings(state, &tiering_reports));
         warnings.extend(ZoneRisks::current(node).unwrap_or_default().warnings());
@@ -207,6 +226,7 @@ async fn overview(State(api): State<AdminApiState>) -> Response {
             oldest_day: state.oldest_day.0,
             bin: trash::describe_cluster_trash(state, &api.engine),
             old_days: lifecycle_summary(state),
+            restore: api.restore.summary.clone(),
             left: node.departed_addrs(),
             note: operator_note(&api),
             warnings,

@@ -1,15 +1,20 @@
 //! Flags for the backup location.
 
+use super::blocking;
 use super::error::BackupError;
 use super::location::BackupLocation;
 use super::restore::{RestoreNodeSelector, RestoreSource};
+use super::restore_flags::{RestoreFlags, as_url, split_backup_url};
+use super::restore_report::RestoreReport;
 use crate::lifecycle::TieringConfig;
 use crate::ownership::{DEFAULT_LEASE_PERIOD, MAX_LEASE_PERIOD, MIN_LEASE_PERIOD};
-use crate::snapshots::{self, RestoreMode, SnapshotConfig, StagedRestore};
+use crate::snapshots::{self, DATA_DIR, RestoreMode, SnapshotConfig, StagedRestore};
 use common_base::config::Period;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
+use vtstorage_engine::store::Engine;
 use vtstorage_object_storage::{BucketConfig, PlainBucket};
 
 const DEFAULT_TIMEOUT: Period = Period::from_secs(20);
@@ -36,6 +41,11 @@ pub struct BackupConfig {
     #[arg(long = "backup.secretsDir", value_name = "PATH")]
     pub backup_secrets_dir: Option<PathBuf>,
 
+    /// Restore the backup in --storage.restoreFrom even if some of its objects are missing or corrupt. The spans in the
+    /// affected files are reported as damaged, and a cluster repairs them from other replicas
+    #[arg(long = "storage.restoreSkipDamaged", help_heading = "Storage")]
+    pub storage_restore_skip_damaged: bool,
+
     /// Timeout for a request to the backup location. It is extended by the same amount for each 8 MiB that the request
     /// transfers
     #[arg(long = "backup.timeout", default_value_t = DEFAULT_TIMEOUT)]
@@ -59,6 +69,7 @@ impl Default for BackupConfig {
             backup_endpoint: None,
             backup_region: None,
             backup_secrets_dir: None,
+            storage_restore_skip_damaged: false,
             backup_timeout: DEFAULT_TIMEOUT,
             backup_retry_period: DEFAULT_RETRY_PERIOD,
             backup_lease_period: None,
@@ -98,6 +109,7 @@ pub struct ConfiguredBackups {
     pub(super) lease_period: Duration,
     config: BackupConfig,
     restore_from: Option<PathBuf>,
+    has_bucket: bool,
 }
 
 impl ConfiguredBackups {
@@ -127,6 +139,7 @@ impl ConfiguredBackups {
             lease_period,
             config: config.clone(),
             restore_from,
+            has_bucket: tiering.bucket.bucket_url.as_ref().is_some_and(|url| !url.is_empty()),
         })
     }
 
@@ -136,17 +149,22 @@ impl ConfiguredBackups {
     /// # Errors
     /// Fails if the backup or snapshot cannot be read completely, or does not fit this kind of node.
     pub async fn restore(&self, path: &Path, mode: RestoreMode, node: Option<RestoreNodeSelector>) -> io::Result<()> {
-        let from = self.restore_from.as_deref();
-        let Some(url) = from.and_then(as_url) else {
-            if node.is_some() {
-                return Err(io::Error::other(
-                    "--storage.restoreNode requires the URL of a backup in --storage.restoreFrom",
-                ));
+        let flags = self.restore_flags(node);
+        if let Some(error) = flags.missing_url_error() {
+            // A node with a store keeps starting, and reports the flag.
+            if path.join(DATA_DIR).try_exists()? {
+                return Ok(());
             }
-            return match from {
-                Some(directory) => snapshots::restore(path, directory, mode).await,
-                None => Ok(()),
-            };
+            return Err(io::Error::other(error));
+        }
+        let Some(from) = &flags.from else {
+            return Ok(());
+        };
+        let owned_flags = flags.clone();
+        let owned_path = path.to_owned();
+        blocking(move || owned_flags.clear_unused_store(&owned_path)).await?;
+        let Some(url) = flags.url() else {
+            return snapshots::restore(path, from, mode).await;
         };
         // Checked first, because the location may be gone by the time a restored node restarts.
         let Some(staged) = StagedRestore::begin(path, mode)? else {
@@ -157,9 +175,35 @@ impl ConfiguredBackups {
         restored.map_err(|error| io::Error::other(format!("--storage.restoreFrom: {error}")))
     }
 
+    /// Logs and returns the outcome of [`Self::restore`]. Must be called right after the engine is opened, before it
+    /// accepts or erases spans.
+    ///
+    /// # Errors
+    /// Fails only if the runtime shuts down.
+    pub async fn report_restore(
+        &self,
+        path: &Path,
+        engine: Arc<Engine>,
+        node: Option<RestoreNodeSelector>,
+    ) -> io::Result<RestoreReport> {
+        let path = path.to_owned();
+        let flags = self.restore_flags(node);
+        let has_bucket = self.has_bucket;
+        let report = blocking(move || Ok(RestoreReport::new(&path, &engine, &flags, has_bucket))).await?;
+        report.publish();
+        Ok(report)
+    }
+
+    fn restore_flags(&self, node: Option<RestoreNodeSelector>) -> RestoreFlags {
+        RestoreFlags {
+            from: self.restore_from.clone(),
+            node,
+            skip_damaged: self.config.storage_restore_skip_damaged,
+        }
+    }
+
     fn open_source(&self, url: &str) -> io::Result<RestoreSource> {
-        let parts = url.trim_end_matches('/').rsplit_once('/');
-        let Some((location_url, name)) = parts.filter(|(location_url, _)| location_url.contains("://")) else {
+        let Some((location_url, name)) = split_backup_url(url) else {
             return Err(io::Error::other(
                 "expected the backup location followed by a backup's name, such as s3://BUCKET/PREFIX/latest",
             ));
@@ -170,11 +214,7 @@ impl ConfiguredBackups {
         Ok(RestoreSource {
             location: location.map_err(reword)?,
             name: name.to_owned(),
+            skip_damaged: self.config.storage_restore_skip_damaged,
         })
     }
-}
-
-/// Returns the value of `--storage.restoreFrom` if it is a URL and not a directory.
-fn as_url(restore_from: &Path) -> Option<&str> {
-    restore_from.to_str().filter(|text| text.contains("://"))
 }

@@ -23,6 +23,7 @@
 //! | `verify` | Reading a backup back |
 //! | `expiry`, `delete`, `gc` | Expiry of backups; deleting the objects that no backup needs |
 //! | `restore` | Downloading one node of a backup |
+//! | `restore_flags`, `restore_report` | Restore flags on a node that has a store; the outcome of a restore |
 //! | `erasures` | Copying erasure requests to the location, and applying them after a restore |
 
 mod comparison;
@@ -43,6 +44,10 @@ mod ownership;
 mod ownership_tests;
 mod records;
 mod restore;
+mod restore_flags;
+mod restore_report;
+#[cfg(test)]
+mod restore_tests;
 mod router;
 mod service;
 mod take_over;
@@ -55,6 +60,7 @@ mod verify;
 pub use config::{BackupConfig, ConfiguredBackups};
 pub use erasures::hide_restored_erasures;
 pub use restore::RestoreNodeSelector;
+pub use restore_report::RestoreReport;
 pub(crate) use router::BackupApiDoc;
 pub use service::BackupService;
 

@@ -10,7 +10,7 @@ use crate::admin::{
     AdminApiState, DiskPressureReporter, INTERNAL_REQUIRED_PERMISSIONS, ProgressEstimator, ReadinessMonitor,
     SettingsLogger, cluster_openapi, export_cluster_gauges, in_sync_router, internal_router, status_router,
 };
-use crate::backups::{BackupService, ConfiguredBackups, hide_restored_erasures};
+use crate::backups::{BackupService, ConfiguredBackups, RestoreReport, hide_restored_erasures};
 use crate::hints::HintDelivery;
 use crate::lifecycle::{ConfiguredBucket, LifecycleServices, MetadataStore, RaftMetadataStore};
 use crate::local_node::{LocalNode, hint_recipient_lookup};
@@ -107,6 +107,7 @@ pub async fn run(
     let restore_node = config.storage_restore_node;
     backups.restore(path, RestoreMode::ClusterMember, restore_node).await?;
     let engine = open_engine(config.storage.clone()).await?;
+    let restore = backups.report_restore(path, engine.clone(), restore_node).await?;
     hide_restored_erasures(path, &engine).await?;
     if !server.access().has_users() {
         let optional = config.http.access.admin_token_optional;
@@ -124,6 +125,7 @@ pub async fn run(
         engine.clone(),
         bucket,
         bound_addr,
+        &restore,
     )
     .await?;
     let backups = BackupService::new(
@@ -147,7 +149,7 @@ pub async fn run(
         .merge(in_sync_router(node.cluster.clone()))
         .merge(snapshot_router(node.snapshots.clone()))
         .merge(backups.router())
-        .merge(status_router(node.admin_api_state()))
+        .merge(status_router(node.admin_api_state(restore)))
         .merge(node.services.router())
         .merge(queries)
         .merge(grpc);
@@ -275,6 +277,7 @@ impl NodeComponents {
         engine: Arc<Engine>,
         bucket: ConfiguredBucket,
         bound_addr: SocketAddr,
+        restore: &RestoreReport,
     ) -> Result<Self, StorageNodeError> {
         let hints = engine.hints(config.hints.cluster_max_hint_bytes.bytes());
         let disk = open_metadata(config, &engine, credentials).await?;
@@ -284,6 +287,7 @@ impl NodeComponents {
             future_retention: Duration::from(config.storage.future_retention),
             max_disk_percent: config.transfers.cluster_max_disk_usage_percent,
             tiering: bucket.tiering_schedule(),
+            has_restore_warnings: !restore.warnings.is_empty(),
         };
         let params = cluster_node_params(
             config,
@@ -361,7 +365,7 @@ impl NodeComponents {
         })
     }
 
-    fn admin_api_state(&self) -> AdminApiState {
+    fn admin_api_state(&self, restore: RestoreReport) -> AdminApiState {
         AdminApiState {
             cluster: self.cluster.clone(),
             metadata: self.metadata.clone(),
@@ -370,6 +374,7 @@ impl NodeComponents {
             rebalance_config: self.rebalance_config,
             route: self.route.clone(),
             progress: self.progress.clone(),
+            restore,
             drain_lock: Arc::default(),
         }
     }

@@ -18,6 +18,7 @@ pub(super) struct EngineStoreAdapter {
     pub(super) max_disk_percent: u8,
     /// `None` if no bucket is configured.
     pub(super) tiering: Option<TieringSchedule>,
+    pub(super) has_restore_warnings: bool,
 }
 
 /// Returns the UTC day of the time that is `ahead` of now.
@@ -48,6 +49,10 @@ impl LocalStore for EngineStoreAdapter {
 
     fn is_rewrite_waiting(&self) -> bool {
         self.engine.is_rewrite_waiting()
+    }
+
+    fn has_restore_warnings(&self) -> bool {
+        self.has_restore_warnings
     }
 
     fn last_sync_marker(&self) -> u64 {

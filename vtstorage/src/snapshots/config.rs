@@ -6,8 +6,8 @@ use std::path::PathBuf;
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct SnapshotConfig {
     /// Backup to restore if the node has no data yet (see docs/operate/backup.md): a backup location followed by the
-    /// backup's name or `latest`, such as `s3://BUCKET/PREFIX/latest`, or the directory of a snapshot. Ignored if the
-    /// node already has data
+    /// backup's name or `latest`, such as `s3://BUCKET/PREFIX/latest`, or the directory of a snapshot. Existing data
+    /// is never replaced: if it does not come from this backup, the log and `vtctl status` say so
     #[arg(long = "storage.restoreFrom", value_name = "URL")]
     pub storage_restore_from: Option<PathBuf>,
 }

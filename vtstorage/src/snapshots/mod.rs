@@ -25,7 +25,7 @@ pub use manager::{ClusterSnapshotSource, SnapshotError, SnapshotManager};
 pub use manifest::SnapshotManifest;
 pub use name::{BackupId, SnapshotName};
 pub use restore::RestoreMode;
-pub(crate) use restore::{StagedRestore, restore};
+pub(crate) use restore::{StagedRestore, discard_unused_store, restore};
 pub use restore_record::RestoreRecord;
 pub(crate) use router::SnapshotApiDoc;
 pub use router::snapshot_router;
@@ -33,5 +33,8 @@ pub use router::snapshot_router;
 const MANIFEST_FILE: &str = "snapshot.json";
 pub(crate) const DATA_DIR: &str = "data";
 pub(crate) const META_DIR: &str = "meta";
+/// Holds the name under which a standalone store writes to object storage. It is not part of snapshots, so a restored
+/// store gets a new identity.
+pub(crate) const STORE_NAME_FILE: &str = "bucket-owner";
 /// Holds the erasure requests that came with a restored backup, until the node has submitted them.
 pub(crate) const RESTORED_ERASURES_DIR: &str = "restored-erasures";

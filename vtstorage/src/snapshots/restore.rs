@@ -1,9 +1,12 @@
 //! Restores a node's data directory from a snapshot.
 
-use super::{DATA_DIR, MANIFEST_FILE, META_DIR, RESTORED_ERASURES_DIR, RestoreRecord, SnapshotManifest};
+use super::{
+    DATA_DIR, MANIFEST_FILE, META_DIR, RESTORED_ERASURES_DIR, RestoreRecord, STORE_NAME_FILE, SnapshotManifest,
+};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
+use vtstorage_engine::store::UnusedStore;
 use vtstorage_raft::disk::RocksDisk;
 use vtstorage_raft::{BackupIdentity, enter_restored_cluster};
 
@@ -58,6 +61,17 @@ impl StagedRestore {
         tokio::task::spawn_blocking(move || reset_staging_dir(&path)).await?
     }
 
+    /// Creates a data directory that has only the record.
+    pub(crate) async fn finish_empty(self, record: RestoreRecord) -> io::Result<()> {
+        let commit = move || {
+            let restoring = reset_staging_dir(&self.path)?;
+            fs::create_dir(restoring.join(DATA_DIR))?;
+            record.write(&restoring)?;
+            move_into_place(&restoring, &self.path)
+        };
+        tokio::task::spawn_blocking(commit).await?
+    }
+
     /// Atomically turns the staged files, which must be durable, into the node's data.
     pub(crate) async fn finish(self, manifest: &SnapshotManifest, record: RestoreRecord) -> io::Result<()> {
         let restoring = self.path.join(RESTORING_DIR);
@@ -96,11 +110,20 @@ pub(crate) async fn restore(path: &Path, from: &Path, mode: RestoreMode) -> io::
         from: from.display().to_string(),
         name: manifest.name.clone(),
         created_unix_ms: manifest.made_unix_ms,
+        snapshot_node: manifest.node.clone(),
         ..RestoreRecord::default()
     };
     staged.finish(&manifest, record).await?;
     tracing::info!(name = manifest.name, from = %from.display(), "restored a snapshot");
     Ok(())
+}
+
+/// Deletes the store of a node that has no cluster metadata. It is moved first, so that a crash leaves no partial store.
+pub(crate) fn discard_unused_store(path: &Path, store: UnusedStore) -> io::Result<()> {
+    let restoring = reset_staging_dir(path)?;
+    store.move_to(&restoring.join(DATA_DIR)).map_err(io::Error::other)?;
+    File::open(path)?.sync_all()?;
+    fs::remove_dir_all(restoring)
 }
 
 /// Removes what an interrupted restore has left, and returns the empty staging directory.
@@ -112,6 +135,11 @@ fn reset_staging_dir(path: &Path) -> io::Result<PathBuf> {
         if leftover.try_exists()? {
             fs::remove_dir_all(leftover)?;
         }
+    }
+    // A restored store never takes the name of the directory's previous store.
+    let store_name = path.join(STORE_NAME_FILE);
+    if store_name.try_exists()? {
+        fs::remove_file(store_name)?;
     }
     fs::create_dir_all(&restoring)?;
     Ok(restoring)

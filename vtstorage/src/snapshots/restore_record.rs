@@ -1,7 +1,12 @@
 //! The record of the backup or snapshot from which a node's data was restored.
 
 use super::DATA_DIR;
+use common_model::date::Date;
+use common_model::time::UnixNanos;
+use common_plan::query::scalar::format_rfc3339_seconds;
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::Path;
@@ -15,7 +20,7 @@ const RECORD_FILE: &str = "restored.json";
 pub struct RestoreRecord {
     /// The backup location, or the directory of the snapshot.
     pub from: String,
-    /// The name of the backup or snapshot. It is never `latest`.
+    /// The name of the backup or snapshot. It can be `latest` only with `started_empty`.
     pub name: String,
     /// When the backup or snapshot was created, in milliseconds since 1970.
     pub created_unix_ms: u64,
@@ -23,6 +28,37 @@ pub struct RestoreRecord {
     pub deployment: Option<String>,
     /// The position of the restored node in the backup. `None` for a snapshot.
     pub node: Option<usize>,
+    /// The id of the cluster node whose snapshot was restored. `None` for a backup.
+    pub snapshot_node: Option<String>,
+    /// True if the backup was selected as `latest`.
+    pub was_latest: bool,
+    /// True if the backup had no node for this pod. Nothing was restored, and `deployment` is `None`.
+    pub started_empty: bool,
+    /// The files that `--storage.restoreSkipDamaged` has left out or rebuilt.
+    pub skipped_files: BTreeSet<String>,
+    /// The backup's span counts for this node, if it has any.
+    pub expected_spans: Option<BTreeMap<Date, u64>>,
+    /// The part of `expected_spans` that the store lacked. `None` until its first start.
+    pub missing_spans: Option<BTreeMap<Date, u64>>,
+    /// Describes the data that was already lost when the backup was made.
+    pub backup_loss: Option<String>,
+    /// The days that only tiered storage had when the backup was made.
+    pub cold_days: BTreeSet<Date>,
+}
+
+impl fmt::Display for RestoreRecord {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.node {
+            Some(node) => write!(f, "node {node} of backup {}", self.name)?,
+            None => write!(f, "snapshot {}", self.name)?,
+        }
+        let created = format_rfc3339_seconds(UnixNanos::from_millis(self.created_unix_ms).0.cast_signed());
+        write!(f, " in {} (created {created}", self.from)?;
+        if let Some(deployment) = &self.deployment {
+            write!(f, " by deployment {deployment}")?;
+        }
+        f.write_str(")")
+    }
 }
 
 impl RestoreRecord {

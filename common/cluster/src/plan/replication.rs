@@ -23,6 +23,8 @@ pub struct HeartbeatReport {
     pub is_rewrite_waiting: bool,
     /// True if it lacks the disk space to receive a transfer.
     pub is_transfer_waiting: bool,
+    /// True if its restore flags had no effect, or its restore was incomplete.
+    pub has_restore_warnings: bool,
     /// Disk capacity; `None` from nodes of earlier releases.
     pub capacity: Option<DiskCapacity>,
     pub position: NodeLogPosition,

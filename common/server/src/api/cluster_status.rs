@@ -108,6 +108,9 @@ pub struct ClusterStatusResponse {
     pub bin: Vec<TrashBatchInfo>,
     /// How many partitions are downsampled or in tiered storage. `null` if neither feature is in use.
     pub old_days: Option<String>,
+    /// The backup or snapshot that this node was restored from, and how many of its spans were restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<String>,
     /// Addresses of nodes that have left the cluster.
     pub left: Vec<String>,
     /// Advice for the operator about this node.

@@ -13,6 +13,9 @@ pub struct StandaloneStatusResponse {
     pub reasons: Vec<String>,
     /// Other conditions that need attention.
     pub warnings: Vec<String>,
+    /// The backup or snapshot that this node was restored from, and how many of its spans were restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<String>,
     /// Names of the background jobs whose last step failed.
     pub failing_jobs: Vec<String>,
     /// The release, such as `0.5.0`.

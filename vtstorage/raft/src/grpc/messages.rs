@@ -167,6 +167,7 @@ pub(super) fn lease_request_to_proto(request: LeaseRequest) -> proto::LeaseReque
         damaged: request.report.corrupt_items,
         disk_hangs: request.report.is_disk_stalled,
         rewrite_waits: request.report.is_rewrite_waiting,
+        restore_warns: request.report.has_restore_warnings,
         transfer_waits: request.report.is_transfer_waiting,
         room: request.report.capacity.map(disk_capacity_to_proto),
         log_mark: request.report.position.sync_marker,
@@ -218,6 +219,7 @@ pub(super) fn lease_request_from_proto(message: &proto::LeaseRequest) -> Result<
             corrupt_items: message.damaged,
             is_disk_stalled: message.disk_hangs,
             is_rewrite_waiting: message.rewrite_waits,
+            has_restore_warnings: message.restore_warns,
             is_transfer_waiting: message.transfer_waits,
             capacity: message.room.as_ref().map(disk_capacity_from_proto),
             position: NodeLogPosition {
@@ -254,6 +256,7 @@ fn report_to_proto((node, report): (&NodeId, &HeartbeatReport)) -> proto::NodeRe
         damaged: report.corrupt_items,
         disk_hangs: report.is_disk_stalled,
         rewrite_waits: report.is_rewrite_waiting,
+        restore_warns: report.has_restore_warnings,
         transfer_waits: report.is_transfer_waiting,
         room: report.capacity.map(disk_capacity_to_proto),
         log_mark: report.position.sync_marker,
@@ -275,6 +278,7 @@ pub(super) fn lease_reply_from_proto(message: &proto::LeaseResponse) -> LeaseRep
             corrupt_items: report.damaged,
             is_disk_stalled: report.disk_hangs,
             is_rewrite_waiting: report.rewrite_waits,
+            has_restore_warnings: report.restore_warns,
             is_transfer_waiting: report.transfer_waits,
             capacity: report.room.as_ref().map(disk_capacity_from_proto),
             position: NodeLogPosition {
@@ -333,6 +337,7 @@ mod tests {
             corrupt_items: 6,
             is_disk_stalled: true,
             is_rewrite_waiting: true,
+            has_restore_warnings: true,
             is_transfer_waiting: true,
             capacity: Some(DiskCapacity {
                 disk_bytes: 7,

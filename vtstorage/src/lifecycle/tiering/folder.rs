@@ -8,6 +8,7 @@ use super::lease::{LeaseStatus, LeaseVerdict, LeaseWatch};
 use super::marker::{FolderMarker, JobId, StoredMarker};
 use super::metadata::TieringSnapshot;
 use super::{POLL_INTERVAL, TieringError, TieringService};
+use crate::snapshots::STORE_NAME_FILE;
 use common_cluster::{ErasureStage, RecoveryChange, TieringChange, TieringFolder, TieringState};
 use futures::future::BoxFuture;
 use std::hash::{BuildHasher as _, RandomState};
@@ -17,9 +18,6 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use vtstorage_object_storage::{BucketStore, WriterIdentity};
 
-/// File in the data directory with the name of a standalone store. It is not part of snapshots, so a restored store
-/// gets a new identity.
-const STORE_NAME_FILE: &str = "bucket-owner";
 /// Intervals between health checks of the bucket: while it is healthy, and otherwise.
 const PROBE_INTERVALS: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(2));
 

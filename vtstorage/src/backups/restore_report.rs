@@ -1,0 +1,137 @@
+//! Compares a restored store with its backup, and reports the outcome in the log, the status and a metric.
+
+use super::restore_flags::RestoreFlags;
+use crate::snapshots::RestoreRecord;
+use common_model::date::Date;
+use common_model::time::TimeRange;
+use metrics::{describe_gauge, gauge};
+use std::collections::BTreeMap;
+use std::path::Path;
+use vtstorage_engine::store::{Engine, VariantSelector};
+
+/// Maximum number of days that a message lists.
+const MAX_LISTED_DAYS: usize = 10;
+
+/// The outcome of a node's restore, and of its restore flags.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct RestoreReport {
+    /// The source of the node's data, and everything that the restore lacked. `None` if the node was not restored.
+    pub summary: Option<String>,
+    /// The problems that need attention. An operator acknowledges them by removing the flags.
+    pub warnings: Vec<String>,
+}
+
+impl RestoreReport {
+    /// Blocks. Cannot fail, because a node with data must start whatever its flags and its record say.
+    pub(super) fn new(path: &Path, engine: &Engine, flags: &RestoreFlags, has_bucket: bool) -> Self {
+        let record = load_compared_record(path, engine);
+        let mut report = Self::default();
+        report.warnings.extend(flags.mismatch(record.as_ref()));
+        if let Some(record) = &record {
+            let problems = describe_problems(record, has_bucket);
+            let mut sentences = vec![describe_outcome(record)];
+            if flags.from.is_some() {
+                report.warnings.extend(problems);
+            } else {
+                sentences.extend(problems);
+            }
+            report.summary = Some(sentences.join("; "));
+        }
+        report
+    }
+
+    pub(super) fn publish(&self) {
+        if let Some(summary) = &self.summary {
+            tracing::info!("{summary}");
+        }
+        for warning in &self.warnings {
+            tracing::error!("{warning}");
+        }
+        describe_gauge!(
+            "vt_restore_warnings",
+            "Number of warnings about this node's restore: its flags had no effect, or data is missing"
+        );
+        gauge!("vt_restore_warnings").set(self.warnings.len() as f64);
+    }
+}
+
+/// Reads the record, and completes it at the first start. Later counts would include new spans, erasures and expiry.
+fn load_compared_record(path: &Path, engine: &Engine) -> Option<RestoreRecord> {
+    let read = RestoreRecord::read(path).inspect_err(|error| tracing::warn!(%error, "cannot read the restore record"));
+    let mut record = read.ok()??;
+    if let (Some(expected), None) = (&record.expected_spans, &record.missing_spans) {
+        record.missing_spans = Some(count_missing_spans(expected, engine));
+        if let Err(error) = record.write(path) {
+            tracing::warn!(%error, "cannot update the restore record");
+        }
+    }
+    Some(record)
+}
+
+/// A store may have more spans than its backup has counted, such as those that arrived during the snapshot.
+fn count_missing_spans(expected: &BTreeMap<Date, u64>, engine: &Engine) -> BTreeMap<Date, u64> {
+    // A cluster node does not know yet which variant of a partition is visible.
+    let variants = [VariantSelector::Replicated, VariantSelector::Downsampled]
+        .map(|selector| engine.view_for(selector, TimeRange::ALL, None).0.spans_by_day());
+    let mut missing = BTreeMap::new();
+    for (day, spans) in expected {
+        let counts = variants.iter().filter_map(|days| days.get(day).copied());
+        let restored = counts.max().unwrap_or(0);
+        if restored < *spans {
+            missing.insert(*day, spans - restored);
+        }
+    }
+    missing
+}
+
+fn describe_outcome(record: &RestoreRecord) -> String {
+    if record.started_empty {
+        return format!(
+            "started empty, because backup {} has no node with this pod's ordinal",
+            record.name
+        );
+    }
+    let (Some(expected), Some(missing)) = (&record.expected_spans, &record.missing_spans) else {
+        return format!("restored {record}, which has no span counts to compare");
+    };
+    let expected: u64 = expected.values().sum();
+    let restored = expected.saturating_sub(missing.values().sum());
+    format!("restored {restored} of {expected} spans from {record}")
+}
+
+fn describe_problems(record: &RestoreRecord, has_bucket: bool) -> Vec<String> {
+    let name = &record.name;
+    let mut problems = Vec::new();
+    if !record.skipped_files.is_empty() {
+        problems.push(format!(
+            "the restore skipped damaged files of backup {name} ({}). Their spans are lost, unless other replicas have \
+             them (see VtDataDamaged in docs/runbooks.md)",
+            record.skipped_files.len()
+        ));
+    }
+    if let Some(missing) = record.missing_spans.as_ref().filter(|missing| !missing.is_empty()) {
+        let days = list_days(missing.iter().map(|(day, spans)| format!("{spans} of {day}")));
+        problems.push(format!("spans of backup {name} were not restored: {days}"));
+    }
+    if let Some(loss) = &record.backup_loss {
+        problems.push(format!(
+            "backup {name} already lacked spans when it was made ({loss}). An older backup may have them"
+        ));
+    }
+    if !record.cold_days.is_empty() && !has_bucket {
+        let days = list_days(record.cold_days.iter().map(Date::to_string));
+        problems.push(format!(
+            "these days are not in backup {name}, but in tiered storage, and need the original's --bucket.* flags: {days}"
+        ));
+    }
+    problems
+}
+
+fn list_days(days: impl ExactSizeIterator<Item = String>) -> String {
+    let omitted = days.len().saturating_sub(MAX_LISTED_DAYS);
+    let mut listed: Vec<String> = days.take(MAX_LISTED_DAYS).collect();
+    if omitted > 0 {
+        listed.push(format!("and {omitted} more"));
+    }
+    listed.join(", ")
+}
