@@ -19,10 +19,13 @@ pub struct BackupIdentity {
     /// Shared by all snapshots of the backup. Earlier releases, and scripts that call the snapshot route, do not set
     /// one.
     pub id: Option<String>,
+    /// The name in the backup location, where it differs from the snapshot's `name`. Only used in messages.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
 }
 
 impl BackupIdentity {
-    /// False if two snapshots certainly belong to different backups. The restored cluster's id covers the state version
+    /// False if two snapshots certainly belong to different backups. The provisional cluster id covers the state version
     /// too.
     pub(super) fn matches(&self, other: &Self) -> bool {
         let spread = Duration::from_millis(self.created_unix_ms.abs_diff(other.created_unix_ms));
@@ -34,9 +37,10 @@ impl fmt::Display for BackupIdentity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seconds = i64::try_from(self.created_unix_ms / 1_000).unwrap_or(i64::MAX);
         let created_at = format_rfc3339(seconds.saturating_mul(1_000_000_000));
+        let name = self.label.as_ref().unwrap_or(&self.name);
         match &self.id {
-            Some(id) => write!(f, "{} created at {created_at} (backup id {id})", self.name),
-            None => write!(f, "{} created at {created_at} (no backup id)", self.name),
+            Some(id) => write!(f, "{name} created at {created_at} (backup id {id})"),
+            None => write!(f, "{name} created at {created_at} (no backup id)"),
         }
     }
 }

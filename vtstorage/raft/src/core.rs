@@ -172,6 +172,8 @@ impl Default for RebalanceConfig {
 /// State shared by all membership tasks of a node. It also handles the requests of peers.
 pub(crate) struct ClusterCore {
     pub(crate) info: LocalNodeInfo,
+    /// A random number that distinguishes this process from others with the same data.
+    pub(crate) process: u64,
     /// True if the node already belonged to its cluster when the process started.
     pub(crate) restarted: bool,
     /// True if the node switched to another Raft group at startup, after a forced recovery on this or another node.
@@ -228,6 +230,11 @@ impl ClusterCore {
         self.consensus.states().borrow().clone()
     }
 
+    /// Like [`Self::state`], but `None` while the state has the provisional id of a restored cluster.
+    pub(crate) fn final_state(&self) -> Option<Arc<ClusterState>> {
+        self.consensus.final_states().borrow().clone()
+    }
+
     pub(crate) fn as_member(&self) -> NewMember {
         NewMember {
             id: self.id(),
@@ -238,6 +245,8 @@ impl ClusterCore {
     }
 
     pub(crate) fn introduction(&self) -> NodeIntroduction {
+        let state = self.state();
+        let members = state.iter().flat_map(|state| state.members.values());
         NodeIntroduction {
             member: self.as_member(),
             cluster: self.identity.cluster(),
@@ -246,11 +255,14 @@ impl ClusterCore {
             version: self
                 .pending_branch()
                 .map_or(0, |branch| branch.version)
-                .max(self.version()),
+                .max(state.as_ref().map_or(0, |state| state.version)),
             log_positions: self.log_positions.all(),
             raft_group: self.identity.raft_group(),
             has_stable_quorum: self.has_stable_quorum(),
             restored_from: self.identity.restored_from(),
+            provisional_cluster: self.identity.current().provisional_cluster,
+            process: self.process,
+            member_addrs: members.map(|member| (member.id, member.addr.clone())).collect(),
         }
     }
 
@@ -344,7 +356,7 @@ impl ClusterCore {
         })?;
         let behind = || ProposeError::Unavailable("this node has not caught up with the cluster state".into());
         if self.wait_for_version(result.applied.version, APPLY_TIMEOUT).await {
-            self.state().ok_or_else(behind)
+            self.final_state().ok_or_else(behind)
         } else {
             Err(behind())
         }

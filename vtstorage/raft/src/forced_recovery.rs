@@ -223,6 +223,11 @@ impl ClusterCore {
     /// # Errors
     /// Fails if the disk fails or the node has not joined a cluster.
     pub(super) async fn request_forced_recovery(&self) -> io::Result<()> {
+        if self.identity.current().is_provisional() {
+            // The other nodes recognize the new group by its descent from the cluster id, so that must not change later.
+            let cluster = ClusterId(identity::random_u128()?);
+            self.identity.set_final_cluster(cluster).await?;
+        }
         let own_group = self.identity.raft_group();
         let own_group = own_group.ok_or_else(|| io::Error::other("this node has not joined a cluster yet"))?;
         let state = self.state();

@@ -3,12 +3,12 @@
 use super::backup::BackupIdentity;
 use super::disk::{self, MetaBatch, MetaDisk, MetaFamily, RocksDisk};
 use common_cluster::{ClusterId, NewMember, NodeId};
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 use std::sync::Arc;
+use tokio::sync::watch;
 
 const IDENTITY_KEY: &[u8] = b"node";
 const IDENTITY_FORMAT: u32 = 1;
@@ -33,6 +33,9 @@ struct IdentityRecord {
     rollback_count: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     restored_from: Option<BackupIdentity>,
+    /// The cluster id with which the restore began. It is kept, so that late nodes of the restore recognize this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    provisional_cluster: Option<ClusterId>,
 }
 
 fn is_zero(number: &u64) -> bool {
@@ -47,6 +50,14 @@ pub(super) struct NodeIdentity {
     /// The group id that Raft messages must carry.
     pub(super) raft_group: Option<ClusterId>,
     pub(super) rollback_count: u64,
+    pub(super) provisional_cluster: Option<ClusterId>,
+}
+
+impl NodeIdentity {
+    /// True if the node was restored, and does not know the final id of its cluster yet.
+    pub(super) fn is_provisional(&self) -> bool {
+        self.cluster.is_some() && self.cluster == self.provisional_cluster
+    }
 }
 
 impl IdentityRecord {
@@ -59,6 +70,7 @@ impl IdentityRecord {
             raft_group: None,
             rollback_count: 0,
             restored_from: None,
+            provisional_cluster: None,
         }
     }
 
@@ -68,6 +80,7 @@ impl IdentityRecord {
             cluster: self.cluster,
             raft_group: self.raft_group.or(self.cluster),
             rollback_count: self.rollback_count,
+            provisional_cluster: self.provisional_cluster,
         }
     }
 }
@@ -76,7 +89,7 @@ impl IdentityRecord {
 pub(crate) struct IdentityStore {
     disk: Arc<dyn MetaDisk>,
     id: NodeId,
-    record: Mutex<IdentityRecord>,
+    record: watch::Sender<IdentityRecord>,
 }
 
 impl IdentityStore {
@@ -97,7 +110,7 @@ impl IdentityStore {
         Ok(Self {
             disk,
             id: record.node,
-            record: Mutex::new(record),
+            record: watch::Sender::new(record),
         })
     }
 
@@ -107,7 +120,7 @@ impl IdentityStore {
 
     /// Returns the cluster id, or `None` until the node has joined a cluster.
     pub(crate) fn cluster(&self) -> Option<ClusterId> {
-        self.record.lock().cluster
+        self.record.borrow().cluster
     }
 
     /// Returns the group id that Raft messages must carry. It excludes voters of an earlier group. See
@@ -117,7 +130,7 @@ impl IdentityStore {
     }
 
     pub(super) fn current(&self) -> NodeIdentity {
-        self.record.lock().to_identity()
+        self.record.borrow().to_identity()
     }
 
     /// Returns the number of disk rollbacks that this node has detected.
@@ -127,7 +140,7 @@ impl IdentityStore {
 
     /// The backup that the node was last restored from.
     pub(super) fn restored_from(&self) -> Option<BackupIdentity> {
-        self.record.lock().restored_from.clone()
+        self.record.borrow().restored_from.clone()
     }
 
     /// Returns the metadata store that holds the identity.
@@ -137,7 +150,7 @@ impl IdentityStore {
 
     /// Returns the initial members, if this node is bootstrapping the cluster or has done so.
     pub(crate) fn bootstrap_members(&self) -> Option<Vec<NewMember>> {
-        self.record.lock().bootstrap_members.clone()
+        self.record.borrow().bootstrap_members.clone()
     }
 
     /// Records that the node belongs to `cluster`. `bootstrap_members` is set if this node bootstraps the cluster.
@@ -150,7 +163,7 @@ impl IdentityStore {
         bootstrap_members: Option<Vec<NewMember>>,
     ) -> io::Result<()> {
         let record = {
-            let record = self.record.lock();
+            let record = self.record.borrow();
             match record.cluster {
                 Some(own_cluster) if own_cluster == cluster => return Ok(()),
                 Some(own_cluster) => return Err(wrong_cluster_error(own_cluster, cluster)),
@@ -171,14 +184,51 @@ impl IdentityStore {
     pub(super) async fn set_raft_group(&self, group_id: ClusterId) -> io::Result<()> {
         let record = IdentityRecord {
             raft_group: Some(group_id),
-            ..self.record.lock().clone()
+            ..self.record.borrow().clone()
         };
         self.persist(record).await
     }
 
+    /// Replaces the provisional id of a restored cluster.
+    ///
+    /// # Errors
+    /// Fails if the disk fails.
+    pub(super) async fn set_final_cluster(&self, cluster: ClusterId) -> io::Result<()> {
+        if self.cluster() == Some(cluster) {
+            return Ok(());
+        }
+        let record = IdentityRecord {
+            cluster: Some(cluster),
+            ..self.record.borrow().clone()
+        };
+        self.persist(record).await?;
+        tracing::info!(%cluster, "the restored cluster has a new id");
+        Ok(())
+    }
+
+    /// Waits while the node has a provisional cluster id.
+    pub(super) async fn wait_for_final_cluster(&self) {
+        let is_final = |record: &IdentityRecord| !record.to_identity().is_provisional();
+        // This cannot fail, because `self` has the sender.
+        let _ = self.record.subscribe().wait_for(is_final).await;
+    }
+
+    /// Records a rollback that was detected while the node is running.
+    ///
+    /// # Errors
+    /// Fails if the disk fails.
+    pub(super) async fn set_rollback_count(&self, rollback_count: u64) -> io::Result<()> {
+        let record = IdentityRecord {
+            rollback_count,
+            ..self.record.borrow().clone()
+        };
+        // Only the next process may report it, so the record in memory stays unchanged.
+        write(&*self.disk, &record).await
+    }
+
     async fn persist(&self, record: IdentityRecord) -> io::Result<()> {
         write(&*self.disk, &record).await?;
-        *self.record.lock() = record;
+        self.record.send_replace(record);
         Ok(())
     }
 }
@@ -246,16 +296,14 @@ pub(super) fn load_identity(disk: &dyn MetaDisk) -> io::Result<Option<NodeIdenti
     Ok(read(disk)?.map(|record| record.to_identity()))
 }
 
-/// Adds a write to `batch` that sets the number of detected disk rollbacks.
-pub(super) fn put_rollback_count(disk: &dyn MetaDisk, rollback_count: u64, batch: &mut MetaBatch) -> io::Result<()> {
-    let record = read_required(disk)?;
-    put(
-        &IdentityRecord {
-            rollback_count,
-            ..record
-        },
-        batch,
-    )
+/// Adds a write to `batch` that sets the cluster id and the rollback count to those of `identity`.
+pub(super) fn put_recovered(disk: &dyn MetaDisk, identity: &NodeIdentity, batch: &mut MetaBatch) -> io::Result<()> {
+    let record = IdentityRecord {
+        cluster: identity.cluster,
+        rollback_count: identity.rollback_count,
+        ..read_required(disk)?
+    };
+    put(&record, batch)
 }
 
 /// Returns the cluster id stored on `disk`.
@@ -280,6 +328,7 @@ pub(super) fn put_restored(
         bootstrap_members: None,
         raft_group: None,
         restored_from: Some(backup.clone()),
+        provisional_cluster: Some(cluster),
         ..read_required(disk)?
     };
     put(&record, batch).map(|()| record.node)

@@ -2,6 +2,7 @@
 //! and clearing of stale markers. This crate knows nothing about spans. Only [`grpc`] uses sockets; everywhere else,
 //! other nodes are [`Peer`]s.
 
+mod address_gate;
 mod backup;
 mod barriers;
 mod boot_instant;
@@ -9,6 +10,7 @@ mod config;
 mod core;
 mod departed;
 pub mod disk;
+mod duplicates;
 mod forced_recovery;
 pub mod grpc;
 mod hints;
@@ -52,6 +54,7 @@ pub use hints::HintPermit;
 pub use identity::describe_cluster_at;
 pub use join::{PeerDiscovery, PeerResolver, SystemPeerResolver};
 pub use log_positions::LogPositionReport;
+pub use moved_members::pre_restore_addr;
 pub use node::{ClusterNode, ClusterNodeParams};
 pub use peer::{
     ConsensusMessage, ForwardOutcome, JoinAccepted, LeaseOutcome, LeaseReply, LeaseRequest, NodeDates,

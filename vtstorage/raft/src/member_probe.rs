@@ -2,15 +2,21 @@
 //! is unavailable without a quorum.
 
 use super::core::ClusterCore;
-use super::peer::{NodeIntroduction, PeerConnector};
+use super::peer::{NodeIntroduction, Peer, PeerConnector};
 use common_cluster::{ClusterMember, ClusterState, NodeId};
 use futures::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
 /// Timeout of a probe.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Returns the introduction of `peer`, or `None` if it does not respond in time.
+pub(super) async fn probe(peer: Arc<dyn Peer>) -> Option<NodeIntroduction> {
+    timeout(PROBE_TIMEOUT, peer.introduce()).await.ok()?.ok()
+}
 
 /// Returns the members that respond at their addresses, including this node. A node that has returned with an empty
 /// disk does not count as the member in the state.
@@ -31,7 +37,7 @@ pub(super) async fn probe_members(
     state: &ClusterState,
     own_id: NodeId,
 ) -> BTreeMap<NodeId, NodeIntroduction> {
-    let probe = |member: &ClusterMember| {
+    let probe_member = |member: &ClusterMember| {
         let id = member.id;
         let incarnation = member.incarnation;
         let addr = member.addr.clone();
@@ -39,11 +45,10 @@ pub(super) async fn probe_members(
             if id == own_id {
                 return None;
             }
-            let response = timeout(PROBE_TIMEOUT, peers.peer_at(&addr).introduce()).await;
-            let found = response.ok()?.ok()?;
+            let found = probe(peers.peer_at(&addr)).await?;
             (found.member.id == id && found.member.incarnation == incarnation).then_some((id, found))
         }
     };
-    let responses = join_all(state.members.values().map(probe)).await;
+    let responses = join_all(state.members.values().map(probe_member)).await;
     responses.into_iter().flatten().collect()
 }

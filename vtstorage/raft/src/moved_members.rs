@@ -4,6 +4,7 @@
 //! restore at other addresses, they cannot reach each other to elect one. They therefore probe their peers, and use the
 //! addresses found until the state has the new ones.
 
+use super::address_gate::AddressGate;
 use super::peer::{Peer, PeerConnector};
 use common_cluster::{ClusterMember, ClusterState, NodeId};
 use parking_lot::RwLock;
@@ -30,13 +31,14 @@ pub(super) fn mark_pre_restore(addr: &str) -> String {
 }
 
 /// Returns a member's address before the restore, or `None` if it has reported a new one since.
-pub(super) fn pre_restore_addr(addr: &str) -> Option<&str> {
+pub fn pre_restore_addr(addr: &str) -> Option<&str> {
     addr.strip_suffix(PRE_RESTORE_SUFFIX)
 }
 
 /// Connections to other nodes, with redirects for members that have moved.
 pub(crate) struct PeerRouter {
     peers: Arc<dyn PeerConnector>,
+    gate: AddressGate,
     states: OnceLock<watch::Receiver<Option<Arc<ClusterState>>>>,
     /// Redirects, keyed by the member's address in the cluster state.
     redirects: RwLock<BTreeMap<String, MemberRedirect>>,
@@ -53,9 +55,14 @@ impl PeerRouter {
     pub(super) fn new(peers: Arc<dyn PeerConnector>) -> Self {
         Self {
             peers,
+            gate: AddressGate::default(),
             states: OnceLock::new(),
             redirects: RwLock::default(),
         }
+    }
+
+    pub(super) fn gate(&self) -> &AddressGate {
+        &self.gate
     }
 
     /// Sets the source of cluster states. Call it once; redirects take effect from then on.
@@ -64,7 +71,7 @@ impl PeerRouter {
         let _ = self.states.set(states);
     }
 
-    /// Returns the node at exactly this address, ignoring redirects.
+    /// Returns the node at exactly this address, ignoring redirects and the gate.
     pub(super) fn direct_peer(&self, addr: &str) -> Arc<dyn Peer> {
         self.peers.peer_at(addr)
     }
@@ -108,7 +115,8 @@ impl PeerRouter {
 
 impl PeerConnector for PeerRouter {
     fn peer_at(&self, addr: &str) -> Arc<dyn Peer> {
-        self.peers.peer_at(self.redirect_for(addr).as_deref().unwrap_or(addr))
+        let peer = self.peers.peer_at(self.redirect_for(addr).as_deref().unwrap_or(addr));
+        self.gate.guard(peer)
     }
 }
 

@@ -30,6 +30,8 @@ impl Peer for ClusterCore {
         if message.target != self.id() {
             return Err(PeerError::Rejected(format!("this is node {}", self.id())));
         }
+        // The message proves that this process is the one at the address of its node.
+        self.router.gate().open();
         self.check_raft_group(message.raft_group)
             .await
             .map_err(|rejection| PeerError::Rejected(rejection.to_string()))?;
@@ -94,10 +96,16 @@ impl Peer for ClusterCore {
         {
             return Ok(ForwardOutcome::Done(CommandReply::rejected(rejection)));
         }
+        if let ClusterCommand::UpdateMember { member, .. } = &command {
+            self.check_addr_change(member).await?;
+        }
         self.proposer.handle_forwarded(command).await
     }
 
     async fn join(&self, member: NewMember) -> Result<JoinAccepted, PeerError> {
+        if self.identity.current().is_provisional() {
+            return Err(PeerError::Rejected("the restored cluster has not formed yet".into()));
+        }
         let Some(cluster) = self.identity.cluster() else {
             return Err(PeerError::Rejected("this node has not joined a cluster".into()));
         };
@@ -219,6 +227,7 @@ impl ClusterCore {
     }
 
     async fn update_member(&self, member: NewMember) -> Result<(), PeerError> {
+        self.check_addr_change(&member).await?;
         let last_day = self.last_day();
         let updated = self
             .proposer

@@ -61,6 +61,7 @@ pub(crate) fn is_allowed_from_members(command: &ClusterCommand, today: Date) -> 
         // Retention is counted from this day, so a day far in the future would delete all spans.
         ClusterCommand::SetToday { day, is_jump } => *is_jump && *day <= today.saturating_add(1),
         ClusterCommand::BeginClearStale { .. }
+        | ClusterCommand::AssignClusterId { .. }
         | ClusterCommand::ClearStale { .. }
         | ClusterCommand::Place { .. }
         | ClusterCommand::Seal { .. }

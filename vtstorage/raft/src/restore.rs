@@ -14,7 +14,8 @@ use std::collections::BTreeSet;
 use std::io;
 
 /// Atomically moves the node on `disk` from its cluster into the one restored from `backup`. All nodes of the backup
-/// derive the same new id independently. Returns the old and the new cluster id. Must be called before the node starts.
+/// derive the same provisional id, which their first leader replaces with a random one. Returns the old and the
+/// provisional cluster id. Must be called before the node starts.
 ///
 /// # Errors
 /// Fails if the disk fails, or the node was not in a cluster.
@@ -26,7 +27,7 @@ pub async fn enter_restored_cluster(
     let old =
         identity::load_cluster_id(disk)?.ok_or_else(|| io::Error::other("the node was not a member of a cluster"))?;
     let state = raft::decode_state(disk.load(MetaFamily::State)?)?;
-    let new = restored_id(old, backup, state.as_ref().map(|state| state.version));
+    let new = provisional_id(restored_id(old, backup, state.as_ref().map(|state| state.version)));
     let node = identity::put_restored(disk, new, backup, &mut batch)?;
     let state = state.map(|state| restored_state(state, new, backup)).transpose()?;
     raft::put_restored(node, state.as_ref(), &mut batch)?;
@@ -37,8 +38,14 @@ pub async fn enter_restored_cluster(
     Ok((old, new))
 }
 
-/// Returns the id of the restored cluster. Snapshots that differ in backup id or in state version get different cluster
-/// ids, so their nodes can never serve together.
+/// Earlier releases keep the `restored` id permanently. The provisional id differs from it, so that their clusters
+/// reject the messages of a later restore.
+pub(super) fn provisional_id(restored: ClusterId) -> ClusterId {
+    ClusterId(!restored.0)
+}
+
+/// Returns the id that all restores of a backup share. Snapshots that differ in backup id or in state version get
+/// different ids, so their nodes can never serve together.
 fn restored_id(cluster: ClusterId, backup: &BackupIdentity, version: Option<u64>) -> ClusterId {
     let mut parts = vec![cluster.to_string(), backup.name.clone()];
     parts.extend(version.map(|version| version.to_string()));

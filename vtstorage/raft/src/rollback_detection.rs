@@ -7,17 +7,18 @@
 
 use super::core::{ClusterCore, LocalNodeInfo, LocalStore};
 use super::disk::{self, MetaBatch, MetaDisk};
+use super::duplicates::{DISPLACED_ROLLBACK_GAP, duplicate_node_message, newest_addr};
 use super::identity::{self, NodeIdentity};
-use super::join::PeerDiscovery;
+use super::join::{PeerDiscovery, needs_raft_state};
 use super::log_positions::LogPositionReport;
-use super::member_probe::probe_members;
+use super::member_probe::{probe, probe_members};
 use super::moved_members::pre_restore_addr;
 use super::peer::{ConsensusMessage, NodeIntroduction, PeerConnector, PeerError, RaftMessageKind};
 use super::raft;
-use common_cluster::{ClusterMember, ClusterState, NodeId, NodeLogPosition};
+use common_cluster::{ClusterState, NodeId, NodeLogPosition};
 use futures::future::join_all;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,18 +26,28 @@ use tokio::time::{sleep, timeout};
 
 /// Timeout for fetching another node's Raft state.
 const FETCH_STATE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Timeout for probing another process. The address may be one of this node's own, where nothing responds yet.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Interval between checks while no peer responds.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The result of the rollback check at startup.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum RollbackCheck {
-    /// Other members have reported their recorded positions, or there are no other members.
-    Done,
+    /// The node has no other members, or has not been part of its restored cluster yet.
+    NotNeeded,
+    /// These members have reported their recorded positions.
+    Done(BTreeSet<NodeId>),
     /// No member responded, so the check must be repeated.
     Inconclusive,
+}
+
+impl RollbackCheck {
+    /// Returns the members that have responded.
+    pub(super) fn responders(&self) -> BTreeSet<NodeId> {
+        match self {
+            Self::Done(responders) => responders.clone(),
+            Self::NotNeeded | Self::Inconclusive => BTreeSet::new(),
+        }
+    }
 }
 
 /// Checks for a disk rollback, and recovers the Raft state after one. Must be called before Raft starts.
@@ -54,15 +65,34 @@ pub(super) async fn check_for_rollback(
         let state = raft::decode_state(disk.load(disk::MetaFamily::State)?)?;
         Ok((identity::load_identity(&*disk)?, state))
     };
-    let (Some(local), Some(state)) = disk::read_blocking(disk.clone(), read).await? else {
-        return Ok(RollbackCheck::Done);
+    let (Some(mut local), Some(state)) = disk::read_blocking(disk.clone(), read).await? else {
+        return Ok(RollbackCheck::NotNeeded);
     };
     let Some(member) = state.member(local.node).filter(|_| state.members.len() > 1) else {
-        return Ok(RollbackCheck::Done);
+        return Ok(RollbackCheck::NotNeeded);
     };
-    reject_duplicate_node(peers, info, member).await?;
+    reject_duplicate_node(peers, info, &local, &member.addr).await?;
+    let restored = probe_restored_peers(peers, discovery, info, &local, &state).await?;
+    let is_fresh_restore = local.is_provisional();
+    let mut must_fetch_state = false;
+    if is_fresh_restore {
+        // A node whose disk is replaced restores its snapshot again as long as it has `--storage.restoreFrom`. That is
+        // a rollback, and the node must learn of it before it votes: it could elect a leader that lacks entries.
+        let mut formed = restored.values().filter(|other| !other.is_provisional());
+        let Some(formed) = formed.find(|other| needs_raft_state(other, local.node)) else {
+            return Ok(RollbackCheck::NotNeeded);
+        };
+        local.cluster = formed.cluster;
+        local.raft_group = formed.cluster;
+        // The log of a cluster that an earlier release has restored would never replace the provisional id.
+        must_fetch_state = formed.provisional_cluster.is_none() && formed.raft_group == formed.cluster;
+    }
     let mut located = state.clone();
-    locate_restored_members(peers, discovery, info, &local, &mut located).await;
+    for (addr, other) in restored {
+        if let Some(member) = located.members.get_mut(&other.member.id) {
+            member.addr = addr;
+        }
+    }
     let others = probe_own_cluster(peers, &located, &local).await;
     if others.is_empty() {
         tracing::info!("no other member responds yet: the check for a disk rollback is repeated until one does");
@@ -79,64 +109,121 @@ pub(super) async fn check_for_rollback(
             version: state.version,
         },
     };
-    let rollback_counts = positions_ahead(&others, &current).map(|recorded| recorded.rollback_count);
-    let Some(last_count) = rollback_counts
+    let current_addr = newest_addr(&local, &state, others.values()).unwrap_or(&member.addr);
+    let is_displaced = current_addr != member.addr && (is_fresh_restore || current_addr != info.addr);
+    if is_displaced {
+        reject_duplicate_node(peers, info, &local, current_addr).await?;
+    }
+    let last_count = positions_ahead(&others, &current)
+        .map(|recorded| recorded.rollback_count)
         .chain(Some(member.rollback_count).filter(|count| *count > local.rollback_count))
-        .max()
-    else {
-        return Ok(RollbackCheck::Done);
-    };
-    tracing::error!(
-        "disk rollback detected: this node fetches the missing data from other nodes, and serves no queries until then"
-    );
+        .chain(is_displaced.then_some(local.rollback_count.saturating_add(DISPLACED_ROLLBACK_GAP)))
+        .max();
+    let needs_recovery = last_count.is_some() || is_fresh_restore;
+    let is_outdated = needs_recovery || local.rollback_count > member.rollback_count;
+    let has_moved = info.addr != member.addr && info.addr != current_addr;
+    if is_outdated && has_moved && !is_listed_with_members(discovery, info, &state, &others).await {
+        return Err(io::Error::other(format!(
+            "this node has an outdated copy of the data of {current_addr}, whose cluster is running. For a separate \
+             cluster, restore a backup, and list only the new hosts in --cluster.peers. To replace that node, list {} \
+             and the other members in --cluster.peers",
+            info.addr
+        )));
+    }
+    let done = RollbackCheck::Done(others.keys().copied().collect());
+    if !needs_recovery {
+        return Ok(done);
+    }
+    if let Some(last_count) = last_count {
+        tracing::error!(
+            "disk rollback detected: this node fetches the missing data from other nodes, and serves no queries until then"
+        );
+        local.rollback_count = last_count.saturating_add(1);
+    }
     let exported = fetch_raft_state(peers, &located, &local, &others).await?;
-    let own_id = local.node;
+    if must_fetch_state && exported.is_none() {
+        return Err(io::Error::other(
+            "the running cluster has rejected this restored node. To join it as a new node, empty its \
+             --storageDataPath, and start it without restore flags",
+        ));
+    }
     let put = move |disk: &dyn MetaDisk, batch: &mut MetaBatch| {
-        identity::put_rollback_count(disk, last_count.saturating_add(1), batch)?;
+        identity::put_recovered(disk, &local, batch)?;
         match exported {
-            Some(exported) => raft::import_state(disk, own_id, &exported, batch),
-            None => raft::put_next_vote(disk, own_id, None, batch),
+            Some(exported) => raft::import_state(disk, local.node, &exported, batch),
+            None => raft::put_next_vote(disk, local.node, None, batch),
         }
     };
     write(disk, put).await?;
-    Ok(RollbackCheck::Done)
+    Ok(done)
 }
 
-/// Updates `state` with the current addresses of the other members, if it still has those from before a restore. A node
-/// whose disk is replaced restores its snapshot again as long as it has `--storage.restoreFrom`. That is a rollback,
-/// and the node must learn of it before it votes: it could otherwise elect a leader that lacks committed entries.
-async fn locate_restored_members(
+/// Resolves the configured peers or, if there are none, the addresses from before a restore. The latter may belong to
+/// the old cluster, which is not contacted if `--cluster.peers` is set.
+async fn resolve_peers(discovery: &PeerDiscovery, state: &ClusterState) -> Vec<String> {
+    let mut names = discovery.peers.clone();
+    if names.is_empty() {
+        let former_addrs = state
+            .members
+            .values()
+            .filter_map(|member| pre_restore_addr(&member.addr));
+        names.extend(former_addrs.map(str::to_owned));
+    }
+    let resolved = join_all(names.iter().map(|name| discovery.resolver.resolve(name))).await;
+    resolved.into_iter().flatten().collect()
+}
+
+/// True if the peers include both this node and one of the `others`. A copied configuration lacks the former, and that
+/// of a separate cluster the latter.
+async fn is_listed_with_members(
+    discovery: &PeerDiscovery,
+    info: &LocalNodeInfo,
+    state: &ClusterState,
+    others: &BTreeMap<NodeId, NodeIntroduction>,
+) -> bool {
+    let listed = resolve_peers(discovery, state).await;
+    let own_addrs = discovery.resolver.resolve(&info.addr).await;
+    let mut member_addrs = Vec::new();
+    for other in others.values() {
+        member_addrs.extend(discovery.resolver.resolve(&other.member.addr).await);
+    }
+    own_addrs.iter().any(|addr| listed.contains(addr)) && member_addrs.iter().any(|addr| listed.contains(addr))
+}
+
+/// If `state` still has addresses from before a restore, returns the peers that may belong to that restore, by address.
+///
+/// # Errors
+/// Fails if one of them runs as this node.
+async fn probe_restored_peers(
     peers: &dyn PeerConnector,
     discovery: &PeerDiscovery,
     info: &LocalNodeInfo,
     local: &NodeIdentity,
-    state: &mut ClusterState,
-) {
-    let former_addrs = state
+    state: &ClusterState,
+) -> io::Result<BTreeMap<String, NodeIntroduction>> {
+    let mut restored = BTreeMap::new();
+    if state
         .members
         .values()
-        .filter_map(|member| pre_restore_addr(&member.addr));
-    let mut addrs: Vec<String> = former_addrs.map(str::to_owned).collect();
-    if addrs.is_empty() {
-        return;
+        .all(|member| pre_restore_addr(&member.addr).is_none())
+    {
+        return Ok(restored);
     }
-    // The former addresses may belong to the old cluster, which is not contacted if `--cluster.peers` is set.
-    if !discovery.peers.is_empty() {
-        let resolved = join_all(discovery.peers.iter().map(|peer| discovery.resolver.resolve(peer))).await;
-        addrs = resolved.into_iter().flatten().collect();
-    }
+    let mut addrs = resolve_peers(discovery, state).await;
     addrs.retain(|addr| *addr != info.addr);
-    let probe = |addr: String| async move {
-        let response = timeout(PROBE_TIMEOUT, peers.peer_at(&addr).introduce()).await;
-        Some((response.ok()?.ok()?, addr))
-    };
-    for (other, addr) in join_all(addrs.into_iter().map(probe)).await.into_iter().flatten() {
-        if other.cluster == local.cluster
-            && let Some(member) = state.members.get_mut(&other.member.id)
-        {
-            member.addr = addr;
+    let responses = join_all(addrs.iter().map(|addr| probe(peers.peer_at(addr)))).await;
+    for (addr, response) in addrs.into_iter().zip(responses) {
+        let Some(other) = response else { continue };
+        let can_adopt = local.is_provisional() && local.cluster.is_some_and(|id| other.is_restore_of(id));
+        if other.cluster != local.cluster && !can_adopt {
+            continue;
         }
+        if other.member.id == local.node {
+            return Err(io::Error::other(duplicate_node_message(&other.member.addr)));
+        }
+        restored.insert(addr, other);
     }
+    Ok(restored)
 }
 
 async fn write(
@@ -170,24 +257,21 @@ async fn probe_own_cluster(
     others
 }
 
-/// Fails if another process runs with this node's data. The two would overwrite each other's reports, and respond in
-/// each other's place.
+/// Fails if the process at `addr` runs with this node's data. The two would overwrite each other's reports, and respond
+/// in each other's place.
 async fn reject_duplicate_node(
     peers: &dyn PeerConnector,
     info: &LocalNodeInfo,
-    member: &ClusterMember,
+    local: &NodeIdentity,
+    addr: &str,
 ) -> io::Result<()> {
-    if member.addr == info.addr {
+    // This process does not respond yet, so a probe of its own address would delay every start.
+    if addr == info.addr {
         return Ok(());
     }
-    let response = timeout(PROBE_TIMEOUT, peers.peer_at(&member.addr).introduce()).await;
-    match response {
-        Ok(Ok(duplicate)) if duplicate.member.id == member.id && duplicate.member.addr != info.addr => {
-            Err(io::Error::other(format!(
-                "{} runs with the same data as this node: one disk is a copy of the other. To join this node as a new \
-             node, start it with an empty --storageDataPath",
-                member.addr
-            )))
+    match probe(peers.peer_at(addr)).await {
+        Some(other) if other.member.id == local.node && other.cluster == local.cluster => {
+            Err(io::Error::other(duplicate_node_message(addr)))
         }
         _ => Ok(()),
     }
@@ -238,7 +322,7 @@ async fn fetch_raft_state(
 
 /// If no member responded before Raft started, repeats the rollback check until one does.
 pub(super) async fn retry_rollback_check(core: Arc<ClusterCore>, startup_check: RollbackCheck) {
-    if startup_check == RollbackCheck::Done {
+    if startup_check != RollbackCheck::Inconclusive {
         return;
     }
     loop {

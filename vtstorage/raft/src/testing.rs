@@ -132,5 +132,6 @@ pub fn backup(name: &str, id: Option<&str>) -> super::BackupIdentity {
         name: name.to_owned(),
         created_unix_ms: 1_700_000_000_000,
         id: id.map(str::to_owned),
+        label: None,
     }
 }

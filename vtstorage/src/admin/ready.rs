@@ -197,6 +197,7 @@ fn missing_data(
 /// Reports the node as healthy once others can use it, that is, once the cluster knows its current address.
 async fn serve_once_member(cluster: &ClusterNode, lifecycle: &ServerLifecycle) {
     let local = cluster.introduction().member;
+    cluster.wait_for_verified_addr().await;
     let mut states = cluster.states();
     let is_known = |state: &ClusterState| state.member(local.id).is_some_and(|member| member.addr == local.addr);
     let known = states.wait_for(|state| state.as_deref().is_some_and(is_known));

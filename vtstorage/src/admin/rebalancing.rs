@@ -468,9 +468,13 @@ async fn force_recovery(api: &AdminApiState, dry_run: bool) -> Response {
     };
     if dry_run {
         let may_have_missed_writes = api.cluster.may_have_missed_writes();
-        return respond_with_state(api, |state| AdminEffectResponse {
-            effect: describe_forced_recovery(state, &lost_voters, may_have_missed_writes),
-        });
+        let Some(state) = api.cluster.recovery_state() else {
+            return error_response(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "this node has not joined a cluster yet",
+            );
+        };
+        return effect_response(describe_forced_recovery(&state, &lost_voters, may_have_missed_writes));
     }
     match api.cluster.request_forced_recovery().await {
         Ok(()) => {

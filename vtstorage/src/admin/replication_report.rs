@@ -6,6 +6,7 @@ use common_cluster::{
 };
 use common_server::api::cluster_status::{ReplicationBacklog, ReplicationSummary};
 use std::collections::BTreeMap;
+use vtstorage_raft::pre_restore_addr;
 
 /// Describes the outstanding replication work, as counts and messages. All counts are `null` while the status is
 /// unknown, that is, `replication` is `None`.
@@ -129,6 +130,12 @@ fn missing_node_reason(state: &ClusterState, replication: &ReplicationStatus, no
     let addr = node_addr(state, node);
     let member = state.member(node);
     let is_stopped = member.is_some_and(|member| member.stopped);
+    if let Some(former_addr) = pre_restore_addr(&addr) {
+        return format!(
+            "node {node}, which was {former_addr} in the backup, has not joined since the restore: restore it too (if \
+             that is impossible, `vtctl repair {node}` recreates its replicas on other nodes)"
+        );
+    }
     if replication.hung.contains(&node) {
         return format!("the disk of {addr} is not responding: check the disk, or the server of a network volume");
     }
@@ -330,6 +337,15 @@ mod tests {
             replication_json(&state, Some(&ReplicationStatus::default()))["reasons"],
             json!([])
         );
+    }
+
+    #[test]
+    fn node_that_was_not_restored_is_repaired_by_its_id() {
+        let node = NodeId(2);
+        let mut state = state_with_members(1..=3);
+        state.members.get_mut(&node).unwrap().addr = "n2:1 (before the restore)".to_owned();
+        let reason = missing_node_reason(&state, &ReplicationStatus::default(), node);
+        assert!(reason.contains(&format!("`vtctl repair {node}`")), "{reason}");
     }
 
     #[test]

@@ -46,6 +46,8 @@ use vtstorage_raft::ClusterNode;
 
 /// Maximum time that the status waits for another node's tiering report.
 const REPORT_TIMEOUT: Duration = Duration::from_millis(500);
+/// Maximum time that the member list waits for a node that has just started to verify its address.
+const VERIFY_ADDR_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(OpenApi)]
 #[openapi(paths(overview, members, slots, raft, digest))]
@@ -260,6 +262,14 @@ async fn overview(State(api): State<AdminApiState>) -> Response {
 )]
 async fn members(State(api): State<AdminApiState>) -> Response {
     let node = &api.cluster;
+    // vtctl sends commands to the listed addresses. On a clone, those belong to the original.
+    if timeout(VERIFY_ADDR_TIMEOUT, node.wait_for_verified_addr())
+        .await
+        .is_err()
+    {
+        let message = "this node is not reachable at its --cluster.advertiseAddr, so it may be a copy of another node";
+        return error_response(StatusCode::SERVICE_UNAVAILABLE, message);
+    }
     let consensus = api.cluster.consensus();
     let ClusterLiveness { has_quorum, live } = ClusterLiveness::determine(node).await;
     let has_left = |member: &ClusterMember| node.has_left() && member.id == node.id();

@@ -440,6 +440,7 @@ impl PeerNode for LocalNode {
 impl StorageServiceHost for LocalNode {
     fn handshake(&self) -> NodeHandshake {
         let introduction = self.cluster.introduction();
+        let cluster = introduction.cluster.filter(|_| !introduction.is_provisional());
         NodeHandshake {
             protocol: PROTOCOL_VERSION,
             release: env!("CARGO_PKG_VERSION").to_owned(),
@@ -447,7 +448,7 @@ impl StorageServiceHost for LocalNode {
             node: introduction.member.id,
             zone: introduction.member.zone,
             incarnation: introduction.member.incarnation,
-            cluster: introduction.cluster,
+            cluster,
             version: self.cluster.state().map_or(0, |state| state.version),
             schemas: WireSchema::offered(),
             seen: introduction.discovered,

@@ -447,7 +447,7 @@ fn cluster_node_params(
 /// Returns a function that maps a member's id to a client for that member.
 fn peer_resolver(cluster: Arc<ClusterNode>, nodes: NodeClientPool) -> PeerLookup {
     Arc::new(move |id| {
-        let state = cluster.state()?;
+        let state = cluster.state().filter(|_| cluster.is_addr_verified())?;
         let node = nodes.client_for(state.member(id)?)?;
         Some(node as Arc<dyn PeerNode>)
     })
@@ -462,6 +462,10 @@ async fn propagate_cluster_state(
     credentials: NodeCredentials,
     flags: ExplicitFlags,
 ) {
+    // A restored node may learn the final id from a peer, and then needs it to receive the state.
+    if let Some(id) = cluster.wait_for_final_cluster().await {
+        credentials.rebind(id);
+    }
     let mut states = cluster.states();
     let mut settings_logger = SettingsLogger::default();
     let mut disk_pressure = DiskPressureReporter::new();
@@ -476,7 +480,7 @@ async fn propagate_cluster_state(
                 state.today,
             );
             engine.follow_tiering(state.tiering.clone());
-            credentials.bind(state.cluster);
+            credentials.rebind(state.cluster);
             credentials.set_members_key(state.members_key.as_ref());
             settings_logger.log_changes(&state, cluster.id(), flags, &engine);
             disk_pressure.report(&state, cluster.id());

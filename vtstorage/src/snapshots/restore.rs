@@ -81,9 +81,10 @@ impl StagedRestore {
                 name: manifest.name.clone(),
                 created_unix_ms: manifest.made_unix_ms,
                 id: manifest.backup_id.clone(),
+                label: (record.name != manifest.name).then(|| record.name.clone()),
             };
-            let (old, new) = enter_restored_cluster(&disk, &backup).await?;
-            tracing::info!(%old, %new, %backup, "the restored node belongs to a new cluster, not to that of the backup");
+            let (old, _) = enter_restored_cluster(&disk, &backup).await?;
+            tracing::info!(%old, %backup, "the restored node belongs to a new cluster, not to that of the backup");
         }
         let commit = move || {
             record.write(&restoring)?;

@@ -54,7 +54,7 @@ impl ClusterCommand {
             // The marker that the node has read is outdated by then.
             Self::BackupOwner(_) => false,
             // It is retried until the cluster exists.
-            Self::Init { .. } => true,
+            Self::Init { .. } | Self::AssignClusterId { .. } => true,
             // The holder may be dead by then, and could not be asked whether it has hints.
             Self::RegisterHintHolder { .. } => false,
             // The node may be back, together with its hints.

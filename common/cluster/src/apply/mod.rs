@@ -119,6 +119,13 @@ fn init(command: &ClusterCommand) -> Result<ClusterState, CommandRejection> {
 fn apply_to_state(state: &mut ClusterState, command: &ClusterCommand) -> Result<Vec<ClusterEvent>, CommandRejection> {
     match command {
         ClusterCommand::Init { .. } => Err(CommandRejection::AlreadyInitialised),
+        ClusterCommand::AssignClusterId { provisional, cluster } => {
+            if state.cluster != *provisional {
+                return Ok(Vec::new());
+            }
+            state.cluster = *cluster;
+            Ok(vec![ClusterEvent::ClusterIdAssigned(*cluster)])
+        }
         ClusterCommand::AddMember(member) => {
             add_member(state, member)?;
             // The node may have been a member before. Its future stale markers must be newer than any old ones that

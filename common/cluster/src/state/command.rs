@@ -227,6 +227,8 @@ pub enum ClusterCommand {
     KeepHistory { keep: bool },
     /// Accepts the loss of data that no node holds, so that it is no longer reported as missing.
     AcceptLoss,
+    /// Gives a restored cluster its final id. Does nothing unless the cluster still has the `provisional` one.
+    AssignClusterId { provisional: ClusterId, cluster: ClusterId },
     /// Starts the next epoch with the same placement, so that the current epoch can be sealed.
     NextEpoch { epoch: Epoch },
     /// Acquires or renews the remote write lease for a process outside the storage nodes, provided that its heartbeat
@@ -297,6 +299,7 @@ impl ClusterCommand {
             Self::Tiering(change) => change.level(),
             Self::ReportLifecycle { .. } | Self::ReopenPartitions(_) => FeatureLevel::RECOVERY,
             Self::BackupOwner(_) => FeatureLevel::SAFE_RESTORES,
+            Self::AssignClusterId { .. } => FeatureLevel::SAFE_RESTORES,
             Self::SetReaders(_) => FeatureLevel::SCALE_OUT,
             Self::SetWeights(_) => FeatureLevel::SCALE_OUT,
             Self::Init { .. }

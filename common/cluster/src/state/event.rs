@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum ClusterEvent {
     Initialised,
+    /// A restored cluster got its final id.
+    ClusterIdAssigned(ClusterId),
     MemberAdded(NodeId),
     /// The member's address, zone, weight or incarnation changed.
     MemberUpdated(NodeId),

@@ -7,10 +7,11 @@ use axum::http::{Extensions, HeaderMap};
 use common_base::reload::HotReloaded;
 use common_base::tls::{ClientTls, VerifiedClient};
 use common_cluster::{ClusterId, MembersKeyState};
+use parking_lot::RwLock;
 use ring::hmac;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use subtle::ConstantTimeEq as _;
 use tokio::net::lookup_host;
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
@@ -41,7 +42,7 @@ pub struct NodeCredentials {
     secrets: Option<HotReloaded<SharedSecretSet>>,
     /// True if callers without a secret are accepted anyway.
     secret_is_optional: bool,
-    cluster: Arc<OnceLock<ClusterId>>,
+    cluster: Arc<RwLock<Option<ClusterId>>>,
     /// The key shared by the cluster members, if this node is a member.
     members_key: Arc<ArcSwapOption<MembersKeyState>>,
     /// TLS settings for outgoing calls.
@@ -198,13 +199,17 @@ impl NodeCredentials {
 
     /// The cluster id, once it is known.
     pub fn cluster(&self) -> Option<ClusterId> {
-        self.cluster.get().copied()
+        *self.cluster.read()
     }
 
-    /// Binds the node to a cluster for the lifetime of the process. Returns false if it is already bound to another
-    /// cluster.
+    /// Binds the node to a cluster. Returns false if it is already bound to another cluster.
     pub fn bind(&self, cluster: ClusterId) -> bool {
-        *self.cluster.get_or_init(|| cluster) == cluster
+        *self.cluster.write().get_or_insert(cluster) == cluster
+    }
+
+    /// Like [`Self::bind`], but replaces an earlier id. A restored storage node starts with a provisional one.
+    pub fn rebind(&self, cluster: ClusterId) {
+        *self.cluster.write() = Some(cluster);
     }
 
     /// Checks the headers of a call.

@@ -74,6 +74,17 @@ pub(super) fn introduction_to_proto(introduction: NodeIntroduction) -> proto::In
             .into(),
         goes_on: introduction.has_stable_quorum,
         restored_from: introduction.restored_from.map(backup_to_proto),
+        provisional_cluster: introduction
+            .provisional_cluster
+            .map(encode_cluster_id)
+            .unwrap_or_default()
+            .into(),
+        process: introduction.process,
+        member_addrs: introduction
+            .member_addrs
+            .into_iter()
+            .map(|(node, addr)| (node.0, addr))
+            .collect(),
     }
 }
 
@@ -82,6 +93,7 @@ fn backup_to_proto(backup: BackupIdentity) -> proto::Backup {
         name: backup.name,
         made_unix_ms: backup.created_unix_ms,
         id: backup.id.unwrap_or_default(),
+        label: backup.label.unwrap_or_default(),
     }
 }
 
@@ -90,6 +102,7 @@ fn backup_from_proto(message: proto::Backup) -> BackupIdentity {
         name: message.name,
         created_unix_ms: message.made_unix_ms,
         id: Some(message.id).filter(|id| !id.is_empty()),
+        label: Some(message.label).filter(|label| !label.is_empty()),
     }
 }
 
@@ -141,6 +154,13 @@ pub(super) fn introduction_from_proto(message: proto::Introduction) -> Result<No
         raft_group: decode_cluster_id(&message.consensus)?,
         has_stable_quorum: message.goes_on,
         restored_from: message.restored_from.map(backup_from_proto),
+        provisional_cluster: decode_cluster_id(&message.provisional_cluster)?,
+        process: message.process,
+        member_addrs: message
+            .member_addrs
+            .into_iter()
+            .map(|(node, addr)| (NodeId(node), addr))
+            .collect(),
     })
 }
 
@@ -325,6 +345,9 @@ mod tests {
             raft_group: Some(ClusterId(6)),
             has_stable_quorum: true,
             restored_from: Some(crate::testing::backup("monday", Some("1"))),
+            provisional_cluster: Some(ClusterId(10)),
+            process: 11,
+            member_addrs: [(NodeId(7), "b:1".to_owned())].into(),
         };
         assert_eq!(
             introduction_from_proto(introduction_to_proto(sent.clone())),

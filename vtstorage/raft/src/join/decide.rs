@@ -109,6 +109,9 @@ mod tests {
             raft_group: None,
             has_stable_quorum: false,
             restored_from: None,
+            provisional_cluster: None,
+            process: id,
+            member_addrs: BTreeMap::new(),
         }
     }
 

@@ -52,7 +52,7 @@ pub(crate) async fn reject_mixed_backups(core: &ClusterCore, discovery: &PeerDis
 }
 
 /// Without `--cluster.peers`, restored nodes look for each other at the addresses in the backup.
-async fn probe_restored_peers(core: &ClusterCore, discovery: &PeerDiscovery) -> PeerProbeResults {
+pub(super) async fn probe_restored_peers(core: &ClusterCore, discovery: &PeerDiscovery) -> PeerProbeResults {
     if !discovery.peers.is_empty() {
         return probe_peers(core, discovery).await;
     }
@@ -73,11 +73,16 @@ fn largest_mismatch(local: &NodeIntroduction, probe: &PeerProbeResults, members:
         .map(|node| node.member.id)
         .collect();
     let all_nodes = members.max(responding.len() + probe.unresponsive_count());
-    let foreign = || probe.responses.values().filter(|peer| !local.shares_cluster_with(peer));
+    let foreign = || {
+        probe
+            .responses
+            .values()
+            .filter(|peer| !local.may_share_cluster_with(peer))
+    };
     let mismatches = foreign().filter_map(|peer| {
         let backup = peer.restored_from.clone()?;
         // A node may respond at several addresses, so count the addresses that nodes advertise.
-        let same_cluster = foreign().filter(|other| peer.shares_cluster_with(other));
+        let same_cluster = foreign().filter(|other| peer.may_share_cluster_with(other));
         let addrs: BTreeSet<String> = same_cluster.map(|other| other.member.addr.clone()).collect();
         Some(BackupMismatch {
             backup,
@@ -90,7 +95,7 @@ fn largest_mismatch(local: &NodeIntroduction, probe: &PeerProbeResults, members:
 
 fn describe(own_backup: &BackupIdentity, mismatch: &BackupMismatch) -> String {
     let cause = if own_backup.matches(&mismatch.backup) {
-        " The cluster changed between the two snapshots, or they come from different clusters."
+        " The cluster changed between the two snapshots, or the nodes come from different clusters or restores."
     } else {
         ""
     };

@@ -5,6 +5,7 @@ mod mixed_backups;
 mod probe;
 mod readmission;
 mod resolver;
+mod restored_cluster;
 
 use super::core::ClusterCore;
 use super::moved_members::pre_restore_addr;
@@ -13,7 +14,8 @@ use super::reconcilers;
 use common_base::backoff::Backoff;
 use common_cluster::{ClusterCommand, ClusterId, ClusterMember, ClusterSettings, NewMember, NodeId, compute_placement};
 use decide::{JoinStep, next_step};
-use probe::{PeerProbeResults, probe_addrs, probe_peers};
+use mixed_backups::probe_restored_peers;
+use probe::{PeerProbeResults, probe_peers};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
@@ -23,6 +25,7 @@ use tokio::time::{sleep, timeout};
 pub(super) use mixed_backups::reject_mixed_backups;
 pub(super) use readmission::maintain_membership;
 pub use resolver::{PeerResolver, SystemPeerResolver};
+pub(super) use restored_cluster::{assign_cluster_id, form_restored_cluster, needs_raft_state};
 
 /// Interval between discovery rounds.
 const DISCOVERY_INTERVAL: Duration = Duration::from_millis(300);
@@ -228,48 +231,61 @@ fn locate_moved_members(core: &ClusterCore, probe: &PeerProbeResults) {
 pub(super) async fn find_restored_members(core: &ClusterCore, discovery: &PeerDiscovery) {
     let mut wait_logger = JoinWaitLogger::default();
     while let Some(state) = core.state() {
-        let members = state.members.values();
-        let moved: Vec<(&ClusterMember, &str)> =
-            members.filter_map(|m| Some((m, pre_restore_addr(&m.addr)?))).collect();
-        if moved.is_empty() {
+        if state
+            .members
+            .values()
+            .all(|member| pre_restore_addr(&member.addr).is_none())
+        {
             return;
         }
-        let probe = if discovery.peers.is_empty() {
-            let former_addrs = moved.iter().map(|(_, addr)| ((*addr).to_owned(), (*addr).to_owned()));
-            probe_addrs(core, former_addrs.collect()).await
-        } else {
-            probe_peers(core, discovery).await
-        };
+        let probe = probe_restored_peers(core, discovery).await;
         locate_moved_members(core, &probe);
         if *core.is_member.borrow() == Some(true) {
             // There is a leader. Members that are still missing may be down for a long time.
             sleep(LEADER_SILENCE_TIMEOUT).await;
             continue;
         }
-        let is_lost = |member: &ClusterMember| member.id != core.id() && !core.router.is_routable(&member.addr);
-        let lost = moved.iter().filter(|(member, _)| is_lost(member));
-        let lost: Vec<String> = lost.map(|(m, addr)| format!("{} (was {addr})", m.id)).collect();
-        if !lost.is_empty() {
-            wait_logger.log(&format!(
-                "the other nodes of the backup have not been found yet: {}{}. Start each node from its own snapshot, \
-                 with the current addresses of all nodes in --cluster.peers",
-                lost.join(", "),
-                probe.describe_unresponsive()
-            ));
+        if let Some(reason) = describe_missing_members(core, &probe) {
+            wait_logger.log(&reason);
         }
         sleep(DISCOVERY_INTERVAL).await;
     }
 }
 
+/// Names the members of a restored cluster that have not been located, if there are any.
+fn describe_missing_members(core: &ClusterCore, probe: &PeerProbeResults) -> Option<String> {
+    let state = core.state()?;
+    let missing: Vec<String> = state
+        .members
+        .values()
+        .filter(|member| member.id != core.id() && !core.router.is_routable(&member.addr))
+        .filter_map(|member| Some(format!("{} (was {})", member.id, pre_restore_addr(&member.addr)?)))
+        .collect();
+    if missing.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "the other nodes of the backup have not been found yet: {}{}. Start each node from its own snapshot, with the \
+         current addresses of all nodes in --cluster.peers",
+        missing.join(", "),
+        probe.describe_unresponsive()
+    ))
+}
+
 /// Checks the cluster id of this node against those of its peers, retrying until at least one peer reports its own.
 /// Returns the address and cluster id of a peer that belongs to a different cluster.
 pub(super) async fn find_foreign_peer(core: &ClusterCore, discovery: &PeerDiscovery) -> Option<(String, ClusterId)> {
-    let own_cluster = core.identity.cluster()?;
     let mut backoff = Backoff::new(DISCOVERY_INTERVAL, MAX_DISCOVERY_INTERVAL);
     loop {
         let mut others = probe_peers(core, discovery).await.responses;
-        others.retain(|_, response| response.member.id != core.id());
-        if core.identity.restored_from().is_some() {
+        let local = core.introduction();
+        let own_cluster = local.cluster?;
+        others.retain(|_, response| response.member.id != core.id() && !response.is_provisional());
+        if local.is_provisional() && others.values().any(|other| local.may_share_cluster_with(other)) {
+            // This node is about to adopt the final id, which nodes that joined the restored cluster have too.
+            others.clear();
+        }
+        if local.restored_from.is_some() {
             // `reject_mixed_backups` handles conflicts between restored nodes.
             others.retain(|_, response| response.restored_from.is_none() || response.cluster == Some(own_cluster));
         }

@@ -77,6 +77,9 @@ async fn rejoin_if_removed(core: &ClusterCore, discovery: &PeerDiscovery) {
         let mut probe = probe_addrs(core, member_addrs.collect()).await;
         probe.responses.extend(probe_peers(core, discovery).await.responses);
         locate_moved_members(core, &probe);
+        if let Some(addr) = core.displaced_by(probe.responses.values()) {
+            return core.exit_as_displaced(&addr).await;
+        }
         // A restored node is a member according to its backup, and has not been removed since.
         let is_restored = members().any(|member| member.id == core.id() && pre_restore_addr(&member.addr).is_some());
         if !is_restored && members().any(|member| core.store.hints_for(member.id) > 0) {

@@ -7,8 +7,9 @@ mod stop;
 use super::boot_instant::BootInstant;
 use super::core::{APPLY_TIMEOUT, ClusterCore, LocalNodeInfo, LocalStore, RebalanceConfig};
 use super::disk::{self, MetaDisk};
+use super::duplicates;
 use super::forced_recovery;
-use super::identity::IdentityStore;
+use super::identity::{IdentityStore, random_u128};
 use super::join::{self, PeerDiscovery};
 use super::log_positions::{self, LogPositionTracker};
 use super::member_probe::reachable_members;
@@ -73,6 +74,11 @@ impl ClusterNode {
         let (pending_branch, log_positions) = disk::read_blocking(params.disk.clone(), load_records).await?;
         let identity = Arc::new(IdentityStore::open(params.disk.clone()).await?);
         let router = Arc::new(PeerRouter::new(params.peers));
+        let responders = rollback_check.responders();
+        if responders.is_empty() {
+            // There is no running cluster that a copy could disturb.
+            router.gate().open();
+        }
         let peers: Arc<dyn PeerConnector> = router.clone();
         let consensus = RaftConsensus::start(identity.clone(), params.disk, peers.clone(), params.consensus).await?;
         router.set_state_receiver(consensus.states());
@@ -84,6 +90,7 @@ impl ClusterNode {
         };
         let core = Arc::new(ClusterCore {
             info: params.info,
+            process: random_u128()? as u64,
             restarted: identity.cluster().is_some(),
             switched_raft_group,
             split_brain_peer: Default::default(),
@@ -119,18 +126,21 @@ impl ClusterNode {
         let mut tasks = JoinSet::new();
         tasks.spawn(run_discovery(core.clone(), params.discovery));
         tasks.spawn(watch_consensus(core.clone()));
+        tasks.spawn(join::assign_cluster_id(core.clone()));
+        tasks.spawn(duplicates::verify_own_addr(core.clone(), responders));
+        tasks.spawn(duplicates::watch_for_displacement(core.clone()));
         tasks.spawn(retry_rollback_check(core.clone(), rollback_check));
         tasks.spawn(log_positions::persist_periodically(core.clone()));
         tasks.spawn(forced_recovery::join_successor_group(core.clone()));
         tasks.spawn(rejoin::watch_for_split_brain(core.clone()));
         tasks.spawn(rejoin::submit_pending_branch(core.clone()));
-        tasks.spawn(reconcilers::catch_up(core.clone()));
-        tasks.spawn(reconcilers::renew_lease(core.clone()));
-        tasks.spawn(reconcilers::report_changes(core.clone()));
+        tasks.spawn(with_final_cluster(core.clone(), reconcilers::catch_up));
+        tasks.spawn(with_final_cluster(core.clone(), reconcilers::renew_lease));
+        tasks.spawn(with_final_cluster(core.clone(), reconcilers::report_changes));
         tasks.spawn(reconcilers::watch_departures(core.clone()));
         tasks.spawn(reconcilers::watch_own_departure(core.clone()));
         tasks.spawn(reconcilers::run_leader_heartbeats(core.clone()));
-        tasks.spawn(reconcilers::run_leader_tasks(core));
+        tasks.spawn(with_final_cluster(core, reconcilers::run_leader_tasks));
         *node.tasks.lock() = tasks;
         Ok(node)
     }
@@ -144,9 +154,26 @@ impl ClusterNode {
         self.core.info.weight
     }
 
-    /// Returns the cluster id, or `None` until the node has joined a cluster.
+    /// Returns the cluster id, or `None` until the node has joined a cluster. After a restore, the id is provisional
+    /// until [`Self::wait_for_final_cluster`] returns.
     pub fn cluster(&self) -> Option<ClusterId> {
         self.core.identity.cluster()
+    }
+
+    /// Waits while this node has the provisional id of a restored cluster, and then returns [`Self::cluster`].
+    pub async fn wait_for_final_cluster(&self) -> Option<ClusterId> {
+        self.core.identity.wait_for_final_cluster().await;
+        self.cluster()
+    }
+
+    /// False while this process may be a clone that advertises the original's address. It must not call members then.
+    pub fn is_addr_verified(&self) -> bool {
+        self.core.router.gate().is_open()
+    }
+
+    /// Waits until [`Self::is_addr_verified`] is true.
+    pub async fn wait_for_verified_addr(&self) {
+        self.core.router.gate().wait_until_open().await;
     }
 
     /// Returns the introduction that this node gives to other nodes.
@@ -159,14 +186,19 @@ impl ClusterNode {
         self.core.clone()
     }
 
-    /// Returns the locally applied cluster state.
+    /// Returns the locally applied cluster state. A restored node has none until its cluster has its final id.
     pub fn state(&self) -> Option<Arc<ClusterState>> {
+        self.core.final_state()
+    }
+
+    /// Returns the state from which a forced recovery would start. Its cluster id may be provisional.
+    pub fn recovery_state(&self) -> Option<Arc<ClusterState>> {
         self.core.state()
     }
 
     /// Subscribes to the cluster state. Each new state is published once it is applied and durable locally.
     pub fn states(&self) -> watch::Receiver<Option<Arc<ClusterState>>> {
-        self.core.consensus.states()
+        self.core.consensus.final_states()
     }
 
     /// Waits up to `max_wait` until `version` or a later state is applied locally. Returns false on timeout.
@@ -403,6 +435,12 @@ impl ClusterNode {
     }
 }
 
+/// Runs `task` once the node has no provisional cluster id. Before that, it is unknown which restore it belongs to.
+async fn with_final_cluster<F: Future<Output = ()>>(core: Arc<ClusterCore>, task: impl FnOnce(Arc<ClusterCore>) -> F) {
+    core.identity.wait_for_final_cluster().await;
+    task(core).await;
+}
+
 /// Joins a cluster, and verifies that the peers belong to the same cluster as this node's data.
 async fn run_discovery(core: Arc<ClusterCore>, discovery: PeerDiscovery) {
     tokio::join!(
@@ -430,6 +468,9 @@ async fn join_and_maintain_membership(core: &ClusterCore, discovery: &PeerDiscov
     }
     if let Err(error) = join::finish_bootstrap(core).await {
         return core.fail(format!("cannot bootstrap the cluster: {error}"));
+    }
+    if let Err(error) = join::form_restored_cluster(core, discovery).await {
+        return core.fail(error.to_string());
     }
     tokio::join!(
         join::find_restored_members(core, discovery),

@@ -7,12 +7,14 @@ use common_cluster::{
     NodeWeight,
 };
 use common_model::date::Date;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::backup::BackupIdentity;
 use super::log_positions::LogPositionReport;
 use super::raft::CommandReply;
+use super::restore::provisional_id;
 
 /// A node's identity and cluster status, as reported to its peers.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -34,13 +36,42 @@ pub struct NodeIntroduction {
     pub has_stable_quorum: bool,
     /// `None` if the node was not restored from a backup, or runs an earlier release.
     pub restored_from: Option<BackupIdentity>,
+    /// The cluster id with which the node's restore began. `None` if it was not restored, or by an earlier release.
+    pub provisional_cluster: Option<ClusterId>,
+    /// Random for each start of the node. 0 if it runs an earlier release.
+    pub process: u64,
+    /// The members' addresses in the node's cluster state. Empty if it runs an earlier release.
+    pub member_addrs: BTreeMap<NodeId, String>,
 }
 
 impl NodeIntroduction {
     /// True if both nodes belong to one cluster. Two backups without a backup id can lead to the same cluster id.
     pub(super) fn shares_cluster_with(&self, other: &Self) -> bool {
+        self.cluster == other.cluster && self.has_matching_backup(other)
+    }
+
+    /// Like [`Self::shares_cluster_with`], but also true if one of the nodes can still adopt the other's cluster id.
+    pub(super) fn may_share_cluster_with(&self, other: &Self) -> bool {
+        let can_adopt = |late: &Self, formed: &Self| {
+            late.is_provisional() && late.cluster.is_some_and(|id| formed.is_restore_of(id))
+        };
+        let ids_match = self.cluster == other.cluster || can_adopt(self, other) || can_adopt(other, self);
+        ids_match && self.has_matching_backup(other)
+    }
+
+    /// True if the node was restored, and does not know the final id of its cluster yet.
+    pub fn is_provisional(&self) -> bool {
+        self.cluster.is_some() && self.cluster == self.provisional_cluster
+    }
+
+    /// True if the node belongs to any restore of the backup that has this `provisional` id.
+    pub(super) fn is_restore_of(&self, provisional: ClusterId) -> bool {
+        self.provisional_cluster.or(self.cluster.map(provisional_id)) == Some(provisional)
+    }
+
+    fn has_matching_backup(&self, other: &Self) -> bool {
         let backups = self.restored_from.as_ref().zip(other.restored_from.as_ref());
-        self.cluster == other.cluster && backups.is_none_or(|(own_backup, other)| own_backup.matches(other))
+        backups.is_none_or(|(own_backup, other)| own_backup.matches(other))
     }
 }
 

@@ -153,6 +153,11 @@ impl RaftConsensus {
         self.states.clone()
     }
 
+    /// Like [`Self::states`], but the state is also `None` while a restored cluster has its provisional id.
+    pub(crate) fn final_states(&self) -> watch::Receiver<Option<Arc<ClusterState>>> {
+        self.machine.final_states()
+    }
+
     /// Returns a watcher for the current leader and for leadership changes.
     pub(crate) fn watch_leadership(&self) -> LeadershipWatcher {
         LeadershipWatcher::new(&self.raft)
@@ -213,9 +218,12 @@ impl RaftConsensus {
             .borrow()
             .as_ref()
             .map_or(FeatureLevel::FIRST, |state| state.level);
-        let raises_level = matches!(command, ClusterCommand::RaiseLevel { .. });
-        (!raises_level && command.level() > cluster_level)
-            .then_some(CommandRejection::UnsupportedLevel(command.level()))
+        // A backup may have a lower level, but all nodes that have a provisional id can replace it.
+        let is_exempt = matches!(
+            command,
+            ClusterCommand::RaiseLevel { .. } | ClusterCommand::AssignClusterId { .. }
+        );
+        (!is_exempt && command.level() > cluster_level).then_some(CommandRejection::UnsupportedLevel(command.level()))
     }
 
     /// Rejects a command that the state would accept but that could never complete. Two concurrent commands may both

@@ -8,7 +8,8 @@ use super::types::{
     Entry, LogId, RaftStorageError, Snapshot, SnapshotMeta, StorageIoError, StoredMembership, TypeConfig,
 };
 use crate::disk::{MetaBatch, MetaDisk, MetaFamily};
-use common_cluster::ClusterState;
+use crate::identity::load_identity;
+use common_cluster::{ClusterId, ClusterState};
 use openraft::storage::RaftStateMachine;
 use openraft::{AnyError, EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use parking_lot::Mutex;
@@ -38,6 +39,9 @@ pub(crate) struct ClusterStateMachine {
     disk: Arc<dyn MetaDisk>,
     inner: Arc<Mutex<StateMachineInner>>,
     states: watch::Sender<Option<Arc<ClusterState>>>,
+    /// The same states, except for those that have the id `provisional_cluster`.
+    final_states: watch::Sender<Option<Arc<ClusterState>>>,
+    provisional_cluster: Option<ClusterId>,
     /// When the write in progress started.
     write_started_at: watch::Sender<Option<Instant>>,
 }
@@ -74,18 +78,39 @@ impl ClusterStateMachine {
             }
         }
         inner.current.state = decode_state(records)?.map(Arc::new);
-        let states = watch::Sender::new(inner.current.state.clone());
-        Ok(Self {
+        let state = inner.current.state.clone();
+        let provisional_cluster = load_identity(&*disk)?.and_then(|identity| identity.provisional_cluster);
+        let machine = Self {
             disk,
             inner: Arc::new(Mutex::new(inner)),
-            states,
+            states: watch::Sender::default(),
+            final_states: watch::Sender::default(),
+            provisional_cluster,
             write_started_at: watch::Sender::default(),
-        })
+        };
+        machine.publish(state);
+        Ok(machine)
+    }
+
+    fn publish(&self, state: Option<Arc<ClusterState>>) {
+        let final_state = state
+            .clone()
+            .filter(|state| Some(state.cluster) != self.provisional_cluster);
+        // Both change under the lock of `states`, so a task that one of them wakes never finds the other one behind.
+        self.states.send_modify(|current| {
+            *current = state;
+            self.final_states.send_replace(final_state);
+        });
     }
 
     /// Subscribes to the applied state, which is `None` before the cluster is bootstrapped.
     pub(crate) fn states(&self) -> watch::Receiver<Option<Arc<ClusterState>>> {
         self.states.subscribe()
+    }
+
+    /// Like [`Self::states`], but the state is also `None` while a restored cluster has its provisional id.
+    pub(super) fn final_states(&self) -> watch::Receiver<Option<Arc<ClusterState>>> {
+        self.final_states.subscribe()
     }
 
     /// Returns the state together with its applied position.
@@ -117,7 +142,7 @@ impl ClusterStateMachine {
         let state = next.state.clone();
         self.inner.lock().current = next;
         if state_changed {
-            self.states.send_replace(state);
+            self.publish(state);
         }
         Ok(())
     }

@@ -166,9 +166,17 @@ fn node_dates(store: &dyn LocalStore) -> NodeDates {
 /// applied locally.
 pub(crate) async fn report_changes(core: Arc<ClusterCore>) {
     let mut states = core.consensus.states();
+    let mut previous_addr: Option<String> = None;
     loop {
         let state = states.borrow_and_update().clone();
         let own_member = state.as_ref().and_then(|state| state.member(core.id()));
+        if let Some(own_member) = own_member {
+            let previous = previous_addr.replace(own_member.addr.clone());
+            if own_member.addr != core.info.addr && previous.is_some_and(|previous| previous != own_member.addr) {
+                // Taking the address back would hide that writes have gone to the other process.
+                return core.exit_as_displaced(&own_member.addr).await;
+            }
+        }
         if own_member.is_some_and(|own_member| own_member.rollback_count > core.identity.rollback_count()) {
             // The node detected a rollback earlier, and another rollback has erased the record of it.
             core.fail("disk rollback detected; restart this node to fetch the missing data".to_owned());

@@ -126,6 +126,8 @@ pub(super) enum TestBackend {
 pub(super) struct TestHost {
     /// With sockets, the address of the listener that the first process gets.
     pub(super) addr: String,
+    /// Replaces `addr` as the address that the node advertises.
+    pub(super) advertised_addr: Option<String>,
     pub(super) disk: Arc<MemoryDisk>,
     root: TempDir,
     listener: Option<std::net::TcpListener>,
@@ -175,7 +177,7 @@ pub(super) struct RaftTestCluster {
     backend: TestBackend,
     pub(super) net: MemoryPeerNetwork,
     pub(super) hosts: Vec<TestHost>,
-    peers: Vec<String>,
+    pub(super) peers: Vec<String>,
     expected_nodes: usize,
     pub(super) config: ConsensusConfig,
     /// The flag values of nodes that are started from now on.
@@ -191,6 +193,7 @@ impl RaftTestCluster {
         let addrs: Vec<String> = listeners.iter().map(|l| l.local_addr().unwrap().to_string()).collect();
         let host = |(index, listener): (usize, std::net::TcpListener)| TestHost {
             addr: listener.local_addr().unwrap().to_string(),
+            advertised_addr: None,
             listener: Some(listener),
             server: None,
             root: tempfile::tempdir().unwrap(),
@@ -248,7 +251,7 @@ impl RaftTestCluster {
         };
         let node = ClusterNode::start(ClusterNodeParams {
             info: LocalNodeInfo {
-                addr: host.addr.clone(),
+                addr: host.advertised_addr.as_ref().unwrap_or(&host.addr).clone(),
                 zone: host.zone.to_owned(),
                 weight: host.weight,
                 incarnation: Incarnation(host.incarnation),

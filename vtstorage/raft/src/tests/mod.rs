@@ -5,6 +5,7 @@
 //! timeouts are random, so a test must not assume which node is the leader.
 
 mod address_changes;
+mod copies;
 mod disk_rollback;
 mod forced_recovery;
 mod harness;

@@ -31,7 +31,7 @@ pub(super) async fn snapshots(cluster: &RaftTestCluster) -> Vec<Arc<MemoryDisk>>
 }
 
 /// Returns nodes at new addresses in the network of `old`, restored but not started.
-async fn restore_from(
+pub(super) async fn restore_from(
     old: &RaftTestCluster,
     snapshots: Vec<Arc<MemoryDisk>>,
     backups: [BackupIdentity; 3],
@@ -49,7 +49,7 @@ pub(super) async fn restore(old: &RaftTestCluster, backups: [BackupIdentity; 3])
     restore_from(old, snapshots(old).await, backups).await
 }
 
-async fn three_nodes() -> RaftTestCluster {
+pub(super) async fn three_nodes() -> RaftTestCluster {
     let cluster = RaftTestCluster::start_new(TestBackend::Memory, 3).await;
     cluster.wait_for_voters(3).await;
     cluster.wait_until_in_sync().await;
@@ -78,7 +78,8 @@ async fn the_node_of_another_backup_stops_whichever_node_starts_first() {
     let old = three_nodes().await;
     let last_week = BackupIdentity {
         created_unix_ms: monday().created_unix_ms - WEEK_MS,
-        ..backup("monday", Some("old"))
+        label: Some("monday".to_owned()),
+        ..backup("vtctl-backup-old", Some("old"))
     };
     let with_order =
         async |order| expect_rejection(restore(&old, [monday(), monday(), last_week.clone()]).await, order).await;
