@@ -6,7 +6,9 @@
 
 use super::connection::NodeHttpClient;
 use super::requests::{self, NodeRequestError};
+use futures::stream::{FuturesUnordered, StreamExt as _};
 use hyper::{Method, Uri};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -69,19 +71,27 @@ pub(crate) struct NodeRoute {
     pub(crate) standalone: Option<String>,
 }
 
-/// `--addr` names only other components, and none of them leads to a node that serves the command.
+/// The reason why no node can be given the command.
 #[derive(Debug, thiserror::Error)]
-#[error(
-    "this command needs a {}, and none was found through {}{}. {}",
-    .api.component(),
-    .others.join(", "),
-    describe_failures(.failures),
-    .api.advice()
-)]
-pub(crate) struct RoutingError {
-    api: NodeApi,
-    others: Vec<String>,
-    failures: Vec<NodeRequestError>,
+pub(crate) enum RoutingError {
+    /// `--addr` names only other components, and none of them leads to a node that serves the command.
+    #[error(
+        "this command needs a {}, and none was found through {}{}. {}",
+        .api.component(),
+        .others.join(", "),
+        describe_failures(.failures),
+        .api.advice()
+    )]
+    NotFound {
+        api: NodeApi,
+        others: Vec<String>,
+        failures: Vec<NodeRequestError>,
+    },
+    #[error(
+        "{storage} lists {select} in --selectNode, but does not belong to that node's cluster. Correct the flag, or set \
+         --addr to a select node of the intended cluster"
+    )]
+    OtherCluster { storage: String, select: String },
 }
 
 fn describe_failures(failures: &[NodeRequestError]) -> String {
@@ -104,11 +114,18 @@ pub(crate) async fn locate(client: &NodeHttpClient, given: &[String], api: NodeA
     let mut addrs = given.to_vec();
     let mut others: Vec<String> = Vec::new();
     let mut failures = Vec::new();
+    let mut named_by: BTreeMap<String, String> = BTreeMap::new();
     let mut index = 0;
     while let Some(addr) = addrs.get(index).cloned() {
         index += 1;
         match probe(client, &addr, api).await {
             ProbeResult::Usable { is_standalone } => {
+                if api == NodeApi::Select
+                    && let Some(storage) = named_by.remove(&addr)
+                    && serves_other_cluster(client, &addr, &storage).await
+                {
+                    return Err(RoutingError::OtherCluster { storage, select: addr });
+                }
                 addrs.retain(|candidate| !others.contains(candidate));
                 let standalone = is_standalone.then(|| addr.clone());
                 let discovered = (!given.contains(&addr)).then_some(addr);
@@ -119,9 +136,10 @@ pub(crate) async fn locate(client: &NodeHttpClient, given: &[String], api: NodeA
                 });
             }
             ProbeResult::OtherComponent(named) => {
-                others.push(addr);
+                others.push(addr.clone());
                 for candidate in named {
                     if !addrs.contains(&candidate) {
+                        named_by.insert(candidate.clone(), addr.clone());
                         addrs.push(candidate);
                     }
                 }
@@ -137,7 +155,7 @@ pub(crate) async fn locate(client: &NodeHttpClient, given: &[String], api: NodeA
             standalone: None,
         });
     }
-    Err(RoutingError { api, others, failures })
+    Err(RoutingError::NotFound { api, others, failures })
 }
 
 async fn probe(client: &NodeHttpClient, addr: &str, api: NodeApi) -> ProbeResult {
@@ -158,6 +176,36 @@ async fn probe(client: &NodeHttpClient, addr: &str, api: NodeApi) -> ProbeResult
         }
         _ => ProbeResult::Usable { is_standalone: false },
     }
+}
+
+/// True if `select` is known to serve a cluster that `storage` does not belong to. A restored node often keeps the
+/// `--selectNode` of the original, whose spans a command such as `vtctl erase` would then delete.
+async fn serves_other_cluster(client: &NodeHttpClient, select: &str, storage: &str) -> bool {
+    let Ok(flags) = requests::send(client, select, Method::GET, "/flags", "", PROBE_TIMEOUT).await else {
+        return false;
+    };
+    let nodes: Vec<String> = named_nodes(&flags)
+        .map(|node| client.member_addr(&resolve_loopback(node, select)))
+        .collect();
+    let own_cluster = match fetch_cluster_id(client, storage).await {
+        Ok(cluster) => cluster,
+        // The node has no cluster yet.
+        Err(NodeRequestError::Rejected { status: 503, .. }) => None,
+        Err(_) => return false,
+    };
+    let mut responses: FuturesUnordered<_> = nodes.iter().map(|node| fetch_cluster_id(client, node)).collect();
+    while let Some(response) = responses.next().await {
+        if let Ok(Some(cluster)) = response {
+            return own_cluster != Some(cluster);
+        }
+    }
+    false
+}
+
+async fn fetch_cluster_id(client: &NodeHttpClient, storage: &str) -> Result<Option<String>, NodeRequestError> {
+    let body = requests::send(client, storage, Method::GET, "/cluster/status", "", PROBE_TIMEOUT).await?;
+    let status = serde_json::from_str::<serde_json::Value>(&body).unwrap_or_default();
+    Ok(status.get("cluster").and_then(|id| id.as_str()).map(str::to_owned))
 }
 
 /// True if `body` holds the settings of a vtsingle, which has no replicas.

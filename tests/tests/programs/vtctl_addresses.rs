@@ -66,6 +66,15 @@ fn any_component_leads_to_the_node_that_serves_a_command() {
             finished.status.success() && finished.stdout.contains("\"tenant\":\"5:0\"")
         });
     }
+
+    // The node of another cluster has a copy of that flag.
+    let copy = ServerOptions::for_binary(ServerBinary::Storage)
+        .flag(format!("--selectNode={select}"))
+        .start();
+    assert_fails(
+        &["erase", "list", "--addr", &copy.http_addr().to_string()],
+        "does not belong to that node's cluster",
+    );
 }
 
 /// Such a node ignores a name in a request, and would erase spans of tenant 0:0.
