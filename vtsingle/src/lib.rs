@@ -93,6 +93,7 @@ pub async fn run(
         settings.addr_flag(),
     )
     .map_err(SetupError::Io)?;
+    services.erasure.set_archive(backups.clone());
     services.tiering.fetch_indexes().await;
     let mut tasks = services.spawn_jobs();
     tasks.spawn(backups.clone().run());

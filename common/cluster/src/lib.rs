@@ -31,7 +31,7 @@ pub use ids::{ClusterId, Incarnation, NodeId, Slot};
 pub use lease::{READ_LEASE_DURATION, READ_LEASE_EXPIRY_WAIT};
 pub use node_api::digest::SlotDigest;
 pub use node_api::downsampling::{DownsamplingAdmin, DownsamplingReport, PartitionVariantSizes, VariantSize};
-pub use node_api::erasure::{ErasureAdmin, ErasureProgress, ErasureReport, ErasureStep};
+pub use node_api::erasure::{ErasureAdmin, ErasureBackupReport, ErasureProgress, ErasureReport, ErasureStep};
 pub use node_api::peer::{
     HintCount, NodeTenantUsage, PeerNode, PullItem, PullItemStream, PullScope, SpanPullRequest, TransferStep,
 };

@@ -126,7 +126,7 @@ fn backups_are_created_listed_and_expired() {
 }
 
 #[test]
-fn a_restore_applies_later_erasures_unless_they_were_withdrawn() {
+fn a_restore_applies_later_erasures_unless_they_were_revoked() {
     let location = tempfile::tempdir().unwrap();
     let url = file_url(location.path());
     let node = ServerOptions::default().flag(format!("--backup.url={url}")).start();
@@ -135,8 +135,9 @@ fn a_restore_applies_later_erasures_unless_they_were_withdrawn() {
     erase_trace(&node, 1);
     erase_trace(&node, 2);
     wait_for_stored_erasures(location.path(), 2);
-    run_ok(&node, "erase withdraw 2 --yes");
-    wait_for_stored_erasures(location.path(), 1);
+    assert!(run_ok(&node, "erase show 2").contains("stays erased after a restore"));
+    let revoked = run_ok(&node, "erase withdraw 2 --allow-restore --yes");
+    assert!(revoked.contains("a restore does not apply this erasure"), "{revoked}");
     drop(node);
 
     let mut restored = restore_options(&format!("{url}/latest")).start();

@@ -34,7 +34,12 @@ pub(super) enum EraseAction {
     /// Show an erasure request and the progress of each node: erasing, done or down
     Show { number: u64 },
     /// Remove a request's tombstones, so that its spans are accepted again. Restores nothing. Needs --yes
-    Withdraw { number: u64 },
+    Withdraw {
+        number: u64,
+        /// Also stop restores from applying the request, so that an older backup brings the erased data back
+        #[arg(long)]
+        allow_restore: bool,
+    },
     /// Write a request's ids to a new file, to reapply it after a backup is restored
     Export { number: u64, file: PathBuf },
     /// Erase the data listed in a file from `vtctl erase export`. Needs --yes

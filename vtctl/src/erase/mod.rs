@@ -89,7 +89,7 @@ impl<W: Write> EraseCommand<'_, W> {
             }
             EraseAction::List => self.list().await,
             EraseAction::Show { number } => self.show(*number).await,
-            EraseAction::Withdraw { number } => self.withdraw(*number).await,
+            EraseAction::Withdraw { number, allow_restore } => self.withdraw(*number, *allow_restore).await,
             EraseAction::Export { number, file } => write_new_file(file, &self.get(&format!("/{number}/list")).await?),
             EraseAction::Reapply { file } => {
                 let text = std::fs::read(file).map_err(|error| EraseCommandError::File(file.clone(), error))?;
@@ -222,21 +222,27 @@ impl<W: Write> EraseCommand<'_, W> {
         self.print(&response, write_status)?;
         match record.nodes.iter().find(|node| node.error.is_some()) {
             Some(node) => Err(EraseCommandError::Other(format!(
-                "queries no longer return the data, but a node reported an error: {}",
+                "the erasure is incomplete, because a node reported an error: {}",
                 format_node(node)
             ))),
             None => Ok(()),
         }
     }
 
-    async fn withdraw(&mut self, number: u64) -> Result<(), EraseCommandError> {
+    async fn withdraw(&mut self, number: u64, allow_restore: bool) -> Result<(), EraseCommandError> {
         if !self.yes {
             self.show(number).await?;
-            let effect =
-                "These spans will be stored again if they are sent again. The request's list of ids will be deleted.";
+            let effect = if allow_restore {
+                "These spans will be stored again if they are sent again, and restoring an older backup will bring them \
+                 back."
+            } else {
+                "These spans will be stored again if they are sent again. The nodes will delete the request's list of \
+                 ids. Its copy in the backup location stays, so restores still apply it, unless you add --allow-restore."
+            };
             return Err(EraseCommandError::NotConfirmed(effect, "--yes".to_owned()));
         }
-        let response = self.post(&format!("/{number}/withdraw"), "").await?;
+        let form = if allow_restore { "allow_restore=true" } else { "" };
+        let response = self.post(&format!("/{number}/withdraw"), form).await?;
         self.print(&response, write_status).map(drop)
     }
 

@@ -1,7 +1,8 @@
 //! The human-readable form of erasure counts and erasure requests.
 
 use common_server::api::erasure::{
-    AffectedSnapshot, ErasureCounts, ErasureEstimate, ErasureProgressState, ErasureStatusResponse, NodeErasureStatus,
+    AffectedSnapshot, BackupExposure, ErasureCounts, ErasureEstimate, ErasureProgressState, ErasureStatusResponse,
+    NodeErasureStatus,
 };
 use std::io::{self, Write};
 
@@ -36,9 +37,34 @@ fn write_snapshots(out: &mut impl Write, snapshots: &[AffectedSnapshot]) -> io::
         .try_for_each(|snapshot| writeln!(out, "  {} on {}", snapshot.name, snapshot.node))
 }
 
+/// `count` is the number of traces or spans that the filter found.
+fn write_backups(out: &mut impl Write, exposure: &BackupExposure, count: u64) -> io::Result<()> {
+    if !exposure.backups.is_empty() {
+        writeln!(
+            out,
+            "These backups may contain the data, and are not changed. A restore brings back any matches that exist only \
+             there, such as downsampled, expired or deleted spans. Delete the backups, or erase again after a restore:"
+        )?;
+    }
+    for backup in &exposure.backups {
+        let effect = match count {
+            0 => "",
+            _ if backup.stays_erased => ": the data that the filter found stays erased after a restore",
+            _ => ": a restore does not apply this erasure",
+        };
+        writeln!(out, "  {}{effect}", backup.name)?;
+    }
+    for warning in &exposure.backup_warnings {
+        writeln!(out, "Warning: {warning}.")?;
+    }
+    Ok(())
+}
+
 pub(super) fn write_estimate(out: &mut impl Write, estimate: &ErasureEstimate) -> io::Result<()> {
     if estimate.counts.count == 0 {
-        return writeln!(out, "No stored data matches.");
+        writeln!(out, "No stored data matches.")?;
+        write_snapshots(out, &estimate.snapshots)?;
+        return write_backups(out, &estimate.exposure, 0);
     }
     writeln!(out, "Found {}. Example traces:", format_counts(&estimate.counts))?;
     estimate.examples.iter().try_for_each(|id| writeln!(out, "  {id}"))?;
@@ -56,7 +82,8 @@ pub(super) fn write_estimate(out: &mut impl Write, estimate: &ErasureEstimate) -
              that. After a restore, they remain until you run `vtctl bucket take-over`."
         )?;
     }
-    write_snapshots(out, &estimate.snapshots)
+    write_snapshots(out, &estimate.snapshots)?;
+    write_backups(out, &estimate.exposure, estimate.counts.count)
 }
 
 /// True if all responding nodes have erased what they can, and the rest requires `vtctl bucket take-over`.
@@ -104,7 +131,8 @@ pub(super) fn write_status(out: &mut impl Write, record: &ErasureStatusResponse)
     for node in &record.nodes {
         writeln!(out, "  {}", format_node(node))?;
     }
-    write_snapshots(out, &record.snapshots)
+    write_snapshots(out, &record.snapshots)?;
+    write_backups(out, &record.exposure, record.counts.count)
 }
 
 pub(super) fn format_node(node: &NodeErasureStatus) -> String {
@@ -128,6 +156,18 @@ pub(super) fn format_node(node: &NodeErasureStatus) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_dry_run_without_matches_names_snapshots_and_backups() {
+        let response = r#"{"what":"traces","count":0,"traces":0,"spans":0,"examples":[],"list":"","away":[],
+            "snapshots":[{"node":"a","name":"sunday"}],"backups":[{"name":"monday","stays_erased":true}],
+            "backup_warnings":["not copied"]}"#;
+        let mut out = Vec::new();
+        write_estimate(&mut out, &serde_json::from_str(response).unwrap()).unwrap();
+        let text = String::from_utf8(out).unwrap();
+        assert!(text.contains("  sunday on a\n"), "{text}");
+        assert!(text.ends_with("  monday\nWarning: not copied.\n"), "{text}");
+    }
 
     #[test]
     fn responses_of_other_releases_are_printed() {

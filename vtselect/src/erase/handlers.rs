@@ -1,7 +1,9 @@
 //! Handlers for the endpoints under `/select/erase`.
 
-use super::request::{self, CONFIRMATION_PARAMS, ConfirmedErasureForm, ErasureCaller, ErasureForm, ErasureParams};
-use super::response::{estimate, request_status};
+use super::request::{
+    self, CONFIRMATION_PARAMS, ConfirmedErasureForm, ErasureCaller, ErasureForm, ErasureParams, WithdrawalForm,
+};
+use super::response::{backup_exposure, estimate, request_status, status_without_backups};
 use super::selection::{ErasureSelection, SelectionMode, SerializedErasureList};
 use super::stores::{StoreErasureView, unavailable};
 use super::{EraseApi, ErasureApiError};
@@ -54,8 +56,9 @@ pub(super) async fn count(
     AuditContext::from_extensions(request.extensions()).mark_read_only();
     let (caller, params, _) = request::read_form(request, &[]).await?;
     let stores = api.client.fetch_reports().await?;
+    let exposure = backup_exposure(None, &stores).await;
     let (selection, list) = api.build_list(&caller, &params).await?;
-    Ok(Json(estimate(&selection, list, &stores)))
+    Ok(Json(estimate(&selection, list, &stores, exposure)))
 }
 
 /// Returns the spans that an erasure request would delete or modify.
@@ -230,7 +233,7 @@ impl EraseApi {
         if active_entries + list.entries as u64 > self.max_entries as u64 {
             let message = format!(
                 "active erasure requests already list {active_entries} traces and spans, and the total limit is {} (--erase.maxEntries): withdraw \
-                 some completed requests",
+                 some completed requests. Their data stays erased, also when a backup is restored",
                 self.max_entries
             );
             return Err(ErasureApiError::new(StatusCode::UNPROCESSABLE_ENTITY, message));
@@ -261,7 +264,7 @@ impl EraseApi {
             unavailable("the erasure request was submitted, but no storage node has reported its id yet")
         })?;
         log_erasure(submitted, caller, "erasure request submitted");
-        Ok(Json(request_status(submitted, &stores)))
+        Ok(Json(request_status(submitted, &stores).await))
     }
 }
 
@@ -324,7 +327,7 @@ pub(super) async fn list_requests(
     Ok(Json(ErasureRequestsResponse {
         needs_token: caller.identity.user.is_none(),
         orders: tenant_erasures
-            .map(|erasure| request_status(erasure, &stores))
+            .map(|erasure| status_without_backups(erasure, &stores))
             .collect(),
     }))
 }
@@ -349,10 +352,8 @@ pub(super) async fn get_request(
 ) -> Result<Json<ErasureStatusResponse>, ErasureApiError> {
     let caller = ErasureCaller::from_parts(&parts)?;
     let stores = api.client.fetch_reports().await?;
-    Ok(Json(request_status(
-        stores.find_by_number(caller.tenant, &number)?,
-        &stores,
-    )))
+    let erasure = stores.find_by_number(caller.tenant, &number)?;
+    Ok(Json(request_status(erasure, &stores).await))
 }
 
 /// Exports the erasure list of an active request.
@@ -388,26 +389,29 @@ pub(super) async fn export_list(
 /// Withdraws an erasure request, so that its spans are accepted again.
 ///
 /// Responds only after all nodes have removed its tombstones, because until then one replica could accept a span that
-/// another drops.
+/// another drops. A restore of an older backup still applies the request, unless `allow_restore` is set.
 #[utoipa::path(
     post,
     path = "/select/erase/{number}/withdraw",
     operation_id = "withdraw_erasure",
     tag = "erasure",
+    request_body(content = Option<WithdrawalForm>, content_type = "application/x-www-form-urlencoded"),
     params(TenantHeaders, ("number" = u64, Path, description = "The number of the erasure request.")),
     responses(
         (status = 200, description = "The record of the erasure request.", body = ErasureStatusResponse),
         PlainTextErrors,
         (status = 404, description = "The tenant has no such erasure request.", body = String),
-        (status = 409, description = "A storage node is down or has not completed the erasure.", body = String),
+        (status = 409, description = "A node or the backup location is down, or the erasure is incomplete.", body = String),
     )
 )]
 pub(super) async fn withdraw(
     State(api): ErasureApiState,
     Path(number): Path<String>,
-    parts: Parts,
+    request: Request,
 ) -> Result<Json<ErasureStatusResponse>, ErasureApiError> {
+    let (parts, body) = request.into_parts();
     let caller = ErasureCaller::from_parts(&parts)?;
+    let form = WithdrawalForm::read(body).await?;
     let stores = api.client.fetch_reports().await?;
     let erasure = stores.find_by_number(caller.tenant, &number)?;
     if let Some(down_node) = stores.0.iter().find(|node| node.report().is_none()) {
@@ -418,9 +422,14 @@ pub(super) async fn withdraw(
         return Err(ErasureApiError::new(StatusCode::CONFLICT, message));
     }
     let id = erasure.request.id;
-    let deadline = Instant::now() + WITHDRAWAL_TIMEOUT;
     record_audit_details(&caller.audit, &erasure.request);
-    stores.withdraw(id).await?;
+    if form.allow_restore {
+        caller.audit.add_detail("allow_restore", true);
+        stores.revoke(id).await?;
+    } else {
+        stores.withdraw(id).await?;
+    }
+    let deadline = Instant::now() + WITHDRAWAL_TIMEOUT;
     log_erasure(erasure, &caller, "erasure request withdrawn");
     loop {
         let stores = api.client.fetch_reports().await?;
@@ -428,10 +437,8 @@ pub(super) async fn withdraw(
             |node: &&StoreErasureView| node.report().is_none_or(|report| report.progress.contains_key(&id));
         match stores.0.iter().find(may_have_tombstones) {
             None => {
-                return Ok(Json(request_status(
-                    stores.find_by_number(caller.tenant, &number)?,
-                    &stores,
-                )));
+                let erasure = stores.find_by_number(caller.tenant, &number)?;
+                return Ok(Json(request_status(erasure, &stores).await));
             }
             Some(node) if Instant::now() >= deadline => {
                 let message = format!(

@@ -2,6 +2,7 @@
 //! would erase more than intended.
 
 use super::ErasureApiError;
+use axum::body::Body;
 use axum::extract::Request;
 use axum::http::request::Parts;
 use common_model::erasure::{AttributeOwner, ErasureTarget, sha256};
@@ -27,6 +28,9 @@ const FILTER_PARAMS: [&str; 9] = [
 ];
 /// Parameters with which an erasure request confirms an earlier count.
 pub(super) const CONFIRMATION_PARAMS: [&str; 2] = ["count", "list"];
+/// Optional parameters that narrow an erasure. An empty value is probably an unset variable in a script, and ignoring it
+/// would erase more than intended, or other data.
+const NARROWING_PARAMS: [&str; 4] = ["start", "end", "level", "list"];
 
 /// Describes what to erase. Exactly one of `q`, `query` and `trace_id` is required. Unknown or repeated parameters, and
 /// parameters in the URL, are rejected.
@@ -67,6 +71,28 @@ pub(super) struct ConfirmedErasureForm {
     count: u64,
     /// The `list` that the dry run returned. If given, the filter must still match exactly the same traces or spans.
     list: Option<String>,
+}
+
+/// The parameters of a withdrawal.
+#[derive(ToSchema)]
+pub(super) struct WithdrawalForm {
+    /// If true, restores no longer apply the request, so an older backup brings the erased data back.
+    #[schema(required = false)]
+    pub(super) allow_restore: bool,
+}
+
+impl WithdrawalForm {
+    /// Ignores other parameters, because earlier releases accepted any body.
+    pub(super) async fn read(body: Body) -> Result<Self, ErasureApiError> {
+        let body = read_body(body, MAX_FORM_BYTES, "form").await?;
+        let params = UrlParams::parse(std::str::from_utf8(&body).ok());
+        let allow_restore = match params.get("allow_restore") {
+            None | Some("false" | "0") => false,
+            Some("true" | "1") => true,
+            Some(_) => return Err(ErasureApiError::bad_request("allow_restore must be true or false")),
+        };
+        Ok(Self { allow_restore })
+    }
 }
 
 /// The tenant, identity and audit context of the client.
@@ -131,6 +157,11 @@ fn parse_strict(form: &str, extra_params: &[&'static str]) -> Result<UrlParams, 
     if let Some(name) = names.find(|name| !known.contains(&name.as_ref())) {
         let name = name.chars().take(40).collect();
         return Err(ParamError::Unknown { name, known });
+    }
+    for name in NARROWING_PARAMS {
+        if params.all(name).any(str::is_empty) {
+            return Err(ParamError::invalid(name, "is empty: give it a value, or omit it"));
+        }
     }
     match known.iter().find(|name| params.all(name).count() > 1) {
         Some(name) => Err(ParamError::Repeated(name)),
@@ -316,6 +347,9 @@ mod tests {
                 "what=traces&q={}&end=1700000000000",
                 "end must be a Unix timestamp in seconds",
             ),
+            ("what=traces&q={}&start=", "start is empty"),
+            ("what=traces&q={}&start=5&end", "end is empty"),
+            ("what=attribute&q={}&key=a&level=", "level is empty"),
             ("what=traces&q={}&start=6&end=5", "before start"),
             ("what=traces&q={}&start=now-1h", "start must be an absolute time"),
             ("what=traces&q={}&end=now", "end must be an absolute time"),

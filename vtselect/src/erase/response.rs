@@ -8,7 +8,8 @@ use common_model::erasure::{AttributeOwner, ErasureTarget};
 use common_model::time::UnixNanos;
 use common_plan::query::scalar::format_rfc3339;
 use common_server::api::erasure::{
-    AffectedSnapshot, ErasureCounts, ErasureEstimate, ErasureProgressState, ErasureStatusResponse, NodeErasureStatus,
+    AffectedBackup, AffectedSnapshot, BackupExposure, ErasureCounts, ErasureEstimate, ErasureProgressState,
+    ErasureStatusResponse, NodeErasureStatus,
 };
 use std::collections::BTreeSet;
 
@@ -71,10 +72,22 @@ fn affected_bucket_url(stores: &ClusterErasureView, days: &BTreeSet<Date>) -> Op
     Some(url.clone())
 }
 
+pub(super) async fn backup_exposure(erasure: Option<&ErasureRecord>, stores: &ClusterErasureView) -> BackupExposure {
+    let report = stores.report_backups(erasure).await;
+    let backups = report.backups.into_iter();
+    BackupExposure {
+        backups: backups
+            .map(|(name, stays_erased)| AffectedBackup { name, stays_erased })
+            .collect(),
+        backup_warnings: report.warnings,
+    }
+}
+
 pub(super) fn estimate(
     selection: &ErasureSelection,
     list: SerializedErasureList,
     stores: &ClusterErasureView,
+    exposure: BackupExposure,
 ) -> ErasureEstimate {
     let counts = [list.entries as u64, selection.traces, selection.spans];
     let traces = selection.list.traces();
@@ -86,10 +99,18 @@ pub(super) fn estimate(
         away: down_nodes.map(|node| node.name.clone()).collect(),
         snapshots: snapshots_until(stores, |_| u64::MAX),
         bucket: affected_bucket_url(stores, &selection.days),
+        exposure,
     }
 }
 
-pub(super) fn request_status(erasure: &ErasureRecord, stores: &ClusterErasureView) -> ErasureStatusResponse {
+pub(super) async fn request_status(erasure: &ErasureRecord, stores: &ClusterErasureView) -> ErasureStatusResponse {
+    ErasureStatusResponse {
+        exposure: backup_exposure(Some(erasure), stores).await,
+        ..status_without_backups(erasure, stores)
+    }
+}
+
+pub(super) fn status_without_backups(erasure: &ErasureRecord, stores: &ClusterErasureView) -> ErasureStatusResponse {
     let request = &erasure.request;
     let nodes: Vec<NodeErasureStatus> = stores.0.iter().map(|node| node_status(erasure, node)).collect();
     let in_progress =
@@ -124,6 +145,7 @@ pub(super) fn request_status(erasure: &ErasureRecord, stores: &ClusterErasureVie
         filter_sha256: request.filter_sha256.clone(),
         nodes,
         snapshots: snapshots_until(stores, clean_at),
+        exposure: BackupExposure::default(),
     }
 }
 

@@ -3,7 +3,9 @@
 use super::ErasureApiError;
 use axum::http::StatusCode;
 use bytes::Bytes;
-use common_cluster::{ClusterView, ErasureAdmin, ErasureId, ErasureRecord, ErasureReport, ErasureRequest, NodeId};
+use common_cluster::{
+    ClusterView, ErasureAdmin, ErasureBackupReport, ErasureId, ErasureRecord, ErasureReport, ErasureRequest, NodeId,
+};
 use common_model::ids::TenantId;
 use common_plan::contract::WriteError;
 use futures::future::join_all;
@@ -147,6 +149,26 @@ impl ClusterErasureView {
 
     pub(super) async fn withdraw(&self, id: ErasureId) -> Result<(), ErasureApiError> {
         call_any_node(self.all_online(), |node| async move { node.withdraw(id).await }).await
+    }
+
+    pub(super) async fn revoke(&self, id: ErasureId) -> Result<(), ErasureApiError> {
+        call_any_node(self.all_online(), |node| async move { node.revoke(id).await }).await
+    }
+
+    /// Asks one node for the affected backups. A failure becomes a warning, because it must not prevent an erasure.
+    pub(super) async fn report_backups(&self, erasure: Option<&ErasureRecord>) -> ErasureBackupReport {
+        let call = call_any_node(self.all_online(), |node| async move {
+            node.report_backups(erasure.cloned()).await
+        });
+        if let Ok(Ok(report)) = timeout(REPORT_TIMEOUT, call).await {
+            return report;
+        }
+        let warning = "any backup may contain the data: the storage nodes did not list the backups in time, or run an \
+                       older release";
+        ErasureBackupReport {
+            warnings: vec![warning.to_owned()],
+            ..ErasureBackupReport::default()
+        }
     }
 
     pub(super) async fn fetch_list(&self, id: ErasureId) -> Result<Bytes, ErasureApiError> {

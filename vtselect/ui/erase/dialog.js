@@ -5,7 +5,7 @@ import { ApiError } from '../shared/api.js';
 import { setChildren, make, loadStyle } from '../shared/dom.js';
 import { button, toSentence } from '../shared/notice.js';
 import { eraseRequest } from './api.js';
-import { progressSummary, confirmationSummary } from './summary.js';
+import { progressSummary, confirmationSummary, leftoverWarnings } from './summary.js';
 import { formFields, labeledField, readForm } from './form.js';
 
 /** @typedef {import('./types.js').ErasureEstimate} ErasureEstimate */
@@ -62,7 +62,9 @@ class EraseDialog {
   async #count(params) {
     /** @type {ErasureEstimate} */
     const estimate = await (await this.#post('/count', params)).json();
-    if (estimate.count === 0) return setChildren(this.#error, 'Nothing matches, so there is nothing to erase.');
+    if (estimate.count === 0) {
+      return setChildren(this.#error, 'Nothing matches, so there is nothing to erase.', ...leftoverWarnings(estimate));
+    }
     const eraseSubmit = make('button', { class: 'button failed', disabled: true }, 'Erase');
     const confirmation = make('input', {
       autocomplete: 'off',

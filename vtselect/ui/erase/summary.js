@@ -3,6 +3,7 @@
 import { pageUrl } from '../shared/address.js';
 import { make } from '../shared/dom.js';
 import { count, pluralize } from '../shared/format.js';
+import { toSentence } from '../shared/notice.js';
 
 /** @typedef {import('./types.js').ErasureEstimate} ErasureEstimate */
 /** @typedef {import('./types.js').Erasure} Erasure */
@@ -35,7 +36,7 @@ export function confirmationSummary(counts, key) {
         { class: 'warning' },
         `Some of this data is in the bucket ${counts.bucket}. With versioning, soft delete, object lock or replication, the bucket keeps what vt deletes.`,
       ),
-    snapshotWarning(counts),
+    ...leftoverWarnings(counts),
   ];
 }
 
@@ -49,7 +50,7 @@ export function progressSummary(erasure) {
   return [
     make('h2', {}, title),
     make('ul', { 'aria-label': 'Nodes' }, erasure.nodes.map(row)),
-    snapshotWarning(erasure),
+    ...leftoverWarnings(erasure),
     make(
       'p',
       { class: 'second' },
@@ -59,11 +60,14 @@ export function progressSummary(erasure) {
   ];
 }
 
-/** @param {ErasureEstimate | Erasure} counts */
-function snapshotWarning(counts) {
-  const names = [...new Set(counts.snapshots.map(({ name }) => name))];
-  return (
-    names.length > 0 &&
-    make('p', { class: 'warning' }, `Snapshots are not changed. These may still contain the spans: ${names.join(', ')}.`)
-  );
+/** Names the snapshots and backups that may still contain the data. @param {ErasureEstimate | Erasure} counts */
+export function leftoverWarnings(counts) {
+  const snapshots = [...new Set(counts.snapshots.map(({ name }) => name))].join(', ');
+  const backups = (counts.backups ?? []).map(({ name }) => name).join(', ');
+  const warnings = [
+    snapshots && `Snapshots are not changed. These may still contain the spans: ${snapshots}.`,
+    backups && `Backups are not changed, so erase again after you restore one of these: ${backups}.`,
+    ...(counts.backup_warnings ?? []).map((warning) => toSentence(warning)),
+  ];
+  return warnings.filter(Boolean).map((warning) => make('p', { class: 'warning' }, warning));
 }

@@ -28,6 +28,8 @@ interface ErasureCounts {
   first_day: string | null;
   last_day: string | null;
   snapshots: Snapshot[];
+  backups?: { name: string; stays_erased: boolean }[];
+  backup_warnings?: string[];
 }
 
 export interface ErasureEstimate extends ErasureCounts {

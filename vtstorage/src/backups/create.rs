@@ -26,13 +26,14 @@ impl BackupService {
             Some(failed) if !has_damaged_uploads(&location.catalog().await?, &failed.id) => failed.id.clone(),
             _ => format!("{:016x}", random_u64()),
         };
-        // A restore of this backup must not find a request that was withdrawn before it.
+        // A restore of this backup needs the copies of the requests that are still in progress.
         let state = self.metadata.require_state()?;
         self.export_erasures(&state.erasures).await?;
         let record = BackupRecord {
             id,
             deployment,
             created_unix_ms: UnixNanos::now().0 / 1_000_000,
+            finished_erasures: Some(self.finished_erasures().await?),
             ..BackupRecord::default()
         };
         self.store_record(name, &record, previous.as_ref()).await?;

@@ -90,9 +90,8 @@ impl BackupService {
     async fn free_space(&self, result: &mut BackupDeleteResult) -> Result<(), BackupError> {
         let location = self.location()?;
         let catalog = self.refresh_catalog().await?;
-        let state = self.metadata.require_state()?;
         // A refusal must not prevent garbage collection.
-        let erasures_deleted = location.delete_obsolete_erasures(&catalog, &state.erasures).await;
+        let erasures_deleted = self.delete_obsolete_erasures(&catalog).await;
         match collect_garbage(location, &catalog).await? {
             Ok(bytes) => result.freed_bytes = bytes,
             Err(reason) => result.warnings.push(format!("no space was freed, because {reason}")),

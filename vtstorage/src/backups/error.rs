@@ -4,6 +4,7 @@ use crate::lifecycle::MetadataError;
 use crate::snapshots::SnapshotError;
 use common_server::api::backups::{BACKUP_SNAPSHOT_PREFIX, LATEST_BACKUP};
 use std::io;
+use std::time::Duration;
 use vtstorage_disk::error::StorageError;
 use vtstorage_object_storage::BucketError;
 
@@ -61,6 +62,8 @@ pub(super) enum BackupError {
     MarkerChanged(String),
     #[error("the marker {0} is corrupt: delete that object, and repeat `vtctl backup take-over` if you have run it")]
     CorruptMarker(String),
+    #[error("no response within {0:?}")]
+    NoResponse(Duration),
     #[error("object {0} is missing")]
     MissingObject(String),
     #[error("object {0} is corrupt")]

@@ -5,6 +5,7 @@ use super::contents::{BackupContents, NodeContents};
 use super::error::BackupError;
 use crate::snapshots::{DATA_DIR, META_DIR, SnapshotManifest, SnapshotName};
 use bytes::Bytes;
+use common_cluster::ErasureId;
 use common_model::date::Date;
 use common_model::erasure::sha256;
 use common_model::time::UnixNanos;
@@ -49,6 +50,9 @@ pub(super) struct BackupRecord {
     /// True if the operator has accepted that earlier backups may have more data.
     #[serde(default)]
     pub(super) accepts_loss: bool,
+    /// The erasure requests that all nodes had finished when the backup began. A restore does not apply them again.
+    #[serde(default)]
+    pub(super) finished_erasures: Option<BTreeSet<ErasureId>>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -253,7 +257,7 @@ pub(super) fn strip_header(name: &str, object: &Bytes) -> Result<Bytes, BackupEr
     }
 }
 
-fn header_checksum(version: &str, content: &[u8]) -> String {
+pub(super) fn header_checksum(version: &str, content: &[u8]) -> String {
     sha256(&[version.as_bytes(), content].concat())
 }
 

@@ -4,7 +4,7 @@
 //! <--backup.url>/
 //!   backups/<name>                 the record of a backup, which names one manifest per node
 //!   objects/<node>/<id>/<sha256>   chunks of files, and the manifests that list them; <id> is the uploading backup
-//!   erasures/<time>-<id>           erasure requests, which a restore of an older backup applies again
+//!   erasures/<time>-<id>-<owner>   erasure requests, which a restore of an older backup applies again
 //!   owners/<deployment>/<version>  the marker that keeps copies of a deployment from using its id
 //! ```
 //!

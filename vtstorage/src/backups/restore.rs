@@ -112,8 +112,18 @@ impl RestoreSource {
         }
         // Last, so that requests made during a long download are included.
         let erasures_dir = staging_dir.join(RESTORED_ERASURES_DIR);
-        let downloaded = self.location.download_erasures(&backup.record, erasures_dir).await;
-        downloaded.map_err(failed)?;
+        let downloaded = self
+            .location
+            .download_erasures(&backup.record, &erasures_dir, self.skip_damaged);
+        record.erasures = match downloaded.await {
+            Err(error) if error.is_damage() => {
+                return Err(io::Error::other(format!(
+                    "cannot restore backup {name}: {error}. To restore it without this erasure request, whose data then \
+                     returns, add --storage.restoreSkipDamaged"
+                )));
+            }
+            downloaded => downloaded.map_err(failed)?,
+        };
         record.deployment = Some(backup.record.deployment.clone());
         record.expected_spans = manifest.contents.map(|contents| contents.spans);
         record.backup_loss = describe_loss(&backup.record);

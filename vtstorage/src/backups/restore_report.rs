@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use vtstorage_engine::store::{Engine, VariantSelector};
 
-/// Maximum number of days that a message lists.
-const MAX_LISTED_DAYS: usize = 10;
+/// Maximum number of items that a message lists.
+const MAX_LISTED_ITEMS: usize = 10;
 
 /// The outcome of a node's restore, and of its restore flags.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -110,7 +110,7 @@ fn describe_problems(record: &RestoreRecord, has_bucket: bool) -> Vec<String> {
         ));
     }
     if let Some(missing) = record.missing_spans.as_ref().filter(|missing| !missing.is_empty()) {
-        let days = list_days(missing.iter().map(|(day, spans)| format!("{spans} of {day}")));
+        let days = list_items(missing.iter().map(|(day, spans)| format!("{spans} of {day}")));
         problems.push(format!("spans of backup {name} were not restored: {days}"));
     }
     if let Some(loss) = &record.backup_loss {
@@ -119,17 +119,24 @@ fn describe_problems(record: &RestoreRecord, has_bucket: bool) -> Vec<String> {
         ));
     }
     if !record.cold_days.is_empty() && !has_bucket {
-        let days = list_days(record.cold_days.iter().map(Date::to_string));
+        let days = list_items(record.cold_days.iter().map(Date::to_string));
         problems.push(format!(
             "these days are not in backup {name}, but in tiered storage, and need the original's --bucket.* flags: {days}"
+        ));
+    }
+    if !record.erasures.unapplied.is_empty() {
+        let objects = list_items(record.erasures.unapplied.values().cloned());
+        problems.push(format!(
+            "the restore did not apply erasure requests that are damaged, or whose deployment has not taken over backup \
+             {name}: {objects}. Unless they come from a test, apply them (see docs/data/erasure-gdpr.md)"
         ));
     }
     problems
 }
 
-fn list_days(days: impl ExactSizeIterator<Item = String>) -> String {
-    let omitted = days.len().saturating_sub(MAX_LISTED_DAYS);
-    let mut listed: Vec<String> = days.take(MAX_LISTED_DAYS).collect();
+fn list_items(items: impl ExactSizeIterator<Item = String>) -> String {
+    let omitted = items.len().saturating_sub(MAX_LISTED_ITEMS);
+    let mut listed: Vec<String> = items.take(MAX_LISTED_ITEMS).collect();
     if omitted > 0 {
         listed.push(format!("and {omitted} more"));
     }

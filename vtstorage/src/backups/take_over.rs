@@ -109,7 +109,9 @@ impl BackupService {
                 None => None,
             };
         if foreign_owners.is_empty() || target.as_ref() == Some(&own) {
-            let effect = "There are no backups left to take over.".to_owned();
+            // An interrupted takeover may have left these.
+            let erasures = self.inherit_erasures(&own, request.dry_run).await?;
+            let effect = format!("There are no backups left to take over.{erasures}");
             return Ok(AdminEffectResponse { effect });
         }
         let Some(target) = target.filter(|target| foreign_owners.values().any(|owner| owner == target)) else {
@@ -119,13 +121,14 @@ impl BackupService {
         if !request.dry_run {
             self.succeed(&target, &own).await?;
         }
+        let erasures = self.inherit_erasures(&target, request.dry_run).await?;
         let backups = catalog.backups.iter();
         let backups = backups.filter(|backup| foreign_owners.get(&backup.record.deployment) == Some(&target));
         let names: Vec<&str> = backups.map(|backup| backup.name.as_str()).collect();
         let effect = format!(
             "This deployment takes over the backups of deployment {target} in {}: {}. From then on, --keep-last and \
              --keep-within delete them, and this deployment's erasures apply when they are restored. The other deployment \
-             must be permanently gone: the takeover waits until its lease has expired.",
+             must be permanently gone: the takeover waits until its lease has expired.{erasures}",
             location.url(),
             names.join(", ")
         );
@@ -133,7 +136,7 @@ impl BackupService {
     }
 
     /// Returns the deployment that this one was restored, cloned or converted from, if it is known.
-    async fn predecessor(&self) -> Result<Option<String>, BackupError> {
+    pub(super) async fn predecessor(&self) -> Result<Option<String>, BackupError> {
         let state = self.metadata.require_state()?;
         if let Some(predecessor) = self.owner(&state).predecessor {
             return Ok(Some(predecessor));

@@ -25,7 +25,7 @@ mod trash_period;
 
 pub use downsampling::DownsamplingService;
 pub(crate) use epochs::{EpochTracker, EpochWriteGuard};
-pub use erasure::ErasureService;
+pub use erasure::{ErasureArchive, ErasureService};
 pub(crate) use metadata_store::RaftMetadataStore;
 pub use metadata_store::{LocalMetadataStore, MetadataError, MetadataStore, ReplicaHealth};
 pub use services::LifecycleServices;

@@ -135,6 +135,7 @@ pub async fn run(
         node.metadata.clone(),
         node.snapshots.clone(),
     )?;
+    node.services.erasure.set_archive(backups.clone());
     node.tasks.spawn(backups.clone().run());
     let lifecycle = server.lifecycle().clone();
     let service = StorageService::new(

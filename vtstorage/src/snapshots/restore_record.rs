@@ -1,6 +1,7 @@
 //! The record of the backup or snapshot from which a node's data was restored.
 
 use super::DATA_DIR;
+use common_cluster::ErasureId;
 use common_model::date::Date;
 use common_model::time::UnixNanos;
 use common_plan::query::scalar::format_rfc3339_seconds;
@@ -44,6 +45,15 @@ pub struct RestoreRecord {
     pub backup_loss: Option<String>,
     /// The days that only tiered storage had when the backup was made.
     pub cold_days: BTreeSet<Date>,
+    pub erasures: RestoredErasures,
+}
+
+/// The erasure requests in the backup location that the restored backup lacked.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct RestoredErasures {
+    pub applied: BTreeSet<ErasureId>,
+    /// The requests of other deployments and the damaged ones, with the names of their objects.
+    pub unapplied: BTreeMap<ErasureId, String>,
 }
 
 impl fmt::Display for RestoreRecord {

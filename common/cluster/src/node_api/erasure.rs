@@ -1,6 +1,6 @@
 //! The erasure API of a storage node. A standalone store implements it too.
 
-use crate::{ErasureId, ErasureRegistry, ErasureRequest};
+use crate::{ErasureId, ErasureRecord, ErasureRegistry, ErasureRequest};
 use async_trait::async_trait;
 use bytes::Bytes;
 use common_model::date::Date;
@@ -57,6 +57,14 @@ pub struct ErasureReport {
     pub bucket: Option<(String, Date)>,
 }
 
+/// The backups that may contain data that an erasure's filter matches.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct ErasureBackupReport {
+    /// The name of each backup, and whether the listed traces and spans stay erased when it is restored.
+    pub backups: BTreeMap<String, bool>,
+    pub warnings: Vec<String>,
+}
+
 /// The erasure operations of a store. [`WriteError::Invalid`] means that the request was rejected and that any other
 /// node would reject it too.
 #[async_trait]
@@ -74,4 +82,10 @@ pub trait ErasureAdmin: Send + Sync + 'static {
 
     /// Makes all nodes remove the tombstones of a request. Returns once that is committed.
     async fn withdraw(&self, id: ErasureId) -> Result<(), WriteError>;
+
+    /// Withdraws a request, and also stops restores from applying it.
+    async fn revoke(&self, id: ErasureId) -> Result<(), WriteError>;
+
+    /// Reads the backup location. Without `erasure`, the report is for a request that would be submitted now.
+    async fn report_backups(&self, erasure: Option<ErasureRecord>) -> Result<ErasureBackupReport, WriteError>;
 }

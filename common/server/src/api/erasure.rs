@@ -38,6 +38,25 @@ pub struct AffectedSnapshot {
     pub name: String,
 }
 
+/// A backup that may contain data that the filter matches. An erasure does not modify backups.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct AffectedBackup {
+    pub name: String,
+    /// True if the traces and spans that the filter found stay erased when this backup is restored. Matches that exist
+    /// only in the backup return in any case.
+    pub stays_erased: bool,
+}
+
+/// The data that an erasure may leave in backups. The list of all erasure requests omits it.
+#[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct BackupExposure {
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub backups: Vec<AffectedBackup>,
+    /// Reasons why `backups` is incomplete, or why a restore may bring data back.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub backup_warnings: Vec<String>,
+}
+
 /// The result of a dry run: the effect that an erasure request would have.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct ErasureEstimate {
@@ -56,6 +75,8 @@ pub struct ErasureEstimate {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub bucket: Option<String>,
+    #[serde(flatten)]
+    pub exposure: BackupExposure,
 }
 
 /// The audit record of an erasure request, with the progress of each node.
@@ -85,6 +106,8 @@ pub struct ErasureStatusResponse {
     pub nodes: Vec<NodeErasureStatus>,
     /// Snapshots that reachable nodes created before they had erased the data.
     pub snapshots: Vec<AffectedSnapshot>,
+    #[serde(flatten)]
+    pub exposure: BackupExposure,
 }
 
 /// The progress of an erasure request, overall or on one node.

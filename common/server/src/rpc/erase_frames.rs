@@ -5,7 +5,7 @@ use super::proto::EraseFrame;
 use super::{MAX_FRAME_PAYLOAD_BYTES, StorageNodeClient, status};
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
-use common_cluster::{ErasureAdmin, ErasureId, ErasureReport, ErasureRequest};
+use common_cluster::{ErasureAdmin, ErasureBackupReport, ErasureId, ErasureRecord, ErasureReport, ErasureRequest};
 use common_plan::contract::WriteError;
 use serde::{Deserialize, Serialize};
 use tonic::{Status, Streaming};
@@ -22,6 +22,8 @@ enum EraseCall {
     List(ErasureId),
     Order(Box<ErasureRequest>),
     Withdraw(ErasureId),
+    Revoke(ErasureId),
+    ReportBackups(Option<Box<ErasureRecord>>),
 }
 
 /// Splits a call and its data into frames. There is always a first frame, which contains the call.
@@ -87,6 +89,11 @@ async fn dispatch(node: &dyn ErasureAdmin, call: &[u8], data: Bytes) -> Result<B
         EraseCall::KeepList(id) => node.store_list(id, data).await?,
         EraseCall::Order(order) => node.submit(*order).await?,
         EraseCall::Withdraw(id) => node.withdraw(id).await?,
+        EraseCall::Revoke(id) => node.revoke(id).await?,
+        EraseCall::ReportBackups(erasure) => {
+            let report = node.report_backups(erasure.map(|erasure| *erasure)).await?;
+            return Ok(serde_json::to_vec(&report).map_err(decode_error)?.into());
+        }
     }
     Ok(Bytes::new())
 }
@@ -126,5 +133,14 @@ impl ErasureAdmin for StorageNodeClient {
 
     async fn withdraw(&self, id: ErasureId) -> Result<(), WriteError> {
         send_call(self, &EraseCall::Withdraw(id), &Bytes::new()).await.map(drop)
+    }
+
+    async fn revoke(&self, id: ErasureId) -> Result<(), WriteError> {
+        send_call(self, &EraseCall::Revoke(id), &Bytes::new()).await.map(drop)
+    }
+
+    async fn report_backups(&self, erasure: Option<ErasureRecord>) -> Result<ErasureBackupReport, WriteError> {
+        let call = EraseCall::ReportBackups(erasure.map(Box::new));
+        serde_json::from_slice(&send_call(self, &call, &Bytes::new()).await?).map_err(decode_error)
     }
 }

@@ -8,17 +8,30 @@ use crate::snapshots::SnapshotManager;
 use async_trait::async_trait;
 use bytes::Bytes;
 use common_cluster::{
-    ClusterCommand, ClusterState, ErasureAdmin, ErasureChange, ErasureId, ErasureProgress, ErasureRecord,
-    ErasureReport, ErasureRequest, ErasureStep, FolderOwnership,
+    ClusterCommand, ClusterState, ErasureAdmin, ErasureBackupReport, ErasureChange, ErasureId, ErasureProgress,
+    ErasureRecord, ErasureReport, ErasureRequest, ErasureStep, FolderOwnership,
 };
 use common_model::erasure::{ErasureList, sha256};
 use common_plan::contract::{QueryError, WriteError};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use vtstorage_engine::store::Engine;
 
 /// Maximum number of stored erasure lists that no request references. Their sender has either failed or is about to
 /// submit the request.
 const MAX_UNREFERENCED_LISTS: usize = 64;
+
+/// The backup location, which keeps copies of the erasure requests for restores.
+#[async_trait]
+pub trait ErasureArchive: Send + Sync + 'static {
+    /// See [`ErasureAdmin::report_backups`]. Failures become warnings in the report.
+    async fn report_backups(&self, erasure: Option<&ErasureRecord>) -> ErasureBackupReport;
+
+    /// Returns once the location has a copy of an active request, or at once if there is no location.
+    async fn ensure_copied(&self, erasure: &ErasureRecord) -> Result<(), WriteError>;
+
+    /// Stops restores from applying a request that has ended.
+    async fn revoke(&self, request: &ErasureRequest) -> Result<(), WriteError>;
+}
 
 /// Accepts erasure requests and applies them on this node.
 pub struct ErasureService {
@@ -26,6 +39,7 @@ pub struct ErasureService {
     snapshots: Arc<SnapshotManager>,
     metadata: Arc<dyn MetadataStore>,
     runner: JobRunner,
+    archive: OnceLock<Arc<dyn ErasureArchive>>,
 }
 
 impl ErasureService {
@@ -36,7 +50,28 @@ impl ErasureService {
             engine,
             snapshots,
             metadata,
+            archive: OnceLock::new(),
         })
+    }
+
+    /// Connects the backup location. Call this once, before the node serves requests.
+    pub fn set_archive(&self, archive: Arc<dyn ErasureArchive>) {
+        self.archive.get_or_init(|| archive);
+    }
+
+    /// Returns a request that is to be withdrawn. Fails while its data remains in another deployment's folder, because
+    /// the request would count as done, and no tombstones would keep that data out.
+    async fn find_withdrawable(&self, id: ErasureId) -> Result<ErasureRecord, WriteError> {
+        let state = self.metadata.newest_state().await?;
+        match state.erasures.get(id) {
+            None => Err(WriteError::Invalid("there is no such erasure request".to_owned())),
+            Some(erasure) if erasure.is_active() && self.has_undeletable_copies(erasure) => Err(WriteError::Invalid(
+                "the data still exists in another deployment's folder in the bucket, so the erasure request can be \
+                 withdrawn only after `vtctl bucket take-over`"
+                    .to_owned(),
+            )),
+            Some(erasure) => Ok(erasure.clone()),
+        }
     }
 
     async fn commit(&self, change: ErasureChange) -> Result<(), WriteError> {
@@ -164,6 +199,30 @@ impl ErasureAdmin for ErasureService {
     }
 
     async fn withdraw(&self, id: ErasureId) -> Result<(), WriteError> {
+        let erasure = self.find_withdrawable(id).await?;
+        // The withdrawal deletes the list, so the request could not be copied later.
+        if erasure.is_active()
+            && let Some(archive) = self.archive.get()
+        {
+            archive.ensure_copied(&erasure).await?;
+        }
         self.commit(ErasureChange::Withdraw(id)).await
+    }
+
+    async fn revoke(&self, id: ErasureId) -> Result<(), WriteError> {
+        let erasure = self.find_withdrawable(id).await?;
+        // First, because the withdrawal may be rejected, and restores must apply a request that is still in force.
+        self.commit(ErasureChange::Withdraw(id)).await?;
+        match self.archive.get() {
+            Some(archive) => archive.revoke(&erasure.request).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn report_backups(&self, erasure: Option<ErasureRecord>) -> Result<ErasureBackupReport, WriteError> {
+        match self.archive.get() {
+            Some(archive) => Ok(archive.report_backups(erasure.as_ref()).await),
+            None => Ok(ErasureBackupReport::default()),
+        }
     }
 }

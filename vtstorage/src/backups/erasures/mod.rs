@@ -1,0 +1,22 @@
+//! Keeps erased data from returning with an older backup.
+//!
+//! Every node copies the erasure requests to the backup location, under the name of its deployment. A restore applies
+//! the requests of the backup's deployment and of its confirmed successors. No object is ever replaced, and deleting one
+//! is only cleanup, so this also works in a write-once bucket.
+//!
+//! | Module | Purpose |
+//! |---|---|
+//! | `objects` | The stored objects, and the rule for which of them a restore applies |
+//! | `export` | Writing them, and deleting the obsolete ones |
+//! | `report` | Naming the backups that may still contain erased data |
+//! | `reapply`, `inherit` | Applying requests after a restore, and at a takeover |
+
+mod export;
+mod inherit;
+mod objects;
+mod reapply;
+mod report;
+#[cfg(test)]
+mod tests;
+
+pub use reapply::hide_restored_erasures;

@@ -1,0 +1,151 @@
+//! The part of the backup location in the erasure API.
+//!
+//! A request lists only the ids that its filter found in the live store. A backup may have more matches, which were
+//! downsampled, expired or deleted since. Nobody searches the backups, so every backup that could have some is named.
+
+use super::objects::{ErasureObject, ErasureObjectKind};
+use crate::backups::blocking;
+use crate::backups::error::BackupError;
+use crate::backups::location::BackupLocation;
+use crate::backups::service::BackupService;
+use crate::lifecycle::ErasureArchive;
+use crate::snapshots::RestoreRecord;
+use async_trait::async_trait;
+use common_cluster::{ErasureBackupReport, ErasureRecord, ErasureRegistry, ErasureRequest};
+use common_plan::contract::WriteError;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// An unreachable location must not hold up an erasure. Select nodes wait five seconds for the report.
+const READ_TIMEOUT: Duration = Duration::from_secs(4);
+/// Select nodes wait 30 seconds for a withdrawal.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
+
+#[async_trait]
+impl ErasureArchive for BackupService {
+    async fn report_backups(&self, erasure: Option<&ErasureRecord>) -> ErasureBackupReport {
+        let mut report = ErasureBackupReport::default();
+        if let Ok(location) = self.location() {
+            match within(READ_TIMEOUT, self.find_affected_backups(location, erasure)).await {
+                Ok(found) => report = found,
+                Err(error) => report.warnings.push(format!(
+                    "cannot read the backup location {}: {error}. Any backup there may contain the data, and a restore \
+                     may bring it back",
+                    location.url()
+                )),
+            }
+        }
+        let path = self.path.clone();
+        match blocking(move || RestoreRecord::read(&path)).await {
+            Ok(Some(restore)) => report.warnings.extend(self.restore_warning(&restore, erasure)),
+            Ok(None) => {}
+            Err(error) => report.warnings.push(error.to_string()),
+        }
+        report
+    }
+
+    async fn ensure_copied(&self, erasure: &ErasureRecord) -> Result<(), WriteError> {
+        let registry = ErasureRegistry(vec![erasure.clone()]);
+        let reason = match within(WRITE_TIMEOUT, self.export_erasures(&registry)).await {
+            Ok(true) | Err(BackupError::NotConfigured) => return Ok(()),
+            Ok(false) => "this node does not have its list".to_owned(),
+            Err(error) => error.to_string(),
+        };
+        Err(WriteError::Invalid(format!(
+            "the erasure request was not withdrawn, because the backup location may lack its copy, and a restore would \
+             then bring the data back: {reason}"
+        )))
+    }
+
+    async fn revoke(&self, request: &ErasureRequest) -> Result<(), WriteError> {
+        match within(WRITE_TIMEOUT, self.write_revocation(request)).await {
+            Ok(()) => Ok(()),
+            Err(error) => Err(WriteError::Invalid(format!(
+                "the erasure request is withdrawn, but a restore may still apply it: {error}"
+            ))),
+        }
+    }
+}
+
+impl BackupService {
+    async fn find_affected_backups(
+        &self,
+        location: &BackupLocation,
+        erasure: Option<&ErasureRecord>,
+    ) -> Result<ErasureBackupReport, BackupError> {
+        let own = self.deployment()?;
+        let catalog = location.catalog().await?;
+        let mut listing = location.list_erasures().await?;
+        let copy = erasure.map(|erasure| ErasureObject::new(&erasure.request, ErasureObjectKind::Request, &own));
+        listing
+            .0
+            .retain(|object| copy.as_ref().is_some_and(|copy| copy.id == object.id));
+
+        let mut report = ErasureBackupReport::default();
+        report
+            .backups
+            .extend(catalog.unreadable.iter().map(|name| (name.clone(), false)));
+        let mut unreached = BTreeSet::new();
+        let deployments: BTreeSet<&String> = catalog.backups.iter().map(|backup| &backup.record.deployment).collect();
+        for deployment in deployments {
+            let mut lineage = location.successors(deployment).await?;
+            lineage.push(deployment.clone());
+            let is_reached = lineage.contains(&own);
+            let is_copied = !listing.written_by(&lineage).requests(|_| true).is_empty();
+            for backup in catalog
+                .backups
+                .iter()
+                .filter(|backup| backup.record.deployment == *deployment)
+            {
+                let stays_erased = match &copy {
+                    None => is_reached,
+                    Some(copy) if copy.may_be_missing_from(&backup.record) => is_copied,
+                    Some(_) if *deployment == own => continue,
+                    // Another deployment has applied the list, but the filter never ran on its data.
+                    Some(_) => true,
+                };
+                if !stays_erased && !is_reached {
+                    unreached.insert(deployment.as_str());
+                }
+                report.backups.insert(backup.name.clone(), stays_erased);
+            }
+        }
+        if !unreached.is_empty() {
+            report.warnings.push(format!(
+                "erasure requests of this deployment do not apply to the backups of {}. If this deployment has replaced \
+                 their owner, run `vtctl backup take-over`",
+                Vec::from_iter(unreached).join(", ")
+            ));
+        }
+        if erasure.is_some_and(ErasureRecord::is_active) && copy.is_some_and(|copy| !listing.0.contains(&copy)) {
+            report.warnings.push(format!(
+                "the request has not been copied to the backup location {} yet. The nodes keep trying",
+                location.url()
+            ));
+        }
+        Ok(report)
+    }
+
+    fn restore_warning(&self, restore: &RestoreRecord, erasure: Option<&ErasureRecord>) -> Option<String> {
+        if erasure.is_some_and(|erasure| restore.erasures.applied.contains(&erasure.request.id)) {
+            return Some(format!(
+                "the restore of backup {} applied this request by its ids. Matching spans that the original no longer \
+                 had at the time of the request may be back: run its filter again",
+                restore.name
+            ));
+        }
+        let uses_same_location = self.location().is_ok_and(|location| location.url() == restore.from);
+        (restore.deployment.is_some() && !uses_same_location).then(|| {
+            format!(
+                "this deployment was restored from backup {} in {}, which is not its --backup.url. The backups there \
+                 may contain the data, and erasure requests of this deployment do not apply to them",
+                restore.name, restore.from
+            )
+        })
+    }
+}
+
+async fn within<T>(limit: Duration, work: impl Future<Output = Result<T, BackupError>>) -> Result<T, BackupError> {
+    timeout(limit, work).await.map_err(|_| BackupError::NoResponse(limit))?
+}
