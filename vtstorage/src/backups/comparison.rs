@@ -71,17 +71,23 @@ fn compare(older: &BackupRecord, newer: &BackupRecord, lost_slots: usize) -> Opt
     let now = newer.created_unix_ms / 1_000 + RETENTION_MARGIN_SECONDS;
     let last_day = Date::from_unix_secs(older.created_unix_ms / 1_000);
     let settings = older.contents.as_ref().or(newer.contents.as_ref());
-    if settings.is_some_and(|settings| has_expired(last_day, settings.longest_retention_seconds(), now)) {
-        return None;
-    }
+    let is_past_retention =
+        settings.is_some_and(|settings| has_expired(last_day, settings.longest_retention_seconds(), now));
     let by_counts = match (&older.contents, &newer.contents) {
         (Some(before), Some(after)) => find_missing_spans(before, after, now, older.nodes.len() > 1),
-        (Some(_), None) => Some(Shortfall::NotCounted),
+        (Some(_), None) => (!is_past_retention).then_some(Shortfall::NotCounted),
+        // This applies at any age: the earlier retention is unknown, and the current one may be the mistake.
         (None, Some(after)) => {
             let is_emptied = after.days.is_empty() && after.cold_days.is_empty() && newer.bytes() < older.bytes();
             (is_emptied || newer.bytes() < older.bytes() / 2).then_some(Shortfall::Smaller)
         }
         (None, None) => None,
+    };
+    // A deployment that is still damaged replaces no intact backup, however old that is.
+    let lost_slots = if is_past_retention {
+        newer.lost_slots
+    } else {
+        lost_slots
     };
     let by_slots = (lost_slots > older.lost_slots).then_some(Shortfall::LostSlots(lost_slots));
     let damaged_day = newer.damaged_days.difference(&older.damaged_days).next();
@@ -145,17 +151,15 @@ fn removed_on_purpose(before: &BackupContents, after: &BackupContents, day: Date
     removed
 }
 
-/// True if a disk limit or a quota explains that a day is gone: it was set at both backups, and has deleted only the
-/// oldest days, leaving at least half as many as before.
+/// True if a quota or a disk limit that was set at both backups explains that a day is gone.
 fn was_evicted(before: &BackupContents, after: &BackupContents, tenant: TenantId, day: Date) -> bool {
-    let is_explained = |scope: Option<TenantId>| {
-        after.days_of(scope).next().is_some_and(|first| day < first)
-            && 2 * after.days_of(scope).count() >= before.days_of(scope).count()
-    };
-    let has_disk_limit = before.has_disk_limit && after.has_disk_limit && after.cold_days.is_empty();
-    let has_quota = before.tenants_with_quota.contains(&tenant) && after.tenants_with_quota.contains(&tenant);
-    after.tenant_retention_seconds(tenant) >= before.tenant_retention_seconds(tenant)
-        && ((has_disk_limit && is_explained(None)) || (has_quota && is_explained(Some(tenant))))
+    let quotas = before.quotas.get(&tenant).zip(after.quotas.get(&tenant));
+    let by_quota = quotas.is_some_and(|(old, new)| new.max_bytes >= old.max_bytes && day < new.first_day);
+    // The space for spans can shrink by accident under an unchanged limit, so only gradual eviction is normal.
+    let is_oldest = after.days.keys().next().is_some_and(|first| day < *first);
+    let is_gradual = is_oldest && 2 * after.days.len() >= before.days.len();
+    let by_disk_limit = before.has_disk_limit && after.has_disk_limit && after.cold_days.is_empty() && is_gradual;
+    after.tenant_retention_seconds(tenant) >= before.tenant_retention_seconds(tenant) && (by_quota || by_disk_limit)
 }
 
 /// `now` is in seconds since 1970.
@@ -178,13 +182,5 @@ impl BackupContents {
         tenants
             .map(|tenant| self.tenant_retention_seconds(*tenant))
             .fold(self.retention_seconds, u64::max)
-    }
-
-    /// Returns the days with spans of one tenant, or of any, oldest first.
-    fn days_of(&self, tenant: Option<TenantId>) -> impl Iterator<Item = Date> {
-        self.days
-            .iter()
-            .filter(move |(_, tenants)| tenant.is_none_or(|tenant| tenants.contains_key(&tenant)))
-            .map(|(day, _)| *day)
     }
 }

@@ -6,6 +6,7 @@ use super::service::BackupService;
 use crate::snapshots::SnapshotView;
 use common_cluster::{ClusterState, ErasureId, ErasureStage, Extent, NodeId, QuotaAction, plan_reads};
 use common_model::date::Date;
+use common_model::erasure::ErasureTarget;
 use common_model::ids::TenantId;
 use common_server::api::backups::BackupDay;
 use serde::{Deserialize, Serialize};
@@ -39,9 +40,16 @@ pub(super) struct BackupContents {
     /// True if a disk limit may delete the oldest days.
     pub(super) has_disk_limit: bool,
     /// The tenants whose quota may delete their oldest days.
-    pub(super) tenants_with_quota: BTreeSet<TenantId>,
+    pub(super) quotas: BTreeMap<TenantId, EvictingQuota>,
     pub(super) removed_by_downsampling: BTreeMap<Date, u64>,
     pub(super) erasures: BTreeMap<ErasureId, ErasedSpans>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) struct EvictingQuota {
+    pub(super) max_bytes: u64,
+    /// The first day that the tenant sees.
+    pub(super) first_day: Date,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -73,8 +81,11 @@ impl BackupContents {
             if let Some(days) = policy.retention_days {
                 contents.tenant_retention_days.insert(tenant, days);
             }
-            if policy.max_bytes.is_some() && policy.at_limit == QuotaAction::DropOldestDay {
-                contents.tenants_with_quota.insert(tenant);
+            if let Some(max_bytes) = policy.max_bytes
+                && policy.at_limit == QuotaAction::DropOldestDay
+            {
+                let first_day = retention.first_day;
+                contents.quotas.insert(tenant, EvictingQuota { max_bytes, first_day });
             }
         }
         for (day, record) in state.downsampling.days.range(first_day..) {
@@ -84,7 +95,8 @@ impl BackupContents {
             }
         }
         for erasure in &state.erasures.0 {
-            if erasure.request.days.last().is_some_and(|day| *day >= first_day) {
+            let removes_spans = !matches!(erasure.request.target, ErasureTarget::Attribute { .. });
+            if removes_spans && erasure.request.days.last().is_some_and(|day| *day >= first_day) {
                 let erased = ErasedSpans {
                     days: erasure.request.days.clone(),
                     spans: erasure.request.spans,

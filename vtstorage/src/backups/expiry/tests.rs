@@ -1,7 +1,7 @@
 //! Tests of expiry and `latest` on records. Each backup is named after the day on which it was made.
 
 use super::*;
-use crate::backups::contents::{BackupContents, ErasedSpans};
+use crate::backups::contents::{BackupContents, ErasedSpans, EvictingQuota};
 use crate::backups::format::{BackedUpNode, BackupRecord, ObjectName};
 use crate::backups::latest::check_ambiguity;
 use BackupState::{Complete, Damaged, Incomplete};
@@ -221,6 +221,41 @@ fn a_disk_limit_explains_only_gradual_eviction() {
     assert_eq!(expired_by_newest(&[limited(100, 90), limited(101, 92)]), "100");
     assert_eq!(expired_by_newest(&[limited(100, 90), limited(101, 100)]), "");
     assert_eq!(expired_by_newest(&[healthy(100), limited(101, 75)]), "");
+}
+
+#[test]
+fn a_quota_explains_the_days_that_it_evicts_unless_it_is_new_or_lower() {
+    let limited = |today: u32, max_bytes: u64, first_day: u32| {
+        counted(today, move |contents| {
+            let first_day = Date(first_day);
+            contents.quotas.insert(TENANT, EvictingQuota { max_bytes, first_day });
+            for (_, tenants) in contents.days.range_mut(..first_day) {
+                tenants.remove(&TENANT);
+            }
+        })
+    };
+    assert_eq!(expired_by_newest(&[limited(100, 50, 70), limited(101, 50, 101)]), "100");
+    assert_eq!(expired_by_newest(&[limited(100, 50, 70), limited(101, 40, 75)]), "");
+    assert_eq!(expired_by_newest(&[healthy(100), limited(101, 50, 75)]), "");
+    let mut with_loss = limited(101, 50, 90);
+    set_spans(with_loss.contents.as_mut().unwrap(), TENANT, 0);
+    assert_eq!(expired_by_newest(&[limited(100, 50, 70), with_loss]), "");
+}
+
+#[test]
+fn a_damaged_deployment_does_not_expire_a_backup_that_is_older_than_the_retention() {
+    let damaged = BackupRecord {
+        lost_slots: 3,
+        ..healthy(140)
+    };
+    assert_eq!(expired_by_newest(&[healthy(100), damaged]), "");
+}
+
+#[test]
+fn a_shortened_retention_does_not_expire_a_backup_without_counts() {
+    let mut shrunk = counted(105, |contents| contents.retention_seconds = 86_400);
+    shrunk.nodes[0].bytes = 100;
+    assert_eq!(expired_by_newest(&[record("own", 100, Complete), shrunk]), "");
 }
 
 #[test]
