@@ -253,6 +253,13 @@ groups:
         annotations:
           summary: "There is no complete backup from the last 26 hours. See vtctl backup list."
           runbook: docs/runbooks.md#vtbackuptooold
+      - alert: VtBackupDegraded
+        expr: max by (job, namespace) (vt_backup_degraded) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The newest backup lacks data that an earlier one has, so no backup expires. See vtctl backup list."
+          runbook: docs/runbooks.md#vtbackupdegraded
       - alert: VtRestoreIncomplete
         expr: vt_restore_warnings > 0
         labels: {severity: warning}

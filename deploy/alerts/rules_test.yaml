@@ -354,6 +354,21 @@ tests:
               summary: "There is no complete backup from the last 26 hours. See vtctl backup list."
               runbook: docs/runbooks.md#vtbackuptooold
 
+  - name: a degraded backup, until the loss is accepted
+    interval: 1m
+    input_series:
+      - {series: 'vt_backup_degraded{job="vt",instance="s1"}', values: '1x50 0x30'}
+      - {series: 'vt_backup_degraded{job="vt",instance="s2"}', values: '0x9 1x50 0x20'}
+    alert_rule_test:
+      - eval_time: 45m
+        alertname: VtBackupDegraded
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt}
+            exp_annotations:
+              summary: "The newest backup lacks data that an earlier one has, so no backup expires. See vtctl backup list."
+              runbook: docs/runbooks.md#vtbackupdegraded
+      - {eval_time: 70m, alertname: VtBackupDegraded}
+
   - name: an erasure that ends, and one that does not
     interval: 1m
     input_series:

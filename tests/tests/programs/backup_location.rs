@@ -123,6 +123,16 @@ fn backups_are_created_listed_and_expired() {
     assert_fails(&restore_options(&format!("{url}/b")).run(), "are: empty, c");
     assert_fails(&restore_options(&url).run(), "followed by /NAME");
     assert_eq!(found_traces(&restore_options(&format!("{url}/c")).start()), [1]);
+
+    // Nor does it after taking them over, until the operator accepts the loss.
+    let list: Value = serde_json::from_str(&run_ok(&node, "backup list --json")).unwrap();
+    let lost = list["backups"][0]["deployment"].as_str().unwrap();
+    run_ok(&node, &format!("backup take-over {lost} --yes"));
+    assert!(run_ok(&node, "backup create degraded --keep-last 1").contains("no backup expires"));
+    assert_eq!(node.metric("vt_backup_degraded"), Some(1.0));
+    run_ok(&node, "backup create accepted --keep-last 1 --accept-loss");
+    assert_eq!(listed(&node), ["accepted:complete"]);
+    assert_eq!(node.metric("vt_backup_degraded"), Some(0.0));
 }
 
 #[test]

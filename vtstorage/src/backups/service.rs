@@ -1,5 +1,6 @@
 //! The backup service of a node, and its background work: the metric, erasure requests and abandoned snapshots.
 
+use super::comparison::find_degraded;
 use super::config::ConfiguredBackups;
 use super::error::BackupError;
 use super::location::{BackupCatalog, BackupLocation};
@@ -82,6 +83,11 @@ impl BackupService {
             "Start time of this deployment's newest complete backup in --backup.url; 0 if there is none"
         );
         gauge!("vt_backup_last_success_timestamp_seconds").set(0.0);
+        describe_gauge!(
+            "vt_backup_degraded",
+            "1 if this deployment's newest complete backup lacks data that an earlier one has, which stops expiry"
+        );
+        gauge!("vt_backup_degraded").set(0.0);
         let job = BackupLocationJob {
             service: self,
             refreshed_at: None,
@@ -112,7 +118,7 @@ impl BackupService {
         }
     }
 
-    /// Reads the records of all backups, and updates the metric from them.
+    /// Reads the records of all backups, and updates the metrics from them.
     pub(super) async fn refresh_catalog(&self) -> Result<BackupCatalog, BackupError> {
         let deployment = self.deployment()?;
         let catalog = self.location()?.catalog().await?;
@@ -122,6 +128,10 @@ impl BackupService {
             .find(|backup| backup.record.deployment == deployment && !backup.record.is_from_the_future());
         let created_unix_ms = newest.map_or(0, |backup| backup.record.created_unix_ms);
         gauge!("vt_backup_last_success_timestamp_seconds").set((created_unix_ms / 1_000) as f64);
+        let lineage = self.location()?.lineage(&catalog, &deployment).await?;
+        let degraded = find_degraded(&catalog.history(&lineage));
+        let is_degraded = newest.is_some_and(|backup| degraded.contains_key(&backup.name));
+        gauge!("vt_backup_degraded").set(f64::from(u8::from(is_degraded)));
         Ok(catalog)
     }
 
