@@ -29,8 +29,6 @@ pub(super) enum BackupError {
     NotFound { name: String, url: String },
     #[error("there is no complete backup in {0}")]
     NoCompleteBackup(String),
-    #[error("this deployment has no complete backup in {0}: give the name of a backup from `vtctl backup list`")]
-    NoOwnBackup(String),
     #[error("`latest` is ambiguous, because {reason}. Use one of these names instead: {}", .candidates.join("; "))]
     AmbiguousLatest { reason: String, candidates: Vec<String> },
     #[error("backup {0} is incomplete: it is still running, has failed or was interrupted")]

@@ -27,14 +27,17 @@ impl BackupLocation {
         Ok(newest.clone())
     }
 
-    /// Returns the newest complete backup of a deployment's lineage, even if it is degraded.
+    /// Returns the newest complete backup of a deployment's lineage, even if it is degraded. A deployment without
+    /// one, such as a restore test, gets the backup that a restore would select.
     pub(super) async fn find_newest_of(&self, deployment: &str) -> Result<StoredBackup, BackupError> {
         let catalog = self.catalog().await?;
         let lineage = self.lineage(&catalog, deployment).await?;
         let newest = catalog
             .complete()
             .find(|backup| lineage.contains(&backup.record.deployment));
-        let newest = newest.ok_or_else(|| BackupError::NoOwnBackup(self.url()))?;
+        let Some(newest) = newest else {
+            return self.find_latest().await;
+        };
         check_date(newest)?;
         Ok(newest.clone())
     }

@@ -1,6 +1,7 @@
 //! Tests of whole backups of a standalone store in a directory.
 
 mod records;
+mod write_once;
 
 use super::error::BackupError;
 use super::format::CHUNK_BYTES;
@@ -56,15 +57,19 @@ fn files_below(folder: &Path) -> BTreeSet<PathBuf> {
 impl BackupFixture {
     fn new() -> Self {
         let location = tempfile::tempdir().unwrap();
-        let data = tempfile::tempdir().unwrap();
         let config = BackupConfig {
             backup_url: Some(file_url(location.path())),
             ..BackupConfig::default()
         };
+        Self::with_config(location, &config)
+    }
+
+    fn with_config(location: TempDir, config: &BackupConfig) -> Self {
+        let data = tempfile::tempdir().unwrap();
         let engine = open(data.path(), &[]);
         let metadata = LocalMetadataStore::new(engine.clone());
         let snapshots = Arc::new(SnapshotManager::new(data.path(), engine.clone(), None));
-        let configured = configure(&config, None).unwrap();
+        let configured = configure(config, None).unwrap();
         let service = BackupService::new(configured, data.path(), engine, metadata, snapshots).unwrap();
         Self {
             service,

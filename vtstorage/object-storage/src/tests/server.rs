@@ -38,6 +38,8 @@ pub(super) struct MockBucketState {
     /// The `Authorization` header of the last request.
     pub(super) authorization: String,
     pub(super) fault: MockBucketFault,
+    /// Existing objects whose names start with this can be neither replaced nor deleted.
+    pub(super) write_once_prefix: Option<&'static str>,
 }
 
 pub(super) type MockBucketServer = Arc<Mutex<MockBucketState>>;
@@ -82,6 +84,7 @@ impl MockBucketState {
         let text = |name| headers.get(name).map(|value| value.to_str().unwrap());
         self.requests += 1;
         self.authorization = text(header::AUTHORIZATION).unwrap_or_default().into();
+        let is_write_once = self.write_once_prefix.is_some_and(|prefix| name.starts_with(prefix));
         Some(match (self.fault, method) {
             (MockBucketFault::Unresponsive, _) => return None,
             (MockBucketFault::Busy(remaining @ 1..), _) => {
@@ -90,6 +93,9 @@ impl MockBucketState {
             }
             (MockBucketFault::Forbidden, _) => {
                 (StatusCode::FORBIDDEN, "<Error>the key of the operator</Error>").into_response()
+            }
+            (_, &Method::PUT | &Method::DELETE) if is_write_once && self.folder.join(name).exists() => {
+                (StatusCode::FORBIDDEN, "<Error><Code>AccessDenied</Code></Error>").into_response()
             }
             (_, &Method::PUT) => return self.put(name, body),
             (_, &Method::DELETE) => {

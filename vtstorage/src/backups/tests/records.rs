@@ -1,6 +1,7 @@
 //! Tests of what a backup records, and of how its record is stored.
 
-use super::BackupFixture;
+use super::{BackupFixture, file_url};
+use crate::backups::BackupConfig;
 use crate::backups::error::BackupError;
 use crate::backups::format::{BackupRecord, check_backup_name, strip_header};
 use common_server::api::backups::{BackupDeleteRequest, BackupDeleteResult, BackupState};
@@ -10,7 +11,7 @@ use std::os::unix::fs::MetadataExt as _;
 use vtstorage_engine::store::UNLIMITED_RETENTION;
 use vtstorage_engine::store::testing::{flip_bit, noon, quarantine_one_block};
 
-async fn keep_last(fixture: &BackupFixture) -> BackupDeleteResult {
+pub(super) async fn keep_last(fixture: &BackupFixture) -> BackupDeleteResult {
     let request = BackupDeleteRequest {
         keep_last: Some(1),
         ..BackupDeleteRequest::default()
@@ -139,4 +140,19 @@ async fn a_backup_in_the_first_format_is_committed_verified_restored_and_expired
     fixture.assert_restores("latest", 100).await;
     fixture.back_up("new").await;
     assert_eq!(keep_last(&fixture).await.deleted, ["old"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn verify_prefers_the_own_backups_and_falls_back_to_those_of_the_location() {
+    let original = BackupFixture::new();
+    original.back_up("monday").await;
+    let config = BackupConfig {
+        backup_url: Some(file_url(original.location.path())),
+        ..BackupConfig::default()
+    };
+    let other = BackupFixture::with_config(tempfile::tempdir().unwrap(), &config);
+    assert_eq!(other.verify("latest").await.unwrap().name, "monday");
+    other.back_up("tuesday").await;
+    assert_eq!(other.verify("latest").await.unwrap().name, "tuesday");
+    assert_eq!(original.verify("latest").await.unwrap().name, "monday");
 }
