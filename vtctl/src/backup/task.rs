@@ -46,6 +46,7 @@ pub(super) async fn run_task<T: DeserializeOwned>(
         if reported_at.elapsed() >= PROGRESS_INTERVAL {
             reported_at = Instant::now();
             let progress = match status.total_bytes {
+                0 if operation == "upload" => "counting spans, or waiting for the backup location".to_owned(),
                 0 => "waiting for the backup location".to_owned(),
                 total => format!("{} of {}", format_size(status.done_bytes), format_size(total)),
             };
