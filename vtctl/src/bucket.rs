@@ -15,7 +15,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(25 * 60);
 pub(crate) enum BucketAction {
     /// After a restore, declare the original store gone and take ownership of its folder in the bucket
     ///
-    /// A restored store reads that folder, but deletes nothing there. After the takeover, retention, downsampling
+    /// A restored store reads that folder, but writes nothing to the bucket. After the takeover, retention, downsampling
     /// and erasure apply to it. The command fails if the original store still renews its lease, and waits up to
     /// --bucket.leasePeriod (30s) to be sure. Never run it on a test copy whose original will start again.
     /// With --backup.url, it includes `vtctl backup take-over`.

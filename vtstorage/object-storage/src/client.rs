@@ -60,6 +60,7 @@ pub(super) struct BucketClient {
     writes: Arc<PricedRequestCounter>,
     /// False if this is not the bucket of tiered storage, which the metrics and their alerts are about.
     has_metrics: bool,
+    pub(super) is_read_only: bool,
 }
 
 /// Counts requests that have the same price.
@@ -135,6 +136,7 @@ impl BucketClient {
             reads: PricedRequestCounter::new(config.bucket_price_per_million_reads).into(),
             writes: PricedRequestCounter::new(config.bucket_price_per_million_writes).into(),
             has_metrics: false,
+            is_read_only: false,
         })
     }
 
@@ -265,6 +267,9 @@ impl BucketClient {
         T: Send + 'static,
         F: Future<Output = object_store::Result<T>> + Send + 'static,
     {
+        if self.is_read_only && [WRITE, DELETE].contains(&verb) {
+            return Err(BucketError::ReadOnly);
+        }
         let request_error = |cause: BucketRequestFailure, detail: String| {
             self.count_error(verb);
             let name = name.to_owned();

@@ -36,6 +36,9 @@ pub enum BucketError {
         /// Details, for operators only.
         detail: String,
     },
+    /// A write or deletion was attempted through [`crate::BucketStore::read_only`].
+    #[error("this deployment does not write to the bucket until you run `vtctl bucket take-over`")]
+    ReadOnly,
     #[error("the bucket has no object {0:?}")]
     Missing(String),
     /// An object's content differs from what was written.

@@ -102,6 +102,21 @@ impl BucketStore {
         }))
     }
 
+    /// Returns a handle through which every write and deletion fails with [`BucketError::ReadOnly`].
+    #[must_use]
+    pub fn read_only(&self) -> Self {
+        let mut client = BucketClient::clone(&self.client);
+        client.is_read_only = true;
+        Self {
+            client: Arc::new(client),
+            ..self.clone()
+        }
+    }
+
+    pub fn is_read_only(&self) -> bool {
+        self.client.is_read_only
+    }
+
     /// Returns the value of `--bucket.url`.
     pub fn url(&self) -> &str {
         self.client.url()

@@ -6,11 +6,13 @@ use super::error::BucketError;
 use super::format::{RunDescriptor, RunManifest};
 use super::paths::{self, WriterIdentity};
 use super::rewrite::RemovalSpec;
-use super::write::BucketWorker;
-use common_cluster::{PartitionSampling, SlotSet};
+use super::write::{BucketWorker, flushed_view, rows_to_upload};
+use common_cluster::{Extent, PartitionSampling, SlotSet};
+use common_model::date::Date;
 use common_model::span::weight::{self, WEIGHT_KEY};
 use std::collections::BTreeSet;
 use vtstorage_engine::leaf::identity_hashes;
+use vtstorage_engine::store::Engine;
 use vtstorage_format::batch::SpanReader;
 use vtstorage_format::block::BlockHeader;
 use vtstorage_format::block::header::ColumnField;
@@ -94,6 +96,48 @@ impl BucketStore {
             .await
     }
 
+    /// True if `runs` have every span that [`Self::write`] would upload. Its cost is that of [`Self::subtract`].
+    ///
+    /// # Errors
+    /// Fails if the local partition or a run cannot be read.
+    pub async fn has_local_spans(
+        &self,
+        engine: &Engine,
+        day: Date,
+        extent: Extent,
+        runs: &[RunDescriptor],
+    ) -> Result<bool, BucketError> {
+        let overlapping = self.manifests_with_slots(runs, &extent.slot_set()).await?;
+        let view = flushed_view(engine, day, &extent).await?;
+        self.run_job(move |worker| {
+            let mut hashes = Vec::new();
+            for block in view.blocks().filter(|block| block.day == day) {
+                worker.checkpoint()?;
+                for batch in rows_to_upload(&view, block, &extent)? {
+                    hashes.extend(identity_hashes(&batch));
+                }
+            }
+            let (_, all_shared) = shared_spans(worker, hashes, &overlapping, ComparedSpans::All)?;
+            Ok(all_shared)
+        })
+        .await
+    }
+
+    async fn manifests_with_slots(
+        &self,
+        runs: &[RunDescriptor],
+        slots: &SlotSet,
+    ) -> Result<Vec<RunManifest>, BucketError> {
+        let mut manifests = Vec::new();
+        for run in runs {
+            let manifest = self.client.get_manifest(run).await?;
+            if !manifest.slots.intersection(slots).is_empty() {
+                manifests.push(manifest);
+            }
+        }
+        Ok(manifests)
+    }
+
     async fn subtract_spans(
         &self,
         run: &RunDescriptor,
@@ -102,14 +146,12 @@ impl BucketStore {
         writer: &WriterIdentity,
     ) -> Result<Option<RunDescriptor>, BucketError> {
         let manifest = self.client.get_manifest(run).await?;
-        let mut overlapping = Vec::new();
-        for other in others {
-            let other = self.client.get_manifest(other).await?;
-            if !other.slots.intersection(&manifest.slots).is_empty() {
-                overlapping.push(other);
-            }
-        }
-        let compare = move |worker: &BucketWorker| shared_spans(worker, &manifest, &overlapping, compared);
+        let overlapping = self.manifests_with_slots(others, &manifest.slots).await?;
+        let compare = move |worker: &BucketWorker| {
+            let mut hashes = Vec::new();
+            for_each_span(worker, &manifest, ComparedSpans::All, |hash| hashes.push(hash))?;
+            shared_spans(worker, hashes, &overlapping, compared)
+        };
         let (spans, all_shared) = self.run_job(compare).await?;
         if all_shared {
             return Ok(None);
@@ -132,16 +174,13 @@ fn sampled_spans(header: &BlockHeader) -> (u32, u32) {
     (weights.count, max_weight)
 }
 
-/// Returns the sorted identity hashes of the spans of `run` that `others` also have, and whether these are all of its
-/// spans.
+/// Returns the identity hashes that `others` also have, sorted, and whether these are all of `hashes`.
 fn shared_spans(
     worker: &BucketWorker,
-    run: &RunManifest,
+    mut hashes: Vec<u64>,
     others: &[RunManifest],
     compared: ComparedSpans,
 ) -> Result<(Vec<u64>, bool), BucketError> {
-    let mut hashes = Vec::new();
-    for_each_span(worker, run, ComparedSpans::All, |hash| hashes.push(hash))?;
     hashes.sort_unstable();
     hashes.dedup();
     let mut is_shared = vec![false; hashes.len()];

@@ -80,7 +80,7 @@ impl BucketStore {
 }
 
 /// Returns a view in which all rows of the partition are in blocks. Flushes the heads if necessary.
-async fn flushed_view(engine: &Engine, day: Date, extent: &Extent) -> Result<StoreView, StorageError> {
+pub(super) async fn flushed_view(engine: &Engine, day: Date, extent: &Extent) -> Result<StoreView, StorageError> {
     let range = day.time_range();
     let has_heads = |view: &StoreView| {
         let heads = view.batches();
@@ -102,7 +102,11 @@ async fn flushed_view(engine: &Engine, day: Date, extent: &Extent) -> Result<Sto
 }
 
 /// Returns the rows of a block to upload, in one batch per tenant.
-fn rows_to_upload(view: &StoreView, block: &StoredBlock, extent: &Extent) -> Result<Vec<SpanBatch>, StorageError> {
+pub(super) fn rows_to_upload(
+    view: &StoreView,
+    block: &StoredBlock,
+    extent: &Extent,
+) -> Result<Vec<SpanBatch>, StorageError> {
     let slots = extent.slots_at(block.epoch());
     if slots.is_empty() {
         return Ok(Vec::new());

@@ -41,6 +41,7 @@ pub(crate) fn is_allowed_from_members(command: &ClusterCommand, today: Date) -> 
         | ClusterCommand::ConfirmDiskLimit(_)
         | ClusterCommand::RestoreDaysFrom(_)
         | ClusterCommand::EmptyTrash { .. }
+        | ClusterCommand::ReleaseRestoreHold
         | ClusterCommand::ReopenPartitions(_) | ClusterCommand::ReopenFinalPartitions(_)
         | ClusterCommand::Drain { .. }
         | ClusterCommand::DrainOnto { .. }

@@ -55,6 +55,7 @@ fn restored_id(cluster: ClusterId, backup: &BackupIdentity, version: Option<u64>
 
 fn restored_state(mut state: ClusterState, cluster: ClusterId, backup: &BackupIdentity) -> io::Result<ClusterState> {
     state.cluster = cluster;
+    state.restore_hold = true;
     for member in state.members.values_mut() {
         member.addr = mark_pre_restore(&member.addr);
     }

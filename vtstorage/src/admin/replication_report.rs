@@ -240,7 +240,12 @@ pub(super) fn lifecycle_warnings(state: &ClusterState) -> impl Iterator<Item = S
         .and_then(|attempt| attempt.differs.as_ref());
     let mismatch = mismatch
         .map(|reason| format!("a partition cannot be downsampled: {reason} (see VtThinningStuck in docs/runbooks.md)"));
-    let failures = state.tiering.failures.as_ref();
+    // Before a takeover, a move is expected to fail if it has to write.
+    let failures = state
+        .tiering
+        .failures
+        .as_ref()
+        .filter(|_| !state.tiering.awaits_takeover);
     let failed = failures.map(|(_, reason)| {
         format!("tiered storage operations are failing: {reason} (`vtctl downsampling` shows details)")
     });

@@ -6,7 +6,7 @@ use super::settings::SettingsApi;
 use crate::admin_response::json_response;
 use crate::backups::RestoreReport;
 use crate::job;
-use crate::lifecycle::quota_warnings;
+use crate::lifecycle::{quota_warnings, restore_hold_warnings};
 use axum::Router;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -108,6 +108,7 @@ fn collect_warnings(engine: &Engine, has_pending_changes: bool) -> Vec<String> {
     warnings.extend(has_pending_changes.then(pending_changes_warning));
     warnings.extend(quota_warnings(&state.tenants));
     warnings.extend(lifecycle_warnings(&state));
+    warnings.extend(restore_hold_warnings(&state, engine));
     warnings.extend(bucket_warnings(&state, report.as_slice()));
     warnings
 }

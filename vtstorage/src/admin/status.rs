@@ -17,6 +17,7 @@ use super::trash;
 use super::weight_warnings::weight_warning;
 use super::zone_risks::ZoneRisks;
 use crate::admin_response::{error_response, json_response};
+use crate::lifecycle::restore_hold_warnings;
 use axum::Router;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -200,6 +201,7 @@ async fn overview(State(api): State<AdminApiState>) -> Response {
         warnings.extend(transfer_warnings(state, &reports));
         warnings.extend(restore_warnings(&api, state, &reports));
         warnings.extend(slow_node_warnings(state));
+        warnings.extend(restore_hold_warnings(state, &api.engine));
         warnings.extend(bucket_warnings(state, &tiering_reports));
         warnings.extend(ZoneRisks::current(node).unwrap_or_default().warnings());
         warnings.extend(weight_warning(state, node.weight()));

@@ -9,6 +9,7 @@
 //! | `rollups` | The job that precomputes span metrics |
 //! | `standalone_import` | Imports the state of a standalone store into its cluster |
 //! | `closing_gate`, `epochs` | When partitions may become read-only, and when writes to them have ended |
+//! | `restore_hold` | Pauses deletions by the settings of a backup until an operator decides |
 //! | `trash_period` | How long deletions can be undone |
 
 mod closing_gate;
@@ -16,6 +17,7 @@ mod downsampling;
 mod epochs;
 mod erasure;
 mod metadata_store;
+mod restore_hold;
 mod rollups;
 mod services;
 mod standalone_import;
@@ -28,6 +30,7 @@ pub(crate) use epochs::{EpochTracker, EpochWriteGuard};
 pub use erasure::{ErasureArchive, ErasureService};
 pub(crate) use metadata_store::RaftMetadataStore;
 pub use metadata_store::{LocalMetadataStore, MetadataError, MetadataStore, ReplicaHealth};
+pub(crate) use restore_hold::restore_hold_warnings;
 pub use services::LifecycleServices;
 pub(crate) use tenants::{TenantsApiDoc, quota_warnings};
 pub use tiering::{ConfiguredBucket, TieringConfig, TieringService};

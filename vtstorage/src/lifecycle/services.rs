@@ -3,6 +3,7 @@
 use super::downsampling::DownsamplingService;
 use super::erasure::ErasureService;
 use super::metadata_store::MetadataStore;
+use super::restore_hold::RestoreHoldJob;
 use super::rollups::maintain_rollups;
 use super::standalone_import::StandaloneImportJob;
 use super::tenants::TenantPolicyService;
@@ -55,7 +56,13 @@ impl LifecycleServices {
             store_name: self.tiering.standalone_name().to_owned(),
         };
         let import_runner = JobRunner::watching(self.metadata.states());
+        let hold = RestoreHoldJob {
+            engine: self.engine.clone(),
+            metadata: self.metadata.clone(),
+        };
+        let hold_runner = JobRunner::watching(self.metadata.states());
         let mut jobs = JoinSet::new();
+        jobs.spawn(async move { hold_runner.run(hold).await });
         jobs.spawn(async move { import_runner.run(import).await });
         jobs.spawn(self.tenants.clone().enforce_quotas());
         jobs.spawn(self.erasure.clone().run());

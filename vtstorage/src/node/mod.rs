@@ -419,7 +419,6 @@ fn cluster_node_params(
     store: EngineStoreAdapter,
     bound_addr: SocketAddr,
 ) -> Result<ClusterNodeParams, StorageNodeError> {
-    let stats = store.engine.stats();
     let addr = config.cluster.advertised_addr(bound_addr)?;
     tracing::info!(addr, "advertising this address to other nodes");
     let weight = config.cluster.weight(&addr);
@@ -429,7 +428,7 @@ fn cluster_node_params(
             zone: config.cluster.cluster_zone.clone(),
             weight,
             incarnation: store.engine.incarnation(),
-            standalone: stats.rows > 0 || stats.head_rows > 0,
+            standalone: store.engine.has_spans_in_any_tier(),
             settings: initial_settings(config, &store.engine),
             flags: explicit_flags,
         },

@@ -7,6 +7,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use vtstorage_engine::store::UnusedStore;
+use vtstorage_engine::store::mark_restored;
 use vtstorage_raft::disk::RocksDisk;
 use vtstorage_raft::{BackupIdentity, enter_restored_cluster};
 
@@ -66,6 +67,7 @@ impl StagedRestore {
         let commit = move || {
             let restoring = reset_staging_dir(&self.path)?;
             fs::create_dir(restoring.join(DATA_DIR))?;
+            mark_restored(&restoring)?;
             record.write(&restoring)?;
             move_into_place(&restoring, &self.path)
         };

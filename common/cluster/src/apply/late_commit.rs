@@ -36,7 +36,7 @@ impl ClusterCommand {
             // have changed.
             Self::SetOldestDay(_) | Self::SetToday { .. } | Self::ReportFlags { .. } => false,
             // The same applies to the trash, which may contain different days by then.
-            Self::AgeTrash(_) | Self::EmptyTrash { .. } => false,
+            Self::AgeTrash(_) | Self::EmptyTrash { .. } | Self::ReleaseRestoreHold => false,
             // An operator would be asked to confirm flags that the node no longer has.
             Self::ReportExplicitFlags { .. } | Self::SetPendingDiskLimit { .. } => false,
             // The node may have been restarted with longer periods by then.

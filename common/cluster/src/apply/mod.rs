@@ -180,6 +180,8 @@ fn apply_to_state(state: &mut ClusterState, command: &ClusterCommand) -> Result<
             settings::set_pending_disk_limit(state, *node, *pending)
         }
         ClusterCommand::ConfirmDiskLimit(limit) => Ok(settings::confirm_disk_limit(state, *limit)),
+        ClusterCommand::ReleaseRestoreHold => Ok(retention::release_restore_hold(state)),
+        ClusterCommand::AgeTrash(_) if state.restore_hold => Ok(Vec::new()),
         ClusterCommand::AgeTrash(tick) => Ok(retention::update_trash(state, |trash| trash.age(*tick))),
         ClusterCommand::EmptyTrash { before } => {
             Ok(retention::update_trash(state, |trash| trash.empty_before(*before)))

@@ -83,7 +83,10 @@ pub fn apply_standalone_retention(
     }
     let oldest = first_day_by_age.max(state.oldest_day_by_space);
     set_oldest(state, oldest);
-    state.trash.empty_before(first_day_with_spans);
+    // A takeover puts days into the trash before their partitions are adopted.
+    if !state.tiering.has_claimed_folder() {
+        state.trash.empty_before(first_day_with_spans);
+    }
 }
 
 /// Sets a tenant's retention or quota, or records the result of a quota check.
@@ -134,6 +137,22 @@ pub(super) fn update_trash(state: &mut ClusterState, change: impl Fn(&mut TrashS
         prune_history(state);
     }
     event_if(is_changed, ClusterEvent::FirstStoredDay(state.first_stored_day()))
+}
+
+/// Extends every trash back to `day`, and restarts its period.
+pub(super) fn extend_trash(state: &mut ClusterState, day: Date) -> Vec<ClusterEvent> {
+    state.trash.extend_to(day, state.oldest_day);
+    Arc::make_mut(&mut state.tenants).extend_trash(day);
+    vec![ClusterEvent::FirstStoredDay(state.first_stored_day())]
+}
+
+pub(super) fn release_restore_hold(state: &mut ClusterState) -> Vec<ClusterEvent> {
+    if !std::mem::take(&mut state.restore_hold) {
+        return Vec::new();
+    }
+    let mut events = update_trash(state, TrashState::restart_countdowns);
+    events.push(ClusterEvent::SettingsChanged);
+    events
 }
 
 fn set_oldest(state: &mut ClusterState, day: Date) -> Vec<ClusterEvent> {

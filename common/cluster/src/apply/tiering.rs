@@ -4,12 +4,13 @@
 //! all data of its slots. Any change to the data that nodes hold aborts it. And the partition only counts as cold once
 //! all replicas have reported the same digest for each slot and exactly one has uploaded it.
 
+use super::retention;
 use crate::state::event::{ClusterEvent, event_if};
 use crate::state::rejection::{CommandRejection, TieringRejection, UnsettledReplicas};
 use crate::{
     ClusterState, ColdPartition, DownsamplingState, FeatureLevel, MemberState, NodeId, PartitionOrigin,
-    PredecessorFolder, Slot, SlotSet, TieringChange, TieringFolder, TieringJob, TieringState, TieringTask,
-    UploadAttempt, UploadReport,
+    PredecessorFolder, RecoveryChange, Slot, SlotSet, TieringChange, TieringFolder, TieringJob, TieringState,
+    TieringTask, UploadAttempt, UploadReport,
 };
 use common_model::date::Date;
 use std::collections::{BTreeMap, BTreeSet};
@@ -65,7 +66,14 @@ pub(super) fn apply_change(
     if changed {
         Arc::make_mut(&mut state.downsampling).apply_tiering_change(change, &state.tiering);
     }
-    Ok(event_if(changed, ClusterEvent::TieringChanged))
+    let mut events = event_if(changed, ClusterEvent::TieringChanged);
+    if let TieringChange::Recover(RecoveryChange::TakeOver {
+        trash_from: Some(day), ..
+    }) = change
+    {
+        events.extend(retention::extend_trash(state, *day));
+    }
+    Ok(events)
 }
 
 /// True if the reports differed only in slots whose replicas hold different epochs. That is not a failure: the upload
@@ -255,6 +263,14 @@ impl TieringState {
         if upload.awaited.remove(&report.node).is_none() {
             return Ok(());
         }
+        if self.awaits_takeover && !report.runs.is_empty() {
+            let earlier_runs = std::mem::take(&mut upload.runs);
+            if !earlier_runs.is_empty() && earlier_runs != report.runs {
+                // The predecessor has rewritten the partition meanwhile.
+                self.job = None;
+                return Ok(());
+            }
+        }
         upload.add_report(report);
         // Wait for all reports, so that all differing slots are known and can be synced before a single further
         // attempt.
@@ -263,6 +279,10 @@ impl TieringState {
             return Ok(());
         }
         self.differing = upload.differing.clone();
+        if self.awaits_takeover && self.differing.is_empty() {
+            self.complete_comparison(upload.clone(), context);
+            return Ok(());
+        }
         match upload.check() {
             Err(reason) => self.abort_job(report.generation, Some(format!("{}: {reason}", upload.day))),
             Ok(()) => self.complete_upload(upload, context),

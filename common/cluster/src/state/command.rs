@@ -163,6 +163,8 @@ pub enum ClusterCommand {
     /// it.
     #[serde(rename = "EmptyBin")]
     EmptyTrash { before: Date },
+    /// Ends [`crate::ClusterState::restore_hold`]. The days in the trash get the full trash period.
+    ReleaseRestoreHold,
     /// Sets the day that the age of partitions is measured from.
     SetToday {
         day: Date,
@@ -289,6 +291,7 @@ impl ClusterCommand {
             Self::AgeTrash(_) | Self::EmptyTrash { .. } => FeatureLevel::TRASH,
             Self::KeepHistory { .. } | Self::DrainOnto { .. } => FeatureLevel::SCALE_OUT,
             Self::Slowness { .. } => FeatureLevel::SCALE_OUT,
+            Self::ReleaseRestoreHold => FeatureLevel::SAFE_RESTORES,
             Self::Erase(_) => FeatureLevel::ERASURE,
             Self::Tenant(_) => FeatureLevel::TENANTS,
             Self::ReopenFinalPartitions(_) => FeatureLevel::SAFE_RESTORES,

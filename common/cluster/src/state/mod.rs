@@ -163,6 +163,10 @@ pub struct ClusterState {
     #[serde(default)]
     #[serde(rename = "bin")]
     pub trash: TrashState,
+    /// Set by a restore, whose settings may be outdated. Meanwhile, the trash and the undo periods of downsampling do
+    /// not age. Only visible to storage nodes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restore_hold: bool,
     /// No writes, not even hints, are accepted under this or an earlier epoch. In the state of an earlier release it
     /// defaults to 0, an epoch that a cluster never writes under.
     #[serde(default)]
@@ -238,6 +242,7 @@ impl ClusterState {
             placement: Placement::default(),
             oldest_day: Date::MIN,
             trash: TrashState::default(),
+            restore_hold: false,
             sealed: Epoch(0),
             placed_at: 1,
             transfers: RebalancingState::default(),

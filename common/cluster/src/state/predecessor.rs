@@ -87,6 +87,9 @@ pub enum RecoveryChange {
         found_on: Date,
         /// See [`PredecessorFolder::erased`].
         erased: u64,
+        /// See [`TieringState::awaits_takeover`].
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        awaits_takeover: bool,
     },
     AddPredecessor {
         folder: String,
@@ -99,9 +102,21 @@ pub enum RecoveryChange {
         unfinished: BTreeSet<Date>,
     },
     Adopt(Box<PartitionAdoption>),
-    /// The ownership markers of these folders now name this store.
+    /// The ownership markers of these folders now name this store. Only earlier releases propose it.
     Claim {
         folders: BTreeSet<String>,
+    },
+    /// Like `Claim`, but first moves the spans that are past this store's retention to the trash.
+    TakeOver {
+        folders: BTreeSet<String>,
+        /// Replaces the placeholder of a store that awaits its takeover.
+        own_folder: TieringFolder,
+        /// The first day with such spans. Every trash is extended to it, and starts its period again.
+        trash_from: Option<Date>,
+    },
+    /// Forgets a cold partition that a predecessor has deleted at the end of its retention. A local copy is kept.
+    ForgetExpired {
+        day: Date,
     },
     /// Starts garbage collection in the claimed folders. Rejected while any partition is still to be adopted, because
     /// it may need their objects.
@@ -153,6 +168,33 @@ impl TieringState {
                 .is_some_and(PredecessorFolder::is_writable)
         };
         partition.origin.folder().is_some_and(|folder| !is_writable(folder))
+    }
+
+    /// True if the day may be in a folder that this store has not taken over. The store's settings may be older than
+    /// the spans there, so a tenant's retention and quota only hide them.
+    pub fn is_in_foreign_folder(&self, day: Date) -> bool {
+        let may_have_day = |predecessor: &PredecessorFolder| {
+            predecessor.ownership == FolderOwnership::Foreign
+                && predecessor
+                    .listed
+                    .as_ref()
+                    .is_none_or(|listed| listed.contains_key(&day))
+        };
+        self.awaits_takeover || self.predecessors.values().any(may_have_day)
+    }
+
+    /// Returns the first predecessor's folder whose listing has this partition.
+    pub fn predecessor_with(&self, day: Date) -> Option<&str> {
+        self.predecessors.iter().find_map(|(folder, predecessor)| {
+            let listed = predecessor.listed.as_ref()?;
+            listed.contains_key(&day).then_some(folder.as_str())
+        })
+    }
+
+    /// True from a takeover until its last partitions are adopted.
+    pub fn has_claimed_folder(&self) -> bool {
+        let mut predecessors = self.predecessors.values();
+        predecessors.any(|predecessor| predecessor.ownership == FolderOwnership::Claimed)
     }
 
     /// The folders and days of the partitions that are still to be adopted. Days before `first_day` are past their

@@ -211,6 +211,13 @@ impl TenantOverrides {
         self.0.values_mut().for_each(|days| change(&mut days.trash));
     }
 
+    /// Calls [`TrashState::extend_to`] for every tenant.
+    pub(crate) fn extend_trash(&mut self, day: Date) {
+        for retention in self.0.values_mut() {
+            retention.trash.extend_to(day, retention.first_day);
+        }
+    }
+
     /// Applies a change.
     ///
     /// # Errors

@@ -67,6 +67,10 @@ pub struct TieringState {
     /// Folders of other stores that this store reads, by name.
     #[serde(default)]
     pub predecessors: BTreeMap<String, PredecessorFolder>,
+    /// True in a restored or cloned store until its takeover. It writes nothing to object storage, and `folder` is only
+    /// a placeholder. Instead of uploading a partition, its nodes verify that a predecessor's version has their spans.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_takeover: bool,
     /// Members that a forced recovery excluded and that have neither returned nor been removed. They may only be
     /// partitioned off and still use the same folder, so this side must not modify object storage.
     #[serde(default, rename = "left_behind")]
@@ -257,6 +261,14 @@ impl TieringChange {
     /// Returns the required feature level; see [`crate::ClusterCommand::level`].
     pub fn level(&self) -> FeatureLevel {
         match self {
+            Self::Recover(
+                RecoveryChange::NewFolder {
+                    awaits_takeover: true, ..
+                }
+                | RecoveryChange::TakeOver { .. }
+                | RecoveryChange::ForgetExpired { .. },
+            ) => FeatureLevel::SAFE_RESTORES,
+            Self::Inherit { days, .. } if days.awaits_takeover => FeatureLevel::SAFE_RESTORES,
             Self::Recover(_) => FeatureLevel::RECOVERY,
             Self::Inherit { days, .. } if days.reopened_before.is_some() => FeatureLevel::SAFE_RESTORES,
             Self::Inherit { days, .. } if !days.predecessors.is_empty() => FeatureLevel::RECOVERY,

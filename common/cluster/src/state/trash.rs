@@ -99,6 +99,26 @@ impl TrashState {
         });
     }
 
+    /// Adds the hidden days from `day` on to the trash, and restarts all countdowns.
+    pub fn extend_to(&mut self, day: Date, first_visible_day: Date) {
+        let days = day..self.first_stored_day(first_visible_day);
+        if !days.is_empty() {
+            let batch = TrashBatch {
+                days,
+                is_for_disk_space: false,
+                countdown: None,
+            };
+            self.batches.insert(0, batch);
+        }
+        self.restart_countdowns();
+    }
+
+    pub fn restart_countdowns(&mut self) {
+        for batch in &mut self.batches {
+            batch.countdown = None;
+        }
+    }
+
     /// Deletes the days before `day` from the trash.
     pub fn empty_before(&mut self, day: Date) {
         self.batches.retain_mut(|batch| {

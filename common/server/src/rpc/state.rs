@@ -62,6 +62,7 @@ fn state_to_proto(state: &ClusterState) -> proto::ClusterState {
         placement,
         oldest_day,
         trash: _,
+        restore_hold: _,
         sealed,
         placed_at,
         transfers,
@@ -187,6 +188,7 @@ fn state_from_proto(state: proto::ClusterState) -> Result<ClusterState, StateFra
         },
         oldest_day: Date(state.oldest_day),
         trash: Default::default(),
+        restore_hold: false,
         sealed: Epoch(state.sealed),
         placed_at: state.placed_at,
         transfers: RebalancingState {

@@ -9,6 +9,7 @@ use common_model::date::Date;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::time::{Duration, Instant};
 use tests::backup::copy_dir;
 use tests::vtctl::vtctl;
 
@@ -113,20 +114,16 @@ impl Backup {
         scenario.open_erasures = self.open_erasures.clone();
         scenario.spot_check();
         if folder.is_some() {
+            // Partitions that must be merged or rewritten are adopted only after the takeover.
+            if !is_adopted_soon(&scenario.deployment) {
+                scenario.log("  takes the folder over early".to_owned());
+                take_over(scenario);
+            }
             wait_for_predecessor(&scenario.deployment, "is adopted", |folder| {
                 folder["days_to_adopt"] == 0
             });
         }
         scenario.log("  the bucket is adopted".to_owned());
-        // The lost cluster may have deleted partitions under a shorter retention. Results are partial until those are
-        // discarded.
-        if self.maybe_in_bucket.iter().any(|day| !recorded_days.contains(day)) {
-            scenario.log("  discards the partitions that have expired since the backup".to_owned());
-            scenario.request("the expired partitions are discarded", |scenario| {
-                let body = json!({ "discard": "all" });
-                scenario.deployment.storage().post_json("/cluster/bucket", &body)
-            });
-        }
 
         for (id, lost) in &at_loss.traces {
             let state = scenario.oracle.traces.get_mut(id).expect("every trace is known");
@@ -181,6 +178,21 @@ impl Backup {
     }
 }
 
+fn is_adopted_soon(deployment: &Deployment) -> bool {
+    let deadline = Instant::now() + Duration::from_secs(8);
+    wait_until("the adoption ends or stalls", || {
+        let reports = bucket_reports(deployment);
+        let is_adopted = reports
+            .iter()
+            .all(|report| report["predecessors"][0]["days_to_adopt"] == 0);
+        if is_adopted || Instant::now() >= deadline {
+            Ok(is_adopted)
+        } else {
+            Err(format!("{reports:?}"))
+        }
+    })
+}
+
 /// Waits until every node lists a predecessor's folder, and all these folders meet a condition.
 fn wait_for_predecessor(deployment: &Deployment, description: &str, condition: impl Fn(&Value) -> bool) {
     wait_until(&format!("the predecessor's folder {description}"), || {
@@ -195,18 +207,24 @@ fn wait_for_predecessor(deployment: &Deployment, description: &str, condition: i
 }
 
 /// Declares the lost cluster gone, so that erasure, downsampling and retention apply to its folder.
+/// This also confirms the restored settings.
 pub fn take_over(scenario: &mut Scenario) {
-    let reports = bucket_reports(&scenario.deployment);
-    // The lost cluster may not have reached the bucket.
-    if reports.iter().all(|report| report["predecessors"][0].is_null()) {
-        return;
-    }
+    let has_bucket = scenario.oracle.policy.after_days.is_some();
     scenario.request("the takeover is accepted", |scenario| {
         let body = json!({ "dry_run": false });
-        scenario
+        match scenario
             .deployment
             .storage()
             .post_json("/cluster/bucket/take-over", &body)
+        {
+            // No setting needs confirmation.
+            Err(error) if !has_bucket && error.contains("no --bucket.url") => Ok(()),
+            response => response,
+        }
     });
-    wait_for_predecessor(&scenario.deployment, "is owned", |folder| folder["state"] == "owned");
+    let reports = bucket_reports(&scenario.deployment);
+    // The lost cluster may not have reached the bucket.
+    if reports.iter().any(|report| !report["predecessors"][0].is_null()) {
+        wait_for_predecessor(&scenario.deployment, "is owned", |folder| folder["state"] == "owned");
+    }
 }

@@ -83,6 +83,7 @@ pub use disk::salvage::{SalvageError, salvage_metadata, salvage_store};
 pub use engine::{CheckpointContents, Engine, ObsoleteBlocks};
 pub use hints::{Hint, HintPin, HintStore};
 pub use maintenance::gauges::EngineStats;
+pub use maintenance::settings::mark_restored;
 pub use memory::view::{HeadBatch, PartitionView, StoreView};
 pub use policy::limits::PendingLimitDetails;
 pub(crate) use policy::merge_plan::BLOCK_ROWS;

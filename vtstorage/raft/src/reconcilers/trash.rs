@@ -21,7 +21,8 @@ pub(super) struct TrashReconciler {
 
 impl TrashReconciler {
     pub(super) async fn step(&mut self, core: &ClusterCore, state: &ClusterState) {
-        let Some(period) = state.trash_period(core.store.trash_period()).confirmed() else {
+        let period = state.trash_period(core.store.trash_period()).confirmed();
+        let Some(period) = period.filter(|_| !state.restore_hold) else {
             // The wait must not count for partitions that enter the trash meanwhile.
             self.last_aged_at = None;
             return;

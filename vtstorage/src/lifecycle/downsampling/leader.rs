@@ -54,6 +54,10 @@ impl DownsamplingService {
                 leader = DownsamplingLeaderState::default();
                 continue;
             };
+            if snapshot.state.restore_hold {
+                // No time counts toward an undo period.
+                leader.countdown = None;
+            }
             let changes = [
                 leader.advance_countdown(&snapshot.downsampling),
                 leader.abort_mismatched_attempt(&snapshot.downsampling),

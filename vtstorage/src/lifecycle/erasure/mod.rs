@@ -85,11 +85,33 @@ impl ErasureService {
             && !self.engine.is_erased_from_object_storage(erasure.number)
     }
 
+    /// True if the job that applies all pending erasures to cold partitions may have to write, which it must not yet.
+    fn is_blocked_until_takeover(&self) -> bool {
+        let Some(state) = self.metadata.state().filter(|state| state.tiering.awaits_takeover) else {
+            return false;
+        };
+        let tiering = &state.tiering;
+        let is_blocked = |erasure: &ErasureRecord| {
+            let has_cold_day = erasure.request.days.iter().any(|day| tiering.days.contains_key(day));
+            erasure.number > tiering.erased && (has_cold_day || !tiering.to_repair.is_empty())
+        };
+        state.erasures.active().any(is_blocked)
+    }
+
     /// Adds the status of object storage to the progress of an erasure that has finished on local disk.
     fn add_object_storage_progress(&self, erasure: &ErasureRecord, progress: &mut ErasureProgress) {
         if self.is_pending_in_object_storage(erasure) {
             progress.step = ErasureStep::WritesFiltered;
             progress.last_error = self.engine.tiering_report().and_then(|report| report.last_error);
+            if self.is_blocked_until_takeover() {
+                progress.needs_takeover = true;
+                progress.last_error = Some(
+                    "queries may still find the data in cold partitions, because a restored or cloned deployment does \
+                     not write to the bucket. If the original is permanently gone, run `vtctl bucket take-over`. If it \
+                     is running, erase the data there too"
+                        .to_owned(),
+                );
+            }
             return;
         }
         let tiering = self.engine.cold_partitions();

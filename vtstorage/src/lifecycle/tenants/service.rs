@@ -74,12 +74,18 @@ impl TenantPolicyService {
     /// Collects the usage of these tenants, on local disks and in object storage.
     pub(super) async fn collect_usage(&self, tenants: Vec<TenantId>) -> Result<TenantUsageEstimate, MetadataError> {
         let mut usage = self.collect_disk_usage(tenants.clone()).await?;
+        let tiering = self.engine.cold_partitions();
         let in_bucket = self
             .engine
             .with_tiering_status(|findings| findings.tenant_usage.clone());
         for tenant in tenants {
             if let Some(days) = in_bucket.get(&tenant) {
-                usage.add_cold_usage(tenant, days);
+                // Expired days in a foreign folder are not being deleted, so a longer retention need not wait for them.
+                let mut days = days.clone();
+                days.retain(|day, _| {
+                    self.engine.retains_tenant_day(tenant, *day) || !tiering.is_in_foreign_folder(*day)
+                });
+                usage.add_cold_usage(tenant, &days);
             }
         }
         Ok(usage)

@@ -3,10 +3,11 @@
 
 use super::marker::{FolderMarker, JobId};
 use super::metadata::TieringSnapshot;
-use super::{TieringError, TieringService};
+use super::read_only::check_objects_exist;
+use super::{TieringError, TieringService, to_stored_run};
 use common_cluster::{
-    DownsamplingChange, DownsamplingRequest, DownsamplingStage, FolderOwnership, PartitionVersion, RecoveryChange,
-    TieringChange,
+    DownsamplingChange, DownsamplingRequest, DownsamplingStage, FeatureLevel, FolderOwnership, PartitionVersion,
+    RecoveryChange, TieringChange,
 };
 use common_model::date::Date;
 use futures::stream::{self, StreamExt as _};
@@ -35,6 +36,8 @@ pub(super) struct PredecessorListings {
     /// The ownership of each folder at the last complete listing.
     folders: BTreeMap<String, FolderOwnership>,
     jobs: Vec<Option<JobId>>,
+    /// The latest [`FolderMarker::expiry_boundary`] of the folders.
+    expired_before: Option<Date>,
     markers_read_at: Option<Instant>,
     /// Start time of the last complete listing, and the interval until the next one.
     last_listing: Option<(Instant, Duration)>,
@@ -157,7 +160,9 @@ impl TieringService {
             listings.folders.clone_from(&folders);
         }
         let snapshot = &self.metadata.snapshot()?;
-        self.confirm_downsampling(snapshot).await?;
+        if !snapshot.tiering.awaits_takeover {
+            self.confirm_downsampling(snapshot).await?;
+        }
         let is_listed = |(folder, ownership): (&String, &FolderOwnership)| {
             (snapshot.tiering.predecessors.get(folder)).is_some_and(|known| known.ownership == *ownership)
         };
@@ -188,6 +193,8 @@ impl TieringService {
             return Ok(());
         }
         let mut jobs = Vec::new();
+        let mut expired_before: Option<Date> = None;
+        let today = self.engine.now().latest.day();
         for folder in folders.keys() {
             // The folder's partitions are readable without the marker.
             let stored = match FolderMarker::read(bucket, folder).await {
@@ -195,15 +202,18 @@ impl TieringService {
                 read => read?,
             };
             jobs.push(stored.as_ref().map(|stored| stored.marker.job));
+            expired_before =
+                expired_before.max(stored.as_ref().and_then(|stored| stored.marker.expiry_boundary(today)));
             let successor = stored.and_then(|stored| stored.marker.successor);
             if let Some(successor) = successor.filter(|successor| !snapshot.knows_folder(successor)) {
                 self.add_predecessor(&successor).await?;
             }
         }
-        if jobs != listings.jobs {
+        if jobs != listings.jobs || expired_before != listings.expired_before {
             listings.last_listing = None;
         }
         listings.jobs = jobs;
+        listings.expired_before = expired_before;
         listings.markers_read_at = Some(Instant::now());
         Ok(())
     }
@@ -215,6 +225,7 @@ impl TieringService {
         listings: &mut PredecessorListings,
     ) -> Result<(), TieringError> {
         let started_at = Instant::now();
+        let mut changes = Vec::new();
         let mut outcome = Ok(());
         let predecessors = snapshot.tiering.predecessors.iter();
         for (folder, predecessor) in predecessors.filter(|(_, predecessor)| !predecessor.is_writable()) {
@@ -235,15 +246,21 @@ impl TieringService {
             let days = bucket.list_days(folder).await?.into_iter();
             let unfinished = days.filter(|day| *day < before && !records.contains_key(day)).collect();
             if predecessor.listed.as_ref() != Some(&partitions) || predecessor.unfinished != unfinished {
-                let listed = RecoveryChange::Listed {
+                changes.push(RecoveryChange::Listed {
                     folder: folder.clone(),
                     partitions,
                     unfinished,
-                };
-                self.commit_recovery_change(listed).await?;
+                });
             }
             listings.records.insert(folder.clone(), records);
             outcome = outcome.and(corruption.map_or(Ok(()), Err));
+        }
+        // This comes first, because the adoption may count as complete as soon as the listings are committed.
+        if outcome.is_ok() {
+            outcome = self.forget_expired_partitions(bucket, listings).await;
+        }
+        for change in changes {
+            self.commit_recovery_change(change).await?;
         }
         // A listing with a corrupt record does not count as complete, so no takeover deletes the objects that the
         // record references.
@@ -252,6 +269,43 @@ impl TieringService {
             .last_listing
             .map_or(self.lease.renewal_interval(), |(_, interval)| 2 * interval);
         listings.last_listing = Some((started_at, interval.min(MAX_LISTING_INTERVAL)));
+        Ok(())
+    }
+
+    /// Forgets the partitions that a predecessor has deleted at the end of their retention. Any other missing partition
+    /// stays in the state, and is reported as lost.
+    async fn forget_expired_partitions(
+        &self,
+        bucket: &BucketStore,
+        listings: &PredecessorListings,
+    ) -> Result<(), TieringError> {
+        let snapshot = self.metadata.snapshot()?;
+        if snapshot.state.level < FeatureLevel::SAFE_RESTORES {
+            return Ok(());
+        }
+        let tiering = &snapshot.tiering;
+        let before = listings
+            .expired_before
+            .unwrap_or(Date::MIN)
+            .max(snapshot.state.first_day_visible_to_any());
+        for (&day, partition) in tiering.days.range(..before) {
+            let has_own_run = partition
+                .all_runs()
+                .any(|run| snapshot.may_change_folder(to_stored_run(day, run).folder()));
+            if has_own_run || listings.records.values().any(|records| records.contains_key(&day)) {
+                continue;
+            }
+            match check_objects_exist(bucket, tiering, day).await {
+                Err(error) if error.is_data_loss() => {
+                    // If the bucket is unmounted, all objects appear to be missing.
+                    self.verify_folder(bucket).await?;
+                    tracing::warn!(%day, "a cold partition has expired in the deployment that wrote it, and is gone");
+                    self.commit_recovery_change(RecoveryChange::ForgetExpired { day })
+                        .await?;
+                }
+                result => result?,
+            }
+        }
         Ok(())
     }
 

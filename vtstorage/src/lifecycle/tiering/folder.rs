@@ -7,6 +7,7 @@
 use super::lease::{LeaseStatus, LeaseVerdict, LeaseWatch};
 use super::marker::{FolderMarker, JobId, StoredMarker};
 use super::metadata::TieringSnapshot;
+use super::read_only::{check_predecessor_exists, folder_exists};
 use super::{POLL_INTERVAL, TieringError, TieringService};
 use crate::snapshots::STORE_NAME_FILE;
 use common_cluster::{ErasureStage, RecoveryChange, TieringChange, TieringFolder, TieringState};
@@ -65,6 +66,15 @@ pub(crate) fn load_store_name(directory: &Path, create_if_missing: bool) -> io::
     written.map(|()| name).map_err(with_path)
 }
 
+/// Returns a folder with a new name. Nothing is written yet.
+pub(super) fn new_folder(bucket: &BucketStore, snapshot: &TieringSnapshot) -> TieringFolder {
+    TieringFolder {
+        url: bucket.url().to_owned(),
+        name: format!("{}-{:016x}", snapshot.context.today, random_u64()),
+        store: snapshot.store.clone(),
+    }
+}
+
 impl TieringService {
     /// Reads the folder's marker first and the latest state second. In this order, the marker can be ahead of the state
     /// only if another store has written it.
@@ -91,6 +101,14 @@ impl TieringService {
     pub(super) async fn verify_folder(&self, bucket: &BucketStore) -> Result<OwnedFolder, TieringError> {
         let (snapshot, stored) = self.read_marker_and_state(bucket).await?;
         let own_folder = snapshot.tiering.folder.clone().ok_or(TieringError::NotOwner)?;
+        if snapshot.tiering.awaits_takeover {
+            check_predecessor_exists(bucket, &snapshot.tiering).await?;
+            return Ok(OwnedFolder {
+                name: own_folder.name,
+                marker: FolderMarker::new(JobId::last(&snapshot.tiering)),
+                snapshot,
+            });
+        }
         let stored = stored.filter(|_| own_folder.url == bucket.url());
         let marker = stored
             .ok_or_else(|| TieringError::no_marker(bucket, &own_folder))?
@@ -112,7 +130,10 @@ impl TieringService {
         if !own_folder.snapshot.tiering.excluded_members.is_empty() {
             return Err(TieringError::SuspendedAfterForcedRecovery);
         }
-        if self.metadata.store.is_leader() && !self.lease.holds(&own_folder.marker) {
+        if own_folder.snapshot.tiering.awaits_takeover != bucket.is_read_only() {
+            return Err(TieringError::FolderChanged);
+        }
+        if self.metadata.store.is_leader() && !bucket.is_read_only() && !self.lease.holds(&own_folder.marker) {
             self.lease.set_status(LeaseStatus::NotHeld);
             return Err(TieringError::NotOwner);
         }
@@ -146,6 +167,19 @@ impl TieringService {
         watch: &mut Option<LeaseWatch>,
     ) -> Result<Option<TieringSnapshot>, TieringError> {
         let term = self.metadata.store.term();
+        let snapshot = self.metadata.latest_snapshot().await?;
+        if snapshot.tiering.awaits_takeover {
+            return Ok(Some(snapshot));
+        }
+        // This does not parse the marker, which only its owner may repair.
+        if let Some(folder) = &snapshot.tiering.folder
+            && folder.store != snapshot.store
+            && folder_exists(bucket, &folder.name).await?
+        {
+            self.leave_folder(bucket, &snapshot, "this deployment was restored from a backup")
+                .await?;
+            return self.metadata.snapshot().map(Some);
+        }
         let (snapshot, stored) = self.read_marker_and_state(bucket).await?;
         if !self.is_coordinator(&snapshot) || self.metadata.store.term() != term {
             return Ok(None);
@@ -155,13 +189,12 @@ impl TieringService {
                 return Err(TieringError::no_marker(bucket, own_folder));
             }
             (Some(own_folder), Some(_)) if own_folder.store != snapshot.store => {
-                self.create_folder(bucket, &snapshot, "this deployment was restored from a backup")
-                    .await?;
+                return Err(TieringError::FolderChanged);
             }
             (Some(_), Some(stored)) if !stored.marker.job.is_known_to(&snapshot.tiering) => {
                 let reason = "another deployment has taken over the folder, or has written to it since this deployment's disks \
                      were copied";
-                self.create_folder(bucket, &snapshot, reason).await?;
+                self.leave_folder(bucket, &snapshot, reason).await?;
             }
             (Some(own_folder), Some(stored)) => match self.lease.evaluate(&stored.marker, term, watch) {
                 LeaseVerdict::Free => self.resume_folder(bucket, own_folder, &stored, &snapshot).await?,
@@ -173,13 +206,10 @@ impl TieringService {
                     }
                     let reason =
                         format!("this deployment is a clone of one on {host}, which is running and holds the lease");
-                    self.create_folder(bucket, &snapshot, &reason).await?;
+                    self.leave_folder(bucket, &snapshot, &reason).await?;
                 }
             },
-            _ => {
-                self.create_folder(bucket, &snapshot, "the folder's marker object is missing")
-                    .await?
-            }
+            _ => self.create_folder(bucket, &snapshot).await?,
         }
         self.metadata.snapshot().map(Some)
     }
@@ -218,21 +248,43 @@ impl TieringService {
         Ok(())
     }
 
-    /// Creates a new folder. `reason` explains why the store leaves its previous folder, if it has one.
-    async fn create_folder(
+    async fn create_folder(&self, bucket: &BucketStore, snapshot: &TieringSnapshot) -> Result<(), TieringError> {
+        let folder = new_folder(bucket, snapshot);
+        // Write the marker first, so that a bucket that rejects writes is never recorded in the state.
+        self.lease.acquire(bucket, &folder.name, None, snapshot).await?;
+        self.commit_folder(snapshot, folder.clone(), false).await?;
+        tracing::info!(
+            url = bucket.url(),
+            folder = folder.name,
+            "tiered storage uses this folder in the bucket"
+        );
+        Ok(())
+    }
+
+    /// Leaves a folder that belongs to another store, and stops writing to the bucket until a takeover.
+    async fn leave_folder(
         &self,
         bucket: &BucketStore,
         snapshot: &TieringSnapshot,
         reason: &str,
     ) -> Result<(), TieringError> {
-        let folder = format!("{}-{:016x}", snapshot.context.today, random_u64());
-        // Write the marker first, so that a bucket that rejects writes is never recorded in the state.
-        self.lease.acquire(bucket, &folder, None, snapshot).await?;
-        let own_folder = TieringFolder {
-            url: bucket.url().to_owned(),
-            name: folder.clone(),
-            store: snapshot.store.clone(),
-        };
+        self.lease.set_status(LeaseStatus::NotHeld);
+        self.commit_folder(snapshot, new_folder(bucket, snapshot), true).await?;
+        tracing::warn!(
+            folder = snapshot.tiering.folder.as_ref().map(|former| former.name.as_str()),
+            why = reason,
+            "this deployment reads its former folder, but writes nothing to the bucket. If the folder's owner is \
+             permanently gone, run `vtctl bucket take-over`"
+        );
+        Ok(())
+    }
+
+    async fn commit_folder(
+        &self,
+        snapshot: &TieringSnapshot,
+        folder: TieringFolder,
+        awaits_takeover: bool,
+    ) -> Result<(), TieringError> {
         let found_on = self.engine.now().latest.day();
         let finished = snapshot
             .erasures
@@ -241,25 +293,12 @@ impl TieringService {
             .take_while(|erasure| erasure.stage != ErasureStage::Erasing);
         let erased = finished.last().map_or(0, |erasure| erasure.number);
         self.commit_recovery_change(RecoveryChange::NewFolder {
-            folder: own_folder,
+            folder,
             found_on,
             erased,
+            awaits_takeover,
         })
-        .await?;
-        tracing::info!(
-            url = bucket.url(),
-            folder,
-            "tiered storage uses this folder in the bucket"
-        );
-        if let Some(former) = &snapshot.tiering.folder {
-            tracing::warn!(
-                folder = former.name,
-                why = reason,
-                "this deployment reads its former folder, but deletes nothing there. If the folder's owner is \
-                 permanently gone, run `vtctl bucket take-over`"
-            );
-        }
-        Ok(())
+        .await
     }
 
     /// Maintains the lease and checks the bucket's health, even while idle, so that a fault is detected before a
@@ -287,6 +326,9 @@ impl TieringService {
         let (Some(bucket), Some(own_folder)) = (&self.bucket, &tiering.folder) else {
             return Ok(());
         };
+        if tiering.awaits_takeover {
+            return check_predecessor_exists(bucket, tiering).await;
+        }
         let stored = FolderMarker::read(bucket, &own_folder.name).await?;
         let stored = stored.ok_or_else(|| TieringError::no_marker(bucket, own_folder))?;
         // Queries still work after such a failure. If the lease is lost, the next job reports it.
@@ -300,6 +342,9 @@ impl TieringService {
         let (Some(bucket), Some(own_folder)) = (&self.bucket, &tiering.folder) else {
             return Ok(());
         };
+        if tiering.awaits_takeover {
+            return check_predecessor_exists(bucket, tiering).await;
+        }
         match FolderMarker::read(bucket, &own_folder.name).await? {
             Some(_) => Ok(()),
             None => Err(TieringError::no_marker(bucket, own_folder)),

@@ -162,6 +162,22 @@ impl ObjectGcState {
 }
 
 impl TieringService {
+    /// Records in the marker which partitions have expired, before they are deleted. A store that is restored from an
+    /// earlier backup can then tell them from lost ones.
+    async fn record_expiry(&self, bucket: &BucketStore, own_folder: &OwnedFolder) -> Result<(), TieringError> {
+        let first_day = own_folder.snapshot.context.first_day;
+        let days = bucket.list_days(&own_folder.name).await?;
+        let expired_before = days.into_iter().rfind(|day| *day < first_day).map(|day| day + 1);
+        if expired_before <= own_folder.marker.expired_before {
+            return Ok(());
+        }
+        let record = |marker: FolderMarker| FolderMarker {
+            expired_before,
+            ..marker
+        };
+        self.lease.update_marker(bucket, &own_folder.name, record).await
+    }
+
     pub(super) async fn collect_garbage_if_due(
         &self,
         bucket: &BucketStore,
@@ -194,7 +210,7 @@ impl TieringService {
         let own_folder = self.verify_write_access(bucket).await?;
         let tiering = &own_folder.snapshot.tiering;
         let is_leader = self.metadata.store.is_leader() && self.lease.holds(&own_folder.marker);
-        if !is_leader && first_job == Some(tiering.generation) {
+        if !is_leader && !tiering.awaits_takeover && first_job == Some(tiering.generation) {
             // Within one lease period, the leader of a clone detects the running original and leaves the folder.
             if gc.leader_known_since.get_or_insert_with(Instant::now).elapsed() < self.lease.period() {
                 return Ok(());
@@ -205,8 +221,13 @@ impl TieringService {
             .evict_all_except(&runs_of_all_variants(tiering, |_| true, None))
             .await?;
         self.engine.purge_cold_rollups(tiering).await?;
-        self.run_while_owner(bucket, Box::pin(gc.collect(bucket, &own_folder, is_leader)))
-            .await?;
+        if is_leader {
+            self.record_expiry(bucket, &own_folder).await?;
+        }
+        if !tiering.awaits_takeover {
+            self.run_while_owner(bucket, Box::pin(gc.collect(bucket, &own_folder, is_leader)))
+                .await?;
+        }
         (gc.collected_state, gc.may_have_garbage) = (Some(tiering.clone()), false);
         let erasure_numbers = own_folder.snapshot.erasures.0.iter().map(|erasure| erasure.number);
         let erased = erasure_numbers

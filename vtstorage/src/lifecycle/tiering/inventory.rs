@@ -10,7 +10,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use vtstorage_engine::store::Engine;
 use vtstorage_object_storage::{BucketStore, RunDescriptor};
 
 /// Interval at which missing indexes and newly assigned slots are detected.
@@ -30,9 +29,9 @@ pub(super) struct ColdInventory {
 
 impl ColdInventory {
     /// True if a partition has spans of a tenant that no longer retains it.
-    pub(super) fn has_expired_tenant_data(&self, engine: &Engine, snapshot: &TieringSnapshot) -> bool {
+    pub(super) fn has_expired_tenant_data(&self, snapshot: &TieringSnapshot) -> bool {
         let has_expired = |(tenant, days): (&TenantId, &UsageByDay)| {
-            (days.keys().next()).is_some_and(|day| !engine.retains_tenant_day(*tenant, *day))
+            days.keys().any(|day| snapshot.may_delete_tenant_day(*tenant, *day))
         };
         self.usage_by_tenant.iter().any(has_expired)
             && self.runs == runs_of_all_variants(&snapshot.tiering, |_| true, None)

@@ -7,11 +7,13 @@ use super::downsample::DownsamplingFailures;
 use super::gc::ObjectGcState;
 use super::lease::{LeaseStatus, LeaseWatch};
 use super::metadata::TieringSnapshot;
+use super::read_only::check_objects_exist;
 use super::{TieringError, TieringLoopState, TieringService};
 use common_base::backoff::Backoff;
-use common_cluster::{FeatureLevel, TieringChange, TieringFolder, TieringState};
+use common_cluster::{ErasureRegistry, FeatureLevel, TieringChange, TieringFolder, TieringState};
 use common_model::date::Date;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use vtstorage_engine::store::Failpoint;
@@ -34,6 +36,8 @@ pub(super) struct TieringLeaderState {
     last_failed_move: Option<(u64, Instant)>,
     lease_watch: Option<LeaseWatch>,
     predecessors: PredecessorListings,
+    /// The state and the erasures with which a rewrite needed the takeover. It is retried only when they change.
+    blocked_rewrite: Option<(Arc<TieringState>, Arc<ErasureRegistry>)>,
     downsampling_failures: DownsamplingFailures,
 }
 
@@ -62,7 +66,7 @@ impl TieringService {
             // A previous leader may have left garbage anywhere.
             loop_state.gc = ObjectGcState::default();
         }
-        if !loop_state.leader.is_folder_verified(&snapshot.tiering) || self.lease.status() != LeaseStatus::Held {
+        if !loop_state.leader.is_folder_verified(&snapshot.tiering) || !self.may_write(&snapshot) {
             let Some(verified) = self.ensure_folder(bucket, &mut loop_state.leader.lease_watch).await? else {
                 return Ok(());
             };
@@ -72,6 +76,9 @@ impl TieringService {
                 snapshot.tiering.generation,
                 Instant::now(),
             ));
+        }
+        if snapshot.tiering.awaits_takeover != bucket.is_read_only() {
+            return Ok(());
         }
         let result = self.run_leader_tasks(bucket, &snapshot, loop_state).await;
         if let (Err(_), Some((folder, ..))) = (&result, &mut loop_state.leader.verified_folder) {
@@ -97,9 +104,19 @@ impl TieringService {
             .track_predecessors(bucket, snapshot, &mut leader.predecessors)
             .await;
         let snapshot = &self.metadata.snapshot()?;
-        let rewrite_result = self
-            .rewrite_if_due(bucket, snapshot, &leader.predecessors, inventory, gc)
-            .await;
+        let mut rewrite_result = Ok(());
+        if leader.blocked_rewrite != Some((snapshot.tiering.clone(), snapshot.erasures.clone())) {
+            match self
+                .rewrite_if_due(bucket, snapshot, &leader.predecessors, inventory, gc)
+                .await
+            {
+                Err(error) if error.needs_takeover() => {
+                    let tiering = self.metadata.snapshot()?.tiering;
+                    leader.blocked_rewrite = tiering.awaits_takeover.then(|| (tiering, snapshot.erasures.clone()));
+                }
+                result => rewrite_result = result,
+            }
+        }
         let release_result = self.release_local_copies(bucket, snapshot, leader, gc).await;
         let move_result = self.begin_move(bucket, leader).await;
         // Runs last, because it frees no local disk space.
@@ -172,8 +189,13 @@ impl TieringService {
             .range(first_day_on_disk..before)
             .map(|(day, _)| *day)
         {
-            let reconcile = Box::pin(gc.reconcile_own_partition(bucket, &folder, day));
-            match self.run_while_owner(bucket, reconcile).await {
+            let verified = if bucket.is_read_only() {
+                check_objects_exist(bucket, &folder.snapshot.tiering, day).await
+            } else {
+                let reconcile = Box::pin(gc.reconcile_own_partition(bucket, &folder, day));
+                self.run_while_owner(bucket, reconcile).await
+            };
+            match verified {
                 Err(error) if error.is_data_loss() && folder.snapshot.tiering.is_on_disks(day) => {
                     tracing::warn!(%day, why = %error, "moving a partition to the bucket again");
                     let reason = error.to_string();

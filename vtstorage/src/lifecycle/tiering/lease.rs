@@ -144,7 +144,7 @@ impl LeaseHolder {
     }
 
     /// Updates the marker. Fails unless this node holds its lease.
-    async fn update_marker(
+    pub(super) async fn update_marker(
         &self,
         bucket: &BucketStore,
         folder: &str,
@@ -162,6 +162,10 @@ impl LeaseHolder {
     /// Records a started job in the marker. Copies of this store do not know the job, and stop using the folder from
     /// then on.
     pub(super) async fn record_job(&self, bucket: &BucketStore, folder: &str, job: JobId) -> Result<(), TieringError> {
+        // A store that awaits its takeover has no marker.
+        if bucket.is_read_only() {
+            return Ok(());
+        }
         self.update_marker(bucket, folder, |marker| FolderMarker { job, ..marker })
             .await
     }
@@ -175,8 +179,8 @@ impl TieringService {
 
     /// False while the leader waits for the lease, and after a forced recovery.
     pub(super) fn may_write(&self, snapshot: &TieringSnapshot) -> bool {
-        snapshot.tiering.excluded_members.is_empty()
-            && (!self.metadata.store.is_leader() || self.lease.status() == LeaseStatus::Held)
+        let needs_lease = self.metadata.store.is_leader() && !snapshot.tiering.awaits_takeover;
+        snapshot.tiering.excluded_members.is_empty() && (!needs_lease || self.lease.status() == LeaseStatus::Held)
     }
 
     /// Renews the lease if this node holds it. A node that is no longer the leader releases it, so that its successor

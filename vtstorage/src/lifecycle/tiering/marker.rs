@@ -4,6 +4,7 @@
 use super::TieringError;
 use crate::ownership::Lease;
 use common_cluster::TieringState;
+use common_model::date::Date;
 use serde::{Deserialize, Serialize};
 use vtstorage_object_storage::{BucketError, BucketStore, VersionedObject};
 
@@ -25,6 +26,9 @@ pub(super) struct FolderMarker {
     /// folder by accident.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) days_kept: Option<u32>,
+    /// The day after the newest partition that the owner has deleted at the end of its retention.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) expired_before: Option<Date>,
     /// The folder of the store that has taken over this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) successor: Option<String>,
@@ -64,8 +68,15 @@ impl FolderMarker {
             job,
             lease: None,
             days_kept: None,
+            expired_before: None,
             successor: None,
         }
+    }
+
+    /// Returns the day before which a missing partition counts as expired. Earlier releases record only `days_kept`.
+    pub(super) fn expiry_boundary(&self, today: Date) -> Option<Date> {
+        self.expired_before
+            .max(self.days_kept.map(|days| today.saturating_sub(days)))
     }
 
     pub(super) fn object_name(folder: &str) -> String {

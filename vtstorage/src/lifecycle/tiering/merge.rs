@@ -7,7 +7,9 @@
 use super::adopt::{PendingAdoption, partition_version};
 use super::rewrite::RewriteJob;
 use super::{TieringError, to_cold_run, to_stored_run};
-use common_cluster::{ColdPartition, ColdRun, MergedPartition, PartitionAdoption, PartitionSampling, RecoveryChange};
+use common_cluster::{
+    ColdPartition, ColdRun, MergedPartition, PartitionAdoption, PartitionOrigin, PartitionSampling, RecoveryChange,
+};
 use common_model::date::Date;
 use vtstorage_object_storage::RunDescriptor;
 
@@ -44,8 +46,18 @@ impl RewriteJob<'_> {
             let slots = self.bucket.run_slots(&run).await?;
             foreign.push(to_cold_run(run, slots));
         }
+        // A store that awaits its takeover has these runs in place of an upload, without knowing their sampling.
+        let needs_sampling = existing.is_some_and(|existing| {
+            existing.downsampled.is_none() && existing.origin == PartitionOrigin::Adopted(pending.folder.clone())
+        });
         let merged = match existing {
-            Some(existing) if existing.runs == foreign && self.downsampled_variant_exists(day, existing).await? => None,
+            Some(existing)
+                if existing.runs == foreign
+                    && !needs_sampling
+                    && self.downsampled_variant_exists(day, existing).await? =>
+            {
+                None
+            }
             _ => self.merge_versions(pending, existing, foreign, may_discard).await?,
         };
         if let Some(merged) = &merged {
@@ -120,7 +132,9 @@ impl RewriteJob<'_> {
             .downsampling
             .days
             .get(&day)
-            .filter(|record| record.is_downsampled());
+            .filter(|record| record.is_downsampled())
+            // Runs that were taken in place of an upload may be a full version.
+            .filter(|record| merged.runs != existing_runs || total_spans(existing_runs) <= record.spans_after);
         let has_no_extra_spans = existing
             .is_some_and(|existing| existing.downsampled.is_none() && total_spans(&merged.runs) <= existing.spans());
         let recorded = record.filter(|_| has_no_extra_spans).map(|record| PartitionSampling {

@@ -6,6 +6,8 @@ use common_cluster::{
     ClusterCommand, ClusterState, DownsamplingChange, ErasureRegistry, Extent, NodeId, PartitionReopening, SlotSet,
     TieringChange, TieringContext, TieringState, plan_whole_trace_reads,
 };
+use common_model::date::Date;
+use common_model::ids::TenantId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -20,6 +22,15 @@ pub(super) struct TieringSnapshot {
 }
 
 impl TieringSnapshot {
+    /// True if a tenant's spans of this day have left its trash, and are not protected until a takeover.
+    pub(super) fn may_delete_tenant_day(&self, tenant: TenantId, day: Date) -> bool {
+        let first_stored_day = match self.state.tenants.get(tenant) {
+            Some(retention) => retention.first_stored_day(),
+            None => self.state.trash.first_stored_day(self.state.oldest_day),
+        };
+        day < first_stored_day && !self.tiering.is_in_foreign_folder(day)
+    }
+
     /// Assigns the slots of a partition to nodes for upload. Each node gets the slots that it usually serves queries
     /// for.
     pub(super) fn upload_assignments(&self) -> BTreeMap<NodeId, SlotSet> {

@@ -12,6 +12,7 @@
 //! | `downsample` | Leader task: downsamples partitions that were moved in full |
 //! | `folder`, `marker`, `lease` | Checks that the flags name the right bucket, and who owns a folder in it |
 //! | `adopt`, `merge`, `take_over` | After a restore: reads the predecessor's folder and takes it over |
+//! | `read_only`, `take_over_effect` | Before the takeover: keeps jobs from writing; lists what it would delete |
 //! | `gc`, `inventory` | Deletes unreferenced objects; keeps local indexes and usage statistics up to date |
 //! | `report`, `repair` | Status for operators, and recovery from lost objects |
 //! | `metadata`, `config` | Commits metadata changes; flags |
@@ -33,11 +34,13 @@ mod merge;
 mod merge_reopened;
 mod metadata;
 mod query;
+mod read_only;
 mod reopen;
 mod repair;
 mod report;
 mod rewrite;
 mod take_over;
+mod take_over_effect;
 #[cfg(test)]
 mod tests;
 mod upload;
@@ -100,6 +103,11 @@ enum TieringError {
          AWS_CONDITIONAL_PUT=disabled"
     )]
     MarkerChanged { name: String },
+    #[error(
+        "--bucket.url={url} has none of the folders {folders:?} that this deployment reads: correct the flag. If the \
+         bucket is permanently lost, run `vtctl bucket discard all`"
+    )]
+    NoPredecessor { url: String, folders: Vec<String> },
     #[error("the leader does not own a folder in the bucket yet")]
     NotOwner,
     #[error(
@@ -141,6 +149,11 @@ impl TieringError {
             marker: marker::FolderMarker::object_name(&own_folder.name),
             written_to: own_folder.url.clone(),
         }
+    }
+
+    /// True if a job had to write, which a restored or cloned store must not do yet. That is not a fault.
+    fn needs_takeover(&self) -> bool {
+        matches!(self, Self::Bucket(BucketError::ReadOnly))
     }
 
     /// True if an object is missing or corrupt, as opposed to the bucket being unreachable.
@@ -275,9 +288,10 @@ impl TieringService {
             return Ok(());
         }
         let expiry_result = self.expire_cold_partitions().await;
-        let Some(bucket) = &self.bucket else {
+        let Some(configured) = &self.bucket else {
             return expiry_result.and(self.run_round_without_bucket().await);
         };
+        let bucket = &self.bucket_for_jobs(configured);
         let inventory_result = self.refresh_inventory(bucket, &mut loop_state.inventory).await;
         // Also runs before the next move begins: only garbage collection writes the record of the partition that has
         // just moved, and a restored store depends on that record. If it fails, the second call below reports the
@@ -285,6 +299,8 @@ impl TieringService {
         let _recorded = self.collect_garbage_if_due(bucket, &mut loop_state.gc).await;
         // Boxed, because the futures are otherwise nested too deeply for the compiler.
         let leader_result = Box::pin(self.run_leader_round(bucket, loop_state)).await;
+        // The leader may just have found that this store is a copy.
+        let bucket = &self.bucket_for_jobs(configured);
         let close_result = self.close_if_due(bucket, &mut loop_state.closing_gate).await;
         let upload_result = self.upload_if_assigned(bucket, &mut loop_state.gc).await;
         let gc_result = self.collect_garbage_if_due(bucket, &mut loop_state.gc).await;

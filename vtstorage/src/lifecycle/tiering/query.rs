@@ -204,6 +204,11 @@ impl TieringService {
         for _ in 0..MAX_QUERY_ATTEMPTS {
             let (tiering, first_local_day) = self.tier_boundary(query)?;
             query.check_erasure_sees_all_spans(&tiering)?;
+            if query.context.is_for_erasure() && self.has_blocked_adoption(&tiering, query.plan.range) {
+                let reason = "an erasure would miss the spans of partitions that are adopted only after `vtctl bucket \
+                              take-over`: see `vtctl bucket`";
+                return Err(QueryError::Storage(reason.to_owned()));
+            }
             let outcome = self.execute_with_boundary(query, &tiering, first_local_day).await;
             // The query has taken its view of the store by now.
             let has_all_days = self.engine.cold_partitions().first_day_on_disk <= first_local_day;

@@ -153,10 +153,13 @@ impl TieringService {
             };
         };
         let losses = find_losses(bucket, &snapshot, discard).await?;
-        let has_marker = match FolderMarker::read(bucket, &own_folder.name).await {
+        let has_marker = match self.check_marker_exists(&snapshot.tiering).await {
+            Ok(()) => true,
+            Err(TieringError::NoMarker { .. } | TieringError::NoPredecessor { .. }) => false,
             Err(error) if error.is_data_loss() => false,
-            read => read?.is_some(),
+            Err(error) => return Err(error),
         };
+        let is_copy = snapshot.tiering.awaits_takeover || own_folder.store != snapshot.store;
         let mut effects = Vec::new();
         if has_marker {
             // If the URL points to an outdated copy of the bucket, objects only appear to be missing.
@@ -166,7 +169,14 @@ impl TieringService {
             let is_empty = !is_complete && losses.iter().all(|loss| loss.missing_spans == loss.spans);
             let is_same_address = own_folder.url == bucket.url();
             match discard {
-                DiscardScope::All if is_empty => return self.abandon_folder(&snapshot, is_dry_run).await,
+                DiscardScope::All if is_empty || (is_copy && losses.is_empty()) => {
+                    return self.abandon_folder(&snapshot, is_dry_run).await;
+                }
+                // The marker belongs to the original.
+                _ if is_copy => {
+                    self.check_marker_exists(&snapshot.tiering).await?;
+                    return Err(TieringError::FolderChanged);
+                }
                 DiscardScope::Day(_) if is_same_address => {}
                 DiscardScope::Nothing | DiscardScope::All if is_complete || (is_same_address && !is_empty) => {}
                 _ => return Err(TieringError::no_marker(bucket, own_folder)),
@@ -247,6 +257,9 @@ impl TieringService {
                  through bucket versioning, do that instead.",
                 loss.describe()
             ));
+            if snapshot.tiering.awaits_takeover && loss.missing_spans < loss.spans {
+                effects.push("This takes effect after `vtctl bucket take-over`.".to_owned());
+            }
             TieringChange::Recover(RecoveryChange::DiscardLostObjects { day })
         };
         if !is_dry_run {

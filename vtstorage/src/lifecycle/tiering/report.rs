@@ -145,7 +145,10 @@ impl TieringService {
         let tiering = self.engine.cold_partitions();
         let without_flag = (self.bucket.is_none() && self.requires_bucket())
             .then(|| "partitions are in the bucket or being moved there, but this node has no --bucket.url".to_owned());
-        let move_failures = tiering.failures.as_ref().filter(|_| self.bucket.is_some());
+        let move_failures = tiering
+            .failures
+            .as_ref()
+            .filter(|_| self.bucket.is_some() && !tiering.awaits_takeover);
         without_flag
             .or_else(|| self.health_error.lock().clone())
             .or_else(|| self.runner.last_error())
@@ -168,7 +171,7 @@ impl TieringService {
         if !snapshot.tiering.excluded_members.is_empty() {
             return Some(TieringError::SuspendedAfterForcedRecovery.to_string());
         }
-        if waiting == 0 && !snapshot.has_pending_erasure() {
+        if snapshot.tiering.awaits_takeover || (waiting == 0 && !snapshot.has_pending_erasure()) {
             return None;
         }
         if self
@@ -201,7 +204,7 @@ impl TieringService {
         if let LeaseStatus::Waiting(host) = self.lease.status() {
             warnings.push(format!(
                 "a process on {host} holds the lease on the folder in the bucket. Nothing is moved or deleted there \
-                 until the lease expires. If the lease is renewed, this deployment is a clone and gets its own folder"
+                 until the lease expires. If the lease is renewed, this deployment is a clone and only reads the bucket"
             ));
         }
         warnings.extend(snapshot.tiering.reopened_before.map(unmerged_spans_warning));
@@ -223,6 +226,13 @@ impl TieringService {
                 );
             }
             warnings.push(warning);
+        }
+        if snapshot.tiering.awaits_takeover {
+            warnings.push(
+                "tiering waits for a takeover: a restored or cloned deployment writes nothing to the bucket, so new \
+                 partitions stay on its disks. If the original is permanently gone, run `vtctl bucket take-over`"
+                    .to_owned(),
+            );
         }
         let has_days =
             |predecessor: &PredecessorFolder| predecessor.listed.as_ref().is_some_and(|days| !days.is_empty());

@@ -31,7 +31,7 @@ impl TieringService {
         };
         let adoptions = predecessors.due_adoptions(snapshot);
         let has_other_work = !adoptions.is_empty()
-            || inventory.has_expired_tenant_data(&self.engine, snapshot)
+            || inventory.has_expired_tenant_data(snapshot)
             || tiering.has_unmerged_runs()
             || tiering.days.iter().any(has_obsolete_variant);
         // A job found here was left unfinished by another leader, or by this one before a restart.
@@ -64,7 +64,7 @@ impl TieringService {
     }
 
     /// Prepares a job that applies all erasures with a number above the one returned by `last_applied_erasure`.
-    async fn begin_rewrite<'a>(
+    pub(super) async fn begin_rewrite<'a>(
         &'a self,
         bucket: &'a BucketStore,
         writer: WriterIdentity,
@@ -258,7 +258,7 @@ impl RewriteJob<'_> {
             let is_relevant = |list: &&Arc<ErasureList>| tenants.contains_key(&list.tenant());
             let expired = tenants
                 .keys()
-                .filter(|tenant| !self.service.engine.retains_tenant_day(**tenant, day));
+                .filter(|tenant| self.snapshot.may_delete_tenant_day(**tenant, day));
             let removal = RemovalSpec {
                 lists: self.erasure_lists.iter().filter(is_relevant).cloned().collect(),
                 tenants: expired.copied().collect(),

@@ -1,15 +1,17 @@
 //! `POST /cluster/bucket/take-over`: an operator declares that the stores whose folders this store reads are
 //! permanently gone.
 
-use super::adopt::read_folder_records;
+use super::adopt::{FolderRecords, read_folder_records};
+use super::folder::new_folder;
 use super::marker::{FolderMarker, JobId, StoredMarker};
 use super::metadata::TieringSnapshot;
+use super::take_over_effect::TakeOverEffect;
 use super::{POLL_INTERVAL, TieringError, TieringService};
 use axum::Json;
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
 use axum::response::Response;
-use common_cluster::{FolderOwnership, RecoveryChange};
+use common_cluster::{ClusterCommand, FeatureLevel, FolderOwnership, RecoveryChange};
 use common_model::date::Date;
 use common_server::api::admin::{AdminEffectResponse, AdminErrorResponse};
 use common_server::api::tiering::BucketActionRequest;
@@ -61,7 +63,7 @@ pub(super) enum TakeOverRejection {
     AlreadyTakenOver(String),
     #[error(
         "the deployment that wrote the folder {folder} kept about {days_kept} days, and this one would delete \
-         partition {day} immediately. First run `vtctl settings retention={days_kept}d --yes`. You can shorten the \
+         partition {day}. First run `vtctl settings retention={days_kept}d --yes`. You can shorten the \
          retention again afterwards"
     )]
     RetentionTooShort { folder: String, days_kept: u32, day: Date },
@@ -78,50 +80,102 @@ pub(super) enum TakeOverRejection {
 impl TieringService {
     /// Takes over all foreign folders and returns a description of the effect. It is safe to repeat.
     pub(super) async fn take_over(&self, is_dry_run: bool) -> Result<String, TieringError> {
-        let bucket = self.bucket.as_ref().ok_or(TieringError::BucketNotConfigured)?;
+        let Some(bucket) = &self.bucket else {
+            return self.confirm_restored_settings(is_dry_run).await;
+        };
         let snapshot = self.wait_for_predecessors().await?;
         let predecessors = snapshot.tiering.predecessors.iter();
         let foreign = predecessors.filter(|(_, predecessor)| predecessor.ownership == FolderOwnership::Foreign);
         let folders: BTreeSet<String> = foreign.map(|(folder, _)| folder.clone()).collect();
-        if folders.is_empty() {
-            return Ok(
-                "There is nothing to take over: this deployment reads no folder of another deployment.".to_owned(),
-            );
-        }
-        let own_folder = self.verify_folder(bucket).await?.name;
-        let mut expired = 0;
+        let own_name = self.verify_folder(bucket).await?.name;
+        let mut records = FolderRecords::new();
         for folder in &folders {
-            expired += count_expired_partitions(bucket, folder, &snapshot).await?;
+            let (listed, _) = read_folder_records(bucket, folder, ..).await?;
+            check_retention(bucket, folder, &listed, &snapshot).await?;
+            for (day, mut runs) in listed {
+                let known = records.entry(day).or_default();
+                runs.retain(|run| !known.contains(run));
+                known.extend(runs);
+            }
         }
-        if !is_dry_run {
-            // Wait for all leases first: nothing is claimed while one of the stores is running.
-            let markers = try_join_all(folders.iter().map(|folder| wait_for_lease_expiry(bucket, folder))).await?;
-            for stored in markers.iter().flatten() {
-                let successor = stored.marker.successor.as_ref();
-                let is_known =
-                    |next: &&String| **next == own_folder || snapshot.tiering.predecessors.contains_key(*next);
-                if let Some(next) = successor.filter(|next| !is_known(next)) {
-                    return Err(TakeOverRejection::AlreadyTakenOver(next.clone()).into());
-                }
+        let effect = Box::pin(TakeOverEffect::compute(bucket, &self.engine, &snapshot, &records)).await?;
+        if !is_dry_run && !folders.is_empty() {
+            let mut own_folder = new_folder(bucket, &snapshot);
+            // The placeholder is not used, because copies of this store have the same one.
+            if !snapshot.tiering.awaits_takeover {
+                own_folder.name = own_name;
             }
-            // Write the markers before the state: a store that comes back must have left its folder before anything is
-            // deleted there.
-            for (folder, stored) in folders.iter().zip(&markers) {
-                let marker = FolderMarker {
-                    successor: Some(own_folder.clone()),
-                    ..FolderMarker::new(JobId::TAKEN_OVER)
-                };
-                let replaces = stored.as_ref().map(|stored| &stored.object);
-                marker.write(bucket, folder, replaces).await?;
-            }
-            let folders = folders.clone();
+            self.claim_markers(bucket, &snapshot, &folders, &own_folder.name)
+                .await?;
             tracing::warn!(
                 ?folders,
                 "taking over folders in the bucket, as requested by an operator"
             );
-            self.commit_recovery_change(RecoveryChange::Claim { folders }).await?;
+            let change = RecoveryChange::TakeOver {
+                folders: folders.clone(),
+                own_folder,
+                trash_from: effect.trash_from,
+            };
+            self.commit_recovery_change(change).await?;
         }
-        Ok(describe_takeover(&folders, expired, bucket))
+        if !is_dry_run && snapshot.state.restore_hold {
+            self.metadata.store.commit(ClusterCommand::ReleaseRestoreHold).await?;
+        }
+        let mut sentences = vec![describe_takeover(&folders, bucket)];
+        sentences.extend(effect.sentences);
+        Ok(sentences.join("\n"))
+    }
+
+    /// Releases the restore hold of a store that has never used a bucket.
+    async fn confirm_restored_settings(&self, is_dry_run: bool) -> Result<String, TieringError> {
+        let snapshot = self.metadata.latest_snapshot().await?;
+        if !snapshot.state.restore_hold || snapshot.tiering.folder.is_some() {
+            return Err(TieringError::BucketNotConfigured);
+        }
+        let mut sentences = vec!["This deployment has no bucket. Its restored settings apply from now on.".to_owned()];
+        sentences.extend(TakeOverEffect::without_bucket(&self.engine, &snapshot).sentences);
+        if !is_dry_run {
+            self.metadata.store.commit(ClusterCommand::ReleaseRestoreHold).await?;
+        }
+        Ok(sentences.join("\n"))
+    }
+
+    /// Names `own_folder` as the successor in the markers of `folders`. This precedes the change of the state: a store
+    /// that comes back must have left its folder before anything is deleted there.
+    async fn claim_markers(
+        &self,
+        bucket: &BucketStore,
+        snapshot: &TieringSnapshot,
+        folders: &BTreeSet<String>,
+        own_folder: &str,
+    ) -> Result<(), TieringError> {
+        if snapshot.state.level < FeatureLevel::SAFE_RESTORES {
+            let reason = "a takeover needs this release on all storage nodes: upgrade them first";
+            return Err(TakeOverRejection::NotReady(reason.to_owned()).into());
+        }
+        // Wait for all leases first: nothing is claimed while one of the stores is running.
+        let markers = try_join_all(folders.iter().map(|folder| wait_for_lease_expiry(bucket, folder))).await?;
+        for stored in markers.iter().flatten() {
+            let successor = stored.marker.successor.as_ref();
+            if let Some(next) = successor.filter(|next| !snapshot.knows_folder(next)) {
+                return Err(TakeOverRejection::AlreadyTakenOver(next.clone()).into());
+            }
+        }
+        if snapshot.tiering.awaits_takeover {
+            let marker = FolderMarker::new(JobId::last(&snapshot.tiering));
+            marker.write(bucket, own_folder, None).await?;
+        }
+        let today = self.engine.now().latest.day();
+        for (folder, stored) in folders.iter().zip(&markers) {
+            let marker = FolderMarker {
+                successor: Some(own_folder.to_owned()),
+                expired_before: stored.as_ref().and_then(|stored| stored.marker.expiry_boundary(today)),
+                ..FolderMarker::new(JobId::TAKEN_OVER)
+            };
+            let replaces = stored.as_ref().map(|stored| &stored.object);
+            marker.write(bucket, folder, replaces).await?;
+        }
+        Ok(())
     }
 
     /// Returns the latest state. Right after startup, waits until the leader has discovered the folders of other
@@ -134,7 +188,7 @@ impl TieringService {
                 .tiering
                 .folder
                 .as_ref()
-                .is_some_and(|folder| folder.store == snapshot.store);
+                .is_some_and(|folder| folder.store == snapshot.store || snapshot.tiering.awaits_takeover);
             if has_own_folder && self.may_write(&snapshot) && self.unknown_predecessors(&snapshot).is_empty() {
                 return Ok(snapshot);
             }
@@ -151,23 +205,22 @@ impl TieringService {
     }
 }
 
-/// Counts the partitions in the folder that are past this store's retention.
-///
-/// They would be deleted without going through the trash. This therefore fails if the folder's owner would still retain
-/// a partition that was never adopted here, for example when a new store is started without `--retentionPeriod`.
-async fn count_expired_partitions(
+/// Fails if the folder's owner would still retain a partition that was never adopted here, for example when a new store
+/// is started without `--retentionPeriod`.
+async fn check_retention(
     bucket: &BucketStore,
     folder: &str,
+    records: &FolderRecords,
     snapshot: &TieringSnapshot,
-) -> Result<usize, TieringError> {
-    let (records, _) = read_folder_records(bucket, folder, ..snapshot.context.first_day).await?;
-    let marker = FolderMarker::read(bucket, folder).await?;
+) -> Result<(), TieringError> {
+    let marker = read_marker(bucket, folder).await?;
     if let Some(days_kept) = marker.and_then(|stored| stored.marker.days_kept) {
         let predecessor = snapshot.tiering.predecessors.get(folder);
         let was_adopted = |day: &Date| predecessor.is_some_and(|known| known.adopted.contains_key(day));
         // Both stores include the trash, which may hold one more day on either side.
         let owner_keeps_from = snapshot.context.today.saturating_sub(days_kept).saturating_add(1);
-        if let Some((day, _)) = records.range(owner_keeps_from..).find(|(day, _)| !was_adopted(day)) {
+        let mut expired = records.range(..snapshot.context.first_day);
+        if let Some((day, _)) = expired.find(|(day, _)| **day >= owner_keeps_from && !was_adopted(day)) {
             return Err(TieringError::Rejected(TakeOverRejection::RetentionTooShort {
                 folder: folder.to_owned(),
                 days_kept,
@@ -175,17 +228,17 @@ async fn count_expired_partitions(
             }));
         }
     }
-    Ok(records.len())
+    Ok(())
 }
 
 /// Waits until the folder's lease has not been renewed for its period, and returns the marker.
 async fn wait_for_lease_expiry(bucket: &BucketStore, folder: &str) -> Result<Option<StoredMarker>, TieringError> {
-    let stored = FolderMarker::read(bucket, folder).await?;
+    let stored = read_marker(bucket, folder).await?;
     let Some(lease) = stored.as_ref().and_then(|stored| stored.marker.lease.clone()) else {
         return Ok(stored);
     };
     let read = || async move {
-        let stored = FolderMarker::read(bucket, folder).await;
+        let stored = read_marker(bucket, folder).await;
         stored.map(|stored| stored.and_then(|stored| stored.marker.lease))
     };
     if lease.wait_for_renewal(read).await? {
@@ -197,15 +250,23 @@ async fn wait_for_lease_expiry(bucket: &BucketStore, folder: &str) -> Result<Opt
     Ok(stored)
 }
 
-fn describe_takeover(folders: &BTreeSet<String>, expired: usize, bucket: &BucketStore) -> String {
+/// Reads a predecessor's marker. A corrupt one has no lease, because its owner cannot renew it either.
+async fn read_marker(bucket: &BucketStore, folder: &str) -> Result<Option<StoredMarker>, TieringError> {
+    let object = bucket.get_versioned(&FolderMarker::object_name(folder)).await?;
+    Ok(object.map(|object| StoredMarker {
+        marker: serde_json::from_slice(&object.bytes).unwrap_or_else(|_| FolderMarker::new(JobId::TAKEN_OVER)),
+        object,
+    }))
+}
+
+fn describe_takeover(folders: &BTreeSet<String>, bucket: &BucketStore) -> String {
+    if folders.is_empty() {
+        return "There is nothing to take over: this deployment reads no folder of another deployment.".to_owned();
+    }
     let names: Vec<&str> = folders.iter().map(String::as_str).collect();
-    let expired = match expired {
-        0 => String::new(),
-        days => format!(" Partitions there that are past this deployment's retention are permanently deleted: {days}."),
-    };
     format!(
         "This deployment takes over {} in {}. It adopts all partitions there, and then its retention, downsampling \
-         and erasures delete objects there.{expired} The deployment that wrote them must be permanently gone: the \
+         and erasures delete objects there. The deployment that wrote them must be permanently gone: the \
          takeover waits until its lease has expired. `vtctl bucket` shows the progress.",
         names.join(" and "),
         bucket.url()

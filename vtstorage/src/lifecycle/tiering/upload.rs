@@ -6,7 +6,7 @@ use super::gc::ObjectGcState;
 use super::{TieringError, TieringService, to_cold_run};
 use crate::lifecycle::metadata_store::held_extent;
 use common_cluster::{
-    ClusterState, Extent, NodeId, Slot, SlotDigest, SlotSet, TieringChange, TieringState, UploadReport,
+    ClusterState, ColdRun, Extent, NodeId, Slot, SlotDigest, SlotSet, TieringChange, TieringState, UploadReport,
 };
 use common_model::date::Date;
 use std::collections::BTreeMap;
@@ -50,13 +50,14 @@ impl TieringService {
         if self.is_job_aborted(generation) {
             return Ok(());
         }
+        let needs_takeover = error.needs_takeover();
         let failure = TieringError::UploadFailed {
             day,
             node: self.metadata.store.node_id(),
             cause: error.into(),
         };
         self.abort_job(generation, Some(failure.to_string())).await?;
-        Err(failure)
+        if needs_takeover { Ok(()) } else { Err(failure) }
     }
 
     /// Uploads and verifies the assigned slots, and reports the result. It is never canceled in the middle of a run,
@@ -78,7 +79,7 @@ impl TieringService {
         let tombstones = self.engine.tombstones();
         let local_digests = Leaf(&self.engine).partition_digest(held_extent.clone(), day, tombstones.clone());
         let local_digests = local_digests.await?;
-        let mut runs = Vec::new();
+        let mut runs: Vec<ColdRun> = Vec::new();
         let has_day = self.engine.has_spans_on(day);
         for slots in split_into_runs(assigned_slots, &local_digests)
             .into_iter()
@@ -86,6 +87,14 @@ impl TieringService {
         {
             if self.is_job_aborted(generation) {
                 return Err(TieringError::Aborted);
+            }
+            if bucket.is_read_only() {
+                let version = Box::pin(self.runs_of_predecessor(bucket, folder, day, &slots)).await?;
+                if !runs.is_empty() && runs != version {
+                    return Err(TieringError::FolderChanged);
+                }
+                runs = version;
+                continue;
             }
             let extent = Extent::for_slots(held_extent.slots, slots.clone());
             let writer = folder.writer(generation);

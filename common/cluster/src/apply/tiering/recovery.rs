@@ -3,10 +3,11 @@
 use super::{TieringContext, TieringRejection};
 use crate::{
     ColdPartition, DownsamplingRecord, DownsamplingStage, DownsamplingState, FolderOwnership, PartitionAdoption,
-    PartitionOrigin, PredecessorFolder, RecoveryChange, TieringFolder, TieringState,
+    PartitionOrigin, PredecessorFolder, RecoveryChange, TieringFolder, TieringState, UploadAttempt,
 };
 use common_model::date::Date;
 use common_model::ids::Epoch;
+use std::collections::BTreeSet;
 
 impl TieringState {
     pub(super) fn recover(
@@ -19,7 +20,11 @@ impl TieringState {
                 folder: new_folder,
                 found_on,
                 erased,
-            } => self.change_folder(new_folder, *found_on, *erased),
+                awaits_takeover,
+            } => {
+                self.change_folder(new_folder, *found_on, *erased);
+                self.awaits_takeover = *awaits_takeover;
+            }
             RecoveryChange::AddPredecessor { folder, found_on } => self.add_predecessor(folder, *found_on),
             RecoveryChange::Listed {
                 folder,
@@ -31,12 +36,11 @@ impl TieringState {
                 predecessor.unfinished.clone_from(unfinished);
             }
             RecoveryChange::Adopt(adoption) => self.adopt(adoption, context)?,
-            RecoveryChange::Claim { folders } => {
-                let claimed = self.predecessors.iter_mut().filter(|(name, _)| folders.contains(*name));
-                for (_, predecessor) in claimed {
-                    predecessor.ownership = predecessor.ownership.max(FolderOwnership::Claimed);
-                }
-            }
+            RecoveryChange::Claim { folders } => self.claim(folders),
+            RecoveryChange::TakeOver {
+                folders, own_folder, ..
+            } => self.take_over(folders, own_folder),
+            RecoveryChange::ForgetExpired { day } => self.forget_expired(*day, context),
             RecoveryChange::BeginSweep => self.begin_sweep(context)?,
             RecoveryChange::EndSweep => {
                 for predecessor in self.predecessors_in(FolderOwnership::Sweeping) {
@@ -69,6 +73,49 @@ impl TieringState {
             };
             self.predecessors.insert(previous, predecessor);
         }
+    }
+
+    fn claim(&mut self, folders: &BTreeSet<String>) {
+        let claimed = self.predecessors.iter_mut().filter(|(name, _)| folders.contains(*name));
+        for (_, predecessor) in claimed {
+            predecessor.ownership = predecessor.ownership.max(FolderOwnership::Claimed);
+        }
+    }
+
+    fn take_over(&mut self, folders: &BTreeSet<String>, own_folder: &TieringFolder) {
+        if self.awaits_takeover {
+            self.awaits_takeover = false;
+            self.set_folder(own_folder);
+            self.failures = None;
+            // The leader may have found the name in a predecessor's marker, which is written before this change.
+            self.predecessors.remove(&own_folder.name);
+        }
+        self.claim(folders);
+    }
+
+    fn forget_expired(&mut self, day: Date, context: &TieringContext) {
+        if self.is_on_disks(day) {
+            self.revert_uploads_from(day, context);
+        }
+        self.days.remove(&day);
+        self.to_repair.remove(&day);
+    }
+
+    /// Ends an upload of a store that awaits its takeover. Each node with spans has reported all runs of the
+    /// predecessor's version, which now replaces the local partition.
+    pub(super) fn complete_comparison(&mut self, mut upload: UploadAttempt, context: &TieringContext) {
+        let day = upload.day;
+        let runs = std::mem::take(&mut upload.runs);
+        if !runs.is_empty() {
+            let Some(folder) = self.predecessor_with(day) else {
+                self.job = None;
+                return;
+            };
+            let partition = ColdPartition::new(runs, PartitionOrigin::Adopted(folder.to_owned()));
+            self.days.entry(day).or_insert(partition);
+            self.read_from_bucket(day + 1, context);
+        }
+        self.complete_upload(&upload, context);
     }
 
     fn add_predecessor(&mut self, folder: &str, found_on: Date) {
@@ -145,6 +192,7 @@ impl TieringState {
         self.to_repair.clear();
         self.predecessors.clear();
         self.folder = None;
+        self.awaits_takeover = false;
         self.job = None;
         self.failures = None;
     }

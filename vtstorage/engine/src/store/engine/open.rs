@@ -84,8 +84,7 @@ fn open_directory(
     inner.context.counters.log_losses.add(u64::from(may_lack_spans));
     inner.eraser.load_erasures()?;
     inner.load_variants()?;
-    inner.load_limits()?;
-    inner.load_standalone_state()?;
+    inner.load_settings()?;
     if is_wal_corrupt {
         inner.flusher.recreate_wal()?;
     }

@@ -16,6 +16,11 @@ impl Engine {
         self.inner.retention_floor.tenants()
     }
 
+    /// Counts the local spans of the days before `before`, including those in a trash.
+    pub fn spans_before(&self, before: Date) -> BTreeMap<(TenantId, Date), u64> {
+        self.inner.spans_by_tenant_and_day(&(Date::MIN..before), |_| true)
+    }
+
     /// Returns the first day that is visible to a tenant.
     pub fn tenant_first_day(&self, tenant: TenantId) -> Date {
         self.inner.retention_floor.visible_from().for_tenant(tenant)

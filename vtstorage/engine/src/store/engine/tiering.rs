@@ -26,6 +26,16 @@ impl Engine {
         f(&mut self.inner.tiering.local_status.lock())
     }
 
+    /// True if the store has spans on disk or in object storage. A cluster must then be created with its settings.
+    pub fn has_spans_in_any_tier(&self) -> bool {
+        let stats = self.stats();
+        let tiering = self.cold_partitions();
+        stats.rows > 0
+            || stats.head_rows > 0
+            || !tiering.days.is_empty()
+            || tiering.to_adopt(Date::MIN).next().is_some()
+    }
+
     /// True if partitions are in object storage, or will move there.
     pub fn uses_tiering(&self) -> bool {
         self.inner.tiering.is_in_use()

@@ -16,12 +16,14 @@ use vtstorage_disk::error::StorageError;
 
 impl StoreInner {
     /// Loads the persisted limits and compares them with the flags.
-    pub(crate) fn load_limits(&self) -> Result<(), StorageError> {
+    pub(crate) fn load_limits(&self, is_restored: bool) -> Result<(), StorageError> {
         let stored = self
             .rocks
             .db()
             .get_cf(&self.rocks.family(families::META)?, keys::DISK_LIMITS)?;
         let previous = stored.and_then(|bytes| DiskUsageLimits::from_bytes(&bytes));
+        // The limits of a backup were confirmed for another disk.
+        let previous = previous.filter(|_| !is_restored);
         let is_empty = self.heads.partitions().is_empty() && self.heads.head_stats().rows == 0;
         let requested = DiskUsageLimits {
             max_bytes: self.context.config.retention_max_disk_space_usage_bytes.bytes(),
@@ -33,6 +35,7 @@ impl StoreInner {
         self.trash_exempt_before.store(exempt_before, Ordering::Release);
         match limits.pending {
             None if previous != Some(limits.effective) => self.persist_limits(limits.effective, Date::MIN),
+            Some(_) if is_restored => self.persist_limits(limits.effective, Date::MIN),
             _ => Ok(()),
         }
     }

@@ -6,4 +6,5 @@ pub(super) mod gauges;
 mod limits;
 mod periodic;
 mod retention;
+pub(super) mod settings;
 mod trash;

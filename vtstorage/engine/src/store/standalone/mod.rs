@@ -45,12 +45,13 @@ enum Durability {
 
 impl StoreInner {
     /// Loads the state. Must be called after the WAL is replayed, and before any query.
-    pub(crate) fn load_standalone_state(&self) -> Result<(), StorageError> {
+    pub(crate) fn load_standalone_state(&self, is_restored: bool) -> Result<(), StorageError> {
         let record = match LifecycleRecord::read(&self.rocks)? {
             Some(record) => record,
             None => migration::read_separate_records(&self.rocks)?,
         };
-        let state = self.state_at_startup(record);
+        let mut state = self.state_at_startup(record);
+        state.restore_hold |= is_restored;
         let mut writer = self.standalone.writer.lock();
         writer.aged_until = (self.context.environment.uptime)();
         if *state.downsampling != DownsamplingState::default() {

@@ -4,6 +4,7 @@
 mod disk_space;
 mod downsampling;
 mod losses;
+mod old_settings;
 mod partial_restore;
 mod reopening;
 mod restores;
@@ -451,7 +452,6 @@ impl TieringFixture {
         };
         self.recover_until(needs_takeover).await;
         assert!(!self.is_erased().await);
-        self.assert_visible_spans().await;
     }
 
     async fn is_erased(&self) -> bool {

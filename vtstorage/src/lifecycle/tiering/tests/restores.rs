@@ -14,13 +14,13 @@ fn clone_volume(root: &Path, from: &str, to: &str) {
 }
 
 /// Copies a store like a backup does: without the store's name and without its indexes of cold partitions.
-fn back_up(root: &Path, from: &str, to: &str) {
+pub(super) fn back_up(root: &Path, from: &str, to: &str) {
     clone_volume(root, from, to);
     std::fs::remove_file(root.join(to).join("bucket-owner")).unwrap();
     let _had_indexes = std::fs::remove_dir_all(root.join(to).join("bucket-index"));
 }
 
-async fn open(root: &Path, name: &str) -> TieringFixture {
+pub(super) async fn open(root: &Path, name: &str) -> TieringFixture {
     TieringFixture::open(root, name, "0s", FailpointConfig::default()).await
 }
 
@@ -40,7 +40,7 @@ impl TieringFixture {
         self.tasks.spawn(async move { service.run_health_checks().await });
     }
 
-    async fn take_over(&mut self) {
+    pub(super) async fn take_over(&mut self) {
         self.service.take_over(false).await.unwrap();
         let owns_all = async |store: &Self| {
             let tiering = store.engine.cold_partitions();
@@ -53,7 +53,7 @@ impl TieringFixture {
     }
 
     /// Lists the objects of a partition in all folders.
-    fn all_objects(&self, day: Date) -> BTreeSet<PathBuf> {
+    pub(super) fn all_objects(&self, day: Date) -> BTreeSet<PathBuf> {
         let mut files = files_below(&self.bucket);
         files.retain(|path| path.parent().unwrap().ends_with(day.to_string()));
         files.retain(|path| path.extension().unwrap() == "spans");
@@ -64,7 +64,7 @@ impl TieringFixture {
 /// Sets up a predecessor and its backup `restored`. The backup has the beginning of the first day, and all spans that
 /// are too recent to move. The predecessor then receives the rest, except the late spans that only the restored store
 /// will receive, and moves its partitions.
-async fn set_up_predecessor(root: &Path, is_late: impl Fn(u64, u64) -> bool) -> TieringFixture {
+pub(super) async fn set_up_predecessor(root: &Path, is_late: impl Fn(u64, u64) -> bool) -> TieringFixture {
     let is_early = |trace: u64, number: u64| {
         let day = span(trace, number).start.day();
         day > NEWEST_MOVED || (day == FIRST_DAY && trace < TRACE_COUNT / 2 && number < 2)
@@ -100,20 +100,32 @@ async fn restored_store_merges_backup_bucket_and_late_spans_without_duplicates()
     let mut store =
         TieringFixture::open_with_flags(root.path(), "restored", &slow_schedule, FailpointConfig::default()).await;
     store.write_matching(is_late).await;
-    store.run_until_adopted().await;
-    store.assert_visible_spans().await;
-    assert!(files_below(&store.bucket).is_superset(&before));
+    // The merge has to write the late spans.
+    store
+        .recover_until(async |store| store.engine.cold_partitions().failures.is_some())
+        .await;
+    assert_eq!(files_below(&store.bucket), before);
+    assert_eq!(store.service.current_error(), None);
+    assert!(
+        store
+            .service
+            .has_blocked_adoption(&store.engine.cold_partitions(), TimeRange::ALL)
+    );
+    let warnings = store.service.warnings(&store.service.metadata.snapshot().unwrap());
+    assert!(
+        warnings.concat().contains("tiering waits for a takeover"),
+        "{warnings:?}"
+    );
+
+    store.take_over().await;
     store.run_round().await.unwrap();
     let first_day_on_disk = store.engine.cold_partitions().first_day_on_disk;
     assert_eq!(
         first_day_on_disk, NEWEST_MOVED,
         "downsampling the next day needs this partition"
     );
-    let warnings = store.service.warnings(&store.service.metadata.snapshot().unwrap());
-    assert!(warnings.concat().contains("vtctl bucket take-over"), "{warnings:?}");
 
     // Traces with spans in runs of both stores stay complete.
-    store.take_over().await;
     store.assert_visible_spans().await;
     assert!(
         store
@@ -144,7 +156,8 @@ async fn adopted_downsampled_partition_is_recognized_and_replaces_no_full_span()
 
     let mut store = open(root.path(), "restored").await;
     let in_backup = store.visible_spans().await.unwrap();
-    store.run_until_adopted().await;
+    store.run_round().await.unwrap();
+    store.take_over().await;
     assert_eq!(
         store.downsampled_days(),
         [DUE_DAYS[1]],
@@ -158,7 +171,6 @@ async fn adopted_downsampled_partition_is_recognized_and_replaces_no_full_span()
     both.sort_unstable();
     assert!(store.visible_spans().await.unwrap() == both);
 
-    store.take_over().await;
     store.submit(rules(4)).await;
     store
         .recover_until(async |store| store.downsampled_days() == DUE_DAYS)
@@ -173,9 +185,13 @@ async fn an_erasure_is_not_done_before_the_takeover_and_reaches_all_objects_afte
     back_up(root.path(), "store", "restored");
     let mut store = open(root.path(), "restored").await;
     let affected_objects = store.all_objects(FIRST_DAY);
+    let before = files_below(&store.bucket);
     store.erase(&[0]).await;
     store.run_until_erasure_needs_takeover().await;
-    assert!(affected_objects.iter().all(|path| path.exists()));
+    store.run_until_adopted().await;
+    assert_eq!(files_below(&store.bucket), before);
+    let effect = store.service.take_over(true).await.unwrap();
+    assert!(effect.contains("permanently delete their spans there: 1."), "{effect}");
 
     store.take_over().await;
     assert!(store.is_erased().await && !affected_objects.iter().any(|path| path.exists()));
@@ -219,6 +235,7 @@ async fn objects_of_an_interrupted_move_keep_an_erasure_open_until_the_takeover(
     store.run_until_adopted().await;
     store.erase(&[0]).await;
     store.run_until_erasure_needs_takeover().await;
+    store.assert_visible_spans().await;
 
     store.take_over().await;
     assert!(store.is_erased().await && !affected_objects.iter().any(|path| path.exists()));

@@ -1,0 +1,97 @@
+//! Tiering in a restored or cloned store before its takeover ([`common_cluster::TieringState::awaits_takeover`]).
+//!
+//! Such a store may be a test that is deleted tomorrow, and no erasure of the original would reach what it has left in
+//! the bucket. So it runs the usual jobs with a read-only handle. A job that has nothing to write succeeds, and the
+//! others wait for the takeover.
+
+use super::folder::OwnedFolder;
+use super::marker::FolderMarker;
+use super::{TieringError, TieringService, to_cold_run, visible_runs};
+use common_cluster::{ColdRun, Extent, SlotSet, TieringState};
+use common_model::date::Date;
+use common_model::time::TimeRange;
+use vtstorage_object_storage::{BucketError, BucketStore};
+
+/// True if the bucket has the folder's marker, even a corrupt one, or any of its partitions.
+pub(super) async fn folder_exists(bucket: &BucketStore, folder: &str) -> Result<bool, TieringError> {
+    let marker = bucket.get_versioned(&FolderMarker::object_name(folder)).await?;
+    Ok(marker.is_some() || !bucket.list_days(folder).await?.is_empty())
+}
+
+/// Fails if the flags name the wrong bucket. Other stores detect that by their own marker.
+pub(super) async fn check_predecessor_exists(bucket: &BucketStore, tiering: &TieringState) -> Result<(), TieringError> {
+    for folder in tiering.predecessors.keys() {
+        if folder_exists(bucket, folder).await? {
+            return Ok(());
+        }
+    }
+    Err(TieringError::NoPredecessor {
+        url: bucket.url().to_owned(),
+        folders: tiering.predecessors.keys().cloned().collect(),
+    })
+}
+
+/// Fails if objects of a cold partition are missing.
+pub(super) async fn check_objects_exist(
+    bucket: &BucketStore,
+    tiering: &TieringState,
+    day: Date,
+) -> Result<(), TieringError> {
+    for run in visible_runs(tiering, None, |other| other == day, None) {
+        if bucket.assess_loss(&run).await?.missing_spans > 0 {
+            return Err(BucketError::Missing(run.manifest).into());
+        }
+    }
+    Ok(())
+}
+
+impl TieringService {
+    /// Returns the handle that jobs must use now. [`Self::verify_write_access`] rejects an outdated one.
+    pub(super) fn bucket_for_jobs(&self, bucket: &BucketStore) -> BucketStore {
+        let state = self.metadata.store.state();
+        if state.is_some_and(|state| state.tiering.awaits_takeover) {
+            bucket.read_only()
+        } else {
+            bucket.clone()
+        }
+    }
+
+    /// True if a predecessor has partitions in this range that wait for a move, which in turn waits for the takeover.
+    pub(super) fn has_blocked_adoption(&self, tiering: &TieringState, range: TimeRange) -> bool {
+        let mut pending = tiering.to_adopt(tiering.next_day(self.engine.first_day_stored()));
+        tiering.awaits_takeover
+            && tiering.failures.is_some()
+            && pending.any(|(_, day)| range.overlaps(day.start(), day.end()))
+    }
+
+    /// Returns all runs of the predecessor's version of a partition, in place of an upload of `slots`. Fails with
+    /// [`BucketError::ReadOnly`] if that version lacks a local span of these slots, or has an erased one.
+    pub(super) async fn runs_of_predecessor(
+        &self,
+        bucket: &BucketStore,
+        folder: &OwnedFolder,
+        day: Date,
+        slots: &SlotSet,
+    ) -> Result<Vec<ColdRun>, TieringError> {
+        let tiering = &folder.snapshot.tiering;
+        let predecessor = tiering.predecessor_with(day).ok_or(BucketError::ReadOnly)?;
+        let recorded = bucket.recorded_runs(predecessor, day).await?.unwrap_or_default();
+        let extent = Extent::for_slots(folder.snapshot.state.settings.slots, slots.clone());
+        if !bucket.has_local_spans(&self.engine, day, extent, &recorded).await? {
+            return Err(BucketError::ReadOnly.into());
+        }
+        let rewrite = self
+            .begin_rewrite(bucket, folder.writer(tiering.generation), |_| 0)
+            .await?;
+        let mut runs = Vec::new();
+        for run in recorded {
+            let run_slots = bucket.run_slots(&run).await?;
+            let run = to_cold_run(run, run_slots);
+            if !run.slots.intersection(slots).is_empty() {
+                rewrite.filter_runs(day, std::slice::from_ref(&run)).await?;
+            }
+            runs.push(run);
+        }
+        Ok(runs)
+    }
+}
