@@ -84,9 +84,24 @@ impl BackupLocation {
 
     /// Returns the newest version of a marker, or an empty marker if there is none.
     pub(super) async fn read_marker(&self, deployment: &str) -> Result<DeploymentMarker, BackupError> {
-        let Some(version) = self.marker_versions(deployment).await?.pop() else {
+        let mut versions = self.marker_versions(deployment).await?;
+        let Some(version) = versions.pop() else {
             return Ok(DeploymentMarker::default());
         };
+        match (self.read_marker_version(deployment, version).await, versions.pop()) {
+            // One corrupt object must not stop backups and restores. The owner also knows its previous job, and a
+            // takeover is written twice.
+            (Err(BackupError::CorruptMarker(_)), Some(previous)) => Ok(DeploymentMarker {
+                version,
+                // The owner may have responded to this request already, and then waits for a new version.
+                is_renewal_requested: false,
+                ..self.read_marker_version(deployment, previous).await?
+            }),
+            (marker, _) => marker,
+        }
+    }
+
+    async fn read_marker_version(&self, deployment: &str, version: u64) -> Result<DeploymentMarker, BackupError> {
         let name = object_name(deployment, version);
         let object = self.bucket.get_versioned(&name).await?;
         let object = object.ok_or_else(|| BackupError::MarkerChanged(deployment.to_owned()))?;

@@ -112,8 +112,11 @@ impl BackupService {
                 }
                 continue;
             }
+            // Others wait for the period in the marker, while this node looks for requests according to its own.
+            let period = self.ownership.lease.period();
+            let is_period_raised = marker.lease.as_ref().is_some_and(|lease| lease.period() < period);
             let needs_job = match purpose {
-                OwnershipPurpose::KeepLease => marker.is_renewal_requested,
+                OwnershipPurpose::KeepLease => marker.is_renewal_requested || is_period_raised,
                 OwnershipPurpose::Write => marker.is_newly_acquired(),
                 OwnershipPurpose::StartJob => true,
             };
@@ -227,8 +230,13 @@ impl BackupService {
         }
         // A confirmed node still runs on the volume that had the lease.
         let is_original = self.is_confirmed(&owner.deployment)?;
+        // The first acquisition replaced no job, and a long-running deployment has forgotten that it was its own.
+        let may_predate_marker = !is_original && owner.knows_all_jobs();
         let displacement = marker.acquisitions.iter().copied().rfind(|acquisition| {
-            !owner.knows(acquisition.job) && acquisition.replaced_job.map_or(!is_original, |job| owner.knows(job))
+            !owner.knows(acquisition.job)
+                && acquisition
+                    .replaced_job
+                    .map_or(may_predate_marker, |job| owner.knows(job))
         });
         let Some(displacement) = displacement else {
             return self.rename(owner, new_id).await;

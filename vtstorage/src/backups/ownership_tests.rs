@@ -1,6 +1,9 @@
 //! Tests of originals, clones and replacements that share one backup location.
 
+mod refusals;
+
 use super::error::BackupError;
+use super::marker::DeploymentMarker;
 use super::tasks::TaskProgress;
 use super::{BackupConfig, BackupService, ConfiguredBackups};
 use crate::lifecycle::{LocalMetadataStore, TieringConfig};
@@ -63,6 +66,18 @@ impl TestNode {
         copy
     }
 
+    /// Returns a node that shares this one's state but has its own directory, like another member of a cluster.
+    fn other_member(&self, location: &TempDir) -> Self {
+        let data = tempdir().unwrap();
+        fs::copy(self.data.path().join("bucket-owner"), data.path().join("bucket-owner")).unwrap();
+        let service = start_service(location, data.path(), self.service.engine.clone(), LONG_LEASE);
+        Self { service, data }
+    }
+
+    async fn marker(&self, id: &str) -> DeploymentMarker {
+        self.service.location().unwrap().read_marker(id).await.unwrap()
+    }
+
     async fn run_during<T>(&self, work: impl Future<Output = T>) -> T {
         tokio::select! {
             () = Box::pin(self.service.clone().run()) => panic!("the service has stopped"),
@@ -116,10 +131,19 @@ fn start_service(location: &TempDir, path: &Path, engine: Arc<Engine>, lease_per
         backup_url: Some(format!("file://{}", location.path().display())),
         ..BackupConfig::default()
     };
+    start_configured(&config, path, engine, lease_period)
+}
+
+fn start_configured(
+    config: &BackupConfig,
+    path: &Path,
+    engine: Arc<Engine>,
+    lease_period: Duration,
+) -> Arc<BackupService> {
     let no_restore = SnapshotConfig {
         storage_restore_from: None,
     };
-    let mut configured = ConfiguredBackups::open(&config, &no_restore, &TieringConfig::default()).unwrap();
+    let mut configured = ConfiguredBackups::open(config, &no_restore, &TieringConfig::default()).unwrap();
     configured.lease_period = lease_period;
     let metadata = LocalMetadataStore::new(engine.clone());
     let snapshots = Arc::new(SnapshotManager::new(path, engine.clone(), None));
@@ -205,7 +229,7 @@ async fn a_displaced_original_keeps_the_shared_backups() {
         assert_ne!(original.id().await, id);
         assert_eq!(original.run_during(clone.back_up("b")).await, "");
         assert_eq!(clone.id().await == id, is_rebooted);
-        let marker = clone.service.location().unwrap().read_marker(&id).await.unwrap();
+        let marker = clone.marker(&id).await;
         assert_eq!(marker.claims.contains_key(&clone.id().await), !is_rebooted);
     }
 }
@@ -247,4 +271,81 @@ async fn backups_without_a_marker_expire_and_those_of_a_lost_owner_can_be_delete
     original.set_owner(BackupOwner::default()).await;
     assert_eq!(original.back_up("b").await, "a");
     original.restored(&location).await.delete("b").await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_clone_of_a_long_running_original_claims_nothing() {
+    let location = tempdir().unwrap();
+    let mut original = TestNode::new(&location, SHORT_LEASE).await;
+    // This backup precedes the marker, as after an upgrade.
+    original.back_up("a").await;
+    fs::remove_dir_all(location.path().join("owners")).unwrap();
+    original.set_owner(BackupOwner::default()).await;
+    let id = original.id().await;
+    for _ in 0..3 {
+        // To the marker, a reboot is the same as a move.
+        original = original.cloned(&location).await;
+        for _ in 0..7 {
+            assert_eq!(original.service.start_job().await.unwrap(), id);
+        }
+    }
+    let clone = original.cloned(&location).await;
+    original.service.start_job().await.unwrap();
+    let marker = original.marker(&id).await;
+    assert_ne!(clone.id().await, id);
+    assert_eq!(original.marker(&id).await, marker);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_raised_lease_period_is_published() {
+    let location = tempdir().unwrap();
+    let mut node = TestNode::new(&location, SHORT_LEASE).await;
+    let id = node.id().await;
+    node.restart(&location, LONG_LEASE);
+    node.service.deployment_for_request(true).await.unwrap();
+    assert_eq!(node.marker(&id).await.lease.unwrap().period(), LONG_LEASE);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn members_share_the_id_and_a_new_leader_keeps_it_from_a_clone() {
+    let location = tempdir().unwrap();
+    let first = TestNode::new(&location, LONG_LEASE).await;
+    let id = first.id().await;
+    let second = first.other_member(&location);
+    assert_eq!(first.run_during(second.id()).await, id);
+    let clone = first.cloned(&location).await;
+    assert_ne!(second.run_during(clone.id()).await, id);
+    assert_eq!(first.id().await, id);
+    assert_eq!(first.marker(&id).await.acquisitions.len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn garbage_collection_by_a_copy_spares_a_running_backup() {
+    let location = tempdir().unwrap();
+    let original = TestNode::new(&location, SHORT_LEASE).await;
+    let copy = original.restored(&location).await;
+    copy.back_up("a").await;
+    // As the first backup of its deployment, this one also reuses objects of the copy's.
+    let manifests = original.upload("b").await;
+    copy.delete("a").await.unwrap();
+    assert_eq!(copy.back_up("c").await, "");
+    original.service.commit("b", manifests, false).await.unwrap();
+    copy.delete("c").await.unwrap();
+    let verified = original.service.verify("b", &TaskProgress::default()).await.unwrap();
+    assert_eq!(verified.problems, [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_corrupt_marker_version_loses_neither_the_id_nor_a_takeover() {
+    let location = tempdir().unwrap();
+    let original = TestNode::new(&location, SHORT_LEASE).await;
+    original.back_up("a").await;
+    let id = original.id().await;
+    let corrupt = |version: u64| fs::write(location.path().join(format!("owners/{id}/{version}")), "").unwrap();
+    corrupt(original.marker(&id).await.version);
+    assert_eq!(original.back_up("b").await, "a");
+    let restored = original.restored(&location).await;
+    restored.take_over(None, false).await.unwrap();
+    corrupt(restored.marker(&id).await.version);
+    assert_eq!(restored.marker(&id).await.successor, Some(restored.id().await));
 }

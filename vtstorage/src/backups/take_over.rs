@@ -108,15 +108,22 @@ impl BackupService {
                 Some(predecessor) => Some(location.last_successor(&predecessor).await?),
                 None => None,
             };
+        let candidates = foreign_owners.keys().cloned().collect::<Vec<_>>().join(", ");
         if foreign_owners.is_empty() || target.as_ref() == Some(&own) {
             // An interrupted takeover may have left these.
             let erasures = self.inherit_erasures(&own, request.dry_run).await?;
-            let effect = format!("There are no backups left to take over.{erasures}");
+            let effect = if candidates.is_empty() {
+                format!("There are no backups left to take over.{erasures}")
+            } else {
+                format!(
+                    "Those backups already belong to this deployment. Other deployments with backups here, for \
+                     `vtctl backup take-over ID`: {candidates}.{erasures}"
+                )
+            };
             return Ok(AdminEffectResponse { effect });
         }
         let Some(target) = target.filter(|target| foreign_owners.values().any(|owner| owner == target)) else {
-            let candidates: Vec<String> = foreign_owners.into_keys().collect();
-            return Err(BackupError::UnknownPredecessor(candidates.join(", ")));
+            return Err(BackupError::UnknownPredecessor(candidates));
         };
         if !request.dry_run {
             self.succeed(&target, &own).await?;
@@ -167,6 +174,9 @@ impl BackupService {
         if !is_unchanged || !location.write_marker(predecessor, marker).await? {
             return Err(BackupError::MarkerChanged(predecessor.to_owned()));
         }
+        // A restore finds this deployment's erasures through the successor, so that must survive the loss of one object.
+        let marker = location.read_marker(predecessor).await?;
+        location.write_marker(predecessor, marker).await?;
         tracing::warn!(
             predecessor,
             "took over the backups of another deployment, as requested by an operator"

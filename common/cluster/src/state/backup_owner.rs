@@ -56,6 +56,11 @@ impl BackupOwner {
         self.jobs.contains(&job)
     }
 
+    /// True if no job under this id can have been forgotten yet.
+    pub fn knows_all_jobs(&self) -> bool {
+        self.jobs.len() <= PAST_JOBS
+    }
+
     fn renamed(&self, store: &str, deployment: &str) -> Self {
         Self {
             store: store.to_owned(),

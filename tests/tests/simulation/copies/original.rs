@@ -200,7 +200,8 @@ fn items(array: &Value) -> impl Iterator<Item = &Value> {
 
 /// False for markers, whose lease the original renews, and for the temporary and lock files of those writes.
 fn is_immutable(path: &Path) -> bool {
-    !path.file_name().unwrap().to_string_lossy().contains(".json")
+    let is_backup_marker = path.iter().any(|component| component == "owners");
+    !is_backup_marker && !path.file_name().unwrap().to_string_lossy().contains(".json")
 }
 
 fn files(folder: &Path) -> Vec<PathBuf> {
