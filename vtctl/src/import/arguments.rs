@@ -29,8 +29,7 @@ pub(crate) struct ImportArguments {
     /// Only spans before this time. A date means its first moment in UTC. Default with a URL: now
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     pub(super) end: Option<TimeArgument>,
-    /// The tenant that receives the spans: an id such as 1:0, or a name. Default: the tenant from which the files were
-    /// exported, or else the user's own tenant, or 0:0
+    /// The tenant that receives the spans: an id such as 1:0, or a name. Default: the user's own tenant, or 0:0
     #[arg(long, value_name = "TENANT")]
     pub(crate) tenant: Option<TenantRef>,
     /// Save the progress in this file, and resume from it if it exists. It is deleted when the import has finished

@@ -8,7 +8,7 @@ mod files;
 mod parquet_file;
 mod session;
 mod source;
-mod target_tenant;
+mod tenant_check;
 mod uploader;
 
 pub(crate) use arguments::ImportArguments;
@@ -16,7 +16,6 @@ pub(crate) use arguments::ImportArguments;
 use super::connection::NodeHttpClient;
 use super::requests::NodeRequestError;
 use super::routing::RoutingError;
-use super::tenant::TenantRef;
 use checkpoint::{CheckpointError, ImportCheckpoint, ImportCounts};
 use common_model::date::Date;
 use common_model::ids::TenantId;
@@ -61,8 +60,8 @@ pub(crate) enum ImportCommandError {
     )]
     WeightsNotAllowed,
     #[error(
-        "the files are from several tenants: {0}. Import the files of each tenant with a separate command. Files that \
-         name no tenant count as 0:0"
+        "the files are from several tenants: {0}. Import the files of each tenant with a separate command and \
+         --tenant. Exports that name no tenant count as 0:0"
     )]
     SeveralTenants(String),
     #[error(transparent)]
@@ -87,8 +86,9 @@ pub(crate) async fn run(
     tenant: Option<TenantId>,
 ) -> Result<ImportOutcome, ImportCommandError> {
     let input_files = files::list_files(arguments)?;
-    let tenant = target_tenant::choose(input_files.iter().map(|file| file.path.as_path()), tenant)?;
-    client.set_tenant(tenant.map(TenantRef::Id));
+    if let Some(warning) = tenant_check::check(input_files.iter().map(|file| file.path.as_path()), tenant)? {
+        session::print(&format!("warning: {warning}"));
+    }
     let tenant = tenant.map_or_else(|| "default".to_owned(), |id| id.to_string());
     let mut sorted_addrs = addrs.to_vec();
     sorted_addrs.sort();

@@ -55,7 +55,7 @@ fn an_export_is_imported_exactly_and_only_once() {
 }
 
 #[test]
-fn a_renamed_export_returns_to_its_tenant_and_is_not_mixed_with_another() {
+fn a_renamed_export_is_not_mixed_with_that_of_another_tenant() {
     let folder = tempfile::tempdir().unwrap();
     let source = ServerOptions::default().start();
     let addr = source.http_addr().to_string();
@@ -70,12 +70,15 @@ fn a_renamed_export_returns_to_its_tenant_and_is_not_mixed_with_another() {
     fs::rename(folder.path().join(format!("spans-5-0-{day}.parquet")), &renamed).unwrap();
     let target = ServerOptions::default().start();
     assert_fails_with(&run_import(&target, &[out]), "several tenants: 5:0, 7:0");
-    assert_counts(&run_import(&target, &[renamed.to_str().unwrap()]), [2, 0, 0]);
+    assert_fails_with(&run_import(&target, &[out, "--tenant", "5:0"]), "several tenants");
+    let alone = run_import(&target, &[renamed.to_str().unwrap()]);
+    assert_counts(&alone, [2, 0, 0]);
+    assert!(alone.stderr.contains("pass --tenant 5:0"), "{alone:?}");
     let count_in = |tenant: &str| {
         let client = target.with_headers(&[("AccountID", tenant)]);
         client.get_json("/select/logsql/query?query=*%7Cstats+count()+n")["n"].clone()
     };
-    assert_eq!(["0", "5", "7"].map(count_in), ["0", "2", "0"]);
+    assert_eq!(["0", "5", "7"].map(count_in), ["2", "0", "0"]);
 }
 
 /// Starts a node whose only partition is downsampled, and therefore read-only.
