@@ -68,6 +68,18 @@ impl IngestPolicy {
         self
     }
 
+    /// Excludes reopened cold partitions. Queries see their new spans only after a merge. `vtctl import` waits for it,
+    /// but other clients rely on acknowledged spans being visible.
+    #[must_use]
+    pub(crate) fn without_cold_partitions(self) -> Self {
+        let first_local_day = self.bucket_only_before;
+        if first_local_day.start() > self.start_range.start {
+            self.with_read_only_before(first_local_day)
+        } else {
+            self
+        }
+    }
+
     /// Returns the policy to use while the retention is unknown: no span is rejected as too old.
     pub fn without_retention(future: Duration, now: CurrentTimeBounds) -> Self {
         let past = Duration::MAX;
@@ -102,7 +114,7 @@ impl IngestPolicy {
             let first = self.start_range.start.day();
             return Some(format!(
                 "partitions before {first} are read-only because of retention rules or tiered storage; `vtctl reopen` \
-                 with a date makes them writable again"
+                 with a date makes them writable again, but those in the bucket only for `vtctl import`"
             ));
         }
         self.quota_eviction_warning().or_else(|| {
@@ -162,6 +174,19 @@ mod tests {
                 (None, None)
             );
         }
+    }
+
+    #[test]
+    fn reopened_cold_partitions_accept_only_imports() {
+        let tiered = policy(None).with_bucket_only_before(TODAY - 3);
+        let reopened = tiered.clone().with_read_only_before(TODAY - 5);
+        assert_eq!(hours_before_today(&reopened), 5 * 24);
+        let for_clients = reopened.without_cold_partitions();
+        assert_eq!(hours_before_today(&for_clients), 3 * 24);
+        assert!(for_clients.is_limited_by_read_only);
+
+        let closed = tiered.with_read_only_before(TODAY - 2);
+        assert_eq!(closed.clone().without_cold_partitions(), closed);
     }
 
     #[test]

@@ -194,8 +194,11 @@ impl SpanReceiver {
             quotas.check_write(tenant)?;
         }
         let _permit = self.admission.acquire_permit().await?;
-        let policy = self.ingest_policy(tenant)?;
+        let mut policy = self.ingest_policy(tenant)?;
         let is_import = matches!(received.format, PayloadFormat::Import { .. });
+        if !is_import {
+            policy = policy.without_cold_partitions();
+        }
         let keeps_weights = matches!(
             received.format,
             PayloadFormat::Import {

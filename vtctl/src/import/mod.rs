@@ -139,7 +139,11 @@ pub(crate) async fn run(
             } else {
                 "You can run it again, since spans are stored only once. With --checkpoint, it can resume"
             };
-            Some(format!("{error}\nThe import is incomplete. {advice}."))
+            let mut message = format!("{error}\nThe import is incomplete. {advice}.");
+            if session.uploader.has_sent_cold_spans() {
+                message.push_str(" Queries do not yet see the accepted spans of partitions in the bucket.");
+            }
+            Some(message)
         }
     };
     Ok(ImportOutcome { counts, failure })

@@ -125,8 +125,9 @@ fn describe(reopening: PartitionReopening, snapshot: &TieringSnapshot) -> String
     }
     if snapshot.tiering.days.range(reopening.from..).next().is_some() {
         sentences.push(
-            "Partitions in the bucket stay there. Queries see their new spans after a merge, which starts when `vtctl \
-             import` finishes or the pause ends. Until then, erasures by filter fail for these days."
+            "Partitions in the bucket stay there, and accept spans only from `vtctl import`. Queries see these after a \
+             merge, which starts when the import finishes or the pause ends. Until then, erasures by filter fail for \
+             these days."
                 .to_owned(),
         );
     }
@@ -146,6 +147,13 @@ fn describe(reopening: PartitionReopening, snapshot: &TieringSnapshot) -> String
     {
         sentences.push(
             "Reopened partitions whose downsampling was undone are downsampled again when they become read-only."
+                .to_owned(),
+        );
+    }
+    // Deduplication does not cross the entries of a slot's history.
+    if snapshot.state.placement.slots.iter().any(|history| history.len() > 1) {
+        sentences.push(
+            "A span that is sent again can count twice, because of unfinished rebalancing or a forced recovery."
                 .to_owned(),
         );
     }
