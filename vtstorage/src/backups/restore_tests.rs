@@ -223,12 +223,10 @@ async fn a_damaged_file_costs_only_its_own_spans_and_queries_say_so() {
         assert!(engine.corrupt_parts().iter().all(|part| part.day == yesterday));
         assert!(query_all_spans(&engine, false).await.is_err());
         assert_eq!(engine.view().spans_by_day()[&today], SPANS_PER_DAY);
-        if family == "day" {
-            assert!(
-                report.warnings[1].ends_with(&format!("2000 of {yesterday}")),
-                "{report:?}"
-            );
-        }
+        assert!(
+            report.warnings[1].ends_with(&format!("2000 of {yesterday}")),
+            "{report:?}"
+        );
         flip_bit(&objects[0], 100, 0);
     }
 }

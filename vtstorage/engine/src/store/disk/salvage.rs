@@ -102,8 +102,7 @@ fn replace_derived_file(database: &Path, name: &str) -> Result<bool, StorageErro
 
 fn salvage_tables(data: &Path, names: &BTreeSet<&str>, record: &mut CorruptionRecord) -> Result<(), SalvageError> {
     let damaged = ReadOnlyRocks::open_damaged(data)?;
-    let mut tables = damaged.db.live_files().map_err(StorageError::from)?;
-    tables.retain(|table| names.contains(file_name(table)));
+    let tables = select_unusable_tables(damaged.db.live_files().map_err(StorageError::from)?, names);
     // Without a hint, its recipient would count as in sync although it lacks spans.
     let may_have_hints = damaged.has_entries(families::HINT_INDEX).unwrap_or(true);
     drop(damaged);
@@ -119,6 +118,19 @@ fn salvage_tables(data: &Path, names: &BTreeSet<&str>, record: &mut CorruptionRe
     }
     remove_tables(data, &tables)?;
     Ok(record_lost_tables(&ReadOnlyRocks::open(data)?, &tables, record)?)
+}
+
+/// Returns the lost tables, and all tables of each partition that has lost a part of its index. With the rest of that
+/// index, deleted blocks and superseded rows would reappear, and lookups and erasures would miss traces.
+fn select_unusable_tables(mut tables: Vec<LiveFile>, lost: &BTreeSet<&str>) -> Vec<LiveFile> {
+    let day_of = |table: &LiveFile| Partition::day_of_family(&table.column_family_name);
+    let lost_days: BTreeSet<Date> = tables
+        .iter()
+        .filter(|table| lost.contains(file_name(table)) && !Partition::is_chunks(&table.column_family_name))
+        .filter_map(day_of)
+        .collect();
+    tables.retain(|table| lost.contains(file_name(table)) || day_of(table).is_some_and(|day| lost_days.contains(&day)));
+    tables
 }
 
 fn remove_tables(data: &Path, tables: &[LiveFile]) -> Result<(), StorageError> {
@@ -141,14 +153,18 @@ fn record_lost_tables(
     let mut days = BTreeSet::new();
     for table in tables {
         let family = table.column_family_name.as_str();
-        tracing::warn!(file = file_name(table), family, "removed a damaged file from the store");
+        tracing::warn!(
+            file = file_name(table),
+            family,
+            "removed an unusable file from the store"
+        );
         let is_unflushed = family == families::WAL && table.end_key.as_ref().is_none_or(|last| *last > flushed);
         if is_unflushed || family == families::QUARANTINE {
             record_wal_loss(record);
         }
         if let Some(day) = Partition::day_of_family(family) {
             days.insert(day);
-            // Other files may now hold chunks without a header or a tombstone, which an erasure cannot reach.
+            // Other files may now hold chunks of incomplete or deleted blocks, which an erasure cannot reach.
             record.days.insert(day);
             if !Partition::is_chunks(family) {
                 add_part(record, lost_index(day));
@@ -159,8 +175,7 @@ fn record_lost_tables(
         .try_for_each(|day| record_incomplete_blocks(rocks, day, record))
 }
 
-/// Records the blocks of a partition that lack chunks. These include deleted blocks whose headers have reappeared,
-/// because their tombstones were in a lost file of the index.
+/// Records the blocks of a partition that lack chunks.
 fn record_incomplete_blocks(
     rocks: &ReadOnlyRocks,
     day: Date,

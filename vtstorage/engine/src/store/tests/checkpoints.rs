@@ -1,6 +1,8 @@
 //! Tests of checkpoints: copies of the data directory taken while the store is running.
 
 use super::*;
+use crate::store::disk::read_only::ReadOnlyRocks;
+use crate::store::salvage_store;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 const SPANS_PER_WRITE: u64 = 20;
@@ -44,6 +46,31 @@ async fn checkpoint_contains_all_previously_acknowledged_writes() {
     writing.abort();
     let stopped = writing.await.unwrap_err();
     assert!(stopped.is_cancelled(), "{stopped}");
+}
+
+#[tokio::test]
+async fn a_salvaged_checkpoint_serves_no_block_of_an_incomplete_index() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = open(dir.path(), &[]);
+    for first in [0, 300] {
+        write(&engine, message("shop", spans(first, 300, 7))).await.unwrap();
+        engine.force_flush().await.unwrap();
+    }
+    let copy = tempfile::tempdir().unwrap();
+    let data = copy.path().join("data");
+    engine.checkpoint(data.clone()).await.unwrap();
+    let files_of = |prefix: &str| {
+        let mut files = ReadOnlyRocks::open(&data).unwrap().db.live_files().unwrap();
+        files.retain(|file| file.column_family_name.starts_with(prefix));
+        files
+    };
+    let lost = files_of("index@")[0].name.trim_start_matches('/').to_owned();
+    std::fs::write(data.join(&lost), "").unwrap();
+    salvage_store(&data, &[lost].into(), None).unwrap();
+    assert!(files_of("day@").is_empty(), "no erasure could reach these chunks");
+    let salvaged = open(copy.path(), &[]);
+    assert!(salvaged.view().spans_by_day().is_empty());
+    assert_eq!(salvaged.corrupt_part_count(), 1);
 }
 
 #[tokio::test]
