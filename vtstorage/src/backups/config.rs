@@ -8,7 +8,7 @@ use super::restore_flags::{RestoreFlags, as_url, split_backup_url};
 use super::restore_report::RestoreReport;
 use crate::lifecycle::TieringConfig;
 use crate::ownership::{DEFAULT_LEASE_PERIOD, MAX_LEASE_PERIOD, MIN_LEASE_PERIOD};
-use crate::snapshots::{self, DATA_DIR, RestoreMode, SnapshotConfig, StagedRestore};
+use crate::snapshots::{self, DATA_DIR, RestoreMode, SnapshotConfig};
 use common_base::config::Period;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -162,13 +162,12 @@ impl ConfiguredBackups {
         };
         let owned_flags = flags.clone();
         let owned_path = path.to_owned();
-        blocking(move || owned_flags.clear_unused_store(&owned_path)).await?;
-        let Some(url) = flags.url() else {
-            return snapshots::restore(path, from, mode).await;
-        };
         // Checked first, because the location may be gone by the time a restored node restarts.
-        let Some(staged) = StagedRestore::begin(path, mode)? else {
+        let Some(staged) = blocking(move || owned_flags.begin_restore(&owned_path, mode)).await? else {
             return Ok(());
+        };
+        let Some(url) = flags.url() else {
+            return snapshots::restore(staged, from).await;
         };
         let restored = async { self.open_source(url)?.restore(staged, mode, node).await };
         let restored = restored.await;

@@ -2,7 +2,7 @@
 //! location, which may be unreachable, or have other backups, by the time a restored node restarts.
 
 use super::restore::RestoreNodeSelector;
-use crate::snapshots::{DATA_DIR, META_DIR, RestoreRecord, SnapshotManifest, discard_unused_store};
+use crate::snapshots::{DATA_DIR, META_DIR, RestoreMode, RestoreRecord, SnapshotManifest, StagedRestore};
 use common_cluster::{ClusterState, NodeId};
 use common_server::api::backups::LATEST_BACKUP;
 use std::collections::BTreeSet;
@@ -62,26 +62,35 @@ impl RestoreFlags {
         ))
     }
 
-    /// Removes a store that is in the way of the restore only because the node has started once without the flags.
-    /// Blocks.
+    /// Returns `None` if the node keeps its store. Blocks.
+    pub(super) fn begin_restore(&self, path: &Path, mode: RestoreMode) -> io::Result<Option<StagedRestore>> {
+        match self.find_replaceable_store(path)? {
+            Some(store) => Ok(Some(StagedRestore::replacing(store, path, mode))),
+            None => StagedRestore::begin(path, mode),
+        }
+    }
+
+    /// Returns the store if it is in the way of the restore only because the node has started once without the flags.
     ///
     /// Fails if that store belongs to a cluster without spans. Its metadata is never removed, because other nodes rely
     /// on its Raft vote.
-    pub(super) fn clear_unused_store(&self, path: &Path) -> io::Result<()> {
+    fn find_replaceable_store(&self, path: &Path) -> io::Result<Option<UnusedStore>> {
         let Ok(record) = RestoreRecord::read(path) else {
-            return Ok(());
+            return Ok(None);
         };
-        if self.mismatch(record.as_ref()).is_none() || !path.join(DATA_DIR).try_exists()? {
-            return Ok(());
+        // Replacing a symbolic link would put the data on another disk.
+        let is_directory = path.join(DATA_DIR).symlink_metadata().is_ok_and(|data| data.is_dir());
+        if self.mismatch(record.as_ref()).is_none() || !is_directory {
+            return Ok(None);
         }
         // A store that cannot be inspected is kept. Opening it reports the reason.
         let Ok(Some(store)) = UnusedStore::find(path) else {
-            return Ok(());
+            return Ok(None);
         };
         let meta = path.join(META_DIR);
         if !meta.try_exists()? {
             tracing::info!("the restore replaces the existing store, which has never had any spans");
-            return discard_unused_store(path, store);
+            return Ok(Some(store));
         }
         let is_cluster_empty = |state: Option<ClusterState>| state.as_ref().is_none_or(spreads_all_spans);
         if record.is_none() && metadata::read_state(&meta).is_ok_and(is_cluster_empty) {
@@ -92,7 +101,7 @@ impl RestoreFlags {
                 path.display()
             )));
         }
-        Ok(())
+        Ok(None)
     }
 }
 

@@ -134,6 +134,8 @@ async fn an_unused_store_is_replaced_and_only_changed_flags_are_reported() {
     let target = tempfile::tempdir().unwrap();
     let path = target.path();
     NodeFlags::default().assert_starts(path, 0, &[]).await;
+    original.flags("misspelled").start(path).await.unwrap_err();
+    assert!(path.join("data/CURRENT").exists(), "a failed restore deletes nothing");
     let first = original.flags("latest").assert_starts(path, 4_000, &[]).await;
     let summary = first.summary.as_ref().unwrap();
     assert!(

@@ -25,7 +25,7 @@ pub use manager::{ClusterSnapshotSource, SnapshotError, SnapshotManager};
 pub use manifest::SnapshotManifest;
 pub use name::{BackupId, SnapshotName};
 pub use restore::RestoreMode;
-pub(crate) use restore::{StagedRestore, discard_unused_store, restore};
+pub(crate) use restore::{StagedRestore, restore};
 pub use restore_record::{RestoreRecord, RestoredErasures};
 pub(crate) use router::SnapshotApiDoc;
 pub use router::snapshot_router;

@@ -6,13 +6,14 @@ use super::{
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use vtstorage_engine::store::UnusedStore;
-use vtstorage_engine::store::mark_restored;
+use vtstorage_engine::store::{UnusedStore, lock_directory, mark_restored};
 use vtstorage_raft::disk::RocksDisk;
 use vtstorage_raft::{BackupIdentity, enter_restored_cluster};
 
 /// Staging directory of an unfinished restore.
 const RESTORING_DIR: &str = "restoring";
+/// The name of a replaced store inside the staging directory, with which it is deleted.
+const REPLACED_DIR: &str = "replaced";
 /// Maximum number of snapshots suggested in the error message when the given directory is not a snapshot.
 const MAX_SUGGESTED_SNAPSHOTS: usize = 3;
 
@@ -30,11 +31,17 @@ pub(crate) struct StagedRestore {
     /// The node's `--storageDataPath`.
     path: PathBuf,
     mode: RestoreMode,
+    replaces_unused_store: bool,
+    /// Without it, a second process could reset the staging directory, or write to the store that is being replaced.
+    _lock: File,
 }
 
 impl StagedRestore {
     /// Returns `None` if the node already has data. Must be called before anything in `path` is opened.
     pub(crate) fn begin(path: &Path, mode: RestoreMode) -> io::Result<Option<Self>> {
+        fs::create_dir_all(path)?;
+        // Locked first, so that no store appears after the check. A node with data reports a failure when it opens it.
+        let lock = lock_directory(path);
         if path.join(DATA_DIR).try_exists()? {
             tracing::info!(path = %path.display(), "skipping the restore: the data directory already contains data");
             return Ok(None);
@@ -47,8 +54,22 @@ impl StagedRestore {
                 meta.display()
             )));
         }
-        let path = path.to_owned();
-        Ok(Some(Self { path, mode }))
+        Ok(Some(Self {
+            path: path.to_owned(),
+            mode,
+            replaces_unused_store: false,
+            _lock: lock.map_err(io::Error::other)?,
+        }))
+    }
+
+    /// Begins a restore that deletes `store` if it succeeds. The node must have no cluster metadata.
+    pub(crate) fn replacing(store: UnusedStore, path: &Path, mode: RestoreMode) -> Self {
+        Self {
+            path: path.to_owned(),
+            mode,
+            replaces_unused_store: true,
+            _lock: store.into_lock(),
+        }
     }
 
     /// Returns the empty directory into which the caller writes the files of the snapshot.
@@ -69,7 +90,7 @@ impl StagedRestore {
             fs::create_dir(restoring.join(DATA_DIR))?;
             mark_restored(&restoring)?;
             record.write(&restoring)?;
-            move_into_place(&restoring, &self.path)
+            self.commit(&restoring)
         };
         tokio::task::spawn_blocking(commit).await?
     }
@@ -90,21 +111,31 @@ impl StagedRestore {
         }
         let commit = move || {
             record.write(&restoring)?;
-            move_into_place(&restoring, &self.path)
+            self.commit(&restoring)
         };
         tokio::task::spawn_blocking(commit).await?
     }
+
+    /// After a crash, the node has its previous store, the restored one, or none, and then restores again.
+    fn commit(&self, restoring: &Path) -> io::Result<()> {
+        if self.replaces_unused_store {
+            fs::rename(self.path.join(DATA_DIR), restoring.join(REPLACED_DIR))?;
+        }
+        // A restored store never takes the name of the directory's previous store.
+        let store_name = self.path.join(STORE_NAME_FILE);
+        if store_name.try_exists()? {
+            fs::remove_file(store_name)?;
+        }
+        File::open(&self.path)?.sync_all()?;
+        move_into_place(restoring, &self.path)
+    }
 }
 
-/// Atomically copies the snapshot in `from` into `path`, the `--storageDataPath` of a node that has no data yet. If the
-/// node has data, only logs that. Must be called before anything in `path` is opened.
+/// Atomically makes a copy of the snapshot in `from` the node's data.
 ///
 /// # Errors
 /// Fails if the snapshot cannot be read or copied, or if it comes from another kind of node.
-pub(crate) async fn restore(path: &Path, from: &Path, mode: RestoreMode) -> io::Result<()> {
-    let Some(staged) = StagedRestore::begin(path, mode)? else {
-        return Ok(());
-    };
+pub(crate) async fn restore(staged: StagedRestore, from: &Path) -> io::Result<()> {
     let manifest = SnapshotManifest::read(from).map_err(|error| no_snapshot_error(from, &error))?;
     let source = from.to_owned();
     let target = staged.staging_dir(&manifest).await?;
@@ -121,14 +152,6 @@ pub(crate) async fn restore(path: &Path, from: &Path, mode: RestoreMode) -> io::
     Ok(())
 }
 
-/// Deletes the store of a node that has no cluster metadata. It is moved first, so that a crash leaves no partial store.
-pub(crate) fn discard_unused_store(path: &Path, store: UnusedStore) -> io::Result<()> {
-    let restoring = reset_staging_dir(path)?;
-    store.move_to(&restoring.join(DATA_DIR)).map_err(io::Error::other)?;
-    File::open(path)?.sync_all()?;
-    fs::remove_dir_all(restoring)
-}
-
 /// Removes what an interrupted restore has left, and returns the empty staging directory.
 fn reset_staging_dir(path: &Path) -> io::Result<PathBuf> {
     let restoring = path.join(RESTORING_DIR);
@@ -138,11 +161,6 @@ fn reset_staging_dir(path: &Path) -> io::Result<PathBuf> {
         if leftover.try_exists()? {
             fs::remove_dir_all(leftover)?;
         }
-    }
-    // A restored store never takes the name of the directory's previous store.
-    let store_name = path.join(STORE_NAME_FILE);
-    if store_name.try_exists()? {
-        fs::remove_file(store_name)?;
     }
     fs::create_dir_all(&restoring)?;
     Ok(restoring)
@@ -224,6 +242,21 @@ mod tests {
         let mut manifest = SnapshotManifest::new(&name, 1);
         manifest.cluster = cluster.map(str::to_owned);
         manifest.write(directory).unwrap();
+    }
+
+    async fn restore(path: &Path, from: &Path, mode: RestoreMode) -> io::Result<()> {
+        match StagedRestore::begin(path, mode)? {
+            Some(staged) => super::restore(staged, from).await,
+            None => Ok(()),
+        }
+    }
+
+    #[test]
+    fn a_running_restore_keeps_other_processes_out() {
+        let root = tempfile::tempdir().unwrap();
+        let _first = StagedRestore::begin(root.path(), RestoreMode::Standalone).unwrap();
+        let second = StagedRestore::begin(root.path(), RestoreMode::Standalone);
+        assert!(second.is_err_and(|error| error.to_string().contains("in use")));
     }
 
     #[tokio::test]

@@ -79,6 +79,7 @@ pub use control::background;
 pub use control::query_cpu::{CpuAccount, FilterValueHashes};
 pub use disk::catalog::{PartitionCatalog, SeenInterval, SpanName};
 pub use disk::corruption_record::CorruptPart;
+pub use disk::directory::lock_directory;
 pub use disk::salvage::{SalvageError, salvage_metadata, salvage_store};
 pub use engine::{CheckpointContents, Engine, ObsoleteBlocks};
 pub use hints::{Hint, HintPin, HintStore};

@@ -65,7 +65,7 @@ impl DataDirectory {
             log_new_store(path);
         }
         fs::create_dir_all(&data).map_err(|e| directory_error(&data, &e))?;
-        let lock = lock(&path.join("lock"))?;
+        let lock = lock_directory(path)?;
         let reserve = path.join("reserve");
         let reserve = DiskReserve::open(&reserve).map_err(|e| directory_error(&reserve, &e))?;
         let format = check_format(&data.join("format"))?;
@@ -124,7 +124,15 @@ pub(crate) fn file_error(path: &Path, error: &std::io::Error) -> StorageError {
     }
 }
 
-pub(crate) fn lock(path: &Path) -> Result<File, StorageError> {
+/// Keeps other processes out of `path`, an existing `--storageDataPath`, until the returned file is closed.
+///
+/// # Errors
+/// Fails if the directory is in use, or on a disk error.
+pub fn lock_directory(path: &Path) -> Result<File, StorageError> {
+    lock(&path.join("lock"))
+}
+
+fn lock(path: &Path) -> Result<File, StorageError> {
     let open = OpenOptions::new().create(true).truncate(false).write(true).open(path);
     let file = open.map_err(|e| directory_error(path, &e))?;
     match file.try_lock() {

@@ -2,21 +2,20 @@
 
 use super::migration::SEPARATE_RECORDS;
 use super::record::LifecycleRecord;
-use crate::store::disk::directory::{self, DataDirectory, file_error};
+use crate::store::disk::directory::{DataDirectory, file_error, lock_directory};
 use crate::store::disk::partition::Partition;
 use crate::store::disk::read_only::ReadOnlyRocks;
 use crate::store::disk::{families, keys};
 use rocksdb::{DB, Options};
 use std::fs::{self, File};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use vtstorage_disk::error::StorageError;
 
 /// A closed store that has never accepted a span, and has no tenant settings, erasure requests, retention rules or cold
 /// partitions. No process can open it while this value exists.
 #[derive(Debug)]
 pub struct UnusedStore {
-    data: PathBuf,
-    _lock: File,
+    lock: File,
 }
 
 impl UnusedStore {
@@ -25,17 +24,13 @@ impl UnusedStore {
     /// # Errors
     /// Fails if the store is open or unreadable.
     pub fn find(path: &Path) -> Result<Option<Self>, StorageError> {
-        let lock = directory::lock(&path.join("lock"))?;
-        let data = path.join("data");
-        Ok(is_unused(&data)?.then_some(Self { data, _lock: lock }))
+        let lock = lock_directory(path)?;
+        Ok(is_unused(&path.join("data"))?.then_some(Self { lock }))
     }
 
-    /// Atomically moves the store's files to the directory `target`, which must not exist.
-    ///
-    /// # Errors
-    /// On a disk error.
-    pub fn move_to(self, target: &Path) -> Result<(), StorageError> {
-        fs::rename(&self.data, target).map_err(|error| file_error(target, &error))
+    /// Returns the lock of the directory. The store stays unused for as long as it is held.
+    pub fn into_lock(self) -> File {
+        self.lock
     }
 }
 
