@@ -6,10 +6,15 @@ use crate::snapshots::{DATA_DIR, META_DIR, RestoreMode, RestoreRecord, SnapshotM
 use common_cluster::{ClusterState, NodeId};
 use common_server::api::backups::LATEST_BACKUP;
 use std::collections::BTreeSet;
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use vtstorage_engine::store::UnusedStore;
 use vtstorage_raft::metadata;
+
+/// Exists in the span store's directory once the node has started without `--storage.restoreFrom`. Releases before
+/// 0.5.0 wrote neither this file nor a [`RestoreRecord`].
+const NO_RESTORE_FILE: &str = "no-restore";
 
 /// The values of the `--storage.restore*` flags.
 #[derive(Clone, Debug)]
@@ -34,6 +39,20 @@ impl RestoreFlags {
         Some(format!("{flag} requires the URL of a backup in --storage.restoreFrom"))
     }
 
+    /// Records a start without `--storage.restoreFrom`, so that the flag is known to be new if it appears. Blocks.
+    pub(super) fn record_absence(&self, path: &Path) -> io::Result<()> {
+        let file = path.join(DATA_DIR).join(NO_RESTORE_FILE);
+        if self.from.is_none() && !file.try_exists()? {
+            fs::write(file, "This store has been opened without --storage.restoreFrom.\n")?;
+        }
+        Ok(())
+    }
+
+    /// True if a release before 0.5.0 may have acted on these flags. An upgrade must not turn them into a fault. Blocks.
+    pub(super) fn may_predate_records(&self, path: &Path, record: Option<&RestoreRecord>) -> bool {
+        self.from.is_some() && record.is_none() && !path.join(DATA_DIR).join(NO_RESTORE_FILE).exists()
+    }
+
     /// Returns the reason why a store with this record is not the one that the flags ask for. Blocks.
     pub(super) fn mismatch(&self, record: Option<&RestoreRecord>) -> Option<String> {
         if let Some(error) = self.missing_url_error() {
@@ -43,8 +62,7 @@ impl RestoreFlags {
         }
         let from = self.from.as_deref()?;
         let problem = match record {
-            None => "--storage.restoreFrom had no effect: this node already has a store, and no record of a restore \
-                     (releases before 0.5.0 kept none)"
+            None => "--storage.restoreFrom had no effect: this node already has a store, and no record of a restore"
                 .to_owned(),
             Some(record) if record.started_empty && !names_source_of(from, record) => {
                 "--storage.restoreFrom had no effect: this pod has already started empty".to_owned()
@@ -93,7 +111,8 @@ impl RestoreFlags {
             return Ok(Some(store));
         }
         let is_cluster_empty = |state: Option<ClusterState>| state.as_ref().is_none_or(spreads_all_spans);
-        if record.is_none() && metadata::read_state(&meta).is_ok_and(is_cluster_empty) {
+        let is_flag_new = record.is_none() && !self.may_predate_records(path, None);
+        if is_flag_new && metadata::read_state(&meta).is_ok_and(is_cluster_empty) {
             return Err(io::Error::other(format!(
                 "--storage.restoreFrom cannot take effect: this node has already started without it, although {} has no \
                  spans. To restore, stop all storage nodes, and give each a new --storageDataPath. Otherwise, remove the \

@@ -12,6 +12,9 @@ use vtstorage_engine::store::{Engine, VariantSelector};
 /// Maximum number of items that a message lists.
 const MAX_LISTED_ITEMS: usize = 10;
 
+const UNRECORDED_RESTORE: &str = "--storage.restoreFrom is ignored: this node already has a store, from a release that \
+    did not record restores. To restore, use a new --storageDataPath. Otherwise, remove the --storage.restore* flags";
+
 /// The outcome of a node's restore, and of its restore flags.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct RestoreReport {
@@ -26,6 +29,14 @@ impl RestoreReport {
     pub(super) fn new(path: &Path, engine: &Engine, flags: &RestoreFlags, has_bucket: bool) -> Self {
         let record = load_compared_record(path, engine);
         let mut report = Self::default();
+        if let Err(error) = flags.record_absence(path) {
+            tracing::warn!(%error, "cannot record the start in the data directory");
+        }
+        if flags.may_predate_records(path, record.as_ref()) {
+            tracing::warn!("{UNRECORDED_RESTORE}");
+            report.summary = Some(UNRECORDED_RESTORE.to_owned());
+            return report;
+        }
         report.warnings.extend(flags.mismatch(record.as_ref()));
         if let Some(record) = &record {
             let problems = describe_problems(record, has_bucket);
@@ -35,15 +46,14 @@ impl RestoreReport {
             } else {
                 sentences.extend(problems);
             }
-            report.summary = Some(sentences.join("; "));
+            let summary = sentences.join("; ");
+            tracing::info!("{summary}");
+            report.summary = Some(summary);
         }
         report
     }
 
     pub(super) fn publish(&self) {
-        if let Some(summary) = &self.summary {
-            tracing::info!("{summary}");
-        }
         for warning in &self.warnings {
             tracing::error!("{warning}");
         }

@@ -166,6 +166,10 @@ async fn a_store_that_is_open_or_has_one_span_is_never_replaced() {
     engine.shutdown().await.unwrap();
     drop(engine);
     let flags = original.flags("monday");
+    // So far, the directory is like one that release 0.4.0 has restored.
+    let upgraded = flags.assert_starts(target.path(), 1, &[]).await;
+    assert!(upgraded.summary.unwrap().contains("is ignored"));
+    NodeFlags::default().assert_starts(target.path(), 1, &[]).await;
     flags.assert_starts(target.path(), 1, &["no record of a restore"]).await;
 }
 
@@ -180,7 +184,10 @@ async fn an_added_pod_keeps_starting_but_a_node_that_missed_its_restore_exits() 
     pod.assert_starts(path, 0, &[]).await;
     drop(vtstorage_raft::disk::RocksDisk::open(&path.join("meta")).unwrap());
     pod.assert_starts(path, 0, &[]).await;
+    // Release 0.4.0 wrote no record.
     fs::remove_file(path.join("data/restored.json")).unwrap();
+    pod.assert_starts(path, 0, &[]).await;
+    NodeFlags::default().assert_starts(path, 0, &[]).await;
     let error = original.flags("latest").start(path).await.unwrap_err();
     assert!(error.to_string().contains("cannot take effect"), "{error}");
     assert!(path.join("data/CURRENT").exists());

@@ -8,6 +8,7 @@
 //!     format          version of the layout
 //!     incarnation     random id of this data: a new one means that the disk was lost or replaced
 //!     damage          corrupt data, if any: see `corruption_record`
+//!     no-restore      marks a start without `--storage.restoreFrom`; the engine does not read it
 //!     restored.json   the backup that this data was restored from, if any; the engine does not read it
 //!     rollups/        precomputed span metrics, which can be rebuilt: see `rollups`
 //!     witness         the last synced WAL position: see `wal::sync_markers`
