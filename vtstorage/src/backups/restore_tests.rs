@@ -284,3 +284,11 @@ async fn losses_are_warnings_until_the_flag_is_removed() {
     let summary = NodeFlags::default().assert_starts(path, 0, &[]).await.summary.unwrap();
     assert!(losses.iter().all(|loss| summary.contains(loss)), "{summary}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restored_settings_need_confirmation() {
+    let original = BackedUpStore::new().await;
+    let target = tempfile::tempdir().unwrap();
+    let (engine, _) = original.flags("monday").start(target.path()).await.unwrap();
+    assert!(engine.standalone_state().restore_hold);
+}

@@ -88,7 +88,6 @@ impl StagedRestore {
         let commit = move || {
             let restoring = reset_staging_dir(&self.path)?;
             fs::create_dir(restoring.join(DATA_DIR))?;
-            mark_restored(&restoring)?;
             record.write(&restoring)?;
             self.commit(&restoring)
         };
@@ -110,6 +109,7 @@ impl StagedRestore {
             tracing::info!(%old, %backup, "the restored node belongs to a new cluster, not to that of the backup");
         }
         let commit = move || {
+            mark_restored(&restoring)?;
             record.write(&restoring)?;
             self.commit(&restoring)
         };
