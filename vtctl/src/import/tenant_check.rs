@@ -28,7 +28,8 @@ pub(super) fn check<'a>(
         ))),
         (2.., _) => Err(ImportCommandError::SeveralTenants(names)),
         (1, None) if !tenants.contains(&TenantId::default()) => Ok(Some(format!(
-            "exports of tenant {names} are imported into your default tenant. To keep their tenant, pass --tenant {names}"
+            "exports of tenant {names} are imported into your default tenant. To keep their tenant, pass \
+             --tenant {names}"
         ))),
         _ => Ok(None),
     }

@@ -24,6 +24,11 @@ pub enum ReopenError {
         "{0} is downsampled, so it and all earlier partitions stay read-only unless you run `vtctl downsampling undo {0}` first"
     )]
     Undoable(Date),
+    #[error(
+        "{0} is in the bucket, which this restored or cloned deployment cannot change. Check --addr. Only if it \
+         replaces the original, run `vtctl bucket take-over` first"
+    )]
+    AwaitsTakeover(Date),
 }
 
 impl ReopenError {
@@ -44,7 +49,7 @@ impl ReopenError {
 
     /// Returns the day after the partition that this error names.
     pub fn first_reopenable(self) -> Date {
-        let (Self::InBucket(day) | Self::Downsampled(day) | Self::Undoable(day)) = self;
+        let (Self::InBucket(day) | Self::Downsampled(day) | Self::Undoable(day) | Self::AwaitsTakeover(day)) = self;
         day.saturating_add(1)
     }
 }
@@ -60,8 +65,14 @@ impl PartitionReopening {
     /// Like [`Self::check`], for a reopening that includes final partitions.
     ///
     /// # Errors
-    /// If a partition has two variants, or if partitions before a cold one are being uploaded again.
+    /// If a partition has two variants, if partitions before a cold one are being uploaded again, or if the new spans
+    /// of a cold one could not be uploaded.
     pub fn check_final(self, downsampling: &DownsamplingState, tiering: &TieringState) -> Result<(), ReopenError> {
+        if tiering.awaits_takeover
+            && let Some((day, _)) = tiering.days.range(self.from..).next_back()
+        {
+            return Err(ReopenError::AwaitsTakeover(*day));
+        }
         let mut records = downsampling.days.range(self.from..);
         if let Some((day, _)) = records.rfind(|(_, record)| matches!(record.stage, DownsamplingStage::Undoable { .. }))
         {
@@ -303,6 +314,23 @@ mod tests {
         let late_release = ClusterCommand::Tiering(TieringChange::Release { before: day + 1 });
         assert!(applied(&state, &late_release).is_err());
         assert_eq!(applied(&state, &reopen), Ok(state), "a retry changes nothing");
+    }
+
+    #[test]
+    fn a_copy_reopens_only_local_partitions_before_its_takeover() {
+        let day = TODAY - 6;
+        let mut copy = closed();
+        let tiering = Arc::make_mut(&mut copy.tiering);
+        tiering
+            .days
+            .insert(day, ColdPartition::new(Vec::new(), PartitionOrigin::Own));
+        tiering.awaits_takeover = true;
+        let check = |from| {
+            let pause_until = TODAY + 1;
+            PartitionReopening { from, pause_until }.check_final(&copy.downsampling, &copy.tiering)
+        };
+        assert_eq!(check(day), Err(ReopenError::AwaitsTakeover(day)));
+        assert_eq!(check(day + 1), Ok(()));
     }
 
     #[test]

@@ -20,7 +20,7 @@ impl RewriteJob<'_> {
             let stored = to_stored_run(day, &run);
             // After a restore: the predecessor has since merged the run into the version that this store adopts.
             if stored.folder() != self.writer.owner && !self.bucket.is_intact(&stored).await? {
-                tracing::warn!(%day, spans = run.spans, "skipping imported spans whose objects a predecessor has deleted");
+                tracing::warn!(%day, spans = run.spans, "skipping imported spans that a predecessor has deleted");
                 continue;
             }
             let (disjoint, overlapping): (Vec<ColdRun>, Vec<ColdRun>) = std::mem::take(&mut partition.runs)
