@@ -41,6 +41,7 @@ pub enum Peers {
 #[derive(Clone)]
 pub struct SharedConfig {
     pub topology: Topology,
+    secret_file: &'static str,
     folder: Rc<TempDir>,
 }
 
@@ -61,13 +62,23 @@ impl SharedConfig {
     pub fn new(topology: Topology) -> Self {
         let config = Self {
             topology,
+            secret_file: "secret",
             folder: Rc::new(tempfile::tempdir().unwrap()),
         };
         fs::create_dir(config.path("bucket")).unwrap();
         fs::create_dir(config.path("backups")).unwrap();
-        fs::write(config.path("secret"), SECRET).unwrap();
+        fs::write(config.path(config.secret_file), SECRET).unwrap();
         fs::write(config.rules_file(), "rest = { full = '2d', one_in = 100 }").unwrap();
         config
+    }
+
+    pub fn with_new_secret(&self) -> Self {
+        let secret_file = "new-secret";
+        fs::write(self.path(secret_file), format!("not {SECRET}")).unwrap();
+        Self {
+            secret_file,
+            ..self.clone()
+        }
     }
 
     pub fn path(&self, name: impl AsRef<Path>) -> PathBuf {
@@ -127,7 +138,7 @@ impl SharedConfig {
     }
 
     fn secret_flag(&self) -> String {
-        format!("--cluster.secretFile={}", self.path("secret").display())
+        format!("--cluster.secretFile={}", self.path(self.secret_file).display())
     }
 
     fn storage_options(&self) -> ServerOptions {
@@ -147,6 +158,7 @@ impl SharedConfig {
             .flag("--bucket.after=3d")
             .flag("--bucket.localCopyPeriod=0s")
             .flag("--bucket.leasePeriod=6s")
+            .flag("--backup.leasePeriod=6s")
     }
 }
 

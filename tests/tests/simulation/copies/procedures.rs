@@ -1,6 +1,6 @@
 //! Runs the two procedures of `docs/operate/restore.md` as written.
 
-use super::deployment::{Deployment, Topology};
+use super::deployment::{Deployment, SharedConfig, Topology};
 use super::original::{FIRST_BACKUP, Original};
 use std::fs;
 use tests::documents::{ManualPage, OperatorShell};
@@ -8,8 +8,7 @@ use tests::documents::{ManualPage, OperatorShell};
 const PAGE: &str = "operate/restore.md";
 
 /// Starts new nodes with the original's configuration and the keys that the manual lists below `heading`.
-fn start_as_documented(original: &Original, heading: &str) -> Deployment {
-    let config = &original.config;
+fn start_as_documented(config: &SharedConfig, heading: &str) -> Deployment {
     let keys = ManualPage::open(PAGE).code_blocks(heading, "toml").concat();
     let (for_all, for_clusters) = keys.split_once("# Only in a cluster").expect("a comment");
     let backup = format!("{}/{FIRST_BACKUP}", config.backup_url());
@@ -45,14 +44,14 @@ fn run_both_procedures(topology: Topology) {
     let baseline = original.baseline();
     let expected_count = format!(r#"{{"spans":"{}"}}"#, original.trace_ids(0).len());
 
-    let copy = start_as_documented(&original, "Test a restore");
+    let copy = start_as_documented(&original.config.with_new_secret(), "Test a restore");
     let output = run_commands(&copy, "Test a restore");
     assert!(output.contains(&expected_count), "{output}");
     drop(copy);
     original.check(&baseline);
 
     original.deployment.kill();
-    original.deployment = start_as_documented(&original, "Replace a lost deployment");
+    original.deployment = start_as_documented(&original.config, "Replace a lost deployment");
     // Repeating the steps must do no harm.
     for _ in 0..2 {
         let output = run_commands(&original.deployment, "Replace a lost deployment");
