@@ -263,6 +263,7 @@ impl SimMachine {
                 weight: Default::default(),
                 incarnation: disk.incarnation,
                 standalone: false,
+                is_restored: false,
                 settings: ClusterSettings {
                     replication_factor: 2,
                     slots: self.slots,

@@ -143,6 +143,8 @@ pub struct LocalNodeInfo {
     pub incarnation: Incarnation,
     /// True if the node holds spans from earlier standalone use.
     pub standalone: bool,
+    /// True if a restore has created the node's data directory, even an empty one.
+    pub is_restored: bool,
     /// Initial settings, used if this node bootstraps the cluster.
     pub settings: ClusterSettings,
     /// The flags that the node was started with. They may differ from the cluster's settings.

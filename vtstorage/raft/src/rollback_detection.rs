@@ -120,7 +120,12 @@ pub(super) async fn check_for_rollback(
         .chain(is_displaced.then_some(local.rollback_count.saturating_add(DISPLACED_ROLLBACK_GAP)))
         .max();
     let needs_recovery = last_count.is_some() || is_fresh_restore;
-    let is_outdated = needs_recovery || local.rollback_count > member.rollback_count;
+    let has_removed_node = |other: &NodeIntroduction| {
+        other.version > state.version && !other.member_addrs.is_empty() && !other.member_addrs.contains_key(&local.node)
+    };
+    // No position is recorded for a former member, whose copy would join as a new node.
+    let was_removed = others.values().any(has_removed_node);
+    let is_outdated = needs_recovery || was_removed || local.rollback_count > member.rollback_count;
     let has_moved = info.addr != member.addr && info.addr != current_addr;
     if is_outdated && has_moved && !is_listed_with_members(discovery, info, &state, &others).await {
         return Err(io::Error::other(format!(

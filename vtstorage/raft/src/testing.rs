@@ -55,6 +55,7 @@ pub async fn single_node_cluster() -> ClusterNode {
             weight: NodeWeight::default(),
             incarnation: Incarnation(1),
             standalone: false,
+            is_restored: false,
             settings: SETTINGS,
             flags: ExplicitFlags::default(),
         },

@@ -297,6 +297,7 @@ impl NodeComponents {
             disk.clone(),
             local_store,
             bound_addr,
+            restore,
         )?;
         let cluster = Arc::new(ClusterNode::start(params).await?);
         if let Some(id) = cluster.cluster() {
@@ -418,6 +419,7 @@ fn cluster_node_params(
     disk: Arc<RocksDisk>,
     store: EngineStoreAdapter,
     bound_addr: SocketAddr,
+    restore: &RestoreReport,
 ) -> Result<ClusterNodeParams, StorageNodeError> {
     let addr = config.cluster.advertised_addr(bound_addr)?;
     tracing::info!(addr, "advertising this address to other nodes");
@@ -429,6 +431,7 @@ fn cluster_node_params(
             weight,
             incarnation: store.engine.incarnation(),
             standalone: store.engine.has_spans_in_any_tier(),
+            is_restored: restore.summary.is_some(),
             settings: initial_settings(config, &store.engine),
             flags: explicit_flags,
         },

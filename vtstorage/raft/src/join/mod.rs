@@ -65,6 +65,12 @@ pub(super) async fn join_or_bootstrap(core: &ClusterCore, discovery: &PeerDiscov
         *core.discovered.lock() = by_addr.values().copied().chain([core.id()]).collect();
         let introductions: Vec<NodeIntroduction> = responses.values().cloned().collect();
         match next_step(&core.introduction(), &introductions, discovery.expected_nodes) {
+            JoinStep::Join(_) if core.info.is_restored && !is_among_peers(core, discovery, &introductions) => {
+                wait_logger.log(
+                    "this node belongs to a restore, but is not among its peers, which may be the original's nodes. Set \
+                     --cluster.peers to the addresses of all nodes of this restore, including this one",
+                );
+            }
             JoinStep::Join(cluster) => join(core, cluster, responses, &mut wait_logger).await?,
             JoinStep::Bootstrap { members, standalone } => begin_bootstrap(core, members, standalone).await?,
             JoinStep::Wait(reason) => wait_logger.log(&format!("{reason}{}", probe.describe_unresponsive())),
@@ -74,6 +80,13 @@ pub(super) async fn join_or_bootstrap(core: &ClusterCore, discovery: &PeerDiscov
         }
     }
     Ok(())
+}
+
+/// True if the peers include this node, or have discovered it. Neither holds if they were copied from another cluster.
+/// A copied advertised address passes, but the cluster then rejects it.
+fn is_among_peers(core: &ClusterCore, discovery: &PeerDiscovery, responses: &[NodeIntroduction]) -> bool {
+    // Each node counts itself as discovered.
+    discovery.peers.contains(&core.info.addr) || responses.iter().any(|peer| peer.discovered.contains(&core.id()))
 }
 
 /// Limits logging while the reason for waiting stays the same. Nodes that start together briefly wait for each other. A

@@ -300,3 +300,42 @@ async fn displaced_node_returns_only_as_rolled_back() {
         assert!(is_rolled_back(&node.state().unwrap(), node.id()));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn empty_node_of_a_restore_joins_only_if_it_is_among_its_peers() {
+    let production = running_cluster().await;
+    let mut copy = clone_hosts(&production);
+    copy.hosts[0].disk = Arc::default();
+    copy.hosts[0].is_restored = true;
+    copy.start(0).await;
+    sleep(OBSERVATION_PERIOD).await;
+    assert_undisturbed(&production).await;
+
+    // Like a pod, it is listed under another address than the one that it advertises.
+    copy.kill(0).await;
+    copy.peers.push("pod:1".to_owned());
+    copy.start(0).await;
+    copy.net.register("pod:1", copy.node(0).peer());
+    wait_for_state(copy.node(0), |state| state.members.len() == 4).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn clone_of_a_former_member_does_not_join_as_a_new_node() {
+    let mut original = running_cluster().await;
+    let mut clone = clone_hosts(&original);
+    advance(&original).await;
+    let former = original.node(2).id();
+    original.kill(2).await;
+    original.hosts[2].disk = Arc::default();
+    original.hosts[2].incarnation = 9;
+    original.start(2).await;
+    let has_forgotten_it = |node: &ClusterNode| {
+        let positions = node.introduction().log_positions;
+        positions.iter().all(|position| position.node != former)
+    };
+    wait_until("the member is replaced", async || {
+        original.running().all(has_forgotten_it)
+    })
+    .await;
+    assert_start_fails(&mut clone, 2, "outdated copy").await;
+}
