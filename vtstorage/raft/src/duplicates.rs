@@ -117,12 +117,38 @@ impl ClusterCore {
         (is_same_node && found.member.addr != member.addr).then_some(known_addr)
     }
 
-    /// Rejects a member's new address while the member still responds at its old one.
+    /// Rejects a member's new address unless the member has moved there from its address in the cluster state.
     pub(crate) async fn check_addr_change(&self, member: &NewMember) -> Result<(), PeerError> {
-        match self.find_duplicate(member).await {
-            Some(addr) => Err(PeerError::Rejected(duplicate_node_message(&addr))),
-            None => Ok(()),
+        let Some(state) = self.state() else { return Ok(()) };
+        let Some(known) = state.member(member.id).filter(|known| known.addr != member.addr) else {
+            return Ok(());
+        };
+        let (duplicate, found) = tokio::join!(
+            self.find_duplicate(member),
+            probe(self.router.direct_peer(&member.addr))
+        );
+        if let Some(addr) = duplicate {
+            return Err(PeerError::Rejected(duplicate_node_message(&addr)));
         }
+        // The node would never receive the change, and so count as displaced once its address is corrected.
+        let Some(found) = found.filter(|found| found.member.id == member.id) else {
+            return Err(PeerError::Rejected(format!(
+                "node {} is unreachable at its advertised address {}",
+                member.id, member.addr
+            )));
+        };
+        // A node that reached no member at startup does not know yet that it was displaced, and lacks spans.
+        let has_missed_move = found
+            .member_addrs
+            .get(&member.id)
+            .is_some_and(|addr| *addr != known.addr);
+        if has_missed_move && found.version < state.version {
+            return Err(PeerError::Rejected(format!(
+                "{} has taken this node's place",
+                known.addr
+            )));
+        }
+        Ok(())
     }
 
     /// Returns the address of the process that has taken this node's place, according to `others`.
@@ -135,7 +161,11 @@ impl ClusterCore {
 
     /// Records a rollback before the node exits. Its next start could otherwise look like a move back from `addr`.
     pub(crate) async fn exit_as_displaced(&self, addr: &str) {
-        let rollback_count = self.identity.rollback_count().saturating_add(DISPLACED_ROLLBACK_GAP);
+        let reported = self
+            .state()
+            .and_then(|state| Some(state.member(self.id())?.rollback_count));
+        let last_count = self.identity.rollback_count().max(reported.unwrap_or(0));
+        let rollback_count = last_count.saturating_add(DISPLACED_ROLLBACK_GAP);
         if let Err(error) = self.identity.set_rollback_count(rollback_count).await {
             return self.fail(format!("node record: {error}"));
         }

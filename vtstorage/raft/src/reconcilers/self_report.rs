@@ -194,6 +194,9 @@ pub(crate) async fn report_changes(core: Arc<ClusterCore>) {
                 Err(ProposeError::Rejected(reason)) => {
                     tracing::warn!(why = %reason, ?command, "the cluster rejected an update of this node's details")
                 }
+                Err(reason) if matches!(command, ClusterCommand::UpdateMember { .. }) => {
+                    tracing::warn!(why = %reason, "the cluster has not accepted this node's address, zone or disk yet")
+                }
                 Err(reason) => {
                     tracing::debug!(why = %reason, "cannot update this node's details in the cluster state yet")
                 }

@@ -339,3 +339,44 @@ async fn clone_of_a_former_member_does_not_join_as_a_new_node() {
     .await;
     assert_start_fails(&mut clone, 2, "outdated copy").await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn correcting_an_unreachable_address_is_not_a_rollback() {
+    let mut cluster = running_cluster().await;
+    let leader = cluster.leader().await;
+    let index = (leader + 1) % 3;
+    let mut member = cluster.node(index).introduction().member;
+    member.addr = "unreachable:1".to_owned();
+    cluster.kill(index).await;
+    let last_day = Date::MAX;
+    let command = ClusterCommand::UpdateMember { member, last_day };
+    assert!(cluster.node(leader).peer().forward(command).await.is_err());
+    cluster.start(index).await;
+    assert_undisturbed(&cluster).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn displaced_node_that_reaches_no_member_at_startup_cannot_move() {
+    let mut original = running_cluster().await;
+    let index = (original.leader().await + 1) % 3;
+    original.kill(index).await;
+    let mut clone = clone_hosts(&original);
+    let mut moved = clone_hosts(&original);
+    clone.peers.push(clone.hosts[index].addr.clone());
+    start_in_sync(&mut clone, &[index]).await;
+    clone.kill(index).await;
+    let leader = original.node(original.leader().await).peer();
+
+    let addr = moved.hosts[index].addr.clone();
+    moved.net.isolate(&addr, true);
+    moved.start(index).await;
+    moved.net.isolate(&addr, false);
+    let error = leader.join(moved.node(index).introduction().member).await.unwrap_err();
+    assert!(error.to_string().contains("has taken this node's place"), "{error}");
+
+    moved.kill(index).await;
+    moved.peers.push(addr);
+    start_in_sync(&mut moved, &[index]).await;
+    let node = moved.node(index);
+    assert!(is_rolled_back(&node.state().unwrap(), node.id()));
+}
