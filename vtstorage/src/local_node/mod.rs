@@ -459,6 +459,10 @@ impl StorageServiceHost for LocalNode {
         self.replicas.store_stats()
     }
 
+    fn is_addr_verified(&self) -> bool {
+        self.cluster.is_addr_verified()
+    }
+
     fn states(&self) -> watch::Receiver<Option<Arc<ClusterState>>> {
         self.cluster.states()
     }

@@ -41,6 +41,11 @@ pub trait StorageServiceHost: Send + Sync + 'static {
         None
     }
 
+    /// False while this process may be a clone that advertises the original's address.
+    fn is_addr_verified(&self) -> bool {
+        true
+    }
+
     /// Subscribes to the applied cluster state.
     fn states(&self) -> watch::Receiver<Option<Arc<ClusterState>>>;
 
@@ -373,6 +378,7 @@ impl Storage for StorageService {
 
     /// Returns the cluster state, if it is newer than the caller's.
     async fn snapshot(&self, request: Request<SnapshotRequest>) -> Result<Response<StateFrame>, Status> {
+        require_verified_addr(&*self.host)?;
         let known_version = request.into_inner().version;
         self.host.record_client_version(known_version);
         let state = self.host.states().borrow().clone();
@@ -382,6 +388,7 @@ impl Storage for StorageService {
     type WatchStream = StateStream;
 
     async fn watch(&self, request: Request<SnapshotRequest>) -> Result<Response<StateStream>, Status> {
+        require_verified_addr(&*self.host)?;
         let known_version = request.into_inner().version;
         self.host.record_client_version(known_version);
         let lifecycle = self.lifecycle.clone();
@@ -389,4 +396,14 @@ impl Storage for StorageService {
         let frames = state_stream::frames(self.host.states(), known_version, end);
         Ok(Response::new(frames))
     }
+}
+
+/// The cluster state of a clone would lead the clone's insert and select nodes to the original's members.
+fn require_verified_addr(host: &dyn StorageServiceHost) -> Result<(), Status> {
+    if host.is_addr_verified() {
+        return Ok(());
+    }
+    Err(Status::unavailable(
+        "this node is not reachable at its --cluster.advertiseAddr yet",
+    ))
 }

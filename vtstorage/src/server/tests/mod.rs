@@ -49,6 +49,7 @@ struct FakeStorageNode {
     states: watch::Sender<Option<Arc<ClusterState>>>,
     /// The wire schemas that the node offers to callers.
     schemas: Mutex<Vec<u32>>,
+    is_addr_verified: bool,
 }
 
 impl FakeStorageNode {
@@ -61,6 +62,7 @@ impl FakeStorageNode {
             dropped: Arc::default(),
             states: watch::Sender::new(None),
             schemas: Mutex::new(WireSchema::offered()),
+            is_addr_verified: true,
         })
     }
 
@@ -176,6 +178,10 @@ impl StorageServiceHost for FakeStorageNode {
             schemas: self.schemas.lock().clone(),
             seen: vec![NodeId(1), NodeId(u64::MAX)],
         }
+    }
+
+    fn is_addr_verified(&self) -> bool {
+        self.is_addr_verified
     }
 
     fn states(&self) -> watch::Receiver<Option<Arc<ClusterState>>> {
@@ -462,6 +468,15 @@ async fn watches_end_when_the_node_drains() {
     while let Ok(Some(_)) = frames.message().await {}
     drop(frames);
     server.task.await.unwrap();
+}
+
+#[tokio::test]
+async fn node_with_an_unverified_address_serves_no_cluster_state() {
+    let mut fake = FakeStorageNode::new();
+    Arc::get_mut(&mut fake).unwrap().is_addr_verified = false;
+    let (_server, node) = start_and_connect(&fake).await;
+    assert_eq!(node.snapshot(0).await.unwrap_err().code(), Code::Unavailable);
+    assert_eq!(node.watch(0).await.unwrap_err().code(), Code::Unavailable);
 }
 
 #[tokio::test]
