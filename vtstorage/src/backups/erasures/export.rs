@@ -34,8 +34,8 @@ impl BackupService {
             };
             location.bucket.put(&object.to_string(), content).await?;
         }
-        // An older clone lacks these requests. After a new job, it cannot continue under this name, and gets them at its
-        // takeover. One node is enough, and many would compete for the marker.
+        // An older clone lacks these requests. After a new job, it cannot continue under this name, and its takeover
+        // names them. One node is enough, and many would compete for the marker.
         if has_all_lists && self.metadata.is_leader() {
             self.start_job().await?;
         }

@@ -1,4 +1,6 @@
-//! At a takeover, applies the erasure requests that the original made after this deployment was copied from it.
+//! At a takeover, applies the erasure requests that the original made after this deployment was restored from it.
+//!
+//! This deletes live data, so a request is only named if a copy could have made it.
 
 use super::objects::{ErasureObject, ErasureObjectKind};
 use crate::backups::blocking;
@@ -10,8 +12,8 @@ use common_cluster::{ErasureChange, ErasureId};
 use std::collections::BTreeSet;
 
 impl BackupService {
-    /// Submits the missed requests, and returns one line about each. It is safe to repeat. Does nothing unless
-    /// `taken_over` is the original or one of its successors: the requests of a restore test must never be applied.
+    /// Submits or names the missed requests, and returns one line about each. It is safe to repeat. Does nothing unless
+    /// `taken_over` is the original or one of its successors.
     pub(in crate::backups) async fn inherit_erasures(
         &self,
         taken_over: &str,
@@ -38,10 +40,11 @@ impl BackupService {
         let listing = listing.written_by(&lineage);
         let withdrawn = listing.ids(ErasureObjectKind::Withdrawn);
         let restored = self.restored_backup(&original).await?;
-        // If a clone has displaced this deployment, the newer requests under the former id are the clone's.
         let marker = location.read_marker(&original).await?;
-        let was_displaced = marker.claims.contains_key(&own);
         let state = self.metadata.newest_state().await?;
+        // A restored deployment has its store's id. One that had to take another may itself be the original, and the
+        // requests under its former id those of a clone. A claim also shows that two deployments have used that id.
+        let may_have_forked = own != self.owner(&state).store || !marker.claims.is_empty();
         let missed: Vec<ErasureObject> = listing.requests(|object| {
             state.erasures.get(object.id).is_none()
                 && !applied.contains(&object.id)
@@ -51,19 +54,26 @@ impl BackupService {
                     .is_none_or(|backup| object.may_be_missing_from(backup))
         });
         for object in missed {
-            let (request, list) = location.read_erasure(&object).await?;
+            let (request, list) = match location.read_erasure(&object).await {
+                Err(error) if error.is_damage() => {
+                    lines.push_str(&format!("\nThe takeover cannot apply an erasure request: {error}."));
+                    continue;
+                }
+                read => read?,
+            };
             // A cluster has no record of the requests that were withdrawn before it was converted from a standalone
             // store, and their spans may have been sent again.
-            let may_predate_conversion = !state.is_standalone() && withdrawn.contains(&object.id);
-            let is_ambiguous = may_predate_conversion || object.deployment.is_none();
+            let may_predate_conversion = restored.is_none() && !state.is_standalone() && withdrawn.contains(&object.id);
+            // A successor may be a test that took over by mistake, and release 0.4.0 recorded no author.
+            let is_from_original = !may_have_forked && object.deployment.as_ref() == Some(&original);
             let description = format!(
                 "request {object} ({} spans of tenant {})",
                 request.spans, request.tenant
             );
-            if was_displaced || (is_ambiguous && restored.is_none()) {
+            if !is_from_original || may_predate_conversion {
                 lines.push_str(&format!(
-                    "\nThe takeover does not apply {description}, which may be outdated or another deployment's: see \
-                     docs/data/erasure-gdpr.md."
+                    "\nThe takeover does not apply {description}, which may be outdated or come from a test. Apply it, or \
+                     delete its object so that no restore does: see docs/data/erasure-gdpr.md."
                 ));
                 continue;
             }

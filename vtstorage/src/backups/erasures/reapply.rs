@@ -41,6 +41,8 @@ impl BackupLocation {
             };
             write_restored(directory, &object, encode(&request, &list)?).await?;
             restored.applied.insert(object.id);
+            // The name shows the author, in case a test has taken over by mistake.
+            tracing::info!(%object, spans = request.spans, "the restore applies an erasure request");
         }
         for object in &applicable.0 {
             if object.kind == ErasureObjectKind::Withdrawn {

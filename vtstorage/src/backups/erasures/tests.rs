@@ -285,3 +285,45 @@ async fn a_request_of_release_0_4_0_is_applied() {
     fs::rename(&object, without_deployment).unwrap();
     restore(&location, "monday").await.assert_has(&[1, 2]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_takeover_only_names_the_requests_of_a_test_that_took_over_by_mistake() {
+    let location = tempdir().unwrap();
+    let original = TestStore::original(&location).await;
+    let replacement = restore(&location, "monday").await;
+    let test = restore(&location, "monday").await;
+    test.take_over(None, false).await;
+    test.erase(1).await;
+    for store in [&original, &replacement] {
+        for named in [Some(test.backups.deployment().unwrap()), None] {
+            let effect = store.take_over(named, false).await;
+            assert!(effect.contains("does not apply request"), "{effect}");
+            assert_eq!(store.record(1), None);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_takeover_only_names_damaged_requests_and_those_without_an_author() {
+    let location = tempdir().unwrap();
+    let original = TestStore::original(&location).await;
+    let successor = restore(&location, "monday").await;
+    original.erase(0).await;
+    original.erase(1).await;
+    original.erase(2).await;
+    let mut objects = stored_objects(&location);
+    objects.sort();
+    fs::write(&objects[0], "damaged").unwrap();
+    let (without_deployment, _) = objects[1].to_str().unwrap().rsplit_once('-').unwrap();
+    fs::rename(&objects[1], without_deployment).unwrap();
+
+    let effect = successor.take_over(None, false).await;
+    assert!(
+        effect.contains("is corrupt") && effect.contains("does not apply request"),
+        "{effect}"
+    );
+    assert_eq!(
+        [0, 1, 2].map(|trace| successor.record(trace).is_some()),
+        [false, false, true]
+    );
+}
