@@ -15,6 +15,8 @@ use tokio::time::timeout;
 
 /// A node that does not report within this time is considered down.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Together with [`REPORT_TIMEOUT`], it stays below the ten seconds that `vtctl` waits for a status.
+const BACKUP_REPORT_TIMEOUT: Duration = Duration::from_secs(4);
 /// Timeout for transferring an erasure list or for committing a request through Raft.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -160,7 +162,7 @@ impl ClusterErasureView {
         let call = call_any_node(self.all_online(), |node| async move {
             node.report_backups(erasure.cloned()).await
         });
-        if let Ok(Ok(report)) = timeout(REPORT_TIMEOUT, call).await {
+        if let Ok(Ok(report)) = timeout(BACKUP_REPORT_TIMEOUT, call).await {
             return report;
         }
         let warning = "any backup may contain the data: the storage nodes did not list the backups in time, or run an \

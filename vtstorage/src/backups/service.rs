@@ -2,6 +2,7 @@
 
 use super::comparison::find_degraded;
 use super::config::ConfiguredBackups;
+use super::erasures::ErasureArchiveStatus;
 use super::error::BackupError;
 use super::location::{BackupCatalog, BackupLocation};
 use super::ownership::{BackupLeaseJob, NodeOwnership};
@@ -37,6 +38,7 @@ pub struct BackupService {
     pub(super) metadata: Arc<dyn MetadataStore>,
     pub(super) snapshots: Arc<SnapshotManager>,
     pub(super) tasks: BackupTasks,
+    pub(super) erasure_archive: ErasureArchiveStatus,
     /// The snapshots that are being uploaded.
     pub(super) uploading: Mutex<BTreeSet<SnapshotName>>,
     pub(super) span_counter: Arc<Mutex<SpanCounter>>,
@@ -64,6 +66,7 @@ impl BackupService {
             metadata,
             snapshots,
             tasks: BackupTasks::default(),
+            erasure_archive: ErasureArchiveStatus::default(),
             uploading: Mutex::default(),
             span_counter: Arc::default(),
         }))

@@ -17,6 +17,7 @@ impl BackupService {
         }
         let location = self.location()?;
         let listing = location.list_erasures().await?;
+        self.erasure_archive.objects.lock().clone_from(&listing.0);
         // Verifying the name may write and wait, so it is done only if there is work.
         if missing_objects(registry, &listing, &self.deployment()?).is_empty() {
             return Ok(true);
@@ -33,6 +34,7 @@ impl BackupService {
                 continue;
             };
             location.bucket.put(&object.to_string(), content).await?;
+            self.erasure_archive.objects.lock().insert(object);
         }
         // An older clone lacks these requests. After a new job, it cannot continue under this name, and its takeover
         // names them. One node is enough, and many would compete for the marker.

@@ -9,14 +9,17 @@
 //! | `objects` | The stored objects, and the rule for which of them a restore applies |
 //! | `export` | Writing them, and deleting the obsolete ones |
 //! | `report` | Naming the backups that may still contain erased data |
+//! | `outage` | Time limits and error messages for an unreachable location |
 //! | `reapply`, `inherit` | Applying requests after a restore, and at a takeover |
 
 mod export;
 mod inherit;
 mod objects;
+mod outage;
 mod reapply;
 mod report;
 #[cfg(test)]
 mod tests;
 
+pub(super) use outage::ErasureArchiveStatus;
 pub use reapply::hide_restored_erasures;

@@ -2,8 +2,11 @@
 //!
 //! A request lists only the ids that its filter found in the live store. A backup may have more matches, which were
 //! downsampled, expired or deleted since. Nobody searches the backups, so every backup that could have some is named.
+//!
+//! The client may be a tenant's user. It learns the names of backups, like those of snapshots, but not where they are.
 
 use super::objects::{ErasureObject, ErasureObjectKind};
+use super::outage::{reason_for_client, within};
 use crate::backups::blocking;
 use crate::backups::error::BackupError;
 use crate::backups::location::BackupLocation;
@@ -15,10 +18,7 @@ use common_cluster::{ErasureBackupReport, ErasureRecord, ErasureRegistry, Erasur
 use common_plan::contract::WriteError;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tokio::time::timeout;
 
-/// An unreachable location must not hold up an erasure. Select nodes wait five seconds for the report.
-const READ_TIMEOUT: Duration = Duration::from_secs(4);
 /// Select nodes wait 30 seconds for a withdrawal.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -27,12 +27,13 @@ impl ErasureArchive for BackupService {
     async fn report_backups(&self, erasure: Option<&ErasureRecord>) -> ErasureBackupReport {
         let mut report = ErasureBackupReport::default();
         if let Ok(location) = self.location() {
-            match within(READ_TIMEOUT, self.find_affected_backups(location, erasure)).await {
+            let read = self.find_affected_backups(location, erasure);
+            match self.erasure_archive.limit_read(Box::pin(read)).await {
                 Ok(found) => report = found,
                 Err(error) => report.warnings.push(format!(
-                    "cannot read the backup location {}: {error}. Any backup there may contain the data, and a restore \
-                     may bring it back",
-                    location.url()
+                    "cannot read the backup location: {}. Any backup there may contain the data, and a restore may bring \
+                     it back",
+                    reason_for_client(&error)
                 )),
             }
         }
@@ -40,31 +41,46 @@ impl ErasureArchive for BackupService {
         match blocking(move || RestoreRecord::read(&path)).await {
             Ok(Some(restore)) => report.warnings.extend(self.restore_warning(&restore, erasure)),
             Ok(None) => {}
-            Err(error) => report.warnings.push(error.to_string()),
+            // The node logs the cause at startup.
+            Err(_) => report
+                .warnings
+                .push("cannot read which backup this deployment was restored from".to_owned()),
         }
         report
     }
 
     async fn ensure_copied(&self, erasure: &ErasureRecord) -> Result<(), WriteError> {
+        let is_copied = self.deployment().is_ok_and(|own| {
+            let copy = ErasureObject::new(&erasure.request, ErasureObjectKind::Request, &own);
+            self.erasure_archive.objects.lock().contains(&copy)
+        });
+        if is_copied {
+            return Ok(());
+        }
         let registry = ErasureRegistry(vec![erasure.clone()]);
         let reason = match within(WRITE_TIMEOUT, self.export_erasures(&registry)).await {
             Ok(true) | Err(BackupError::NotConfigured) => return Ok(()),
             Ok(false) => "this node does not have its list".to_owned(),
-            Err(error) => error.to_string(),
+            Err(error) => {
+                tracing::warn!(%error, "cannot copy an erasure request to the backup location");
+                reason_for_client(&error)
+            }
         };
         Err(WriteError::Invalid(format!(
             "the erasure request was not withdrawn, because the backup location may lack its copy, and a restore would \
-             then bring the data back: {reason}"
+             then bring the data back: {reason}. To accept that, add --allow-restore"
         )))
     }
 
     async fn revoke(&self, request: &ErasureRequest) -> Result<(), WriteError> {
-        match within(WRITE_TIMEOUT, self.write_revocation(request)).await {
-            Ok(()) => Ok(()),
-            Err(error) => Err(WriteError::Invalid(format!(
-                "the erasure request is withdrawn, but a restore may still apply it: {error}"
-            ))),
-        }
+        let written = within(WRITE_TIMEOUT, self.write_revocation(request)).await;
+        written.map_err(|error| {
+            tracing::warn!(%error, "cannot revoke an erasure request in the backup location");
+            let reason = reason_for_client(&error);
+            WriteError::Invalid(format!(
+                "the erasure request is withdrawn, but a restore may still apply it: {reason}"
+            ))
+        })
     }
 }
 
@@ -119,10 +135,8 @@ impl BackupService {
             ));
         }
         if erasure.is_some_and(ErasureRecord::is_active) && copy.is_some_and(|copy| !listing.0.contains(&copy)) {
-            report.warnings.push(format!(
-                "the request has not been copied to the backup location {} yet. The nodes keep trying",
-                location.url()
-            ));
+            let warning = "the request has not been copied to the backup location yet. The nodes keep trying";
+            report.warnings.push(warning.to_owned());
         }
         Ok(report)
     }
@@ -138,14 +152,10 @@ impl BackupService {
         let uses_same_location = self.location().is_ok_and(|location| location.url() == restore.from);
         (restore.deployment.is_some() && !uses_same_location).then(|| {
             format!(
-                "this deployment was restored from backup {} in {}, which is not its --backup.url. The backups there \
+                "this deployment was restored from backup {}, which is not in its --backup.url. The original's backups \
                  may contain the data, and erasure requests of this deployment do not apply to them",
-                restore.name, restore.from
+                restore.name
             )
         })
     }
-}
-
-async fn within<T>(limit: Duration, work: impl Future<Output = Result<T, BackupError>>) -> Result<T, BackupError> {
-    timeout(limit, work).await.map_err(|_| BackupError::NoResponse(limit))?
 }

@@ -265,14 +265,11 @@ async fn the_report_names_older_backups_and_a_missing_copy() {
     // A record of a newer format makes reading the location fail at once, whereas I/O errors are retried.
     let header = format!("999 {}\n", header_checksum("999", b""));
     fs::write(location.path().join("backups/newer"), header).unwrap();
-    assert!(
-        original
-            .report(0)
-            .await
-            .warnings
-            .concat()
-            .contains("cannot read the backup location")
-    );
+    let warnings = original.report(0).await.warnings.concat();
+    assert!(warnings.contains("cannot read the backup location"), "{warnings}");
+    for detail in [location.path().to_str().unwrap(), "backups/newer"] {
+        assert!(!warnings.contains(detail), "{warnings}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -326,4 +323,17 @@ async fn a_takeover_only_names_damaged_requests_and_those_without_an_author() {
         [0, 1, 2].map(|trace| successor.record(trace).is_some()),
         [false, false, true]
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copied_request_is_withdrawn_while_the_location_is_unusable() {
+    let location = tempdir().unwrap();
+    let original = TestStore::original(&location).await;
+    original.erase(0).await;
+    original.wait_for(0, ErasureStage::Done).await;
+    let folder = location.path().join("erasures");
+    fs::remove_dir_all(&folder).unwrap();
+    fs::write(&folder, "not a directory").unwrap();
+    original.erasure.withdraw(ErasureId(0)).await.unwrap();
+    original.wait_for(0, ErasureStage::Withdrawn).await;
 }
