@@ -65,7 +65,8 @@ impl BackupService {
             // store, and their spans may have been sent again.
             let may_predate_conversion = restored.is_none() && !state.is_standalone() && withdrawn.contains(&object.id);
             // A successor may be a test that took over by mistake, and release 0.4.0 recorded no author.
-            let is_from_original = !may_have_forked && object.deployment.as_ref() == Some(&original);
+            let copy_of_original = ErasureObject::new(&request, ErasureObjectKind::Request, &original);
+            let is_from_original = !may_have_forked && listing.0.contains(&copy_of_original);
             let description = format!(
                 "request {object} ({} spans of tenant {})",
                 request.spans, request.tenant

@@ -313,6 +313,9 @@ async fn a_takeover_only_names_damaged_requests_and_those_without_an_author() {
     fs::write(&objects[0], "damaged").unwrap();
     let (without_deployment, _) = objects[1].to_str().unwrap().rsplit_once('-').unwrap();
     fs::rename(&objects[1], without_deployment).unwrap();
+    // An upgraded original has copied its request under both names.
+    let (without_deployment, _) = objects[2].to_str().unwrap().rsplit_once('-').unwrap();
+    fs::copy(&objects[2], without_deployment).unwrap();
 
     let effect = successor.take_over(None, false).await;
     assert!(
