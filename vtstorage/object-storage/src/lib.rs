@@ -51,7 +51,7 @@ pub use error::BucketError;
 pub use format::RunDescriptor;
 pub use paths::WriterIdentity;
 pub use plain::PlainBucket;
-pub use read::BucketQuery;
+pub use read::{BucketQuery, PendingErasures};
 pub use rewrite::RemovalSpec;
 pub use salvage::RunLoss;
 
@@ -77,6 +77,7 @@ pub struct BucketStore {
     local_indexes: Arc<LocalIndexStore>,
     reader: Arc<BucketReader>,
     sizes: BucketSizeLimits,
+    pending_erasures: Arc<PendingErasures>,
 }
 
 impl fmt::Debug for BucketStore {
@@ -99,6 +100,7 @@ impl BucketStore {
             local_indexes: Arc::new(LocalIndexStore::new(index_dir)),
             reader: Arc::new(BucketReader::new(config)?),
             sizes: BucketSizeLimits::default(),
+            pending_erasures: Arc::default(),
         }))
     }
 
@@ -109,6 +111,15 @@ impl BucketStore {
         client.is_read_only = true;
         Self {
             client: Arc::new(client),
+            ..self.clone()
+        }
+    }
+
+    /// Returns a handle whose queries do not see the listed data. The lists must be of the queried tenant.
+    #[must_use]
+    pub fn hiding(&self, erasures: PendingErasures) -> Self {
+        Self {
+            pending_erasures: Arc::new(erasures),
             ..self.clone()
         }
     }

@@ -20,7 +20,7 @@ use vtstorage_format::block::{Block, BlockOptions, EncodedBlock, encode_excludin
 use vtstorage_format::rows::RowSet;
 
 /// Number of modified spans that are decoded in one batch.
-const SPANS_PER_BATCH: usize = 4_096;
+pub(crate) const SPANS_PER_BATCH: usize = 4_096;
 
 /// The data to remove from a run.
 #[derive(Clone, Debug, Default)]

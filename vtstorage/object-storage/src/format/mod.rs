@@ -26,7 +26,7 @@ pub(super) use manifest::{
     ManifestBlockEntry, ObjectEntry, RunManifest, decode_partition_record, encode_partition_record,
 };
 pub(super) use names::NameCatalog;
-pub(super) use object::{ObjectWriter, PackedBlock, decode_object, open_block};
+pub(super) use object::{ObjectWriter, PackedBlock, decode_object, open_block, stored_in_memory};
 pub(super) use streams::StreamList;
 pub(super) use traces::{candidate_blocks, page_entries, trace_key};
 

@@ -9,7 +9,7 @@ use common_model::date::Date;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{
-    Block, BlockHeader, BlockId, BlockSummary, CachePolicy, ChunkId, ChunkSource, EncodedBlock,
+    Block, BlockHeader, BlockId, BlockSummary, CachePolicy, ChunkId, ChunkSource, EncodedBlock, StoredBlock,
 };
 
 const OBJECT_MAGIC: [u8; 4] = *b"vtsp";
@@ -43,6 +43,15 @@ fn in_memory_block(day: Date, header: BlockHeader, streams: StreamList, chunks: 
         header: Arc::new(header),
         chunks: Arc::new(InMemoryStreams(streams, split)),
     })
+}
+
+/// Makes a block readable by queries without storing it.
+pub(crate) fn stored_in_memory(id: BlockId, block: EncodedBlock) -> Result<StoredBlock, StorageError> {
+    let (streams, chunks) = StreamList::pack(&block.header, block.chunks)?;
+    let open = in_memory_block(block.day, block.header, streams, &chunks)?;
+    let stored = StoredBlock::new(id, open.day, &open.header, open.chunks);
+    stored.pin_header(open.header);
+    Ok(stored)
 }
 
 /// Opens a block from its three pieces.

@@ -1,5 +1,6 @@
 //! Size-limited memory caches for the data that queries have read from the bucket.
 
+use super::erased::BlockMasks;
 use crate::format::{NameCatalog, ObjectEntry, ObjectPiece, RunDescriptor, RunManifest};
 use crate::local_index::LocalRunIndex;
 use bytes::Bytes;
@@ -20,6 +21,11 @@ static NEXT_BLOCK_ID: AtomicU64 = AtomicU64::new(1 << 63);
 
 /// Approximate memory overhead per cache entry, in bytes.
 const ENTRY_OVERHEAD: u64 = 128;
+
+/// Returns the first of `count` consecutive ids.
+pub(super) fn allocate_block_ids(count: usize) -> BlockId {
+    BlockId(NEXT_BLOCK_ID.fetch_add(count as u64, Ordering::Relaxed))
+}
 
 /// A run whose manifest has been read.
 pub(super) struct OpenRun {
@@ -143,6 +149,8 @@ pub(super) struct BucketCaches {
     pub(super) headers: SizeLimitedCache<BlockId, Arc<BlockHeader>>,
     /// A tenant's names in a set of objects, keyed by a hash of the tenant and the objects.
     pub(super) names: SizeLimitedCache<u128, Arc<NameCatalog>>,
+    /// Keyed by the object and a hash of the erasures. Usually empty, so it has no share of the total size.
+    pub(super) masks: SizeLimitedCache<(BlockId, u128), BlockMasks>,
     pub(super) pages: PageCache,
     /// Manifest names of all runs of which the caches may hold data.
     seen: Mutex<HashSet<String>>,
@@ -157,6 +165,7 @@ impl BucketCaches {
             pieces: SizeLimitedCache::new(percent(7), 8 << 10),
             headers: SizeLimitedCache::new(percent(5), 32 << 10),
             names: SizeLimitedCache::new(percent(3), 1 << 20),
+            masks: SizeLimitedCache::new(percent(5), 1 << 20),
             pages: PageCache::new(percent(40)),
             seen: Mutex::default(),
         }
@@ -164,7 +173,7 @@ impl BucketCaches {
 
     pub(super) fn bytes(&self) -> u64 {
         let read = self.runs.0.weight() + self.downloads.0.weight() + self.pieces.0.weight();
-        read + self.headers.0.weight() + self.names.0.weight() + self.pages.bytes()
+        read + self.headers.0.weight() + self.names.0.weight() + self.masks.0.weight() + self.pages.bytes()
     }
 
     pub(super) fn may_hold_other_runs(&self, runs: &[RunDescriptor]) -> bool {
@@ -189,7 +198,7 @@ impl BucketCaches {
         let open = |(number, entry): (usize, ObjectEntry)| {
             Arc::new(OpenObject {
                 day,
-                first_block_id: BlockId(NEXT_BLOCK_ID.fetch_add(entry.blocks.len().max(1) as u64, Ordering::Relaxed)),
+                first_block_id: allocate_block_ids(entry.blocks.len().max(1)),
                 entry,
                 number,
                 local_index: local_index.clone(),

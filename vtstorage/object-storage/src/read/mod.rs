@@ -12,17 +12,21 @@
 //! | `columns`, `prefetch` | Which columns of which blocks are requested, and when |
 //! | `requests`, `budget` | The requests of a query, their limit and their cost |
 //! | `caches`, `index_sync` | The node's caches in memory and on disk |
+//! | `erased` | Hides erased data in objects that cannot be rewritten yet |
 //! | `failures` | The runs that queries could not read |
 
 mod budget;
 mod caches;
 mod columns;
+mod erased;
 mod failures;
 mod index_sync;
 mod objects;
 mod prefetch;
 mod requests;
 mod source;
+
+pub use erased::PendingErasures;
 
 use super::client::{BucketRetryPolicy, MAX_CONCURRENT_REQUESTS};
 use super::config::BucketConfig;
@@ -225,6 +229,12 @@ impl BucketStore {
         // Leave the query enough time to try another replica, and to report the cause instead of its own timeout.
         let bucket = self.retrying_for(query.context.remaining() / 3);
         let source = bucket.open_source(&query, slots).await?;
+        if !self.pending_erasures.is_empty() && !matches!(plan.shape, QueryShape::Catalog(_)) {
+            let source = source.clone();
+            let erasures = self.pending_erasures.clone();
+            let hide = move || source.hide_erased(&erasures);
+            self.reader.pool.execute(plan.tenant, &query.context, hide).await??;
+        }
         let mut cold_partitions = ColdPartitions {
             first_local_day: query.first_local_day,
             blocks: Vec::new(),

@@ -3,6 +3,7 @@
 use super::BucketReader;
 use super::caches::OpenObject;
 use super::columns::ColumnFetcher;
+use super::erased::{BlockMask, BlockMasks, PendingErasures};
 use super::objects::{BlockInObject, QueryObjects};
 use super::prefetch::CandidateSet;
 use super::requests::QueryDownloader;
@@ -10,10 +11,11 @@ use crate::format::{NameCatalog, ObjectPiece, candidate_blocks, copy_chunk};
 use crate::throttle::ColdWorkGuard;
 use bytes::Bytes;
 use common_model::date::Date;
-use common_model::ids::TenantId;
+use common_model::erasure::TombstoneSet;
+use common_model::ids::{TenantId, TraceId};
 use common_model::time::TimeRange;
-use std::collections::HashMap;
-use std::sync::Arc;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, OnceLock};
 use vtstorage_disk::error::StorageError;
 use vtstorage_engine::leaf::TraceIndex;
 use vtstorage_engine::store::StoreView;
@@ -27,6 +29,7 @@ pub(super) struct ColdBlockSource {
     downloader: Arc<QueryDownloader>,
     objects: Arc<QueryObjects>,
     columns: ColumnFetcher,
+    masks: OnceLock<BlockMasks>,
     _cold_work: Option<ColdWorkGuard>,
 }
 
@@ -43,6 +46,7 @@ impl ColdBlockSource {
             columns: ColumnFetcher::new(reader, downloader.clone(), objects.clone()),
             downloader,
             objects,
+            masks: OnceLock::new(),
             _cold_work: cold_work,
         })
     }
@@ -56,8 +60,12 @@ impl ColdBlockSource {
             let is_in_range = block.entry.overlaps(range);
             in_range.extend(is_in_range.then_some(block.rank));
             all.extend(include_all.then_some(block.rank));
-            blocks.extend((is_in_range || include_all).then(|| self.stored_block(block)));
+            if is_in_range || include_all {
+                blocks.push(self.stored_block(block));
+                blocks.extend(self.replacements(block.id));
+            }
         }
+        blocks.sort_unstable_by_key(|block| block.id);
         self.columns.add_candidates(CandidateSet::InRange, in_range);
         self.columns.add_candidates(CandidateSet::All, all);
         blocks
@@ -66,8 +74,84 @@ impl ColdBlockSource {
     fn stored_block(self: &Arc<Self>, block: BlockInObject<'_>) -> Arc<StoredBlock> {
         let day = block.object.day;
         let summary = block.entry.summary();
-        let stored = StoredBlock::from_summary(block.id, day, summary, self.clone());
+        let mut stored = StoredBlock::from_summary(block.id, day, summary, self.clone());
+        if let Some(mask) = self.mask(block.id) {
+            stored.superseded = Arc::clone(&mask.hidden_rows);
+        }
         Arc::new(stored.with_location(block.object.location(block.id)))
+    }
+
+    fn mask(&self, block: BlockId) -> Option<&Arc<BlockMask>> {
+        self.masks.get()?.get(&block)
+    }
+
+    /// Returns the blocks that must be read together with this one.
+    fn replacements(&self, block: BlockId) -> Vec<Arc<StoredBlock>> {
+        self.mask(block).map_or_else(Vec::new, |mask| mask.replacements.clone())
+    }
+
+    /// Hides the listed data in all blocks that this source returns from now on.
+    pub(super) fn hide_erased(self: &Arc<Self>, erasures: &PendingErasures) -> Result<(), StorageError> {
+        let mut hash = Xxh3::new();
+        for id in erasures.keys() {
+            hash.update(&id.0.to_le_bytes());
+        }
+        let erasures_hash = hash.digest128();
+        let mut masks = BlockMasks::new();
+        let mut uncached = Vec::new();
+        for object in self.objects.iter() {
+            match self
+                .downloader
+                .caches
+                .masks
+                .get(&(object.first_block_id, erasures_hash))
+            {
+                Some(cached) => masks.extend(cached),
+                None => uncached.push(object),
+            }
+        }
+        if !uncached.is_empty() {
+            masks.extend(self.compute_masks(&uncached, erasures, erasures_hash)?);
+        }
+        self.masks.get_or_init(|| masks);
+        Ok(())
+    }
+
+    /// Caches the masks of each object at once, so that a query that times out still makes progress for the next.
+    fn compute_masks(
+        self: &Arc<Self>,
+        objects: &[&OpenObject],
+        erasures: &PendingErasures,
+        erasures_hash: u128,
+    ) -> Result<BlockMasks, StorageError> {
+        let tombstones = TombstoneSet::from_lists(erasures.values());
+        let ids: Vec<TraceId> = erasures.values().flat_map(|list| list.traces()).collect();
+        let mut traces: Vec<(u64, usize)> = ids.iter().map(TraceId::hash).zip(0..).collect();
+        traces.sort_unstable();
+        let mut all_masks = BlockMasks::new();
+        let pieces_by_object = objects.iter().map(|&object| (object, pages_for(object, &traces)));
+        self.downloader.for_each_index(pieces_by_object, |object, pages| {
+            let mut traces_by_block: BTreeMap<usize, Vec<TraceId>> = BTreeMap::new();
+            for (hash, index) in object.traces_in_slots(&traces) {
+                for number in look_up(object, pages, hash) {
+                    traces_by_block.entry(number).or_default().push(ids[index]);
+                }
+            }
+            let mut masks = BlockMasks::new();
+            for (number, listed) in traces_by_block {
+                if let Some(block) = self.objects.block(object, number) {
+                    let stored = self.stored_block(block);
+                    let mask = BlockMask::compute(&stored, self.objects.tenant, &listed, &tombstones)?;
+                    masks.insert(block.id, Arc::new(mask));
+                }
+            }
+            let bytes = masks.values().map(|mask| mask.memory_bytes()).sum();
+            let key = (object.first_block_id, erasures_hash);
+            self.downloader.caches.masks.insert(key, masks.clone(), bytes);
+            all_masks.extend(masks);
+            Ok(())
+        })?;
+        Ok(all_masks)
     }
 
     /// Returns the result of [`Self::names`] if it is cached.
@@ -174,6 +258,7 @@ impl TraceIndex for ColdTraceIndex {
                         .entry(block.rank)
                         .or_insert_with(|| source.stored_block(block));
                     found[index].push(stored.clone());
+                    found[index].extend(source.replacements(block.id));
                 }
             }
             Ok(())

@@ -3,7 +3,7 @@
 use super::*;
 use crate::format::{RunManifest, decode_partition_record, encode_partition_record};
 use crate::write::RunUploader;
-use common_cluster::{NodeResponsePart, Slot, SlotSet};
+use common_cluster::{ErasureId, NodeResponsePart, Slot, SlotSet};
 use common_model::erasure::{AttributeOwner, ErasureList, ErasureTarget, ListedSpan};
 use common_plan::query::{AttrLevel, CatalogQuery};
 use common_testing::golden;
@@ -286,6 +286,41 @@ async fn an_attribute_is_erased_and_its_spans_stay() {
     let names = fixture.query(&bucket, &new, keys).await.unwrap();
     assert_eq!(names, QueryResult::AttributeNames(remaining.into()));
     assert_eq!(bucket.rewrite(&new[0], &removal, &writer(3)).await.unwrap(), None);
+}
+
+#[tokio::test]
+async fn pending_erasures_are_hidden_without_a_rewrite() {
+    let fixture = BucketFixture::new();
+    fixture.store(TenantId(0), "shop", spans_on(TODAY, 0, 12)).await;
+    let bucket = fixture.open_directory_bucket();
+    let runs = [fixture.write(&bucket, TODAY, 1).await];
+    let read_trace = async |bucket: &BucketStore| {
+        let QueryResult::Traces { found, .. } = fixture.query(bucket, &runs, by_id(1)).await.unwrap() else {
+            panic!("no traces")
+        };
+        let spans = found.iter().flat_map(|found| &found.trace.spans);
+        spans.cloned().collect::<Vec<_>>()
+    };
+    let level = AttributeOwner::Span;
+    let key = "noise".to_owned();
+    let mut attribute = ErasureList::new(TenantId(0), ErasureTarget::Attribute { level, key });
+    let original = read_trace(&bucket).await;
+    attribute.add(trace_id(1), ListedSpan::from_span(&original[0]));
+    let trace = ErasureList::from_traces(TenantId(0), [trace_id(0)]);
+    let mut erasures = PendingErasures::from([(ErasureId(1), Arc::new(trace))]);
+    assert_eq!(read_trace(&bucket.hiding(erasures.clone())).await, original);
+    erasures.insert(ErasureId(2), Arc::new(attribute));
+
+    let hiding = bucket.hiding(erasures);
+    assert_eq!(fixture.count(&hiding, &runs, all_spans_query()).await.unwrap(), 8);
+    assert_eq!(fixture.count(&hiding, &runs, by_id(0)).await.unwrap(), 0);
+    let redacted = read_trace(&hiding).await;
+    assert_eq!(redacted.len(), original.len());
+    for span in redacted {
+        let erased = usize::from(span.span_id == original[0].span_id);
+        assert_eq!(span.attributes.len(), original[0].attributes.len() - erased);
+    }
+    assert_eq!(fixture.count(&bucket, &runs, all_spans_query()).await.unwrap(), 12);
 }
 
 #[tokio::test]

@@ -104,11 +104,12 @@ impl ErasureService {
             progress.step = ErasureStep::WritesFiltered;
             progress.last_error = self.engine.tiering_report().and_then(|report| report.last_error);
             if self.is_blocked_until_takeover() {
+                progress.step = ErasureStep::Hidden;
                 progress.needs_takeover = true;
                 progress.last_error = Some(
-                    "queries may still find the data in cold partitions, because a restored or cloned deployment does \
-                     not write to the bucket. If the original is permanently gone, run `vtctl bucket take-over`. If it \
-                     is running, erase the data there too"
+                    "the data is hidden from queries, but may still exist in the bucket, to which a restored or cloned \
+                     deployment does not write. If the original is permanently gone, run `vtctl bucket take-over`. If \
+                     it is running, erase the data there too"
                         .to_owned(),
                 );
             }

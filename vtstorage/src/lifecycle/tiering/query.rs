@@ -261,7 +261,7 @@ impl TieringService {
         if query.context.is_partial_allowed() {
             return self.query_best_effort(query, tiering, runs, first_local_day).await;
         }
-        let outcome = self.query_both_tiers(query, runs, first_local_day, 1).await;
+        let outcome = self.query_both_tiers(query, tiering, runs, first_local_day, 1).await;
         outcome.map_err(|error| match error {
             error if query.extent.is_some() => unavailable_to_storage_error(error),
             // Report the same error as a cluster does: the query may succeed later.
@@ -291,7 +291,7 @@ impl TieringService {
                 break;
             }
             let reason = match self
-                .query_both_tiers(query, runs.clone(), first_local_day, BUFFERED_PARTS)
+                .query_both_tiers(query, tiering, runs.clone(), first_local_day, BUFFERED_PARTS)
                 .await
             {
                 Err(QueryError::Unavailable(reason) | QueryError::Storage(reason)) => reason,
@@ -396,6 +396,7 @@ impl TieringService {
     async fn query_both_tiers(
         &self,
         query: &TieredQuery,
+        tiering: &TieringState,
         runs: Vec<RunDescriptor>,
         first_local_day: Date,
         buffered_parts: usize,
@@ -405,6 +406,7 @@ impl TieringService {
             .bucket
             .as_ref()
             .ok_or_else(|| QueryError::Unavailable(reason.to_owned()))?;
+        let bucket = bucket.hiding(self.erasures_to_hide(tiering, query.plan.tenant));
         let cold_query = BucketQuery {
             runs,
             first_local_day,

@@ -9,8 +9,9 @@ use super::marker::FolderMarker;
 use super::{TieringError, TieringService, to_cold_run, visible_runs};
 use common_cluster::{ColdRun, Extent, SlotSet, TieringState};
 use common_model::date::Date;
+use common_model::ids::TenantId;
 use common_model::time::TimeRange;
-use vtstorage_object_storage::{BucketError, BucketStore};
+use vtstorage_object_storage::{BucketError, BucketStore, PendingErasures};
 
 /// True if the bucket has the folder's marker, even a corrupt one, or any of its partitions.
 pub(super) async fn folder_exists(bucket: &BucketStore, folder: &str) -> Result<bool, TieringError> {
@@ -54,6 +55,24 @@ impl TieringService {
         } else {
             bucket.clone()
         }
+    }
+
+    /// Returns the erasures that a tenant's queries must apply to the runs of `tiering`. A store without a predecessor
+    /// rewrites its runs at once. Other stores wait for the takeover, and then for their adoptions.
+    pub(super) fn erasures_to_hide(&self, tiering: &TieringState, tenant: TenantId) -> PendingErasures {
+        let mut lists = PendingErasures::new();
+        let Some(state) = self.metadata.store.state().filter(|_| !tiering.predecessors.is_empty()) else {
+            return lists;
+        };
+        for erasure in state.erasures.active() {
+            if erasure.number > tiering.erased
+                && erasure.request.tenant == tenant
+                && let Some(list) = self.engine.active_erasure_list(erasure.request.id)
+            {
+                lists.insert(erasure.request.id, list);
+            }
+        }
+        lists
     }
 
     /// True if a predecessor has partitions in this range that wait for a move, which in turn waits for the takeover.

@@ -5,7 +5,7 @@ use crate::store::control::background::{self, blocking};
 use bytes::Bytes;
 use common_cluster::{ErasureId, ErasureProgress, ErasureRegistry, ErasureRequest, ErasureStage, ErasureStep};
 use common_model::date::Date;
-use common_model::erasure::TombstoneSet;
+use common_model::erasure::{ErasureList, TombstoneSet};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
@@ -96,6 +96,11 @@ impl Engine {
     /// Returns the first day that must stay on disk.
     pub fn first_day_stored(&self) -> Date {
         self.inner.retention_floor.first_stored_day()
+    }
+
+    /// Returns the list of an erasure request once its tombstones are installed.
+    pub fn active_erasure_list(&self, id: ErasureId) -> Option<Arc<ErasureList>> {
+        self.inner.erasures.list(id)
     }
 
     pub fn tombstones(&self) -> Arc<TombstoneSet> {

@@ -452,6 +452,7 @@ impl TieringFixture {
         };
         self.recover_until(needs_takeover).await;
         assert!(!self.is_erased().await);
+        self.assert_visible_spans().await;
     }
 
     async fn is_erased(&self) -> bool {

@@ -235,7 +235,6 @@ async fn objects_of_an_interrupted_move_keep_an_erasure_open_until_the_takeover(
     store.run_until_adopted().await;
     store.erase(&[0]).await;
     store.run_until_erasure_needs_takeover().await;
-    store.assert_visible_spans().await;
 
     store.take_over().await;
     assert!(store.is_erased().await && !affected_objects.iter().any(|path| path.exists()));
