@@ -209,14 +209,55 @@ impl TieringService {
                               take-over`: see `vtctl bucket`";
                 return Err(QueryError::Storage(reason.to_owned()));
             }
+            let lacks_partitions = self.check_unadopted_partitions(query, &tiering)?;
             let outcome = self.execute_with_boundary(query, &tiering, first_local_day).await;
             // The query has taken its view of the store by now.
             let has_all_days = self.engine.cold_partitions().first_day_on_disk <= first_local_day;
             if has_all_days && (outcome.is_ok() || self.tier_boundary(query)?.0.days == tiering.days) {
-                return outcome;
+                return if lacks_partitions {
+                    outcome.map(mark_incomplete)
+                } else {
+                    outcome
+                };
             }
         }
         Err(concurrent_move_error())
+    }
+
+    /// Marks the result as partial, and returns true, if its time range has a predecessor's partition that is not
+    /// adopted yet.
+    ///
+    /// A query that allows no partial result fails instead, but only before a takeover and if it would lack a whole
+    /// partition. It reads a partition on disk as the backup has it, so that a copy can export that day.
+    fn check_unadopted_partitions(&self, query: &TieredQuery, tiering: &TieringState) -> Result<bool, QueryError> {
+        let plan = &query.plan;
+        if tiering.predecessors.is_empty() || matches!(plan.shape, QueryShape::Usage(_)) {
+            return Ok(false);
+        }
+        let pending = tiering.to_adopt(self.engine.tenant_first_day(plan.tenant));
+        let mut unadopted = pending
+            .map(|(_, day)| day)
+            .filter(|day| !tiering.days.contains_key(day) && plan.range.overlaps(day.start(), day.end()));
+        if query.context.is_partial_allowed() {
+            let Some(day) = unadopted.next() else { return Ok(false) };
+            query.context.partial().set_with_cause(&unadopted_cause(day));
+            return Ok(true);
+        }
+        // Otherwise, another node may have the partition on its disk.
+        let serves_all_epochs = || match (self.metadata.store.state(), &query.extent) {
+            (Some(state), Some(extent)) => has_all_epochs(&state, extent),
+            _ => true,
+        };
+        if tiering.awaits_takeover
+            && let Some(day) = unadopted.find(|day| !self.engine.has_spans_on(*day))
+            && serves_all_epochs()
+        {
+            return Err(match query.extent {
+                Some(_) => QueryError::Storage(unadopted_cause(day)),
+                None => QueryError::Unavailable(unadopted_cause(day)),
+            });
+        }
+        Ok(false)
     }
 
     /// Returns the tiering state, and the first day that is read from local disk.
@@ -455,6 +496,13 @@ fn has_all_epochs(state: &ClusterState, extent: &Extent) -> bool {
             && range.slots.iter().all(|slot| range.epochs.0 <= first_epoch(slot))
     };
     extent.ranges.iter().all(is_complete)
+}
+
+fn unadopted_cause(day: Date) -> String {
+    format!(
+        "partition {day} is not yet adopted from another deployment's folder in the bucket, which may need a takeover \
+         (see `vtctl bucket`)"
+    )
 }
 
 fn concurrent_move_error() -> QueryError {

@@ -1,6 +1,7 @@
 //! Tests in which a store is restored from a backup, or started on a clone of its volume, while its predecessor's
 //! folder is in the bucket.
 
+use super::unreadable::search;
 use super::*;
 use common_cluster::FolderOwnership;
 
@@ -117,7 +118,18 @@ async fn restored_store_merges_backup_bucket_and_late_spans_without_duplicates()
         "{warnings:?}"
     );
 
+    let cause = search(&store).await.1.unwrap();
+    assert!(cause.contains("not yet adopted"), "{cause}");
+    let error = store.visible_spans().await.unwrap_err().to_string();
+    assert!(error.contains("not yet adopted"), "{error}");
+    let export = QueryPlan {
+        range: FIRST_DAY.time_range(),
+        ..all_spans_query()
+    };
+    assert!(store.service.query(export, QueryContext::unlimited()).await.is_ok());
+
     store.take_over().await;
+    assert_eq!(search(&store).await.1, None);
     store.run_round().await.unwrap();
     let first_day_on_disk = store.engine.cold_partitions().first_day_on_disk;
     assert_eq!(

@@ -4,7 +4,7 @@ use super::*;
 use common_plan::contract::{PlanOptions, collect};
 
 /// Returns the traces that a search finds, and the reason if its result is partial.
-async fn search(store: &TieringFixture) -> (BTreeSet<TraceId>, Option<String>) {
+pub(super) async fn search(store: &TieringFixture) -> (BTreeSet<TraceId>, Option<String>) {
     let context = QueryContext::unlimited().with_options(PlanOptions {
         partial_allowed: true,
         ..PlanOptions::default()
