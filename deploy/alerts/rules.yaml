@@ -266,6 +266,13 @@ groups:
         annotations:
           summary: "The restore of {{ $labels.instance }} had no effect or was incomplete. See vtctl status."
           runbook: docs/runbooks.md#vtrestoreincomplete
+      - alert: VtRestoreUnconfirmed
+        expr: vt_restore_unconfirmed > 0
+        for: 12h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} was restored or cloned, and keeps expired spans until you confirm its settings. See vtctl status."
+          runbook: docs/runbooks.md#vtrestoreunconfirmed
       - alert: VtErasureStuck
         expr: vt_erasures_pending > 0
         for: 1h

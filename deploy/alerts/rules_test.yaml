@@ -339,6 +339,20 @@ tests:
               runbook: docs/runbooks.md#vtrestoreincomplete
       - {eval_time: 15m, alertname: VtRestoreIncomplete}
 
+  - name: a restore whose settings nobody confirms
+    interval: 5m
+    input_series:
+      - {series: 'vt_restore_unconfirmed{job="vt",instance="s1"}', values: '1x160'}
+    alert_rule_test:
+      - {eval_time: 11h, alertname: VtRestoreUnconfirmed}
+      - eval_time: 13h
+        alertname: VtRestoreUnconfirmed
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, instance: s1}
+            exp_annotations:
+              summary: "s1 was restored or cloned, and keeps expired spans until you confirm its settings. See vtctl status."
+              runbook: docs/runbooks.md#vtrestoreunconfirmed
+
   - name: a backup that only one node has seen, and then no more backups
     interval: 5m
     input_series:

@@ -9,6 +9,7 @@ use common_base::backoff::Backoff;
 use common_cluster::{ClusterCommand, ClusterState, DownsamplingStage, FeatureLevel};
 use common_model::date::Date;
 use common_model::ids::TenantId;
+use metrics::{describe_gauge, gauge};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -124,10 +125,16 @@ impl BackgroundJob for RestoreHoldJob {
     type Error = MetadataError;
 
     async fn step(&mut self) -> Result<(), MetadataError> {
-        let Some(state) = self.metadata.state().filter(|state| state.restore_hold) else {
+        let Some(state) = self.metadata.state() else {
             return Ok(());
         };
-        let may_release = self.metadata.is_leader() && state.level >= FeatureLevel::SAFE_RESTORES;
+        describe_gauge!(
+            "vt_restore_unconfirmed",
+            "1 while a restored or cloned deployment keeps expired spans until an operator confirms its settings"
+        );
+        let is_unconfirmed = state.restore_hold || state.tiering.awaits_takeover;
+        gauge!("vt_restore_unconfirmed").set(f64::from(u8::from(is_unconfirmed)));
+        let may_release = state.restore_hold && self.metadata.is_leader() && state.level >= FeatureLevel::SAFE_RESTORES;
         if may_release && restore_hold_warnings(&state, &self.engine).is_empty() {
             self.metadata.commit(ClusterCommand::ReleaseRestoreHold).await?;
         }
