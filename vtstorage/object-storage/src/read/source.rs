@@ -14,6 +14,7 @@ use common_model::date::Date;
 use common_model::erasure::TombstoneSet;
 use common_model::ids::{TenantId, TraceId};
 use common_model::time::TimeRange;
+use common_plan::schedule::with_memory_scope;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, OnceLock};
 use vtstorage_disk::error::StorageError;
@@ -141,8 +142,8 @@ impl ColdBlockSource {
             for (number, listed) in traces_by_block {
                 if let Some(block) = self.objects.block(object, number) {
                     let stored = self.stored_block(block);
-                    let mask = BlockMask::compute(&stored, self.objects.tenant, &listed, &tombstones)?;
-                    masks.insert(block.id, Arc::new(mask));
+                    let compute = || BlockMask::compute(&stored, self.objects.tenant, &listed, &tombstones);
+                    masks.insert(block.id, Arc::new(with_memory_scope(compute)?));
                 }
             }
             let bytes = masks.values().map(|mask| mask.memory_bytes()).sum();
