@@ -116,6 +116,7 @@ impl Backup {
         if folder.is_some() {
             // Partitions that must be merged or rewritten are adopted only after the takeover.
             if !is_adopted_soon(&scenario.deployment) {
+                scenario.spot_check();
                 scenario.log("  takes the folder over early".to_owned());
                 take_over(scenario);
             }
