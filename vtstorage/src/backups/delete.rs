@@ -39,6 +39,9 @@ impl BackupService {
             result.deleted.push(name.clone());
         } else {
             result = plan_expiry(&catalog, &lineage, policy);
+            location
+                .spare_claimable_backups(&catalog, &deployment, &mut result)
+                .await?;
             for (name, _) in records.iter().filter(|(_, record)| record.is_from_the_future()) {
                 result.warnings.push(format!(
                     "backup {name} is dated in the future, so it does not expire: check the clocks, or delete it by name"

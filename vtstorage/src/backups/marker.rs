@@ -44,6 +44,7 @@ pub(super) struct LeaseAcquisition {
     pub(super) job: u64,
     /// The start of the newest backup with this deployment id at that time.
     pub(super) newest_backup_unix_ms: Option<u64>,
+    pub(super) acquired_unix_ms: u64,
 }
 
 impl DeploymentMarker {
@@ -54,6 +55,16 @@ impl DeploymentMarker {
     /// True if the holder has written nothing to the location since it acquired the lease.
     pub(super) fn is_newly_acquired(&self) -> bool {
         self.acquisitions.last().is_some_and(|last| Some(last.job) == self.job)
+    }
+
+    /// Returns when a stopped holder first lost the lease after a backup began. Later acquisitions are ignored, or
+    /// frequent reboots would keep a backup forever.
+    pub(super) fn first_acquisition_after(&self, created_unix_ms: u64) -> Option<u64> {
+        self.acquisitions
+            .iter()
+            .filter(|acquisition| acquisition.replaced_job.is_some())
+            .find(|acquisition| acquisition.newest_backup_unix_ms >= Some(created_unix_ms))
+            .map(|acquisition| acquisition.acquired_unix_ms)
     }
 
     /// Makes every deployment that has this id take a new one.

@@ -13,6 +13,7 @@ use crate::lifecycle::random_u64;
 use crate::ownership::{Lease, MARKER_READS_PER_PERIOD};
 use common_base::backoff::Backoff;
 use common_cluster::{BackupOwner, BackupOwnerChange, ClusterCommand, ClusterState, FeatureLevel};
+use common_model::time::UnixNanos;
 use parking_lot::Mutex;
 use std::fs;
 use std::path::Path;
@@ -188,6 +189,7 @@ impl BackupService {
             replaced_job: marker.job,
             job: random_u64(),
             newest_backup_unix_ms: self.newest_backup_unix_ms(&owner.deployment).await?,
+            acquired_unix_ms: UnixNanos::now().0 / 1_000_000,
         };
         if marker.acquisitions.len() >= MAX_ACQUISITIONS {
             marker.acquisitions.remove(0);

@@ -78,6 +78,15 @@ impl TestNode {
         self.service.location().unwrap().read_marker(id).await.unwrap()
     }
 
+    /// Dates the acquisitions of an id back, as if the claim period had passed.
+    async fn end_claim_period(&self, id: &str) {
+        let mut marker = self.marker(id).await;
+        for acquisition in &mut marker.acquisitions {
+            acquisition.acquired_unix_ms = 0;
+        }
+        assert!(self.service.location().unwrap().write_marker(id, marker).await.unwrap());
+    }
+
     async fn run_during<T>(&self, work: impl Future<Output = T>) -> T {
         tokio::select! {
             () = Box::pin(self.service.clone().run()) => panic!("the service has stopped"),
@@ -198,7 +207,12 @@ async fn a_moved_volume_keeps_its_id_and_never_replaces_a_marker_object() {
     for (content, path) in versions {
         assert_eq!(fs::read(path).unwrap(), content);
     }
-    assert_eq!(moved.back_up("b").await, "a");
+    // It could also be a clone whose original is stopped.
+    assert_eq!(moved.back_up("b").await, "");
+    assert_eq!(moved.back_up("c").await, "b");
+    moved.end_claim_period(&id).await;
+    let moved_again = moved.cloned(&location).await;
+    assert_eq!(moved_again.back_up("d").await, "a");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -222,6 +236,7 @@ async fn a_displaced_original_keeps_the_shared_backups() {
         original.back_up("a").await;
         let clone = original.cloned(&location).await;
         let id = clone.id().await;
+        clone.end_claim_period(&id).await;
         if is_rebooted {
             original = original.cloned(&location).await;
         }

@@ -6,11 +6,47 @@ use super::error::BackupError;
 use super::location::{BackupCatalog, BackupLocation};
 use super::service::BackupService;
 use crate::snapshots::RestoreRecord;
+use common_model::time::UnixNanos;
 use common_server::api::admin::AdminEffectResponse;
 use common_server::api::backups::{BackupDeleteRequest, BackupDeleteResult, BackupTakeOverRequest};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// Time that a stopped original has to return and claim its backups from a clone. It covers a weekend.
+const CLAIM_PERIOD_DAYS: u64 = 3;
+
 impl BackupLocation {
+    /// Removes the backups from before a recent reboot or move from an expiry plan. This deployment may be a clone
+    /// whose original is stopped.
+    pub(super) async fn spare_claimable_backups(
+        &self,
+        catalog: &BackupCatalog,
+        own: &str,
+        plan: &mut BackupDeleteResult,
+    ) -> Result<(), BackupError> {
+        let marker = self.read_marker(own).await?;
+        let now_unix_ms = UnixNanos::now().0 / 1_000_000;
+        let is_recent = |unix_ms: u64| now_unix_ms.abs_diff(unix_ms) < CLAIM_PERIOD_DAYS * 86_400_000;
+        let spared: Vec<&str> = catalog
+            .complete()
+            .filter(|backup| plan.deleted.contains(&backup.name))
+            .filter(|backup| {
+                marker
+                    .first_acquisition_after(backup.record.created_unix_ms)
+                    .is_some_and(is_recent)
+            })
+            .map(|backup| backup.name.as_str())
+            .collect();
+        if !spared.is_empty() {
+            plan.deleted.retain(|name| !spared.contains(&name.as_str()));
+            plan.warnings.push(format!(
+                "kept {} until {CLAIM_PERIOD_DAYS} days after this deployment's reboot or move, in case it is a clone of \
+                 a stopped one",
+                spared.join(", ")
+            ));
+        }
+        Ok(())
+    }
+
     /// Returns the deployments other than `own` that have a right to backups of `deployment`, each with the latest start
     /// time that its right covers.
     async fn other_owners(&self, deployment: &str, own: &str) -> Result<BTreeMap<String, u64>, BackupError> {
