@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 /// Interval at which a node checks whether it has become the first leader.
 const LEADERSHIP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
