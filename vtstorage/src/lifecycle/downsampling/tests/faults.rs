@@ -1,7 +1,7 @@
 //! Tests of faults and concurrent operations during downsampling.
 
 use super::*;
-use crate::snapshots::{RestoreMode, SnapshotManager, restore};
+use crate::snapshots::{RestoreMode, SnapshotManager, StagedRestore, restore};
 use common_cluster::{ClusterCommand, ErasureId, ErasureRequest};
 use common_cluster::{TieringJob, TieringTask, UploadAttempt};
 use common_model::erasure::{ErasureList, ErasureTarget, ListedSpan, sha256};
@@ -193,7 +193,8 @@ async fn backup_keeps_both_variants_after_the_store_deletes_one() {
     run_until_idle(&service).await.unwrap();
 
     let backup = dir.path().join("snapshots/monday");
-    restore(other.path(), &backup, RestoreMode::Standalone).await.unwrap();
+    let staged = StagedRestore::begin(other.path(), RestoreMode::Standalone).unwrap();
+    restore(staged.unwrap(), &backup).await.unwrap();
     let restored = open(other.path(), FailpointConfig::default());
     assert!(visible_spans(&restored.engine) == expected(&DUE_DAYS));
     restored.submit(DownsamplingRequest::Undo { day: DAY }).await.unwrap();
