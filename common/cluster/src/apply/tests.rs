@@ -329,10 +329,10 @@ proptest! {
 
     #[test]
     fn commands_and_states_round_trip_through_serialization(command in any_command()) {
-        let bytes = postcard::to_stdvec(&command).unwrap();
-        prop_assert_eq!(postcard::from_bytes::<ClusterCommand>(&bytes).unwrap(), command);
+        let bytes = serde_json::to_vec(&command).unwrap();
+        prop_assert_eq!(serde_json::from_slice::<ClusterCommand>(&bytes).unwrap(), command);
         let state = started(3, 2);
-        let bytes = postcard::to_stdvec(&state).unwrap();
-        prop_assert_eq!(postcard::from_bytes::<Option<ClusterState>>(&bytes).unwrap(), state);
+        let bytes = serde_json::to_vec(&state).unwrap();
+        prop_assert_eq!(serde_json::from_slice::<Option<ClusterState>>(&bytes).unwrap(), state);
     }
 }
