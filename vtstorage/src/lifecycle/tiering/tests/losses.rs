@@ -93,7 +93,9 @@ async fn store_leaves_its_folder_if_a_clone_started_the_same_job() {
     let stored = FolderMarker::read(&bucket, folder).await.unwrap().unwrap();
     let marker = FolderMarker::new(JobId { generation, token });
     marker.write(&bucket, folder, Some(&stored.object)).await.unwrap();
-    let stale = marker.write(&bucket, folder, Some(&stored.object)).await;
+    // Writing the same content again would count as a retry.
+    let competing = FolderMarker::new(JobId::last(&tiering));
+    let stale = competing.write(&bucket, folder, Some(&stored.object)).await;
     assert!(matches!(stale, Err(TieringError::MarkerChanged { .. })));
 
     store.erase(&[0]).await;
