@@ -34,6 +34,8 @@ fn start_as_documented(config: &SharedConfig, heading: &str) -> Deployment {
 /// Runs the commands below `heading` on a deployment, and returns their output.
 fn run_commands(deployment: &Deployment, heading: &str) -> String {
     let commands = ManualPage::open(PAGE).commands(heading).concat();
+    // A dry run exits with status 1.
+    let commands = commands.replace("# dry run", "|| [ $? = 1 ]");
     let shell = OperatorShell::for_node(deployment.storage[0].http_addr());
     shell.run(&format!("SELECT={}\n{commands}", deployment.select().http_addr()))
 }
