@@ -10,6 +10,8 @@ use std::time::Duration;
 
 /// A takeover waits up to ten minutes for this store's lease, and equally long for its predecessor's.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(25 * 60);
+/// How long a takeover runs before vtctl explains the wait.
+const WAIT_NOTICE_DELAY: Duration = Duration::from_secs(3);
 
 #[derive(Subcommand, Clone, PartialEq, Eq, Debug)]
 pub(crate) enum BucketAction {
@@ -59,9 +61,18 @@ pub(crate) async fn send(
         // Nodes of earlier releases know the field by this name only.
         BucketAction::Discard { day } => ("/cluster/bucket", json!({ "repair": day, "dry_run": dry_run })),
     };
+    let body = body.to_string();
+    let request = requests::post_with_timeout(client, addrs, (path, &body), dry_run, REQUEST_TIMEOUT);
+    let mut request = Box::pin(request);
     if is_confirmed && *action == BucketAction::TakeOver {
+        if let Ok(response) = tokio::time::timeout(WAIT_NOTICE_DELAY, &mut request).await {
+            return response;
+        }
         // A failed write to stderr must not stop the takeover.
-        let _ = writeln!(io::stderr(), "Waiting until the other store's lease has expired.");
+        let _ = writeln!(
+            io::stderr(),
+            "Waiting for the node. A takeover lasts until the other store's lease has expired."
+        );
     }
-    requests::post_with_timeout(client, addrs, (path, &body.to_string()), dry_run, REQUEST_TIMEOUT).await
+    request.await
 }

@@ -63,7 +63,7 @@ fn describe_gaps(contents: &BackupSummary, indent: &str) -> String {
     text
 }
 
-pub(super) fn describe_list(list: &BackupListResult) -> String {
+pub(super) fn describe_list(list: &BackupListResult, taken_over: &[String]) -> String {
     if list.backups.is_empty() {
         return format!("There are no backups in {}.\n", list.url);
     }
@@ -79,7 +79,11 @@ pub(super) fn describe_list(list: &BackupListResult) -> String {
         "tiered_days",
     ];
     let mut rows = vec![header.map(str::to_owned).to_vec()];
-    rows.extend(list.backups.iter().map(|backup| list_row(backup, &list.deployment)));
+    rows.extend(
+        list.backups
+            .iter()
+            .map(|backup| list_row(backup, &list.deployment, taken_over)),
+    );
     let mut text = format!("Backups in {}:\n", list.url);
     render_rows(&mut text, &rows, "  ");
     for BackupInfo { name, contents, .. } in &list.backups {
@@ -90,7 +94,7 @@ pub(super) fn describe_list(list: &BackupListResult) -> String {
     text
 }
 
-fn list_row(backup: &BackupInfo, own_deployment: &str) -> Vec<String> {
+fn list_row(backup: &BackupInfo, own_deployment: &str, taken_over: &[String]) -> Vec<String> {
     let state = match backup.state {
         BackupState::Complete => "complete",
         BackupState::Incomplete => "incomplete",
@@ -98,6 +102,7 @@ fn list_row(backup: &BackupInfo, own_deployment: &str) -> Vec<String> {
     };
     let deployment = match backup.deployment.as_deref() {
         Some(id) if id == own_deployment => "this",
+        Some(id) if taken_over.iter().any(|taken| taken == id) => "taken-over",
         other => other.unwrap_or("-"),
     };
     let nodes = backup.nodes.iter().enumerate();

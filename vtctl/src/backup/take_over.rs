@@ -16,7 +16,7 @@ impl BackupCommand<'_> {
         let request = BackupTakeOverRequest { deployment, dry_run };
         let response: AdminEffectResponse = self.run_on_any_node("take-over", &request).await?;
         let text = format!("{}\n", response.effect);
-        if dry_run {
+        if dry_run && !response.effect.ends_with("nothing to take over.") {
             return Err(BackupCommandError::NotConfirmed(text));
         }
         Ok(BackupOutcome::new(text, &response))
@@ -41,8 +41,11 @@ pub(crate) async fn take_over_with_bucket(
         {
             None
         }
+        Err(BackupCommandError::Task { message, .. }) if message.starts_with("found no backups of a predecessor") => {
+            Some("No backups are taken over: none belong to a known predecessor of this deployment.".to_owned())
+        }
         Err(error) => Some(format!(
-            "The backups are not taken over, so run `vtctl backup take-over` too: {error}"
+            "The backups are not taken over, so repeat this command later: {error}"
         )),
     }
 }

@@ -7,6 +7,7 @@ use super::format::{BackupRecord, check_backup_name};
 use super::gc::collect_garbage;
 use super::service::BackupService;
 use common_server::api::backups::{BackupDeleteRequest, BackupDeleteResult};
+use std::collections::BTreeSet;
 
 impl BackupService {
     pub(super) async fn delete(&self, request: &BackupDeleteRequest) -> Result<BackupDeleteResult, BackupError> {
@@ -48,11 +49,16 @@ impl BackupService {
                 ));
             }
             let is_foreign = |record: &BackupRecord| record.is_committed() && !lineage.contains(&record.deployment);
-            let foreign = records.iter().filter(|(_, record)| is_foreign(record)).count();
-            if foreign > 0 && policy.is_some() {
+            let foreign: BTreeSet<&str> = records
+                .iter()
+                .filter(|(_, record)| is_foreign(record))
+                .map(|(_, record)| record.deployment.as_str())
+                .collect();
+            if !foreign.is_empty() && policy.is_some() {
+                let advice = self.takeover_advice(&foreign).await;
                 result.warnings.push(format!(
-                    "the policy does not apply to the backups of other deployments, such as the one that this one was \
-                     restored from. The location has {foreign}: delete them by name, or run `vtctl backup take-over`"
+                    "the policy does not apply to the backups of other deployments ({}){advice}",
+                    Vec::from_iter(foreign).join(", ")
                 ));
             }
         }

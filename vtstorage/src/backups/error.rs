@@ -54,7 +54,11 @@ pub(super) enum BackupError {
          permanently first. Nothing was changed"
     )]
     LiveOwner { deployment: String, host: String },
-    #[error("name the deployment to take over, as in `vtctl backup take-over ID`. These have backups here: {0}")]
+    /// vtctl recognizes this error by its first words.
+    #[error(
+        "found no backups of a predecessor. The other deployments here ({0}) may be restore tests, which must not be \
+         taken over. Only if this deployment replaces one that is lost, give that id as an argument"
+    )]
     UnknownPredecessor(String),
     #[error("another process has changed the marker of deployment {0} at the same time: try again")]
     MarkerChanged(String),

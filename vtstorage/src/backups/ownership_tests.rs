@@ -1,5 +1,6 @@
 //! Tests of originals, clones and replacements that share one backup location.
 
+mod advice;
 mod refusals;
 
 use super::error::BackupError;
@@ -9,7 +10,9 @@ use super::{BackupConfig, BackupService, ConfiguredBackups};
 use crate::lifecycle::{LocalMetadataStore, TieringConfig};
 use crate::snapshots::{SnapshotConfig, SnapshotManager};
 use common_cluster::{BackupOwner, ClusterState};
-use common_server::api::backups::{BACKUP_SNAPSHOT_PREFIX, BackupDeleteRequest, BackupTakeOverRequest};
+use common_server::api::backups::{
+    BACKUP_SNAPSHOT_PREFIX, BackupDeleteRequest, BackupDeleteResult, BackupTakeOverRequest,
+};
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
@@ -363,4 +366,25 @@ async fn one_corrupt_marker_version_loses_neither_the_id_nor_a_takeover() {
     restored.take_over(None, false).await.unwrap();
     corrupt(restored.marker(&id).await.version);
     assert_eq!(restored.marker(&id).await.successor, Some(restored.id().await));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_claim_period_also_covers_damaged_backups() {
+    let directory = tempdir().unwrap();
+    let original = TestNode::new(&directory, SHORT_LEASE).await;
+    original.back_up("a").await;
+    let id = original.cloned(&directory).await.id().await;
+    let location = original.service.location().unwrap();
+    let mut catalog = location.catalog().await.unwrap();
+    let record = &mut catalog.backups[0].record;
+    record.damaged_objects.insert(record.nodes[0].manifest.clone());
+    let mut plan = BackupDeleteResult {
+        deleted: vec!["a".to_owned()],
+        ..BackupDeleteResult::default()
+    };
+    location
+        .spare_claimable_backups(&catalog, &id, &mut plan)
+        .await
+        .unwrap();
+    assert!(plan.deleted.is_empty());
 }

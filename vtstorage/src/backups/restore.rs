@@ -87,6 +87,10 @@ impl RestoreSource {
             read => read.map_err(failed)?,
         };
         let staging_dir = staged.staging_dir(&manifest.snapshot).await?;
+        // This is only a hint, so a failure must not stop the restore.
+        if let Ok(Some(newest)) = self.location.find_newer(&backup).await {
+            tracing::warn!(name, newest, "restoring a backup although a newer one exists");
+        }
         let created = backup.record.to_info(name).created;
         tracing::info!(
             name,

@@ -15,6 +15,7 @@ use common_cluster::{BackupOwner, ClusterState, ErasureId};
 use common_server::api::backups::BackupListResult;
 use metrics::{describe_gauge, gauge};
 use parking_lot::Mutex;
+use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -42,6 +43,15 @@ pub struct BackupService {
     /// The snapshots that are being uploaded.
     pub(super) uploading: Mutex<BTreeSet<SnapshotName>>,
     pub(super) span_counter: Arc<Mutex<SpanCounter>>,
+}
+
+/// The result of the `list` task.
+#[derive(Serialize)]
+pub(super) struct BackupListing {
+    #[serde(flatten)]
+    list: BackupListResult,
+    /// The deployments whose backups this one has taken over.
+    pub(super) taken_over: BTreeSet<String>,
 }
 
 impl BackupService {
@@ -139,11 +149,21 @@ impl BackupService {
     }
 
     pub(super) async fn list(&self) -> Result<BackupListResult, BackupError> {
-        Ok(BackupListResult {
-            url: self.location()?.url(),
-            deployment: self.deployment()?,
-            backups: self.location()?.describe(&self.refresh_catalog().await?).await?,
-        })
+        Ok(self.listing().await?.list)
+    }
+
+    pub(super) async fn listing(&self) -> Result<BackupListing, BackupError> {
+        let location = self.location()?;
+        let deployment = self.deployment()?;
+        let catalog = self.refresh_catalog().await?;
+        let mut taken_over = location.lineage(&catalog, &deployment).await?;
+        taken_over.remove(&deployment);
+        let list = BackupListResult {
+            url: location.url(),
+            deployment,
+            backups: location.describe(&catalog).await?,
+        };
+        Ok(BackupListing { list, taken_over })
     }
 }
 

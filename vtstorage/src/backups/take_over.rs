@@ -27,8 +27,9 @@ impl BackupLocation {
         let now_unix_ms = UnixNanos::now().0 / 1_000_000;
         let is_recent = |unix_ms: u64| now_unix_ms.abs_diff(unix_ms) < CLAIM_PERIOD_DAYS * 86_400_000;
         let spared: Vec<&str> = catalog
-            .complete()
-            .filter(|backup| plan.deleted.contains(&backup.name))
+            .backups
+            .iter()
+            .filter(|backup| backup.record.is_committed() && plan.deleted.contains(&backup.name))
             .filter(|backup| {
                 marker
                     .first_acquisition_after(backup.record.created_unix_ms)
@@ -144,22 +145,21 @@ impl BackupService {
                 Some(predecessor) => Some(location.last_successor(&predecessor).await?),
                 None => None,
             };
-        let candidates = foreign_owners.keys().cloned().collect::<Vec<_>>().join(", ");
         if foreign_owners.is_empty() || target.as_ref() == Some(&own) {
             // An interrupted takeover may have left these.
             let erasures = self.inherit_erasures(&own, request.dry_run).await?;
-            let effect = if candidates.is_empty() {
-                format!("There are no backups left to take over.{erasures}")
+            let reason = if foreign_owners.is_empty() {
+                "No other deployment has backups here"
             } else {
-                format!(
-                    "Those backups already belong to this deployment. Other deployments with backups here, for \
-                     `vtctl backup take-over ID`: {candidates}.{erasures}"
-                )
+                "The predecessor's backups already belong to this deployment"
             };
+            // vtctl asks for no confirmation if the effect ends with these words.
+            let effect = format!("{reason}, so there is nothing to take over.{erasures}");
             return Ok(AdminEffectResponse { effect });
         }
         let Some(target) = target.filter(|target| foreign_owners.values().any(|owner| owner == target)) else {
-            return Err(BackupError::UnknownPredecessor(candidates));
+            let others: Vec<String> = foreign_owners.into_keys().collect();
+            return Err(BackupError::UnknownPredecessor(others.join(", ")));
         };
         if !request.dry_run {
             self.succeed(&target, &own).await?;
@@ -176,6 +176,17 @@ impl BackupService {
             names.join(", ")
         );
         Ok(AdminEffectResponse { effect })
+    }
+
+    /// Returns a sentence to append to a warning about the backups of `others`. It is empty unless the predecessor is
+    /// among them, because any other deployment may be a restore test.
+    pub(super) async fn takeover_advice(&self, others: &BTreeSet<&str>) -> String {
+        match self.predecessor().await {
+            Ok(Some(predecessor)) if others.contains(predecessor.as_str()) => {
+                format!(". If this deployment has permanently replaced {predecessor}, run `vtctl backup take-over`")
+            }
+            _ => String::new(),
+        }
     }
 
     /// Returns the deployment that this one was restored, cloned or converted from, if it is known.

@@ -172,7 +172,7 @@ fn error_with_path(path: &Path, error: &io::Error) -> io::Error {
 
 /// Explains why there is nothing to restore, and suggests snapshots found inside the directory.
 fn no_snapshot_error(from: &Path, error: &io::Error) -> io::Error {
-    if error.kind() != io::ErrorKind::NotFound || !from.is_dir() {
+    if error.kind() != io::ErrorKind::NotFound {
         return error_with_path(from, error);
     }
     let entries = fs::read_dir(from).into_iter().flatten().flatten();
@@ -190,9 +190,14 @@ fn no_snapshot_error(from: &Path, error: &io::Error) -> io::Error {
     } else {
         format!("did you mean {}?", candidates.join(" or "))
     };
+    let problem = if from.is_dir() {
+        "holds no snapshot"
+    } else {
+        "does not exist"
+    };
     io::Error::new(
         error.kind(),
-        format!("--storage.restoreFrom: {} holds no snapshot; {hint}", from.display()),
+        format!("--storage.restoreFrom: {} {problem}; {hint}", from.display()),
     )
 }
 
@@ -298,7 +303,10 @@ mod tests {
             .await
             .unwrap_err()
             .to_string();
-        assert!(error.contains("from"), "{error}");
+        assert!(
+            error.contains("from does not exist") && error.contains("file:///"),
+            "{error}"
+        );
         write_snapshot(&from, Some("c0ffee"));
         let parent_error = restore(&path, root.path(), RestoreMode::ClusterMember)
             .await

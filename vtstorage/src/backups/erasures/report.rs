@@ -128,9 +128,9 @@ impl BackupService {
             }
         }
         if !unreached.is_empty() {
+            let advice = self.takeover_advice(&unreached).await;
             report.warnings.push(format!(
-                "erasure requests of this deployment do not apply to the backups of {}. If this deployment has replaced \
-                 their owner, run `vtctl backup take-over`",
+                "erasure requests of this deployment do not apply to the backups of {}{advice}",
                 Vec::from_iter(unreached).join(", ")
             ));
         }
