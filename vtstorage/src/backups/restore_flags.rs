@@ -14,7 +14,7 @@ use vtstorage_raft::metadata;
 
 /// Exists in the span store's directory once the node has started without `--storage.restoreFrom`. Releases before
 /// 0.5.0 wrote neither this file nor a [`RestoreRecord`].
-const NO_RESTORE_FILE: &str = "no-restore";
+pub(super) const NO_RESTORE_FILE: &str = "no-restore";
 
 /// The values of the `--storage.restore*` flags.
 #[derive(Clone, Debug)]

@@ -258,6 +258,9 @@ impl TieringService {
             folder = folder.name,
             "tiered storage uses this folder in the bucket"
         );
+        if let Some(warning) = self.own_folder_warning(snapshot) {
+            tracing::warn!(folder = folder.name, "{warning}");
+        }
         Ok(())
     }
 

@@ -70,6 +70,8 @@ impl TieringService {
         bucket: &BucketStore,
         inventory: &mut ColdInventory,
     ) -> Result<(), TieringError> {
+        // Checked before the snapshot is taken, so that a listing that is committed in between is not missed.
+        let awaits_listing = self.awaits_listing();
         let Some(snapshot) = self
             .metadata
             .try_snapshot()
@@ -99,6 +101,12 @@ impl TieringService {
         self.engine
             .with_tiering_status(|findings| findings.tenant_usage = inventory.usage_by_tenant.clone());
         let outcome = usage_result.and(index_result.map_err(TieringError::from));
+        // A predecessor may have replaced the missing objects. A real loss is reported after the adoption.
+        let may_be_outdated = awaits_listing || self.first_outdated_partition(&snapshot.tiering).is_some();
+        let outcome = match outcome {
+            Err(error) if may_be_outdated && error.is_data_loss() => Ok(()),
+            outcome => outcome,
+        };
         (inventory.runs, inventory.refreshed_at) = (all_runs, outcome.is_ok().then(Instant::now));
         outcome
     }

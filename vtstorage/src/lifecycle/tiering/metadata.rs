@@ -69,17 +69,21 @@ impl TieringMetadata {
         Ok(self.snapshot_from_state(self.store.newest_state().await?))
     }
 
-    fn snapshot_from_state(&self, state: Arc<ClusterState>) -> TieringSnapshot {
-        let store = if state.is_standalone() {
+    /// Returns the value of [`TieringSnapshot::store`].
+    pub(super) fn store_name(&self, state: &ClusterState) -> String {
+        if state.is_standalone() {
             self.standalone_name.clone()
         } else {
             state.cluster.to_string()
-        };
+        }
+    }
+
+    fn snapshot_from_state(&self, state: Arc<ClusterState>) -> TieringSnapshot {
         TieringSnapshot {
             tiering: state.tiering.clone(),
             context: TieringContext::from_state(&state),
             erasures: state.erasures.clone(),
-            store,
+            store: self.store_name(&state),
             state,
         }
     }

@@ -13,6 +13,7 @@
 //! | `folder`, `marker`, `lease` | Checks that the flags name the right bucket, and who owns a folder in it |
 //! | `adopt`, `merge`, `take_over` | After a restore: reads the predecessor's folder and takes it over |
 //! | `read_only`, `take_over_effect` | Before the takeover: keeps jobs from writing; lists what it would delete |
+//! | `restored` | Right after a restore: reports what the backup does not know about the bucket |
 //! | `gc`, `inventory` | Deletes unreferenced objects; keeps local indexes and usage statistics up to date |
 //! | `report`, `repair` | Status for operators, and recovery from lost objects |
 //! | `metadata`, `config` | Commits metadata changes; flags |
@@ -38,6 +39,7 @@ mod read_only;
 mod reopen;
 mod repair;
 mod report;
+mod restored;
 mod rewrite;
 mod take_over;
 mod take_over_effect;
@@ -51,6 +53,7 @@ pub(crate) use report::TieringApiDoc;
 
 use super::closing_gate::ClosingGate;
 use super::metadata_store::{MetadataError, MetadataStore};
+use crate::backups::RestoreReport;
 use crate::job::{BackgroundJob, JobRunner};
 use axum::extract::rejection::JsonRejection;
 use common_base::backoff::Backoff;
@@ -65,9 +68,10 @@ use metadata::{TieringMetadata, TieringSnapshot};
 use parking_lot::Mutex;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 use vtstorage_disk::error::StorageError;
 use vtstorage_engine::store::Engine;
 use vtstorage_object_storage::{BucketError, BucketStore, RunDescriptor};
@@ -202,6 +206,11 @@ pub struct TieringService {
     runner: JobRunner,
     /// On the leader, the reason why a partition that is due cannot be downsampled.
     downsampling_error: Mutex<Option<String>>,
+    /// The time at which [`Self::run`] was called.
+    started_at: OnceLock<Instant>,
+    has_unacknowledged_restore: bool,
+    /// The folders in the bucket. They are listed only after a restore.
+    folders_at_startup: Mutex<Vec<String>>,
 }
 
 /// State that the tiering loop keeps between rounds. All of it can be rebuilt.
@@ -258,6 +267,9 @@ impl TieringService {
             metadata: TieringMetadata { store, standalone_name },
             health_error: Mutex::default(),
             downsampling_error: Mutex::default(),
+            started_at: OnceLock::new(),
+            has_unacknowledged_restore: RestoreReport::is_unacknowledged(&configured.directory),
+            folders_at_startup: Mutex::default(),
         }))
     }
 
@@ -268,6 +280,7 @@ impl TieringService {
 
     /// Runs all tiering tasks until the future is dropped.
     pub async fn run(self: Arc<Self>) {
+        self.started_at.get_or_init(Instant::now);
         let job = TieringJob {
             service: &self,
             loop_state: TieringLoopState::default(),
@@ -278,6 +291,7 @@ impl TieringService {
             self.runner.run(job),
             self.run_health_checks(),
             self.publish_status(),
+            self.list_folders_after_restore(),
             self.recheck_failed_reads()
         );
     }

@@ -3,6 +3,7 @@
 //! complete, and select nodes need not know about object storage.
 
 use super::reopen::unmerged_spans_warning;
+use super::restored::UNLISTED_WARNING;
 use super::{TieringService, runs_of_all_variants, visible_runs};
 use async_trait::async_trait;
 use common_cluster::DEFAULT_SLOT_COUNT;
@@ -231,7 +232,17 @@ impl TieringService {
     /// partition. It reads a partition on disk as the backup has it, so that a copy can export that day.
     fn check_unadopted_partitions(&self, query: &TieredQuery, tiering: &TieringState) -> Result<bool, QueryError> {
         let plan = &query.plan;
-        if tiering.predecessors.is_empty() || matches!(plan.shape, QueryShape::Usage(_)) {
+        if matches!(plan.shape, QueryShape::Usage(_)) {
+            return Ok(false);
+        }
+        if query.context.is_partial_allowed()
+            && self.awaits_listing()
+            && plan.range.start.day() < self.engine.now().latest.day()
+        {
+            query.context.partial().set_with_cause(UNLISTED_WARNING);
+            return Ok(true);
+        }
+        if tiering.predecessors.is_empty() {
             return Ok(false);
         }
         let pending = tiering.to_adopt(self.engine.tenant_first_day(plan.tenant));
@@ -302,7 +313,13 @@ impl TieringService {
         if query.context.is_partial_allowed() {
             return self.query_best_effort(query, tiering, runs, first_local_day).await;
         }
-        let outcome = self.query_both_tiers(query, tiering, runs, first_local_day, 1).await;
+        let mut outcome = self.query_both_tiers(query, tiering, runs, first_local_day, 1).await;
+        if self.awaits_listing() || self.first_outdated_partition(tiering).is_some() {
+            outcome = match outcome {
+                Ok(results) => Ok(results.map_err(mention_pending_adoption).boxed()),
+                Err(error) => Err(mention_pending_adoption(error)),
+            };
+        }
         outcome.map_err(|error| match error {
             error if query.extent.is_some() => unavailable_to_storage_error(error),
             // Report the same error as a cluster does: the query may succeed later.
@@ -505,6 +522,14 @@ fn unadopted_cause(day: Date) -> String {
     )
 }
 
+/// Extends the error of a cold read, because an object that a predecessor has replaced looks like a lost one.
+fn mention_pending_adoption(mut error: QueryError) -> QueryError {
+    if let QueryError::Unavailable(reason) | QueryError::Storage(reason) = &mut error {
+        reason.push_str("; later versions of cold partitions are not yet adopted (see `vtctl bucket`)");
+    }
+    error
+}
+
 fn concurrent_move_error() -> QueryError {
     QueryError::Unavailable("partitions were moved to the bucket while the query ran: retry the query".to_owned())
 }
@@ -525,6 +550,7 @@ impl SpanSource for TieringService {
         if !self.is_in_use() {
             return self.engine.query(plan, context).await;
         }
+        self.wait_for_first_adoption().await;
         let extent = None;
         let parts = self.execute(&TieredQuery { plan, extent, context }).await?;
         let to_result = |part| match part {

@@ -3,6 +3,7 @@
 use super::lease::LeaseStatus;
 use super::metadata::TieringSnapshot;
 use super::reopen::unmerged_spans_warning;
+use super::restored::UNLISTED_WARNING;
 use super::{POLL_INTERVAL, TieringError, TieringService, reopen, repair, take_over};
 use crate::admin_response::json_response;
 use axum::Router;
@@ -208,6 +209,8 @@ impl TieringService {
             ));
         }
         warnings.extend(snapshot.tiering.reopened_before.map(unmerged_spans_warning));
+        warnings.extend(self.awaits_listing().then(|| UNLISTED_WARNING.to_owned()));
+        warnings.extend(self.own_folder_warning(snapshot));
         let pending: BTreeSet<Date> = snapshot
             .tiering
             .to_adopt(snapshot.context.first_day)

@@ -122,6 +122,12 @@ impl TieringService {
             self.metadata.store.commit(ClusterCommand::ReleaseRestoreHold).await?;
         }
         let mut sentences = vec![describe_takeover(&folders, bucket)];
+        if folders.is_empty() {
+            sentences.extend(
+                self.own_folder_warning(&snapshot)
+                    .map(|warning| format!("Warning: {warning}.")),
+            );
+        }
         sentences.extend(effect.sentences);
         Ok(sentences.join("\n"))
     }

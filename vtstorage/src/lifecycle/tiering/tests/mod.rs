@@ -3,6 +3,7 @@
 
 mod disk_space;
 mod downsampling;
+mod first_adoption;
 mod losses;
 mod old_settings;
 mod partial_restore;
