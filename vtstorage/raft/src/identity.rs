@@ -206,6 +206,16 @@ impl IdentityStore {
         Ok(())
     }
 
+    /// True if `cluster`, the id in an applied state, is not the provisional id of a restored cluster.
+    pub(super) fn is_final_cluster(&self, cluster: ClusterId) -> bool {
+        let local = self.current();
+        match local.provisional_cluster {
+            Some(provisional) => cluster != provisional,
+            // A node that joins later knows only the final id, but its first Raft snapshot may predate that.
+            None => local.cluster == Some(cluster),
+        }
+    }
+
     /// Waits while the node has a provisional cluster id.
     pub(super) async fn wait_for_final_cluster(&self) {
         let is_final = |record: &IdentityRecord| !record.to_identity().is_provisional();

@@ -121,6 +121,7 @@ impl RaftConsensus {
     ) -> io::Result<Self> {
         let open = |disk: Arc<dyn MetaDisk>| Ok((RaftLogStore::open(disk.clone())?, ClusterStateMachine::open(disk)?));
         let (log, machine) = disk::read_blocking(disk, open).await?;
+        let machine = machine.with_identity(identity.clone());
         let states = machine.states();
         let id = identity.node().0;
         let ack_tracker = Arc::<FollowerAckTracker>::default();

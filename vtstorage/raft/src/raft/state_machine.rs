@@ -8,8 +8,8 @@ use super::types::{
     Entry, LogId, RaftStorageError, Snapshot, SnapshotMeta, StorageIoError, StoredMembership, TypeConfig,
 };
 use crate::disk::{MetaBatch, MetaDisk, MetaFamily};
-use crate::identity::load_identity;
-use common_cluster::{ClusterId, ClusterState};
+use crate::identity::IdentityStore;
+use common_cluster::ClusterState;
 use openraft::storage::RaftStateMachine;
 use openraft::{AnyError, EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use parking_lot::Mutex;
@@ -39,9 +39,9 @@ pub(crate) struct ClusterStateMachine {
     disk: Arc<dyn MetaDisk>,
     inner: Arc<Mutex<StateMachineInner>>,
     states: watch::Sender<Option<Arc<ClusterState>>>,
-    /// The same states, except for those that have the id `provisional_cluster`.
+    /// The same states, except for those that have the provisional id of a restored cluster.
     final_states: watch::Sender<Option<Arc<ClusterState>>>,
-    provisional_cluster: Option<ClusterId>,
+    identity: Option<Arc<IdentityStore>>,
     /// When the write in progress started.
     write_started_at: watch::Sender<Option<Instant>>,
 }
@@ -79,23 +79,32 @@ impl ClusterStateMachine {
         }
         inner.current.state = decode_state(records)?.map(Arc::new);
         let state = inner.current.state.clone();
-        let provisional_cluster = load_identity(&*disk)?.and_then(|identity| identity.provisional_cluster);
         let machine = Self {
             disk,
             inner: Arc::new(Mutex::new(inner)),
             states: watch::Sender::default(),
             final_states: watch::Sender::default(),
-            provisional_cluster,
+            identity: None,
             write_started_at: watch::Sender::default(),
         };
         machine.publish(state);
         Ok(machine)
     }
 
+    /// Sets the identity that tells final states from provisional ones. No state is final without it.
+    pub(super) fn with_identity(mut self, identity: Arc<IdentityStore>) -> Self {
+        self.identity = Some(identity);
+        let (state, _) = self.state_and_position();
+        self.publish(state);
+        self
+    }
+
     fn publish(&self, state: Option<Arc<ClusterState>>) {
-        let final_state = state
-            .clone()
-            .filter(|state| Some(state.cluster) != self.provisional_cluster);
+        let final_state = state.clone().filter(|state| {
+            self.identity
+                .as_ref()
+                .is_some_and(|identity| identity.is_final_cluster(state.cluster))
+        });
         // Both change under the lock of `states`, so a task that one of them wakes never finds the other one behind.
         self.states.send_modify(|current| {
             *current = state;

@@ -380,3 +380,14 @@ async fn displaced_node_that_reaches_no_member_at_startup_cannot_move() {
     let node = moved.node(index);
     assert!(is_rolled_back(&node.state().unwrap(), node.id()));
 }
+
+#[tokio::test(start_paused = true)]
+async fn new_node_of_a_restored_cluster_never_publishes_the_provisional_id() {
+    let mut cluster = TestBackup::create().await.restore().await;
+    start_in_sync(&mut cluster, &[0, 1, 2]).await;
+    let mut added = clone_hosts(&cluster);
+    added.hosts[0].disk = Arc::default();
+    added.start(0).await;
+    let first_state = wait_for_state(added.node(0), |_| true).await;
+    assert_eq!(Some(first_state.cluster), cluster.node(0).cluster());
+}
