@@ -140,6 +140,9 @@ pub(super) async fn check_for_rollback(
         return Ok(done);
     }
     if let Some(last_count) = last_count {
+        if is_fresh_restore {
+            require_all_members(peers, &local, &others).await?;
+        }
         tracing::error!(
             "disk rollback detected: this node fetches the missing data from other nodes, and serves no queries until then"
         );
@@ -161,6 +164,35 @@ pub(super) async fn check_for_rollback(
     };
     write(disk, put).await?;
     Ok(done)
+}
+
+/// Fails unless all other members that have run since the restore respond.
+///
+/// A node that was restored again may only lack its mount. Its rollback would invalidate the intact disk, which may have
+/// the last replica of some spans while another member is missing. Unlike an empty node, it could itself complete the
+/// quorum that commits this.
+async fn require_all_members(
+    peers: &dyn PeerConnector,
+    local: &NodeIdentity,
+    others: &BTreeMap<NodeId, NodeIntroduction>,
+) -> io::Result<()> {
+    let Some(newest) = others.values().max_by_key(|other| other.version) else {
+        return Ok(());
+    };
+    for (node, addr) in &newest.member_addrs {
+        if *node == local.node || others.contains_key(node) || pre_restore_addr(addr).is_some() {
+            continue;
+        }
+        let found = probe(peers.peer_at(addr)).await;
+        if !found.is_some_and(|found| found.member.id == *node && found.cluster == local.cluster) {
+            return Err(io::Error::other(format!(
+                "this node has restored its backup again, and the member at {addr} is missing, so rejoining could lose \
+                 newer spans. Put this node's previous data directory back, or start that member first. If both are \
+                 lost, empty --storageDataPath, and start this node without restore flags"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Resolves the configured peers or, if there are none, the addresses from before a restore. The latter may belong to

@@ -391,3 +391,21 @@ async fn new_node_of_a_restored_cluster_never_publishes_the_provisional_id() {
     let first_state = wait_for_state(added.node(0), |_| true).await;
     assert_eq!(Some(first_state.cluster), cluster.node(0).cluster());
 }
+
+#[tokio::test(start_paused = true)]
+async fn two_nodes_that_are_restored_again_leave_their_intact_disks_valid() {
+    let backup = TestBackup::create().await;
+    let mut cluster = backup.restore().await;
+    start_in_sync(&mut cluster, &[0, 1, 2]).await;
+    advance(&cluster).await;
+    cluster.kill(1).await;
+    cluster.kill(2).await;
+    let again = backup.restore().await;
+    for index in 1..3 {
+        let intact = std::mem::replace(&mut cluster.hosts[index].disk, again.hosts[index].disk.clone());
+        assert_start_fails(&mut cluster, index, "has restored its backup again").await;
+        cluster.hosts[index].disk = intact;
+    }
+    start_in_sync(&mut cluster, &[1, 2]).await;
+    assert_undisturbed(&cluster).await;
+}
