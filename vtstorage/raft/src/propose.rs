@@ -1,6 +1,7 @@
 //! Proposes commands from any node by forwarding them to the leader.
 
 use super::barriers::BarrierCoalescer;
+use super::moved_members::pre_restore_addr;
 use super::peer::{ForwardOutcome, PeerConnector, PeerError};
 use super::raft::{CommandReply, ConsensusError, RaftConsensus};
 use common_cluster::{ClusterCommand, ClusterState, CommandOutcome, CommandRejection, NodeId};
@@ -211,6 +212,11 @@ impl CommandProposer {
             .flatten()
             .collect();
         (!unreachable_addrs.is_empty() && unreachable_addrs.len() * 2 >= voters.len()).then(|| {
+            // The addresses from a backup may belong to the original cluster, which needs no recovery.
+            if unreachable_addrs.iter().all(|addr| pre_restore_addr(addr).is_some()) {
+                return "no quorum: the other nodes of the backup have not been found yet. Start them, with the current \
+                        addresses of all nodes in --cluster.peers".to_owned();
+            }
             format!(
                 "no quorum: {} of the {} voting storage nodes are unreachable ({}), so the cluster state cannot be \
                  changed. Start them again; if their disks are lost, see `vtctl unsafe-force-recovery`",

@@ -409,3 +409,12 @@ async fn two_nodes_that_are_restored_again_leave_their_intact_disks_valid() {
     start_in_sync(&mut cluster, &[1, 2]).await;
     assert_undisturbed(&cluster).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn restored_node_without_a_quorum_points_to_its_peers() {
+    let mut cluster = TestBackup::create().await.restore().await;
+    cluster.start(0).await;
+    let reason = cluster.node(0).newest_state().await.unwrap_err().to_string();
+    assert!(reason.contains("--cluster.peers"), "{reason}");
+    assert!(!reason.contains("unsafe-force-recovery"), "{reason}");
+}

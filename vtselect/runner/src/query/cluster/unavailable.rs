@@ -95,7 +95,7 @@ pub(super) fn unavailable_error(
     if unreachable_count > 0 {
         remedies.push(if is_probably_isolated(unreachable_count, state) {
 "Start the unreachable nodes. If they are running, this vtselect is cut off from them: fix the network, and do not \
-                 repair anything with vtctl."
+                 repair anything with vtctl. If they were restored from a backup, restart this vtselect."
 } else {
 "Start the unreachable nodes; `vtctl repair` replaces one that is permanently lost."
 });
