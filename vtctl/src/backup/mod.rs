@@ -20,8 +20,8 @@ use common_server::api::backups::{
 };
 use futures::future::{join_all, try_join_all};
 use hyper::Method;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::io::{self, Write};
 use std::time::Duration;
@@ -45,16 +45,6 @@ pub(crate) enum BackupCommandError {
     InvalidResponse(#[from] serde_json::Error),
     #[error("{0}Nothing was changed. Run again with --yes to apply it.")]
     NotConfirmed(String),
-}
-
-/// The result of the `list` task.
-#[derive(Serialize, Deserialize)]
-struct BackupListing {
-    #[serde(flatten)]
-    list: BackupListResult,
-    /// The deployments whose backups this one has taken over. Older releases omit it.
-    #[serde(default)]
-    taken_over: Vec<String>,
 }
 
 /// The result of a command.
@@ -97,9 +87,8 @@ pub(crate) async fn run(
             accept_loss,
         } => command.create(name.as_deref(), policy, *accept_loss).await,
         BackupAction::List => {
-            let listing: BackupListing = command.run_on_any_node("list", &json!({})).await?;
-            let text = output::describe_list(&listing.list, &listing.taken_over);
-            Ok(BackupOutcome::new(text, &listing))
+            let list: BackupListResult = command.run_on_any_node("list", &json!({})).await?;
+            Ok(BackupOutcome::new(output::describe_list(&list), &list))
         }
         BackupAction::Verify { name } => command.verify(name.clone()).await,
         BackupAction::TakeOver { deployment } => command.take_over(deployment.clone(), is_confirmed).await,

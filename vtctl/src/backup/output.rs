@@ -63,7 +63,7 @@ fn describe_gaps(contents: &BackupSummary, indent: &str) -> String {
     text
 }
 
-pub(super) fn describe_list(list: &BackupListResult, taken_over: &[String]) -> String {
+pub(super) fn describe_list(list: &BackupListResult) -> String {
     if list.backups.is_empty() {
         return format!("There are no backups in {}.\n", list.url);
     }
@@ -79,11 +79,7 @@ pub(super) fn describe_list(list: &BackupListResult, taken_over: &[String]) -> S
         "tiered_days",
     ];
     let mut rows = vec![header.map(str::to_owned).to_vec()];
-    rows.extend(
-        list.backups
-            .iter()
-            .map(|backup| list_row(backup, &list.deployment, taken_over)),
-    );
+    rows.extend(list.backups.iter().map(|backup| list_row(backup, list)));
     let mut text = format!("Backups in {}:\n", list.url);
     render_rows(&mut text, &rows, "  ");
     for BackupInfo { name, contents, .. } in &list.backups {
@@ -94,15 +90,15 @@ pub(super) fn describe_list(list: &BackupListResult, taken_over: &[String]) -> S
     text
 }
 
-fn list_row(backup: &BackupInfo, own_deployment: &str, taken_over: &[String]) -> Vec<String> {
+fn list_row(backup: &BackupInfo, list: &BackupListResult) -> Vec<String> {
     let state = match backup.state {
         BackupState::Complete => "complete",
         BackupState::Incomplete => "incomplete",
         BackupState::Damaged => "damaged",
     };
     let deployment = match backup.deployment.as_deref() {
-        Some(id) if id == own_deployment => "this",
-        Some(id) if taken_over.iter().any(|taken| taken == id) => "taken-over",
+        Some(id) if id == list.deployment => "this",
+        Some(id) if list.taken_over.iter().any(|taken| taken == id) => "taken-over",
         other => other.unwrap_or("-"),
     };
     let nodes = backup.nodes.iter().enumerate();

@@ -145,7 +145,7 @@ async fn commit(
 )]
 async fn list(State(service): State<Arc<BackupService>>, audit: AuditContext) -> Response {
     audit.mark_read_only();
-    start_task(&service, "list", |service, _| async move { service.listing().await })
+    start_task(&service, "list", |service, _| async move { service.list().await })
 }
 
 /// Reads a whole backup and checks its checksums.

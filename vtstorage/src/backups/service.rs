@@ -15,7 +15,6 @@ use common_cluster::{BackupOwner, ClusterState, ErasureId};
 use common_server::api::backups::BackupListResult;
 use metrics::{describe_gauge, gauge};
 use parking_lot::Mutex;
-use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -43,15 +42,6 @@ pub struct BackupService {
     /// The snapshots that are being uploaded.
     pub(super) uploading: Mutex<BTreeSet<SnapshotName>>,
     pub(super) span_counter: Arc<Mutex<SpanCounter>>,
-}
-
-/// The result of the `list` task.
-#[derive(Serialize)]
-pub(super) struct BackupListing {
-    #[serde(flatten)]
-    list: BackupListResult,
-    /// The deployments whose backups this one has taken over.
-    pub(super) taken_over: BTreeSet<String>,
 }
 
 impl BackupService {
@@ -149,21 +139,17 @@ impl BackupService {
     }
 
     pub(super) async fn list(&self) -> Result<BackupListResult, BackupError> {
-        Ok(self.listing().await?.list)
-    }
-
-    pub(super) async fn listing(&self) -> Result<BackupListing, BackupError> {
         let location = self.location()?;
         let deployment = self.deployment()?;
         let catalog = self.refresh_catalog().await?;
         let mut taken_over = location.lineage(&catalog, &deployment).await?;
         taken_over.remove(&deployment);
-        let list = BackupListResult {
+        Ok(BackupListResult {
             url: location.url(),
             deployment,
             backups: location.describe(&catalog).await?,
-        };
-        Ok(BackupListing { list, taken_over })
+            taken_over: taken_over.into_iter().collect(),
+        })
     }
 }
 

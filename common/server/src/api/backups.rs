@@ -145,6 +145,9 @@ pub struct BackupListResult {
     /// Id of the responding cluster or single node.
     pub deployment: String,
     pub backups: Vec<BackupInfo>,
+    /// The deployments whose backups the responding one has taken over.
+    #[serde(default)]
+    pub taken_over: Vec<String>,
 }
 
 /// The result of one node's upload.

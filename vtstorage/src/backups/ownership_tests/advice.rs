@@ -3,7 +3,6 @@
 use super::{SHORT_LEASE, TestNode};
 use crate::lifecycle::ErasureArchive as _;
 use common_server::api::backups::{BackupDeleteRequest, BackupTakeOverRequest};
-use std::collections::BTreeSet;
 use tempfile::tempdir;
 
 /// Counts the warnings of an expiry and of an erasure that suggest a takeover.
@@ -36,8 +35,8 @@ async fn a_restore_test_is_never_suggested() {
     let service = &replacement.service;
     let repeated = service.take_over(&BackupTakeOverRequest::default()).await.unwrap();
     assert!(repeated.effect.ends_with("nothing to take over."));
-    let taken_over = service.listing().await.unwrap().taken_over;
-    assert_eq!(taken_over, BTreeSet::from([original_id]));
+    let taken_over = service.list().await.unwrap().taken_over;
+    assert_eq!(taken_over, [original_id]);
 
     let location = service.location().unwrap();
     let first = location.find_committed("a").await.unwrap();
