@@ -2,7 +2,9 @@
 //! location, which may be unreachable, or have other backups, by the time a restored node restarts.
 
 use super::restore::RestoreNodeSelector;
-use crate::snapshots::{DATA_DIR, META_DIR, RestoreMode, RestoreRecord, SnapshotManifest, StagedRestore};
+use crate::snapshots::{
+    DATA_DIR, META_DIR, NO_RESTORE_FILE, RestoreMode, RestoreRecord, SnapshotManifest, StagedRestore,
+};
 use common_cluster::{ClusterState, NodeId};
 use common_server::api::backups::LATEST_BACKUP;
 use std::collections::BTreeSet;
@@ -11,10 +13,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use vtstorage_engine::store::UnusedStore;
 use vtstorage_raft::metadata;
-
-/// Exists in the span store's directory once the node has started without `--storage.restoreFrom`. Releases before
-/// 0.5.0 wrote neither this file nor a [`RestoreRecord`].
-pub(super) const NO_RESTORE_FILE: &str = "no-restore";
 
 /// The values of the `--storage.restore*` flags.
 #[derive(Clone, Debug)]

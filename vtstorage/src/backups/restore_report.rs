@@ -1,7 +1,7 @@
 //! Compares a restored store with its backup, and reports the outcome in the log, the status and a metric.
 
-use super::restore_flags::{NO_RESTORE_FILE, RestoreFlags};
-use crate::snapshots::{DATA_DIR, RestoreRecord};
+use super::restore_flags::RestoreFlags;
+use crate::snapshots::RestoreRecord;
 use common_model::date::Date;
 use common_model::time::TimeRange;
 use metrics::{describe_gauge, gauge};
@@ -51,11 +51,6 @@ impl RestoreReport {
             report.summary = Some(summary);
         }
         report
-    }
-
-    /// True if the node at `path` was restored, and has never started without `--storage.restoreFrom` since. Blocks.
-    pub(crate) fn is_unacknowledged(path: &Path) -> bool {
-        matches!(RestoreRecord::read(path), Ok(Some(_))) && !path.join(DATA_DIR).join(NO_RESTORE_FILE).exists()
     }
 
     pub(super) fn publish(&self) {

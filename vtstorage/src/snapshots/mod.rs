@@ -36,5 +36,8 @@ pub(crate) const META_DIR: &str = "meta";
 /// Holds the name under which a standalone store writes to object storage. It is not part of snapshots, so a restored
 /// store gets a new identity.
 pub(crate) const STORE_NAME_FILE: &str = "bucket-owner";
+/// Exists in the span store's directory once the node has started without `--storage.restoreFrom`. Releases before
+/// 0.5.0 wrote neither this file nor a [`RestoreRecord`].
+pub(crate) const NO_RESTORE_FILE: &str = "no-restore";
 /// Holds the erasure requests that came with a restored backup, until the node has submitted them.
 pub(crate) const RESTORED_ERASURES_DIR: &str = "restored-erasures";

@@ -1,6 +1,6 @@
 //! The record of the backup or snapshot from which a node's data was restored.
 
-use super::DATA_DIR;
+use super::{DATA_DIR, NO_RESTORE_FILE};
 use common_cluster::ErasureId;
 use common_model::date::Date;
 use common_model::time::UnixNanos;
@@ -84,6 +84,11 @@ impl RestoreRecord {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(io::Error::new(error.kind(), format!("{}: {error}", file.display()))),
         }
+    }
+
+    /// True if the node at `path` was restored, and has never started without `--storage.restoreFrom` since. Blocks.
+    pub(crate) fn is_unacknowledged(path: &Path) -> bool {
+        matches!(Self::read(path), Ok(Some(_))) && !path.join(DATA_DIR).join(NO_RESTORE_FILE).exists()
     }
 
     /// Replaces the record atomically and durably.

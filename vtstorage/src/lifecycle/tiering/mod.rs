@@ -53,8 +53,8 @@ pub(crate) use report::TieringApiDoc;
 
 use super::closing_gate::ClosingGate;
 use super::metadata_store::{MetadataError, MetadataStore};
-use crate::backups::RestoreReport;
 use crate::job::{BackgroundJob, JobRunner};
+use crate::snapshots::RestoreRecord;
 use axum::extract::rejection::JsonRejection;
 use common_base::backoff::Backoff;
 use common_cluster::{
@@ -268,7 +268,7 @@ impl TieringService {
             health_error: Mutex::default(),
             downsampling_error: Mutex::default(),
             started_at: OnceLock::new(),
-            has_unacknowledged_restore: RestoreReport::is_unacknowledged(&configured.directory),
+            has_unacknowledged_restore: RestoreRecord::is_unacknowledged(&configured.directory),
             folders_at_startup: Mutex::default(),
         }))
     }
