@@ -151,7 +151,7 @@ test('an empty tenant offers the tenants with spans that the user may read', asy
 
   const sre = await visitAs('sre');
   await sre.getByText('Tenant 0:0 has no spans').waitFor();
-  await sre.getByRole('button', { name: '3:0' }).click();
+  await sre.getByRole('button', { name: '3:0', exact: true }).click();
   await sre.getByRole('link', { name: 'till' }).waitFor();
 });
 
