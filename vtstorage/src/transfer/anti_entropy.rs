@@ -4,10 +4,12 @@
 use super::context::TransferContext;
 use super::error::TransferError;
 use super::pull::{ReplicaPull, extent_for_pass, restrict_to_slots};
-use common_cluster::{Extent, NodeId, PullScope, SlotSet, SpanPullRequest, plan_peer_sync};
+use common_cluster::{ClusterState, Extent, ExtentRange, NodeId, PullScope, SlotSet, SpanPullRequest, plan_peer_sync};
 use common_model::date::Date;
+use common_model::ids::Epoch;
 use common_model::time::UnixNanos;
 use common_plan::contract::WriteError;
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
@@ -45,7 +47,7 @@ impl AntiEntropySync {
         for (other, shared) in plan_peer_sync(&state, self.context.cluster.id(), state.sealed) {
             let shared = restrict_to_slots(&shared, slots);
             for day in days.start().through(*days.end()) {
-                spans += self.fetch_day(other, day, &shared, state.version).await?;
+                spans += self.fetch_day(other, day, &shared, &state).await?;
             }
         }
         Ok(spans)
@@ -58,27 +60,32 @@ impl AntiEntropySync {
         from: NodeId,
         day: Date,
         extent: &Extent,
-        version: u64,
+        state: &ClusterState,
     ) -> Result<u64, TransferError> {
         let passes = Leaf(&self.engine).repair_pass_count(day, extent.slots);
         let mut spans = 0;
         for pass in 0..passes {
             let extent = extent_for_pass(extent, pass, passes);
             if !extent.is_empty() {
-                spans += self.fetch(from, day, extent, version).await?;
+                spans += self.fetch(from, day, extent, state).await?;
             }
         }
         self.context.metrics.repaired_spans.increment(spans);
         Ok(spans)
     }
 
-    async fn fetch(&self, from: NodeId, day: Date, extent: Extent, version: u64) -> Result<u64, TransferError> {
+    async fn fetch(&self, from: NodeId, day: Date, extent: Extent, state: &ClusterState) -> Result<u64, TransferError> {
         let _guard = self.context.extents_lock.read().await;
         let mut known = Leaf(&self.engine).known_spans(day, extent.clone()).await?;
+        // If an epoch closes when only one owner has stored a request, the others store its retry under the next one.
+        let siblings = sibling_epochs(state, day, &extent);
+        if !siblings.is_empty() {
+            known.skip(Leaf(&self.engine).known_spans(day, siblings).await?);
+        }
         let request = SpanPullRequest {
             extent: extent.clone(),
             scope: PullScope::Day(day),
-            version,
+            version: state.version,
         };
         let repair_id = UnixNanos::now().0;
         let mut spans = 0;
@@ -96,5 +103,40 @@ impl AntiEntropySync {
                 "some of the stored spans are missing",
             )))
         }
+    }
+}
+
+/// Returns the other epochs of the history entries that `extent` covers in part. An entry is read, moved and dropped as
+/// a whole, so a span that is stored under any of its epochs is not missing.
+fn sibling_epochs(state: &ClusterState, day: Date, extent: &Extent) -> Extent {
+    // Once a partition has been closed, the epoch of a row also determines whether it is visible and kept.
+    let boundaries = &state.downsampling.read_only_boundaries;
+    if boundaries.iter().any(|boundary| day < boundary.before) || state.downsampling.reopened.contains_key(&day) {
+        return Extent::default();
+    }
+    let mut siblings: BTreeMap<(Epoch, Epoch), SlotSet> = BTreeMap::new();
+    for range in &extent.ranges {
+        let (first, last) = range.epochs;
+        for slot in range.slots.iter() {
+            let mut entries = state.placement.epoch_ranges(slot).map(|(epochs, _)| epochs);
+            let Some((from, end)) = entries.find(|(from, end)| *from <= first && last <= *end) else {
+                continue;
+            };
+            // An epoch that this state does not know may have other owners.
+            let end = end.min(state.epoch);
+            if from < first {
+                siblings.entry((from, Epoch(first.0 - 1))).or_default().insert(slot);
+            }
+            if last < end {
+                siblings.entry((Epoch(last.0 + 1), end)).or_default().insert(slot);
+            }
+        }
+    }
+    let ranges = siblings
+        .into_iter()
+        .map(|(epochs, slots)| ExtentRange { epochs, slots });
+    Extent {
+        slots: extent.slots,
+        ranges: ranges.collect(),
     }
 }

@@ -194,7 +194,7 @@ impl BlockRepair {
         }
         let is_repaired = |part: &CorruptPart| is_fully_repairable(part, &epochs, &plans);
         let (repaired, remaining): (Vec<CorruptPart>, Vec<CorruptPart>) = parts.into_iter().partition(is_repaired);
-        let spans = self.fetch_all(day, plans, state.version).await?;
+        let spans = self.fetch_all(day, plans, &state).await?;
         self.context.replicas.sync().await?;
         self.engine.mark_repaired(repaired).await?;
         if !is_fully_available {
@@ -282,11 +282,11 @@ impl BlockRepair {
     }
 
     /// Fetches a partition from the planned replicas. Returns the number of spans that were missing.
-    async fn fetch_all(&mut self, day: Date, plans: Vec<ReadPlan>, version: u64) -> Result<u64, TransferError> {
+    async fn fetch_all(&mut self, day: Date, plans: Vec<ReadPlan>, state: &ClusterState) -> Result<u64, TransferError> {
         let sync = AntiEntropySync::new(self.context.clone(), self.engine.clone());
         let mut spans = 0;
         for (from, extent) in plans.into_iter().flat_map(|plan| plan.nodes) {
-            let fetched = sync.fetch_day(from, day, &extent, version).await;
+            let fetched = sync.fetch_day(from, day, &extent, state).await;
             spans += fetched.inspect_err(|error| self.record_source_failure(from, error))?;
         }
         Ok(spans)

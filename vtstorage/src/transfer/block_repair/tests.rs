@@ -121,3 +121,23 @@ async fn available_spans_are_fetched_even_if_others_are_lost() {
     assert_contains_exactly(&engine.view(), spans(0, 10, 1));
     assert_eq!(repair.partly_repaired[&TODAY], [corrupt_block(1)]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn spans_under_another_epoch_of_the_same_history_entry_are_not_stored_again() {
+    // The third epoch has the same owners as the second. The first has others, so its rows may move elsewhere.
+    for (local_epoch, missing) in [(Epoch(3), 0), (Epoch(1), 10)] {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = open(dir.path(), &[]);
+        let context = transfer_context(Arc::new(replica_with_spans(Epoch(2))), engine.clone()).await;
+        let state = context.cluster.state().unwrap();
+        let request = replica_with_spans(local_epoch).writes.remove(0);
+        engine.write_replica(request, 16, &state.placement).await.unwrap();
+
+        let mut repair = BlockRepair::new(context, engine.clone(), UnrepairablePartitions::default());
+        let outcome = repair.repair_partition(TODAY, vec![corrupt_block(2)]).await;
+        assert!(matches!(outcome, Ok(BlockRepairOutcome::Repaired { spans }) if spans == missing));
+        if missing == 0 {
+            assert_contains_exactly(&engine.view(), spans(0, 10, 1));
+        }
+    }
+}

@@ -23,6 +23,8 @@ const MAX_SPANS_PER_PASS: u64 = 4 << 20;
 pub struct KnownSpans {
     /// Span duration by identity hash.
     spans: HashMap<u128, u64>,
+    /// Likewise, for spans that are stored under other epochs and must not be stored again.
+    skipped: HashMap<u128, u64>,
     /// Number of writes issued so far, used to derive their request ids.
     write_count: u64,
 }
@@ -37,6 +39,11 @@ impl KnownSpans {
         self.spans.is_empty()
     }
 
+    /// Treats the spans of `other` as stored, without making them members of this set.
+    pub fn skip(&mut self, other: Self) {
+        self.skipped = other.spans;
+    }
+
     /// Adds a record and returns true if it is new. A longer record of a known span is new, because the lost data may
     /// be the end of a span whose beginning is stored.
     pub(super) fn add(&mut self, identity: &[u8], duration: u64) -> bool {
@@ -48,7 +55,8 @@ impl KnownSpans {
     }
 
     pub(super) fn contains(&self, identity: &[u8], duration: u64) -> bool {
-        let known = self.spans.get(&xxh3_128(identity));
+        let hash = xxh3_128(identity);
+        let known = self.spans.get(&hash).max(self.skipped.get(&hash));
         known.is_some_and(|known| *known >= duration)
     }
 
