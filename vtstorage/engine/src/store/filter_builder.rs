@@ -17,7 +17,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::group_filter::{EncodedGroupFilter, GroupFilterBuilder};
-use vtstorage_format::block::{Block, BlockId, StoredBlock};
+use vtstorage_format::block::{BlockId, StoredBlock};
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -214,14 +214,7 @@ impl FilterBuilder {
     }
 
     fn build_filter(&self, day: Date, id: BlockId, level: u8) -> Result<(), StorageError> {
-        let header = self.blocks.chunks().read_header(day, id)?;
-        let chunks = self.blocks.chunks().clone();
-        let block = Block {
-            id,
-            day,
-            header,
-            chunks,
-        };
+        let block = self.blocks.chunks().open_uncached(day, id)?;
         let mut builder = GroupFilterBuilder::default();
         builder.add_block(id, &block.tokens()?)?;
         self.commit(day, &[], builder.finish(level))

@@ -12,7 +12,7 @@ use quick_cache::sync::Cache;
 use rocksdb::ReadOptions;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::block::{BlockHeader, BlockId, CachePolicy, ChunkId, ChunkSource, PageCache};
+use vtstorage_format::block::{Block, BlockHeader, BlockId, CachePolicy, ChunkId, ChunkSource, PageCache};
 
 #[derive(Clone)]
 struct ChunkWeighter;
@@ -93,6 +93,16 @@ impl ChunkStore {
         let value = db.get_pinned_cf(&family, keys::header(block)?)?.ok_or_else(missing)?;
         let (_, header) = keys::parse_header_value(&value)?;
         BlockHeader::from_bytes(header).map(Arc::new)
+    }
+
+    /// Opens a block for background work, without adding its header to the cache.
+    pub(crate) fn open_uncached(self: &Arc<Self>, day: Date, id: BlockId) -> Result<Block, StorageError> {
+        Ok(Block {
+            id,
+            day,
+            header: self.read_header(day, id)?,
+            chunks: self.clone(),
+        })
     }
 
     /// Returns the combined size of the chunk cache and the page cache.

@@ -9,7 +9,7 @@ use rocksdb::WriteBatch;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::block::{Block, BlockId, BlockUsage, CachePolicy};
+use vtstorage_format::block::{BlockId, BlockUsage, CachePolicy};
 
 /// Time between checks for new blocks.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -120,14 +120,7 @@ impl UsageMeter {
 
     /// Persists the size breakdown of a block, unless it already has one.
     fn record_block_usage(&self, day: Date, id: BlockId) -> Result<(), StorageError> {
-        let header = self.blocks.chunks().read_header(day, id)?;
-        let chunks = self.blocks.chunks().clone();
-        let block = Block {
-            id,
-            day,
-            header,
-            chunks,
-        };
+        let block = self.blocks.chunks().open_uncached(day, id)?;
         if block.recorded_usage().is_some() {
             return Ok(());
         }
