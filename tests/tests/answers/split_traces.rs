@@ -68,6 +68,7 @@ const PROMQL: &[&str] = &[
 const LOGSQL: &[&str] = &[
     "kind:=5 | fields _time, trace_id, span_id, parent_span_id, name",
     "* | sort by (duration desc, span_id) limit 20 | fields span_id, duration",
+    "* | stats count_uniq(trace_id) traces",
     "* | stats by (name) count() spans, count_uniq(trace_id) traces, sum(duration) time",
 ];
 

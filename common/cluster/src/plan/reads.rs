@@ -52,6 +52,15 @@ impl Extent {
         }
     }
 
+    /// True if the extent covers the whole history of each of its slots, so that its traces have no spans outside it.
+    pub fn has_whole_traces(&self, placement: &Placement) -> bool {
+        self.ranges.iter().all(|range| {
+            let (first, last) = range.epochs;
+            let starts_with_history = |slot| placement.history(slot).iter().all(|entry| first <= entry.from);
+            last == Epoch(u32::MAX) && range.slots.iter().all(starts_with_history)
+        })
+    }
+
     /// Restricts the extent to `slots`.
     #[must_use]
     pub fn within(&self, slots: &SlotSet) -> Self {

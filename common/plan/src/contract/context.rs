@@ -496,6 +496,10 @@ impl QueryContext {
         self.options.hints.picks_exemplars
     }
 
+    pub fn has_exclusive_traces(&self) -> bool {
+        self.options.hints.has_exclusive_traces
+    }
+
     /// The number of spans and calls that the root query has taken from rollups so far.
     pub fn rollup_rows(&self) -> &RollupRowCounter {
         &self.root().rollup_rows

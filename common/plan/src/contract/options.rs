@@ -42,6 +42,9 @@ pub struct PlanHints {
     /// The caller uses only the trace id, start and end of [picked](crate::query::FunctionKind::PickSpan) spans. A
     /// store may then omit their other fields.
     pub picks_exemplars: bool,
+    /// The caller merges the result only with results of other traces. A store may then return the number of distinct
+    /// trace ids instead of their hashes.
+    pub has_exclusive_traces: bool,
     /// The caller needs only a sample of a [`QueryShape::Aggregate`](crate::query::QueryShape::Aggregate) result that
     /// has more groups than this. A store may then read the newest spans first and stop once it has more. A result with
     /// fewer groups stays exact. 0 if all groups are needed.

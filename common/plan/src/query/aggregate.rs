@@ -5,7 +5,7 @@ use super::eval::{ColumnValue, first_value};
 use super::groups::{AggregateGroups, GroupKeyValue};
 use super::rows::check_single_valued;
 use super::scalar::{BucketSize, BucketSpec, sampling_threshold};
-use super::states::{Count, Extreme, MinOrMax, PickStrategy, PickedSpan, Quantile, State, Sum, Uniq};
+use super::states::{Count, Extreme, MinOrMax, PickStrategy, PickedSpan, Quantile, State, StateList, Sum, Uniq};
 use super::{Column, EventField, SpanField, SpanFilter};
 use crate::contract::QueryError;
 use common_model::span::Span;
@@ -36,6 +36,22 @@ impl AggregateQuery {
     pub fn groups_by_trace(&self) -> bool {
         let is_trace = |key: &GroupKey| key.column == Column::Field(SpanField::TraceId) && key.bucket.is_none();
         self.by.iter().any(is_trace)
+    }
+
+    /// Replaces the sets of distinct trace ids with their sizes, as
+    /// [`PlanHints::has_exclusive_traces`](crate::contract::PlanHints::has_exclusive_traces) allows.
+    pub fn discard_trace_ids(&self, groups: &mut AggregateGroups) {
+        // A trace can be in several groups, and the caller may merge groups whose keys look the same.
+        if !self.by.is_empty() {
+            return;
+        }
+        for (index, function) in self.functions.iter().enumerate() {
+            if function.columns.contains(&Column::Field(SpanField::TraceId))
+                && let Some(StateList::Uniq(states)) = groups.states_mut(index)
+            {
+                states.iter_mut().for_each(Uniq::discard_values);
+            }
+        }
     }
 
     /// Returns the initial states of a group.

@@ -45,6 +45,7 @@ pub fn query_to_proto(
         first_version: context.first_version().unwrap_or_default(),
         partial_allowed: context.is_partial_allowed(),
         picks_exemplars: context.picks_exemplars(),
+        has_exclusive_traces: context.has_exclusive_traces(),
         names_only: context.is_names_only(),
         enough_groups: context.enough_groups().unwrap_or_default() as u64,
         trace_limit: context.trace_limit().map(|limit| proto::TraceSizeLimit {
@@ -92,6 +93,7 @@ pub fn query_from_proto(
             counts_rows: request.counts_rows,
             names_only: request.names_only,
             picks_exemplars: request.picks_exemplars,
+            has_exclusive_traces: request.has_exclusive_traces,
             enough_groups: usize::try_from(request.enough_groups).unwrap_or(usize::MAX),
         },
     };

@@ -343,11 +343,13 @@ fn queries_round_trip() {
     let context = context.with_hints(PlanHints {
         names_only: true,
         enough_groups: 7,
+        has_exclusive_traces: true,
         ..PlanHints::default()
     });
     let hinted = messages::query_to_proto(&query, WireSchema::V1, &context.child()).unwrap();
     let (_, _, hints) = messages::query_from_proto(&hinted, &memory(10)).unwrap();
     assert_eq!((hints.is_names_only(), hints.enough_groups()), (true, Some(7)));
+    assert!(hints.has_exclusive_traces() && !limits.has_exclusive_traces());
     assert_eq!(hints.trace_limit(), None);
     let trace_limit = Some(common_plan::contract::TraceSizeLimit { spans: 3, bytes: 5 });
     let mut options = context.options();

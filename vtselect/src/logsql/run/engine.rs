@@ -380,7 +380,11 @@ impl PipelineInput<'_> {
         grouping: &AggregatePushdown,
         push: &mut RowBlockSink<'_>,
     ) -> Result<(), ExecError> {
-        let (groups, _account) = self.engine.fetch_groups(plan, self.explain())?;
+        let hints = PlanHints {
+            has_exclusive_traces: true,
+            ..self.engine.hints
+        };
+        let (groups, _account) = self.engine.with_hints(hints).fetch_groups(plan, self.explain())?;
         let seconds = self.context.rate_seconds;
         let groups = match self.planned.pipes.first() {
             Some(Pipe::Sort(sort)) => grouping.top_groups(groups, sort, seconds, &self.context.query)?,

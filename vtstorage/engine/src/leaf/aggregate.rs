@@ -100,7 +100,11 @@ pub(super) fn aggregate(
         total.merge(other)?;
     }
     total.update_reservation(&query.context)?;
-    Ok(total.into_groups())
+    let (mut groups, reserved_bytes) = total.into_groups();
+    if query.context.has_exclusive_traces() {
+        work.aggregation.query.discard_trace_ids(&mut groups);
+    }
+    Ok((groups, reserved_bytes))
 }
 
 /// Decides which blocks keep their decoded columns in the page cache: the newest ones, as many as fit. Caching more

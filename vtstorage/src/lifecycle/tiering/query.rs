@@ -7,11 +7,8 @@ use super::restored::UNLISTED_WARNING;
 use super::{TieringService, runs_of_all_variants, visible_runs};
 use async_trait::async_trait;
 use common_cluster::DEFAULT_SLOT_COUNT;
-use common_cluster::{
-    ClusterState, Extent, ExtentRange, NodeResponsePart, NodeResponseStream, Slot, SlotSet, TieringState,
-};
+use common_cluster::{Extent, NodeResponsePart, NodeResponseStream, Slot, SlotSet, TieringState};
 use common_model::date::Date;
-use common_model::ids::Epoch;
 use common_model::time::TimeRange;
 use common_plan::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
 use common_plan::query::{QueryPlan, QueryShape};
@@ -256,7 +253,7 @@ impl TieringService {
         }
         // Otherwise, another node may have the partition on its disk.
         let serves_all_epochs = || match (self.metadata.store.state(), &query.extent) {
-            (Some(state), Some(extent)) => has_all_epochs(&state, extent),
+            (Some(state), Some(extent)) => extent.has_whole_traces(&state.placement),
             _ => true,
         };
         if tiering.awaits_takeover
@@ -286,7 +283,7 @@ impl TieringService {
         );
         let is_affected = is_duplicate_sensitive && query.plan.range.start.day() < tiering.read_before;
         // Other nodes serve other epochs of these slots, and may have done so before a partition was moved.
-        let is_shared = is_affected && !has_all_epochs(&state, extent);
+        let is_shared = is_affected && !extent.has_whole_traces(&state.placement);
         let first_local_day = match query.context.first_version() {
             _ if !is_shared => tiering.read_before,
             Some(version) => tiering.read_before_at(version).ok_or_else(concurrent_move_error)?,
@@ -497,22 +494,6 @@ fn mark_incomplete(results: NodeResponseStream) -> NodeResponseStream {
         part => part,
     };
     results.map_ok(mark).boxed()
-}
-
-/// True if the extent covers all epochs that its slots were ever written in.
-fn has_all_epochs(state: &ClusterState, extent: &Extent) -> bool {
-    let is_complete = |range: &ExtentRange| {
-        let first_epoch = |slot| {
-            state
-                .placement
-                .history(slot)
-                .first()
-                .map_or(Epoch(0), |entry| entry.from)
-        };
-        range.epochs.1 == vtstorage_object_storage::COLD_EPOCH
-            && range.slots.iter().all(|slot| range.epochs.0 <= first_epoch(slot))
-    };
-    extent.ranges.iter().all(is_complete)
 }
 
 fn unadopted_cause(day: Date) -> String {

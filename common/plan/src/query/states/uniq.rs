@@ -30,8 +30,13 @@ impl Uniq {
     pub fn update_text(&mut self, value: &str) {
         match parse_canonical_int(value) {
             Some(int) => self.update_i64(int),
-            None => self.insert(xxh3_64(value.as_bytes())),
+            None => self.insert(Self::key_of_text(value.as_bytes())),
         }
+    }
+
+    /// Returns the key of a string that is not an integer, for [`Self::insert`].
+    pub fn key_of_text(text: &[u8]) -> u64 {
+        xxh3_64(text)
     }
 
     /// Adds a tuple of more than one value; `buffer` saves allocations.
@@ -43,16 +48,23 @@ impl Uniq {
 
     /// The number of distinct tuples.
     pub fn count(&self) -> u64 {
-        let count = self.keys.len() as u64;
+        let count = self.keys.count();
         if self.limit > 0 { count.min(self.limit) } else { count }
     }
 
     /// True if the limit is reached, so that more values would not change the result.
     pub fn is_full(&self) -> bool {
-        self.limit > 0 && self.keys.len() as u64 >= self.limit
+        self.limit > 0 && self.keys.count() >= self.limit
     }
 
-    fn insert(&mut self, key: u64) {
+    /// Keeps only the count. No state that is merged with this one may have any of its values.
+    pub(crate) fn discard_values(&mut self) {
+        self.keys.discard_all();
+    }
+
+    /// Adds a value by its key.
+    #[inline]
+    pub fn insert(&mut self, key: u64) {
         if !self.is_full() {
             self.keys.insert(key);
         }

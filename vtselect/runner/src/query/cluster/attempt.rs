@@ -23,6 +23,8 @@ pub(super) struct NodeReadAttempt {
     pub id: NodeId,
     pub node: Option<Arc<dyn StorageNode>>,
     pub extent: Extent,
+    /// True only if no other attempt reads spans of the same traces.
+    pub has_whole_traces: bool,
     /// Version of the cluster state from which the extent was computed.
     pub version: u64,
     /// True if the response is accepted even though it may be incomplete.
@@ -100,7 +102,10 @@ impl NodeReadAttempt {
             extent: self.extent.clone(),
             last_resort: self.last_resort,
         };
-        let response = timeout(RESPONSE_START_TIMEOUT, node.query(query, output.context.child())).await;
+        let mut hints = output.context.options().hints;
+        hints.has_exclusive_traces &= self.has_whole_traces;
+        let context = output.context.child().with_hints(hints);
+        let response = timeout(RESPONSE_START_TIMEOUT, node.query(query, context)).await;
         let mut rest = response.map_err(|_| self.not_responding_error())??;
         let first = self.next_part(&mut rest, health).await?;
         Ok(StartedResponse { first, rest })

@@ -269,6 +269,8 @@ impl ExtentReader {
             id,
             node: self.fanout.view.node(id),
             extent: pending.extent.clone(),
+            // A retry may see another placement than the attempts that read the other epochs of its slots.
+            has_whole_traces: pending.is_first_attempt() && pending.extent.has_whole_traces(&state.placement),
             version: state.version,
             last_resort,
             delivered: pending.delivered.clone(),

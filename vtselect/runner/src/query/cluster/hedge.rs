@@ -159,6 +159,8 @@ impl HedgedRead<'_> {
             id,
             node: self.fanout.view.node(id),
             extent,
+            // Always correct, and hedges are too rare for their size to matter.
+            has_whole_traces: false,
             version,
             last_resort: false,
             delivered: self.attempt.delivered.clone(),

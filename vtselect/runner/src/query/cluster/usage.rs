@@ -43,6 +43,7 @@ async fn query_member(
             slots: state.settings.slots,
             ranges: Vec::new(),
         },
+        has_whole_traces: false,
         version: state.version,
         // The node's data uses disk space whether or not it is complete.
         last_resort: true,

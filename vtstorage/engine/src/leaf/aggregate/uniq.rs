@@ -8,7 +8,7 @@ use super::update::FunctionUpdate;
 use crate::leaf::filter::format_hex;
 use common_model::ids::TraceId;
 use common_model::invariant::DebugUnwrap;
-use common_plan::query::states::StateMut;
+use common_plan::query::states::{StateMut, Uniq};
 use common_plan::query::{GroupKeyValue, displays_zero_values, double_text};
 use hashbrown::HashSet;
 use vtstorage_format::compact_ints::{CompactInts, OffsetInt, with_offsets};
@@ -108,20 +108,21 @@ fn add_trace_ids<A: GroupAssignment>(
     // The spans of a trace are adjacent, so repeated ids can be skipped.
     let mut last = None;
     let mut digits = [0; 32];
+    let mut keys = Vec::new();
     update.columns.matched.for_each_value(rows, ids, |position, id| {
         let group = update.assignment.group(position);
         if group == NO_GROUP || last == Some((group, *id)) {
             return;
         }
         last = Some((group, *id));
-        if let Some(StateMut::Uniq(state)) = states.get(group as usize) {
-            state.update_text(
-                str::from_utf8(format_hex(&id.0, &mut digits))
-                    .ok()
-                    .debug_unwrap_or_default(),
-            );
-        }
+        keys.push((group, Uniq::key_of_text(format_hex(&id.0, &mut digits))));
     });
+    // In a loop of their own, the cache misses of a large set overlap.
+    for keys in keys.chunk_by(|a, b| a.0 == b.0) {
+        if let Some(StateMut::Uniq(state)) = states.get(keys[0].0 as usize) {
+            keys.iter().for_each(|(_, key)| state.insert(*key));
+        }
+    }
 }
 
 fn add_tuples<A: GroupAssignment>(

@@ -138,7 +138,7 @@ impl StorageNode for FakeQueryNode {
         unreachable!("these tests do not write")
     }
 
-    async fn query(&self, query: NodeQuery, _: QueryContext) -> Result<NodeResponseStream, QueryError> {
+    async fn query(&self, query: NodeQuery, context: QueryContext) -> Result<NodeResponseStream, QueryError> {
         *self.query_count.lock() += usize::from(!query.extent.ranges.is_empty());
         let fault = *self.fault.lock();
         let unavailable = || QueryError::Unavailable(format!("node {} is down", self.id));
@@ -157,7 +157,13 @@ impl StorageNode for FakeQueryNode {
             _ => {}
         }
         let in_sync = fault != Some(FakeNodeFault::NotInSync);
-        let result = self.execute(&query)?;
+        let mut result = self.execute(&query)?;
+        if let (QueryShape::Aggregate(aggregation), QueryResult::Groups { groups, .. }) =
+            (&query.plan.shape, &mut result)
+            && context.has_exclusive_traces()
+        {
+            aggregation.discard_trace_ids(groups);
+        }
         if let QueryResult::Traces { found, .. } = &result {
             *self.traces_returned.lock() += found.iter().filter(|found| !found.trace.spans.is_empty()).count();
         }

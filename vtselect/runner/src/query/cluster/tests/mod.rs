@@ -10,6 +10,7 @@ mod newest;
 mod quantiles;
 mod slow_nodes;
 mod summaries;
+mod trace_counts;
 mod turns;
 mod zones;
 
