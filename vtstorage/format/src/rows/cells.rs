@@ -37,7 +37,11 @@ impl LoadedColumns {
         self.0.retain(|(_, loaded)| loaded.is_some());
         let mut present = RowSet::empty(rows);
         for LoadedColumn { rows, values } in self.0.iter().filter_map(|(_, loaded)| loaded.as_ref()) {
-            rows.row_numbers(values.len()).for_each(|row| present.insert(row));
+            match rows {
+                LoadedRows::Set(rows) => present.union(rows.rows()),
+                LoadedRows::Dense { start } => present.insert_range(*start..start.saturating_add(values.len() as u32)),
+                LoadedRows::Sparse(rows) => rows.iter().for_each(|row| present.insert(*row)),
+            }
         }
         present
     }

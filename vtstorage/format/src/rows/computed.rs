@@ -2,7 +2,7 @@
 //! of the input attributes.
 
 use super::row_classes::RowClasses;
-use super::{LoadedColumn, LoadedColumns, LoadedRows, LoadedValues, RowSet, RowSource, StringList};
+use super::{LoadedColumn, LoadedColumns, LoadedRows, LoadedValues, RankedRows, RowSet, RowSource, StringList};
 use common_model::value::AttrValue;
 use common_plan::query::ComputedColumn;
 use common_plan::schedule::maybe_yield;
@@ -25,27 +25,34 @@ pub fn load_computed(
         return Ok(None);
     }
     inputs.load_more(source, column.other_columns(), &candidates)?;
+    let candidates = RankedRows::new(candidates);
     let mut classes = RowClasses::new(&inputs, &candidates);
     let mut rows = Vec::new();
-    let mut values = Vec::new();
-    for (index, row) in candidates.iter().enumerate() {
-        if index % ROWS_PER_YIELD_CHECK == 0 {
+    let mut indexes = Vec::new();
+    for (position, row) in candidates.rows().iter().enumerate() {
+        if position % ROWS_PER_YIELD_CHECK == 0 {
             maybe_yield()?;
         }
-        if let Some(value) = classes.evaluate(column, row) {
+        if let Some(index) = classes.evaluate(column, position, row) {
             rows.push(row);
-            values.push(value);
+            indexes.push(index);
         }
     }
-    Ok((!rows.is_empty()).then(|| LoadedColumn {
-        rows: LoadedRows::Sparse(rows),
-        values: to_typed_values(&values).unwrap_or(LoadedValues::Mixed(values)),
-    }))
+    if rows.is_empty() {
+        return Ok(None);
+    }
+    let values = dictionary_encode(&classes.values, &indexes).unwrap_or_else(|| {
+        let value = |index: &u32| classes.values[*index as usize].clone();
+        let values: Vec<AttrValue> = indexes.iter().map(value).collect();
+        to_typed_numbers(&values).unwrap_or(LoadedValues::Mixed(values))
+    });
+    let rows = LoadedRows::Sparse(rows);
+    Ok(Some(LoadedColumn { rows, values }))
 }
 
-/// Converts values of a single type to the typed form, which is fastest for filtering and grouping. Returns `None` if
+/// Converts numbers of a single type to the typed form, which is fastest for filtering and grouping. Returns `None` if
 /// the types are mixed.
-fn to_typed_values(values: &[AttrValue]) -> Option<LoadedValues> {
+fn to_typed_numbers(values: &[AttrValue]) -> Option<LoadedValues> {
     let int = |value: &AttrValue| match value {
         AttrValue::Int(number) => Some(*number),
         _ => None,
@@ -63,11 +70,12 @@ fn to_typed_values(values: &[AttrValue]) -> Option<LoadedValues> {
             .map(double)
             .collect::<Option<_>>()
             .map(LoadedValues::Double),
-        _ => dictionary_encode(values),
+        _ => None,
     }
 }
 
-fn dictionary_encode(values: &[AttrValue]) -> Option<LoadedValues> {
+/// Encodes the values at `indexes`. Returns `None` unless all are strings.
+fn dictionary_encode(values: &[AttrValue], indexes: &[u32]) -> Option<LoadedValues> {
     let mut dict = StringList::default();
     let mut codes_by_string = HashMap::<&str, u32>::new();
     let mut codes = Vec::with_capacity(values.len());
@@ -79,6 +87,7 @@ fn dictionary_encode(values: &[AttrValue]) -> Option<LoadedValues> {
             next
         }));
     }
+    let codes: Vec<u32> = indexes.iter().map(|index| codes[*index as usize]).collect();
     Some(LoadedValues::Dict {
         dict: dict.into(),
         codes: codes.into(),
