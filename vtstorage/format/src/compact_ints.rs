@@ -233,7 +233,7 @@ impl PartialEq for CompactInts {
 pub struct CompactIntsBuilder {
     base: u64,
     offsets: OffsetBuffer,
-    /// The largest offset so far.
+    /// Has as many bits as the largest offset so far.
     max_offset: u64,
 }
 
@@ -266,7 +266,8 @@ impl CompactIntsBuilder {
     pub fn extend(&mut self, numbers: &[u64]) {
         let base = self.base;
         let offset = |number: &u64| number.wrapping_sub(base);
-        let max = numbers.iter().map(offset).max().unwrap_or_default();
+        // An upper bound with as many bits as the maximum, and much faster to compute.
+        let max = numbers.iter().map(offset).fold(0, |bits, offset| bits | offset);
         self.max_offset = self.max_offset.max(max);
         self.offsets.widen(max);
         let numbers = numbers.iter().map(offset);

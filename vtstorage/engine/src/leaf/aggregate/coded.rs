@@ -48,6 +48,8 @@ impl OffsetDecoder {
 
 /// Codes are looked up in an array if the value range of a column is smaller than this, and in a hash map otherwise.
 const MAX_TABLE_SLOTS: u64 = 1 << 16;
+/// With fewer rows, clearing the array costs more than the hash map.
+const MAX_SLOTS_PER_ROW: u64 = 8;
 
 impl CodedColumn {
     /// Creates a column in which no row has a value.
@@ -193,7 +195,7 @@ impl<'q> ColumnCoder<'q> {
             base: ints.base(),
             displays_zero,
         };
-        if max.abs_diff(min) < MAX_TABLE_SLOTS {
+        if max.abs_diff(min) < MAX_TABLE_SLOTS.min(MAX_SLOTS_PER_ROW * self.matched.len as u64) {
             let slot = |offset| decoder.decode(offset).abs_diff(min);
             with_offsets!(ints, offsets => self.encode_with_table(rows, offsets, max.abs_diff(min), slot, decoder));
         } else {

@@ -198,21 +198,36 @@ impl CodeTuples {
         }
     }
 
-    /// Adds one column at a time: the tuple number so far and the column's code together determine the next tuple
-    /// number.
+    /// Packs the codes of each row into one key. If a further column would overflow the keys, they are first replaced
+    /// with their tuple numbers.
     fn assign_with_map(&mut self, coded: &[CodedColumn], row_count: usize) {
-        self.row_tuples = vec![0; row_count];
+        let mut keys = vec![0u64; row_count];
+        let mut possible_keys = 1u64;
         for column in coded {
-            let mut tuples: HashMap<u64, u32> = HashMap::new();
-            self.first_positions.clear();
-            for (position, (tuple, code)) in self.row_tuples.iter_mut().zip(&column.codes).enumerate() {
-                let key = u64::from(*tuple) << 32 | u64::from(*code);
-                *tuple = *tuples.entry(key).or_insert_with(|| {
-                    self.first_positions.push(position);
-                    self.first_positions.len() as u32 - 1
-                });
+            let size = column.values.len() as u64;
+            if possible_keys.checked_mul(size).is_none() {
+                self.number_keys(&keys);
+                keys = self.row_tuples.iter().copied().map(u64::from).collect();
+                possible_keys = self.first_positions.len() as u64;
+            }
+            possible_keys *= size;
+            for (key, code) in keys.iter_mut().zip(&column.codes) {
+                *key = *key * size + u64::from(*code);
             }
         }
+        self.number_keys(&keys);
+    }
+
+    fn number_keys(&mut self, keys: &[u64]) {
+        let mut tuples: HashMap<u64, u32> = HashMap::new();
+        self.first_positions.clear();
+        let number = |(position, key): (usize, &u64)| {
+            *tuples.entry(*key).or_insert_with(|| {
+                self.first_positions.push(position);
+                self.first_positions.len() as u32 - 1
+            })
+        };
+        self.row_tuples = keys.iter().enumerate().map(number).collect();
     }
 
     /// Returns the concatenated values of each tuple.
@@ -232,3 +247,22 @@ impl CodeTuples {
 
 /// Tuples are looked up in an array of up to this many slots, and in a hash map otherwise.
 const MAX_TABLE_SLOTS: usize = 1 << 16;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tuples_stay_distinct_when_their_codes_exceed_64_bits() {
+        let column = |codes: [u32; 4]| {
+            let mut column = CodedColumn::without_values(0);
+            (1..1 << 16).for_each(|_| column.values.push(&[]));
+            column.codes = codes.into();
+            column
+        };
+        let columns = [[1, 2, 1, 1], [7; 4], [7; 4], [7; 4], [7; 4], [5, 5, 5, 6]].map(column);
+        let tuples = CodeTuples::new(&columns, 4);
+        assert_eq!(tuples.row_tuples, [0, 1, 0, 2]);
+        assert_eq!(tuples.first_positions, [0, 1, 3]);
+    }
+}

@@ -164,9 +164,12 @@ impl BlockRows<'_> {
         if key == SERVICE_NAME && self.header().services_are_strings {
             return self.load_service_names(selection);
         }
-        let (rows, codes) = self.load_dense(&columns.span.resource, selection)?;
         let extract = |origin: &[u8]| read_resource(origin).map(|r| find_path(&r.attributes, key).cloned());
         let values = values::extract_from_origins(&mut self.pages, &columns.resources, extract)?;
+        if values.iter().all(Option::is_none) {
+            return Ok(None);
+        }
+        let (rows, codes) = self.load_dense(&columns.span.resource, selection)?;
         Ok(values::expand_origin_values(rows, &codes, &values))
     }
 

@@ -108,7 +108,7 @@ impl BlockRows<'_> {
             });
         }
         let mut rows = LoadedRowsBuilder::default();
-        let mut ids = Vec::new();
+        let mut ids = Vec::with_capacity(pages.len() * PAGE_VALUES);
         for page in pages {
             for trace in relations::traces_for_rows(self.block, &mut self.pages, page.clone())? {
                 let rows_in_page = trace.rows.start.max(page.start)..trace.rows.end.min(page.end);
