@@ -14,7 +14,7 @@
 
 use crate::batch::{DecodeLimits, SpanBatch, SpanReader};
 use crate::block::{Block, BlockHeader, BlockId, BlockOptions, CachePolicy, EncodedBlock, MemoryChunks, encode};
-use crate::codec::{PageCompressor, PageDecompressor};
+use crate::codec::{compress_page, decompress_page};
 use crate::rows::{RowSet, RowSource};
 use crate::testing::{NOON, fixed_request, to_memory_block};
 use common_model::ids::{Epoch, SpanId, TenantId, TraceId};
@@ -62,7 +62,7 @@ impl BlockChecker {
         let (version, fields) = header.split_at(VERSION_BYTES);
         Self {
             version: version.to_vec(),
-            header_fields: PageDecompressor::default().decompress(fields, usize::MAX).unwrap(),
+            header_fields: decompress_page(fields, usize::MAX).unwrap(),
             spans: read_spans(&to_memory_block(encoded.clone())).unwrap(),
             encoded,
         }
@@ -88,10 +88,7 @@ impl BlockChecker {
             }
         }
         let mut header = self.version.clone();
-        PageCompressor::new()
-            .unwrap()
-            .compress(&header_fields, &mut header)
-            .unwrap();
+        compress_page(&header_fields, &mut header).unwrap();
         let Ok(header) = BlockHeader::from_bytes(&header) else {
             assert!(header_fields != self.header_fields, "an intact header is rejected");
             return;

@@ -2,7 +2,7 @@
 //! size limit.
 
 use crate::batch::CellKind;
-use crate::codec::{FixedStream, IntStream, PageDecompressor, StreamSegments, StringStream, TextPool};
+use crate::codec::{FixedStream, IntStream, StreamSegments, StringStream, TextPool, compress_page, decompress_page};
 use common_model::ids::{Epoch, TenantId};
 use common_model::value::map_keys;
 use serde::{Deserialize, Serialize};
@@ -225,14 +225,14 @@ impl BlockHeader {
         };
         let fields = fields.map_err(|e| StorageError::corrupt("block header", e.to_string()))?;
         let mut out = version.to_le_bytes().to_vec();
-        out.extend(zstd::bulk::compress(&fields, 1).map_err(|e| StorageError::corrupt("block header", e.to_string()))?);
+        compress_page(&fields, &mut out)?;
         Ok(out)
     }
 
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, StorageError> {
         let corrupt = |reason: &str| StorageError::corrupt("block header", reason);
         let (version, fields) = bytes.split_first_chunk::<4>().ok_or_else(|| corrupt("too short"))?;
-        let fields = || PageDecompressor::default().decompress(fields, MAX_HEADER_BYTES);
+        let fields = || decompress_page(fields, MAX_HEADER_BYTES);
         let header: Self = match u32::from_le_bytes(*version) {
             // When the fields change, keep this version's fields as a separate type and convert it into a header.
             BLOCK_FORMAT_WITHOUT_POOL => postcard::from_bytes(&fields()?).map_err(|e| corrupt(&e.to_string()))?,

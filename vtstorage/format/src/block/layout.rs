@@ -1,7 +1,7 @@
 //! The layout of a table: its row shapes and, for each page of rows, the rank of each column (its number of values
 //! before that page). Together they locate the values of any row without reading earlier pages.
 
-use crate::codec::{PAGE_VALUES, PageCompressor, PageDecompressor};
+use crate::codec::{PAGE_VALUES, compress_page, decompress_page};
 use common_model::invariant::DebugUnwrap;
 use serde::{Deserialize, Serialize};
 use vtstorage_disk::error::StorageError;
@@ -61,7 +61,7 @@ impl TableLayout {
         Self { shapes, ranks }
     }
 
-    pub fn to_bytes(&self, compressor: &mut PageCompressor) -> Result<Vec<u8>, StorageError> {
+    pub fn to_bytes(&self) -> Result<Vec<u8>, StorageError> {
         let error = |reason: String| StorageError::corrupt("table layout", reason);
         let counts = self
             .ranks
@@ -74,13 +74,13 @@ impl TableLayout {
         };
         let bytes = postcard::to_stdvec(&stored).map_err(|e| error(e.to_string()))?;
         let mut out = Vec::new();
-        compressor.compress(&bytes, &mut out)?;
+        compress_page(&bytes, &mut out)?;
         Ok(out)
     }
 
-    pub fn from_bytes(bytes: &[u8], decompressor: &mut PageDecompressor) -> Result<Self, StorageError> {
+    pub fn from_bytes(bytes: &[u8]) -> Result<Self, StorageError> {
         let error = |reason: String| StorageError::corrupt("table layout", reason);
-        let bytes = decompressor.decompress(bytes, MAX_LAYOUT_BYTES)?;
+        let bytes = decompress_page(bytes, MAX_LAYOUT_BYTES)?;
         let stored: SerializedLayout = postcard::from_bytes(&bytes).map_err(|e| error(e.to_string()))?;
         let ranks = stored.counts.iter().map(|counts| {
             let mut total = 0;
@@ -173,8 +173,8 @@ mod tests {
     fn rank_counts_values_before_page() {
         let rows: Vec<u64> = (0..3_000).map(|row| row % 3).collect();
         let layout = TableLayout::new(vec![vec![0], vec![0, 1], vec![]], 2, &rows);
-        let decoded = layout.to_bytes(&mut PageCompressor::new().unwrap()).unwrap();
-        let decoded = TableLayout::from_bytes(&decoded, &mut PageDecompressor::default()).unwrap();
+        let decoded = layout.to_bytes().unwrap();
+        let decoded = TableLayout::from_bytes(&decoded).unwrap();
         assert_eq!(decoded, layout);
         for page in 0..4 {
             let before = &rows[..(page * PAGE_VALUES).min(rows.len())];
@@ -188,7 +188,7 @@ mod tests {
     #[test]
     fn large_layout_round_trips() {
         let layout = TableLayout::new(vec![vec![u16::MAX; 23 << 20]], 0, &[]);
-        let stored = layout.to_bytes(&mut PageCompressor::new().unwrap()).unwrap();
-        assert!(TableLayout::from_bytes(&stored, &mut PageDecompressor::default()).unwrap() == layout);
+        let stored = layout.to_bytes().unwrap();
+        assert!(TableLayout::from_bytes(&stored).unwrap() == layout);
     }
 }

@@ -5,7 +5,7 @@
 //! is missing, readers compute it from the column.
 
 use crate::batch::{CellKind, spilled_attributes};
-use crate::codec::{PageCompressor, PageDecompressor};
+use crate::codec::{compress_page, decompress_page};
 use crate::rows::StringList;
 use common_model::otlp::wire::ProtobufError;
 use hashbrown::HashMap;
@@ -104,21 +104,21 @@ impl SpilledKeys {
 
     /// Serializes the format version, followed in compressed form by the bytes of all keys, their lengths and their
     /// kinds.
-    pub(super) fn to_bytes(&self, compressor: &mut PageCompressor) -> Result<Vec<u8>, StorageError> {
+    pub(super) fn to_bytes(&self) -> Result<Vec<u8>, StorageError> {
         let lengths: Vec<u32> = self.keys.iter().map(|key| key.len() as u32).collect();
         let fields = (self.keys.parts().0, lengths, self.kinds.as_slice());
         let fields = postcard::to_stdvec(&fields).map_err(corrupt)?;
         let mut out = vec![FORMAT_VERSION];
-        compressor.compress(&fields, &mut out)?;
+        compress_page(&fields, &mut out)?;
         Ok(out)
     }
 
     /// Deserializes a list. Returns `None` if it has the format of a later release.
-    pub(super) fn from_bytes(bytes: &[u8], decompressor: &mut PageDecompressor) -> Result<Option<Self>, StorageError> {
+    pub(super) fn from_bytes(bytes: &[u8]) -> Result<Option<Self>, StorageError> {
         let Some(packed) = bytes.strip_prefix(&[FORMAT_VERSION]) else {
             return Ok(None);
         };
-        let fields = decompressor.decompress(packed, MAX_LIST_BYTES)?;
+        let fields = decompress_page(packed, MAX_LIST_BYTES)?;
         let (keys, mut ends, kinds): (&[u8], Vec<u32>, &[u8]) = postcard::from_bytes(&fields).map_err(corrupt)?;
         let mut total = 0u32;
         for end in &mut ends {
@@ -147,11 +147,8 @@ mod tests {
         kinds.add(CellKind::Int);
         let keys = ["first", "second"].map(|key| (key.to_owned(), kinds));
         let list = SpilledKeysBuilder(keys.into_iter().collect()).finish();
-        let bytes = list.to_bytes(&mut PageCompressor::new().unwrap()).unwrap();
+        let bytes = list.to_bytes().unwrap();
         common_testing::golden::assert_bytes_match("block.txt", "spilled keys", &bytes);
-        assert_eq!(
-            SpilledKeys::from_bytes(&bytes, &mut PageDecompressor::default()).unwrap(),
-            Some(list)
-        );
+        assert_eq!(SpilledKeys::from_bytes(&bytes).unwrap(), Some(list));
     }
 }

@@ -2,7 +2,7 @@
 //! values best.
 
 use super::pco_pages::{MAX_PCO_VALUES, pco_error, pco_size, read_pco, write_pco};
-use super::{IntKind, PAGE_VALUES, PageCompressor, PageDecompressor, SegmentWriter, StreamSegments};
+use super::{IntKind, PAGE_VALUES, SegmentWriter, StreamSegments, compress_page, decompress_page};
 use crate::block::ChunkId;
 use crate::compact_ints::{CompactInts, CompactIntsBuilder};
 use bitpacking::{BitPacker, BitPacker4x};
@@ -53,11 +53,10 @@ impl IntStream {
         role: IntRole,
         values: &[u64],
         stream: u16,
-        compressor: &mut PageCompressor,
         chunks: &mut Vec<(ChunkId, Vec<u8>)>,
     ) -> Result<Self, StorageError> {
         let count = values.len() as u32;
-        let encoding = choose_encoding(kind, role, values, compressor)?;
+        let encoding = choose_encoding(kind, role, values)?;
         let mut writer = SegmentWriter::new(stream, chunks);
         let encoding = match encoding {
             IntEncoding::Pco(_) => IntEncoding::Pco(write_pco(kind, values, &mut writer)?),
@@ -66,7 +65,7 @@ impl IntStream {
                 if !matches!(encoding, IntEncoding::Const(_)) {
                     for values in values.chunks(PAGE_VALUES) {
                         page.clear();
-                        write_page(&encoding, values, compressor, &mut page)?;
+                        write_page(&encoding, values, &mut page)?;
                         writer.push_page(values.len() as u32, &page);
                     }
                 }
@@ -117,19 +116,13 @@ pub enum IntDecoder {
 
 impl IntDecoder {
     /// Appends the `n` values of a page to `out`.
-    pub fn decode(
-        &mut self,
-        page: &[u8],
-        n: usize,
-        decompressor: &mut PageDecompressor,
-        out: &mut Vec<u64>,
-    ) -> Result<(), StorageError> {
+    pub fn decode(&mut self, page: &[u8], n: usize, out: &mut Vec<u64>) -> Result<(), StorageError> {
         match self {
             Self::Const(value) => out.resize(out.len() + n, *value),
             Self::Packed { min, width } => {
                 read_packed(page, n, *width, |value| min.wrapping_add(u64::from(value)), out)?;
             }
-            Self::Zstd { min, width } => read_zstd(page, n, *min, *width, decompressor, out)?,
+            Self::Zstd { min, width } => read_zstd(page, n, *min, *width, out)?,
             Self::Unsigned(chunk) => {
                 let start = out.len();
                 out.resize(start + n, 0);
@@ -148,12 +141,7 @@ impl IntDecoder {
 
 impl IntDecoder {
     /// Decodes the `n` values of a page into the narrowest width that fits.
-    pub fn decode_compact(
-        &mut self,
-        page: &[u8],
-        n: usize,
-        decompressor: &mut PageDecompressor,
-    ) -> Result<CompactInts, StorageError> {
+    pub fn decode_compact(&mut self, page: &[u8], n: usize) -> Result<CompactInts, StorageError> {
         let (base, bits) = match self {
             Self::Const(value) => return Ok(CompactInts::repeated(*value, n)),
             Self::Packed {
@@ -165,17 +153,14 @@ impl IntDecoder {
                 return Ok(CompactInts::from_u8_offsets(*min, offsets));
             }
             Self::Zstd { min, width: 1 } => {
-                return Ok(CompactInts::from_u8_offsets(
-                    *min,
-                    decompress_codes(page, n, decompressor)?,
-                ));
+                return Ok(CompactInts::from_u8_offsets(*min, decompress_codes(page, n)?));
             }
             Self::Packed { min, width } => (*min, *width),
             Self::Zstd { min, width } => (*min, width.saturating_mul(8)),
             Self::Unsigned(_) | Self::Signed(_) | Self::Double(_) => (0, 32),
         };
         let mut wide = Vec::with_capacity(n);
-        self.decode(page, n, decompressor, &mut wide)?;
+        self.decode(page, n, &mut wide)?;
         let mut numbers = CompactIntsBuilder::new(base, bits, n);
         numbers.extend(&wide);
         Ok(numbers.finish())
@@ -183,12 +168,7 @@ impl IntDecoder {
 }
 
 /// Chooses an encoding based on the range of all values and on a sample of three pages.
-fn choose_encoding(
-    kind: IntKind,
-    role: IntRole,
-    values: &[u64],
-    compressor: &mut PageCompressor,
-) -> Result<IntEncoding, StorageError> {
+fn choose_encoding(kind: IntKind, role: IntRole, values: &[u64]) -> Result<IntEncoding, StorageError> {
     let Some(first) = values.first() else {
         return Ok(IntEncoding::Const(0));
     };
@@ -223,7 +203,7 @@ fn choose_encoding(
         };
         let mut page = Vec::new();
         for values in &sample {
-            write_page(&encoding, values, compressor, &mut page)?;
+            write_page(&encoding, values, &mut page)?;
         }
         consider(page.len() as f64, encoding);
     }
@@ -264,12 +244,7 @@ fn sample_pages(values: &[u64]) -> Vec<&[u64]> {
 }
 
 /// Appends a bit-packed or zstd page.
-fn write_page(
-    encoding: &IntEncoding,
-    values: &[u64],
-    compressor: &mut PageCompressor,
-    out: &mut Vec<u8>,
-) -> Result<(), StorageError> {
+fn write_page(encoding: &IntEncoding, values: &[u64], out: &mut Vec<u8>) -> Result<(), StorageError> {
     match encoding {
         IntEncoding::Packed { min, width } => write_packed(values, *min, *width, out),
         IntEncoding::Zstd { min, width } => {
@@ -277,7 +252,7 @@ fn write_page(
                 .iter()
                 .flat_map(|v| v.wrapping_sub(*min).to_le_bytes().into_iter().take(usize::from(*width)));
             let raw: Vec<u8> = raw.collect();
-            compressor.compress(&raw, out)?;
+            compress_page(&raw, out)?;
         }
         IntEncoding::Const(_) | IntEncoding::Pco(_) => {}
     }
@@ -325,23 +300,16 @@ fn read_packed<T>(
 }
 
 /// Decompresses a page of codes, which must be exactly `size` bytes long.
-fn decompress_codes(page: &[u8], size: usize, decompressor: &mut PageDecompressor) -> Result<Vec<u8>, StorageError> {
-    let raw = decompressor.decompress(page, size)?;
+fn decompress_codes(page: &[u8], size: usize) -> Result<Vec<u8>, StorageError> {
+    let raw = decompress_page(page, size)?;
     if raw.len() != size {
         return Err(StorageError::corrupt("page of codes", "wrong length"));
     }
     Ok(raw)
 }
 
-fn read_zstd(
-    page: &[u8],
-    n: usize,
-    min: u64,
-    width: u8,
-    decompressor: &mut PageDecompressor,
-    out: &mut Vec<u64>,
-) -> Result<(), StorageError> {
-    let raw = decompress_codes(page, n * usize::from(width), decompressor)?;
+fn read_zstd(page: &[u8], n: usize, min: u64, width: u8, out: &mut Vec<u64>) -> Result<(), StorageError> {
+    let raw = decompress_codes(page, n * usize::from(width))?;
     match width {
         1 => out.extend(raw.iter().map(|v| min.wrapping_add(u64::from(*v)))),
         2 => out.extend(
@@ -371,16 +339,12 @@ mod tests {
 
     fn round_trip(kind: IntKind, role: IntRole, values: &[u64]) {
         let mut chunks = Vec::new();
-        let stream =
-            IntStream::encode(kind, role, values, 3, &mut PageCompressor::new().unwrap(), &mut chunks).unwrap();
+        let stream = IntStream::encode(kind, role, values, 3, &mut chunks).unwrap();
         assert_eq!(stream.count as usize, values.len());
         let mut decoder = stream.decoder().unwrap();
-        let mut decompressor = PageDecompressor::default();
         let mut decoded = Vec::new();
         if matches!(stream.encoding, IntEncoding::Const(_)) {
-            decoder
-                .decode(&[], values.len(), &mut decompressor, &mut decoded)
-                .unwrap();
+            decoder.decode(&[], values.len(), &mut decoded).unwrap();
         }
         let stored = |id| Ok(chunks.iter().find(|(chunk, _)| *chunk == id).unwrap().1.clone().into());
         for (chunk, range) in stream.segments.chunks(stream.count) {
@@ -388,10 +352,8 @@ mod tests {
             for page in 0..segment.page_count() {
                 let (range, bytes) = segment.page(page, range.end).unwrap();
                 let first = decoded.len();
-                decoder
-                    .decode(bytes, range.len(), &mut decompressor, &mut decoded)
-                    .unwrap();
-                let narrow = decoder.decode_compact(bytes, range.len(), &mut decompressor).unwrap();
+                decoder.decode(bytes, range.len(), &mut decoded).unwrap();
+                let narrow = decoder.decode_compact(bytes, range.len()).unwrap();
                 assert!(narrow.iter().eq(decoded[first..].iter().copied()));
             }
         }
@@ -420,18 +382,16 @@ mod tests {
         #[test]
         fn corrupt_pages_do_not_panic(page in prop::collection::vec(any::<u8>(), 0..200), n in 0usize..300, width in 0u8..40) {
             let mut out = Vec::new();
-            let _ = IntDecoder::Packed { min: 0, width }.decode(&page, n, &mut PageDecompressor::default(), &mut out);
-            let _ = IntDecoder::Zstd { min: 0, width: width % 5 }.decode(&page, n, &mut PageDecompressor::default(), &mut out);
-            let _ = IntDecoder::Packed { min: 0, width }.decode_compact(&page, n, &mut PageDecompressor::default());
-            let _ = IntDecoder::Zstd { min: 0, width: width % 5 }.decode_compact(&page, n, &mut PageDecompressor::default());
+            let _ = IntDecoder::Packed { min: 0, width }.decode(&page, n, &mut out);
+            let _ = IntDecoder::Zstd { min: 0, width: width % 5 }.decode(&page, n, &mut out);
+            let _ = IntDecoder::Packed { min: 0, width }.decode_compact(&page, n);
+            let _ = IntDecoder::Zstd { min: 0, width: width % 5 }.decode_compact(&page, n);
         }
     }
 
     #[test]
     fn encoding_is_chosen_by_values() {
-        let encoding = |role, values: &[u64]| {
-            choose_encoding(IntKind::Unsigned, role, values, &mut PageCompressor::new().unwrap()).unwrap()
-        };
+        let encoding = |role, values: &[u64]| choose_encoding(IntKind::Unsigned, role, values).unwrap();
         assert_eq!(encoding(IntRole::Codes, &[4; 9]), IntEncoding::Const(4));
         let noise: Vec<u64> = (0..5_000u64)
             .map(|i| xxhash_rust::xxh3::xxh3_64(&i.to_le_bytes()) % 200)
@@ -452,19 +412,15 @@ mod tests {
     #[test]
     fn streams_above_pco_limit_fall_back_to_zstd() {
         let values: Vec<u64> = (0..=MAX_PCO_VALUES as u64).map(|i| i * 1_000_000_000_007).collect();
-        let mut compressor = PageCompressor::new().unwrap();
-        let encoding = choose_encoding(IntKind::Signed, IntRole::Quantities, &values, &mut compressor).unwrap();
+        let encoding = choose_encoding(IntKind::Signed, IntRole::Quantities, &values).unwrap();
         assert_eq!(encoding, IntEncoding::Zstd { min: 0, width: 8 });
         let few = &values[5..305];
         let mut page = Vec::new();
-        write_page(&encoding, few, &mut compressor, &mut page).unwrap();
+        write_page(&encoding, few, &mut page).unwrap();
         let mut decoder = IntDecoder::Zstd { min: 0, width: 8 };
-        let mut decompressor = PageDecompressor::default();
         let mut decoded = Vec::new();
-        decoder
-            .decode(&page, few.len(), &mut decompressor, &mut decoded)
-            .unwrap();
-        let narrow = decoder.decode_compact(&page, few.len(), &mut decompressor).unwrap();
+        decoder.decode(&page, few.len(), &mut decoded).unwrap();
+        let narrow = decoder.decode_compact(&page, few.len()).unwrap();
         assert!(decoded == few && narrow.iter().eq(few.iter().copied()));
     }
 }

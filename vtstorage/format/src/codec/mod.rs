@@ -15,7 +15,7 @@ pub use ints::IntStream;
 pub use pool::{TextPool, TextPoolWriter};
 pub use segment::{PageSegment, SegmentWriter, StreamSegments};
 pub use strings::{PREFETCH_BATCH_SIZE, StringStream, prefetch_strings};
-pub use zstd_pages::{PageCompressor, PageDecompressor};
+pub use zstd_pages::{compress_page, decompress_page};
 
 use serde::{Deserialize, Deserializer, Serialize};
 

@@ -377,15 +377,7 @@ mod tests {
         let mut writer = TextPoolWriter::default();
         writer.add(2, &noise(0, 3_000));
         writer.add(5, &noise(0, 4_000));
-        let write = |pieces: &[&[u8]]| {
-            StringStream::encode(
-                pieces,
-                6,
-                None,
-                &mut crate::codec::PageCompressor::new()?,
-                &mut Vec::new(),
-            )
-        };
+        let write = |pieces: &[&[u8]]| StringStream::encode(pieces, 6, None, &mut Vec::new());
         let pool = writer.finish(write).unwrap().unwrap();
         assert_eq!([2, 3, 5].map(|stream| pool.stream_share(stream, 400)), [300, 0, 100]);
         assert_eq!(pool.text_bytes, 7_000);

@@ -2,7 +2,7 @@
 //! in the block's text [`pool`].
 
 use super::pool::{self, TextPoolWriter, write_varint};
-use super::{PAGE_VALUES, PageCompressor, PageDecompressor, STRING_PAGE_BYTES, SegmentWriter, StreamSegments};
+use super::{PAGE_VALUES, STRING_PAGE_BYTES, SegmentWriter, StreamSegments, compress_page, decompress_page};
 use crate::block::ChunkId;
 use crate::rows::StringList;
 use serde::{Deserialize, Serialize};
@@ -40,7 +40,6 @@ impl StringStream {
         values: &[T],
         stream: u16,
         mut pool: Option<&mut TextPoolWriter>,
-        compressor: &mut PageCompressor,
         chunks: &mut Vec<(ChunkId, Vec<u8>)>,
     ) -> Result<Self, StorageError> {
         let count = values.len() as u32;
@@ -62,9 +61,9 @@ impl StringStream {
         while !rest.is_empty() {
             let (page_values, remaining) = rest.split_at(page_length(rest));
             match pool.as_deref_mut().filter(|_| page_values.iter().any(is_long)) {
-                None => write_page(page_values, compressor, &mut raw, &mut page)?,
+                None => write_page(page_values, &mut raw, &mut page)?,
                 Some(pool) => {
-                    write_page(&to_recipes(page_values, stream, pool), compressor, &mut raw, &mut page)?;
+                    write_page(&to_recipes(page_values, stream, pool), &mut raw, &mut page)?;
                     page.insert(0, PAGE_TAG_RECIPES);
                 }
             }
@@ -113,12 +112,7 @@ pub fn prefetch_strings<'a>(texts: impl Iterator<Item = &'a [u8]>) {
 }
 
 /// Encodes a page as all lengths followed by all bytes, compressed unless that makes it larger.
-fn write_page<T: AsRef<[u8]>>(
-    values: &[T],
-    compressor: &mut PageCompressor,
-    raw: &mut Vec<u8>,
-    page: &mut Vec<u8>,
-) -> Result<(), StorageError> {
+fn write_page<T: AsRef<[u8]>>(values: &[T], raw: &mut Vec<u8>, page: &mut Vec<u8>) -> Result<(), StorageError> {
     raw.clear();
     values.iter().for_each(|value| write_varint(value.as_ref().len(), raw));
     for values in values.chunks(PREFETCH_BATCH_SIZE) {
@@ -127,7 +121,7 @@ fn write_page<T: AsRef<[u8]>>(
     }
     page.clear();
     page.push(PAGE_TAG_ZSTD);
-    compressor.compress(raw, page)?;
+    compress_page(raw, page)?;
     if page.len() > raw.len() {
         page.clear();
         page.push(PAGE_TAG_RAW);
@@ -153,17 +147,12 @@ fn page_length<T: AsRef<[u8]>>(values: &[T]) -> usize {
 
 impl StringStream {
     /// Decodes a page that is expected to hold `n` strings.
-    pub fn decode(
-        &self,
-        page: &[u8],
-        n: usize,
-        decompressor: &mut PageDecompressor,
-    ) -> Result<StringList, StorageError> {
+    pub fn decode(&self, page: &[u8], n: usize) -> Result<StringList, StorageError> {
         let corrupt = |reason: String| StorageError::corrupt("page of strings", reason);
         let (kind, body) = page.split_first().ok_or_else(|| corrupt("empty".into()))?;
         let mut raw = match *kind {
             PAGE_TAG_RAW => body.to_vec(),
-            PAGE_TAG_ZSTD => decompressor.decompress(body, MAX_PAGE_BYTES)?,
+            PAGE_TAG_ZSTD => decompress_page(body, MAX_PAGE_BYTES)?,
             other => return Err(corrupt(format!("unknown kind {other}"))),
         };
         let (ends, offset) = read_ends(&raw, n).ok_or_else(|| corrupt("lengths".into()))?;
@@ -203,7 +192,7 @@ mod tests {
 
     fn round_trip(values: &[Vec<u8>]) {
         let mut chunks = Vec::new();
-        let stream = StringStream::encode(values, 3, None, &mut PageCompressor::new().unwrap(), &mut chunks).unwrap();
+        let stream = StringStream::encode(values, 3, None, &mut chunks).unwrap();
         assert_eq!(stream.count as usize, values.len());
         if let StringEncoding::Const(value) = &stream.encoding {
             assert!(values.iter().all(|v| v == value));
@@ -215,9 +204,7 @@ mod tests {
             let segment = PageSegment::new(stream.segments.read(chunk, stored).unwrap()).unwrap();
             for page in 0..segment.page_count() {
                 let (range, bytes) = segment.page(page, range.end).unwrap();
-                let texts = stream
-                    .decode(bytes, range.len(), &mut PageDecompressor::default())
-                    .unwrap();
+                let texts = stream.decode(bytes, range.len()).unwrap();
                 decoded.extend(texts.iter().map(<[u8]>::to_vec));
             }
         }
@@ -235,7 +222,7 @@ mod tests {
         #[test]
         fn corrupt_pages_do_not_panic(page in prop::collection::vec(any::<u8>(), 0..200), n in 0usize..50) {
             let stream = StringStream { encoding: StringEncoding::Paged, count: 0, segments: StreamSegments::default() };
-            let _ = stream.decode(&page, n, &mut PageDecompressor::default());
+            let _ = stream.decode(&page, n);
         }
     }
 

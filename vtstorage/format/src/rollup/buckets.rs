@@ -120,6 +120,9 @@ pub(super) struct BucketCounts {
     counts: Vec<u64>,
     /// A bit for each non-empty bucket, because most cells have few rows that lie far apart.
     used: Vec<u64>,
+    /// The lowest and the highest non-empty bucket.
+    lowest: usize,
+    highest: usize,
 }
 
 impl BucketCounts {
@@ -128,25 +131,37 @@ impl BucketCounts {
         Self {
             counts: vec![0; buckets],
             used: vec![0; buckets.div_ceil(64)],
+            lowest: usize::MAX,
+            highest: 0,
         }
     }
 
+    /// Adds a number of rows to each of some buckets.
     #[inline]
-    pub(super) fn add(&mut self, bucket: u16, rows: u64) {
-        let bucket = usize::from(bucket);
-        if let (Some(count), Some(word)) = (self.counts.get_mut(bucket), self.used.get_mut(bucket / 64)) {
-            *count += rows;
-            *word |= 1 << (bucket % 64);
+    pub(super) fn add(&mut self, buckets: impl Iterator<Item = (u16, u64)>) {
+        // Local variables stay in registers.
+        let (counts, used) = (self.counts.as_mut_slice(), self.used.as_mut_slice());
+        let (mut lowest, mut highest) = (self.lowest, self.highest);
+        for (bucket, rows) in buckets {
+            let bucket = usize::from(bucket);
+            if let (Some(count), Some(word)) = (counts.get_mut(bucket), used.get_mut(bucket / 64)) {
+                *count += rows;
+                *word |= 1 << (bucket % 64);
+                lowest = lowest.min(bucket);
+                highest = highest.max(bucket);
+            }
         }
+        (self.lowest, self.highest) = (lowest, highest);
     }
 
     /// Appends the encoded histogram to `out`, and empties it.
     pub(super) fn drain_into(&mut self, out: &mut ByteList) {
         let mut previous = 0;
-        for (index, word) in self.used.iter_mut().enumerate() {
-            while *word != 0 {
+        for index in self.lowest / 64..=self.highest / 64 {
+            let mut word = std::mem::take(&mut self.used[index]);
+            while word != 0 {
                 let bucket = index * 64 + word.trailing_zeros() as usize;
-                *word &= *word - 1;
+                word &= word - 1;
                 let distance = (bucket - previous) as u64;
                 let count = std::mem::take(&mut self.counts[bucket]);
                 out.bytes.push(((distance.min(ESCAPE) << 4) | count.min(ESCAPE)) as u8);
@@ -158,6 +173,8 @@ impl BucketCounts {
                 previous = bucket;
             }
         }
+        self.lowest = usize::MAX;
+        self.highest = 0;
         out.ends.push(out.bytes.len() as u32);
     }
 }
@@ -171,21 +188,21 @@ fn write_varint(mut number: u64, out: &mut Vec<u8>) {
     out.push(number as u8);
 }
 
-/// Returns `nibble`, or the varint that it announces.
+/// Returns `nibble` or the varint that it announces, and the remaining bytes.
 #[inline]
-fn unescape(nibble: u64, bytes: &mut &[u8]) -> Option<u64> {
+fn unescape(nibble: u64, bytes: &[u8]) -> Option<(u64, &[u8])> {
     if nibble != ESCAPE {
-        return Some(nibble);
+        return Some((nibble, bytes));
     }
-    let mut number = 0;
-    for shift in (0..u64::BITS).step_by(7) {
-        let byte = *bytes.split_off_first()?;
-        number |= u64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            break;
-        }
+    match bytes.split_first()? {
+        (&byte, rest) if byte < 0x80 => Some((byte.into(), rest)),
+        _ => read_long_varint(bytes),
     }
-    Some(number)
+}
+
+#[cold]
+fn read_long_varint(bytes: &[u8]) -> Option<(u64, &[u8])> {
+    postcard::take_from_bytes(bytes).ok()
 }
 
 /// Returns the non-empty buckets of a histogram in ascending order, with their counts.
@@ -194,7 +211,10 @@ pub fn decode_histogram(mut bytes: &[u8]) -> impl Iterator<Item = (u16, u64)> {
     let mut bucket: u16 = 0;
     std::iter::from_fn(move || {
         let byte = u64::from(*bytes.split_off_first()?);
-        bucket = bucket.wrapping_add(unescape(byte >> 4, &mut bytes)? as u16);
-        Some((bucket, unescape(byte & ESCAPE, &mut bytes)?))
+        let (distance, rest) = unescape(byte >> 4, bytes)?;
+        let (count, rest) = unescape(byte & ESCAPE, rest)?;
+        bytes = rest;
+        bucket = bucket.wrapping_add(distance as u16);
+        Some((bucket, count))
     })
 }

@@ -129,9 +129,7 @@ impl Cells {
                 continue;
             }
             for cell in inputs {
-                for (bucket, count) in buckets::decode_histogram(cell.histogram(index)) {
-                    scratch.add(bucket, count);
-                }
+                scratch.add(buckets::decode_histogram(cell.histogram(index)));
             }
             scratch.drain_into(&mut measure.histograms);
         }

@@ -7,7 +7,6 @@ use super::writer::{self, LevelCells, LevelSource};
 use super::{
     CellDetail, Cells, Projection, RollupContents, RollupHeader, RollupScope, SectionReader, SeriesKey, interval_start,
 };
-use std::rc::Rc;
 use vtstorage_disk::error::StorageError;
 
 /// Number of input intervals that are in memory at a time.
@@ -116,6 +115,6 @@ impl<R: SectionReader> LevelSource for MergedLevels<'_, R> {
             }
             level.extend(sum);
         }
-        Ok(Some(Rc::new(level)))
+        Ok(Some(level))
     }
 }

@@ -15,6 +15,7 @@
 
 pub mod buckets;
 mod builder;
+mod built_levels;
 mod cells;
 mod merge;
 mod section;
@@ -272,7 +273,8 @@ impl DurationSummary {
         max: 0,
     };
 
-    fn merged(self, other: Self) -> Self {
+    #[must_use]
+    pub fn merged(self, other: Self) -> Self {
         Self {
             sum: self.sum + other.sum,
             min: self.min.min(other.min),

@@ -2,7 +2,7 @@
 //! A query reads only the sections that it needs.
 
 use super::{RollupHeader, buckets};
-use crate::codec::{PageCompressor, PageDecompressor};
+use crate::codec::{compress_page, decompress_page};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::marker::PhantomData;
@@ -10,7 +10,7 @@ use vtstorage_disk::error::StorageError;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Increase this with any change to the types in a file, or to the meaning of a series key.
-const FORMAT_VERSION: u64 = 6;
+const FORMAT_VERSION: u64 = 7;
 
 /// The trailer consists of the format id and the offset of the header.
 pub const TRAILER_BYTES: usize = 16;
@@ -63,7 +63,7 @@ impl<T: Serialize + DeserializeOwned> Section<T> {
             file.extend_from_slice(&bytes);
         } else {
             file.push(COMPRESSED);
-            PageCompressor::new()?.compress(&bytes, file)?;
+            compress_page(&bytes, file)?;
         }
         let checksum = xxh3_64(&file[offset..]);
         file.extend_from_slice(&checksum.to_le_bytes());
@@ -83,7 +83,7 @@ impl<T: Serialize + DeserializeOwned> Section<T> {
         let decoded = match verified {
             [PLAIN, bytes @ ..] => postcard::from_bytes(bytes),
             [COMPRESSED, page @ ..] => {
-                let bytes = PageDecompressor::default().decompress(page, u32::MAX as usize)?;
+                let bytes = decompress_page(page, u32::MAX as usize)?;
                 postcard::from_bytes(&bytes)
             }
             _ => return Err(StorageError::corrupt("rollup", "unknown encoding")),

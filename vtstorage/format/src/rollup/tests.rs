@@ -24,7 +24,7 @@ fn histograms_round_trip() {
     let mut sum = buckets::BucketCounts::new();
     let mut encoded = ByteList::default();
     for index in 0..2 {
-        counts.iter().rev().for_each(|(bucket, count)| sum.add(*bucket, *count));
+        sum.add(counts.iter().rev().copied());
         sum.drain_into(&mut encoded);
         assert!(buckets::decode_histogram(encoded.get(index)).eq(counts));
     }

@@ -8,7 +8,6 @@ use super::{
     ByteList, CellCounts, CellDetail, Cells, INTERVAL_NANOS, MeasureSections, Projection, RollupContents, RollupHeader,
     RollupInterval, RollupLevel, RollupScope, RollupTier, Section, StoredProjection,
 };
-use std::rc::Rc;
 use vtstorage_disk::error::StorageError;
 
 // Indexes into `INTERVAL_NANOS`.
@@ -45,11 +44,11 @@ const MIN_CELL_REDUCTION: usize = 2;
 const BYTES_PER_ENTRY: usize = 24;
 
 /// The cells of each interval of one length, in time order.
-pub(super) type LevelCells = Rc<Vec<Cells>>;
+pub(super) type LevelCells = Vec<Cells>;
 
 pub(super) trait LevelSource {
-    /// Returns at least the columns of `detail`, or `None` if they are not known for intervals of this length. The
-    /// intervals and the order of their cells must not depend on `detail`.
+    /// Returns at least the columns that `detail` adds, or `None` if they are not known for intervals of this length.
+    /// The intervals and the order of their cells must not depend on `detail`.
     fn cells(
         &mut self,
         projection: Projection,

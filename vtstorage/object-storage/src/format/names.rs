@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{Block, CachePolicy, CatalogEntry};
-use vtstorage_format::codec::PageDecompressor;
+use vtstorage_format::codec::decompress_page;
 
 /// Longer service and span names are not listed, the same as on a local disk.
 const MAX_NAME_BYTES: usize = 4_096;
@@ -110,7 +110,7 @@ impl NameCatalog {
     }
 
     pub(crate) fn from_bytes(bytes: &[u8]) -> Result<Self, StorageError> {
-        postcard::from_bytes(&PageDecompressor::default().decompress(bytes, MAX_DECOMPRESSED_BYTES)?).map_err(corrupt)
+        postcard::from_bytes(&decompress_page(bytes, MAX_DECOMPRESSED_BYTES)?).map_err(corrupt)
     }
 }
 

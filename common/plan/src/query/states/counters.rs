@@ -92,6 +92,11 @@ impl BucketCounters {
         (0..self.len()).map(move |index| with_list!(self, list => list.get(index).map_or(0, |count| count.to_count())))
     }
 
+    /// Visits the index and value of each counter that is not 0.
+    pub(super) fn for_each_non_zero(&self, visit: impl FnMut(usize, u64)) {
+        with_list!(self, list => for_each_non_zero(list, visit));
+    }
+
     /// Returns the first index at which the running total exceeds `rank`, or the length if there is none.
     pub(super) fn index_of_rank(&self, rank: u64) -> usize {
         with_list!(self, list => index_of_rank(list, rank))
@@ -137,6 +142,18 @@ fn add<T: CounterInt>(list: &mut [T], indexes: impl Iterator<Item = usize>, time
     for index in indexes {
         if let Some(count) = list.get_mut(index) {
             *count += times;
+        }
+    }
+}
+
+fn for_each_non_zero<T: CounterInt>(list: &[T], mut visit: impl FnMut(usize, u64)) {
+    // The zeros follow no pattern, so a bit mask is cheaper than a branch per counter.
+    for (number, chunk) in list.chunks(64).enumerate() {
+        let bits = chunk.iter().map(|count| u64::from(count.to_count() > 0));
+        let mut mask = bits.enumerate().fold(0, |mask, (offset, bit)| mask | (bit << offset));
+        while let Some(count) = chunk.get(mask.trailing_zeros() as usize) {
+            visit(number * 64 + mask.trailing_zeros() as usize, count.to_count());
+            mask &= mask - 1;
         }
     }
 }

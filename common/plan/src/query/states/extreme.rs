@@ -83,6 +83,14 @@ impl Extreme {
         }
     }
 
+    /// Returns the value if it is a number without a unit.
+    pub(super) fn number(&self) -> Option<f64> {
+        match self.best.as_ref()? {
+            ExtremeValue::Int(best) => Some(*best as f64),
+            ExtremeValue::Text(_, best) => best.parse().ok(),
+        }
+    }
+
     fn is_better(&self, key: &OrderKey) -> bool {
         match &self.best {
             None => true,

@@ -90,17 +90,30 @@ impl Quantile {
         }
     }
 
-    /// Adds each integer the given number of times. They must be in ascending order.
-    pub fn update_counted(&mut self, values: &[(i64, u64)]) {
-        let total: u64 = values.iter().map(|(_, times)| times).sum();
+    /// Adds `total` non-negative integers, of which only the minimum and the maximum are known exactly. `buckets` has
+    /// approximate values between those two, in any order, with their counts.
+    pub fn update_histogram(
+        &mut self,
+        buckets: impl Iterator<Item = (i64, u64)>,
+        total: u64,
+        (least, greatest): (i64, i64),
+    ) {
         // A few values take less memory than a sketch.
-        if self.spilled.is_none() && total <= MAX_VALUE_COPIES {
-            let copies = |(value, times): &(i64, u64)| std::iter::repeat_n(*value, *times as usize);
-            self.ints.extend(values.iter().flat_map(copies));
-            self.spill_if_needed();
-        } else {
-            self.spill().add_counted(values, total);
+        if self.spilled.is_some() || total > MAX_VALUE_COPIES {
+            let spilled = self.spill();
+            spilled.add_int_extremes(least, greatest);
+            return spilled.numbers.add_counted(buckets, total, (least, greatest));
         }
+        let start = self.ints.len();
+        self.ints.reserve(total as usize);
+        buckets.for_each(|(value, times)| self.ints.extend(std::iter::repeat_n(value, times.min(total) as usize)));
+        if let Some(value) = self.ints.iter_mut().skip(start).min() {
+            *value = least;
+        }
+        if let Some(value) = self.ints.iter_mut().skip(start).max() {
+            *value = greatest;
+        }
+        self.spill_if_needed();
     }
 
     /// Adds a number. NaN is ignored.
@@ -215,8 +228,8 @@ impl Quantile {
                 } else {
                     sketch.to_mut().merge(spilled.numbers.clone());
                 }
-                least = least.min(spilled.least.text().parse().unwrap_or(f64::NEG_INFINITY));
-                greatest = greatest.max(spilled.greatest.text().parse().unwrap_or(f64::INFINITY));
+                least = least.min(spilled.least.number().unwrap_or(f64::NEG_INFINITY));
+                greatest = greatest.max(spilled.greatest.number().unwrap_or(f64::INFINITY));
             }
         }
         if sketch.count() == 0 {
@@ -320,20 +333,14 @@ impl ApproximateDistribution {
         let (Some(least), Some(greatest)) = (values.iter().min(), values.iter().max()) else {
             return;
         };
-        self.forms.ints = true;
-        self.least.update_i64(*least);
-        self.greatest.update_i64(*greatest);
+        self.add_int_extremes(*least, *greatest);
         self.numbers.add_ints(values, (*least, *greatest));
     }
 
-    fn add_counted(&mut self, ascending: &[(i64, u64)], total: u64) {
-        let (Some((least, _)), Some((greatest, _))) = (ascending.first(), ascending.last()) else {
-            return;
-        };
+    fn add_int_extremes(&mut self, least: i64, greatest: i64) {
         self.forms.ints = true;
-        self.least.update_i64(*least);
-        self.greatest.update_i64(*greatest);
-        self.numbers.add_counted(ascending, total);
+        self.least.update_i64(least);
+        self.greatest.update_i64(greatest);
     }
 
     fn add_float(&mut self, value: f64) {
@@ -364,8 +371,7 @@ impl ApproximateDistribution {
 
     fn all_numbers(&self) -> Vec<(f64, u64)> {
         let mut numbers = self.numbers.sorted_counts();
-        let ends = [&self.least, &self.greatest].map(|end| end.text().parse::<f64>());
-        let [Ok(least), Ok(greatest)] = ends else {
+        let (Some(least), Some(greatest)) = (self.least.number(), self.greatest.number()) else {
             return numbers;
         };
         let count = self.numbers.count();

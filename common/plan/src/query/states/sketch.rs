@@ -97,16 +97,21 @@ impl QuantileSketch {
         }
     }
 
-    /// Adds each integer the given number of times. They must be in ascending order, and `total` must be their count.
-    pub(super) fn add_counted(&mut self, ascending: &[(i64, u64)], total: u64) {
-        let (Some((least @ 1.., _)), Some((greatest, _))) = (ascending.first(), ascending.last()) else {
-            return (ascending.iter()).for_each(|(value, times)| self.add(*value as f64, *times));
-        };
+    /// Adds each integer the given number of times. All must be in `least..=greatest`, and `total` must be their count.
+    pub(super) fn add_counted(
+        &mut self,
+        values: impl Iterator<Item = (i64, u64)>,
+        total: u64,
+        (least, greatest): (i64, i64),
+    ) {
+        if least <= 0 {
+            return values.for_each(|(value, times)| self.add(value as f64, times));
+        }
         let buckets = &mut self.positive;
-        buckets.reserve_range(bucket_index(*least as f64), bucket_index(*greatest as f64), total);
+        buckets.reserve_range(bucket_index(least as f64), bucket_index(greatest as f64), total);
         let first = buckets.first;
-        let at_index = |(value, times): &(i64, u64)| (bucket_index(*value as f64).wrapping_sub(first), *times);
-        buckets.hits.add_counts(ascending.iter().map(at_index));
+        let at_index = move |(value, times): (i64, u64)| (bucket_index(value as f64).wrapping_sub(first), times);
+        buckets.hits.add_counts(values.map(at_index));
     }
 
     /// The memory that a sketch of these numbers would need, without building it.
@@ -136,9 +141,14 @@ impl QuantileSketch {
 
     /// Returns all numbers in ascending order with their counts, within the relative error.
     pub(super) fn sorted_counts(&self) -> Vec<(f64, u64)> {
-        let below = self.negative.non_empty().rev().map(|(number, times)| (-number, times));
-        let zeros = (self.zeros > 0).then_some((0.0, self.zeros));
-        below.chain(zeros).chain(self.positive.non_empty()).collect()
+        let mut counts = Vec::with_capacity(self.bucket_count());
+        self.negative
+            .for_each_non_empty(|number, times| counts.push((-number, times)));
+        counts.reverse();
+        counts.extend((self.zeros > 0).then_some((0.0, self.zeros)));
+        self.positive
+            .for_each_non_empty(|number, times| counts.push((number, times)));
+        counts
     }
 
     /// Returns an upper bound on the number of distinct values in the sketch.
@@ -210,10 +220,10 @@ impl SketchBuckets {
         }
     }
 
-    /// Returns the midpoint and count of each non-empty bucket.
-    fn non_empty(&self) -> impl DoubleEndedIterator<Item = (f64, u64)> {
-        let hits = self.hits.iter().enumerate().filter(|(_, hits)| *hits > 0);
-        hits.map(|(offset, hits)| (midpoint(self.first + offset), hits))
+    /// Visits the midpoint and count of each non-empty bucket.
+    fn for_each_non_empty(&self, mut visit: impl FnMut(f64, u64)) {
+        self.hits
+            .for_each_non_zero(|offset, hits| visit(midpoint(self.first + offset), hits));
     }
 
     fn value_at_rank(&self, rank: u64) -> f64 {

@@ -294,3 +294,16 @@ fn compaction_switches_to_the_sketch_only_if_it_is_smaller() {
         assert_eq!(kept, before);
     }
 }
+
+#[test]
+fn histogram_keeps_its_count_and_exact_extremes() {
+    for times in [10, 10_000] {
+        let mut quantile = Quantile::default();
+        let buckets = [(5_000, times), (7_650, 1), (1_240, 1), (5_000, 2)];
+        quantile.update_histogram(buckets.into_iter(), times + 4, (1_234, 7_654));
+        assert_eq!(quantile.count(), times + 4);
+        let [min, median, max] = [0.0, 0.5, 1.0].map(|fraction| Quantile::of_all(&[&quantile], fraction).unwrap());
+        assert_eq!((min, max), (1_234.0, 7_654.0));
+        assert!((median - 5_000.0).abs() < 20.0, "{median}");
+    }
+}

@@ -8,10 +8,8 @@ use crate::block::slot_rows::{SlotMinutes, SlotRows};
 use crate::block::spilled_keys::SpilledKeys;
 use crate::block::usage::{BlockUsage, GroupedUsage};
 use crate::block::{BlockId, ChunkId};
-use crate::codec::PageDecompressor;
 use crate::compact_ints::CompactInts;
 use crate::rows::{RankedRows, StringList};
-use parking_lot::Mutex;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use std::any::Any;
@@ -114,15 +112,10 @@ const ENTRY_OVERHEAD_BYTES: u64 = 128;
 /// Approximate size of a page, used to estimate the initial number of entries.
 const TYPICAL_PAGE_BYTES: u64 = 8 << 10;
 
-/// The shared cache of decoded pages for all blocks, and a pool of decompressors.
+/// The shared cache of decoded pages for all blocks.
 pub struct PageCache {
     pages: Cache<(BlockId, PageCacheKey), PageCacheEntry, PageCacheWeighter>,
-    /// Idle decompressors. Creating one costs more than decompressing a page.
-    decompressors: Mutex<Vec<PageDecompressor>>,
 }
-
-/// Maximum number of idle decompressors in the pool.
-const MAX_IDLE_DECOMPRESSORS: usize = 16;
 
 impl PageCache {
     /// Creates a cache with a capacity of `bytes`.
@@ -132,7 +125,6 @@ impl PageCache {
             .max(16);
         Self {
             pages: Cache::with_weighter(items, bytes, PageCacheWeighter),
-            decompressors: Mutex::default(),
         }
     }
 
@@ -152,18 +144,5 @@ impl PageCache {
 
     pub(in crate::block) fn insert(&self, block: BlockId, key: PageCacheKey, page: PageCacheEntry) {
         self.pages.insert((block, key), page);
-    }
-
-    /// Takes a decompressor from the pool, or creates one.
-    pub(in crate::block) fn acquire_decompressor(&self) -> PageDecompressor {
-        self.decompressors.lock().pop().unwrap_or_default()
-    }
-
-    /// Returns a decompressor to the pool.
-    pub(in crate::block) fn release_decompressor(&self, decompressor: PageDecompressor) {
-        let mut decompressors = self.decompressors.lock();
-        if decompressor.has_context() && decompressors.len() < MAX_IDLE_DECOMPRESSORS {
-            decompressors.push(decompressor);
-        }
     }
 }

@@ -15,11 +15,11 @@ use crate::block::spilled_keys::SpilledKeys;
 use crate::block::{Block, CachePolicy, ChunkId, membership};
 use crate::codec::ints::{IntDecoder, IntEncoding};
 use crate::codec::strings::StringEncoding;
-use crate::codec::{FixedStream, IntStream, PAGE_VALUES, PageDecompressor, PageSegment, StreamSegments, StringStream};
+use crate::codec::{FixedStream, IntStream, PAGE_VALUES, PageSegment, StreamSegments, StringStream};
 use crate::compact_ints::CompactInts;
 use crate::rows::StringList;
 use bytes::Bytes;
-use cache::{DecodedPage, PageCache, PageCacheEntry, PageCacheKey};
+use cache::{DecodedPage, PageCacheEntry, PageCacheKey};
 use hashbrown::HashMap;
 use spill::SpillIndex;
 use std::ops::Range;
@@ -30,7 +30,6 @@ use vtstorage_disk::error::StorageError;
 pub(in crate::block) struct PageReader<'b> {
     block: &'b Block,
     cache_policy: CachePolicy,
-    decompressor: PageDecompressor,
     chunks: HashMap<ChunkId, Bytes>,
     segments: HashMap<ChunkId, PageSegment>,
     decoders: HashMap<u16, IntDecoder>,
@@ -53,11 +52,6 @@ impl<'b> PageReader<'b> {
         Self {
             block,
             cache_policy,
-            decompressor: block
-                .chunks
-                .page_cache()
-                .map(PageCache::acquire_decompressor)
-                .unwrap_or_default(),
             chunks: HashMap::new(),
             segments: HashMap::new(),
             decoders: HashMap::new(),
@@ -151,7 +145,7 @@ impl<'b> PageReader<'b> {
             return Ok(layout);
         }
         let segment = self.segment_for_decoding(&table.layout, table.layout.chunk_for_value(0))?;
-        let layout = Arc::new(TableLayout::from_bytes(segment.page(0, 1)?.1, &mut self.decompressor)?);
+        let layout = Arc::new(TableLayout::from_bytes(segment.page(0, 1)?.1)?);
         self.layouts.insert(table.layout.stream, layout.clone());
         self.insert_cached(cache_key, PageCacheEntry::Layout(layout.clone()));
         Ok(layout)
@@ -205,7 +199,7 @@ impl<'b> PageReader<'b> {
             hashbrown::hash_map::Entry::Occupied(entry) => entry.into_mut(),
             hashbrown::hash_map::Entry::Vacant(entry) => entry.insert(stream.decoder()?),
         };
-        let data = Arc::new(decoder.decode_compact(bytes, values.len(), &mut self.decompressor)?);
+        let data = Arc::new(decoder.decode_compact(bytes, values.len())?);
         let page = DecodedPage { values, data };
         self.ints.insert(key, page.clone());
         self.insert_cached(cache_key, PageCacheEntry::Ints(page.clone()));
@@ -224,7 +218,7 @@ impl<'b> PageReader<'b> {
             let segment = self.segment(&stream.segments, chunk)?;
             for page in 0..segment.page_count() {
                 let (values, bytes) = segment.page(page, range.end)?;
-                decoder.decode(bytes, values.len(), &mut self.decompressor, &mut out)?;
+                decoder.decode(bytes, values.len(), &mut out)?;
             }
         }
         Ok(out)
@@ -348,12 +342,4 @@ fn page_key((stream, first): (u16, u32)) -> PageCacheKey {
 /// Returns the index of the first value of the integer page that contains `value`.
 fn page_start(value: u32) -> u32 {
     value - value % PAGE_VALUES as u32
-}
-
-impl Drop for PageReader<'_> {
-    fn drop(&mut self) {
-        if let Some(cache) = self.block.chunks.page_cache() {
-            cache.release_decompressor(std::mem::take(&mut self.decompressor));
-        }
-    }
 }

@@ -15,7 +15,7 @@ impl PageReader<'_> {
         count: usize,
     ) -> Result<StringList, StorageError> {
         let Some(page) = strip_recipes_tag(page) else {
-            return stream.decode(page, count, &mut self.decompressor);
+            return stream.decode(page, count);
         };
         let corrupt = |reason| StorageError::corrupt("page of strings", reason);
         let block = self.block;
@@ -23,7 +23,7 @@ impl PageReader<'_> {
         // A pool that refers to itself would recurse forever.
         let pieces = pieces.filter(|pieces| pieces.segments.stream != stream.segments.stream);
         let pieces = pieces.ok_or_else(|| corrupt("pooled strings without a pool"))?;
-        let recipes = stream.decode(page, count, &mut self.decompressor)?;
+        let recipes = stream.decode(page, count)?;
         let mut texts = Vec::new();
         let mut ends = Vec::with_capacity(count);
         for recipe in recipes.iter() {

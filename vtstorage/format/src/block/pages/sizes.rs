@@ -35,10 +35,10 @@ impl PageReader<'_> {
         let mut sizes = Vec::with_capacity(stream.count as usize);
         let mut pool_contributions = Vec::new();
         let mut end = start;
-        self.for_each_page(&stream.segments, stream.count, |pages, page, count| {
+        self.for_each_page(&stream.segments, stream.count, |_, page, count| {
             maybe_yield()?;
             let recipes = strip_recipes_tag(page);
-            let texts = stream.decode(recipes.unwrap_or(page), count, &mut pages.decompressor)?;
+            let texts = stream.decode(recipes.unwrap_or(page), count)?;
             for (index, recipe) in (sizes.len()..).zip(texts.iter()).take_while(|_| recipes.is_some()) {
                 let pool_end = pool::max_referenced_offset(recipe).unwrap_or_default().max(end);
                 pool_contributions.push((index, pool_end - std::mem::replace(&mut end, pool_end)));

@@ -133,7 +133,7 @@ impl PageReader<'_> {
     fn read_spilled_keys(&mut self, spill: &SpillColumn<'_>) -> Result<SpilledKeys, StorageError> {
         if let Some(stored) = spill.stored_keys {
             let segment = self.segment_for_decoding(stored, stored.chunk_for_value(0))?;
-            if let Some(keys) = SpilledKeys::from_bytes(segment.page(0, 1)?.1, &mut self.decompressor)? {
+            if let Some(keys) = SpilledKeys::from_bytes(segment.page(0, 1)?.1)? {
                 return Ok(keys);
             }
         }

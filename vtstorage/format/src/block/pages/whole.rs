@@ -56,9 +56,9 @@ impl PageReader<'_> {
         let mut numbers = CompactIntsBuilder::new(base, bits, stream.count as usize);
         let mut decoder = stream.decoder()?;
         let mut values = Vec::new();
-        self.for_each_page(&stream.segments, stream.count, |pages, page, count| {
+        self.for_each_page(&stream.segments, stream.count, |_, page, count| {
             values.clear();
-            decoder.decode(page, count, &mut pages.decompressor, &mut values)?;
+            decoder.decode(page, count, &mut values)?;
             numbers.extend(&values);
             Ok(())
         })?;

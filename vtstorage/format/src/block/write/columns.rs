@@ -7,29 +7,19 @@ use crate::block::spilled_keys::SpilledKeysBuilder;
 use crate::block::{ChunkId, membership};
 use crate::codec::ints::IntRole;
 use crate::codec::{
-    FixedStream, IntKind, IntStream, PageCompressor, SegmentWriter, StreamSegments, StringStream, TextPool,
-    TextPoolWriter,
+    FixedStream, IntKind, IntStream, SegmentWriter, StreamSegments, StringStream, TextPool, TextPoolWriter,
 };
 use vtstorage_disk::error::StorageError;
 
 /// Assigns stream numbers, encodes streams and collects the chunks of a block.
+#[derive(Default)]
 pub(super) struct BlockStreamWriter {
     next_stream: u16,
     pub(super) chunks: Vec<(ChunkId, Vec<u8>)>,
-    pub(super) compressor: PageCompressor,
     pool: TextPoolWriter,
 }
 
 impl BlockStreamWriter {
-    pub(super) fn new() -> Result<Self, StorageError> {
-        Ok(Self {
-            next_stream: 0,
-            chunks: Vec::new(),
-            compressor: PageCompressor::new()?,
-            pool: TextPoolWriter::default(),
-        })
-    }
-
     pub(super) fn allocate_stream(&mut self) -> u16 {
         self.next_stream += 1;
         self.next_stream - 1
@@ -42,18 +32,12 @@ impl BlockStreamWriter {
         values: &[u64],
     ) -> Result<IntStream, StorageError> {
         let stream = self.allocate_stream();
-        IntStream::encode(kind, role, values, stream, &mut self.compressor, &mut self.chunks)
+        IntStream::encode(kind, role, values, stream, &mut self.chunks)
     }
 
     pub(super) fn write_strings<T: AsRef<[u8]>>(&mut self, values: &[T]) -> Result<StringStream, StorageError> {
         let stream = self.allocate_stream();
-        StringStream::encode(
-            values,
-            stream,
-            Some(&mut self.pool),
-            &mut self.compressor,
-            &mut self.chunks,
-        )
+        StringStream::encode(values, stream, Some(&mut self.pool), &mut self.chunks)
     }
 
     /// Writes strings without using the text pool, regardless of their length.
@@ -62,7 +46,7 @@ impl BlockStreamWriter {
         values: &[T],
     ) -> Result<StringStream, StorageError> {
         let stream = self.allocate_stream();
-        StringStream::encode(values, stream, None, &mut self.compressor, &mut self.chunks)
+        StringStream::encode(values, stream, None, &mut self.chunks)
     }
 
     /// Writes the text pool. Must be called after all strings are written.
@@ -272,7 +256,7 @@ fn encode_spilled_keys(
     if keys.count() <= MAX_DISTINCT_WITHOUT_FILTER {
         return Ok(None);
     }
-    let bytes = keys.to_bytes(&mut streams.compressor)?;
+    let bytes = keys.to_bytes()?;
     Ok(Some(streams.write_blob(&bytes)))
 }
 

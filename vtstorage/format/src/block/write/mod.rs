@@ -280,7 +280,7 @@ impl<'a> BlockWriter<'a> {
     }
 
     fn finish(self, block: &PlannedBlock, sources: Vec<SourceRow>) -> Result<EncodedBlock, StorageError> {
-        let mut streams = BlockStreamWriter::new()?;
+        let mut streams = BlockStreamWriter::default();
         let rows = self.row_count();
         let traces = self.traces.len() as u32;
         let services = services(&self.resources.distinct)?;

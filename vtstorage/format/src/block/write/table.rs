@@ -240,7 +240,7 @@ impl<'a> TableBuilder<'a> {
         let rows = self.row_shapes.len() as u32;
         let shapes = streams.write_ints(IntKind::Unsigned, IntRole::Codes, &self.row_shapes)?;
         let layout = TableLayout::new(self.shapes, self.columns.len(), &self.row_shapes);
-        let layout = layout.to_bytes(&mut streams.compressor)?;
+        let layout = layout.to_bytes()?;
         let layout = streams.write_blob(&layout);
         let mut columns = Vec::with_capacity(self.columns.len());
         for column in self.columns {

@@ -1,7 +1,6 @@
 //! Adds the cells of rollups to the groups of a query.
 
 use super::durations::BucketRange;
-use super::merged_histogram::MergedHistogram;
 use super::plan::{CellFunction, KeyPart, MatchedSeries, RollupPlan, write_nanos};
 use super::read::LoadedRollup;
 use crate::leaf::aggregate::accumulator::GroupAccumulator;
@@ -9,7 +8,7 @@ use common_model::span::Span;
 use common_model::time::UnixNanos;
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::natural_order::OrderKey;
-use common_plan::query::states::StateMut;
+use common_plan::query::states::{Quantile, StateMut};
 use common_plan::schedule::maybe_yield;
 use hashbrown::HashMap;
 use std::rc::Rc;
@@ -26,7 +25,6 @@ pub(super) struct CellEvaluator<'p> {
     // Buffers that are reused for each cell.
     key: Vec<u8>,
     histogram: CellHistogram,
-    merged: MergedHistogram,
 }
 
 /// One cell of a matching series.
@@ -85,7 +83,9 @@ impl CellHistogram {
 
     /// Returns the number of rows in a range of buckets.
     fn count(&mut self, cell: Cell<'_>, measure: usize, range: BucketRange) -> u64 {
-        if range == BucketRange::ALL {
+        // Most cells are entirely below most thresholds.
+        let is_within = |summary: DurationSummary| range.start == 0 && summary.max < buckets::start(range.end);
+        if range == BucketRange::ALL || cell.summary(measure).is_some_and(is_within) {
             return cell.count();
         }
         let cumulative = self.decode(cell, measure);
@@ -121,7 +121,6 @@ impl<'p> CellEvaluator<'p> {
             series: HashMap::new(),
             key: Vec::new(),
             histogram: CellHistogram::default(),
-            merged: MergedHistogram::default(),
         }
     }
 
@@ -164,23 +163,18 @@ impl<'p> CellEvaluator<'p> {
     }
 
     /// Adds the durations of the cells to the quantiles of their groups, and clears the list.
-    fn update_quantiles(&mut self, cells: &mut Vec<(usize, Cell<'_>)>, groups: &mut GroupAccumulator) {
+    fn update_quantiles(&self, cells: &mut Vec<(usize, Cell<'_>)>, groups: &mut GroupAccumulator) {
         cells.sort_unstable_by_key(|(group, _)| *group);
         for (index, function) in self.plan.functions.iter().enumerate() {
             let CellFunction::Quantile(measure) = *function else {
                 continue;
             };
             for cells in cells.chunk_by(|a, b| a.0 == b.0) {
-                for (_, cell) in cells {
-                    if let Some(summary) = cell.summary(measure).filter(|_| cell.is_included(index)) {
-                        self.merged.add(cell.histogram(measure), summary, cell.weight());
-                    }
-                }
-                let durations = self.merged.take_durations();
                 if let Some((group, _)) = cells.first()
                     && let Some(StateMut::Quantile(quantile)) = groups.states(index, &[*group]).get(0)
                 {
-                    quantile.update_counted(durations);
+                    let cells = cells.iter().map(|(_, cell)| *cell);
+                    add_durations(cells.filter(|cell| cell.is_included(index)), measure, quantile);
                 }
             }
         }
@@ -294,6 +288,24 @@ impl<'p> CellEvaluator<'p> {
         }
         Some(())
     }
+}
+
+/// Adds all cells at once, so that the sketch is allocated only once.
+fn add_durations<'t>(cells: impl Iterator<Item = Cell<'t>> + Clone, measure: usize, quantile: &mut Quantile) {
+    let summaries = cells.clone().filter_map(|cell| cell.summary(measure));
+    let Some(summary) = summaries.reduce(DurationSummary::merged) else {
+        return;
+    };
+    let total = cells.clone().map(|cell| cell.count() * cell.weight()).sum();
+    let midpoints = buckets::midpoints();
+    let durations = cells.flat_map(|cell| {
+        let weight = cell.weight();
+        cell.histogram(measure).map(move |(bucket, rows)| {
+            let midpoint = midpoints.get(usize::from(bucket)).copied().unwrap_or(u64::MAX);
+            (midpoint.max(summary.min).min(summary.max).cast_signed(), rows * weight)
+        })
+    });
+    quantile.update_histogram(durations, total, (summary.min.cast_signed(), summary.max.cast_signed()));
 }
 
 const MAX_REMEMBERED_SERIES: usize = 50_000;

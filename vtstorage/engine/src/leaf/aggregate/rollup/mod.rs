@@ -10,7 +10,7 @@
 //! | `validity`, `late_spans`, `hidden_epochs` | Which rollups match a query's view |
 //! | `spans`, `calls` | The series of each kind of rollup, and which plans it can answer |
 //! | `plan`, `durations` | A plan in terms of cells and histogram buckets |
-//! | `read`, `evaluate`, `merged_histogram` | Choose the intervals that a query can use, and add their cells to its groups |
+//! | `read`, `evaluate` | Choose the intervals that a query can use, and add their cells to its groups |
 //! | `coverage` | The rows that are left for lower tiers and the scan |
 //! | `search`, `schedule`, `budget` | Which rollups to build and to merge, and how large they may be |
 //! | `maintenance`, `merge` | The background work that does it |
@@ -24,7 +24,6 @@ mod hidden_epochs;
 mod late_spans;
 mod maintenance;
 mod merge;
-mod merged_histogram;
 mod plan;
 mod read;
 mod schedule;

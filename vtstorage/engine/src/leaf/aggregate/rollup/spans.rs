@@ -10,7 +10,7 @@ use crate::leaf::aggregate::matched_rows::MatchedRows;
 use crate::leaf::query::LeafQuery;
 use crate::leaf::weights::{RowWeight, weighted_rows};
 use common_model::ids::SpanId;
-use common_model::span::{Resource, Span, SpanKind, StatusCode};
+use common_model::span::{Resource, SERVICE_NAME, Span, SpanKind, StatusCode};
 use common_model::time::UnixNanos;
 use common_model::value::{AttrValue, Attribute};
 use common_plan::query::eval::{self, CompiledFilter};
@@ -31,6 +31,8 @@ use vtstorage_format::rollup::{Projection, RollupBuilder, RollupKind, SeriesKey}
 use vtstorage_format::rows::{LoadedColumn, LoadedColumns, LoadedValues, RowSet, RowSource};
 
 const DURATION: Column = Column::Field(SpanField::Duration);
+
+const ROUTE_KEY: &str = "http.route";
 
 /// Resource attributes that have few values per service, so that they add few series.
 const RESOURCE_DIMENSIONS: [&str; 5] = [
@@ -60,7 +62,11 @@ fn dimensions(configured: &[Column]) -> Vec<Column> {
     let mut all = vec![Column::service()];
     all.extend([SpanField::Kind, SpanField::StatusCode].map(Column::Field));
     all.extend(RESOURCE_DIMENSIONS.map(Column::resource));
-    all.extend([Column::Field(SpanField::Name), Column::span("http.route")]);
+    all.extend([Column::Field(SpanField::Name), Column::span(ROUTE_KEY)]);
+    // An attribute without a scope is looked up on both the span and its resource. These are usually absent, and then
+    // add no series.
+    all.extend([Column::resource(ROUTE_KEY), Column::span(SERVICE_NAME)]);
+    all.extend(RESOURCE_DIMENSIONS.map(Column::span));
     for column in configured {
         if !all.contains(column) {
             all.push(column.clone());
@@ -334,42 +340,48 @@ fn series_numbers(
     let roots = source.root_rows(matched.rows)?;
     let weights: HashMap<u32, RowWeight> = weighted_rows(query, source, matched.rows)?.into_iter().collect();
     let row_numbers: Vec<u32> = matched.rows.iter().collect();
-    let properties = |position: usize| {
-        let row = row_numbers[position];
-        let weight = weights.get(&row).copied().unwrap_or_default();
-        (roots.contains(row), durations[position] > 0, weight)
-    };
-
-    let mut coded = Vec::with_capacity(dimensions.len() + 1);
-    for (column, values) in loaded.iter() {
+    let mut coded = Vec::new();
+    // Most dimensions are absent from a block, and each column costs a pass over the rows.
+    for (column, values) in loaded.iter().filter(|(_, values)| values.is_some()) {
         coded.push(exact_codes(column, values, matched)?);
     }
-    let mut property_codes = HashMap::new();
-    let mut by_properties = CodedColumn::without_values(matched.len);
-    for (position, code) in by_properties.codes.iter_mut().enumerate() {
-        *code = *property_codes.entry(properties(position)).or_insert_with(|| {
-            by_properties.values.push(&[]);
-            by_properties.values.len() as u32 - 1
-        });
+    coded.push(codes_without_values(
+        row_numbers.iter().map(|row| roots.contains(*row).into()),
+    ));
+    coded.push(codes_without_values(
+        durations.iter().map(|duration| (*duration > 0).into()),
+    ));
+    if !weights.is_empty() {
+        let mut codes = HashMap::new();
+        coded.push(codes_without_values(row_numbers.iter().map(|row| {
+            let next_code = codes.len() as u32;
+            *codes.entry(weights.get(row)).or_insert(next_code)
+        })));
     }
-    coded.push(by_properties);
-    // Most dimensions are absent or constant in a block, and each column costs a pass over the rows.
-    coded.retain(|column| column.codes.windows(2).any(|pair| pair[0] != pair[1]));
-
     let tuples = CodeTuples::new(&coded, matched.len);
     let mut numbers = Vec::with_capacity(tuples.first_positions.len());
     for position in tuples.first_positions {
-        let row = loaded.row(row_numbers[position]);
-        let (is_root, has_duration, weight) = properties(position);
+        let row_number = row_numbers[position];
+        let row = loaded.row(row_number);
         let series = SpanSeries {
             values: dimensions.iter().map(|column| row.first(column)).collect(),
-            is_root,
-            has_duration,
-            weight,
+            is_root: roots.contains(row_number),
+            has_duration: durations[position] > 0,
+            weight: weights.get(&row_number).copied().unwrap_or_default(),
         };
         numbers.push(series.number(builder)?);
     }
     Ok(tuples.row_tuples.iter().map(|tuple| numbers[*tuple as usize]).collect())
+}
+
+/// Returns a column that serves only to tell rows apart.
+fn codes_without_values(codes: impl Iterator<Item = u32>) -> CodedColumn {
+    let mut column = CodedColumn::without_values(0);
+    column.codes = codes.collect();
+    for _ in 0..column.codes.iter().copied().max().unwrap_or_default() {
+        column.values.push(&[]);
+    }
+    column
 }
 
 /// Returns those `rows` whose service is one of `services`, which are as in the keys of series.

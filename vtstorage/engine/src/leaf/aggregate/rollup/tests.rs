@@ -314,6 +314,12 @@ fn supported_plans(time: &[GroupKey]) -> Vec<QueryPlan> {
     };
     vec![
         aggregation(SpanFilter::All, by(&[]), vec![count(None)]),
+        // An attribute without a scope stands for both of these columns.
+        aggregation(
+            SpanFilter::All,
+            by(&[Column::span("service.name"), Column::service()]),
+            vec![count(None)],
+        ),
         aggregation(
             SpanFilter::All,
             by(&[Column::service(), Column::Field(SpanField::Name)]),
