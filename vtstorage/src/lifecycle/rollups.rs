@@ -37,6 +37,7 @@ pub(super) async fn maintain_rollups(
                 tiering,
                 last_state: None,
                 previous: None,
+                extents: PlannedExtents::default(),
             };
             JobRunner::default().run(job).await;
         }
@@ -56,12 +57,20 @@ struct RollupJob {
     last_state: Option<Arc<ClusterState>>,
     /// The last state before a recent switch of readers, and when this job saw the switch.
     previous: Option<(Arc<ClusterState>, Instant)>,
+    /// Valid for `last_state`. In a large cluster, planning costs more than the rest of a round without work.
+    extents: PlannedExtents,
 }
+
+/// This node's extent by role and kind, computed on first use.
+type PlannedExtents = [[OnceLock<Extent>; 2]; 3];
 
 impl RollupJob {
     /// Reacts to an announcement or a switch of readers since the last round.
     fn follow_readers(&mut self, state: &Arc<ClusterState>) {
         let last = self.last_state.replace(state.clone());
+        if last.as_ref().is_none_or(|last| !Arc::ptr_eq(last, state)) {
+            self.extents = PlannedExtents::default();
+        }
         if state.readers.next.is_some() && last.as_ref().is_none_or(|last| last.readers != state.readers) {
             self.maintenance.begin_preparation();
         }
@@ -110,7 +119,7 @@ impl BackgroundJob for RollupJob {
             state,
             engine: &self.engine,
             tiering: &self.tiering,
-            extents: Default::default(),
+            extents: &self.extents,
         };
         let pause = self.maintenance.run_round(&sources).await;
         if self.maintenance.is_prepared() {
@@ -128,8 +137,7 @@ struct NodeRollupSources<'j> {
     previous: Option<Arc<ClusterState>>,
     engine: &'j Engine,
     tiering: &'j TieringService,
-    /// By role and kind. Most rounds of a small store need none.
-    extents: [[OnceLock<Extent>; 2]; 3],
+    extents: &'j PlannedExtents,
 }
 
 #[async_trait]
