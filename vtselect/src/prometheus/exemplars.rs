@@ -75,7 +75,7 @@ async fn slowest_spans(
         let time_keys = by.iter_mut().rev().take(prepared.time_key_count);
         time_keys
             .filter_map(|key| key.bucket.as_mut())
-            .for_each(align_to_minutes);
+            .for_each(align_to_rollups);
         *functions = vec![AggregateFunction {
             kind: FunctionKind::PickSpan(PickStrategy::By(MinOrMax::Greatest)),
             columns: vec![Column::Field(SpanField::Duration)],
@@ -100,13 +100,14 @@ async fn slowest_spans(
     session.map_groups(prepared, hints, picked_span).await
 }
 
-/// Makes long time buckets start on whole minutes, so that stores can take the exemplars from rollups.
-fn align_to_minutes(bucket: &mut BucketSpec) {
-    let minute = MINUTE as f64;
-    if let BucketSize::Number(nanos) = bucket.size
-        && nanos >= 5.0 * minute
-    {
-        bucket.size = BucketSize::Number((nanos / minute).ceil() * minute);
+/// Makes long time buckets consist of whole intervals of rollups, so that stores need not read spans. Most rollups have
+/// no space for the exemplars of single minutes.
+fn align_to_rollups(bucket: &mut BucketSpec) {
+    let BucketSize::Number(nanos) = bucket.size else { return };
+    let minutes = nanos / MINUTE as f64;
+    if minutes >= 5.0 {
+        let interval = if minutes >= 45.0 { 60.0 } else { 5.0 };
+        bucket.size = BucketSize::Number((minutes / interval).round() * interval * MINUTE as f64);
         bucket.offset = 0.0;
     }
 }
@@ -264,4 +265,26 @@ fn call_span(groups: &AggregateGroups, group: usize) -> Option<(ExemplarSpan, bo
         },
         has_failed,
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_buckets_consist_of_whole_rollup_intervals() {
+        let bucket = |minutes: f64, offset: f64| BucketSpec {
+            size: BucketSize::Number(minutes * MINUTE as f64),
+            offset,
+        };
+        for (minutes, expected) in [
+            (0.6, bucket(0.6, 7.0)),
+            (7.2, bucket(5.0, 0.0)),
+            (100.8, bucket(120.0, 0.0)),
+        ] {
+            let mut actual = bucket(minutes, 7.0);
+            align_to_rollups(&mut actual);
+            assert_eq!(actual, expected);
+        }
+    }
 }
