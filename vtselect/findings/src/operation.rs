@@ -2,7 +2,7 @@
 
 use super::reader::{between, group_by, string_filter};
 use common_model::span::{Span, SpanKind};
-use common_plan::query::{Column, GroupKey, GroupKeyValue, SpanField, SpanFilter};
+use common_plan::query::{Column, GroupKey, GroupKeyValue, Predicate, SpanField, SpanFilter, TextMatch};
 use std::sync::Arc;
 
 /// Identifies the spans of one service that have the same name and kind.
@@ -70,9 +70,31 @@ impl SpanOperation {
             .and(kind_filter(self.kind))
     }
 
+    /// Returns a filter for the spans of any of the operations. Each condition costs a pass over a block, so operations
+    /// share those on their kind and service.
+    pub(super) fn filter_any(mut operations: Vec<&Self>) -> SpanFilter {
+        operations.sort_by_key(|operation| (operation.kind, &operation.service));
+        let of_service = |operations: &[&Self]| {
+            string_filter(Column::service(), &operations[0].service).and(names_filter(operations))
+        };
+        let of_kind = |operations: &[&Self]| {
+            let services = operations.chunk_by(|a, b| a.service == b.service).map(of_service);
+            kind_filter(operations[0].kind).and(SpanFilter::any(services.collect()))
+        };
+        SpanFilter::any(operations.chunk_by(|a, b| a.kind == b.kind).map(of_kind).collect())
+    }
+
     /// True if the operation handles an incoming request or message.
     pub fn is_request(&self) -> bool {
         matches!(self.kind, SpanKind::SERVER | SpanKind::CONSUMER)
+    }
+}
+
+fn names_filter(operations: &[&SpanOperation]) -> SpanFilter {
+    let names = operations.iter().map(|operation| operation.name.clone());
+    match names.collect() {
+        Some(names) => SpanFilter::Test(Column::Field(SpanField::Name), Predicate::Text(TextMatch::In(names))),
+        None => SpanFilter::All,
     }
 }
 
@@ -80,5 +102,42 @@ pub(super) fn kind_filter(kind: SpanKind) -> SpanFilter {
     match u64::try_from(kind.0) {
         Ok(kind) if kind > 0 => between(SpanField::Kind, kind, kind),
         _ => !between(SpanField::Kind, 1, u64::MAX),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use common_model::span::Resource;
+    use common_model::value::Attribute;
+    use common_plan::query::eval;
+
+    #[test]
+    fn filter_of_several_operations_matches_exactly_their_spans() {
+        let operations = [
+            ("cart", Some("GET"), "2"),
+            ("web", Some("PUT"), "2"),
+            ("cart", Some(""), "2"),
+            ("web", None, "3"),
+        ]
+        .map(|(service, name, kind)| SpanOperation::from_strings(service, name, kind));
+        let filter = SpanOperation::filter_any(operations.iter().collect())
+            .compile()
+            .unwrap();
+        for (service, kind) in [("cart", 2), ("cart", 3), ("web", 2), ("web", 3)] {
+            for name in ["GET", "PUT", ""] {
+                let span = Span {
+                    name: name.into(),
+                    kind: SpanKind(kind),
+                    resource: Arc::new(Resource {
+                        attributes: vec![Attribute::new("service.name", service)],
+                        ..Resource::default()
+                    }),
+                    ..Span::default()
+                };
+                let expected = operations.iter().any(|operation| operation.matches(&span));
+                assert_eq!(eval::matches(&filter, &span), expected, "{service} {kind} {name}");
+            }
+        }
     }
 }

@@ -17,6 +17,7 @@ use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
 use common_plan::query::{AggregateGroups, Column, DifferenceCategory, DifferencesQuery, GroupKeyValue, SpanFilter};
 use common_plan::schedule::maybe_yield;
+use hashbrown::HashMap;
 use std::collections::BTreeMap;
 use vtselect_runner::query::differences::to_attr_value;
 
@@ -93,18 +94,16 @@ fn failed_or_slow_filter(all_series: &[OperationSeries], candidates: &[AnomalyCa
         .filter(|series| !anomalous.contains(&&series.operation));
     let mut others: Vec<(f64, &OperationSeries)> = others.map(|series| (series.span_count(), series)).collect();
     others.sort_by(|a, b| b.0.total_cmp(&a.0));
-    let mut by_threshold: BTreeMap<u64, Vec<SpanFilter>> = BTreeMap::new();
+    let mut by_threshold: BTreeMap<u64, Vec<&SpanOperation>> = BTreeMap::new();
     for (_, series) in others.into_iter().take(MAX_OPERATIONS) {
         let threshold =
             ((SLOW_MEDIAN_FACTOR * series.estimate_quantile(|_| true, 0.5)) as u64).checked_next_power_of_two();
-        let operation_filters = by_threshold.entry(threshold.unwrap_or(u64::MAX)).or_default();
-        operation_filters.push(series.operation.filter());
+        let operations = by_threshold.entry(threshold.unwrap_or(u64::MAX)).or_default();
+        operations.push(&series.operation);
     }
     let slow = by_threshold.into_iter();
-    let slow = slow.map(|(threshold, operations)| longer_than(threshold).and(SpanFilter::any(operations)));
-    let failing = failed().and(!SpanFilter::any(
-        anomalous.into_iter().map(SpanOperation::filter).collect(),
-    ));
+    let slow = slow.map(|(threshold, operations)| longer_than(threshold).and(SpanOperation::filter_any(operations)));
+    let failing = failed().and(!SpanOperation::filter_any(anomalous));
     SpanFilter::any(slow.chain([failing]).collect())
 }
 
@@ -112,15 +111,14 @@ fn failed_or_slow_filter(all_series: &[OperationSeries], candidates: &[AnomalyCa
 fn most_changed_values(groups: &AggregateGroups, steps: TimeSteps) -> Result<(Vec<FieldValuePair>, usize), QueryError> {
     let empty = vec![Proportion::default(); steps.count()];
     let mut all = empty.clone();
-    let mut by_value = BTreeMap::new();
+    let mut by_value = HashMap::new();
     for entry in DifferencesQuery::decode_counts(groups) {
         maybe_yield()?;
         let series = match entry.category {
             DifferenceCategory::All => &mut all,
             DifferenceCategory::Value(column, value) if may_be_cause(&column) => {
-                let mut bytes = Vec::new();
-                value.write(&mut bytes);
-                &mut by_value.entry((column, bytes)).or_insert((value, empty.clone())).1
+                let known = by_value.entry((column, value.to_bytes()));
+                &mut known.or_insert_with(|| (value, empty.clone())).1
             }
             _ => continue,
         };
@@ -131,7 +129,7 @@ fn most_changed_values(groups: &AggregateGroups, steps: TimeSteps) -> Result<(Ve
     }
     let tested_values = by_value.len();
     let mut found = Vec::new();
-    for ((column, _), (value, mut series)) in by_value {
+    for ((column, bytes), (value, mut series)) in by_value {
         maybe_yield()?;
         if is_sender_field(&column) {
             let before_first_span = series
@@ -140,17 +138,20 @@ fn most_changed_values(groups: &AggregateGroups, steps: TimeSteps) -> Result<(Ve
                 .take_while(|(value_step, _)| value_step.total <= 0.0);
             before_first_span.for_each(|(value_step, all)| *value_step = *all);
         }
-        let max_evidence = find_changes(&series).map(|change| change.evidence()).reduce(f64::max);
-        let value = to_attr_value(value);
-        found.extend(
-            max_evidence
-                .filter(|max_evidence| *max_evidence >= MIN_EVIDENCE)
-                .map(|max_evidence| (max_evidence, FieldValuePair { column, value })),
-        );
+        if series.iter().all(|step| step.hits <= 0.0) {
+            continue;
+        }
+        let evidence = find_changes(&series)
+            .map(|change| change.evidence())
+            .fold(0.0, f64::max);
+        if evidence >= MIN_EVIDENCE {
+            found.push((evidence, (column, bytes), to_attr_value(value)));
+        }
     }
-    found.sort_by(|a, b| b.0.total_cmp(&a.0));
+    found.sort_by(|a, b| b.0.total_cmp(&a.0).then_with(|| a.1.cmp(&b.1)));
     let top = found.into_iter().take(MAX_EXAMINED_VALUES);
-    Ok((top.map(|(_, value)| value).collect(), tested_values))
+    let values = top.map(|(_, (column, _), value)| FieldValuePair { column, value });
+    Ok((values.collect(), tested_values))
 }
 
 /// True if the field describes the sender rather than the request. A new version or host should behave like the earlier
