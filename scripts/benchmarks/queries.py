@@ -90,7 +90,7 @@ def web_ui_pages(time_range: TimeRange) -> list[dict[str, str]]:
         "first findings": time_range.path("logsql/findings", query="*", depth="first"),
         "full findings": time_range.path("logsql/findings", query="*", depth="full"),
         "trace list": time_range.path("logsql/traces", query=ROOTS, order="newest", limit=50),
-        "number of traces": time_range.path("logsql/query", query=f"{ROOTS} | stats count_uniq(trace_id) limit 1000000 traces"),
+        "number of traces": time_range.path("logsql/query", query=f"{ROOTS} | stats count_uniq(trace_id) limit 10000 traces"),
         "errors": time_range.path("logsql/errors", query="*"),
     }
     services = {
