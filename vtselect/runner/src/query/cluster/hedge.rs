@@ -159,7 +159,7 @@ impl HedgedRead<'_> {
             id,
             node: self.fanout.view.node(id),
             extent,
-            // Always correct, and hedges are too rare for their size to matter.
+            // Sending the hashes of trace ids is correct for any extent, and hedged reads are rare.
             has_whole_traces: false,
             version,
             last_resort: false,
