@@ -1,181 +1,140 @@
-//! The bucket counters of a sketch, stored in the narrowest integer type that holds their total.
-//!
-//! A chart has one sketch per series and step, each with some thousand buckets. Most sketches count few values, so
-//! 64-bit counters would waste three quarters of the memory. No counter exceeds the total, so increments need no
-//! overflow check.
+//! The bucket counters of a sketch. A chart by operation has tens of thousands of sketches, most of which count fewer
+//! values than they have buckets. Those list the bucket of each value instead.
 
-use common_model::invariant::DebugUnwrap;
-use std::ops::AddAssign;
+use super::dense_counters::DenseCounters;
+use std::borrow::Cow;
+
+/// Finding a rank in a longer list would be much slower than in dense counters.
+const MAX_SPARSE_VALUES: u64 = 512;
 
 /// A list of counters.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
 pub(super) enum BucketCounters {
-    U16(Vec<u16>),
-    U32(Vec<u32>),
-    U64(Vec<u64>),
+    /// Has each index as often as it was counted, in any order.
+    Sparse {
+        len: u16,
+        indexes: Vec<u16>,
+    },
+    Dense(DenseCounters),
 }
-
-/// Evaluates the expression with the list in its own integer type.
-macro_rules! with_list {
-    ($counters:expr, $list:ident => $body:expr) => {
-        match $counters {
-            BucketCounters::U16($list) => $body,
-            BucketCounters::U32($list) => $body,
-            BucketCounters::U64($list) => $body,
-        }
-    };
-}
-
-trait CounterInt: Copy + Default + AddAssign + Into<u64> + TryFrom<u64> {
-    /// The count must fit: callers widen the list first.
-    fn from_count(count: u64) -> Self {
-        Self::try_from(count).unwrap_or_default()
-    }
-
-    fn to_count(self) -> u64 {
-        self.into()
-    }
-}
-
-impl CounterInt for u16 {}
-impl CounterInt for u32 {}
-impl CounterInt for u64 {}
 
 impl Default for BucketCounters {
     fn default() -> Self {
-        Self::U16(Vec::new())
+        let indexes = Vec::new();
+        Self::Sparse { len: 0, indexes }
     }
+}
+
+impl PartialEq for BucketCounters {
+    fn eq(&self, other: &Self) -> bool {
+        self.to_dense() == other.to_dense()
+    }
+}
+
+/// True if `len` counters with this total take less memory in the sparse form, and fit into it.
+fn suits_sparse(len: usize, total: u64) -> bool {
+    u16::try_from(len).is_ok_and(|len| total <= MAX_SPARSE_VALUES.min(len.into()))
 }
 
 impl BucketCounters {
     /// `total` is the sum of `counts`.
-    pub(super) fn new(counts: impl Iterator<Item = u64>, total: u64) -> Self {
-        match Self::width_for(total) {
-            2 => Self::U16(counts.map(CounterInt::from_count).collect()),
-            4 => Self::U32(counts.map(CounterInt::from_count).collect()),
-            _ => Self::U64(counts.collect()),
+    pub(super) fn new(counts: impl ExactSizeIterator<Item = u64>, total: u64) -> Self {
+        if !suits_sparse(counts.len(), total) {
+            return Self::Dense(DenseCounters::new(counts, total));
         }
-    }
-
-    /// Bytes per counter in a list with this total.
-    pub(super) fn width_for(total: u64) -> usize {
-        if total <= u64::from(u16::MAX) {
-            2
-        } else if total <= u64::from(u32::MAX) {
-            4
-        } else {
-            8
-        }
-    }
-
-    fn width(&self) -> usize {
-        match self {
-            Self::U16(_) => 2,
-            Self::U32(_) => 4,
-            Self::U64(_) => 8,
-        }
-    }
-
-    /// Must be called with the new total before anything is added.
-    #[inline]
-    pub(super) fn widen_for(&mut self, total: u64) {
-        if Self::width_for(total) > self.width() {
-            *self = Self::new(self.iter(), total);
-        }
+        let mut counters = Self::default();
+        counters.reserve(0, counts.len(), total);
+        counters.add_counts(counts.enumerate().filter(|(_, count)| *count > 0));
+        counters
     }
 
     pub(super) fn len(&self) -> usize {
-        with_list!(self, list => list.len())
+        match self {
+            Self::Sparse { len, .. } => usize::from(*len),
+            Self::Dense(dense) => dense.len(),
+        }
     }
 
-    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = u64> + ExactSizeIterator {
-        (0..self.len()).map(move |index| with_list!(self, list => list.get(index).map_or(0, |count| count.to_count())))
+    pub(super) fn to_dense(&self) -> Cow<'_, DenseCounters> {
+        match self {
+            Self::Sparse { len, indexes } => {
+                let mut dense = DenseCounters::new(std::iter::repeat_n(0, usize::from(*len)), indexes.len() as u64);
+                dense.add_counts(indexes.iter().map(|index| (usize::from(*index), 1)));
+                Cow::Owned(dense)
+            }
+            Self::Dense(dense) => Cow::Borrowed(dense),
+        }
     }
 
-    /// Visits the index and value of each counter that is not 0.
-    pub(super) fn for_each_non_zero(&self, visit: impl FnMut(usize, u64)) {
-        with_list!(self, list => for_each_non_zero(list, visit));
-    }
-
-    /// Returns the first index at which the running total exceeds `rank`, or the length if there is none.
-    pub(super) fn index_of_rank(&self, rank: u64) -> usize {
-        with_list!(self, list => index_of_rank(list, rank))
-    }
-
-    /// Adds `times` to the counter at each of the indexes.
+    /// Inserts zeros at both ends. Must be called with the new total before anything is added.
     #[inline]
-    pub(super) fn add(&mut self, indexes: impl Iterator<Item = usize>, times: u64) {
-        with_list!(self, list => add(list, indexes, times));
+    pub(super) fn reserve(&mut self, before: usize, after: usize, total: u64) {
+        if matches!(self, Self::Sparse { .. }) && !suits_sparse(before + self.len() + after, total) {
+            *self = Self::Dense(self.to_dense().into_owned());
+        }
+        match self {
+            Self::Sparse { len, indexes } => {
+                *len += (before + after) as u16;
+                if before > 0 {
+                    indexes.iter_mut().for_each(|index| *index += before as u16);
+                }
+                indexes.reserve((total as usize).saturating_sub(indexes.len()));
+            }
+            Self::Dense(dense) => {
+                dense.widen_for(total);
+                if before > 0 || after > 0 {
+                    dense.pad(before, after);
+                }
+            }
+        }
     }
 
     /// Adds each count to the counter at its index.
     #[inline]
     pub(super) fn add_counts(&mut self, counts: impl Iterator<Item = (usize, u64)>) {
-        with_list!(self, list => counts.for_each(|(index, count)| add(list, std::iter::once(index), count)));
+        match self {
+            Self::Sparse { len, indexes } => counts.for_each(|(index, count)| {
+                // A damaged histogram may have any index and count.
+                if index < usize::from(*len) {
+                    (0..count.min(MAX_SPARSE_VALUES)).for_each(|_| indexes.push(index as u16));
+                }
+            }),
+            Self::Dense(dense) => dense.add_counts(counts),
+        }
     }
 
     /// Adds the counters of `other` to those from `offset` on.
     pub(super) fn merge(&mut self, offset: usize, other: &Self) {
-        with_list!(self, list => with_list!(other, other => merge(list, offset, other)));
+        match (self, other) {
+            (own, Self::Sparse { indexes, .. }) => {
+                own.add_counts(indexes.iter().map(|index| (offset + usize::from(*index), 1)));
+            }
+            (Self::Dense(own), Self::Dense(other)) => own.merge(offset, other),
+            (own, Self::Dense(other)) => own.add_counts((offset..).zip(other.iter())),
+        }
     }
 
-    /// Inserts zeros at both ends.
-    pub(super) fn pad(&mut self, before: usize, after: usize) {
-        with_list!(self, list => {
-            list.resize(list.len() + before + after, 0);
-            list.rotate_right(before);
-        });
+    /// Returns the first index at which the running total exceeds `rank`, or the length if there is none.
+    pub(super) fn index_of_rank(&self, rank: u64) -> usize {
+        match self {
+            Self::Sparse { indexes, .. } if rank >= indexes.len() as u64 => self.len(),
+            Self::Sparse { indexes, .. } => usize::from(*indexes.clone().select_nth_unstable(rank as usize).1),
+            Self::Dense(dense) => dense.index_of_rank(rank),
+        }
     }
 
     pub(super) fn shrink_to_fit(&mut self) {
-        with_list!(self, list => list.shrink_to_fit());
+        match self {
+            Self::Sparse { indexes, .. } => indexes.shrink_to_fit(),
+            Self::Dense(dense) => dense.shrink_to_fit(),
+        }
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        with_list!(self, list => list.capacity()) * self.width()
-    }
-}
-
-#[inline]
-fn add<T: CounterInt>(list: &mut [T], indexes: impl Iterator<Item = usize>, times: u64) {
-    let times = T::from_count(times);
-    for index in indexes {
-        if let Some(count) = list.get_mut(index) {
-            *count += times;
+        match self {
+            Self::Sparse { indexes, .. } => indexes.capacity() * size_of::<u16>(),
+            Self::Dense(dense) => dense.memory_bytes(),
         }
-    }
-}
-
-fn for_each_non_zero<T: CounterInt>(list: &[T], mut visit: impl FnMut(usize, u64)) {
-    // The zeros follow no pattern, so a bit mask is cheaper than a branch per counter.
-    for (number, chunk) in list.chunks(64).enumerate() {
-        let bits = chunk.iter().map(|count| u64::from(count.to_count() > 0));
-        let mut mask = bits.enumerate().fold(0, |mask, (offset, bit)| mask | (bit << offset));
-        while let Some(count) = chunk.get(mask.trailing_zeros() as usize) {
-            visit(number * 64 + mask.trailing_zeros() as usize, count.to_count());
-            mask &= mask - 1;
-        }
-    }
-}
-
-fn index_of_rank<T: CounterInt>(list: &[T], mut rank: u64) -> usize {
-    // Skip 64 counters at a time first, because their sum is vectorized. Then continue one by one.
-    let mut index = 0;
-    for chunk_len in [64, 1] {
-        for chunk in list.get(index..).debug_unwrap_or_default().chunks_exact(chunk_len) {
-            let Some(rest) = rank.checked_sub(chunk.iter().map(|count| count.to_count()).sum()) else {
-                break;
-            };
-            rank = rest;
-            index += chunk_len;
-        }
-    }
-    index
-}
-
-fn merge<T: CounterInt, U: CounterInt>(list: &mut [T], offset: usize, other: &[U]) {
-    for (count, more) in list.iter_mut().skip(offset).zip(other) {
-        *count += T::from_count(more.to_count());
     }
 }
 
@@ -183,16 +142,45 @@ fn merge<T: CounterInt, U: CounterInt>(list: &mut [T], offset: usize, other: &[U
 mod tests {
     use super::*;
 
+    fn counters(counts: &[u64]) -> BucketCounters {
+        BucketCounters::new(counts.iter().copied(), counts.iter().sum())
+    }
+
     #[test]
-    fn finds_the_index_of_every_rank() {
-        let counts: Vec<u64> = (0..200).map(|index| index % 3).collect();
-        let indexes = counts.iter().enumerate();
-        let mut expected: Vec<usize> = indexes
-            .flat_map(|(index, count)| vec![index; *count as usize])
-            .collect();
-        let counters = BucketCounters::new(counts.iter().copied(), expected.len() as u64);
-        expected.push(counts.len());
-        let actual = (0..expected.len() as u64).map(|rank| counters.index_of_rank(rank));
-        assert_eq!(actual.collect::<Vec<_>>(), expected);
+    fn merged_counters_have_the_same_ranks_in_any_form() {
+        let spread = |len: u64, every: u64| Vec::from_iter((0..len).map(|index| 2 * u64::from(index % every == 0)));
+        let lists = [
+            Vec::new(),
+            vec![3, 0, 4],
+            spread(900, 6),
+            spread(2_000, 3),
+            spread(65_535, 9_000),
+        ];
+        for (first, second) in lists
+            .iter()
+            .flat_map(|first| lists.iter().map(move |second| (first, second)))
+        {
+            let mut expected = [&[0; 5], first.as_slice(), &vec![0; second.len()]].concat();
+            expected[2..]
+                .iter_mut()
+                .zip(second)
+                .for_each(|(sum, count)| *sum += count);
+
+            let mut merged = counters(first);
+            merged.reserve(5, second.len(), expected.iter().sum());
+            merged.merge(2, &counters(second));
+
+            assert!(merged.to_dense().iter().eq(expected.iter().copied()));
+            let indexes = (0..expected.len()).flat_map(|index| vec![index; expected[index] as usize]);
+            for (rank, index) in (0..).zip(indexes.chain([expected.len()])) {
+                assert_eq!(merged.index_of_rank(rank), index);
+            }
+        }
+    }
+
+    #[test]
+    fn few_values_take_two_bytes_each_however_far_apart() {
+        let counts = Vec::from_iter((0..3_000).map(|index| u64::from(index % 20 == 0)));
+        assert_eq!(counters(&counts).memory_bytes(), 2 * 150);
     }
 }

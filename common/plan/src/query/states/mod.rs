@@ -6,6 +6,7 @@
 
 mod count;
 mod counters;
+mod dense_counters;
 mod extreme;
 mod key_set;
 mod list;

@@ -5,6 +5,7 @@
 
 use super::MergeableState;
 use super::counters::BucketCounters;
+use super::dense_counters::DenseCounters;
 use crate::wire::packed;
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -36,7 +37,7 @@ struct SketchBuckets {
 
 /// Most counts are small, so they are serialized with only as many bytes as the largest one needs.
 fn packed_hits<S: Serializer>(hits: &BucketCounters, serializer: S) -> Result<S::Ok, S::Error> {
-    let hits: Vec<i64> = hits.iter().map(u64::cast_signed).collect();
+    let hits: Vec<i64> = hits.to_dense().iter().map(u64::cast_signed).collect();
     packed::serialize(&hits, serializer)
 }
 
@@ -114,7 +115,8 @@ impl QuantileSketch {
         buckets.hits.add_counts(values.map(at_index));
     }
 
-    /// The memory that a sketch of these numbers would need, without building it.
+    /// The memory that a dense sketch of these numbers would need, without building it. Ignoring the sparse form keeps
+    /// the quantiles of small groups exact.
     pub(super) fn bytes_for(numbers: impl Iterator<Item = f64>) -> usize {
         // The lowest and highest bucket of the negative numbers, and of the positive ones.
         let mut ranges = [(usize::MAX, 0); 2];
@@ -127,7 +129,7 @@ impl QuantileSketch {
             count += 1;
         }
         let buckets = ranges.map(|(lowest, highest)| (highest + 1).saturating_sub(lowest));
-        buckets.iter().sum::<usize>() * BucketCounters::width_for(count)
+        buckets.iter().sum::<usize>() * DenseCounters::width_for(count)
     }
 
     pub(super) fn shrink_to_fit(&mut self) {
@@ -187,12 +189,12 @@ impl SketchBuckets {
         let indexes = values
             .iter()
             .map(|value| bucket_index(*value as f64).wrapping_sub(first));
-        self.hits.add(indexes, 1);
+        self.hits.add_counts(indexes.map(|index| (index, 1)));
     }
 
     fn add(&mut self, bucket: usize, times: u64) {
         self.reserve_range(bucket, bucket, times);
-        self.hits.add(std::iter::once(bucket - self.first), times);
+        self.hits.add_counts(std::iter::once((bucket - self.first, times)));
     }
 
     fn merge(&mut self, other: Self) {
@@ -207,22 +209,20 @@ impl SketchBuckets {
     #[inline]
     fn reserve_range(&mut self, lowest: usize, highest: usize, count: u64) {
         self.total += count;
-        self.hits.widen_for(self.total);
         let len = self.hits.len();
         if len == 0 {
             self.first = lowest;
         }
         let before = self.first.saturating_sub(lowest);
         let after = (highest + 1).saturating_sub(self.first + len);
-        if before > 0 || after > 0 {
-            self.hits.pad(before, after);
-            self.first -= before;
-        }
+        self.hits.reserve(before, after, self.total);
+        self.first -= before;
     }
 
     /// Visits the midpoint and count of each non-empty bucket.
     fn for_each_non_empty(&self, mut visit: impl FnMut(f64, u64)) {
         self.hits
+            .to_dense()
             .for_each_non_zero(|offset, hits| visit(midpoint(self.first + offset), hits));
     }
 
@@ -257,7 +257,8 @@ impl MergeableState for QuantileSketch {
         self.zeros *= times;
         for buckets in [&mut self.negative, &mut self.positive] {
             buckets.total *= times;
-            buckets.hits = BucketCounters::new(buckets.hits.iter().map(|hits| hits * times), buckets.total);
+            let unscaled = std::mem::take(&mut buckets.hits);
+            buckets.hits = BucketCounters::new(unscaled.to_dense().iter().map(|hits| hits * times), buckets.total);
         }
     }
 
