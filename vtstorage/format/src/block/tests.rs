@@ -1,6 +1,7 @@
 //! Tests that compare blocks with the batches they were built from.
 
 mod fuzz_corpus;
+mod selections;
 
 use super::read::values;
 use super::*;

@@ -185,7 +185,7 @@ pub trait RowSource {
     fn start_range(&self) -> (u64, u64);
 
     /// Loads the values of `column` for at least the selected rows. A source may return more rows (whole pages), but
-    /// never fewer. Returns `None` if no row has a value.
+    /// never fewer, and not the same for each column. Returns `None` if no row has a value.
     fn load(&mut self, column: &Column, selection: &RowSet) -> Result<Option<LoadedColumn>, StorageError>;
 
     /// Returns false only if statistics or filters alone prove that no row has a value in `column` whose string form is

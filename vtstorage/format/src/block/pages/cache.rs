@@ -58,6 +58,8 @@ pub(in crate::block) enum PageCacheKey {
     WholeStream(u16),
     /// Integers derived from a whole stream: services from resource indexes, or absolute times from start offsets.
     Derived(u16),
+    /// The first pages of [`Self::WholeStream`] or [`Self::Derived`].
+    Prefix { stream: u16, is_derived: bool },
     /// The layout of a table, identified by the layout's stream.
     Layout(u16),
     /// The keys of a table's spill column, identified by the layout's stream.

@@ -22,16 +22,30 @@ fn page_selection_flags(selection: &RowSet) -> impl Iterator<Item = bool> + '_ {
     pages.map(|words| words.iter().any(|word| *word != 0))
 }
 
-/// True if so many pages are selected that it is better to read and cache the whole column. The threshold is low
-/// because, with three replicas, each node is queried for a third of its rows, and many of those pages may have no
-/// match.
-pub(in crate::block) fn should_read_whole_column(selection: &RowSet) -> bool {
-    let pages = (selection.row_count() as usize).div_ceil(PAGE_VALUES);
-    page_selection_flags(selection)
+/// Returns the number of leading rows that are better read and cached as a unit than by page, or `None` if too few pages
+/// are selected. These are all rows, except for a sample of traces, which is a short prefix of every block.
+pub(in crate::block) fn leading_rows(selection: &RowSet) -> Option<u32> {
+    let selected = page_selection_flags(selection)
         .filter(|is_selected| *is_selected)
-        .count()
-        * 8
-        >= pages
+        .count();
+    let words = selection
+        .words()
+        .iter()
+        .rposition(|word| *word != 0)
+        .map_or(0, |last| last + 1);
+    let prefix_pages = (words * 64).div_ceil(PAGE_VALUES);
+    let pages = (selection.row_count() as usize).div_ceil(PAGE_VALUES);
+    if (1..=pages / 4).contains(&prefix_pages) {
+        return (selected * 2 > prefix_pages).then_some((prefix_pages * PAGE_VALUES) as u32);
+    }
+    // The threshold is low because, with three replicas, each node is queried for a third of its rows, and many of
+    // those pages may have no match.
+    (selected * 8 >= pages).then_some(selection.row_count())
+}
+
+/// True if so many pages are selected that it is better to read and cache the whole column.
+pub(in crate::block) fn should_read_whole_column(selection: &RowSet) -> bool {
+    leading_rows(selection) == Some(selection.row_count())
 }
 
 /// Collects the row numbers of loaded pages. Uses the dense form as long as the pages are adjacent.

@@ -1,5 +1,5 @@
 //! Decodes whole columns into their most compact form and caches them as a unit. Used by queries that read most rows of
-//! a block. Other queries read individual pages.
+//! a block, or its first pages. Other queries read individual pages.
 
 use super::PageReader;
 use super::cache::{PageCacheEntry, PageCacheKey};
@@ -19,27 +19,60 @@ impl PageReader<'_> {
         if let IntEncoding::Const(value) = stream.encoding {
             return Ok(CompactInts::repeated(value, stream.count as usize));
         }
-        self.get_or_cache_ints(PageCacheKey::WholeStream(stream.segments.stream), |pages| {
-            pages.decode_ints(stream)
+        let key = PageCacheKey::WholeStream(stream.segments.stream);
+        self.get_or_cache_ints(key, stream.count, |pages| pages.decode_ints(stream))
+    }
+
+    /// Returns at least the first `count` integers of a stream.
+    pub(in crate::block) fn leading_ints(
+        &mut self,
+        stream: &IntStream,
+        count: u32,
+    ) -> Result<CompactInts, StorageError> {
+        if count >= stream.count {
+            return self.whole_ints(stream);
+        }
+        if let Some(PageCacheEntry::AllInts(all)) = self.cached(PageCacheKey::WholeStream(stream.segments.stream)) {
+            return Ok(all);
+        }
+        self.get_or_cache_ints(prefix_key(stream, false), count, |pages| {
+            let mut values = Vec::with_capacity(count as usize);
+            pages.read_ints(stream, 0..count, &mut values)?;
+            let mut numbers = CompactIntsBuilder::new(0, 8, values.len());
+            numbers.extend(&values);
+            Ok(numbers.finish())
         })
     }
 
-    /// Returns the integers that `derive` computes from a whole stream. The result is cached per stream, so `derive`
-    /// must always compute the same values.
+    /// Returns the integers that `derive` computes from at least the first `count` of a stream. The result is cached
+    /// per stream, so `derive` must always compute the same values.
     pub(in crate::block) fn derived_ints(
         &mut self,
         stream: &IntStream,
+        count: u32,
         derive: impl FnOnce(&mut Self) -> Result<CompactInts, StorageError>,
     ) -> Result<CompactInts, StorageError> {
-        self.get_or_cache_ints(PageCacheKey::Derived(stream.segments.stream), derive)
+        let whole = PageCacheKey::Derived(stream.segments.stream);
+        if let Some(PageCacheEntry::AllInts(all)) = self.cached(whole) {
+            return Ok(all);
+        }
+        let key = if count < stream.count {
+            prefix_key(stream, true)
+        } else {
+            whole
+        };
+        self.get_or_cache_ints(key, count, derive)
     }
 
     fn get_or_cache_ints(
         &mut self,
         key: PageCacheKey,
+        min_count: u32,
         derive: impl FnOnce(&mut Self) -> Result<CompactInts, StorageError>,
     ) -> Result<CompactInts, StorageError> {
-        if let Some(PageCacheEntry::AllInts(numbers)) = self.cached(key) {
+        if let Some(PageCacheEntry::AllInts(numbers)) = self.cached(key)
+            && numbers.len() >= min_count as usize
+        {
             return Ok(numbers);
         }
         let numbers = derive(self)?;
@@ -108,7 +141,8 @@ impl PageReader<'_> {
                 shapes
             }
         };
-        let rows = Arc::new(RankedRows::new(rows_with_codes(&shapes, &shape_has_column, table.rows)));
+        let has_column = |shape: u64| shape_has_column.get(shape as usize).copied().unwrap_or_default();
+        let rows = Arc::new(RankedRows::new(matching_rows(&shapes, has_column, table.rows)));
         self.insert_cached(key, PageCacheEntry::Rows(rows.clone()));
         Ok(rows)
     }
@@ -119,11 +153,8 @@ impl PageReader<'_> {
         if let Some(PageCacheEntry::Rows(rows)) = self.cached(key) {
             return Ok(rows);
         }
-        let rows = Arc::new(RankedRows::new(rows_with_codes(
-            &self.whole_ints(stream)?,
-            &[true],
-            stream.count,
-        )));
+        let rows = matching_rows(&self.whole_ints(stream)?, |number| number == 0, stream.count);
+        let rows = Arc::new(RankedRows::new(rows));
         self.insert_cached(key, PageCacheEntry::Rows(rows.clone()));
         Ok(rows)
     }
@@ -168,16 +199,20 @@ impl PageReader<'_> {
     }
 }
 
-/// Returns the rows whose code is true in `code_matches`.
-fn rows_with_codes(codes: &CompactInts, code_matches: &[bool], rows: u32) -> RowSet {
+fn prefix_key(stream: &IntStream, is_derived: bool) -> PageCacheKey {
+    let stream = stream.segments.stream;
+    PageCacheKey::Prefix { stream, is_derived }
+}
+
+/// Returns the rows whose code satisfies a condition.
+fn matching_rows(codes: &CompactInts, is_match: impl Fn(u64) -> bool, rows: u32) -> RowSet {
     let mut set = RowSet::empty(rows);
     let base = codes.base();
     with_offsets!(codes, offsets => {
         for (word, offsets) in offsets.chunks(64).enumerate() {
             let bits = offsets.iter().enumerate().fold(0, |bits, (bit, offset)| {
                 let code = base.wrapping_add(offset.to_u64());
-                let is_chosen = code_matches.get(code as usize).copied().unwrap_or_default();
-                bits | u64::from(is_chosen) << bit
+                bits | u64::from(is_match(code)) << bit
             });
             set.insert_word(word, bits);
         }

@@ -5,7 +5,7 @@ use super::{ALL_ROWS, BlockRows, relations};
 use crate::batch::{CellKind, read_resource, read_scope};
 use crate::block::header::{ColumnField, ColumnMeta, TableMeta};
 use crate::block::pages::PageReader;
-use crate::block::pages::selection::{selected_pages, should_read_whole_column};
+use crate::block::pages::selection::{leading_rows, selected_pages, should_read_whole_column};
 use crate::block::pages::spill::SpillColumn;
 use crate::block::spilled_keys::ValueKinds;
 use crate::codec::PAGE_VALUES;
@@ -176,9 +176,9 @@ impl BlockRows<'_> {
     fn load_service_names(&mut self, selection: &RowSet) -> Result<Option<LoadedColumn>, StorageError> {
         let header = self.header();
         let stream = &header.columns.span.resource;
-        let (rows, codes) = if should_read_whole_column(selection) {
-            let services = self.pages.derived_ints(stream, |pages| {
-                Ok(pages.whole_ints(stream)?.remap(&header.resource_services))
+        let (rows, codes) = if let Some(count) = leading_rows(selection) {
+            let services = self.pages.derived_ints(stream, count, |pages| {
+                Ok(pages.leading_ints(stream, count)?.remap(&header.resource_services))
             })?;
             (ALL_ROWS, services)
         } else {

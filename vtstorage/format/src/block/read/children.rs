@@ -18,23 +18,24 @@ impl BlockRows<'_> {
         selection: &RowSet,
     ) -> Result<Option<LoadedColumn>, StorageError> {
         let columns = &self.header().columns;
-        let owners = relations::child_owners(self.pages(), columns, &ColumnField::EventsEnd)?;
+        let owners = relations::selected_child_owners(self.pages(), columns, &ColumnField::EventsEnd, selection)?;
         let loaded = self.event_values(field, &owners)?;
         Ok(loaded.and_then(|loaded| values::map_to_span_rows(loaded, &owners, index, selection)))
     }
 
-    /// Loads an event field, indexed by event row.
+    /// Loads an event field, indexed by event row, for at least the events in `owners`.
     pub(super) fn event_values(
         &mut self,
         field: &EventField,
         owners: &[(u32, u32)],
     ) -> Result<Option<LoadedColumn>, StorageError> {
         let columns = &self.header().columns;
-        let all = RowSet::from_range(columns.events.rows, 0..columns.events.rows);
+        let events = 0..owners.len() as u32;
+        let all = RowSet::from_range(columns.events.rows, events.clone());
         Ok(match field {
             EventField::Name => {
                 let mut out = ColumnValueReader::new(&columns.event.name);
-                out.read(self.pages(), 0..columns.events.rows)?;
+                out.read(self.pages(), events)?;
                 Some(LoadedColumn {
                     rows: LoadedRows::Dense { start: 0 },
                     values: out.finish(self.pages())?,

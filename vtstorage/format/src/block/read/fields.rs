@@ -2,18 +2,14 @@
 
 use super::values::ColumnValueReader;
 use super::{ALL_ROWS, BlockRows, relations};
-use crate::block::header::ColumnField;
-use crate::block::pages::selection::{LoadedRowsBuilder, selected_pages, should_read_whole_column};
-use crate::codec::PAGE_VALUES;
+use crate::block::header::{ColumnData, ColumnField};
+use crate::block::pages::selection::{LoadedRowsBuilder, leading_rows, selected_pages, should_read_whole_column};
 use crate::compact_ints::{CompactInts, CompactIntsBuilder};
 use crate::rows::{LoadedColumn, LoadedRows, LoadedValues, RowSet};
 use common_model::ids::SpanId;
 use common_model::value::AttrValue;
 use common_plan::query::SpanField;
 use vtstorage_disk::error::StorageError;
-
-/// With fewer selected rows per page than this on average, trace ids are looked up row by row.
-const POINT_LOOKUP_ROWS_PER_PAGE: usize = PAGE_VALUES / 16;
 
 impl BlockRows<'_> {
     /// Loads the column of an intrinsic span field.
@@ -81,6 +77,14 @@ impl BlockRows<'_> {
 
     fn load_names(&mut self, selection: &RowSet) -> Result<LoadedColumn, StorageError> {
         let meta = &self.header().columns.span.name;
+        if let ColumnData::Dict { dict, codes } = &meta.data
+            && dict.count > 1
+        {
+            let (rows, codes) = self.load_dense(codes, selection)?;
+            let dict = self.pages.whole_strings(dict)?;
+            let values = LoadedValues::Dict { dict, codes };
+            return Ok(LoadedColumn { rows, values });
+        }
         if should_read_whole_column(selection)
             && let Some(values) = ColumnValueReader::read_whole(meta, &mut self.pages)?
         {
@@ -99,27 +103,13 @@ impl BlockRows<'_> {
     }
 
     fn load_trace_ids(&mut self, selection: &RowSet) -> Result<LoadedColumn, StorageError> {
-        let pages = selected_pages(selection);
-        if (selection.count() as usize) < pages.len() * POINT_LOOKUP_ROWS_PER_PAGE {
-            let (rows, ids) = relations::lookup_trace_ids(self.block, &mut self.pages, selection)?;
-            return Ok(LoadedColumn {
-                rows: LoadedRows::Sparse(rows),
-                values: LoadedValues::TraceIds(ids),
-            });
-        }
-        let mut rows = LoadedRowsBuilder::default();
-        let mut ids = Vec::with_capacity(pages.len() * PAGE_VALUES);
-        for page in pages {
-            for trace in relations::traces_for_rows(self.block, &mut self.pages, page.clone())? {
-                let rows_in_page = trace.rows.start.max(page.start)..trace.rows.end.min(page.end);
-                ids.extend(rows_in_page.map(|_| trace.id));
-            }
-            rows.push_page(page);
-        }
-        Ok(LoadedColumn {
-            rows: rows.finish(),
-            values: LoadedValues::TraceIds(ids),
-        })
+        let (rows, ids) = relations::lookup_trace_ids(self.block, &mut self.pages, selection)?;
+        let rows = match rows.as_slice() {
+            [first, .., last] if (last - first) as usize + 1 == rows.len() => LoadedRows::Dense { start: *first },
+            _ => LoadedRows::Sparse(rows),
+        };
+        let values = LoadedValues::TraceIds(ids);
+        Ok(LoadedColumn { rows, values })
     }
 
     fn load_span_ids(&mut self, selection: &RowSet) -> Result<LoadedColumn, StorageError> {
@@ -143,7 +133,7 @@ impl BlockRows<'_> {
         let mut ids = Vec::new();
         for page in selected_pages(selection) {
             // This reads all traces that overlap the page, because a parent can be any row of its trace.
-            let batch = relations::page_parent_ids(self.block, &mut self.pages, page)?;
+            let batch = relations::page_parent_ids(self.block, &mut self.pages, page, selection)?;
             rows.extend(batch.iter().map(|(row, _)| *row));
             ids.extend(batch.iter().map(|(_, id)| *id));
         }
@@ -157,11 +147,16 @@ impl BlockRows<'_> {
     pub(super) fn load_start_times(&mut self, selection: &RowSet) -> Result<(LoadedRows, CompactInts), StorageError> {
         let columns = &self.header().columns;
         let stream = &columns.span.start;
-        if should_read_whole_column(selection) {
+        if let Some(count) = leading_rows(selection) {
             let block = self.block;
-            let starts = self.pages.derived_ints(stream, |pages| {
-                let mut starts = pages.read_all_ints(stream)?;
-                relations::add_trace_starts(block, pages, 0..block.header.rows, &mut starts)?;
+            let starts = self.pages.derived_ints(stream, count, |pages| {
+                let mut starts = Vec::new();
+                if count < stream.count {
+                    pages.read_ints(stream, 0..count, &mut starts)?;
+                } else {
+                    starts = pages.read_all_ints(stream)?;
+                }
+                relations::add_trace_starts(block, pages, 0, &mut starts)?;
                 let mut builder = CompactIntsBuilder::new(block.header.min_start, 64, starts.len());
                 builder.extend(&starts);
                 Ok(builder.finish())
@@ -169,7 +164,12 @@ impl BlockRows<'_> {
             return Ok((ALL_ROWS, starts));
         }
         let (rows, mut starts) = self.load_dense_pages(stream, selection)?;
-        relations::add_trace_starts(self.block, &mut self.pages, rows.row_numbers(starts.len()), &mut starts)?;
+        let row_numbers: Vec<u32> = rows.row_numbers(starts.len()).collect();
+        let mut remaining = starts.as_mut_slice();
+        for run in row_numbers.chunk_by(|row, next| row + 1 == *next) {
+            let starts = remaining.split_off_mut(..run.len()).unwrap_or_default();
+            relations::add_trace_starts(self.block, &mut self.pages, run[0], starts)?;
+        }
         Ok((rows, starts.into()))
     }
 }

@@ -28,7 +28,7 @@ pub use relations::TraceRows;
 use crate::batch::{SpanBatch, read_attributes};
 use crate::block::header::{BlockHeader, may_have_key};
 use crate::block::pages::PageReader;
-use crate::block::pages::selection::{LoadedRowsBuilder, selected_pages, should_read_whole_column};
+use crate::block::pages::selection::{LoadedRowsBuilder, leading_rows, selected_pages};
 use crate::block::slot_rows::SlotRowSelection;
 use crate::block::{Block, CachePolicy};
 use crate::codec::IntStream;
@@ -42,7 +42,7 @@ use common_plan::query::{AttrLevel, Column};
 use std::ops::Range;
 use vtstorage_disk::error::StorageError;
 
-/// The row numbers of a column that has a value in every row.
+/// The row numbers of a column that has a value in every row, starting at row 0.
 const ALL_ROWS: LoadedRows = LoadedRows::Dense { start: 0 };
 
 /// Up to this many selected rows are read individually instead of by whole pages.
@@ -122,8 +122,8 @@ impl<'b> BlockRows<'b> {
         stream: &IntStream,
         selection: &RowSet,
     ) -> Result<(LoadedRows, CompactInts), StorageError> {
-        if should_read_whole_column(selection) {
-            return Ok((ALL_ROWS, self.pages.whole_ints(stream)?));
+        if let Some(count) = leading_rows(selection) {
+            return Ok((ALL_ROWS, self.pages.leading_ints(stream, count)?));
         }
         let (rows, numbers) = self.load_dense_pages(stream, selection)?;
         Ok((rows, numbers.into()))

@@ -4,12 +4,15 @@
 use crate::block::Block;
 use crate::block::header::{BlockColumns, ColumnData, ColumnField, TableMeta, TraceColumns};
 use crate::block::pages::PageReader;
+use crate::block::pages::selection::leading_rows;
 use crate::codec::PAGE_VALUES;
-use crate::compact_ints::CompactInts;
 use crate::rows::RowSet;
 use common_model::ids::{SpanId, TenantId, TraceId};
 use std::ops::Range;
 use vtstorage_disk::error::StorageError;
+
+/// Reading the trace ids of this many rows costs about as much as searching for the trace of one.
+const MAX_SKIPPED_ROWS: u32 = 512;
 
 /// The id, rows and start time of one trace in a block.
 #[derive(Clone, Debug, PartialEq)]
@@ -26,6 +29,16 @@ pub(super) fn traces_for_rows(
     pages: &mut PageReader<'_>,
     rows: Range<u32>,
 ) -> Result<Vec<TraceRows>, StorageError> {
+    let (traces, ends) = trace_ends(block, pages, rows)?;
+    read_traces(block, pages, traces.start, &ends)
+}
+
+/// Returns the indexes of the traces that `rows` belong to, and the end (exclusive) of the rows of each.
+fn trace_ends(
+    block: &Block,
+    pages: &mut PageReader<'_>,
+    rows: Range<u32>,
+) -> Result<(Range<u32>, Vec<u64>), StorageError> {
     let trace = &block.header.columns.trace;
     let (mut low, mut high) = trace_search_range(block, rows.start);
     while low < high {
@@ -48,7 +61,7 @@ pub(super) fn traces_for_rows(
         .position(|end| *end >= u64::from(rows.end))
         .map_or(ends.len(), |i| i + 1);
     ends.truncate(needed);
-    read_traces(block, pages, first, &ends)
+    Ok((first..first + needed as u32, ends))
 }
 
 /// Returns all traces of a tenant with their row ranges, in order.
@@ -86,6 +99,14 @@ fn trace_search_range(block: &Block, row: u32) -> (u32, u32) {
     (tenant.first_trace + traces.start, tenant.first_trace + traces.end)
 }
 
+/// Returns the first row of the trace with this index.
+fn trace_rows_start(pages: &mut PageReader<'_>, trace: &TraceColumns, index: u32) -> Result<u32, StorageError> {
+    match index.checked_sub(1) {
+        Some(previous) => trace_rows_end(pages, trace, previous),
+        None => Ok(0),
+    }
+}
+
 /// Returns the end (exclusive) of the rows of the trace with this index.
 fn trace_rows_end(pages: &mut PageReader<'_>, trace: &TraceColumns, index: u32) -> Result<u32, StorageError> {
     let mut end = Vec::with_capacity(1);
@@ -105,10 +126,7 @@ fn read_traces(
     let ids = pages.read_fixed(&trace.trace_id, range.clone())?;
     let mut starts = Vec::with_capacity(ends.len());
     pages.read_ints(&trace.start, range, &mut starts)?;
-    let mut begin = match first.checked_sub(1) {
-        Some(previous) => trace_rows_end(pages, trace, previous)?,
-        None => 0,
-    };
+    let mut begin = trace_rows_start(pages, trace, first)?;
     let mut out = Vec::with_capacity(ends.len());
     for ((id, end), start) in ids.as_chunks::<16>().0.iter().zip(ends).zip(starts) {
         let end = *end as u32;
@@ -122,79 +140,70 @@ fn read_traces(
     Ok(out)
 }
 
-/// Converts trace-relative start offsets into absolute times.
+/// Converts the trace-relative start offsets of consecutive rows, from `first_row` on, into absolute times.
 pub(super) fn add_trace_starts(
     block: &Block,
     pages: &mut PageReader<'_>,
-    rows: impl Iterator<Item = u32>,
+    first_row: u32,
     starts: &mut [u64],
 ) -> Result<(), StorageError> {
     let columns = &block.header.columns.trace;
-    let ends = pages.whole_ints(&columns.rows_end)?;
-    let trace_starts = pages.whole_ints(&columns.start)?;
-    let mut trace = 0;
-    let mut end = 0;
-    let mut base = 0;
-    for (row, start) in rows.zip(starts) {
-        if end <= u64::from(row) {
-            trace = next_trace(&ends, trace, row);
-            end = ends.get(trace).unwrap_or(u64::MAX);
-            base = block
-                .header
-                .min_start
-                .wrapping_add(trace_starts.get(trace).unwrap_or_default());
-        }
-        *start = start.wrapping_add(base);
+    let rows = first_row..first_row + starts.len() as u32;
+    let (ends, trace_starts) = if rows == (0..block.header.rows) {
+        // The caller caches the result, so these pages are not needed again.
+        (
+            pages.read_all_ints(&columns.rows_end)?,
+            pages.read_all_ints(&columns.start)?,
+        )
+    } else {
+        let (traces, ends) = trace_ends(block, pages, rows.clone())?;
+        let mut trace_starts = Vec::with_capacity(ends.len());
+        pages.read_ints(&columns.start, traces, &mut trace_starts)?;
+        (ends, trace_starts)
+    };
+    for (start, trace) in starts.iter_mut().zip(trace_of_each_row(rows, &ends)) {
+        let trace_start = trace_starts.get(trace).copied().unwrap_or_default();
+        *start = start.wrapping_add(block.header.min_start).wrapping_add(trace_start);
     }
     Ok(())
 }
 
-/// Finds the trace of `row` with a galloping search, starting at trace `from`, which must not be after it. `ends` holds
-/// the end row of each trace.
-fn next_trace(ends: &CompactInts, from: usize, row: u32) -> usize {
-    let is_before = |trace: usize| ends.get(trace).is_some_and(|end| end <= u64::from(row));
-    let mut low = from;
-    let mut step = 1;
-    while is_before(low + step) {
-        low += step;
-        step *= 2;
-    }
-    let mut high = low + step;
-    while low < high {
-        let middle = low + (high - low) / 2;
-        if is_before(middle) {
-            low = middle + 1
-        } else {
-            high = middle
+/// Returns, for each of `rows`, the position of its trace in `ends`, as returned by [`trace_ends`].
+fn trace_of_each_row(rows: Range<u32>, ends: &[u64]) -> impl Iterator<Item = usize> + use<> {
+    // Traces have a few rows each, so a loop per trace would mispredict a branch for each of them.
+    let mut begins_trace = vec![false; rows.len()];
+    for end in ends {
+        if let Some(begins) = begins_trace.get_mut(end.wrapping_sub(rows.start.into()) as usize) {
+            *begins = true;
         }
     }
-    low
+    let mut trace = 0;
+    begins_trace.into_iter().map(move |begins| {
+        trace += usize::from(begins);
+        trace
+    })
 }
 
-/// Returns the selected rows and their trace ids. Intended for small selections.
+/// Returns the selected rows and their trace ids.
 pub(super) fn lookup_trace_ids(
     block: &Block,
     pages: &mut PageReader<'_>,
     selection: &RowSet,
 ) -> Result<(Vec<u32>, Vec<TraceId>), StorageError> {
-    let columns = &block.header.columns.trace;
-    let ends = pages.whole_ints(&columns.rows_end)?;
-    let mut rows = Vec::new();
-    let mut ids = Vec::new();
-    let mut trace = 0;
-    let mut end = 0;
-    let mut id = TraceId([0; 16]);
-    for row in selection.iter() {
-        if end <= u64::from(row) {
-            trace = next_trace(&ends, trace, row);
-            end = ends.get(trace).unwrap_or(u64::MAX);
-            let index = trace as u32;
-            let bytes = pages.read_fixed(&columns.trace_id, index..index + 1)?;
-            let id_bytes = bytes.first_chunk::<16>();
-            id = TraceId(*id_bytes.ok_or_else(|| StorageError::corrupt("block", "a row without a trace"))?);
+    let rows: Vec<u32> = selection.iter().collect();
+    let mut ids = Vec::with_capacity(rows.len());
+    for nearby in rows.chunk_by(|row, next| next - row <= MAX_SKIPPED_ROWS) {
+        let range = nearby[0]..nearby[nearby.len() - 1] + 1;
+        let (traces, ends) = trace_ends(block, pages, range)?;
+        let bytes = pages.read_fixed(&block.header.columns.trace.trace_id, traces)?;
+        let mut traces = ends.iter().zip(bytes.as_chunks::<16>().0).peekable();
+        for row in nearby {
+            while traces.next_if(|(end, _)| **end <= u64::from(*row)).is_some() {}
+            let (_, id) = traces
+                .peek()
+                .ok_or_else(|| StorageError::corrupt("block", "a row without a trace"))?;
+            ids.push(TraceId(**id));
         }
-        rows.push(row);
-        ids.push(id);
     }
     Ok((rows, ids))
 }
@@ -219,10 +228,7 @@ pub(super) fn find_trace(
     };
     let index = first + position as u32;
     let end = trace_rows_end(pages, &block.header.columns.trace, index)?;
-    let start = match index.checked_sub(1) {
-        Some(previous) => trace_rows_end(pages, &block.header.columns.trace, previous)?,
-        None => 0,
-    };
+    let start = trace_rows_start(pages, &block.header.columns.trace, index)?;
     block.header.columns.spans.checked_rows(start..end).map(Some)
 }
 
@@ -231,6 +237,17 @@ pub(super) fn child_owners(
     pages: &mut PageReader<'_>,
     columns: &BlockColumns,
     ends: &ColumnField,
+) -> Result<Vec<(u32, u32)>, StorageError> {
+    let rows = columns.spans.rows;
+    selected_child_owners(pages, columns, ends, &RowSet::from_range(rows, 0..rows))
+}
+
+/// Like [`child_owners`], but may omit those after the last selected span.
+pub(super) fn selected_child_owners(
+    pages: &mut PageReader<'_>,
+    columns: &BlockColumns,
+    ends: &ColumnField,
+    selection: &RowSet,
 ) -> Result<Vec<(u32, u32)>, StorageError> {
     let spans = &columns.spans;
     let children = match ends {
@@ -243,10 +260,17 @@ pub(super) fn child_owners(
     let Some(ColumnData::Numbers(stream)) = spans.columns.get(column).map(|c| &c.data) else {
         return Ok(Vec::new());
     };
-    let ends = pages.whole_ints(stream)?;
-    let rows = pages.rows_with_column(spans, column as u16)?;
+    let (rows, ends) = if let Some(count) = leading_rows(selection).filter(|count| *count < spans.rows) {
+        let rows = page_rows_with_column(pages, spans, column as u16, 0..count)?;
+        let mut ends = Vec::with_capacity(rows.len());
+        pages.read_ints(stream, 0..rows.len() as u32, &mut ends)?;
+        (rows, ends.into())
+    } else {
+        let rows = pages.rows_with_column(spans, column as u16)?;
+        (rows.rows().iter().collect(), pages.whole_ints(stream)?)
+    };
     let mut out = Vec::with_capacity(ends.len());
-    for (row, end) in rows.rows().iter().zip(ends.iter()) {
+    for (row, end) in rows.into_iter().zip(ends.iter()) {
         let first = out.len() as u32;
         out.extend(children.checked_rows(first..end as u32)?.map(|i| (row, i - first)));
     }
@@ -293,35 +317,42 @@ pub(super) fn append_rows_with_shapes(
     Ok(())
 }
 
-/// Returns the parent id of each non-root row of a page.
+/// Returns the parent id of each selected row of a page, except for roots.
 pub(super) fn page_parent_ids(
     block: &Block,
     pages: &mut PageReader<'_>,
     page: Range<u32>,
+    selection: &RowSet,
 ) -> Result<Vec<(u32, SpanId)>, StorageError> {
     let columns = &block.header.columns;
-    let traces = traces_for_rows(block, pages, page.clone())?;
-    let first = traces.first().map_or(page.start, |t| t.rows.start);
-    let ids = pages.read_fixed(
-        &columns.span.span_id,
-        first..traces.last().map_or(page.end, |t| t.rows.end),
-    )?;
+    let (traces, ends) = trace_ends(block, pages, page.clone())?;
+    let first_row = trace_rows_start(pages, &columns.trace, traces.start)?;
+    let last_end = ends.last().map_or(page.end, |end| *end as u32);
+    let ids = pages.read_fixed(&columns.span.span_id, columns.spans.checked_rows(first_row..last_end)?)?;
     let ids = ids.as_chunks::<8>().0;
     let mut parents = Vec::with_capacity(page.len());
     pages.read_ints(&columns.span.parent, page.clone(), &mut parents)?;
-    let mut out = Vec::with_capacity(page.len());
-    let mut trace = traces.iter().peekable();
-    for (row, parent) in page.clone().zip(parents) {
-        while trace.peek().is_some_and(|t| t.rows.end <= row) {
-            trace.next();
-        }
-        if let (Some(offset), Some(trace)) = (parent.checked_sub(1), trace.peek()) {
-            let index = offset.saturating_add(u64::from(trace.rows.start - first));
-            out.extend(ids.get(index as usize).map(|id| (row, SpanId(*id))));
-        }
+    let mut out = Vec::new();
+    let mut may_have_external = false;
+    let rows = page.clone().zip(parents).zip(trace_of_each_row(page.clone(), &ends));
+    for ((row, parent), trace) in rows.filter(|((row, _), _)| selection.contains(*row)) {
+        let Some(offset) = parent.checked_sub(1) else {
+            may_have_external = true;
+            continue;
+        };
+        let previous_end = trace.checked_sub(1).and_then(|previous| ends.get(previous));
+        let first_id = previous_end.map_or(0, |end| end.saturating_sub(first_row.into()));
+        out.extend(
+            ids.get(first_id.saturating_add(offset) as usize)
+                .map(|id| (row, SpanId(*id))),
+        );
     }
-    out.extend(external_parents(pages, &columns.spans, page)?);
-    out.sort_unstable_by_key(|(row, _)| *row);
+    if may_have_external {
+        let external = external_parents(pages, &columns.spans, page)?;
+        out.extend(external.into_iter().filter(|(row, _)| selection.contains(*row)));
+        // The stable sort merges the two ascending runs.
+        out.sort_by_key(|(row, _)| *row);
+    }
     Ok(out)
 }
 

@@ -157,19 +157,22 @@ fn decode_mixed(value: &[u8]) -> Result<AttrValue, ProtobufError> {
     }
 }
 
+fn string_value(bytes: &[u8]) -> AttrValue {
+    AttrValue::from(String::from_utf8_lossy(bytes).as_ref())
+}
+
 /// Converts values of any type into a list of `AttrValue`s.
 pub(in crate::block) fn into_attr_values(values: LoadedValues) -> Vec<AttrValue> {
-    let text = |bytes: &[u8]| AttrValue::from(String::from_utf8_lossy(bytes).as_ref());
     match values {
         LoadedValues::Const { value, count } => vec![value; count],
         LoadedValues::Dict { dict, codes } => {
-            let dict: Vec<AttrValue> = dict.iter().map(text).collect();
+            let dict: Vec<AttrValue> = dict.iter().map(string_value).collect();
             codes
                 .iter()
                 .map(|code| dict.get(code as usize).cloned().unwrap_or_default())
                 .collect()
         }
-        LoadedValues::Str(texts) => texts.iter().map(text).collect(),
+        LoadedValues::Str(texts) => texts.iter().map(string_value).collect(),
         LoadedValues::Int(values) | LoadedValues::UInt(values) => values.iter_signed().map(AttrValue::Int).collect(),
         LoadedValues::Double(values) => values.into_iter().map(AttrValue::Double).collect(),
         LoadedValues::Bool(values) => values.into_iter().map(AttrValue::Bool).collect(),
@@ -324,6 +327,14 @@ pub(super) fn map_to_span_rows(
         (index.is_none_or(|index| index == child_index) && selection.contains(row)).then_some(row)
     };
     let rows = loaded.rows.row_numbers(loaded.values.len()).map(owner);
+    if let LoadedValues::Str(strings) = &loaded.values {
+        let pairs = rows.zip(strings.iter());
+        return from_pairs(
+            pairs
+                .filter_map(|(row, text)| Some((row?, string_value(text))))
+                .collect(),
+        );
+    }
     let LoadedValues::Dict { dict, codes } = loaded.values else {
         let pairs = rows.zip(into_attr_values(loaded.values));
         return from_pairs(pairs.filter_map(|(row, value)| Some((row?, value))).collect());
