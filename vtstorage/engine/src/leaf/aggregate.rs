@@ -39,7 +39,7 @@ use super::weights;
 use crate::store::HeadBatch;
 use accumulator::GroupAccumulator;
 use columns::AggregateColumns;
-use common_plan::query::{AggregateGroups, exceeds_soft_limit, soft_memory_limit};
+use common_plan::query::{AggregateGroups, FunctionKind, exceeds_soft_limit, soft_memory_limit};
 use common_plan::schedule::with_memory_scope;
 pub(super) use graph::{rootless_traces, service_graph};
 use grouping::RowGrouping;
@@ -156,7 +156,7 @@ struct RunningAggregation {
     heads: Vec<HeadBatch>,
     /// Accumulators that no thread is using. There are as many accumulators as the peak number of concurrent threads.
     idle: Mutex<Vec<GroupAccumulator>>,
-    /// The groups that threads have merged early because memory was low.
+    /// The groups that threads have merged early, because memory was low or to check the limits of distinct counts.
     merged: Mutex<Option<GroupAccumulator>>,
 }
 
@@ -192,16 +192,30 @@ impl RunningAggregation {
             }
         }
         accumulator.update_reservation(&self.query.context)?;
-        if self.aggregation.query.by.is_empty() && accumulator.has_reached_limits() {
-            self.idle.lock().push(accumulator);
-            return Ok(ControlFlow::Break(()));
-        }
-        if self.exceeds_thread_share(&accumulator) {
+        if self.can_end_early() {
+            // The threads together reach the limits long before any one of them does.
+            self.merge_early(accumulator)?;
+            if self
+                .merged
+                .lock()
+                .as_ref()
+                .is_some_and(GroupAccumulator::has_reached_limits)
+            {
+                return Ok(ControlFlow::Break(()));
+            }
+        } else if self.exceeds_thread_share(&accumulator) {
             self.merge_early(accumulator)?;
         } else {
             self.idle.lock().push(accumulator);
         }
         Ok(ControlFlow::Continue(()))
+    }
+
+    /// True if the query has one group, and only distinct counts with limits.
+    fn can_end_early(&self) -> bool {
+        let query = &self.aggregation.query;
+        let mut kinds = query.functions.iter().map(|function| &function.kind);
+        query.by.is_empty() && kinds.all(|kind| matches!(kind, FunctionKind::CountUniq { limit: 1.. }))
     }
 
     /// True if memory is low and the accumulator holds more than one thread's share. Over a long time range every
