@@ -76,11 +76,20 @@ impl SpanWriter {
         }
         let permit = self.acquire_cpu(Some(batch.tenant)).await?;
         self.wait_for_head_memory().await?;
+        self.log_on_thread(permit, move |writer| (writer.decode_and_log(&batch, &ticket), ticket))
+            .await
+    }
+
+    /// Runs `log` on a blocking thread, and remembers its requests as stored. Both complete even if the caller is
+    /// canceled: spans must never be stored without their request ids being remembered.
+    pub(super) async fn log_on_thread(
+        self: &Arc<Self>,
+        permit: FairPermits<Option<TenantId>>,
+        log: impl FnOnce(&Self) -> (Result<Option<WalReceipt>, WriteError>, DedupTicket) + Send + 'static,
+    ) -> Result<(), WriteError> {
         let writer = self.clone();
-        // Completes even if the client disconnects: a batch must never be stored without its request id being
-        // remembered.
         let logged = tokio::task::spawn_blocking(move || {
-            let logged = writer.decode_and_log(&batch, &ticket);
+            let (logged, ticket) = log(&writer);
             drop(permit);
             logged.map(|logged| writer.complete_write(logged, ticket))
         });

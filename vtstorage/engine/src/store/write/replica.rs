@@ -2,7 +2,7 @@
 //! written like a client's batch, but under a placement epoch, and requests are deduplicated per slot. The payload is
 //! logged as received. It is re-encoded only if part of it is already stored, or if it is large and not compressed.
 
-use super::append::{HeadMemoryWait, WalReceipt};
+use super::append::WalReceipt;
 use super::group_commit::MAX_GROUPED_BYTES;
 use super::slot_filter::copy_spans_in_slots;
 use super::{SpaceAllowance, SpanWriter};
@@ -80,23 +80,11 @@ impl SpanWriter {
         if claimed.write.length as usize <= MAX_GROUPED_BYTES {
             return self.write_replica_in_group(claimed, wait).await;
         }
-        // Spawned, so that a canceled caller cannot leave stored spans whose request ids are not remembered.
-        let stored = tokio::spawn(self.clone().store_replica(claimed, wait)).await;
-        stored.map_err(|e| WriteError::Storage(e.to_string()))?
-    }
-
-    async fn store_replica(self: Arc<Self>, claimed: ClaimedWrite, wait: HeadMemoryWait) -> Result<(), WriteError> {
         let permit = self.ingest_permits.acquire(Some(claimed.write.tenant)).await;
         // The writes ahead of this one may have filled the heads: decoded, they are many times their compressed size.
         self.continue_wait(wait).await?;
-        let writer = self.clone();
-        let work = tokio::task::spawn_blocking(move || {
-            let logged = writer.log_replica(&claimed);
-            drop(permit);
-            (logged, claimed.ticket)
-        });
-        let (logged, ticket) = work.await.map_err(|e| WriteError::Storage(e.to_string()))?;
-        self.acknowledge(logged, ticket).await
+        self.log_on_thread(permit, move |writer| (writer.log_replica(&claimed), claimed.ticket))
+            .await
     }
 
     /// Logs the parts of a message that its ticket grants and makes them visible. Returns `None` if they contain no
