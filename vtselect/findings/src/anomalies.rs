@@ -157,7 +157,7 @@ fn detect_with_sample(
     let waits_unavailable = is_detailed && !search.check_queue_waits(&all_series)?;
     search.detect_coincident(&all_series, &PER_SPAN_SYMPTOMS, SeriesSource::AllSpans)?;
     if depth == DetectionDepth::Full {
-        search.check_subgroups(&sampled_series)?;
+        search.check_subgroups(&sampled_series, volume.mean_weight)?;
     }
     search.check_call_counts(&sampled_series)?;
     if let Some(steps) = TimeSteps::for_long_range(report_range).filter(|_| depth != DetectionDepth::Quick) {
@@ -445,8 +445,9 @@ impl AnomalySearch<'_> {
         Ok(true)
     }
 
-    fn check_subgroups(&mut self, sampled_series: &[OperationSeries]) -> Result<(), QueryError> {
-        let (subgroups, tested_values) = read_subgroup_series(self.sampled_reader, sampled_series, &self.candidates)?;
+    fn check_subgroups(&mut self, sampled_series: &[OperationSeries], mean_weight: f64) -> Result<(), QueryError> {
+        let (subgroups, tested_values) =
+            read_subgroup_series(self.sampled_reader, sampled_series, &self.candidates, mean_weight)?;
         self.detect_confirmed(&subgroups, &PER_SPAN_SYMPTOMS, tested_values, SeriesSource::Sample)
     }
 

@@ -303,7 +303,11 @@ fn find_elevated_range(series: &[Proportion]) -> Option<Range<usize>> {
         }
         // At this level, a step is equally likely under both proportions.
         let level = ((1.0 + high) / (1.0 + low)).ln() / (high / low).ln();
-        steps = max_excess_range(series, level)?;
+        let refined = max_excess_range(series, level)?;
+        if refined == steps {
+            break;
+        }
+        steps = refined;
     }
     Some(steps)
 }
@@ -313,7 +317,8 @@ fn max_excess_range(series: &[Proportion], level: f64) -> Option<Range<usize>> {
     let mut start = 0;
     let mut sum = 0.0;
     let mut best = (0.0, None);
-    for (index, step) in series.iter().enumerate() {
+    // No range begins with a step that has no hits.
+    for (index, step) in series.iter().enumerate().skip_while(|(_, step)| step.hits <= 0.0) {
         if sum <= 0.0 {
             (start, sum) = (index, 0.0);
         }

@@ -2,16 +2,25 @@
 //! put ids or feature flags into attribute keys have thousands of rare keys: they cost memory and time, and some of
 //! them always look anomalous by chance.
 
+use super::finding::{is_span_attribute, may_be_cause};
 use super::reader::AnalysisReader;
 use common_model::time::TimeRange;
 use common_plan::contract::QueryError;
 use common_plan::query::{
-    AggregateGroups, Column, DifferenceCategory, DifferencesQuery, QueryShape, SpanFilter, TrackedFieldValues,
+    AggregateGroups, Column, DifferenceCategory, DifferencesQuery, GroupKeyValue, QueryShape, SpanFilter,
+    TrackedFieldValues,
 };
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of fields that an analysis considers.
 const MAX_FIELDS: usize = 512;
+/// A span attribute has a long tail, as ids do, if this many of its values occur once, and these are at least half.
+const MIN_TAIL_VALUES: usize = 300;
+/// Maximum number of counted values of such an attribute.
+const MAX_FREQUENT_VALUES: usize = 100;
+/// Minimum number of stored spans with each of these values.
+const MIN_FREQUENT_SPANS: u64 = 3;
 
 /// Runs `query` and returns its result for the most frequent fields.
 pub(super) fn count_values(
@@ -27,15 +36,62 @@ pub(super) fn count_values(
         // time bucket.
         Err(QueryError::OverBudget { .. }) if query.time.is_some() => {
             let totals = count(QueryShape::Differences(DifferencesQuery::new(query.selection.clone())))?;
-            let all_values = |column| TrackedFieldValues {
-                column,
-                values: Vec::new(),
-            };
             let fields = ranked_fields(&totals).into_iter().take(MAX_FIELDS);
             count(QueryShape::DifferencesOf(query, fields.map(all_values).collect()))
         }
         Err(error) => Err(error),
     }
+}
+
+/// Returns the fields and values in `range` that may be the cause of an anomaly, and have enough spans to show one.
+pub(super) fn frequent_values(
+    reader: &AnalysisReader<'_>,
+    range: TimeRange,
+    mean_weight: f64,
+) -> Result<Vec<TrackedFieldValues>, QueryError> {
+    let totals = count_values(reader, range, SpanFilter::All, DifferencesQuery::new(SpanFilter::None))?;
+    let mut by_field = BTreeMap::<Column, Vec<_>>::new();
+    for entry in DifferencesQuery::decode_counts(&totals) {
+        if let DifferenceCategory::Value(column, value) = entry.category {
+            by_field.entry(column).or_default().push((value, entry.spans));
+        }
+    }
+    let causes = by_field.into_iter().filter(|(column, _)| may_be_cause(column));
+    Ok(causes
+        .filter_map(|(column, counts)| without_long_tail(column, counts, mean_weight))
+        .collect())
+}
+
+/// `counts` has the weighted number of spans with each value. Returns `None` if no value is left.
+fn without_long_tail(
+    column: Column,
+    mut counts: Vec<(GroupKeyValue<'_>, u64)>,
+    mean_weight: f64,
+) -> Option<TrackedFieldValues> {
+    // Services may sample at different rates, so the weight of one span is taken from the field itself.
+    let one_span = counts
+        .iter()
+        .map(|(_, spans)| *spans)
+        .min()?
+        .min(mean_weight.ceil() as u64);
+    let tail = counts.iter().filter(|(_, spans)| *spans == one_span).count();
+    if !is_span_attribute(&column) || tail < MIN_TAIL_VALUES.max(counts.len() / 2) {
+        return Some(all_values(column));
+    }
+    counts.retain(|(_, spans)| *spans >= one_span.saturating_mul(MIN_FREQUENT_SPANS));
+    counts.sort_by_cached_key(|(value, spans)| (Reverse(*spans), value.to_bytes()));
+    let values = Vec::from_iter(
+        counts
+            .iter()
+            .take(MAX_FREQUENT_VALUES)
+            .map(|(value, _)| value.to_bytes()),
+    );
+    (!values.is_empty()).then_some(TrackedFieldValues { column, values })
+}
+
+fn all_values(column: Column) -> TrackedFieldValues {
+    let values = Vec::new();
+    TrackedFieldValues { column, values }
 }
 
 fn without_rare_fields(groups: AggregateGroups) -> AggregateGroups {
@@ -142,5 +198,31 @@ mod tests {
                 DifferencesQuery::decode_counts(&groups).filter(|entry| entry.category == DifferenceCategory::All);
             assert_eq!(totals.map(|entry| entry.spans).sum::<u64>(), spans.len() as u64);
         }
+    }
+
+    #[test]
+    fn ids_are_skipped_but_a_frequent_value_among_them_is_tracked() {
+        let span = |number: i64| Span {
+            attributes: vec![
+                Attribute::new("request.id", number),
+                Attribute::new("user.id", if number % 100 == 0 { -1 } else { number }),
+                Attribute::new("customer", number % 400),
+            ],
+            ..Span::default()
+        };
+        let spans: Vec<Span> = (0..2_000).map(span).collect();
+        let context = QueryContext::unlimited();
+        let reader = AnalysisReader {
+            execute: &|plan: QueryPlan| evaluate_plan(&plan, &spans, &context),
+            context: &context,
+            tenant: TenantId::default(),
+            filter: SpanFilter::All,
+        };
+        let one_user = TrackedFieldValues {
+            column: Column::span("user.id"),
+            values: vec![GroupKeyValue::Int(-1).to_bytes()],
+        };
+        let fields = frequent_values(&reader, TimeRange::ALL, 1.0).unwrap();
+        assert_eq!(fields, [all_values(Column::span("customer")), one_user]);
     }
 }

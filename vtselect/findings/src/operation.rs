@@ -1,6 +1,6 @@
 //! Operations: the groups of spans that are compared with each other.
 
-use super::reader::{between, group_by, string_filter};
+use super::reader::{between, group_by, string_filter, strings_filter};
 use common_model::span::{Span, SpanKind};
 use common_plan::query::{Column, GroupKey, GroupKeyValue, Predicate, SpanField, SpanFilter, TextMatch};
 use std::sync::Arc;
@@ -71,15 +71,19 @@ impl SpanOperation {
     }
 
     /// Returns a filter for the spans of any of the operations. Each condition costs a pass over a block, so operations
-    /// share those on their kind and service.
-    pub(super) fn filter_any(mut operations: Vec<&Self>) -> SpanFilter {
-        operations.sort_by_key(|operation| (operation.kind, &operation.service));
-        let of_service = |operations: &[&Self]| {
-            string_filter(Column::service(), &operations[0].service).and(names_filter(operations))
+    /// share them, and the service is not tested for those that `is_unambiguous` accepts.
+    pub(super) fn filter_any(mut operations: Vec<&Self>, is_unambiguous: impl Fn(&Self) -> bool) -> SpanFilter {
+        operations.sort_by_key(|operation| (operation.kind, &operation.name));
+        let of_name = |operations: &[&Self]| {
+            let services = operations.iter().map(|operation| operation.service.clone());
+            strings_filter(Column::service(), services).and(names_filter(&operations[..1]))
         };
         let of_kind = |operations: &[&Self]| {
-            let services = operations.chunk_by(|a, b| a.service == b.service).map(of_service);
-            kind_filter(operations[0].kind).and(SpanFilter::any(services.collect()))
+            let (unambiguous, others): (Vec<&Self>, Vec<&Self>) =
+                operations.iter().partition(|operation| is_unambiguous(operation));
+            let mut alternatives = Vec::from_iter(others.chunk_by(|a, b| a.name == b.name).map(of_name));
+            alternatives.extend((!unambiguous.is_empty()).then(|| names_filter(&unambiguous)));
+            kind_filter(operations[0].kind).and(SpanFilter::any(alternatives))
         };
         SpanFilter::any(operations.chunk_by(|a, b| a.kind == b.kind).map(of_kind).collect())
     }
@@ -119,9 +123,10 @@ mod tests {
             ("web", Some("PUT"), "2"),
             ("cart", Some(""), "2"),
             ("web", None, "3"),
+            ("web", Some("GET"), "2"),
         ]
         .map(|(service, name, kind)| SpanOperation::from_strings(service, name, kind));
-        let filter = SpanOperation::filter_any(operations.iter().collect())
+        let filter = SpanOperation::filter_any(operations.iter().collect(), |_| false)
             .compile()
             .unwrap();
         for (service, kind) in [("cart", 2), ("cart", 3), ("web", 2), ("web", 3)] {

@@ -6,7 +6,7 @@ use super::reader::{AnalysisReader, count, failed, field_function, group_number}
 use super::time_series::{HistogramCell, OperationSeries, bucket_power};
 use super::time_steps::TimeSteps;
 use common_plan::contract::QueryError;
-use common_plan::query::states::State;
+use common_plan::query::states::StateList;
 use common_plan::query::{AggregateGroups, FunctionKind, SpanField, SpanFilter};
 use common_plan::schedule::maybe_yield;
 use std::collections::BTreeMap;
@@ -54,9 +54,10 @@ fn selects_whole_operations(filter: &SpanFilter) -> bool {
 }
 
 fn read_cells(groups: &AggregateGroups, group: usize, step: usize) -> Result<Vec<HistogramCell>, QueryError> {
-    let Some(State::Quantile(durations)) = groups.states(0).and_then(|states| states.get(group)) else {
+    let Some(StateList::Quantile(sketches)) = groups.states(0) else {
         return Err(QueryError::unexpected());
     };
+    let durations = sketches.get(group).ok_or_else(QueryError::unexpected)?;
     let mut cells: Vec<HistogramCell> = Vec::new();
     for (nanos, spans) in durations.numbers().filter(|(_, spans)| *spans > 0) {
         let spans = spans as f64;

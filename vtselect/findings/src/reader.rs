@@ -236,10 +236,20 @@ pub(super) fn string_filter(column: Column, text: &str) -> SpanFilter {
     }
 }
 
+/// Matches spans with one of these values. The empty string also matches spans without a value.
+pub(super) fn strings_filter(column: Column, values: impl IntoIterator<Item = Arc<str>>) -> SpanFilter {
+    let mut values: Vec<Arc<str>> = values.into_iter().collect();
+    values.sort_unstable();
+    values.dedup();
+    let empty_value = values.first().filter(|text| text.is_empty());
+    let mut alternatives = Vec::from_iter(empty_value.map(|_| !SpanFilter::Test(column.clone(), Predicate::Exists)));
+    alternatives.push(SpanFilter::Test(column, Predicate::Text(TextMatch::In(values))));
+    SpanFilter::any(alternatives)
+}
+
 /// Matches spans with one of these ids.
 pub(super) fn id_filter(field: SpanField, ids: impl IntoIterator<Item = impl ToString>) -> SpanFilter {
-    let ids: Vec<Arc<str>> = ids.into_iter().map(|id| id.to_string().into()).collect();
-    SpanFilter::Test(Column::Field(field), Predicate::Text(TextMatch::In(ids)))
+    strings_filter(Column::Field(field), ids.into_iter().map(|id| id.to_string().into()))
 }
 
 /// Returns a filter that samples traces by id, so that between half of `max_spans` and about `max_spans` of

@@ -8,6 +8,7 @@ use super::impact::RECENT_NANOS;
 use super::reader::{AnalysisReader, starts_in};
 use super::time_series::{OperationSeries, spans_per_step};
 use super::time_steps::{NANOS_PER_MINUTE, TimeSteps};
+use common_model::ids::TraceId;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
 use common_plan::query::SpanFilter;
@@ -22,6 +23,7 @@ const MAX_WEIGHED_SPANS: f64 = 20_000.0;
 pub(super) struct SpanVolume {
     pub(super) minutes: TimeSteps,
     spans: Vec<f64>,
+    pub(super) mean_weight: f64,
 }
 
 /// The end of a period of time.
@@ -53,6 +55,11 @@ impl TraceShare {
         Self((ranges as u32).max(1))
     }
 
+    /// Returns the smallest share that has this trace.
+    pub(super) fn including(trace: TraceId) -> Self {
+        Self(trace_sample::hash_range(trace) + 1)
+    }
+
     pub(super) fn fraction(self) -> f64 {
         f64::from(self.0) / f64::from(HASH_RANGES)
     }
@@ -72,11 +79,12 @@ impl SpanVolume {
         let mut volume = Self {
             minutes,
             spans: spans_per_step(all_series, minutes),
+            mean_weight: 1.0,
         };
         // The series count weighted spans. Reading all weights would cost what the sample is meant to save.
         let sample = volume.sample(MAX_WEIGHED_SPANS);
-        let mean_weight = reader.mean_weight(minutes.full_range(), sample.filter())?;
-        volume.spans.iter_mut().for_each(|spans| *spans /= mean_weight);
+        volume.mean_weight = reader.mean_weight(minutes.full_range(), sample.filter())?;
+        volume.spans.iter_mut().for_each(|spans| *spans /= volume.mean_weight);
         Ok(volume)
     }
 
@@ -190,6 +198,7 @@ mod tests {
     fn volume(spans: &[f64]) -> SpanVolume {
         let range = TimeRange::new(UnixNanos(0), UnixNanos(spans.len() as u64 * NANOS_PER_MINUTE - 1));
         SpanVolume {
+            mean_weight: 1.0,
             minutes: TimeSteps::new(range, NANOS_PER_MINUTE),
             spans: spans.to_vec(),
         }

@@ -7,7 +7,7 @@
 use super::change_point::{Proportion, find_changes};
 use super::detector::AnomalyCandidate;
 use super::finding::{is_span_attribute, may_be_cause};
-use super::frequent_fields::count_values;
+use super::frequent_fields::{count_values, frequent_values};
 use super::operation_scan::scan_operations;
 use super::reader::{AnalysisReader, failed, longer_than};
 use super::time_series::{OperationSeries, spans_per_step};
@@ -15,7 +15,9 @@ use super::time_steps::{NANOS_PER_MINUTE, TimeSteps};
 use super::{FieldValuePair, SpanOperation};
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::QueryError;
-use common_plan::query::{AggregateGroups, Column, DifferenceCategory, DifferencesQuery, GroupKeyValue, SpanFilter};
+use common_plan::query::{
+    AggregateGroups, Column, DifferenceCategory, DifferencesQuery, GroupKeyValue, QueryShape, SpanFilter,
+};
 use common_plan::schedule::maybe_yield;
 use hashbrown::HashMap;
 use std::collections::BTreeMap;
@@ -26,6 +28,9 @@ use vtselect_runner::query::differences::to_attr_value;
 const MAX_SCANNED_SPANS: f64 = 1e6;
 const MIN_WINDOW_NANOS: u64 = 30 * NANOS_PER_MINUTE;
 const MAX_WINDOW_NANOS: u64 = 120 * NANOS_PER_MINUTE;
+/// The fields of a large scan are chosen from a pilot sample of at least this many of its newest spans.
+const PILOT_SPANS: f64 = 20_000.0;
+const MIN_SPANS_FOR_PILOT: f64 = 10.0 * PILOT_SPANS;
 /// Number of time steps. Storage drops a field if its number of values times steps is too large.
 const STEP_COUNT: u64 = 30;
 /// Only this many of the most frequent operations are used, because each adds a condition that is evaluated for spans.
@@ -43,6 +48,7 @@ pub(super) fn read_subgroup_series(
     reader: &AnalysisReader<'_>,
     all_series: &[OperationSeries],
     candidates: &[AnomalyCandidate],
+    mean_weight: f64,
 ) -> Result<(Vec<OperationSeries>, usize), QueryError> {
     let Some(recent) = all_series.first().map(|series| series.steps) else {
         return Ok((Vec::new(), 0));
@@ -52,7 +58,17 @@ pub(super) fn read_subgroup_series(
         selection: failed_or_slow_filter(all_series, candidates),
         time: Some(steps.bucket()),
     };
-    let groups = count_values(reader, steps.full_range(), SpanFilter::All, query)?;
+    let groups = match pilot_window(all_series, recent, mean_weight) {
+        Some(window) => {
+            let fields = frequent_values(reader, window, mean_weight)?;
+            reader.query_groups(
+                steps.full_range(),
+                SpanFilter::All,
+                QueryShape::DifferencesOf(query, fields),
+            )?
+        }
+        None => count_values(reader, steps.full_range(), SpanFilter::All, query)?,
+    };
     let (values, tested_values) = most_changed_values(&groups, steps)?;
     let mut subgroups = Vec::new();
     for value in values {
@@ -67,13 +83,24 @@ pub(super) fn read_subgroup_series(
     Ok((subgroups, tested_values))
 }
 
-fn scan_window(all_series: &[OperationSeries], steps: TimeSteps) -> TimeRange {
+/// Returns the step in which the newest `spans` spans begin, or `None` if `counts` has no more than that.
+fn first_step_of_newest(mut spans: f64, counts: &[f64]) -> Option<usize> {
+    counts.iter().rposition(|count| {
+        spans -= count;
+        spans < 0.0
+    })
+}
+
+/// Returns `None` below [`MIN_SPANS_FOR_PILOT`], where all fields are counted.
+fn pilot_window(all_series: &[OperationSeries], steps: TimeSteps, mean_weight: f64) -> Option<TimeRange> {
     let counts = spans_per_step(all_series, steps);
-    let mut remaining = MAX_SCANNED_SPANS;
-    let too_early = counts.iter().rposition(|count| {
-        remaining -= count;
-        remaining < 0.0
-    });
+    first_step_of_newest(MIN_SPANS_FOR_PILOT * mean_weight, &counts)?;
+    let first = first_step_of_newest(PILOT_SPANS * mean_weight, &counts)?;
+    Some(TimeRange::new(steps.start(first), steps.full_range().end))
+}
+
+fn scan_window(all_series: &[OperationSeries], steps: TimeSteps) -> TimeRange {
+    let too_early = first_step_of_newest(MAX_SCANNED_SPANS, &spans_per_step(all_series, steps));
     let end = steps.full_range().end;
     let length = end.0.saturating_sub(steps.start(too_early.unwrap_or_default()).0);
     TimeRange::new(
@@ -101,9 +128,21 @@ fn failed_or_slow_filter(all_series: &[OperationSeries], candidates: &[AnomalyCa
         let operations = by_threshold.entry(threshold.unwrap_or(u64::MAX)).or_default();
         operations.push(&series.operation);
     }
+    let mut services_by_name = HashMap::<_, usize>::new();
+    for OperationSeries { operation, .. } in all_series {
+        *services_by_name
+            .entry((operation.kind, operation.name.clone()))
+            .or_default() += 1;
+    }
+    let is_unambiguous = |operation: &SpanOperation| {
+        // A series without a name may include any name.
+        !services_by_name.contains_key(&(operation.kind, None))
+            && services_by_name.get(&(operation.kind, operation.name.clone())) == Some(&1)
+    };
+    let any_of = |operations| SpanOperation::filter_any(operations, is_unambiguous);
     let slow = by_threshold.into_iter();
-    let slow = slow.map(|(threshold, operations)| longer_than(threshold).and(SpanOperation::filter_any(operations)));
-    let failing = failed().and(!SpanOperation::filter_any(anomalous));
+    let slow = slow.map(|(threshold, operations)| longer_than(threshold).and(any_of(operations)));
+    let failing = failed().and(!any_of(anomalous));
     SpanFilter::any(slow.chain([failing]).collect())
 }
 

@@ -34,7 +34,8 @@ impl HistogramCell {
 
 /// Returns the histogram bucket of a value. See [`HistogramCell::power`].
 pub(super) fn bucket_power(value: f64) -> u32 {
-    value.max(1.0).log2().ceil().min(f64::from(BUCKET_COUNT - 1)) as u32
+    let below = (value.ceil() as u64).saturating_sub(1);
+    (u64::BITS - below.leading_zeros()).min(BUCKET_COUNT - 1)
 }
 
 const BUCKET_COUNT: u32 = 64;

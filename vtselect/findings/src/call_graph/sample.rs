@@ -27,7 +27,7 @@ const TRACE_MARGIN: Duration = Duration::from_nanos(5 * NANOS_PER_MINUTE);
 /// This many traces may be heavier than the weight to which the sample is thinned. A few rarely sampled traces would
 /// otherwise empty it.
 const MAX_HEAVIER_TRACES: usize = 10;
-/// Makes the choice of traces independent of sharding and downsampling, which hash the same ids.
+/// Makes the choice among listed traces independent of downsampling, which hashes the same ids.
 const HASH_SEED: u64 = 1;
 
 /// A trace in the sample. The attribute of its spans is their peer, and all traces share their strings.
@@ -64,9 +64,8 @@ pub(super) fn read_sample(reader: &AnalysisReader<'_>, volume: &SpanVolume) -> R
     let mut seen = HashSet::new();
     let mut listed = Vec::new();
     let windows = volume.windows(super::STEP_NANOS, MAX_WINDOW_SPANS);
-    let share_of = |window: &TimeWindow| TraceShare::to_reduce(window.spans, MAX_LISTED_SPANS);
     for window in &windows {
-        let mut traces = list_traces(reader, window, share_of(window))?;
+        let mut traces = list_traces(reader, window)?;
         traces.retain(|trace| seen.insert(trace.id));
         listed.push(traces);
     }
@@ -74,7 +73,9 @@ pub(super) fn read_sample(reader: &AnalysisReader<'_>, volume: &SpanVolume) -> R
     // The first limit only bounds the query that counts all spans of the traces.
     limit_spans(&mut listed);
     // All listed traces match this filter. It spares storage the other rows of each block.
-    let filter = windows.iter().map(share_of).max().unwrap_or(TraceShare::ALL).filter();
+    let shares = listed.iter().flatten().map(|trace| TraceShare::including(trace.id));
+    let is_sampled = windows.iter().any(|window| window.spans > MAX_LISTED_SPANS);
+    let filter = shares.max().filter(|_| is_sampled).unwrap_or(TraceShare::ALL).filter();
     let reader = AnalysisReader { filter, ..*reader };
     let range = TimeRange::new(
         range.start.saturating_sub(TRACE_MARGIN),
@@ -86,11 +87,8 @@ pub(super) fn read_sample(reader: &AnalysisReader<'_>, volume: &SpanVolume) -> R
 }
 
 /// Lists a share of the traces in a window, in a pseudorandom order.
-fn list_traces(
-    reader: &AnalysisReader<'_>,
-    window: &TimeWindow,
-    share: TraceShare,
-) -> Result<Vec<ListedTrace>, QueryError> {
+fn list_traces(reader: &AnalysisReader<'_>, window: &TimeWindow) -> Result<Vec<ListedTrace>, QueryError> {
+    let share = TraceShare::to_reduce(window.spans, MAX_LISTED_SPANS);
     let fraction = window.fraction * share.fraction();
     let weight_keys = WeightKeys::for_reader(reader).map(WeightKeys::per_trace);
     let mut by = vec![group_by(Column::Field(SpanField::TraceId))];
@@ -114,6 +112,10 @@ fn list_traces(
     let mut traces: Vec<ListedTrace> = traces.collect();
     // If only some spans of a trace record a sampling rate, the heaviest entry comes first and is kept.
     traces.sort_by(|a, b| (a.hash().cmp(&b.hash())).then(b.stored_weight.total_cmp(&a.stored_weight)));
+    if share != TraceShare::ALL {
+        // Only the first traces are kept. In this order they are in the fewest pages.
+        traces.sort_by_key(|trace| TraceShare::including(trace.id));
+    }
     Ok(traces)
 }
 

@@ -2,7 +2,8 @@
 //! analysis of a single trace adds them.
 
 use super::outline::{OutlineSpan, TraceOutline, clamp_nanos};
-use super::read::{TraceReader, id_filter, to_shared_str, to_u64};
+use super::read::{TraceReader, to_shared_str, to_u64};
+use crate::reader::id_filter;
 use common_model::ids::SpanId;
 use common_model::span::{Span, StatusCode};
 use common_model::time::TimeRange;

@@ -3,7 +3,8 @@
 
 use super::outline::TraceOutline;
 use super::queue_waits::{QueueCounterpart, QueueWait};
-use super::read::{TraceReader, id_filter};
+use super::read::TraceReader;
+use crate::reader::id_filter;
 use common_model::ids::{SpanId, TraceId};
 use common_model::span::{Span, SpanKind};
 use common_model::time::TimeRange;

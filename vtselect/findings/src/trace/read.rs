@@ -3,15 +3,15 @@
 use super::analysis::AnalyzedTrace;
 use super::outline::{OutlineStrings, TraceOutline};
 use super::records::OutlineRecord;
+use crate::reader::{id_filter, strings_filter};
 use common_model::ids::{SpanId, TenantId, TraceId};
 use common_model::span::{Span, Trace};
 use common_model::time::TimeRange;
 use common_model::value::AttrValue;
 use common_plan::contract::{QueryContext, QueryError};
 use common_plan::query::{
-    AggregateFunction, AggregateGroups, AggregateQuery, Column, ColumnAccess as _, ColumnRows, GroupKey, Predicate,
-    QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowValues, RowsQuery, SpanField,
-    SpanFilter, TextMatch,
+    AggregateFunction, AggregateGroups, AggregateQuery, Column, ColumnAccess as _, ColumnRows, GroupKey, QueryPlan,
+    QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowValues, RowsQuery, SpanField, SpanFilter,
 };
 use common_plan::schedule::{maybe_yield, reserve_memory};
 use hashbrown::HashMap;
@@ -208,22 +208,6 @@ fn all_rows(projection: RowProjection) -> RowsQuery {
         order: RowOrder::Any,
         limit: None,
     }
-}
-
-/// Matches spans with one of these ids.
-pub(super) fn id_filter(field: SpanField, ids: impl IntoIterator<Item = impl ToString>) -> SpanFilter {
-    strings_filter(Column::Field(field), ids.into_iter().map(|id| id.to_string().into()))
-}
-
-/// Matches spans with one of these values. The empty string also matches spans without a value.
-pub(super) fn strings_filter(column: Column, values: impl IntoIterator<Item = Arc<str>>) -> SpanFilter {
-    let mut values: Vec<Arc<str>> = values.into_iter().collect();
-    values.sort_unstable();
-    values.dedup();
-    let empty_value = values.first().filter(|text| text.is_empty());
-    let mut alternatives = Vec::from_iter(empty_value.map(|_| !SpanFilter::Test(column.clone(), Predicate::Exists)));
-    alternatives.push(SpanFilter::Test(column, Predicate::Text(TextMatch::In(values))));
-    SpanFilter::any(alternatives)
 }
 
 /// Matches the spans of an operation.

@@ -1,7 +1,8 @@
 //! Attributes whose values differ between the two sides of a step, such as the version of a service.
 
 use super::steps::ComparisonStep;
-use crate::trace::read::{TraceReader, id_filter};
+use crate::reader::id_filter;
+use crate::trace::read::TraceReader;
 use common_model::ids::{SpanId, TraceId};
 use common_model::span::{Span, SpanKind};
 use common_model::time::TimeRange;

@@ -6,7 +6,7 @@ use crate::leaf::aggregate::columns::ColumnWithValues;
 use crate::leaf::aggregate::matched_rows::MatchedRows;
 use common_model::invariant::DebugUnwrap;
 use common_model::value::find_path;
-use common_plan::query::{Column, DifferencesQuery, GroupKeyValue, KeyList, present_keys};
+use common_plan::query::{Column, DifferencesQuery, GroupKeyValue, KeyList, KeyTable, present_keys};
 use hashbrown::HashMap;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -98,7 +98,7 @@ impl FieldTally {
                 .zip(&suffixes.codes)
                 .map(|(origin, suffix)| (*origin, *suffix, 1)),
         );
-        let mut tallies = BTreeMap::new();
+        let mut tallies = BTreeMap::<Arc<str>, Self>::new();
         let mut text = String::new();
         // Use any attribute column: as for all attributes, empty strings and zeros count as values.
         let column = Column::span("");
@@ -109,12 +109,24 @@ impl FieldTally {
             let attributes = origin.map_or(&[][..], Vec::as_slice);
             present_keys(attributes, &mut |key| {
                 if let Some(value) = find_path(attributes, &key) {
-                    let tally: &mut Self = tallies.entry(key).or_insert_with(Self::new);
+                    let tally = tallies.entry(key).or_insert_with(Self::new);
                     tally.push(GroupKeyValue::from_value(&column, value, &mut text), entries);
                 }
             });
         }
+        for tally in tallies.values_mut() {
+            *tally = tally.with_distinct_values(suffixes.values.len());
+        }
         tallies
+    }
+
+    /// Combines the codes that have the same value. Most attributes have few values among hundreds of resources.
+    fn with_distinct_values(&self, suffix_count: usize) -> Self {
+        let mut distinct = KeyTable::default();
+        let codes: Vec<usize> = self.values.iter().map(|value| distinct.get_or_insert(value)).collect();
+        self.recoded(distinct.list().clone(), suffix_count, |entry| {
+            codes[entry.value as usize] as u32
+        })
     }
 
     /// Creates a tally from `entries`, dropping those without spans.
@@ -152,6 +164,11 @@ impl FieldTally {
                 .copied()
                 .unwrap_or(other)
         };
+        self.recoded(values, suffix_count, code)
+    }
+
+    /// Sums up the entries under new codes, which are indexes into `values`.
+    fn recoded(&self, values: KeyList, suffix_count: usize, code: impl Fn(&TallyEntry) -> u32) -> Self {
         let mut table = PairCounts::new(values.len(), suffix_count, self.entries.len());
         table.add(
             self.entries
