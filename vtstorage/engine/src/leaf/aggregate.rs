@@ -12,6 +12,7 @@
 //! | State | The partial result of an aggregate function for one group |
 
 mod accumulator;
+mod cache_admission;
 mod coded;
 mod columns;
 pub(super) mod differences;
@@ -38,6 +39,7 @@ use super::rows::SourceReader;
 use super::weights;
 use crate::store::HeadBatch;
 use accumulator::GroupAccumulator;
+use cache_admission::PageCacheAdmission;
 use columns::AggregateColumns;
 use common_plan::query::{AggregateGroups, FunctionKind, exceeds_soft_limit, soft_memory_limit};
 use common_plan::schedule::with_memory_scope;
@@ -51,7 +53,7 @@ use rollup::RollupCoverage;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::block::{CachePolicy, StoredBlock};
+use vtstorage_format::block::StoredBlock;
 use vtstorage_format::rows::RowSet;
 
 /// Groups the spans that match the plan. Returns the groups and the number of bytes reserved for them.
@@ -78,7 +80,7 @@ pub(super) fn aggregate(
     }
     let work = Arc::new(RunningAggregation {
         query: query.clone(),
-        cache_admission: PageCacheAdmission::new(&blocks, aggregation.columns.len() + 1),
+        cache_admission: PageCacheAdmission::for_columns(&blocks, &aggregation.columns),
         aggregation,
         blocks,
         coverage,
@@ -106,42 +108,6 @@ pub(super) fn aggregate(
     }
     Ok((groups, reserved_bytes))
 }
-
-/// Decides which blocks keep their decoded columns in the page cache: the newest ones, as many as fit. Caching more
-/// would only evict pages that other queries use, and a repeat of this query would still get no cache hits.
-struct PageCacheAdmission {
-    first_cached: usize,
-}
-
-impl PageCacheAdmission {
-    /// Creates the policy for a query that reads `column_count` columns of `blocks`, which are ordered oldest first.
-    fn new(blocks: &[Arc<StoredBlock>], column_count: usize) -> Self {
-        let cache = blocks.first().and_then(|block| block.chunks().page_cache());
-        let mut free_bytes = cache.map_or(0, |cache| cache.capacity() / 4 * 3);
-        let does_not_fit = |block: &Arc<StoredBlock>| {
-            let bytes = u64::from(block.summary.rows) * column_count as u64 * BYTES_PER_VALUE;
-            match free_bytes.checked_sub(bytes) {
-                Some(remaining) => free_bytes = remaining,
-                None => return true,
-            }
-            false
-        };
-        let first_cached = blocks.iter().rposition(does_not_fit).map_or(0, |last| last + 1);
-        Self { first_cached }
-    }
-
-    /// Returns the cache policy for the block with this index.
-    fn policy_for(&self, block_index: usize) -> CachePolicy {
-        if block_index < self.first_cached {
-            CachePolicy::NoFill
-        } else {
-            CachePolicy::Fill
-        }
-    }
-}
-
-/// Approximate size of one value of a decoded column, in bytes.
-const BYTES_PER_VALUE: u64 = 2;
 
 /// Number of head batches per task. Head batches are small, so several are processed together.
 const HEADS_PER_TASK: usize = 8;
