@@ -202,6 +202,12 @@ fn correlate_field(
     let mut cumulative = CorrelationCounts::default();
     let mut best = None::<(f64, usize, Proportion, Proportion)>;
     for (value_count, (_, counts)) in (1..=MAX_VALUES_PER_FIELD).zip(&values) {
+        // One value may be compared with another baseline than several, so even an unrelated one could add evidence.
+        let is_overrepresented =
+            proportion(counts.affected, all.affected).fraction() > proportion(counts.others, all.others).fraction();
+        if value_count > 1 && !is_overrepresented {
+            break;
+        }
         cumulative.affected += counts.affected;
         cumulative.others += counts.others;
         cumulative.before += counts.before;
@@ -238,4 +244,23 @@ fn correlate_field(
         others,
     };
     Some((evidence, correlation))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_without_affected_spans_is_not_named() {
+        let counts = |affected, others, before| CorrelationCounts {
+            affected,
+            others,
+            before,
+        };
+        let values = [("slow", counts(229.0, 0.0, 300.0)), ("other", counts(0.0, 1.0, 0.0))];
+        let field = values.map(|(value, counts)| (Vec::from(value), (GroupKeyValue::Text(value), counts)));
+        let all = counts(229.0, 11_771.0, 15_000.0);
+        let (_, found) = correlate_field(Column::span("user.id"), field.into(), all, 1.0, [1.0; 2]).unwrap();
+        assert_eq!(found.values, ["slow".into()]);
+    }
 }
