@@ -155,6 +155,12 @@ impl ProportionChange {
         (is_sufficient_baseline(earlier) && change.added_fraction() > 0.0).then_some(change)
     }
 
+    /// Discounts the evidence of a change whose onset was not given in advance.
+    pub(super) fn among_all_onsets(mut self) -> Self {
+        self.test_count = INDEPENDENT_ONSETS;
+        self
+    }
+
     /// Ends an ongoing change if the proportion has returned to its baseline, or if the last `max_silence` steps have no
     /// hit. `None` if only a burst remains.
     pub(super) fn with_detected_end(self, series: &[Proportion], max_silence: usize) -> Option<Self> {

@@ -4,7 +4,7 @@
 //! One scan counts, for each value of each field, the spans that fail or are slow for their operation. The few values
 //! whose counts changed most are then scanned separately.
 
-use super::change_point::{Proportion, find_changes};
+use super::change_point::{Proportion, ProportionChange, find_changes};
 use super::detector::AnomalyCandidate;
 use super::finding::{is_span_attribute, may_be_cause};
 use super::frequent_fields::{count_values, frequent_values};
@@ -100,9 +100,12 @@ fn pilot_window(all_series: &[OperationSeries], steps: TimeSteps, mean_weight: f
 }
 
 fn scan_window(all_series: &[OperationSeries], steps: TimeSteps) -> TimeRange {
-    let too_early = first_step_of_newest(MAX_SCANNED_SPANS, &spans_per_step(all_series, steps));
+    let counts = spans_per_step(all_series, steps);
+    // A short history must fill enough steps for a baseline, so it gets at least half of the window.
+    let history = counts.iter().skip_while(|spans| **spans <= 0.0).count();
+    let first = first_step_of_newest(MAX_SCANNED_SPANS, &counts).unwrap_or(counts.len().saturating_sub(2 * history));
     let end = steps.full_range().end;
-    let length = end.0.saturating_sub(steps.start(too_early.unwrap_or_default()).0);
+    let length = end.0.saturating_sub(steps.start(first).0);
     TimeRange::new(
         UnixNanos(end.0.saturating_sub(length.clamp(MIN_WINDOW_NANOS, MAX_WINDOW_NANOS))),
         end,
@@ -180,9 +183,7 @@ fn most_changed_values(groups: &AggregateGroups, steps: TimeSteps) -> Result<(Ve
         if series.iter().all(|step| step.hits <= 0.0) {
             continue;
         }
-        let evidence = find_changes(&series)
-            .map(|change| change.evidence())
-            .fold(0.0, f64::max);
+        let evidence = screening_evidence(&series);
         if evidence >= MIN_EVIDENCE {
             found.push((evidence, (column, bytes), to_attr_value(value)));
         }
@@ -191,6 +192,14 @@ fn most_changed_values(groups: &AggregateGroups, steps: TimeSteps) -> Result<(Ve
     let top = found.into_iter().take(MAX_EXAMINED_VALUES);
     let values = top.map(|(_, (column, _), value)| FieldValuePair { column, value });
     Ok((values.collect(), tested_values))
+}
+
+/// Returns the evidence that a value deserves a scan by minute. A step may be several minutes long, so a rise in the
+/// last one alone may prove to be sustained.
+fn screening_evidence(series: &[Proportion]) -> f64 {
+    let in_last_step = ProportionChange::in_steps(series, series.len().saturating_sub(1)..series.len());
+    let changes = find_changes(series).chain(in_last_step.map(ProportionChange::among_all_onsets));
+    changes.map(|change| change.evidence()).fold(0.0, f64::max)
 }
 
 /// True if the field describes the sender rather than the request. A new version or host should behave like the earlier
@@ -213,4 +222,19 @@ fn backfill_baseline(subgroup: &mut OperationSeries, all_series: &[OperationSeri
         .filter(|_| subgroup.cells.len() > original_len)
         .cloned()
         .map(Box::new);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rise_that_is_mostly_in_the_last_step_is_examined() {
+        let evidence = |last: [f64; 2]| {
+            let hits = [5.0; 8].into_iter().chain(last);
+            screening_evidence(&Vec::from_iter(hits.map(|hits| Proportion { hits, total: 480.0 })))
+        };
+        assert!(evidence([40.0, 380.0]) >= MIN_EVIDENCE);
+        assert!(evidence([5.0, 8.0]) < MIN_EVIDENCE);
+    }
 }
