@@ -19,7 +19,7 @@ use super::reader::{AnalysisReader, count, group_number, id_filter};
 use super::root_cause::find_root_causes;
 use super::silence::find_silence;
 use super::span_sample::{SpanSample, SpanVolume};
-use super::subgroups::read_subgroup_series;
+use super::subgroups::{pilot_window, read_subgroup_series};
 use super::summary::summarize;
 use super::time_series::OperationSeries;
 use super::time_steps::TimeSteps;
@@ -156,7 +156,9 @@ fn detect_with_sample(
     search.check_operations(&all_series, &sampled_series)?;
     let waits_unavailable = is_detailed && !search.check_queue_waits(&all_series)?;
     search.detect_coincident(&all_series, &PER_SPAN_SYMPTOMS, SeriesSource::AllSpans)?;
+    let mut is_sampled = is_detailed && !sample.is_complete();
     if depth == DetectionDepth::Full {
+        is_sampled |= pilot_window(&sampled_series, minutes, volume.mean_weight).is_some();
         search.check_subgroups(&sampled_series, volume.mean_weight)?;
     }
     search.check_call_counts(&sampled_series)?;
@@ -176,7 +178,7 @@ fn detect_with_sample(
         skipped_operations,
         waits_unavailable,
         call_graph_unavailable,
-        is_sampled: is_detailed && !sample.is_complete(),
+        is_sampled,
     })
 }
 

@@ -202,7 +202,7 @@ fn correlate_field(
     let mut cumulative = CorrelationCounts::default();
     let mut best = None::<(f64, usize, Proportion, Proportion)>;
     for (value_count, (_, counts)) in (1..=MAX_VALUES_PER_FIELD).zip(&values) {
-        // One value may be compared with another baseline than several, so even an unrelated one could add evidence.
+        // Adding a second value can switch the baseline, which raises the evidence even if that value is unrelated.
         let is_overrepresented =
             proportion(counts.affected, all.affected).fraction() > proportion(counts.others, all.others).fraction();
         if value_count > 1 && !is_overrepresented {

@@ -92,7 +92,7 @@ fn first_step_of_newest(mut spans: f64, counts: &[f64]) -> Option<usize> {
 }
 
 /// Returns `None` below [`MIN_SPANS_FOR_PILOT`], where all fields are counted.
-fn pilot_window(all_series: &[OperationSeries], steps: TimeSteps, mean_weight: f64) -> Option<TimeRange> {
+pub(super) fn pilot_window(all_series: &[OperationSeries], steps: TimeSteps, mean_weight: f64) -> Option<TimeRange> {
     let counts = spans_per_step(all_series, steps);
     first_step_of_newest(MIN_SPANS_FOR_PILOT * mean_weight, &counts)?;
     let first = first_step_of_newest(PILOT_SPANS * mean_weight, &counts)?;
