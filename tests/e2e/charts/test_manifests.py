@@ -23,6 +23,7 @@ CASES = [
     ("vt-cluster", "../released/0.2.0/vt-cluster-values.yaml"),
     ("vt-cluster", "../released/0.3.0/vt-cluster-values.yaml"),
     ("vt-cluster", "../released/0.4.0/vt-cluster-values.yaml"),
+    ("vt-cluster", "../released/0.5.0/vt-cluster-values.yaml"),
     ("vt-single", None),
     ("vt-single", "single-everything.yaml"),
     ("vt-single", "single-victoriatraces.yaml"),
@@ -32,6 +33,7 @@ CASES = [
     ("vt-single", "../released/0.2.0/vt-single-values.yaml"),
     ("vt-single", "../released/0.3.0/vt-single-values.yaml"),
     ("vt-single", "../released/0.4.0/vt-single-values.yaml"),
+    ("vt-single", "../released/0.5.0/vt-single-values.yaml"),
 ]
 # Custom resources, which have no schema here.
 CUSTOM_RESOURCES = {"VMServiceScrape", "ServiceMonitor", "HTTPRoute", "Certificate", "Issuer", "PrometheusRule"}

@@ -3,6 +3,7 @@
 
 mod backups;
 pub(crate) mod deployment;
+mod derived;
 mod exports;
 mod lease;
 mod lifecycle;

@@ -1,5 +1,7 @@
 //! A cluster is upgraded node by node from an earlier release, in the documented order: storage nodes first, then
 //! insert and select nodes.
+//!
+//! `scripts/test-long.sh` selects tests by the version in their names, so that each of its parts compiles one release.
 
 use super::killed_in_transfer::{slow_transfer_layout, wait_for_transfer};
 use super::under_load;
@@ -8,8 +10,10 @@ use tests::cluster::ClusterLayout;
 use tests::process::Server;
 use tests::release;
 
+const LAST_RELEASE: &str = "ba235f1a";
+
 #[test]
-fn nodes_of_two_releases_serve_together() {
+fn nodes_of_release_0_1_0_serve_with_current_nodes() {
     upgrade_from("3e252c0");
 }
 
@@ -19,14 +23,28 @@ fn nodes_of_release_0_3_0_serve_with_current_nodes() {
 }
 
 #[test]
-fn nodes_of_the_last_release_serve_with_current_nodes() {
+fn nodes_of_release_0_4_0_serve_with_current_nodes() {
     upgrade_from("5fe604ee");
 }
 
 #[test]
+fn nodes_of_the_last_release_serve_with_current_nodes() {
+    upgrade_from(LAST_RELEASE);
+}
+
+#[test]
+fn rebalancing_that_release_0_4_0_began_continues_during_the_upgrade() {
+    upgrade_during_rebalancing("5fe604ee");
+}
+
+#[test]
 fn rebalancing_that_the_last_release_began_continues_during_the_upgrade() {
+    upgrade_during_rebalancing(LAST_RELEASE);
+}
+
+fn upgrade_during_rebalancing(commit: &str) {
     const TARGET: usize = 3;
-    let Some(bin_dir) = release::binary_dir("5fe604ee") else {
+    let Some(bin_dir) = release::binary_dir(commit) else {
         return;
     };
     let _turn = under_load::acquire_cluster_permit();

@@ -9,13 +9,13 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use tests::process::binary_path;
 
-const SERVERS: [&str; 4] = ["vtsingle", "vtstorage", "vtinsert", "vtselect"];
+pub(super) const SERVERS: [&str; 4] = ["vtsingle", "vtstorage", "vtinsert", "vtselect"];
 const FLAGS: &str = "flags.txt";
 const COMMANDS: &str = "vtctl.txt";
 /// The exit status for a command line that cannot be parsed.
 const USAGE_ERROR: i32 = 2;
 
-fn run(binary: &Path, arguments: &[&str]) -> Output {
+pub(super) fn run(binary: &Path, arguments: &[&str]) -> Output {
     // Some commands write files.
     let folder = tempfile::tempdir().expect("a temporary directory");
     let mut command = Command::new(binary);

@@ -1,17 +1,21 @@
-//! Checks that the public interface of each release still exists: flags, `vtctl` commands, HTTP routes, JSON fields and
-//! metrics. The current binaries may have more. `tests/released` holds the recordings and explains how to make them.
-//! Chart values are tested in `tests/e2e/charts`.
+//! Checks that the public interface of each release still exists: flags and their defaults, `vtctl` commands and their
+//! output, HTTP routes and their parameters, JSON fields and metrics. The current binaries may have more.
+//! `tests/released` holds the recordings and explains how to make them. Chart values are tested in `tests/e2e/charts`.
 
 mod command_lines;
 #[allow(dead_code, reason = "the tests of isolation use the rest")]
 #[path = "../../programs/isolation/corpus.rs"]
 mod corpus;
+mod defaults;
 mod metrics;
+mod openapi;
+mod probes;
 mod responses;
 #[allow(dead_code, reason = "the tests of programs use the rest")]
 #[path = "../../programs/routes.rs"]
 mod routes;
 mod running;
+mod text_output;
 
 use crate::released_data::RecordedRelease;
 use crate::released_data::deployment::Topology;
@@ -86,6 +90,7 @@ impl fmt::Display for PublicInterface {
 fn record_release_interface() {
     let release = RecordedRelease::from_environment();
     command_lines::record_flags(&release);
+    defaults::record(&release);
     metrics::record_declared(&release);
     running::record(&release, Topology::Single);
     running::record(&release, Topology::Cluster);

@@ -52,7 +52,7 @@ fn send(node: &Server, request: &str) -> Option<String> {
     (status == 200).then_some(body)
 }
 
-fn url_encode(parameters: &str) -> String {
+pub(super) fn url_encode(parameters: &str) -> String {
     let pairs = parameters.split('&').filter_map(|pair| pair.split_once('='));
     Serializer::new(String::new()).extend_pairs(pairs).finish()
 }
@@ -86,7 +86,7 @@ fn collect(path: &str, value: &Value, detail: FieldDetail, items: &mut Interface
 }
 
 /// True if a key is a number, date, address or id rather than a field name.
-fn is_data(key: &str) -> bool {
+pub(super) fn is_data(key: &str) -> bool {
     let is_id = key.len() >= 8 && key.bytes().all(|byte| byte.is_ascii_hexdigit());
     is_id || key.starts_with(|first: char| first.is_ascii_digit())
 }

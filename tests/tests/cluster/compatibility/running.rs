@@ -1,12 +1,13 @@
-//! Compatibility of the parts that only running processes show: routes, JSON fields and exported metrics. The processes
-//! run on the recorded lifecycle state of the release, so that the lists in their responses are not empty.
+//! Compatibility of the parts that only running processes show: routes, request parameters, JSON fields, the output of
+//! `vtctl` and exported metrics. The processes run on the recorded lifecycle state of the release, so that the lists in
+//! their responses are not empty.
 //!
-//! A heading is the name of a binary, followed by `routes`, `metrics` or a request.
+//! A heading is the name of a binary, followed by `routes`, `metrics`, `openapi` or a request.
 
 use super::corpus::{self, TenantProfile};
 use super::responses::{self, FieldDetail};
 use super::routes::{ALL_SOCKETS, LOG_ROUTES, sockets};
-use super::{InterfaceItems, PublicInterface, metrics};
+use super::{InterfaceItems, PublicInterface, metrics, openapi, probes, text_output};
 use crate::released_data::deployment::{Deployment, StartOptions, Topology, eventually};
 use crate::released_data::{RecordedRelease, released_dir, test_releases_since};
 use crate::under_load;
@@ -80,7 +81,12 @@ fn observe(deployment: &Deployment, heading: &str, detail: FieldDetail) -> Inter
     let observe_node = |node| match subject {
         "routes" => routes(node),
         "metrics" => metrics::exported(node),
-        request => responses::fields(node, request, detail),
+        "openapi" => openapi::parameters(node),
+        request => match request.split_once(' ') {
+            Some(("PROBE", line)) => probes::effects(node, line),
+            Some(("VTCTL_TEXT", command)) => text_output::layout(node, command, detail),
+            _ => responses::fields(node, request, detail),
+        },
     };
     nodes.iter().flat_map(observe_node).collect()
 }
@@ -96,7 +102,7 @@ fn headings(topology: Topology) -> InterfaceItems {
     for binary in binaries {
         let sections = requests.0.iter().filter(|(names, _)| names.contains(binary));
         let requests = sections.flat_map(|(_, requests)| requests).map(String::as_str);
-        let subjects = requests.chain(["metrics", "routes"]);
+        let subjects = requests.chain(["metrics", "openapi", "routes"]);
         headings.extend(subjects.map(|subject| format!("{binary} {subject}")));
     }
     headings
@@ -123,18 +129,29 @@ pub(super) fn record(release: &RecordedRelease, topology: Topology) {
     interface.write(&release.folder.join(file_name(topology)));
     let mut failed = headings(topology);
     failed.retain(|heading| !interface.0.contains_key(heading));
-    assert!(failed.is_empty(), "no response in JSON: {failed:#?}");
+    assert!(failed.is_empty(), "nothing was recorded for: {failed:#?}");
+    interface.0.retain(|heading, effects| {
+        let probe_line = heading.split_once(" PROBE ");
+        probe_line.is_some_and(|(_, line)| effects.len() < probes::parse(line).1.len())
+    });
+    assert!(interface.0.is_empty(), "some probes have no effect:\n{interface}");
+}
+
+fn remove_existing(deployment: &Deployment, missing: &mut PublicInterface) {
+    missing.0.retain(|heading, items| {
+        let found = observe(deployment, heading, FieldDetail::All);
+        items.retain(|item| !found.contains(item) && !openapi::requires_no_more(item, &found));
+        !items.is_empty()
+    });
 }
 
 fn check(release: &Path, topology: Topology) {
     let mut missing = PublicInterface::read(&release.join(file_name(topology)));
     let deployment = start(release, topology, None);
+    // Some fields appear only after a later request, so a slow first pass must not use up the time for a second one.
+    remove_existing(&deployment, &mut missing);
     eventually(|| {
-        let mut found = PublicInterface::default();
-        for heading in missing.0.keys() {
-            found.add(heading, observe(&deployment, heading, FieldDetail::All));
-        }
-        missing.retain(|heading, item| !found.contains(heading, item));
+        remove_existing(&deployment, &mut missing);
         if missing.0.is_empty() {
             return Ok(());
         }

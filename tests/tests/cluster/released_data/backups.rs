@@ -85,6 +85,9 @@ fn record_release_backups() {
             )
         });
 
+        let has_ownership_marker = deployment.root().join("backups/owners").is_dir();
+        assert!(has_ownership_marker, "the backup location has no owner");
+
         let record = list_and_verify(&deployment);
         deployment.kill_storage();
         for node in deployment.storage() {

@@ -1,5 +1,6 @@
-//! Rollups that a release has built for a local and a cold partition. They do not record their sampling rules, so the
-//! current build replaces them, and gives the same responses before and after that. Only quantiles may differ, by up to 1 %.
+//! Rollups that a release has built for a local and a cold partition. The current build uses them, except those of
+//! 0.4.0. These do not record their sampling rules, so it replaces them, and gives the same responses before and after
+//! that. Only quantiles may differ, by up to 1 %.
 
 use super::deployment::{Deployment, StartOptions, Topology, ensure, eventually};
 use super::lifecycle::{FULL_IN_BUCKET, RecordingDay, WRITABLE, compare, move_to_bucket, try_query};
@@ -17,6 +18,9 @@ const SECOND: u64 = 1_000_000_000;
 const AGES: [u32; 2] = [FULL_IN_BUCKET, WRITABLE];
 /// Per tenant and partition. A rollup needs at least four rows per series on each node.
 const TRACES: u64 = 120;
+
+/// The folders of the releases whose rollups the current build replaces.
+const RELEASES_WITH_OBSOLETE_ROLLUPS: [&str; 1] = ["5fe604ee"];
 
 const SPAN_METRICS: &str = r#"* | stats by (_time:1h, "resource_attr:service.name", name, kind, status_code) count(),
     sum(duration), min(duration), max(duration), quantile(0.9, duration)"#;
@@ -85,22 +89,36 @@ fn check_rollups(release: &Path, topology: Topology) {
     let name = fixture_name(topology);
     let root = unpack(&release.join(format!("{name}.tar.zst")));
     let mut deployment = Deployment::open_unpacked(root, topology, &StartOptions::default());
+    if RELEASES_WITH_OBSOLETE_ROLLUPS
+        .iter()
+        .any(|folder| release.ends_with(folder))
+    {
+        check_rollups_are_rebuilt(&mut deployment, release, &name);
+    } else {
+        // The partitions are too small to get new rollups, so these are the release's.
+        wait_until_rollups_are_used(&deployment);
+        let released: Vec<RecordedResponse> = read_record(release, &name);
+        compare(&deployment, &released).unwrap_or_else(|error| panic!("{error}"));
+    }
+}
+
+fn check_rollups_are_rebuilt(deployment: &mut Deployment, release: &Path, name: &str) {
     for node in deployment.storage() {
         // The gauge appears after the first maintenance round. The partitions are too small to get new rollups.
         let bytes = eventually(|| node.metric("vt_rollup_bytes").ok_or_else(|| node.log()));
         assert_eq!(bytes, 0.0, "{}", node.log());
     }
-    let released: Vec<RecordedResponse> = read_record(release, &name);
-    let mut scanned: Vec<RecordedResponse> = read_record(release, &name);
+    let released: Vec<RecordedResponse> = read_record(release, name);
+    let mut scanned: Vec<RecordedResponse> = read_record(release, name);
     for response in &mut scanned {
         response.lines.iter_mut().for_each(remove_quantiles);
     }
-    compare(&deployment, &scanned).unwrap_or_else(|error| panic!("{error}"));
+    compare(deployment, &scanned).unwrap_or_else(|error| panic!("{error}"));
     deployment.restart_with_flags(&["--rollups.minSpans=1", "--rollups.delay=0"].map(str::to_owned));
-    wait_until_rollups_are_used(&deployment);
-    compare(&deployment, &scanned).unwrap_or_else(|error| panic!("{error}"));
+    wait_until_rollups_are_used(deployment);
+    compare(deployment, &scanned).unwrap_or_else(|error| panic!("{error}"));
     for RecordedResponse { tenant, path, lines } in released {
-        let found = eventually(|| try_query(&deployment, tenant, &path));
+        let found = eventually(|| try_query(deployment, tenant, &path));
         let [found, released] = [found, lines].map(|lines| {
             let mut values: Vec<f64> = lines.iter().flat_map(quantiles).collect();
             values.sort_by(f64::total_cmp);
@@ -119,16 +137,16 @@ fn check_rollups(release: &Path, topology: Topology) {
     }
 }
 
-fn a_single_node_rebuilds_the_rollups(release: &Path) {
+fn a_single_node_uses_or_rebuilds_the_rollups(release: &Path) {
     check_rollups(release, Topology::Single);
 }
-test_releases_since!(v0_4_0, a_single_node_rebuilds_the_rollups);
+test_releases_since!(v0_4_0, a_single_node_uses_or_rebuilds_the_rollups);
 
-fn a_cluster_rebuilds_the_rollups(release: &Path) {
+fn a_cluster_uses_or_rebuilds_the_rollups(release: &Path) {
     let _turn = under_load::acquire_cluster_permit();
     check_rollups(release, Topology::Cluster);
 }
-test_releases_since!(v0_4_0, a_cluster_rebuilds_the_rollups);
+test_releases_since!(v0_4_0, a_cluster_uses_or_rebuilds_the_rollups);
 
 /// Returns a request with one trace per second, in which `shop` calls `cart`. Every fourth call fails.
 fn calls(today: RecordingDay, age: u32, tenant: usize) -> Value {
