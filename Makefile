@@ -13,8 +13,11 @@ OUT = dist
 REGISTRY =
 TAG =
 
+# Defined here, so that an unrelated environment variable cannot restrict `test-long`.
+PART =
+
 .PHONY: help demo demo-cluster test lint test-ui test-integrations test-long check fix screenshots build package release print-bin-dir \
-	bench setup setup-test
+	test-long-parts bench setup setup-test
 
 help: ## list the commands
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 20
@@ -46,8 +49,11 @@ test-integrations: ## test the charts, the packages, real clients and outside se
 	@scripts/setup.sh integrations
 	$(in_env) scripts/test.sh integrations
 
-test-long: setup-test ## run all tests, including the slowest, with more rounds of the randomized ones
-	TEST_LONG=1 $(in_env) scripts/test.sh lint rust ui integrations
+test-long: ## run all tests, including the slowest, with more rounds of the randomized ones; PART=name runs one part
+	scripts/test-long.sh "$(PART)"
+
+test-long-parts: ## list the parts of `test-long`
+	@scripts/test-long.sh --list
 
 check: ## run the lints and the tests of each crate
 	@scripts/setup.sh lint test

@@ -9,6 +9,13 @@
 #
 # TEST_LONG=1 adds longer randomized runs and the slowest tests. FILTER selects Rust tests by parts of their names.
 #
+# test-long.sh divides the suites with these:
+#
+#   nextest                the suite `rust` without the doctests
+#   scripts                the suite of the scripts in tests/e2e that TEST_SCRIPTS names
+#   TEST_FILTERSET         with TEST_LONG, a nextest filterset that restricts `rust` and `nextest`
+#   TEST_EXCLUDED_SCRIPTS  the scripts that `integrations` omits
+#
 # End-to-end tests and tests/e2e/*.sh find the binaries in VT_BIN_DIR. A test that cannot run on this machine appends a line to the file
 # TEST_SKIP_LOG: see scripts/skipped-tests.sh.
 set -euo pipefail
@@ -107,20 +114,42 @@ suite_crates() {
   step 'crate tests' run_tests default --filterset='not package(tests) or kind(lib) or binary(tidy)'
 }
 
-suite_rust() {
-  build compile_tests
-  [ -n "${FILTER:-}" ] || step 'doctests' cargo test --workspace --doc --locked
+rust_tests() {
   if [ -n "${TEST_LONG:-}" ]; then
     VT_SIM_SEEDS=${VT_SIM_SEEDS:-24} VT_CRASH_ROUNDS=${VT_CRASH_ROUNDS:-60} DIFFERENTIAL_ROUNDS=${DIFFERENTIAL_ROUNDS:-8} \
-      step 'Rust tests' run_tests long
+      step 'Rust tests' run_tests long --filterset="${TEST_FILTERSET:-all()}"
   else
     step 'Rust tests' run_tests default
   fi
 }
 
+suite_rust() {
+  build compile_tests
+  [ -n "${FILTER:-}" ] || step 'doctests' cargo test --workspace --doc --locked
+  rust_tests
+}
+
+suite_nextest() {
+  build compile_tests
+  rust_tests
+}
+
 suite_ui() {
   build scripts/dev-build.sh vtsingle
   VT_UI_CORPUS=${VT_UI_CORPUS:-75000} step 'browser tests' node tests/ui/support/run.js
+}
+
+# run_script PATH: runs a script of tests/e2e as a step, unless it is excluded.
+run_script() {
+  [[ " ${TEST_EXCLUDED_SCRIPTS:-} " == *" ${1##*/} "* ]] || TMPDIR=$scratch step "$1" bash "$1"
+}
+
+suite_scripts() {
+  local name
+  build compile_tests
+  for name in ${TEST_SCRIPTS:?}; do
+    run_script "tests/e2e/$name"
+  done
 }
 
 suite_integrations() {
@@ -129,12 +158,12 @@ suite_integrations() {
   FILTER='' step 'Rust tests with outside servers' run_tests integrations
   # Each script uses about one core, and this one takes longest. Its output is held back, so that it does not mix with the others'.
   (
-    TMPDIR=$scratch step "$charts" bash "$charts"
+    run_script "$charts"
     [ "$failures" = 0 ]
   ) >"$scratch/charts.log" 2>&1 &
   charts_job=$!
   for script in tests/e2e/*.sh; do
-    [ "$script" = "$charts" ] || TMPDIR=$scratch step "$script" bash "$script"
+    [ "$script" = "$charts" ] || run_script "$script"
   done
   wait "$charts_job" || failures=$((failures + 1))
   cat "$scratch/charts.log"

@@ -1,4 +1,4 @@
-# Runs `make test-long` every night.
+# Runs `make test-long` every night, with one job per part.
 name: test-long
 
 on:

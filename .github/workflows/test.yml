@@ -8,7 +8,7 @@ on:
   workflow_call:
     inputs:
       long:
-        description: Run `make test-long` instead of `.ci/run`
+        description: Run the parts of `make test-long` instead of `.ci/run`
         type: boolean
         default: false
 
@@ -21,8 +21,30 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  test:
+  # The matrix comes from the Makefile, so that it cannot miss a part.
+  plan:
     runs-on: ubuntu-24.04
+    outputs:
+      commands: ${{ steps.parts.outputs.commands || '[".ci/run"]' }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - id: parts
+        if: inputs.long
+        shell: bash
+        run: |
+          commands=$(make test-long-parts | jq --raw-input --null-input --compact-output '["make test-long PART=" + inputs]')
+          echo "commands=$commands" >>"$GITHUB_OUTPUT"
+
+  test:
+    needs: plan
+    strategy:
+      fail-fast: false
+      matrix:
+        command: ${{ fromJSON(needs.plan.outputs.commands) }}
+    runs-on: ubuntu-24.04
+    # Without a cache, a job first compiles RocksDB and all dependencies.
     timeout-minutes: 180
     # The steps run as root, so scripts/setup.sh installs the system packages, including Java and Maven for the long tests.
     container:
@@ -46,13 +68,21 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - uses: actions/cache@v4
+      - uses: actions/cache/restore@v4
+        id: cache
         with:
           path: |
             ${{ env.VT_CACHE_DIR }}
             /usr/local/cargo/registry
           key: >-
-            ${{ inputs.long && 'long' || 'test' }}-${{ hashFiles('.github/workflows/test.yml', '.cargo/config.toml', 'Cargo.*',
-            'scripts/setup.sh', 'scripts/rocksdb*.sh', 'tests/requirements.txt', 'tests/ui/package-lock.json',
-            'tests/e2e/llm/requirements.txt', 'tests/e2e/llm/package-lock.json') }}
-      - run: ${{ inputs.long && 'make test-long' || '.ci/run' }}
+            test-${{ hashFiles('.github/workflows/test.yml', '.cargo/config.toml', 'Cargo.*',
+            'scripts/setup.sh', 'scripts/rocksdb*.sh', 'tests/requirements.txt', 'tests/ui/package-lock.json') }}
+      - run: ${{ matrix.command }}
+      # The parts use the cache of `.ci/run`. None of them builds everything, and a cache for each would exceed the repository's quota.
+      - uses: actions/cache/save@v4
+        if: ${{ !inputs.long && steps.cache.outputs.cache-hit != 'true' }}
+        with:
+          path: |
+            ${{ env.VT_CACHE_DIR }}
+            /usr/local/cargo/registry
+          key: ${{ steps.cache.outputs.cache-primary-key }}
