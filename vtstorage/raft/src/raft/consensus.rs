@@ -6,8 +6,8 @@ use super::leadership::LeadershipWatcher;
 use super::log::RaftLogStore;
 use super::network::{self, RaftPeerNetwork};
 use super::rollback;
-use super::split_votes::stagger_elections;
 use super::state_machine::ClusterStateMachine;
+use super::timing::{MAX_BACKOFF_FACTOR, RaftTiming, pace_elections};
 use super::types::Raft;
 use crate::disk::{self, MetaDisk};
 use crate::identity::IdentityStore;
@@ -23,13 +23,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 /// Raft timing and snapshot settings. A voter starts an election after hearing nothing for `election_max` plus a random
 /// time between the two bounds. With the defaults, there is a new leader 1.1 s to 1.4 s after the old one has died.
-/// Heartbeats are not sent by openraft, but by `reconcilers`.
+/// Heartbeats are not sent by openraft, but by `reconcilers`. `timing` lengthens these times while nodes are slow.
 #[derive(Clone, Debug)]
 pub struct ConsensusConfig {
-    /// The timeout of one Raft RPC. Also two thirds of the interval at which a node checks for an election timeout.
+    /// The timeout of an append. Also two thirds of the interval at which a node checks for an election timeout.
     pub heartbeat: Duration,
     pub election_min: Duration,
     pub election_max: Duration,
@@ -53,6 +54,7 @@ impl Default for ConsensusConfig {
 
 /// Size of the chunks in which snapshots are sent. JSON encoding makes them about four times as large.
 const SNAPSHOT_CHUNK_BYTES: u64 = 256 << 10;
+const SNAPSHOT_CHUNK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The reason why a Raft operation failed on this node.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -101,6 +103,7 @@ pub(crate) struct RaftConsensus {
     /// True during a leadership transfer, when the leader accepts no more commands.
     transferring_leadership: Arc<AtomicBool>,
     ack_tracker: Arc<FollowerAckTracker>,
+    timing: Arc<RaftTiming>,
     log: RaftLogStore,
     machine: ClusterStateMachine,
     /// Background tasks. They are aborted when the last clone is dropped, because they would otherwise keep Raft
@@ -125,23 +128,26 @@ impl RaftConsensus {
         let states = machine.states();
         let id = identity.node().0;
         let ack_tracker = Arc::<FollowerAckTracker>::default();
+        let timing = Arc::new(RaftTiming::new(config.clone()));
         let network = RaftPeerNetwork {
             peers,
             identity,
             states: states.clone(),
             reachability: Arc::default(),
             ack_tracker: ack_tracker.clone(),
+            timing: timing.clone(),
         };
         let raft_config = to_openraft_config(&config).validate().map_err(io::Error::other)?;
         let raft = Raft::new(id, Arc::new(raft_config), network, log.clone(), machine.clone()).await;
         let raft = raft.map_err(io::Error::other)?;
         let mut tasks = JoinSet::new();
-        tasks.spawn(stagger_elections(raft.clone(), 2 * config.election_max));
+        tasks.spawn(pace_elections(raft.clone(), timing.clone()));
         Ok(Self {
             raft,
             states,
             transferring_leadership: Arc::default(),
             ack_tracker,
+            timing,
             log,
             machine,
             _tasks: Arc::new(tasks),
@@ -244,7 +250,9 @@ impl RaftConsensus {
     pub(crate) async fn confirm_leadership(&self) -> Result<(), ConsensusError> {
         // See `send_heartbeat`.
         self.machine.wait_while_stalled().await;
+        let started_at = Instant::now();
         let confirmed = self.raft.ensure_linearizable().await;
+        self.timing.record_confirmation(started_at.elapsed());
         confirmed.map(|_| ()).map_err(|error| match error {
             RaftError::Fatal(fatal) => ConsensusError::Stopped(fatal.to_string()),
             RaftError::APIError(CheckIsLeaderError::QuorumNotEnough(_)) => ConsensusError::NoQuorum,
@@ -432,7 +440,8 @@ fn to_openraft_config(config: &ConsensusConfig) -> Config {
         enable_heartbeat: false,
         election_timeout_min: millis(config.election_min),
         election_timeout_max: millis(config.election_max),
-        install_snapshot_timeout: 5_000,
+        // The runtime multiplies it again.
+        install_snapshot_timeout: millis(SNAPSHOT_CHUNK_TIMEOUT / MAX_BACKOFF_FACTOR),
         snapshot_max_chunk_size: SNAPSHOT_CHUNK_BYTES,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(config.snapshot_after),
         max_in_snapshot_log_to_keep: config.retained_entries,

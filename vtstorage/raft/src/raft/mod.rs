@@ -11,11 +11,12 @@ mod reachability;
 mod reply;
 mod restore;
 mod rollback;
-mod split_votes;
+mod runtime;
 mod state_machine;
 mod state_records;
 #[cfg(test)]
 mod tests;
+mod timing;
 mod types;
 
 pub(crate) use consensus::RaftConsensus;

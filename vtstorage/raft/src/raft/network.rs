@@ -3,11 +3,14 @@
 use super::ack_tracker::{AppendRange, FollowerAckTracker};
 use super::log::{decode, encode};
 use super::reachability::ReachabilityTracker;
+use super::timing::RaftTiming;
 use super::types::{Raft, TypeConfig};
 use crate::identity::IdentityStore;
 use crate::peer::{ConsensusMessage, PeerConnector, PeerError, RaftMessageKind};
 use common_cluster::{ClusterState, NodeId};
-use openraft::error::{InstallSnapshotError, PayloadTooLarge, RPCError, RaftError, RemoteError, Unreachable};
+use openraft::error::{
+    InstallSnapshotError, NetworkError, PayloadTooLarge, RPCError, RaftError, RemoteError, Unreachable,
+};
 use openraft::network::{Backoff, RPCOption};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse, VoteRequest,
@@ -21,6 +24,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
 
 /// Delay before retrying an unreachable node.
 const UNREACHABLE_BACKOFF: Duration = Duration::from_millis(200);
@@ -34,6 +38,7 @@ pub(super) struct RaftPeerNetwork {
     pub(super) states: watch::Receiver<Option<Arc<ClusterState>>>,
     pub(super) reachability: Arc<ReachabilityTracker>,
     pub(super) ack_tracker: Arc<FollowerAckTracker>,
+    pub(super) timing: Arc<RaftTiming>,
 }
 
 /// The Raft connection to one other node.
@@ -46,6 +51,7 @@ pub(super) struct RaftPeerConnection {
     states: watch::Receiver<Option<Arc<ClusterState>>>,
     reachability: Arc<ReachabilityTracker>,
     ack_tracker: Arc<FollowerAckTracker>,
+    timing: Arc<RaftTiming>,
 }
 
 impl RaftNetworkFactory<TypeConfig> for RaftPeerNetwork {
@@ -60,6 +66,7 @@ impl RaftNetworkFactory<TypeConfig> for RaftPeerNetwork {
             states: self.states.clone(),
             reachability: self.reachability.clone(),
             ack_tracker: self.ack_tracker.clone(),
+            timing: self.timing.clone(),
         }
     }
 }
@@ -138,7 +145,11 @@ impl RaftNetwork<TypeConfig> for RaftPeerConnection {
         let range = AppendRange::from_request(&request);
         let had_acked = self.ack_tracker.has_acked_prev(self.target, range);
         let response = self.send::<AppendEntriesResponse<u64>, RaftError<u64>>(RaftMessageKind::Append, body);
-        let response = response.await?;
+        let response = match timeout(self.timing.append_timeout(), response).await {
+            Ok(response) => response?,
+            // Unlike an unreachable node, this is retried at once.
+            Err(elapsed) => return Err(NetworkError::new(&elapsed).into()),
+        };
         if self
             .ack_tracker
             .record_response(self.target, range, had_acked, &response)
@@ -164,7 +175,14 @@ impl RaftNetwork<TypeConfig> for RaftPeerConnection {
         request: VoteRequest<u64>,
         _option: RPCOption,
     ) -> Result<VoteResponse<u64>, RaftCallError<RaftError<u64>>> {
-        self.call(RaftMessageKind::Vote, &request).await
+        // Nothing waits for this call, so it always has the longest timeout. That tells slow voters from dead ones.
+        let sent_at = Instant::now();
+        let response = self
+            .call::<VoteResponse<u64>, RaftError<u64>>(RaftMessageKind::Vote, &request)
+            .await?;
+        let has_longer_log = response.last_log_id > request.last_log_id;
+        self.timing.record_vote_response(sent_at.elapsed(), has_longer_log);
+        Ok(response)
     }
 
     fn backoff(&self) -> Backoff {

@@ -13,6 +13,7 @@ openraft::declare_raft_types!(
         NodeId = u64,
         Node = BasicNode,
         SnapshotData = Cursor<Vec<u8>>,
+        AsyncRuntime = super::runtime::LongTimeoutRuntime,
 );
 
 pub(super) type Entry = openraft::Entry<TypeConfig>;

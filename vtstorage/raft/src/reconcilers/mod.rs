@@ -19,7 +19,7 @@ mod voters;
 
 use super::boot_instant::BootInstant;
 use super::core::ClusterCore;
-use common_cluster::{ClusterState, NodeId};
+use common_cluster::{ClusterState, NodeId, READ_LEASE_DURATION};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -31,8 +31,8 @@ pub(super) use voters::initial_voters;
 
 /// Interval between leadership confirmations. They also serve as the leader's heartbeats to the voters.
 const CONFIRM_INTERVAL: Duration = Duration::from_millis(200);
-/// Maximum time for a quorum to confirm the leadership.
-const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
+/// Maximum time for a quorum to confirm the leadership. A later confirmation would allow no lease.
+const CONFIRM_TIMEOUT: Duration = READ_LEASE_DURATION;
 /// Learners receive one heartbeat per this many confirmations.
 const CONFIRMS_PER_LEARNER_HEARTBEAT: usize = 5;
 /// Interval between two rounds of the leader tasks.

@@ -7,6 +7,7 @@
 mod address_changes;
 mod copies;
 mod disk_rollback;
+mod elections;
 mod forced_recovery;
 mod harness;
 mod hung_disk;
@@ -19,7 +20,6 @@ mod restored;
 mod scenarios;
 mod settings;
 mod slow_nodes;
-mod split_votes;
 mod stale_markers;
 mod topology;
 

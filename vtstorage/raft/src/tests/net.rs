@@ -22,6 +22,7 @@ struct MemoryNetworkState {
     blocked_links: BTreeSet<(String, String)>,
     /// All attempted calls, as pairs of source and destination.
     called: BTreeSet<(String, String)>,
+    response_delay: Duration,
 }
 
 /// The in-memory network.
@@ -49,6 +50,18 @@ impl MemoryPeerNetwork {
                     state.blocked_links.remove(&link)
                 };
             }
+        }
+    }
+
+    /// Delays all responses, as if the nodes were short of CPU.
+    pub(super) fn set_response_delay(&self, delay: Duration) {
+        self.0.lock().response_delay = delay;
+    }
+
+    async fn delay_response(&self) {
+        let delay = self.0.lock().response_delay;
+        if !delay.is_zero() {
+            sleep(delay).await;
         }
     }
 
@@ -105,6 +118,7 @@ macro_rules! forward_calls {
         impl Peer for MemoryPeerLink {
             $(async fn $name(&self $(, $arg: $type)*) -> Result<$response, PeerError> {
                 let response = self.net.reach(&self.from, &self.to).await?.$name($($arg),*).await;
+                self.net.delay_response().await;
                 self.net.pass(&self.to, &self.from)?;
                 response
             })*
