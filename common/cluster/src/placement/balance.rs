@@ -4,11 +4,12 @@ use super::builder::{CandidateIndex, CandidateNode, PlacementBuilder};
 use super::holders::MoveCost;
 
 /// The cost limits that are tried in turn for moves that the balance requires.
-const COST_LIMITS: [MoveCost; 4] = [
+const COST_LIMITS: [MoveCost; 5] = [
     MoveCost::Free,
     MoveCost::Transfer,
     MoveCost::ReaderChange,
     MoveCost::SplitHistory,
+    MoveCost::ReturnedReplica,
 ];
 
 /// The reason for a move. Every move for a goal gets closer to it, so each pass ends.
@@ -24,7 +25,7 @@ enum BalanceGoal {
 
 /// The nodes that may get slots in a pass.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum SlotReceivers {
+pub(super) enum SlotReceivers {
     NewNodes,
     AllNodes,
 }
@@ -58,6 +59,11 @@ impl PlacementBuilder {
         self.run_pass(BalanceGoal::Proportional, SlotReceivers::AllNodes, MoveCost::Free);
     }
 
+    /// Repeats those of the undone changes that the balance needs, such as a join during another node's absence.
+    pub(super) fn redo_needed_changes(&mut self) {
+        self.run_pass(BalanceGoal::WithinTolerance, SlotReceivers::AllNodes, MoveCost::Free);
+    }
+
     /// Gives the nodes that had no slots their share.
     pub(super) fn fill_new_nodes(&mut self) {
         // Overloaded nodes come first. Once the new nodes have their share, the excess would have to go to old ones.
@@ -66,15 +72,12 @@ impl PlacementBuilder {
         }
         // An exact share is not worth the loss of a reader.
         self.run_pass(BalanceGoal::Proportional, SlotReceivers::NewNodes, MoveCost::Transfer);
-        for max_cost in COST_LIMITS {
-            self.run_pass(BalanceGoal::WithinTolerance, SlotReceivers::NewNodes, max_cost);
-        }
     }
 
-    /// Moves slots between any nodes, but only while one of the two is outside the tolerance.
-    pub(super) fn enforce_tolerance(&mut self) {
+    /// Moves slots only while the donor or the receiver is outside the tolerance.
+    pub(super) fn enforce_tolerance(&mut self, receivers: SlotReceivers) {
         for max_cost in COST_LIMITS {
-            self.run_pass(BalanceGoal::WithinTolerance, SlotReceivers::AllNodes, max_cost);
+            self.run_pass(BalanceGoal::WithinTolerance, receivers, max_cost);
         }
     }
 
@@ -140,7 +143,11 @@ impl PlacementBuilder {
         let holders = &self.previous[slot];
         let donor = self.nodes[from].id;
         let receiver = self.nodes[to].id;
-        let cost = holders.move_cost(self.owner_ids(slot), donor, receiver);
+        let cost = if self.nodes[from].is_new && holders.has_spans_on(donor) {
+            MoveCost::ReturnedReplica
+        } else {
+            holders.move_cost(self.owner_ids(slot), donor, receiver)
+        };
         (cost <= pass.max_cost && self.can_replace(slot, from, to)).then(|| MoveRank {
             cost,
             receiver_lacks_spans: !holders.has_spans_on(receiver),
@@ -154,7 +161,7 @@ impl PlacementBuilder {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct MoveRank {
     cost: MoveCost,
-    /// A node that returns, or whose drain is cancelled, gets back the slots that it still stores.
+    /// A receiver that stores part of the history needs a smaller transfer.
     receiver_lacks_spans: bool,
     /// Giving away a slot that the donor has not received yet only redirects a transfer.
     donor_is_complete: bool,

@@ -4,6 +4,7 @@ use super::holders::SlotHolders;
 use super::shares::target_shares;
 use super::zones::ZoneSpread;
 use crate::{ClusterMember, ClusterSettings, NodeId, NodeRing, Slot, SlotOwners};
+use common_model::ids::Epoch;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum load of a node as a multiple of its share. Only exceeded if there is no alternative.
@@ -114,12 +115,37 @@ impl PlacementBuilder {
         }
     }
 
-    /// Keeps the previous owners where they are still allowed.
-    pub(super) fn keep_previous(&mut self) {
+    /// Returns the epoch in which the first of the returning nodes lost its slots, or `None` if no node returns. A
+    /// returning node owns no slot, but still stores spans.
+    pub(super) fn start_of_absence(&self) -> Option<Epoch> {
+        let left_at = |node: &CandidateNode| {
+            let replaced_at = self.previous.iter().filter_map(|slot| slot.former_owners.get(&node.id));
+            replaced_at.max().copied()
+        };
+        let new_nodes = self.nodes.iter().filter(|node| node.is_new && node.accepts_slots);
+        new_nodes.filter_map(left_at).min()
+    }
+
+    /// Gives the slots back to the owners that they had before `epoch`, if those still store them. This covers all
+    /// nodes, because an absence may also move slots between the others.
+    pub(super) fn undo_changes_since(&mut self, epoch: Epoch) {
+        // The absences of several nodes may overlap, so earlier changes are undone too unless the balance needs them.
+        self.keep_holders(|holders| holders.owners_since(Epoch(0)));
+        let is_balanced = |node: &CandidateNode| (node.min_load..=node.max_load).contains(&node.load());
+        if !self.nodes.iter().all(is_balanced) {
+            self.slots.iter_mut().for_each(Vec::clear);
+            self.nodes.iter_mut().for_each(|node| node.slots.clear());
+            self.keep_holders(|holders| holders.owners_since(epoch));
+        }
+    }
+
+    /// Gives each slot to the first of its `preferred` holders that are still allowed.
+    pub(super) fn keep_holders(&mut self, preferred: impl Fn(&SlotHolders) -> Vec<NodeId>) {
         for slot in 0..self.slots.len() {
-            for id in self.previous[slot].owners_by_importance() {
+            for id in preferred(&self.previous[slot]) {
                 if let Ok(index) = self.nodes.binary_search_by_key(&id, |node| node.id)
                     && self.slots[slot].len() < self.owners_per_slot
+                    && (self.nodes[index].accepts_slots || self.previous[slot].owners.contains(&id))
                     && self.can_add(slot, index)
                 {
                     self.assign(slot, index);

@@ -5,6 +5,7 @@ use super::holders::SlotHolders;
 use super::shares::target_shares;
 use super::tests::{check_even, loads, members, settings};
 use crate::{ClusterMember, ClusterSettings, MemberState, NodeId, Placement, PlacementEntry, SlotOwners};
+use common_model::ids::Epoch;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A cluster whose transfers are paused, so that its history grows and its readers stay.
@@ -58,9 +59,28 @@ impl PausedCluster {
             changes
                 .receivers
                 .extend(replicas.iter().filter(|node| !last.replicas.contains(node)));
-            history.push(PlacementEntry { replicas, ..last });
+            let from = Epoch(last.from.0 + 1);
+            history.push(PlacementEntry { from, replicas, ..last });
         }
         changes
+    }
+
+    /// Completes the transfers of every third slot.
+    fn transfer_some_slots(&mut self) {
+        for history in self.placement.slots.iter_mut().step_by(3) {
+            history.drain(..history.len() - 1);
+        }
+    }
+
+    /// Returns the nodes that owned a slot in `before`, still store its oldest spans, and no longer own it.
+    fn displaced_owners(&self, before: &SlotOwners) -> Vec<NodeId> {
+        let mut displaced = Vec::new();
+        for (history, before) in self.placement.slots.iter().zip(before) {
+            let owners = &history.last().unwrap().replicas;
+            let holders = before.iter().filter(|node| history[0].replicas.contains(node));
+            displaced.extend(holders.filter(|node| !owners.contains(node)));
+        }
+        displaced
     }
 
     fn slots_without_reader(&self) -> usize {
@@ -132,18 +152,90 @@ fn join_and_drain_move_no_slots_between_the_other_nodes() {
     }
 }
 
+/// Calls `check` with a new cluster, its members, and the number of them that remain when a node or a zone is absent.
+fn for_each_absence(check: impl Fn(PausedCluster, &[ClusterMember], usize, &str)) {
+    for (nodes, zones) in [(4, 1), (6, 1), (13, 1), (6, 2), (6, 3), (7, 3), (12, 3), (12, 4)] {
+        let mut all = members(nodes, zones);
+        all.sort_by_key(|member| member.zone.clone());
+        let absent_zone = (zones > 1).then_some(nodes / zones);
+        for absent in [1].into_iter().chain(absent_zone) {
+            for replication_factor in 1..=3 {
+                let case = format!("{absent} of {nodes} nodes, {zones} zones, {replication_factor} replicas");
+                let cluster = PausedCluster::new(&all, replication_factor);
+                check(cluster, &all, (nodes - absent) as usize, &case);
+            }
+        }
+    }
+}
+
 #[test]
-fn node_whose_drain_is_cancelled_gets_back_the_slots_that_it_stores() {
+fn return_restores_the_placement_whatever_caused_the_absence() {
+    let causes: [fn(&mut ClusterMember); 3] = [
+        |member| member.state = MemberState::Down,
+        |member| member.state = MemberState::Draining,
+        |member| member.disk_pressure = true,
+    ];
+    for_each_absence(|mut cluster, all, remaining, case| {
+        let before = cluster.owners();
+        let cause = causes[remaining % causes.len()];
+        let mut during = all.to_vec();
+        during[remaining..].iter_mut().for_each(cause);
+        cluster.place(&during);
+        assert_ne!(cluster.displaced_owners(&before), [], "{case}");
+        cluster.place(all);
+        assert_eq!(cluster.displaced_owners(&before), [], "{case}");
+        cluster.check_stable(all);
+    });
+}
+
+#[test]
+fn nodes_that_leave_and_return_one_by_one_get_their_slots_back() {
+    for_each_absence(|mut cluster, all, remaining, case| {
+        let before = cluster.owners();
+        for first_returns_first in [false, true] {
+            for count in (remaining..all.len()).rev() {
+                cluster.place(&all[..count]);
+            }
+            let mut order = all.to_vec();
+            if first_returns_first {
+                order[remaining..].reverse();
+            }
+            for count in remaining + 1..=all.len() {
+                cluster.place(&order[..count]);
+            }
+            assert_eq!(cluster.displaced_owners(&before), [], "{case}");
+        }
+    });
+}
+
+#[test]
+fn returning_nodes_keep_the_slots_that_repair_has_not_replaced() {
+    for_each_absence(|mut cluster, all, remaining, case| {
+        let before = cluster.owners();
+        cluster.place(&all[..remaining]);
+        cluster.transfer_some_slots();
+        cluster.place(all);
+        let displaced = BTreeSet::from_iter(cluster.displaced_owners(&before));
+        assert!(displaced.is_disjoint(&ids(&all[remaining..])), "{case}");
+        cluster.check_stable(all);
+    });
+}
+
+#[test]
+fn return_after_a_join_with_kept_history_gives_no_slot_to_another_node() {
     let all = members(6, 1);
-    let mut cluster = PausedCluster::new(&all, 2);
-    let before = cluster.owners();
-    cluster.place(&all[..5]);
-    cluster.place(&all);
-    let slots = before.iter().zip(cluster.owners());
-    let moved = slots
-        .filter(|(before, after)| after.iter().any(|node| !before.contains(node)))
-        .count();
-    assert!(moved < 64, "{moved}");
+    for remaining in [&all[1..], &all[..5]] {
+        let mut cluster = PausedCluster::new(&all[..5], 2);
+        cluster.place(&all);
+        let before = cluster.placement.clone();
+        cluster.place(remaining);
+        cluster.place(&all);
+        check_even(&cluster.owners(), 6, 2);
+        for (history, owners) in before.slots.iter().zip(cluster.owners()) {
+            let holders = SlotHolders::from_history(history, None);
+            assert!(owners.iter().all(|owner| holders.has_spans_on(*owner)), "{history:?}");
+        }
+    }
 }
 
 #[test]

@@ -1,6 +1,8 @@
 //! Where the spans of a slot are before a placement change, and what it therefore costs to replace one of its owners.
 
 use crate::{NodeId, PlacementEntry};
+use common_model::ids::Epoch;
+use std::collections::BTreeMap;
 
 /// The cost of replacing an owner of a slot, cheapest first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -13,6 +15,8 @@ pub(super) enum MoveCost {
     ReaderChange,
     /// No owner has the whole history until the transfer ends, so whole-trace queries need several nodes.
     SplitHistory,
+    /// A returning node loses a slot that it stores, and would have to receive another one in its place.
+    ReturnedReplica,
 }
 
 /// The nodes that store or read one slot.
@@ -21,8 +25,10 @@ pub(super) struct SlotHolders {
     pub(super) owners: Vec<NodeId>,
     /// The nodes that hold all epochs.
     complete: Vec<NodeId>,
-    /// The nodes that hold any epoch.
+    /// The nodes that hold any epoch, starting with those of the oldest.
     replicas: Vec<NodeId>,
+    /// The replicas that are no longer owners, each with the epoch that follows the last one that it holds.
+    pub(super) former_owners: BTreeMap<NodeId, Epoch>,
     reader: Option<NodeId>,
 }
 
@@ -33,6 +39,7 @@ impl SlotHolders {
             owners: owners.to_vec(),
             complete: owners.to_vec(),
             replicas: owners.to_vec(),
+            former_owners: BTreeMap::new(),
             reader: None,
         }
     }
@@ -43,10 +50,16 @@ impl SlotHolders {
             .map(|entry| Self::from_owners(&entry.replicas))
             .unwrap_or_default();
         holders.reader = reader;
+        holders.replicas.clear();
         // An entry without replicas is lost, so no node needs to hold it.
         for entry in history.iter().filter(|entry| !entry.replicas.is_empty()) {
             holders.complete.retain(|node| entry.replicas.contains(node));
             holders.replicas.extend(&entry.replicas);
+        }
+        for (entry, next) in history.iter().zip(history.iter().skip(1)) {
+            for node in entry.replicas.iter().filter(|node| !holders.owners.contains(node)) {
+                holders.former_owners.insert(*node, next.from);
+            }
         }
         holders
     }
@@ -64,6 +77,18 @@ impl SlotHolders {
         let mut owners = self.owners.clone();
         owners.sort_by_key(|node| (!self.is_complete_on(*node), self.reader != Some(*node)));
         owners
+    }
+
+    /// Returns the owners and the nodes that were replaced in `epoch` or later, starting with those that hold the
+    /// oldest spans. A node may occur more than once.
+    pub(super) fn owners_since(&self, epoch: Epoch) -> Vec<NodeId> {
+        let mut nodes = self.replicas.clone();
+        nodes.retain(|node| {
+            self.former_owners
+                .get(node)
+                .is_none_or(|replaced_at| *replaced_at >= epoch)
+        });
+        nodes
     }
 
     /// Returns the cost of replacing `from` with `to` among the `planned` owners.

@@ -15,6 +15,7 @@ mod tests;
 mod zones;
 
 use super::{ClusterMember, ClusterSettings, ClusterState, NodeId, Slot, SlotOwners};
+use balance::SlotReceivers;
 use builder::PlacementBuilder;
 use holders::SlotHolders;
 
@@ -28,9 +29,10 @@ pub use disk_pressure::{
 /// 1. Each slot has as many owners as the replication factor, or as there are nodes.
 /// 2. The owners are spread over zones as evenly as the zone sizes allow.
 /// 3. Each node has its share of the slots (which depends on its weight and its zone), within 5 % plus rounding.
-/// 4. Slots move only to new nodes and away from leaving ones, because the others may have no space for an exchange.
-/// 5. Each slot keeps an owner that holds its whole history, and keeps its reader.
-/// 6. Slots move in contiguous ranges, to a node that comes early on the [ring](super::NodeRing).
+/// 4. A node that returns gets back the slots that it still stores.
+/// 5. Slots move only to new nodes and away from leaving ones, because the others may have no space for an exchange.
+/// 6. Each slot keeps an owner that holds its whole history, and keeps its reader.
+/// 7. Slots move in contiguous ranges, to a node that comes early on the [ring](super::NodeRing).
 ///
 /// A placement that meets the first three goals is left unchanged, whichever release computed it.
 ///
@@ -60,13 +62,23 @@ fn assign_owners<'m>(
     let (active, leaving): (Vec<&ClusterMember>, Vec<&ClusterMember>) =
         members.into_iter().partition(|member| member.can_own_slots());
     let mut builder = PlacementBuilder::new(previous, active, settings);
-    builder.keep_previous();
+    let start_of_absence = builder.start_of_absence();
+    match start_of_absence {
+        Some(epoch) => builder.undo_changes_since(epoch),
+        None => builder.keep_holders(SlotHolders::owners_by_importance),
+    }
     builder.fill_missing_owners();
     if !previous.is_empty() {
-        builder.spread_reassigned_slots();
-        builder.fill_new_nodes();
+        if start_of_absence.is_some() {
+            // Exact shares would move history that is already in place.
+            builder.redo_needed_changes();
+        } else {
+            builder.spread_reassigned_slots();
+            builder.fill_new_nodes();
+        }
+        builder.enforce_tolerance(SlotReceivers::NewNodes);
     }
-    builder.enforce_tolerance();
+    builder.enforce_tolerance(SlotReceivers::AllNodes);
     let mut owners = builder.into_owners();
     let leaving: Vec<NodeId> = leaving.iter().map(|member| member.id).collect();
     for (owners, before) in owners.iter_mut().zip(previous) {
