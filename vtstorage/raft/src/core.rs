@@ -333,10 +333,13 @@ impl ClusterCore {
     /// those of other nodes.
     pub(crate) fn last_day(&self) -> Date {
         let by_clock = self.store.last_day();
-        let days_ahead = by_clock.days_since(self.store.today());
         let today = self.state().and_then(|state| state.today).unwrap_or_default();
         let stored = self.grantor.newest_day().max(self.store.newest_day());
-        by_clock.max(today.saturating_add(days_ahead)).max(stored)
+        by_clock.max(today.saturating_add(self.future_days())).max(stored)
+    }
+
+    pub(crate) fn future_days(&self) -> u32 {
+        self.store.last_day().days_since(self.store.today())
     }
 
     /// True if a leader with a quorum was known to exist a moment ago.

@@ -268,6 +268,11 @@ impl ClusterNode {
         self.core.is_up_to_date_member() && self.core.lease.is_held()
     }
 
+    /// Returns the number of days by which the timestamps of accepted spans may be ahead.
+    pub fn future_days(&self) -> u32 {
+        self.core.future_days()
+    }
+
     /// Like [`Self::in_sync`], but a node that is not stale waits up to `max_wait` for a lease. After the leader has
     /// died, it may briefly have none.
     pub async fn wait_in_sync(&self, max_wait: Duration) -> bool {

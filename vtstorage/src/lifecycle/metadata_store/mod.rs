@@ -104,6 +104,12 @@ pub trait MetadataStore: Send + Sync + 'static {
     async fn tenant_usage(&self, node: NodeId, tenants: Vec<TenantId>)
     -> Result<Option<NodeTenantUsage>, StorageError>;
 
+    /// Returns the number of days that a placement change allows for spans with future timestamps. A standalone store
+    /// has no placement changes.
+    fn future_days(&self) -> u32 {
+        0
+    }
+
     fn replica_health(&self, day: Date) -> ReplicaHealth;
 
     /// Waits until this node has no in-flight writes to the partitions that are complete in `state`.

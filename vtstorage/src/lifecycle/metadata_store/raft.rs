@@ -95,6 +95,10 @@ impl MetadataStore for RaftMetadataStore {
         Ok(response.ok().and_then(Result::ok))
     }
 
+    fn future_days(&self) -> u32 {
+        self.cluster.future_days()
+    }
+
     fn replica_health(&self, _: Date) -> ReplicaHealth {
         match self.cluster.replication_status() {
             Some(status) if status.has_all_replicas() => ReplicaHealth::Healthy,

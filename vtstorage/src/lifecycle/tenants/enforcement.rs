@@ -79,7 +79,7 @@ impl TenantPolicyService {
             let usage_by_day = usage.for_tenant(tenant);
             publish_metrics(tenant, &retention, retention.visible_usage(usage_by_day).bytes);
             let policy = retention.policy;
-            let verdict = retention.evaluate_quota(usage_by_day, snapshot.defaults.today.unwrap_or_default());
+            let verdict = usage.evaluate_quota(tenant, &retention, snapshot.defaults.today.unwrap_or_default());
             if verdict != retention.verdict {
                 let quota_change = TenantChange::RecordVerdict {
                     tenant,

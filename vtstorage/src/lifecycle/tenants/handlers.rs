@@ -182,7 +182,7 @@ fn plan_changes(
     overrides.apply(&set_policy, defaults)?;
     let mut changes = vec![set_policy];
     let before_quota = overrides.get_or_default(tenant, defaults);
-    let verdict = before_quota.evaluate_quota(usage_by_day, today);
+    let verdict = usage.evaluate_quota(tenant, &before_quota, today);
     if verdict != before_quota.verdict {
         let quota_change = TenantChange::RecordVerdict {
             tenant,

@@ -2,12 +2,13 @@
 //!
 //! | Module | Purpose |
 //! |---|---|
-//! | `usage` | Aggregates the tenants' storage usage across all nodes |
+//! | `usage`, `coverage` | Estimate the tenants' storage usage across all nodes |
 //! | `service` | Reads and commits their settings |
 //! | `effect`, `listing` | Descriptions and listings for operators |
 //! | `handlers` | `/cluster/tenants` |
 //! | `enforcement` | Enforces the quotas |
 
+mod coverage;
 mod effect;
 mod enforcement;
 mod handlers;

@@ -7,6 +7,7 @@ use common_base::config::Period;
 use common_cluster::{ClusterCommand, ClusterState, DefaultRetention, TenantChange, TenantOverrides};
 use common_model::ids::TenantId;
 use futures::future::try_join_all;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use vtstorage_engine::store::Engine;
 
@@ -101,23 +102,19 @@ impl TenantPolicyService {
             .map(|node| self.metadata.tenant_usage(*node, tenants.clone()))
             .collect();
         let responses = try_join_all(requests).await?;
-        let members = state.members.values().zip(&responses);
-        let unresponsive = members.filter(|(_, response)| response.is_none());
-        let unresponsive: Vec<String> = unresponsive.map(|(member, _)| member.addr.clone()).collect();
-        let mut nodes: Vec<_> = responses.into_iter().flatten().collect();
+        let responses = state.members.keys().zip(responses);
+        let mut reports: BTreeMap<_, _> = responses
+            .filter_map(|(node, response)| Some((*node, response?)))
+            .collect();
         // The nodes may have responded under different placements.
         if self
             .metadata
             .state()
             .is_none_or(|current| current.placement != state.placement)
         {
-            nodes.iter_mut().for_each(|node| node.is_settled = false);
+            reports.values_mut().for_each(|report| report.is_settled = false);
         }
-        let replicas = state.placement.all_owners().iter().map(Vec::len).max();
-        Ok(TenantUsageEstimate::from_node_reports(
-            &nodes,
-            &unresponsive,
-            replicas.unwrap_or(1) as u64,
-        ))
+        let future_days = self.metadata.future_days();
+        Ok(TenantUsageEstimate::from_node_reports(&state, &reports, future_days))
     }
 }
