@@ -9,7 +9,6 @@ use common_model::date::Date;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
 use tests::backup::copy_dir;
 use tests::vtctl::vtctl;
 
@@ -24,6 +23,13 @@ pub struct Backup {
     only_in_bucket: BTreeSet<Date>,
     /// Partitions that were in the bucket when the backup had ended. The snapshots hold all others
     maybe_in_bucket: BTreeSet<Date>,
+}
+
+/// The knowledge of the lost cluster that applies once its partitions are adopted.
+pub struct PendingAdoption {
+    backup: Backup,
+    at_loss: Oracle,
+    recorded_days: Vec<Date>,
 }
 
 /// `/cluster/bucket` of every storage node. A follower may lag behind the others.
@@ -91,7 +97,8 @@ impl Backup {
     }
 
     /// Loses the cluster, restores it, and waits until it reads everything that its predecessor left in the bucket.
-    pub fn restore(self, scenario: &mut Scenario) {
+    /// Returns the adoption instead if the cluster reports that it needs the takeover.
+    pub fn restore(self, scenario: &mut Scenario) -> Option<PendingAdoption> {
         scenario.deployment.kill_storage_nodes();
         let folder = scenario.deployment.bucket.owner();
         let recorded_days = scenario.deployment.bucket.recorded_days();
@@ -113,32 +120,19 @@ impl Backup {
         }
         scenario.open_erasures = self.open_erasures.clone();
         scenario.spot_check();
-        if folder.is_some() {
-            // Partitions that must be merged or rewritten are adopted only after the takeover.
-            if !is_adopted_soon(&scenario.deployment) {
-                scenario.spot_check();
-                scenario.log("  takes the folder over early".to_owned());
-                take_over(scenario);
-            }
-            wait_for_predecessor(&scenario.deployment, "is adopted", |folder| {
-                folder["days_to_adopt"] == 0
-            });
+        let adoption = PendingAdoption {
+            backup: self,
+            at_loss,
+            recorded_days,
+        };
+        if folder.is_some()
+            && let Some(warning) = wait_for_adoption(&scenario.deployment)
+        {
+            scenario.log(format!("  {warning}"));
+            return Some(adoption);
         }
-        scenario.log("  the bucket is adopted".to_owned());
-
-        for (id, lost) in &at_loss.traces {
-            let state = scenario.oracle.traces.get_mut(id).expect("every trace is known");
-            // A partition is read-only before it moves, so the bucket has every trace that was acknowledged for it.
-            if lost.write == WriteOutcome::Stored && recorded_days.contains(&lost.trace.day) {
-                state.write = WriteOutcome::Stored;
-            }
-            // Only the snapshots can bring an erased trace back.
-            let is_in_snapshots = self.oracle.traces.contains_key(id) && !self.is_only_in_bucket(&lost.trace);
-            if lost.erasure == RemovalProgress::Done && !is_in_snapshots {
-                state.erasure = RemovalProgress::Done;
-            }
-        }
-        scenario.check_all_tenants();
+        adoption.check_complete(scenario);
+        None
     }
 
     fn is_only_in_bucket(&self, trace: &Trace) -> bool {
@@ -179,32 +173,55 @@ impl Backup {
     }
 }
 
-fn is_adopted_soon(deployment: &Deployment) -> bool {
-    let deadline = Instant::now() + Duration::from_secs(8);
-    wait_until("the adoption ends or stalls", || {
+impl PendingAdoption {
+    pub fn check_complete(self, scenario: &mut Scenario) {
+        scenario.log("  the bucket is adopted".to_owned());
+
+        for (id, lost) in &self.at_loss.traces {
+            let state = scenario.oracle.traces.get_mut(id).expect("every trace is known");
+            // A partition is read-only before it moves, so the bucket has every trace that was acknowledged for it.
+            if lost.write == WriteOutcome::Stored && self.recorded_days.contains(&lost.trace.day) {
+                state.write = WriteOutcome::Stored;
+            }
+            // Only the snapshots can bring an erased trace back.
+            let is_in_snapshots =
+                self.backup.oracle.traces.contains_key(id) && !self.backup.is_only_in_bucket(&lost.trace);
+            if lost.erasure == RemovalProgress::Done && !is_in_snapshots {
+                state.erasure = RemovalProgress::Done;
+            }
+        }
+        scenario.check_all_tenants();
+    }
+}
+
+/// Waits until all partitions are adopted, or returns the warning that names the takeover as the way to continue. An
+/// adoption that stalls for any other reason fails the test.
+fn wait_for_adoption(deployment: &Deployment) -> Option<String> {
+    wait_until("the adoption ends or needs the takeover", || {
         let reports = bucket_reports(deployment);
-        let is_adopted = reports
+        if all_predecessors(&reports, |folder| folder["days_to_adopt"] == 0) {
+            return Ok(None);
+        }
+        let warnings = reports
             .iter()
-            .all(|report| report["predecessors"][0]["days_to_adopt"] == 0);
-        if is_adopted || Instant::now() >= deadline {
-            Ok(is_adopted)
-        } else {
-            Err(format!("{reports:?}"))
+            .filter_map(|report| report["warnings"].as_array())
+            .flatten();
+        let blocked = warnings
+            .filter_map(Value::as_str)
+            .find(|warning| warning.contains("adoption is blocked") && warning.contains("take-over"));
+        match blocked {
+            Some(warning) => Ok(Some(warning.to_owned())),
+            None => Err(format!("{reports:?}")),
         }
     })
 }
 
-/// Waits until every node lists a predecessor's folder, and all these folders meet a condition.
-fn wait_for_predecessor(deployment: &Deployment, description: &str, condition: impl Fn(&Value) -> bool) {
-    wait_until(&format!("the predecessor's folder {description}"), || {
-        for report in bucket_reports(deployment) {
-            let folders = report["predecessors"].as_array();
-            if !folders.is_some_and(|folders| !folders.is_empty() && folders.iter().all(&condition)) {
-                return Err(report.to_string());
-            }
-        }
-        Ok(())
-    });
+/// True if every node lists a predecessor's folder, and all these folders meet a condition.
+fn all_predecessors(reports: &[Value], condition: impl Fn(&Value) -> bool) -> bool {
+    reports.iter().all(|report| {
+        let folders = report["predecessors"].as_array();
+        folders.is_some_and(|folders| !folders.is_empty() && folders.iter().all(&condition))
+    })
 }
 
 /// Declares the lost cluster gone, so that erasure, downsampling and retention apply to its folder.
@@ -226,6 +243,13 @@ pub fn take_over(scenario: &mut Scenario) {
     let reports = bucket_reports(&scenario.deployment);
     // The lost cluster may not have reached the bucket.
     if reports.iter().any(|report| !report["predecessors"][0].is_null()) {
-        wait_for_predecessor(&scenario.deployment, "is owned", |folder| folder["state"] == "owned");
+        wait_until("the predecessor's folder is owned", || {
+            let reports = bucket_reports(&scenario.deployment);
+            if all_predecessors(&reports, |folder| folder["state"] == "owned") {
+                Ok(())
+            } else {
+                Err(format!("{reports:?}"))
+            }
+        });
     }
 }

@@ -4,7 +4,7 @@ use super::api::ApiClient;
 use super::deployment::{Deployment, TieringFlags, wait_until};
 use super::oracle::{Oracle, RemovalProgress, TraceState, WriteOutcome};
 use super::plan::{AGES, INITIAL_DAYS, ScenarioPlan, Step, TENANTS, all_users};
-use super::recovery::Backup;
+use super::recovery::{Backup, PendingAdoption, take_over};
 use super::traces::{SPANS, Trace, export_request, retention_rules, user_filter};
 use crate::rng::SimRng;
 use common_model::date::Date;
@@ -61,6 +61,8 @@ pub fn run(seed: u64) -> String {
     let mut scenario = Scenario::start(seed, &plan);
     scenario.load();
     let mut backup = None;
+    let mut blocked_adoption: Option<PendingAdoption> = None;
+    let mut deferred_erasures = Vec::new();
     for (number, step) in plan.steps.into_iter().enumerate() {
         scenario.log(format!("{step:?}"));
         match step {
@@ -68,6 +70,10 @@ pub fn run(seed: u64) -> String {
             Step::Flush { node } => scenario.flush(node),
             Step::SetRules { full_days } => scenario.set_rules(full_days),
             Step::Tier { after_days, rolling } => scenario.tier(after_days, rolling),
+            // Its search would miss the partitions that are not adopted, so the manual erases after the takeover.
+            Step::Erase { tenant, user } if blocked_adoption.is_some() => {
+                deferred_erasures.push((tenant, user, number));
+            }
             Step::Erase { tenant, user } => scenario.erase(tenant, user, format!("step {number}")),
             Step::ShortenRetention { tenant, days } => scenario.shorten_retention(tenant, days),
             Step::Fault(fault) => scenario.deployment.inject(fault),
@@ -75,8 +81,16 @@ pub fn run(seed: u64) -> String {
             Step::Pause(duration) => std::thread::sleep(duration),
             Step::Settle => scenario.settle(),
             Step::Backup => backup = Some(Backup::take(&mut scenario)),
-            Step::Restore => backup.take().expect("a backup").restore(&mut scenario),
-            Step::TakeOver => super::recovery::take_over(&mut scenario),
+            Step::Restore => blocked_adoption = backup.take().expect("a backup").restore(&mut scenario),
+            Step::TakeOver => {
+                take_over(&mut scenario);
+                if let Some(adoption) = blocked_adoption.take() {
+                    adoption.check_complete(&mut scenario);
+                }
+                for (tenant, user, number) in deferred_erasures.drain(..) {
+                    scenario.erase(tenant, user, format!("step {number}"));
+                }
+            }
         }
         scenario.spot_check();
     }

@@ -206,6 +206,8 @@ pub struct TieringService {
     runner: JobRunner,
     /// On the leader, the reason why a partition that is due cannot be downsampled.
     downsampling_error: Mutex<Option<String>>,
+    /// On the leader, the partitions whose last adoption failed because it had to write to the bucket.
+    adoptions_needing_takeover: Mutex<Vec<Date>>,
     /// The time at which [`Self::run`] was called.
     started_at: OnceLock<Instant>,
     has_unacknowledged_restore: bool,
@@ -267,6 +269,7 @@ impl TieringService {
             metadata: TieringMetadata { store, standalone_name },
             health_error: Mutex::default(),
             downsampling_error: Mutex::default(),
+            adoptions_needing_takeover: Mutex::default(),
             started_at: OnceLock::new(),
             has_unacknowledged_restore: RestoreRecord::is_unacknowledged(&configured.directory),
             folders_at_startup: Mutex::default(),

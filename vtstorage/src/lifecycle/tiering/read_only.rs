@@ -7,7 +7,7 @@
 use super::folder::OwnedFolder;
 use super::marker::FolderMarker;
 use super::{TieringError, TieringService, to_cold_run, visible_runs};
-use common_cluster::{ColdRun, Extent, SlotSet, TieringState};
+use common_cluster::{ColdRun, DownsamplingStage, Extent, SlotSet, TieringState};
 use common_model::date::Date;
 use common_model::ids::TenantId;
 use common_model::time::TimeRange;
@@ -78,9 +78,47 @@ impl TieringService {
     /// True if a predecessor has partitions in this range that wait for a move, which in turn waits for the takeover.
     pub(super) fn has_blocked_adoption(&self, tiering: &TieringState, range: TimeRange) -> bool {
         let mut pending = tiering.to_adopt(tiering.next_day(self.engine.first_day_stored()));
-        tiering.awaits_takeover
-            && tiering.failures.is_some()
-            && pending.any(|(_, day)| range.overlaps(day.start(), day.end()))
+        pending.any(|(_, day)| range.overlaps(day.start(), day.end())) && self.move_blocker(tiering).is_some()
+    }
+
+    /// Returns the reason why a predecessor's partition cannot be adopted without an operator.
+    pub(super) fn adoption_blocker(&self, tiering: &TieringState, day: Date) -> Option<String> {
+        if day >= tiering.moved_before {
+            return self.move_blocker(tiering);
+        }
+        let needs_takeover = tiering.awaits_takeover && self.adoptions_needing_takeover.lock().contains(&day);
+        needs_takeover.then(|| format!("{day} must be rewritten, but {}", BucketError::ReadOnly))
+    }
+
+    /// Returns the reason why a restored or cloned store cannot move its next partition, for which all later ones wait.
+    fn move_blocker(&self, tiering: &TieringState) -> Option<String> {
+        let state = self.metadata.store.state()?;
+        let day = tiering.next_day(state.first_stored_day());
+        let stage = state.downsampling.days.get(&day).map(|record| record.stage);
+        if state.restore_hold && matches!(stage, Some(DownsamplingStage::Undoable { left_seconds: 1.., .. })) {
+            return Some(format!(
+                "the undo period of {day} is paused until you run `vtctl downsampling confirm {day}` or \
+                 `vtctl bucket take-over`"
+            ));
+        }
+        if !tiering.awaits_takeover {
+            return None;
+        }
+        // No partition moves while an erasure is incomplete.
+        let mut unapplied = state
+            .erasures
+            .active()
+            .filter(|erasure| erasure.number > tiering.erased);
+        if let Some(erasure) =
+            unapplied.find(|erasure| erasure.request.days.iter().any(|day| tiering.days.contains_key(day)))
+        {
+            let number = erasure.number;
+            return Some(format!(
+                "erasure request {number} must complete first, but {}",
+                BucketError::ReadOnly
+            ));
+        }
+        tiering.failures.as_ref().map(|(_, reason)| reason.clone())
     }
 
     /// Returns all runs of the predecessor's version of a partition, in place of an upload of `slots`. Fails with

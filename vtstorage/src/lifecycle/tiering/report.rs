@@ -228,6 +228,9 @@ impl TieringService {
                      today's spans arrive"
                 );
             }
+            if let Some(blocker) = self.adoption_blocker(&snapshot.tiering, *first) {
+                warning += &format!(". The adoption is blocked: {blocker}");
+            }
             warnings.push(warning);
         }
         if snapshot.tiering.awaits_takeover {

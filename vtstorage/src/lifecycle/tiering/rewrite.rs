@@ -104,10 +104,16 @@ impl TieringService {
         }
         let rewrite = self.begin_rewrite(bucket, folder.writer(generation), |_| 0).await?;
         let mut outcome = Ok(());
+        let mut needing_takeover = Vec::new();
         for adoption in adoptions {
-            outcome = outcome.and(rewrite.adopt(adoption).await);
+            let result = rewrite.adopt(adoption).await;
+            if result.as_ref().is_err_and(TieringError::needs_takeover) {
+                needing_takeover.push(adoption.day);
+            }
+            outcome = outcome.and(result);
             gc.mark_dirty(adoption.day);
         }
+        *self.adoptions_needing_takeover.lock() = needing_takeover;
         outcome
     }
 

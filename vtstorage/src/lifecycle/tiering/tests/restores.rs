@@ -332,3 +332,31 @@ async fn takeover_is_rejected_if_a_shorter_retention_would_delete_unadopted_part
     let rejection = service.take_over(false).await.unwrap_err().to_string();
     assert!(rejection.contains("vtctl settings retention="), "{rejection}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn erasure_that_needs_the_takeover_is_reported_as_blocking_the_adoption() {
+    let root = tempfile::tempdir().unwrap();
+    set_up_predecessor(root.path(), |_, _| false).await.close().await;
+    let mut store = open(root.path(), "restored").await;
+    // Each day with local spans needs a comparison of its own.
+    store.write_matching(|_, _| true).await;
+    store
+        .recover_until(async |store| store.engine.cold_partitions().days.contains_key(&FIRST_DAY))
+        .await;
+    let trace = (0..TRACE_COUNT).find(|trace| start_day(*trace) == FIRST_DAY && !crosses_midnight(*trace));
+    let is_blocked = |store: &TieringFixture| {
+        store
+            .service
+            .has_blocked_adoption(&store.engine.cold_partitions(), TimeRange::ALL)
+    };
+    assert!(!is_blocked(&store));
+
+    store.erase(&[trace.unwrap()]).await;
+    store.run_round().await.unwrap();
+    assert!(is_blocked(&store));
+    let warnings = store.service.warnings(&store.service.metadata.snapshot().unwrap());
+    assert!(warnings.concat().contains("adoption is blocked"), "{warnings:?}");
+
+    store.take_over().await;
+    store.assert_visible_spans().await;
+}
