@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # Measures the cost of rebalancing in a local cluster (three storage nodes, two replicas, one insert and one select node) under a steady
-# `vtgen` load. A fourth storage node joins, it is drained again, and another node loses its disk. For each step the script prints failed
+# `vtgen` load. A fourth storage node joins, and is drained again. For each step the script prints failed
 # exports, wrong counts, query latency and CPU per span against the preceding baseline, and the imbalance afterwards. CPU is the total of
 # insert and storage nodes, including queries and transfers.
 #
-#   [RATE=40000] [BEFORE=2000000] [STEADY=30] [PARTS="join drain refill"] scripts/bench-moves.sh
+#   [RATE=40000] [BEFORE=2000000] [STEADY=30] [PARTS="join drain"] scripts/bench-moves.sh
 #
 # PARTS are the steps, in order; drain requires join. Each takes longer with more stored data. RATE is in spans per second, BEFORE is the
 # number of preloaded spans, and STEADY is the length of each baseline in seconds. VT_BIN_DIR holds the binaries, including `vtgen`; the
@@ -15,9 +15,9 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . scripts/nodes.sh
 . scripts/bench-common.sh
 rate=${RATE:-40000} before=${BEFORE:-2000000} steady=${STEADY:-30}
-parts=${PARTS:-join drain refill}
+parts=${PARTS:-join drain}
 for part in $parts; do
-  case $part in join | drain | refill) ;; *) die "unknown part $part in PARTS: expected join, drain or refill" ;; esac
+  case $part in join | drain) ;; *) die "unknown part $part in PARTS: expected join or drain" ;; esac
 done
 need_binaries vtstorage vtinsert vtselect vtctl vtgen
 need_curl
@@ -142,19 +142,6 @@ drain() {
   wait "${pids[storage-3]}" || true
   unset 'pids[storage-3]' 'storage[3]'
   row 'drained: largest deviation from the mean span count, %' "$(imbalance)" 15
-}
-
-# refill: restarts a node with an empty disk.
-refill() {
-  heading 'A storage node loses its disk'
-  epoch_before=$(transfer_stat epoch)
-  kill_node storage-2
-  rm -r "$dir/data/2"
-  storage_node 2
-  wait_healthy storage-2 "${storage[2]}"
-  wait_in_sync "${#storage[@]}" "${storage[@]}"
-  measure_rebalancing repaired
-  row 'repaired: largest deviation from the mean span count, %' "$(imbalance)" 15
 }
 
 start_cluster

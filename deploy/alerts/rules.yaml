@@ -131,8 +131,29 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Rebalancing transfers to {{ $labels.instance }} are waiting for free disk space. Enlarge its disk or add a storage node."
+          summary: "Repairs or transfers to {{ $labels.instance }} are waiting for disk space. See vtctl status for the amount."
           runbook: docs/runbooks.md#vttransferwaitsforspace
+      - alert: VtNoSpaceForRepair
+        expr: max by (job, namespace) (vt_cluster_repair_missing_bytes) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has too little disk space to replace its largest node or zone. Enlarge the disks or add a node."
+          runbook: docs/runbooks.md#vtnospaceforrepair
+      - alert: VtReplicasDiffer
+        expr: max by (job, namespace) (vt_verification_differing_partitions) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The replicas of {{ $value }} partitions of {{ $labels.job }} differ. Run vtctl verify."
+          runbook: docs/runbooks.md#vtreplicasdiffer
+      - alert: VtVerificationStuck
+        expr: max by (job, namespace) (vt_verification_pending unless changes(vt_verification_rounds[1h]) > 0) > 0
+        for: 1d
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has not finished comparing its replicas for a day. See vtctl status."
+          runbook: docs/runbooks.md#vtverificationstuck
       - alert: VtPartialAnswers
         expr: sum by (job, namespace) (rate(vt_partial_responses_total[5m])) > 0
         for: 5m

@@ -576,3 +576,19 @@ tests:
             exp_annotations:
               summary: "q2 cannot search for anomalies or send them to Alertmanager. Check its log."
               runbook: docs/runbooks.md#vtnotifierfailing
+
+  - name: a verification never ends, or one follows the other
+    interval: 5m
+    input_series:
+      - {series: 'vt_verification_pending{job="stuck",instance="s1"}', values: '1x310'}
+      - {series: 'vt_verification_rounds{job="stuck",instance="s1"}', values: '4x310'}
+      - {series: 'vt_verification_pending{job="busy",instance="s1"}', values: '1x310'}
+      - {series: 'vt_verification_rounds{job="busy",instance="s1"}', values: '4x150 5x159'}
+    alert_rule_test:
+      - eval_time: 25h
+        alertname: VtVerificationStuck
+        exp_alerts:
+          - exp_labels: {severity: warning, job: stuck}
+            exp_annotations:
+              summary: "stuck has not finished comparing its replicas for a day. See vtctl status."
+              runbook: docs/runbooks.md#vtverificationstuck

@@ -55,14 +55,14 @@ def positive(text: str) -> int:
 
 
 @contextlib.contextmanager
-def running(storage_nodes: int) -> Iterator[Deployment]:
+def running(storage_nodes: int, *flags: str) -> Iterator[Deployment]:
     """Runs new servers until the block ends. It looks for the binaries as nodes.sh does."""
     binaries = Path(os.environ.get("VT_BIN_DIR") or Path(os.environ.get("CARGO_TARGET_DIR") or "target") / "release")
     for name in ["vtgen", *(["vtstorage", "vtinsert", "vtselect"] if storage_nodes else ["vtsingle"])]:
         if not (binaries / name).is_file():
             raise BenchmarkError(f"no {binaries / name}: run make build, and set VT_BIN_DIR")
     with tempfile.TemporaryDirectory(prefix="vt-bench-") as folder:
-        deployment = Deployment(binaries.resolve(), Path(folder), storage_nodes, [], STORAGE_FLAGS)
+        deployment = Deployment(binaries.resolve(), Path(folder), storage_nodes, list(flags), STORAGE_FLAGS)
         try:
             deployment.start()
             yield deployment

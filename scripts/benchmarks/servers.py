@@ -30,7 +30,7 @@ class Deployment:
         self.binaries = binaries
         self.folder = folder
         self.flags = flags
-        self.storage_flags = storage_flags
+        self.storage_flags = ["--retentionPeriod=20y", f"--backup.url=file://{folder}/backups", *storage_flags]
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         self.is_cluster = storage_nodes > 0
         if self.is_cluster:
@@ -41,15 +41,13 @@ class Deployment:
         (folder / "backups").mkdir()
 
     def start(self) -> None:
-        store = ["--retentionPeriod=20y", f"--backup.url=file://{self.folder}/backups", *self.storage_flags]
         insert = ["--otlpGRPCListenAddr=", "--insert.maxNewPartitionsPerMinute=0"]
         if not self.is_cluster:
-            self.spawn("vtsingle", self.insert, *insert, f"--storageDataPath={self.folder}/data", *store)
+            self.spawn("vtsingle", self.insert, *insert, f"--storageDataPath={self.folder}/data", *self.storage_flags)
         else:
             peers = ",".join(self.storage)
-            for index, address in enumerate(self.storage):
-                cluster = [f"--cluster.peers={peers}", f"--cluster.advertiseAddr={address}", "--replicationFactor=2"]
-                self.spawn(f"vtstorage-{index}", address, f"--storageDataPath={self.folder}/data-{index}", *cluster, *store)
+            for index in range(len(self.storage)):
+                self.spawn_storage(index)
             self.spawn("vtinsert", self.insert, *insert, f"--storageNode={peers}")
             self.spawn("vtselect", self.select, f"--storageNode={peers}")
         addresses = {self.insert, self.select, *self.storage}
@@ -72,6 +70,11 @@ class Deployment:
     def flush(self) -> None:
         for address in self.storage:
             request(address, "/internal/force_flush", body=b"")
+
+    def spawn_storage(self, index: int) -> None:
+        address = self.storage[index]
+        cluster = [f"--cluster.peers={','.join(self.storage)}", f"--cluster.advertiseAddr={address}", "--replicationFactor=2"]
+        self.spawn(f"vtstorage-{index}", address, f"--storageDataPath={self.folder}/data-{index}", *cluster, *self.storage_flags)
 
     def spawn(self, name: str, address: str, *flags: str) -> None:
         command = [str(self.binaries / name.split("-")[0]), f"--httpListenAddr={address}", *flags, *self.flags]

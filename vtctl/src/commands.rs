@@ -81,6 +81,8 @@ pub(crate) enum CliCommand {
         /// One of:
         ///   replication_factor=N  number of replicas of each span (cluster only)
         ///   retention=PERIOD      how long spans are kept, such as 30d
+        ///   transfer_rate=SIZE    bytes per second and node for repairs and rebalancing, such as 50MiB, or
+        ///                         `unlimited` or `default` (cluster only)
         ///   today=DAY             date from which the age of spans is counted, such as 2026-12-20 (cluster only)
         ///   kept_from=DAY         oldest partition to keep, after a full disk has moved it to the trash
         /// and, to confirm a pending change listed under `pending_changes`:
@@ -117,6 +119,13 @@ pub(crate) enum CliCommand {
         #[command(subcommand)]
         action: Option<TransferAction>,
     },
+    /// Compare all replicas now, add missing spans and merge duplicates
+    ///
+    /// Covers all spans received so far, and waits for the result. It continues if you interrupt the command, and
+    /// `vtctl status` shows its progress. The exit status is 1 if differences remain.
+    /// The cluster also does this by itself: after each day, and after transfers, repairs and crashes.
+    #[command(verbatim_doc_comment, after_long_help = output_help::VERIFY)]
+    Verify,
     /// Show the Raft state of the responding storage node
     #[command(after_long_help = output_help::RAFT)]
     Raft,
@@ -408,6 +417,7 @@ impl CliCommand {
                 | Self::Slots
                 | Self::Raft
                 | Self::Transfers { .. }
+                | Self::Verify
                 | Self::Drain { .. }
                 | Self::CancelDrain { .. }
                 | Self::Remove { .. }
@@ -476,12 +486,14 @@ fn parse_setting(text: &str) -> Result<Value, ArgumentError> {
             Ok(number) => Ok(json!({ name: number })),
             Err(_) => Err(ArgumentError::invalid(name, "must be a small whole number")),
         },
-        Some((name @ ("retention" | "today" | "kept_from" | "bin" | "max_disk_space_usage_bytes"), value)) => {
-            Ok(json!({ name: value }))
-        }
+        Some((
+            name @ ("retention" | "transfer_rate" | "today" | "kept_from" | "bin" | "max_disk_space_usage_bytes"),
+            value,
+        )) => Ok(json!({ name: value })),
         _ => Err(ArgumentError::UnknownForm(
-            "replication_factor=N, retention=PERIOD (such as 30d), today=DAY or kept_from=DAY (such as \
-             2026-12-20); or, to confirm a pending change, max_disk_usage_percent=PERCENT or max_disk_space_usage_bytes=SIZE",
+            "replication_factor=N, retention=PERIOD (such as 30d), transfer_rate=SIZE (such as 50MiB), today=DAY or \
+             kept_from=DAY (such as 2026-12-20); or, to confirm a pending change, max_disk_usage_percent=PERCENT or \
+             max_disk_space_usage_bytes=SIZE",
         )),
     }
 }

@@ -42,6 +42,8 @@ pub(crate) enum CliRequest {
     Backup(BackupAction),
     /// Sent to a storage node or a vtsingle. May take minutes.
     Bucket(BucketAction),
+    /// Sent to a storage node. May take hours.
+    Verify,
     /// Changes nothing, and at most reads spans.
     Mask(MaskAction),
     /// Several requests to a vtselect or a vtsingle.
@@ -74,9 +76,12 @@ impl CliRequest {
             Self::GetJson(path) | Self::Admin(AdminPost { path, .. }) if path.starts_with("/internal/queries") => {
                 Some(NodeApi::RunningQueries)
             }
-            Self::GetJson(_) | Self::Admin(_) | Self::Snapshots { .. } | Self::Backup(_) | Self::Bucket(_) => {
-                Some(NodeApi::Storage)
-            }
+            Self::GetJson(_)
+            | Self::Admin(_)
+            | Self::Snapshots { .. }
+            | Self::Backup(_)
+            | Self::Bucket(_)
+            | Self::Verify => Some(NodeApi::Storage),
             Self::Mask(MaskAction::Try { .. })
             | Self::Erase(_)
             | Self::Export(_)
@@ -128,6 +133,7 @@ pub(crate) fn to_request(command: &CliCommand, tenant: Option<TenantId>, default
         CliCommand::Status => CliRequest::GetJson("/cluster/status"),
         CliCommand::Members => CliRequest::GetJson("/cluster/members"),
         CliCommand::Slots => CliRequest::GetJson("/cluster/slots"),
+        CliCommand::Verify => CliRequest::Verify,
         CliCommand::Raft => CliRequest::GetJson("/cluster/raft"),
         CliCommand::Settings { change: None } => CliRequest::GetJson("/cluster/settings"),
         CliCommand::Settings { change: Some(body) } => needing_confirmation("/cluster/settings", body, None),

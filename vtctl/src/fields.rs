@@ -187,11 +187,11 @@ pub(crate) fn format_value(name: &str, text: &str) -> String {
         days if last == "oldest_day" => days
             .parse()
             .map_or_else(|_| days.to_owned(), |day| Date(day).to_string()),
-        seconds if last == "seconds_left" => match seconds.parse::<u64>() {
+        seconds if matches!(last, "seconds_left" | "ingestion_seconds") => match seconds.parse::<u64>() {
             Ok(count) if count >= 60 => format!("{count} ({}h{:02}m)", count / 3_600, count / 60 % 60),
             _ => seconds.to_owned(),
         },
-        bytes if last == "bytes_left" => match bytes.parse::<u64>() {
+        bytes if matches!(last, "bytes_left" | "missing_bytes") => match bytes.parse::<u64>() {
             Ok(count) if count >= 1 << 30 => format!("{count} ({} GiB)", count >> 30),
             _ => bytes.to_owned(),
         },

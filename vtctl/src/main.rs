@@ -28,6 +28,7 @@ mod table;
 mod tenant;
 mod usage;
 mod verdict;
+mod verify;
 
 use commands::CliArguments;
 use common_model::ids::TenantId;
@@ -237,6 +238,11 @@ async fn run_command(client: &NodeHttpClient, arguments: &CliArguments, out: &mu
             let outcome = import::run(client, addrs, &command_args, tenant).await?;
             let printed = print(&serde_json::to_string(&outcome.counts)?, arguments.json, out);
             return outcome.failure.map(CliError::PartialFailure).map_or(printed, Err);
+        }
+        CliRequest::Verify => {
+            let info = verify::run(client, addrs).await?;
+            let printed = print(&serde_json::to_string(&info)?, arguments.json, out);
+            return verify::failure(&info).map_or(printed, |failure| Err(CliError::PartialFailure(failure.to_owned())));
         }
         CliRequest::Usage(command_args) => {
             let body = usage::fetch(client, addrs, &command_args).await?;

@@ -30,7 +30,7 @@ Output for a cluster:
   pending_changes         flag changes that need confirmation
   trash                   expired partitions that can be restored
   cluster                 id of the cluster
-  epoch                   number of the current slot placement. It increases whenever new spans go to other nodes
+  epoch                   number of the current slot placement. It increases with each change and each verification
   version                 number of changes to the cluster state
   term                    Raft term
   node                    the responding node:
@@ -39,6 +39,19 @@ Output for a cluster:
     corrupt_blocks        number of its blocks that cannot be read
     lease_ms              milliseconds for which it may serve queries without renewing its lease
     clock_days_ahead      days by which its clock is ahead of the cluster's date; negative if it is behind
+  verification            the last comparison of all replicas:
+    round                 its number
+    verified_until        it covers the spans received before this time
+    added_spans           spans that it copied to a replica that lacked them
+    merged_spans          duplicates that it merged
+    differing_days        partitions whose replicas still differ
+    slots_with_duplicates slots in which spans count twice until rebalancing has ended
+    progress              the state of the next one, if that is due or running
+  outage                  what would happen if the largest node or zone stayed down:
+    without               that node or zone
+    can_absorb            true: the other nodes could recreate its replicas
+    missing_bytes         disk space that the fullest of them lacks for that
+    ingestion_seconds     for how long their free space lasts for new spans, if nothing is copied or expires
 
 Output for a vtsingle, followed by that of `vtctl settings`:
   healthy                    true: the disk accepts spans, no data is corrupt, and no background job is failing
@@ -54,6 +67,16 @@ Output for a vtsingle, followed by that of `vtctl settings`:
 
 With --json, has_quorum is has_majority, old_partitions is old_days, pending_changes is waiting, trash is bin,
 corrupt_blocks is damaged_blocks.";
+
+pub(crate) const VERIFY: &str = "\
+Output:
+  round                  number of the last finished comparison
+  verified_until         when it began. All replicas hold the same spans of those received before, each once
+  added_spans            spans that it copied to a replica that lacked them
+  merged_spans           duplicates that it merged, counted on each replica
+  differing_days         partitions whose replicas still differ
+  slots_with_duplicates  slots with spans that count twice until rebalancing has moved them
+  progress               what the next comparison is doing or waiting for";
 
 pub(crate) const MEMBERS: &str = "\
 Output:
@@ -83,7 +106,7 @@ With --json, has_quorum is has_majority, stale is mark, disk_pressure is crowded
 
 pub(crate) const SLOTS: &str = "\
 Output:
-  epoch    number of the current slot placement. It increases whenever new spans go to other nodes
+  epoch    number of the current slot placement. It increases with each change and each verification
   version  number of changes to the cluster state
   slots    one row per range of slots:
     slot              the slot numbers
@@ -96,6 +119,7 @@ Output:
   slots                      number of slots
   replication_factor         number of replicas of each span
   retention_seconds          how long spans are kept
+  transfer_rate              bytes per second and node for repairs and rebalancing. default: the nodes' flags apply
   today                      date from which the age of spans is counted
   kept_from                  oldest partition that is kept. Earlier ones are in the trash or deleted
   trash_period_seconds       how long expired partitions stay in the trash and downsampling can be undone: the longest

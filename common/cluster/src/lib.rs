@@ -29,11 +29,12 @@ pub use apply::retention::apply_standalone_retention;
 pub use apply::tiering::TieringContext;
 pub use ids::{ClusterId, Incarnation, NodeId, Slot};
 pub use lease::{READ_LEASE_DURATION, READ_LEASE_EXPIRY_WAIT};
-pub use node_api::digest::SlotDigest;
+pub use node_api::digest::{SlotDigest, differing_slots};
 pub use node_api::downsampling::{DownsamplingAdmin, DownsamplingReport, PartitionVariantSizes, VariantSize};
 pub use node_api::erasure::{ErasureAdmin, ErasureBackupReport, ErasureProgress, ErasureReport, ErasureStep};
 pub use node_api::peer::{
-    HintCount, NodeTenantUsage, PeerNode, PullItem, PullItemStream, PullScope, SpanPullRequest, TransferStep,
+    DigestKind, HintCount, NodeTenantUsage, PeerNode, PullItem, PullItemStream, PullScope, SpanPullRequest,
+    TransferStep,
 };
 pub use node_api::stats::{StoreStats, TrashStats};
 pub use node_api::{
@@ -60,6 +61,7 @@ pub use plan::repair::plan_repair;
 pub use plan::replication::{
     HeartbeatReport, HeartbeatReports, NodeLogPosition, ReplicationStatus, replicas_to_restore, replication_status,
 };
+pub use plan::space::{OutageForecast, SpaceShortfall, forecast_outage};
 pub use plan::trace_reads::{plan_call_reads, plan_trace_reads};
 pub use slots::SlotSet;
 pub use state::backup_owner::{BackupOwner, BackupOwnerChange};
@@ -100,5 +102,6 @@ pub use state::tiering::{
 };
 pub use state::transfer::{RebalancingState, SlotTransfer, TransferSpec};
 pub use state::trash::{CountdownTick, TrashBatch, TrashCountdown, TrashState};
+pub use state::verification::{VerificationChange, VerificationFindings, VerificationRound, VerificationState};
 pub use state::weight::{InvalidNodeWeight, NodeWeight};
 pub use state::{ClusterState, Placement, PlacementEntry, SlotOwners};

@@ -412,6 +412,7 @@ pub(super) fn disk_reports(percentages: &[u64]) -> HeartbeatReports {
             limit_bytes: 85 << 20,
             ceiling_bytes: 92 << 20,
             unrelated_bytes: 0,
+            day_bytes: (percent << 20) / 30,
         }),
         ..HeartbeatReport::default()
     };

@@ -83,4 +83,22 @@ impl TimeRange {
     pub fn is_empty(&self) -> bool {
         self.start > self.end
     }
+
+    /// Returns the part of the range after `time`, if there is any.
+    pub fn after(&self, time: UnixNanos) -> Option<Self> {
+        (time < self.end).then(|| Self::new(UnixNanos(time.0 + 1).max(self.start), self.end))
+    }
+
+    /// Sorts ranges, and combines those that overlap.
+    pub fn disjoint_union(mut ranges: Vec<Self>) -> Vec<Self> {
+        ranges.sort_by_key(|range| range.start);
+        ranges.dedup_by(|later, earlier| {
+            let overlaps = later.start <= earlier.end;
+            if overlaps {
+                earlier.end = earlier.end.max(later.end);
+            }
+            overlaps
+        });
+        ranges
+    }
 }

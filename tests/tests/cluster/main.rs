@@ -42,3 +42,4 @@ mod tiering;
 mod trash;
 mod under_load;
 mod usage;
+mod verification;

@@ -136,6 +136,7 @@ const STORAGE_NODE_ENDPOINTS: &[(&str, &str, RequiredAccess)] = &[
     ("GET", "/cluster/slots", Admin),
     ("GET", "/cluster/settings", Admin),
     ("POST", "/cluster/settings", Admin),
+    ("POST", "/cluster/verify", Admin),
     ("GET", "/cluster/raft", Admin),
     ("GET", "/cluster/in_sync", AnyUser),
     ("GET", "/internal/digest", Admin),

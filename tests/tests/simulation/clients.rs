@@ -3,6 +3,7 @@
 use super::history::{History, SpanIdentity};
 use super::rng::SimRng;
 use super::rpc::SimNetwork;
+use super::store::TODAY;
 use super::view::SimClusterView;
 use bytes::Bytes;
 use common_cluster::ClusterView as _;
@@ -34,6 +35,12 @@ const EPOCH_SWITCH_WINDOW: Duration = Duration::from_secs(3);
 const WRITERS: u64 = 3;
 /// Transfers are divided into steps by start time.
 const REQUESTS_PER_START_TIME: u64 = 100;
+/// One in this many requests is not retried after a failure, and may stay on some replicas only.
+const ABANDONED_ONE_IN: u64 = 4;
+/// One in this many is sent again although it was acknowledged, as from a queue that is replayed.
+const REPLAYED_ONE_IN: u64 = 25;
+/// That happens once this many are waiting, or when the workload ends.
+const REPLAY_BACKLOG: usize = 6;
 /// Longer than any query is allowed to take.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
 const QUERY_MEMORY_LIMIT: usize = 1 << 30;
@@ -41,6 +48,7 @@ const QUERY_MEMORY_LIMIT: usize = 1 << 30;
 /// A client's write request.
 #[derive(Clone)]
 struct ClientRequest {
+    number: u64,
     batch: BatchWrite,
     spans: Vec<SpanIdentity>,
     /// The first and last epoch under which the request may have been written so far.
@@ -51,7 +59,7 @@ struct ClientRequest {
 impl ClientRequest {
     /// Creates six spans in three traces. The traces are shared with the previous or the next request.
     fn new(seed: u64, number: u64) -> Self {
-        let start = 1 + number / REQUESTS_PER_START_TIME;
+        let start = TODAY.start().0 + number / REQUESTS_PER_START_TIME;
         let span = |n: u64| OtlpSpan {
             trace_id: trace_id(seed, number / 2 * 3 + n % 3).0.to_vec(),
             span_id: (number * 10 + n + 1).to_be_bytes().to_vec(),
@@ -67,6 +75,7 @@ impl ClientRequest {
         };
         let otlp = encode_request(spans);
         Self {
+            number,
             batch: BatchWrite {
                 tenant: TENANT,
                 request_id: RequestId::from_body(TENANT, &otlp),
@@ -147,7 +156,15 @@ struct RequestQueue {
     retries: VecDeque<ClientRequest>,
     next: u64,
     in_flight: usize,
-    ended: bool,
+    replays: VecDeque<ClientRequest>,
+    /// The number of the last request, once that is known.
+    last: Option<u64>,
+}
+
+impl RequestQueue {
+    fn has_ended(&self) -> bool {
+        self.last == Some(self.next)
+    }
 }
 
 /// The clients' write load, shared by all insert hosts.
@@ -168,7 +185,10 @@ impl Drop for InFlightRequest<'_> {
     fn drop(&mut self) {
         let mut queue = self.load.queue.lock();
         queue.in_flight -= 1;
-        queue.retries.extend(self.request.take());
+        let failed = self.request.take();
+        queue
+            .retries
+            .extend(failed.filter(|request| !request.number.is_multiple_of(ABANDONED_ONE_IN)));
     }
 }
 
@@ -181,15 +201,16 @@ impl SimWorkload {
         }
     }
 
-    /// Stops generating new requests.
-    pub fn end(&self) {
-        self.queue.lock().ended = true;
+    /// Generates only this many more requests.
+    pub fn end_after(&self, requests: u64) {
+        let mut queue = self.queue.lock();
+        queue.last = Some(queue.next + requests);
     }
 
-    /// True if the workload has ended and all requests are acknowledged.
+    /// True if the workload has ended and all requests are acknowledged or abandoned.
     pub fn is_written(&self) -> bool {
         let queue = self.queue.lock();
-        queue.ended && queue.in_flight == 0 && queue.retries.is_empty()
+        queue.has_ended() && queue.replays.is_empty() && queue.in_flight == 0 && queue.retries.is_empty()
     }
 
     /// Takes the next request, which may be written under these epochs.
@@ -197,7 +218,7 @@ impl SimWorkload {
         let mut queue = self.queue.lock();
         let mut request = match queue.retries.pop_front() {
             Some(retry) => retry,
-            None if queue.ended => return None,
+            None if queue.has_ended() || queue.replays.len() > REPLAY_BACKLOG => queue.replays.pop_front()?,
             None => {
                 queue.next += 1;
                 let request = ClientRequest::new(self.seed, queue.next);
@@ -233,7 +254,11 @@ impl SimWorkload {
         });
         match watched_write.await {
             Ok(()) => {
-                in_flight.request = None;
+                let is_replayed = !request.is_retry && request.number.is_multiple_of(REPLAYED_ONE_IN);
+                self.queue
+                    .lock()
+                    .replays
+                    .extend(in_flight.request.take().filter(|_| is_replayed));
                 self.history.acknowledged(&request.spans);
             }
             Err(WriteError::Invalid(reason)) => self

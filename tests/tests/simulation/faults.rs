@@ -31,6 +31,8 @@ pub enum Fault {
     SlowNode(String, Duration),
     /// Other programs take the storage node's free space, so it rejects spans but keeps running.
     NoFreeSpace(String),
+    /// The storage node finds that one of its blocks is unreadable.
+    CorruptBlock(String),
 }
 
 /// A fault with its start and end, relative to the start of the workload.
@@ -94,6 +96,12 @@ fn lasting_faults(scenario: Scenario, storage: &[String], length: Duration) -> V
             fault: Fault::Crash(zone.cloned().collect()),
         });
     }
+    let from = rng.millis(5_000, 40_000).min(length);
+    faults.push(ScheduledFault {
+        from,
+        until: from,
+        fault: Fault::CorruptBlock(rng.choose(storage).clone()),
+    });
     faults
 }
 

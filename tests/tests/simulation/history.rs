@@ -21,6 +21,7 @@ pub struct RunStats {
     pub partial: u64,
     pub unavailable: u64,
     pub terms: u64,
+    pub corrupt_blocks: u64,
     /// Hash of all events and their times.
     pub trace_hash: u64,
 }
@@ -59,18 +60,20 @@ impl History {
         state.sent.extend(spans);
     }
 
-    /// Records that an unacknowledged request is retried under a different placement. Nodes that are owners only under
+    /// Records that a request is retried under a different placement. Nodes that are owners only under
     /// the new placement do not know what was stored under the old one, so these spans may be counted twice until the
-    /// data is merged. No other spans may be.
+    /// replicas are verified. No other spans may be.
     pub fn resent_under_new_placement(&self, spans: &[SpanIdentity]) {
-        if std::env::var_os("VT_SIM_STRICT").is_none() {
-            self.0.lock().may_be_duplicated.extend(spans);
-        }
+        self.0.lock().may_be_duplicated.extend(spans);
     }
 
-    /// True if any request was retried under a different placement.
-    pub fn may_have_duplicates(&self) -> bool {
-        !self.0.lock().may_be_duplicated.is_empty()
+    /// From now on, no result may have any span twice.
+    pub fn forbid_duplicates(&self) {
+        self.0.lock().may_be_duplicated.clear();
+    }
+
+    pub fn record_corruption(&self) {
+        self.0.lock().stats.corrupt_blocks += 1;
     }
 
     pub fn acknowledged(&self, spans: &[SpanIdentity]) {

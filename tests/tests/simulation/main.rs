@@ -1,10 +1,11 @@
 //! Deterministic simulation of a cluster on a simulated network and clock, with three storage nodes and several insert
 //! and select hosts. A seed determines the faults: crashes that lose unsynced data, network partitions (also one-way),
 //! lost, delayed and reordered messages, clocks that are off by days, disks that fill up or reject writes, slow nodes,
-//! zone outages, and machines that are rolled back to a snapshot.
+//! zone outages, corrupt blocks, and machines that are rolled back to a snapshot. Clients abandon some failed requests,
+//! and repeat some acknowledged ones much later.
 //!
 //! The seed also determines the [`scenario`]: joins, drains, repairs, zones and the sizes of the disks. Nodes are
-//! restarted during the transfers that these cause.
+//! restarted during the transfers that these cause. Every run ends with a long outage on small disks.
 //!
 //! The simulation runs the production code for Raft, leases, stale markers, hints and their delivery, the sink and the
 //! source. In-memory fakes replace the engine, the Raft disk and the RPC transport over simulated TCP ([`rpc`]), so
@@ -13,10 +14,12 @@
 //! The invariants are:
 //!
 //! - A span that was acknowledged before a query started is in its result, unless the result is marked as partial.
-//! - No result contains a span twice, or a span that was never sent.
+//! - No result contains a span that was never sent. None contains a span twice, except one that was repeated under
+//!   another placement, until the replicas are verified.
+//! - A repair causes neither a rejected write nor a deleted partition.
 //! - No term has two leaders.
 //! - After the last fault, all nodes get in sync, all writes succeed, results are complete, and the owners of each slot
-//!   hold the same spans. No other node holds them, and no zone has a quorum or all replicas of a slot.
+//!   hold the same spans, each once. No other node holds them, and no zone has a quorum or all replicas of a slot.
 //!
 //! The seed determines the faults and their times, the load and all random numbers ([`entropy`]), and therefore the
 //! order of all events, so a failure is reproducible. Each seed runs in its own process, because some random values
@@ -28,7 +31,6 @@
 //!
 //! `VT_SIM_SEED=n` runs one seed and `VT_SIM_SEEDS=n` runs seeds 1 to n. `VT_SIM_TRACE=1` prints the faults.
 //! `VT_SIM_EVENTS=1` prints the events that clients observe, which helps to find where two runs diverge.
-//! `VT_SIM_STRICT=1` tolerates no duplicate spans, even from requests that were retried under a different placement.
 
 mod clients;
 mod copies;

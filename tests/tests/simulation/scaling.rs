@@ -173,7 +173,7 @@ impl SimCluster {
         let insert = clients::run_insert_host(load.clone(), self.network.clone(), self.addrs(), SimRng::new(SEED, 10));
         let insert = spawn_local(insert);
         sleep(WRITE_DURATION).await;
-        load.end();
+        load.end_after(0);
         self.wait_until("written", |_| load.is_written()).await;
         insert.abort();
         history.required_spans().first().expect("spans were acknowledged").0

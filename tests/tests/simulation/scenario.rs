@@ -8,7 +8,7 @@ pub const INITIAL_NODES: usize = 3;
 pub const ZONES: usize = 3;
 
 /// Holds all spans of a run several times.
-const LARGE_DISK_SPANS: u64 = 100_000;
+pub const LARGE_DISK_SPANS: u64 = 100_000;
 
 #[derive(Clone, Copy)]
 pub struct Scenario {

@@ -12,6 +12,8 @@ const SHORT_PERCENT: u64 = 65;
 const PRESSURE_PERCENT: u64 = 85;
 /// Transfers stop at this usage.
 const TRANSFER_PERCENT: u64 = 88;
+/// With a disk usage limit, the node asks all nodes to delete their spans from this usage on.
+const LIMIT_PERCENT: u64 = 89;
 /// Ordinary writes are rejected from this usage on.
 const FULL_PERCENT: u64 = 90;
 
@@ -20,6 +22,7 @@ pub struct SimSpace {
     total_bytes: u64,
     /// The files of other programs.
     unrelated_bytes: u64,
+    has_limit: bool,
 }
 
 impl SimSpace {
@@ -27,7 +30,16 @@ impl SimSpace {
         Self {
             total_bytes: spans * SPAN_BYTES,
             unrelated_bytes: 0,
+            has_limit: false,
         }
+    }
+
+    pub fn with_limit(self, has_limit: bool) -> Self {
+        Self { has_limit, ..self }
+    }
+
+    pub fn exceeds_limit(self, spans: usize) -> bool {
+        self.has_limit && self.free_below(LIMIT_PERCENT, spans) == 0
     }
 
     /// Lets other programs take all the space that ordinary writes may use.
@@ -66,6 +78,7 @@ impl SimSpace {
             limit_bytes: self.free_below(PRESSURE_PERCENT, 0),
             ceiling_bytes: self.free_below(TRANSFER_PERCENT, 0),
             unrelated_bytes: self.unrelated_bytes,
+            day_bytes: 0,
         }
     }
 

@@ -28,6 +28,8 @@ const EPOCH_GRACE: Duration = Duration::from_secs(20);
 
 /// With some seeds, a node that is down for this long is replaced by the others.
 const REPAIR_AFTER: Duration = Duration::from_secs(4);
+/// With the other seeds, few faults last this long.
+const LATE_REPAIR_AFTER: Duration = Duration::from_secs(20);
 
 /// The running nodes, by host name.
 pub type RunningNodes = Arc<Mutex<BTreeMap<String, Arc<ClusterNode>>>>;
@@ -163,7 +165,11 @@ impl SimMachine {
             zone: scenario.zone(index),
             store: SimStore::new(SimRng::new(seed, 100 + index as u64), scenario.disk(index)),
             disk: Arc::new(Mutex::new(disk)),
-            repair_after: scenario.repairs().then_some(REPAIR_AFTER),
+            repair_after: Some(if scenario.repairs() {
+                REPAIR_AFTER
+            } else {
+                LATE_REPAIR_AFTER
+            }),
             consensus: ConsensusConfig {
                 election_min: election,
                 election_max: election + Duration::from_millis(1),

@@ -1,14 +1,16 @@
 //! The engine of a simulated node. It keeps spans and hints in memory, on a simulated disk that loses unsynced data in
 //! a crash.
 
+mod repair;
+
 use super::clients::{self, TENANT};
 use super::rng::SimRng;
 use super::space::{SPAN_BYTES, SimSpace};
 use async_trait::async_trait;
 use bytes::Bytes;
 use common_cluster::{
-    DiskCapacity, Extent, HintCount, NodeId, NodeResponsePart, NodeResponseStream, Placement, PullItem, PullItemStream,
-    PullScope, ReplicaWrite, RequestPart, Slot, SlotDigest, SlotSet, TransferStep,
+    ClusterState, DiskCapacity, Extent, HintCount, NodeId, NodeResponsePart, NodeResponseStream, Placement, PullItem,
+    PullItemStream, PullScope, ReplicaWrite, RequestPart, Slot, SlotDigest, SlotSet, TransferStep,
 };
 use common_model::date::Date;
 use common_model::ids::{Epoch, RequestId, SpanId, TraceId};
@@ -28,11 +30,11 @@ use vtstorage::hints::HintQueue;
 use vtstorage_disk::error::StorageError;
 use vtstorage_engine::leaf::ExportStream;
 use vtstorage_engine::replicas::ReplicaStore;
-use vtstorage_engine::store::Hint;
+use vtstorage_engine::store::{CorruptPart, Hint};
 use vtstorage_raft::LocalStore;
 
 /// The day of all spans, and the current day of a correct clock.
-const TODAY: Date = Date(20_000);
+pub const TODAY: Date = Date(20_000);
 /// How far in the future a span may start, in days.
 const MAX_FUTURE_DAYS: u32 = 2;
 /// Number of spans in a step of a transfer. It is small, so that faults occur between steps.
@@ -48,7 +50,10 @@ struct StoredSpan {
 
 impl StoredSpan {
     fn is_in(&self, extent: &Extent) -> bool {
-        extent.slots_at(self.epoch).contains(self.slot)
+        let mut ranges = extent.ranges.iter();
+        ranges.any(|range| {
+            range.epochs.0 <= self.epoch && self.epoch <= range.epochs.1 && range.slots.contains(self.slot)
+        })
     }
 
     fn is_in_step(&self, extent: &Extent, starts: TimeRange) -> bool {
@@ -62,11 +67,18 @@ enum DiskChange {
     AddHint(NodeId, u64, ReplicaWrite),
     RemoveHints(NodeId, Vec<u64>),
     Discard(Extent, TimeRange),
+    /// Keeps the row with the earliest epoch of each of these spans in each history entry.
+    Deduplicate(BTreeSet<SpanId>, Placement),
+    ForgetRequests,
+    MarkRepaired,
 }
 
 #[derive(Clone, Default)]
 struct DiskContents {
     spans: Vec<StoredSpan>,
+    /// All spans that were ever stored. Only these can have duplicates.
+    span_ids: BTreeSet<SpanId>,
+    corrupt: Option<CorruptPart>,
     /// The stored requests, for deduplication.
     seen: BTreeSet<(RequestId, Slot, Epoch)>,
     hints: BTreeMap<NodeId, BTreeMap<u64, ReplicaWrite>>,
@@ -94,10 +106,20 @@ impl DiskContents {
         self.sync_marker += 1;
         match change {
             DiskChange::StoreSpans(request, slot, epoch, spans) => {
-                if self.seen.insert((request, slot, epoch)) {
-                    self.spans.extend(spans);
-                }
+                self.seen.insert((request, slot, epoch));
+                self.span_ids.extend(spans.iter().map(|stored| stored.span.span_id));
+                self.spans.extend(spans);
             }
+            DiskChange::Deduplicate(ids, placement) => {
+                self.spans.sort_by_key(|stored| stored.epoch);
+                let mut kept = BTreeSet::new();
+                self.spans.retain(|stored| {
+                    let id = stored.span.span_id;
+                    !ids.contains(&id) || kept.insert((id, placement.entry_start(stored.slot, stored.epoch)))
+                });
+            }
+            DiskChange::ForgetRequests => self.seen.clear(),
+            DiskChange::MarkRepaired => self.corrupt = None,
             DiskChange::AddHint(target, number, write) => {
                 self.hints.entry(target).or_default().insert(number, write);
             }
@@ -126,6 +148,11 @@ struct SimDisk {
     last_hint_number: u64,
     /// The current day by this node's clock.
     today: Date,
+    /// From the newest cluster state that was applied, with its version.
+    placement: (u64, Placement),
+    loss_generation: u64,
+    has_crashed: bool,
+    rejected_writes: u64,
     rng: SimRng,
 }
 
@@ -149,6 +176,10 @@ impl SimStore {
             hints_in_flight: BTreeMap::new(),
             last_hint_number: 0,
             today: TODAY,
+            placement: Default::default(),
+            loss_generation: 0,
+            has_crashed: false,
+            rejected_writes: 0,
             rng,
         };
         Self {
@@ -164,6 +195,8 @@ impl SimStore {
         disk.journal_offset += disk.journal.len();
         disk.journal.clear();
         disk.hints_in_flight.clear();
+        disk.has_crashed = true;
+        disk.placement = Default::default();
         disk.durable.sync_marker += 1;
         disk.live = disk.durable.clone();
     }
@@ -246,22 +279,50 @@ impl SimStore {
         read(disk.space, disk.live.spans.len())
     }
 
+    pub fn span_count(&self) -> u64 {
+        self.disk.lock().live.spans.len() as u64
+    }
+
+    pub fn resize(&self, space: SimSpace) {
+        self.disk.lock().space = space;
+    }
+
+    /// Returns the number of writes and hints that were rejected for lack of space.
+    pub fn rejected_writes(&self) -> u64 {
+        self.disk.lock().rejected_writes
+    }
+
+    fn admit(&self) -> Result<(), WriteError> {
+        self.with_space(SimSpace::admit)
+            .inspect_err(|_| self.disk.lock().rejected_writes += 1)
+    }
+
     async fn store_spans(&self, write: ReplicaWrite, slots: u16, placement: &Placement) -> Result<(), WriteError> {
-        let mut changes = split_by_slot(&write, slots)?;
+        let changes = split_by_slot(&write, slots)?;
         let _guard = self.write_lock.lock().await;
-        {
-            let disk = self.disk.lock();
-            let is_new = |change: &DiskChange| match change {
-                DiskChange::StoreSpans(request, slot, epoch, _) => {
-                    !disk.live.has_seen(*request, *slot, *epoch, placement)
-                }
-                DiskChange::AddHint(..) | DiskChange::RemoveHints(..) | DiskChange::Discard(..) => true,
-            };
-            changes.retain(is_new);
+        for change in changes {
+            if let DiskChange::StoreSpans(request, slot, epoch, _) = &change
+                && self.disk.lock().live.has_seen(*request, *slot, *epoch, placement)
+            {
+                continue;
+            }
+            self.store_deduplicated(change);
         }
-        self.apply_changes(changes);
         self.sync().await;
         Ok(())
+    }
+
+    /// Stores spans, and joins them with their other rows in the same history entry, as the engine does.
+    fn store_deduplicated(&self, change: DiskChange) {
+        let disk = self.disk.lock();
+        let mut repeated = BTreeSet::new();
+        if let DiskChange::StoreSpans(.., spans) = &change {
+            repeated.extend(spans.iter().map(|stored| stored.span.span_id));
+            repeated.retain(|id| disk.live.span_ids.contains(id));
+        }
+        let deduplicate = (!repeated.is_empty()).then(|| DiskChange::Deduplicate(repeated, disk.placement.1.clone()));
+        drop(disk);
+        self.apply_changes([change].into_iter().chain(deduplicate));
     }
 
     fn apply_changes(&self, changes: impl IntoIterator<Item = DiskChange>) {
@@ -353,7 +414,7 @@ impl ReplicaStore for SimStore {
     }
 
     async fn write(&self, write: ReplicaWrite, slots: u16, placement: &Placement) -> Result<(), WriteError> {
-        self.with_space(SimSpace::admit)?;
+        self.admit()?;
         self.store_spans(write, slots, placement).await
     }
 
@@ -362,11 +423,30 @@ impl ReplicaStore for SimStore {
         self.store_spans(write, slots, placement).await
     }
 
+    /// Like the blocks of a real transfer, these spans are not compared with stored ones.
+    async fn write_transferred(&self, write: ReplicaWrite, slots: u16) -> Result<(), WriteError> {
+        self.admit()?;
+        self.apply_changes(split_by_slot(&write, slots)?);
+        Ok(())
+    }
+
+    fn apply_state(&self, state: &ClusterState) {
+        let mut disk = self.disk.lock();
+        if disk.placement.0 < state.version {
+            disk.placement = (state.version, state.placement.clone());
+        }
+    }
+
+    fn loss_generation(&self) -> u64 {
+        self.disk.lock().loss_generation
+    }
+
     async fn transfer_space(&self) -> Result<u64, StorageError> {
         Ok(self.with_space(SimSpace::transfer_space))
     }
 
     fn query(&self, plan: QueryPlan, extent: Extent, context: QueryContext) -> Result<NodeResponseStream, QueryError> {
+        let in_sync = self.check_readable(&extent, TimeRange::ALL).is_ok();
         let disk = self.disk.lock();
         let in_extent = |stored: &&StoredSpan| matches!(plan.shape, QueryShape::Catalog(_)) || stored.is_in(&extent);
         let spans = disk.live.spans.iter().filter(in_extent);
@@ -374,7 +454,7 @@ impl ReplicaStore for SimStore {
         let result = common_memory_store::evaluate_plan(&plan, &spans, &context)?;
         Ok(stream::iter([
             Ok(NodeResponsePart::Part(result)),
-            Ok(NodeResponsePart::End { in_sync: true }),
+            Ok(NodeResponsePart::End { in_sync }),
         ])
         .boxed())
     }
@@ -387,6 +467,7 @@ impl ReplicaStore for SimStore {
 
     async fn plan_step(&self, extent: Extent, from: UnixNanos, _: u64) -> Result<TransferStep, StorageError> {
         let remaining = TimeRange::new(from, UnixNanos::MAX);
+        self.check_readable(&extent, remaining)?;
         let mut starts: Vec<UnixNanos> = {
             let disk = self.disk.lock();
             let spans = disk
@@ -408,6 +489,7 @@ impl ReplicaStore for SimStore {
     }
 
     fn export_step(&self, extent: Extent, starts: TimeRange) -> Result<PullItemStream, StorageError> {
+        self.check_readable(&extent, starts)?;
         Ok(stream::iter(self.transfer_messages(&extent, starts))
             .map(PullItem::Write)
             .map(Ok)
@@ -424,9 +506,8 @@ impl ReplicaStore for SimStore {
         Ok(())
     }
 
-    /// Simulated spans never change, so equal digests prove equal contents.
-    async fn discard_leftovers(&self, _: Extent) -> Result<u64, StorageError> {
-        Ok(0)
+    async fn has_leftovers(&self, extent: Extent) -> Result<bool, StorageError> {
+        Ok(self.disk.lock().live.spans.iter().any(|stored| stored.is_in(&extent)))
     }
 
     async fn digest(&self, extent: Extent) -> Result<BTreeMap<Slot, SlotDigest>, StorageError> {
@@ -434,6 +515,7 @@ impl ReplicaStore for SimStore {
     }
 
     async fn step_digest(&self, extent: Extent, starts: TimeRange) -> Result<BTreeMap<Slot, SlotDigest>, StorageError> {
+        self.check_readable(&extent, starts)?;
         let disk = self.disk.lock();
         let mut identities: BTreeMap<Slot, BTreeSet<(TraceId, SpanId)>> = BTreeMap::new();
         for stored in disk
@@ -488,7 +570,7 @@ impl Drop for HintWriteGuard<'_> {
 #[async_trait]
 impl HintQueue for SimStore {
     async fn put(&self, target: NodeId, write: ReplicaWrite) -> Result<(), WriteError> {
-        self.with_space(SimSpace::admit)?;
+        self.admit()?;
         let number = {
             let mut disk = self.disk.lock();
             *disk.hints_in_flight.entry(target).or_default() += 1;
@@ -549,6 +631,18 @@ impl LocalStore for SimStore {
 
     fn healthy(&self) -> bool {
         true
+    }
+
+    fn corrupt_parts(&self) -> u32 {
+        self.is_corrupt().into()
+    }
+
+    fn first_day_that_fits(&self) -> Date {
+        if self.with_space(SimSpace::exceeds_limit) {
+            TODAY + 1
+        } else {
+            Date::MIN
+        }
     }
 
     fn last_sync_marker(&self) -> u64 {

@@ -1,5 +1,6 @@
 //! One simulation run: the hosts, the scheduled faults, and the invariant checks.
 
+mod outage;
 mod rebalancing;
 
 use super::clients::{self, SimWorkload};
@@ -53,6 +54,7 @@ struct Simulation<'a> {
     full: BTreeSet<String>,
     /// Nodes whose process has exited because of a full disk.
     exited_on_full_disk: BTreeSet<String>,
+    has_rolled_back: bool,
 }
 
 /// Runs the simulation of a seed.
@@ -73,7 +75,7 @@ pub fn run(seed: u64) -> SimOutcome {
     simulation.start_clients(seed, &clients);
     simulation.run_faults(faults)?;
     simulation.heal();
-    simulation.load.end();
+    simulation.load.end_after(0);
     simulation.writes_ended.store(true, Ordering::Relaxed);
     simulation.faults_ended.store(true, Ordering::Relaxed);
     simulation.restart_during_transfers(seed)?;
@@ -91,17 +93,14 @@ pub fn run(seed: u64) -> SimOutcome {
     if scenario.doubles() {
         simulation.run_until("any zone may fail", RECOVERY_TIMEOUT, Simulation::tolerates_zone_loss)?;
     }
-    let complete = simulation.history.stats().complete;
-    // The first results may belong to queries that started earlier.
-    simulation.run_until("responses are complete", RECOVERY_TIMEOUT, |simulation| {
-        simulation.history.stats().complete > complete + 4
-    })?;
     // A node whose disk was full may have got its share back meanwhile.
     simulation.run_until("rebalancing has ended", RECOVERY_TIMEOUT, Simulation::is_rebalanced)?;
-    // A span that is stored under two placements may be duplicated on only one of its owners.
-    if !simulation.history.may_have_duplicates() {
-        simulation.check_replicas_agree()?;
-    }
+    simulation.run_long_outage(scenario, &storage)?;
+    simulation.run_until("the replicas are verified", RECOVERY_TIMEOUT, Simulation::is_verified)?;
+    simulation.check_replicas_agree()?;
+    simulation.wait_for_complete_results()?;
+    simulation.history.forbid_duplicates();
+    simulation.wait_for_complete_results()?;
     Ok(simulation.history.stats())
 }
 
@@ -144,6 +143,7 @@ impl Simulation<'_> {
             stopped: BTreeSet::new(),
             full: BTreeSet::new(),
             exited_on_full_disk: BTreeSet::new(),
+            has_rolled_back: false,
             network,
             faults_ended: Arc::default(),
             writes_ended: Arc::default(),
@@ -307,7 +307,10 @@ impl Simulation<'_> {
                             .all(|slot| slot.last().is_some_and(|entry| entry.replicas.len() == 2))
                 };
                 let status = &self.machines[host].status;
-                status.is_in_sync() && status.is_fully_replicated() && node.state().as_deref().is_some_and(is_healthy)
+                !self.machines[host].store.is_corrupt()
+                    && status.is_in_sync()
+                    && status.is_fully_replicated()
+                    && node.state().as_deref().is_some_and(is_healthy)
             })
     }
 
@@ -384,6 +387,7 @@ impl Simulation<'_> {
             Fault::Rollback(host) => self.machines[host].take_snapshot(),
             Fault::SlowNode(host, delay) => self.network.set_delay(addr(host), Some(*delay)),
             Fault::NoFreeSpace(host) => self.machines[host].store.set_filled(true),
+            Fault::CorruptBlock(host) => self.corrupt_block(host),
         }
     }
 
@@ -412,13 +416,21 @@ impl Simulation<'_> {
             // Roll back only while all nodes are in sync. Otherwise, newer data might exist nowhere else, and a node
             // that has just started remembers no log positions.
             Fault::Rollback(host) if self.is_in_sync() => {
+                self.has_rolled_back = true;
                 self.crash(host);
                 self.machines[host].roll_back();
                 self.restart(host);
             }
-            Fault::Rollback(_) => {}
+            Fault::Rollback(_) | Fault::CorruptBlock(_) => {}
             Fault::SlowNode(host, _) => self.network.set_delay(addr(host), None),
             Fault::NoFreeSpace(host) => self.machines[host].store.set_filled(false),
+        }
+    }
+
+    /// After a rollback, some spans may have no other replica.
+    fn corrupt_block(&self, host: &str) {
+        if !self.has_rolled_back && self.machines[host].store.corrupt_block() {
+            self.history.record_corruption();
         }
     }
 
@@ -456,11 +468,31 @@ impl Simulation<'_> {
         }
     }
 
+    /// The first results may belong to queries that started earlier.
+    fn wait_for_complete_results(&mut self) -> Result<(), String> {
+        let complete = self.history.stats().complete;
+        self.run_until("responses are complete", RECOVERY_TIMEOUT, |simulation| {
+            simulation.history.stats().complete > complete + 2
+        })
+    }
+
+    /// True if the cluster has compared its replicas by itself since they last moved.
+    fn is_verified(&self) -> bool {
+        self.newest_state().is_some_and(|state| {
+            let verification = &state.verification;
+            self.is_rebalanced() && verification.running.is_none() && !verification.has_new_replicas
+        })
+    }
+
     /// Checks that the owners of each slot hold the same spans, without duplicates.
     fn check_replicas_agree(&self) -> Result<(), String> {
         let state = self.newest_state().ok_or("no state")?;
         let running = self.running.lock();
         let hosts: BTreeMap<_, _> = running.iter().map(|(host, node)| (node.id(), host)).collect();
+        let last = state.verification.last.as_ref().ok_or("no verification has ended")?;
+        if !last.findings.differing_days.is_empty() {
+            return Err(format!("verification has left differences: {last:?}"));
+        }
         for slot in (0..SLOTS).map(Slot) {
             let held = |id| self.machines[hosts[id]].store.durable(slot);
             let held: Vec<_> = state.placement.owners(slot).iter().map(held).collect();

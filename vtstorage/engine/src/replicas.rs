@@ -1,5 +1,9 @@
 //! The interface to the store in which a node keeps its replicas of spans.
 
+mod repair;
+
+pub use repair::RepairableStore;
+
 use crate::leaf::{ExportStream, Leaf};
 use crate::store::{DiscardProgress, DiscardStep, Engine, StepFilter};
 use async_trait::async_trait;
@@ -20,7 +24,7 @@ const SHORT_OF_SPACE_PERCENT: u64 = 75;
 
 /// Stores this node's replicas of spans. [`Engine`] stores them on disk, and simulations in memory.
 #[async_trait]
-pub trait ReplicaStore: Send + Sync + 'static {
+pub trait ReplicaStore: RepairableStore {
     /// Stores spans durably. A retried request is deduplicated per slot, as long as the slot's owners have not changed.
     /// `slots` is the cluster's number of slots.
     ///
@@ -112,12 +116,12 @@ pub trait ReplicaStore: Send + Sync + 'static {
     /// Fails on a disk error.
     async fn discard_range(&self, extent: Extent, starts: TimeRange) -> Result<(), StorageError>;
 
-    /// Drops the spans of a transfer's extent that could differ from the source's although their digests are equal, and
-    /// returns their number. Keeps those that an earlier transfer of the same history entry has copied.
+    /// True if a transfer's extent has spans from former ownership, which could differ from the source's although their
+    /// identities are equal. Those that an earlier transfer of the same history entry has copied do not count.
     ///
     /// # Errors
     /// Fails on a disk error.
-    async fn discard_leftovers(&self, extent: Extent) -> Result<u64, StorageError>;
+    async fn has_leftovers(&self, extent: Extent) -> Result<bool, StorageError>;
 
     /// Stores a block of [`Self::export_step`], without erased and expired data. The store must have none of its spans.
     ///
@@ -125,7 +129,7 @@ pub trait ReplicaStore: Send + Sync + 'static {
     /// Fails on a disk error, if the block is corrupt, or if it has spans outside of `extent` and `starts`.
     async fn install_block(&self, block: Bytes, extent: Extent, starts: TimeRange) -> Result<(), StorageError>;
 
-    /// Returns the free bytes that transfers may fill without taking the space that ingestion needs.
+    /// Returns the free bytes that transfers may fill without causing a rejected write or a deleted partition.
     ///
     /// # Errors
     /// Fails on a disk error.
@@ -156,6 +160,11 @@ pub trait ReplicaStore: Send + Sync + 'static {
         false
     }
 
+    /// True if the store can hardly keep up with its clients.
+    fn is_busy(&self) -> bool {
+        false
+    }
+
     /// Returns the store's usage statistics, if the implementation has any.
     fn store_stats(&self) -> Option<StoreStats> {
         None
@@ -172,6 +181,10 @@ pub trait ReplicaStore: Send + Sync + 'static {
 
 #[async_trait]
 impl ReplicaStore for Engine {
+    fn is_busy(&self) -> bool {
+        self.is_flush_behind()
+    }
+
     fn apply_state(&self, state: &ClusterState) {
         self.apply_downsampling_state(state.version, &state.downsampling);
         self.follow_placement(state);
@@ -211,7 +224,7 @@ impl ReplicaStore for Engine {
             PullScope::All => Leaf(self).export_day(extent, None),
             PullScope::Day(day) => Leaf(self).export_day(extent, Some(day)),
             PullScope::ReceivedWithin(age) => Leaf(self).export_since(extent, UnixNanos::now().saturating_sub(age)),
-            PullScope::NextStep { .. } | PullScope::Step(_) => {
+            PullScope::NextStep { .. } | PullScope::Step(_) | PullScope::Digests(..) => {
                 let error = StorageError::encode("a step of a transfer", "it cannot be exported as OTLP");
                 Box::pin(futures::stream::iter([Err(error)]))
             }
@@ -250,8 +263,8 @@ impl ReplicaStore for Engine {
         self.discard_matching(StepFilter { extent, starts }).await
     }
 
-    async fn discard_leftovers(&self, extent: Extent) -> Result<u64, StorageError> {
-        self.discard_without_provenance(extent).await
+    async fn has_leftovers(&self, extent: Extent) -> Result<bool, StorageError> {
+        self.has_rows_without_provenance(extent).await
     }
 
     async fn install_block(&self, block: Bytes, extent: Extent, starts: TimeRange) -> Result<(), StorageError> {

@@ -52,6 +52,11 @@ pub trait LocalStore: Send + Sync + 'static {
         false
     }
 
+    /// True if the hints for one node have taken much of the space that hints may use.
+    fn is_short_of_hint_space(&self, _target: NodeId) -> bool {
+        false
+    }
+
     /// True if a rewrite that drops spans is waiting for free disk space.
     fn is_rewrite_waiting(&self) -> bool {
         false

@@ -2,7 +2,7 @@
 //! send. No other node needs the commands that the leader derives itself, and anyone who can reach the port could do
 //! serious harm with them.
 
-use common_cluster::{ClusterCommand, SlownessChange};
+use common_cluster::{ClusterCommand, SlownessChange, VerificationChange};
 use common_model::date::Date;
 
 /// True if a member may forward `command` to the leader.
@@ -53,10 +53,13 @@ pub(crate) fn is_allowed_from_members(command: &ClusterCommand, today: Date) -> 
         | ClusterCommand::ReportRollback { .. }
         | ClusterCommand::RejoinBranch { .. }
         | ClusterCommand::PauseTransfers { .. }
+        | ClusterCommand::SetTransferRate { .. }
         | ClusterCommand::KeepHistory { .. }
         | ClusterCommand::AcceptLoss => true,
         // Insert and select nodes report a slow node. The leader decides how to handle it.
         ClusterCommand::Slowness { change, .. } => matches!(change, SlownessChange::Report(_)),
+        // Nodes request a round and report on it. The leader decides when it begins.
+        ClusterCommand::Verification(change) => !matches!(change, VerificationChange::Begin { .. }),
         // A node that is out of space drops old partitions, but never today's.
         ClusterCommand::SetOldestDay(day) => *day < today,
         // Retention is counted from this day, so a day far in the future would delete all spans.

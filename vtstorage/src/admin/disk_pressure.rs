@@ -1,5 +1,6 @@
 //! Logs and exports metrics when disk pressure moves slots to other nodes or deletes partitions.
 
+use super::capacity::first_day_by_age;
 use common_cluster::{ClusterState, NodeId};
 use common_model::date::Date;
 
@@ -52,10 +53,9 @@ impl DiskPressureReporter {
     }
 
     fn report_deleted_partitions(&mut self, state: &ClusterState) {
-        let Some(today) = state.today else { return };
-        let tenant_retentions = state.tenants.iter().filter_map(|(_, days)| days.policy.retention_days);
-        let oldest_day_by_age = (tenant_retentions.map(|days| today.saturating_sub(days)))
-            .fold(state.settings.oldest_day(today), Date::min);
+        let Some(oldest_day_by_age) = first_day_by_age(state) else {
+            return;
+        };
         let deleted_early = state.oldest_day_by_space.days_since(oldest_day_by_age);
         metrics::gauge!("vt_cluster_partitions_deleted_for_room").set(f64::from(deleted_early));
         let previous = self.oldest_day_with_space.replace(state.oldest_day_by_space);

@@ -1,6 +1,7 @@
 //! Exports the cluster status as metrics of this node.
 
 use super::zone_risks::ZoneRisks;
+use super::{capacity, verification};
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,6 +16,8 @@ const UPDATE_INTERVAL: Duration = Duration::from_millis(500);
 pub(crate) async fn export_cluster_gauges(cluster: Arc<ClusterNode>) {
     describe();
     ZoneRisks::describe_gauges();
+    capacity::describe_gauges();
+    verification::describe_gauges();
     let mut exported = BTreeSet::new();
     loop {
         update_cluster_gauges(&cluster);
@@ -138,6 +141,8 @@ fn update_cluster_gauges(cluster: &ClusterNode) {
     gauge!("vt_cluster_version").set(state.version as f64);
     gauge!("vt_cluster_epoch").set(f64::from(state.epoch.0));
     gauge!("vt_cluster_members").set(state.members.len() as f64);
+    capacity::update_gauges(&state, &cluster.heartbeat_reports());
+    verification::update_gauges(&state);
     // Without a quorum the status is unknown: these gauges keep their last values, and `vt_raft_has_leader` is 0.
     let Some(replication) = cluster.replication_status() else {
         return;

@@ -4,15 +4,17 @@
 //! |---|---|
 //! | `status`, `in_sync`, `rebalancing` | Routes for the cluster's status and membership |
 //! | `standalone_status` | The status of a standalone store |
-//! | `settings` | `/cluster/settings`, for a cluster and for a standalone store |
+//! | `settings`, `transfer_rate` | `/cluster/settings`, for a cluster and for a standalone store |
 //! | `confirmation` | Confirms pending changes by a flag |
 //! | `internal` | Routes that act directly on the engine |
 //! | `effect`, `membership_effects`, `loss_estimate` | Describe what a request would do |
 //! | `ineffective_flags`, `lifecycle_report`, `pending_changes`, `progress`, `replication_report`, `trash` | Parts of several responses |
+//! | `capacity`, `verification` | Disk space for repairs; the comparison of replicas |
 //! | `weight_warnings`, `zone_risks` | Weights without effect; what the loss of a zone would cost |
 //! | `ready`, `fault`, `gauges`, `disk_pressure` | Readiness, metrics and log messages |
 //! | `state`, `openapi` | The handlers' shared state; the API description |
 
+mod capacity;
 mod confirmation;
 mod disk_pressure;
 mod effect;
@@ -35,7 +37,9 @@ mod slow_nodes;
 mod standalone_status;
 mod state;
 mod status;
+mod transfer_rate;
 mod trash;
+mod verification;
 mod weight_warnings;
 mod zone_risks;
 

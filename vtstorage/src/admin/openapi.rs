@@ -6,6 +6,7 @@ use super::rebalancing::RebalancingApiDoc;
 use super::settings::{SettingsApiDoc, StandaloneSettingsApiDoc};
 use super::standalone_status::StandaloneStatusApiDoc;
 use super::status::StatusApiDoc;
+use super::verification::VerificationApiDoc;
 use crate::backups::BackupApiDoc;
 use crate::lifecycle::TenantsApiDoc;
 use crate::lifecycle::TieringApiDoc;
@@ -28,6 +29,7 @@ pub(crate) fn cluster_openapi() -> OpenApi {
         .merge_from(StatusApiDoc::openapi())
         .merge_from(InSyncApiDoc::openapi())
         .merge_from(RebalancingApiDoc::openapi())
+        .merge_from(VerificationApiDoc::openapi())
 }
 
 /// Describes the routes that both kinds of store serve.

@@ -52,12 +52,13 @@ impl ProgressEstimator {
             return RebalancingProgress::default();
         };
         let remaining = self.remaining();
+        let max_rate = state.transfers.bytes_per_second.unwrap_or(self.max_rate);
         let moving = remaining
             .as_ref()
             .filter(|remaining| remaining.is_empty() || !state.transfers.paused);
         RebalancingProgress {
             bytes_left: remaining.as_ref().map(total),
-            seconds_left: moving.and_then(|remaining| self.samples.lock().seconds_left(remaining, self.max_rate)),
+            seconds_left: moving.and_then(|remaining| self.samples.lock().seconds_left(remaining, max_rate)),
             keeps_history: state.transfers.keeps_history,
         }
     }

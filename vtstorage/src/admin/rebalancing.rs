@@ -1,6 +1,7 @@
 //! `/cluster/transfers`, and the admin requests that add, drain, remove or replace a node. Any storage node accepts
 //! these requests; the leader executes them.
 
+use super::capacity::describe_waiting_replacement;
 use super::membership_effects::{
     describe_accepted_loss, describe_discarded_hints, describe_drain, describe_forced_recovery, describe_removal,
     describe_replacement,
@@ -422,8 +423,12 @@ async fn repair(
         (None, false, true) => force_recovery(&api, repair.dry_run).await,
         (Some(node), false, false) => match resolve_member(&api, &audit, Ok(Json(NodeSelector { node }))) {
             Ok((node, state)) => {
-                let effect =
-                    || describe_replacement(&state, node) + &describe_discarded_hints(&state, node).unwrap_or_default();
+                let effect = || {
+                    let waits = describe_waiting_replacement(&state, &api.cluster.heartbeat_reports(), node);
+                    describe_replacement(&state, node)
+                        + &waits.unwrap_or_default()
+                        + &describe_discarded_hints(&state, node).unwrap_or_default()
+                };
                 replace_node(&api, node, repair.dry_run.then(effect)).await
             }
             Err(response) => *response,

@@ -227,8 +227,8 @@ pub(super) fn rewrite_warnings(state: &ClusterState, reports: &HeartbeatReports)
 pub(super) fn transfer_warnings(state: &ClusterState, reports: &HeartbeatReports) -> Vec<String> {
     let warning = |node: NodeId| {
         format!(
-            "transfers to {} are waiting for disk space: free space on it, enlarge its disk, or add a storage node \
-             (see VtTransferWaitsForSpace in docs/runbooks.md)",
+            "transfers to {} are waiting for disk space: free space on it, empty the trash, enlarge its disk, or add a \
+             storage node (see VtTransferWaitsForSpace in docs/runbooks.md)",
             node_addr(state, node)
         )
     };

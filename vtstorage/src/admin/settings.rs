@@ -2,9 +2,9 @@
 //! They have separate handlers only because their released request and response types differ.
 
 use super::effect::{self, RetentionOverview, describe_standalone_retention, join_sentences};
-use super::lifecycle_report;
 use super::pending_changes::{self, PendingChangeReporter};
 use super::trash;
+use super::{lifecycle_report, transfer_rate};
 use crate::admin_response::{error_response, json_response, not_applied_response};
 use crate::lifecycle::{MetadataError, MetadataStore};
 use axum::extract::State;
@@ -49,6 +49,8 @@ enum InvalidSettings {
     Retention(String),
     #[error("a retention of {0} is less than a day")]
     RetentionTooShort(Period),
+    #[error(transparent)]
+    TransferRate(#[from] transfer_rate::InvalidTransferRate),
     #[error(transparent)]
     Date(#[from] DateError),
     #[error(
@@ -229,6 +231,7 @@ pub(super) fn settings_info(state: &ClusterState) -> ClusterSettingsInfo {
         retention_seconds: settings.retention_seconds,
         today: state.today.map(|day| day.to_string()),
         kept_from: state.oldest_day.to_string(),
+        transfer_rate: transfer_rate::format(state.transfers.bytes_per_second),
         lifecycle: lifecycle_report::effective_values(state),
         read_only: lifecycle_report::read_only_status(&state.downsampling, state.today),
     }
@@ -368,6 +371,10 @@ fn to_command(
             .replication_factor
             .map(|copies| replication_factor_command(copies, current)),
         request.retention.as_deref().map(retention_command),
+        request.transfer_rate.as_deref().map(|rate| {
+            let bytes_per_second = transfer_rate::parse(rate)?;
+            Ok(ClusterCommand::SetTransferRate { bytes_per_second })
+        }),
         request
             .today
             .as_deref()
@@ -396,7 +403,8 @@ fn to_command(
             "retention, kept_from, bin, max_disk_usage_percent and max_disk_space_usage_bytes",
         )),
         _ => Err(InvalidSettings::NotExactlyOne(
-            "replication_factor, retention, today, kept_from, bin, max_disk_usage_percent and max_disk_space_usage_bytes",
+            "replication_factor, retention, transfer_rate, today, kept_from, bin, max_disk_usage_percent and \
+             max_disk_space_usage_bytes",
         )),
     }
 }
@@ -473,6 +481,9 @@ fn describe_command(
     let accepted = match command {
         ClusterCommand::ConfirmDiskLimit(accepted) => accepted,
         ClusterCommand::EmptyTrash { before } => return overview.describe_empty_trash(*before),
+        ClusterCommand::SetTransferRate { bytes_per_second } => {
+            return transfer_rate::describe_effect(*bytes_per_second);
+        }
         _ => return effect::describe_state_change(current, next, overview),
     };
     let first_day = current.pending_changes().into_keys().filter_map(|change| match change {

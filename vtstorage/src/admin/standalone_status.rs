@@ -1,5 +1,6 @@
 //! `/cluster/status` of a standalone node: its version, health, disk and settings.
 
+use super::capacity::early_deletion_warning;
 use super::fault::NodeFault;
 use super::replication_report::{WRITES_STALLED, bucket_warnings, lifecycle_warnings, pending_changes_warning};
 use super::settings::SettingsApi;
@@ -117,6 +118,10 @@ fn collect_warnings(engine: &Engine, has_pending_changes: bool) -> Vec<String> {
     warnings.extend(has_pending_changes.then(pending_changes_warning));
     warnings.extend(quota_warnings(&state.tenants));
     warnings.extend(lifecycle_warnings(&state));
+    warnings.extend(early_deletion_warning(
+        &state,
+        state.oldest_day_by_space.max(engine.evicted_before()),
+    ));
     warnings.extend(restore_hold_warnings(&state, engine));
     warnings.extend(bucket_warnings(&state, report.as_slice()));
     warnings

@@ -4,7 +4,6 @@
 use super::fault::NodeFault;
 use super::in_sync::too_few_voters_warning;
 use super::ineffective_flags::ineffective_flags;
-use super::pending_changes;
 use super::rebalancing::rebalancing_router;
 use super::replication_report::{
     bucket_warnings, cluster_warnings, lifecycle_summary, node_addr, node_id_strings, replication_summary,
@@ -14,8 +13,10 @@ use super::settings::{SettingsApi, settings_info};
 use super::slow_nodes::slow_node_warnings;
 use super::state::{AdminApiState, respond_with_state};
 use super::trash;
+use super::verification::{verification_info, verification_warnings, verify};
 use super::weight_warnings::weight_warning;
 use super::zone_risks::ZoneRisks;
+use super::{capacity, pending_changes};
 use crate::admin_response::{error_response, json_response};
 use crate::lifecycle::restore_hold_warnings;
 use axum::Router;
@@ -23,7 +24,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::middleware::from_fn;
 use axum::response::Response;
-use axum::routing::get;
+use axum::routing::{get, post};
 use common_cluster::{
     ClusterMember, ClusterState, Extent, HeartbeatReports, MemberState, NodeId, PlacementEntry, ReplicationStatus,
     Slot, TieringReport,
@@ -63,6 +64,7 @@ pub(crate) fn status_router(api: AdminApiState) -> Router {
         .route("/cluster/slots", get(slots))
         .route("/cluster/raft", get(raft))
         .route("/internal/digest", get(digest))
+        .route("/cluster/verify", post(verify))
         .merge(rebalancing_router())
         .layer(from_fn(count_requests))
         .with_state(api)
@@ -206,6 +208,16 @@ async fn overview(State(api): State<AdminApiState>) -> Response {
         warnings.extend(bucket_warnings(state, &tiering_reports));
         warnings.extend(ZoneRisks::current(node).unwrap_or_default().warnings());
         warnings.extend(weight_warning(state, node.weight()));
+        warnings.extend(capacity::shortfall_warnings(
+            state,
+            &reports,
+            api.rebalance_config.limits,
+        ));
+        warnings.extend(capacity::early_deletion_warning(state, state.oldest_day_by_space));
+        let outage = capacity::worst_outage(state, &reports);
+        warnings.extend(outage.as_ref().and_then(capacity::outage_warning));
+        let verification = verification_info(state, &reports);
+        warnings.extend(verification_warnings(&verification));
         ClusterStatusResponse {
             cluster: state.cluster.to_string(),
             version: state.version,
@@ -235,6 +247,8 @@ async fn overview(State(api): State<AdminApiState>) -> Response {
             left: node.departed_addrs(),
             note: operator_note(&api),
             warnings,
+            verification,
+            outage,
             node: RespondingNodeInfo {
                 id: node.id().to_string(),
                 addr: node.introduction().member.addr,

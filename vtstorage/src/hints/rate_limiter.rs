@@ -8,8 +8,8 @@ use tokio::time::Instant;
 #[derive(Debug)]
 pub(crate) struct ByteRateLimiter {
     bytes_per_second: u64,
-    /// The earliest time at which the next message may be sent.
-    next_send_at: Mutex<Option<Instant>>,
+    /// The earliest time at which the next message may be sent, and the rate from which that follows.
+    next_send_at: Mutex<Option<(Instant, f64)>>,
 }
 
 impl ByteRateLimiter {
@@ -18,14 +18,6 @@ impl ByteRateLimiter {
         Self {
             bytes_per_second,
             next_send_at: Mutex::default(),
-        }
-    }
-
-    /// Returns the bytes that may be sent within this many seconds.
-    pub(crate) fn bytes_within(&self, seconds: u64) -> u64 {
-        match self.bytes_per_second {
-            0 => u64::MAX,
-            rate => rate.saturating_mul(seconds),
         }
     }
 
@@ -45,8 +37,11 @@ impl ByteRateLimiter {
     fn reserve(&self, now: Instant, bytes: usize, bytes_per_second: f64) -> Instant {
         let send_duration = Duration::from_secs_f64(bytes as f64 / bytes_per_second);
         let mut next = self.next_send_at.lock();
-        let send_at = next.map_or(now, |next| next.max(now));
-        *next = Some(send_at + send_duration);
+        // A higher rate also applies to the bytes that are still being waited for.
+        let send_at = next.map_or(now, |(next, rate)| {
+            now + (next - now).mul_f64(f64::min(rate / bytes_per_second, 1.0))
+        });
+        *next = Some((send_at + send_duration, bytes_per_second));
         send_at
     }
 }
@@ -70,5 +65,11 @@ mod tests {
             "idle time does not allow a burst"
         );
         assert_eq!(seconds(limiter.reserve(later, 1, 1e3)), 61);
+        limiter.reserve(later, 1_000, 1.0);
+        assert_eq!(
+            seconds(limiter.reserve(later, 1, 100.0)),
+            70,
+            "a higher rate applies at once"
+        );
     }
 }

@@ -325,7 +325,7 @@ impl NodeComponents {
             cluster: cluster.clone(),
             route: route.clone(),
             epochs: local.epochs(),
-            anti_entropy: transfers.anti_entropy_sync(engine.clone()),
+            anti_entropy: transfers.anti_entropy_sync(),
         });
         let services = LifecycleServices::new(
             engine.clone(),
@@ -352,7 +352,7 @@ impl NodeComponents {
         tasks.spawn(confirmation.confirm_in_cluster(metadata.clone(), explicit_flags));
         let bytes_per_second = config.hints.cluster_hint_bytes_per_second.bytes();
         Ok(Self {
-            transfers: transfers.with_repair(engine.clone()),
+            transfers: transfers.with_wal_repair(engine.clone()),
             metadata,
             services,
             delivery: HintDelivery::start(

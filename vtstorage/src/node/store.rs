@@ -31,6 +31,10 @@ impl LocalStore for EngineStoreAdapter {
         self.hints.count(node).hints
     }
 
+    fn is_short_of_hint_space(&self, target: NodeId) -> bool {
+        self.hints.is_filled_by(target)
+    }
+
     fn healthy(&self) -> bool {
         !self.engine.is_closed() && !self.engine.has_failed()
     }

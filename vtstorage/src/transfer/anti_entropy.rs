@@ -1,35 +1,34 @@
-//! Anti-entropy sync: fetches from another replica the spans of a partition that this node lacks. Used for block
-//! repair, and wherever replicas must be identical.
+//! Anti-entropy sync: fetches from another replica the spans of a partition that this node lacks. Used for verification,
+//! block repair, downsampling and tiering. It only adds spans, so it is safe with any source.
 
 use super::context::TransferContext;
 use super::error::TransferError;
-use super::pull::{ReplicaPull, extent_for_pass, restrict_to_slots};
-use common_cluster::{ClusterState, Extent, ExtentRange, NodeId, PullScope, SlotSet, SpanPullRequest, plan_peer_sync};
+use super::pull::ReplicaPull;
+use common_cluster::{
+    ClusterState, DigestKind, Extent, FeatureLevel, NodeId, PullItem, PullScope, SlotSet, SpanPullRequest,
+    TransferStep, differing_slots, plan_peer_sync,
+};
 use common_model::date::Date;
-use common_model::ids::Epoch;
-use common_model::time::UnixNanos;
+use common_model::time::TimeRange;
 use common_plan::contract::WriteError;
-use std::collections::BTreeMap;
+use std::mem::discriminant;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
-use vtstorage_disk::error::StorageError;
-use vtstorage_engine::leaf::Leaf;
-use vtstorage_engine::store::Engine;
+use vtstorage_engine::leaf::{DuplicateSearch, KnownSpans};
 
-/// Fetches the spans of a partition that other replicas have and this node lacks.
+/// Makes replicas equal before their partitions are downsampled or tiered.
 pub struct AntiEntropySync {
     context: Arc<TransferContext>,
-    engine: Arc<Engine>,
 }
 
 impl AntiEntropySync {
-    pub(super) fn new(context: Arc<TransferContext>, engine: Arc<Engine>) -> Self {
-        Self { context, engine }
+    pub(super) fn new(context: Arc<TransferContext>) -> Self {
+        Self { context }
     }
 
-    /// Stores the spans of these days and slots that any other replica has and this node lacks, and returns their
-    /// number. It covers only sealed epochs, so the partitions must no longer receive writes. Replicas can differ
-    /// without any fault if a write reached only one of them, was not acknowledged, and was never retried.
+    /// Merges the duplicates of these days that verification has not reached yet. Then stores the spans of `slots` that
+    /// any other replica has and this node lacks, and returns their number. It covers only sealed epochs, so the
+    /// partitions must no longer receive writes.
     ///
     /// # Errors
     /// Fails if a replica cannot send all its spans, or they cannot be stored.
@@ -39,104 +38,138 @@ impl AntiEntropySync {
     }
 
     async fn fetch_from_all(&self, days: RangeInclusive<Date>, slots: &SlotSet) -> Result<u64, TransferError> {
-        let state = self.context.cluster.newest_state().await?;
-        let mut spans = 0;
-        if state.transfers.paused {
-            return Err(TransferError::Paused);
+        let context = &*self.context;
+        let state = &*context.cluster.newest_state().await?;
+        let node = context.cluster.id();
+        if let Some(epoch) = state.unmerged_from() {
+            context.replicas.apply_state(state);
+            let starts = TimeRange::new(days.start().start(), days.end().end());
+            let search = DuplicateSearch::FromEpoch(epoch);
+            let merged = context
+                .replicas
+                .merge_duplicates(state.held_extent(node), starts, search);
+            merged.await.map_err(TransferError::Store)?;
         }
-        for (other, shared) in plan_peer_sync(&state, self.context.cluster.id(), state.sealed) {
-            let shared = restrict_to_slots(&shared, slots);
+        let mut spans = 0;
+        for (source, shared) in plan_peer_sync(state, node, state.sealed) {
+            let sync = ReplicaSync { context, state, source };
             for day in days.start().through(*days.end()) {
-                spans += self.fetch_day(other, day, &shared, &state).await?;
+                spans += sync.fetch_missing(&shared.within(slots), day.time_range()).await?;
             }
         }
         Ok(spans)
-    }
-
-    /// Fetches a replica's spans of one partition within an extent, a few slots at a time. Returns the number of spans
-    /// that were missing.
-    pub(super) async fn fetch_day(
-        &self,
-        from: NodeId,
-        day: Date,
-        extent: &Extent,
-        state: &ClusterState,
-    ) -> Result<u64, TransferError> {
-        let passes = Leaf(&self.engine).repair_pass_count(day, extent.slots);
-        let mut spans = 0;
-        for pass in 0..passes {
-            let extent = extent_for_pass(extent, pass, passes);
-            if !extent.is_empty() {
-                spans += self.fetch(from, day, extent, state).await?;
-            }
-        }
-        self.context.metrics.repaired_spans.increment(spans);
-        Ok(spans)
-    }
-
-    async fn fetch(&self, from: NodeId, day: Date, extent: Extent, state: &ClusterState) -> Result<u64, TransferError> {
-        let _guard = self.context.extents_lock.read().await;
-        let mut known = Leaf(&self.engine).known_spans(day, extent.clone()).await?;
-        // If an epoch closes when only one owner has stored a request, the others store its retry under the next one.
-        let siblings = sibling_epochs(state, day, &extent);
-        if !siblings.is_empty() {
-            known.skip(Leaf(&self.engine).known_spans(day, siblings).await?);
-        }
-        let request = SpanPullRequest {
-            extent: extent.clone(),
-            scope: PullScope::Day(day),
-            version: state.version,
-        };
-        let repair_id = UnixNanos::now().0;
-        let mut spans = 0;
-        let mut pull = ReplicaPull::open(&self.context, from, request).await?;
-        while let Some(write) = pull.next_write().await? {
-            let stored = Leaf(&self.engine).store_missing(write, extent.slots, repair_id, &mut known);
-            spans += stored.await.map_err(TransferError::Store)?;
-        }
-        // `known` now includes the fetched spans. Read them back, to verify that the store has them all.
-        if Leaf(&self.engine).known_spans(day, extent).await?.contains_all(&known) {
-            Ok(spans)
-        } else {
-            Err(TransferError::Storage(StorageError::corrupt(
-                "repair",
-                "some of the stored spans are missing",
-            )))
-        }
     }
 }
 
-/// Returns the other epochs of the history entries that `extent` covers in part. An entry is read, moved and dropped as
-/// a whole, so a span that is stored under any of its epochs is not missing.
-fn sibling_epochs(state: &ClusterState, day: Date, extent: &Extent) -> Extent {
-    // Once a partition has been closed, the epoch of a row also determines whether it is visible and kept.
-    let boundaries = &state.downsampling.read_only_boundaries;
-    if boundaries.iter().any(|boundary| day < boundary.before) || state.downsampling.reopened.contains_key(&day) {
-        return Extent::default();
+/// A comparison with one other replica, under one cluster state.
+pub(super) struct ReplicaSync<'a> {
+    pub(super) context: &'a TransferContext,
+    pub(super) state: &'a ClusterState,
+    pub(super) source: NodeId,
+}
+
+impl ReplicaSync<'_> {
+    /// Stores the source's spans that this node lacks, and returns their number. `starts` must be within one day.
+    pub(super) async fn fetch_missing(&self, extent: &Extent, starts: TimeRange) -> Result<u64, TransferError> {
+        self.context.replicas.apply_state(self.state);
+        let mut spans = 0;
+        // An entry is read, moved and dropped as a whole, so a span that is only in another entry is missing.
+        for entry in self.state.split_by_entry(extent) {
+            spans += self.fetch_entry(&entry, starts).await?;
+        }
+        Ok(spans)
     }
-    let mut siblings: BTreeMap<(Epoch, Epoch), SlotSet> = BTreeMap::new();
-    for range in &extent.ranges {
-        let (first, last) = range.epochs;
-        for slot in range.slots.iter() {
-            let mut entries = state.placement.epoch_ranges(slot).map(|(epochs, _)| epochs);
-            let Some((from, end)) = entries.find(|(from, end)| *from <= first && last <= *end) else {
-                continue;
+
+    /// Compares the range in steps, and fetches the slots that differ in each.
+    async fn fetch_entry(&self, extent: &Extent, starts: TimeRange) -> Result<u64, TransferError> {
+        let replicas = &self.context.replicas;
+        let day = starts.start.day();
+        self.ensure_current(extent, day)?;
+        if self.state.level < FeatureLevel::VERIFICATION {
+            let known = replicas.known_spans(extent.clone(), day.time_range()).await?;
+            return self.fetch(extent, PullScope::Day(day), day.time_range(), &known).await;
+        }
+        let mut spans = 0;
+        let mut remaining = Some(starts);
+        while let Some(range) = remaining {
+            let step = self.source_digests(DigestKind::Step, extent, range).await?;
+            let starts = TimeRange::new(range.start, step.end);
+            let known = replicas.known_spans(extent.clone(), starts).await?;
+            let differing = extent.within(&differing_slots(&step.digests, &known.digests));
+            if !differing.is_empty() {
+                spans += self.fetch(&differing, PullScope::Step(starts), starts, &known).await?;
+            }
+            remaining = range.after(step.end);
+        }
+        Ok(spans)
+    }
+
+    pub(super) async fn source_digests(
+        &self,
+        kind: DigestKind,
+        extent: &Extent,
+        starts: TimeRange,
+    ) -> Result<TransferStep, TransferError> {
+        let request = self.request(extent, PullScope::Digests(kind, starts));
+        ReplicaPull::describe_step(self.context, self.source, request, starts).await
+    }
+
+    async fn fetch(
+        &self,
+        extent: &Extent,
+        scope: PullScope,
+        starts: TimeRange,
+        known: &KnownSpans,
+    ) -> Result<u64, TransferError> {
+        let context = self.context;
+        let mut pull = ReplicaPull::open(context, self.source, self.request(extent, scope)).await?;
+        let mut spans = 0;
+        loop {
+            let item = pull.next().await?;
+            let bytes = match &item {
+                PullItem::Write(write) => write.payload.len(),
+                PullItem::Block(block) => block.len(),
+                PullItem::Step(_) => return Err(TransferError::OutsideExtent),
+                PullItem::End(_) => return Ok(spans),
             };
-            // An epoch that this state does not know may have other owners.
-            let end = end.min(state.epoch);
-            if from < first {
-                siblings.entry((from, Epoch(first.0 - 1))).or_default().insert(slot);
-            }
-            if last < end {
-                siblings.entry((Epoch(last.0 + 1), end)).or_default().insert(slot);
-            }
+            context.require_repair_space(bytes as u64).await?;
+            // Checked under the lock, so that no spans arrive after garbage collection has dropped their slot.
+            let _guard = context.extents_lock.read().await;
+            self.ensure_current(extent, starts.start.day())?;
+            let stored = context.replicas.store_missing(item, extent.clone(), starts, known);
+            let stored = stored.await.map_err(TransferError::Store)?;
+            context.metrics.repaired_spans.increment(stored);
+            spans += stored;
         }
     }
-    let ranges = siblings
-        .into_iter()
-        .map(|(epochs, slots)| ExtentRange { epochs, slots });
-    Extent {
-        slots: extent.slots,
-        ranges: ranges.collect(),
+
+    fn request(&self, extent: &Extent, scope: PullScope) -> SpanPullRequest {
+        SpanPullRequest {
+            extent: extent.clone(),
+            scope,
+            version: self.state.version,
+        }
+    }
+
+    /// Fails if the source's view of a partition may have spans that were removed on purpose since it was taken.
+    pub(super) fn ensure_current(&self, extent: &Extent, day: Date) -> Result<(), TransferError> {
+        let current = self.context.cluster.state().ok_or(TransferError::Aborted)?;
+        if current.transfers.paused {
+            return Err(TransferError::Paused);
+        }
+        let lifecycle = |state: &ClusterState| {
+            let stage = state
+                .downsampling
+                .days
+                .get(&day)
+                .map(|record| discriminant(&record.stage));
+            let last_erasure = state.erasures.0.last().map(|erasure| erasure.number);
+            (stage, state.tiering.days.contains_key(&day), last_erasure)
+        };
+        if lifecycle(&current) == lifecycle(self.state) && current.holds(self.context.cluster.id(), extent) {
+            Ok(())
+        } else {
+            Err(TransferError::StateChanged)
+        }
     }
 }

@@ -30,6 +30,8 @@ pub(super) struct TransferCursor {
     loss_generation: u64,
     /// Counts the steps of all attempts, including failed ones.
     steps_begun: u64,
+    /// Determined in the first step. See [`StepCopier::has_leftovers`].
+    has_leftovers: bool,
     spans: BTreeMap<Slot, u64>,
     progress: RunningTransfer,
 }
@@ -75,7 +77,7 @@ impl TransferContext {
         while let Some(from) = cursor.next_start(self.replicas.loss_generation()) {
             self.wait_until_runnable(id).await?;
             cursor.steps_begun += 1;
-            match self.run_step(transfer, [id, attempt, cursor.steps_begun], from).await {
+            match self.run_step(transfer, attempt, cursor, from).await {
                 Ok(step) => cursor.advance(&step),
                 Err(TransferError::Paused) => cursor.progress.waits_for_space = false,
                 Err(error @ TransferError::NoSpace { .. }) => {
@@ -94,6 +96,8 @@ impl TransferContext {
         }
         let state = self.cluster.state().ok_or(TransferError::Aborted)?;
         let spec = current_spec(&state, id)?;
+        // This node may have held these slots before, and dropped spans that the source never received.
+        self.replicas.forget_requests().await?;
         // After this command, this node serves reads, and the source may drop its replica.
         self.cluster
             .propose(ClusterCommand::CompleteTransfer { id, attempt })
@@ -131,7 +135,8 @@ impl TransferContext {
     async fn run_step(
         &self,
         transfer: &SlotTransfer,
-        step_id: [u64; 3],
+        attempt: u64,
+        cursor: &mut TransferCursor,
         from: UnixNanos,
     ) -> Result<TransferStep, TransferError> {
         let id = transfer.id;
@@ -141,12 +146,13 @@ impl TransferContext {
         let state = self.cluster.state().ok_or(TransferError::Aborted)?;
         let spec = current_spec(&state, id)?;
         self.replicas.apply_state(&state);
-        let copier = StepCopier {
+        let mut copier = StepCopier {
             context: self,
             source: spec.from,
             extent: transfer_extent(spec, state.settings.slots),
             version: state.version,
-            step_id,
+            step_id: [id, attempt, cursor.steps_begun],
+            has_leftovers: false,
             throttle: if restores_replica(&state, spec) {
                 &self.restore_throttle
             } else {
@@ -158,12 +164,23 @@ impl TransferContext {
             return copier.copy_all().await;
         }
         if from == UnixNanos(0) {
-            let spans = self.replicas.discard_leftovers(copier.extent.clone()).await?;
-            if spans > 0 {
-                tracing::info!(id, spans, "dropped outdated spans of the slots of a transfer");
-            }
+            cursor.has_leftovers = self.keep_leftovers(&state, &copier.extent).await?;
         }
+        copier.has_leftovers = cursor.has_leftovers;
         copier.copy_step(from).await
+    }
+
+    /// Returns true if this node has spans of the extent from former ownership. Drops them instead if the source may be
+    /// unable to compare their contents.
+    async fn keep_leftovers(&self, state: &ClusterState, extent: &Extent) -> Result<bool, TransferError> {
+        while self.replicas.has_leftovers(extent.clone()).await? {
+            if state.level >= FeatureLevel::VERIFICATION {
+                return Ok(true);
+            }
+            let spans = self.replicas.discard(extent.clone()).await?;
+            tracing::info!(spans, "dropped outdated spans of the slots of a transfer");
+        }
+        Ok(false)
     }
 
     /// Waits while transfers are paused or this node is stale. Hints may deliver spans of the extent to a stale node,

@@ -1,27 +1,30 @@
-//! Repairs corrupt data in this node's store. For the partitions and epochs of the corrupt blocks, it fetches all spans
-//! that another replica has and this node lacks.
+//! Repairs corrupt data in this node's store. For the start times and history entries of the corrupt blocks, it fetches
+//! all spans that another replica has and this node lacks.
 //!
 //! Two conditions make the result complete and free of duplicates. The epochs are sealed before the repair starts, if
 //! necessary by starting a new epoch. And neither this node nor the source is stale, so no hint can deliver a span of
 //! these epochs later. Until the repair is done, this node reports that it lacks spans of the partition, and queries
 //! read other replicas.
 
-use super::anti_entropy::AntiEntropySync;
+use super::anti_entropy::ReplicaSync;
 use super::context::{POLL_INTERVAL, REPAIR_BACKOFF, TransferContext};
 use super::error::TransferError;
 use super::pull::ReplicaPull;
 use crate::job::BackgroundJob;
 use common_base::backoff::Backoff;
-use common_cluster::{ClusterState, MemberState, NodeId, PullScope, ReadPlan, SpanPullRequest, plan_repair};
+use common_cluster::{
+    ClusterState, FeatureLevel, MemberState, NodeId, PullScope, ReadPlan, SpanPullRequest, plan_repair,
+};
 use common_model::date::Date;
 use common_model::ids::Epoch;
+use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::WriteError;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use vtstorage_engine::store::{CorruptPart, Engine};
+use vtstorage_engine::store::CorruptPart;
 
 /// Interval between log messages about corruption that cannot be repaired.
 const UNREPAIRABLE_LOG_INTERVAL: Duration = Duration::from_secs(3_600);
@@ -50,11 +53,10 @@ impl UnrepairablePartitions {
 /// Background task that repairs corrupt blocks and indexes from other replicas.
 pub(super) struct BlockRepair {
     context: Arc<TransferContext>,
-    engine: Arc<Engine>,
     /// Partitions that were emptied in order to be fetched in full.
     emptied: BTreeSet<Date>,
-    /// By day: the corrupt parts whose epoch is unknown, and the last epoch that they can belong to.
-    unknown_epochs: BTreeMap<Date, (BTreeSet<CorruptPart>, Epoch)>,
+    /// By day: the corrupt parts, and the last epoch under which another replica can have their spans.
+    last_epochs: BTreeMap<Date, (Vec<CorruptPart>, Epoch)>,
     /// By day: the parts that remain corrupt after everything that other replicas have was fetched.
     partly_repaired: BTreeMap<Date, Vec<CorruptPart>>,
     unrepairable: UnrepairablePartitions,
@@ -91,7 +93,7 @@ impl BackgroundJob for BlockRepair {
     /// A partition that fails does not block the others.
     async fn step(&mut self) -> Result<(), TransferError> {
         let mut result = Ok(());
-        for (day, parts) in group_by_day(self.engine.corrupt_parts()) {
+        for (day, parts) in group_by_day(self.context.replicas.corrupt_parts()) {
             let outcome = self.repair_partition(day, parts).await;
             self.unrepairable.record(day, &outcome);
             match outcome {
@@ -115,16 +117,11 @@ impl BackgroundJob for BlockRepair {
 }
 
 impl BlockRepair {
-    pub(super) fn new(
-        context: Arc<TransferContext>,
-        engine: Arc<Engine>,
-        unrepairable: UnrepairablePartitions,
-    ) -> Self {
+    pub(super) fn new(context: Arc<TransferContext>, unrepairable: UnrepairablePartitions) -> Self {
         Self {
             context,
-            engine,
             emptied: BTreeSet::new(),
-            unknown_epochs: BTreeMap::new(),
+            last_epochs: BTreeMap::new(),
             partly_repaired: BTreeMap::new(),
             unrepairable,
             failed_sources: BTreeMap::new(),
@@ -150,7 +147,7 @@ impl BlockRepair {
         parts: Vec<CorruptPart>,
     ) -> Result<BlockRepairOutcome, TransferError> {
         let state = self.context.cluster.newest_state().await?;
-        if !self.context.may_repair(&state) {
+        if !self.context.may_repair(&state) || state.transfers.paused {
             return Ok(BlockRepairOutcome::Waiting);
         }
         if let Some(downsampling) = state
@@ -162,9 +159,12 @@ impl BlockRepair {
             self.context.abort_downsampling(downsampling).await?;
             return Ok(BlockRepairOutcome::Waiting);
         }
-        let unknown: BTreeSet<CorruptPart> = parts.iter().filter(|part| part.epoch.is_none()).cloned().collect();
-        let epochs = affected_epochs(&parts, self.last_possible_epoch(day, &unknown, state.epoch));
-        let plans: Vec<ReadPlan> = epochs.iter().map(|range| self.plan(&state, *range)).collect();
+        let last_epoch = self.last_epoch(day, &parts).await?;
+        let epochs = affected_epochs(&parts, last_epoch);
+        let plans: Vec<ReadPlan> = epochs
+            .iter()
+            .map(|range| self.plan(&state, *range, last_epoch))
+            .collect();
         let is_fully_available = plans.iter().all(|plan| plan.missing.is_empty());
         if !is_fully_available {
             // Unreachable replicas are tried again. Meanwhile, this node must not count as finished with the repair.
@@ -173,7 +173,7 @@ impl BlockRepair {
             let recovered_state = without_stale_markers(&state);
             let will_be_available = epochs
                 .iter()
-                .all(|range| self.plan(&recovered_state, *range).missing.is_empty());
+                .all(|range| self.plan(&recovered_state, *range, last_epoch).missing.is_empty());
             if will_be_available {
                 return Ok(BlockRepairOutcome::Waiting);
             }
@@ -181,7 +181,6 @@ impl BlockRepair {
                 return Ok(BlockRepairOutcome::NoReplica);
             }
         }
-        let last_epoch = epochs.iter().map(|(_, last)| *last).max().unwrap_or_default();
         if !self.context.request_seal(&state, last_epoch).await? {
             return Ok(BlockRepairOutcome::Waiting);
         }
@@ -189,47 +188,48 @@ impl BlockRepair {
         if parts.iter().any(|part| part.block.is_none()) && !self.emptied.contains(&day) {
             // Check the sources first: most of the partition is still readable, and may be the only remaining replica.
             self.check_sources(day, &plans, state.version).await?;
-            self.empty_partition(day, unknown).await?;
+            // It frees as much as it needs again, but a node above its limit could not refill it.
+            self.context.require_repair_space(1).await?;
+            self.empty_partition(day).await?;
             return Ok(BlockRepairOutcome::Waiting);
         }
+        let spans = self.fetch_all(&parts, &plans, &state).await?;
         let is_repaired = |part: &CorruptPart| is_fully_repairable(part, &epochs, &plans);
         let (repaired, remaining): (Vec<CorruptPart>, Vec<CorruptPart>) = parts.into_iter().partition(is_repaired);
-        let spans = self.fetch_all(day, plans, &state).await?;
         self.context.replicas.sync().await?;
-        self.engine.mark_repaired(repaired).await?;
+        self.context.request_verification(&state).await?;
+        self.context.replicas.mark_repaired(repaired).await?;
         if !is_fully_available {
             self.partly_repaired.insert(day, remaining);
             return Ok(BlockRepairOutcome::NoReplica);
         }
         self.partly_repaired.remove(&day);
         self.emptied.remove(&day);
-        self.unknown_epochs.remove(&day);
+        self.last_epochs.remove(&day);
         self.failed_sources.clear();
         Ok(BlockRepairOutcome::Repaired { spans })
     }
 
-    /// Returns the last epoch that the `unknown` parts can belong to: the current one when they were first seen. The
-    /// current epoch is never sealed, so using it at each step would start a new epoch each time and fetch nothing.
-    fn last_possible_epoch(&mut self, day: Date, unknown: &BTreeSet<CorruptPart>, current: Epoch) -> Epoch {
-        match self.unknown_epochs.get(&day) {
-            Some((seen, epoch)) if seen == unknown => *epoch,
-            _ => {
-                self.unknown_epochs.insert(day, (unknown.clone(), current));
-                current
-            }
+    /// Returns the epoch that was current when the parts were first seen. The current epoch is never sealed, so using it
+    /// at each step would start a new epoch each time and fetch nothing.
+    async fn last_epoch(&mut self, day: Date, parts: &[CorruptPart]) -> Result<Epoch, TransferError> {
+        if let Some((seen, epoch)) = self.last_epochs.get(&day)
+            && parts.iter().all(|part| seen.contains(part))
+        {
+            return Ok(*epoch);
         }
+        let epoch = self.context.begin_repair().await?;
+        self.last_epochs.insert(day, (parts.to_vec(), epoch));
+        Ok(epoch)
     }
 
-    /// Empties a partition whose index is corrupt, including its readable data. `unknown` are the corrupt parts whose
-    /// epoch is unknown.
-    async fn empty_partition(&mut self, day: Date, unknown: BTreeSet<CorruptPart>) -> Result<(), TransferError> {
+    /// Empties a partition whose index is corrupt, including its readable data.
+    async fn empty_partition(&mut self, day: Date) -> Result<(), TransferError> {
         tracing::warn!(%day, "the index of a partition is damaged: fetching the whole partition again");
         self.emptied.insert(day);
-        self.engine.drop_partition_for_repair(day).await?;
-        // Spans written under the current epoch are gone too.
-        let epoch = self.context.cluster.newest_state().await?.epoch;
-        self.unknown_epochs.insert(day, (unknown, epoch));
-        Ok(())
+        // Spans written under the current epoch are dropped too.
+        self.last_epochs.remove(&day);
+        Ok(self.context.replicas.drop_partition_for_repair(day).await?)
     }
 
     /// True if other nodes have part of the corrupt data, and it has not been fetched yet. Used when no node has all of
@@ -269,27 +269,44 @@ impl BlockRepair {
         }
     }
 
-    /// Chooses the replicas from which to fetch an inclusive range of epochs.
-    fn plan(&self, state: &ClusterState, epochs: (Epoch, Epoch)) -> ReadPlan {
+    /// Chooses the replicas from which to fetch the history entries of an inclusive range of epochs.
+    fn plan(&self, state: &ClusterState, epochs: (Epoch, Epoch), last_epoch: Epoch) -> ReadPlan {
         let is_declared_lost = |node| {
             state
                 .member(node)
                 .is_some_and(|member| member.state == MemberState::Down)
         };
-        plan_repair(state, self.context.cluster.id(), epochs, |node| {
+        plan_repair(state, self.context.cluster.id(), epochs, last_epoch, |node| {
             !self.failed_sources.contains_key(&node) && !is_declared_lost(node)
         })
     }
 
-    /// Fetches a partition from the planned replicas. Returns the number of spans that were missing.
-    async fn fetch_all(&mut self, day: Date, plans: Vec<ReadPlan>, state: &ClusterState) -> Result<u64, TransferError> {
-        let sync = AntiEntropySync::new(self.context.clone(), self.engine.clone());
+    /// Fetches the start times of the parts from the planned replicas. Returns the number of spans that were missing.
+    async fn fetch_all(
+        &mut self,
+        parts: &[CorruptPart],
+        plans: &[ReadPlan],
+        state: &ClusterState,
+    ) -> Result<u64, TransferError> {
+        let context = &*self.context.clone();
+        let ranges = TimeRange::disjoint_union(parts.iter().map(|part| start_times(part, state)).collect());
         let mut spans = 0;
-        for (from, extent) in plans.into_iter().flat_map(|plan| plan.nodes) {
-            let fetched = sync.fetch_day(from, day, &extent, state).await;
-            spans += fetched.inspect_err(|error| self.record_source_failure(from, error))?;
+        for (&source, extent) in plans.iter().flat_map(|plan| &plan.nodes) {
+            let sync = ReplicaSync { context, state, source };
+            for starts in &ranges {
+                let fetched = sync.fetch_missing(extent, *starts).await;
+                spans += fetched.inspect_err(|error| self.record_source_failure(source, error))?;
+            }
         }
         Ok(spans)
+    }
+}
+
+/// Returns the range to fetch for a corrupt part. Nodes of earlier releases send whole partitions.
+fn start_times(part: &CorruptPart, state: &ClusterState) -> TimeRange {
+    match part.starts.filter(|_| state.level >= FeatureLevel::VERIFICATION) {
+        Some((first, last)) => TimeRange::new(UnixNanos(first), UnixNanos(last)),
+        None => part.day.time_range(),
     }
 }
 

@@ -7,8 +7,9 @@ use vtstorage_raft::RebalanceConfig;
 /// A storage node's flags for transferring spans between nodes.
 #[derive(Clone, Debug, clap::Args)]
 pub struct TransferConfig {
-    /// Maximum rate, in compressed bytes per second, at which this node copies spans from other nodes. 0: no limit
-    #[arg(long = "cluster.transferBytesPerSecond", default_value = "16MiB")]
+    /// Maximum rate, in compressed bytes per second, at which this node copies spans from other nodes. 0: no limit.
+    /// `vtctl settings transfer_rate=…` overrides this flag, --cluster.balanceShare and --cluster.restoreShare
+    #[arg(long = "cluster.transferBytesPerSecond", default_value = "0")]
     pub cluster_transfer_bytes_per_second: ByteSize,
 
     /// Rate limit for rebalancing when a node joins or is drained, as a fraction of the bytes that clients write: 0.1
@@ -19,7 +20,7 @@ pub struct TransferConfig {
 
     /// Rate limit for recreating lost replicas, as a fraction of the bytes that clients write: 0.1 is 10 %. The limit
     /// doubles every ten minutes. With 0, or while no client writes, only --cluster.transferBytesPerSecond applies
-    #[arg(long = "cluster.restoreShare", default_value_t = 0.1, value_name = "SHARE")]
+    #[arg(long = "cluster.restoreShare", default_value_t = 0.0, value_name = "SHARE")]
     pub cluster_restore_share: f64,
 
     /// Maximum number of concurrent transfers (rebalancing steps) per node, counted separately for sending and
@@ -32,7 +33,7 @@ pub struct TransferConfig {
     pub cluster_transfer_slots: usize,
 
     /// When a node has been down for this long, other nodes replace it: they copy its spans from the remaining
-    /// replicas. 0: never
+    /// replicas, if they have the disk space. That happens earlier if its hints run out of space. 0: never
     #[arg(long = "cluster.repairAfter", default_value = "15m")]
     pub cluster_repair_after: Period,
 

@@ -1,12 +1,16 @@
 //! State that a node's transfer and repair tasks share.
 
+use super::error::TransferError;
 use super::metrics::TransferMetrics;
 use super::progress::TransferProgress;
 use super::slot_locks::SlotLocks;
 use super::throttle::TransferThrottle;
 use crate::hints::ByteRateLimiter;
 use common_base::backoff::Backoff;
-use common_cluster::{ClusterCommand, ClusterState, DownsamplingAttempt, DownsamplingChange, NodeId, PeerNode};
+use common_cluster::{
+    ClusterCommand, ClusterState, DownsamplingAttempt, DownsamplingChange, FeatureLevel, NodeId, PeerNode,
+    VerificationChange,
+};
 use common_model::ids::Epoch;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,6 +32,8 @@ pub(super) struct TransferContext {
     pub(super) cluster: Arc<ClusterNode>,
     pub(super) replicas: Arc<dyn ReplicaStore>,
     pub(super) find_peer: PeerLookup,
+    /// `--cluster.transferBytesPerSecond`
+    pub(super) bytes_per_second: u64,
     /// Limits all pulls together, including those of repairs.
     pub(super) rate_limiter: ByteRateLimiter,
     /// Limits transfers that only move a replica.
@@ -66,6 +72,23 @@ impl TransferContext {
             self.cluster.propose(command).await?;
         }
         Ok(is_sealed)
+    }
+
+    /// Asks for a round of verification, unless some member does not support that.
+    pub(super) async fn request_verification(&self, state: &ClusterState) -> Result<(), ProposeError> {
+        if state.level >= FeatureLevel::VERIFICATION {
+            self.cluster
+                .propose(ClusterCommand::Verification(VerificationChange::Request))
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Call this after a loss of spans. Returns the last epoch under which other replicas can have them.
+    pub(super) async fn begin_repair(&self) -> Result<Epoch, TransferError> {
+        // In this order: until now, this node has ignored the retries of lost requests, which others have stored.
+        self.replicas.forget_requests().await?;
+        Ok(self.cluster.newest_state().await?.epoch)
     }
 
     /// Aborts a downsampling attempt before a repair. The corrupt data may belong to the downsampled variant that this

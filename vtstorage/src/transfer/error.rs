@@ -25,7 +25,7 @@ pub(super) enum TransferError {
     OutsideExtent,
     #[error("the stored spans differ from those on the source node")]
     DigestMismatch,
-    #[error("the next step needs {needed} bytes, but only {available} are free beyond the reserve for ingestion")]
+    #[error("the next step needs {needed} bytes, but only {available} can be used without rejecting or deleting spans")]
     NoSpace { needed: u64, available: u64 },
     #[error("the attempt was not started")]
     NotStarted,
@@ -33,6 +33,8 @@ pub(super) enum TransferError {
     Aborted,
     #[error("this node has not caught up with the cluster state")]
     StateBehind,
+    #[error("the partition or its placement has changed meanwhile")]
+    StateChanged,
     #[error("transfers are paused")]
     Paused,
 }

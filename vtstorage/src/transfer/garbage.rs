@@ -117,6 +117,11 @@ fn foreign_slots(state: &ClusterState, node: NodeId, epoch: Epoch) -> SlotSet {
         !replicas.contains(&node) && !may_be_recovered && !awaits_transfer
     };
     let foreign: SlotSet = (0..state.settings.slots).map(Slot).filter(is_foreign).collect();
+    // A node that returns gets these slots back, and their transfers then keep the spans that it still has.
+    let foreign = match state.transfers.former_slots.get(&node) {
+        Some(former) => foreign.without(former),
+        None => foreign,
+    };
     let incoming = state.transfers.targeting(node).filter(|transfer| {
         let (first, last) = transfer.spec.epochs;
         first <= epoch && epoch <= last
@@ -145,6 +150,8 @@ struct GcPass {
     state_at_start: Arc<ClusterState>,
     /// The least eager mode of its steps.
     mode: GcMode,
+    /// Earlier epochs are known to have no garbage.
+    first_epoch: Epoch,
     /// `None` once it has visited all blocks.
     next: Option<DiscardCursor>,
     /// The first step that skipped a partition, and why.
@@ -158,6 +165,7 @@ impl GcPass {
         Self {
             state_at_start,
             mode,
+            first_epoch: Epoch(0),
             next: Some(DiscardCursor::default()),
             first_failure: None,
             dropped_spans: 0,
@@ -167,11 +175,22 @@ impl GcPass {
 
     /// True if a new pass could find garbage in the blocks that this one has visited.
     fn is_outdated(&self, state: &ClusterState, node: NodeId, mode: GcMode) -> bool {
+        self.first_outdated_epoch(state, node, mode).is_some()
+    }
+
+    /// Returns the first epoch in which a new pass could find garbage.
+    fn first_outdated_epoch(&self, state: &ClusterState, node: NodeId, mode: GcMode) -> Option<Epoch> {
         let earlier: &ClusterState = &self.state_at_start;
         // Hints may deliver spans of slots that have moved away.
         let staleness = |state: &ClusterState| state.member(node).map(|member| (member.generation, member.in_sync()));
         let has_caught_up = state.in_sync(node) && staleness(state) != staleness(earlier);
-        mode > self.mode || has_caught_up || state.sealed != earlier.sealed || state.placement != earlier.placement
+        let has_moved =
+            state.placement != earlier.placement || state.transfers.former_slots != earlier.transfers.former_slots;
+        if mode > self.mode || has_caught_up || has_moved {
+            return Some(Epoch(0));
+        }
+        // An epoch is sealed every day, which must not cause all blocks to be read again.
+        (state.sealed != earlier.sealed).then_some(Epoch(earlier.sealed.0 + 1))
     }
 
     /// Runs the remaining steps.
@@ -205,7 +224,7 @@ impl GcPass {
         let _guard = lock_extents(context).await;
         let state = context.cluster.newest_state().await?;
         let id = context.cluster.id();
-        let extent = garbage_extent(&state, id, &context.replicas.epochs());
+        let extent = garbage_extent(&state, id, &context.replicas.epochs().split_off(&self.first_epoch));
         // According to the placement, a removed node is a replica of nothing, so it would drop all its spans.
         if state.member(id).is_none() || extent.is_empty() {
             return Ok(DiscardProgress::default());
@@ -296,16 +315,20 @@ impl ReplicaGcJob {
         };
         let id = cluster.id();
         let mode = GcMode::choose(&state, id, self.context.replicas.is_short_of_space());
-        let has_garbage = self
-            .last_pass
-            .as_ref()
-            .is_none_or(|pass| pass.is_outdated(&state, id, mode));
+        let garbage_from = match &self.last_pass {
+            Some(pass) => pass.first_outdated_epoch(&state, id, mode),
+            None => Some(Epoch(0)),
+        };
         // Hints for slots that have moved away can fill the disk again before the node has caught up.
         let may_be_refilled = state.member(id).is_some_and(|member| member.full && !member.in_sync());
         let paused = self.last_gc.elapsed();
-        let is_due = (has_garbage && paused >= mode.pause()) || (may_be_refilled && paused >= GcMode::Eager.pause());
+        let is_due =
+            (garbage_from.is_some() && paused >= mode.pause()) || (may_be_refilled && paused >= GcMode::Eager.pause());
         if self.unfinished_pass.is_none() && is_due {
-            self.unfinished_pass = Some(GcPass::new(state.clone(), mode));
+            self.unfinished_pass = Some(GcPass {
+                first_epoch: garbage_from.filter(|_| !may_be_refilled).unwrap_or(Epoch(0)),
+                ..GcPass::new(state.clone(), mode)
+            });
         }
         let Some(pass) = &mut self.unfinished_pass else {
             return Ok(());

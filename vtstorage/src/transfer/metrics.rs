@@ -23,7 +23,7 @@ impl TransferMetrics {
         );
         describe_gauge!(
             "vt_transfers_waiting_for_space",
-            "Transfers to this node that are waiting for free disk space"
+            "Transfers and repairs to this node that are waiting for free disk space"
         );
         describe_counter!("vt_transfer_bytes_total", "Bytes fetched by transfers, compressed");
         describe_counter!("vt_transfer_spans_total", "Spans that this node became a replica of");
@@ -38,9 +38,14 @@ impl TransferMetrics {
         );
         describe_counter!(
             "vt_refilled_spans_total",
-            "Spans fetched from replicas because they were damaged here"
+            "Spans fetched from replicas because they were damaged or missing here"
         );
         describe_counter!("vt_repair_failures_total", "Failed attempts to repair damaged data");
+        describe_counter!(
+            "vt_verification_read_spans_total",
+            "Spans that were read to compute the stored digests of their blocks"
+        );
+        counter!("vt_verification_read_spans_total").increment(0);
         Self {
             repaired_spans: counter!("vt_refilled_spans_total"),
             repair_failures: counter!("vt_repair_failures_total"),

@@ -8,9 +8,10 @@
 //! | `worker`, `context` | The background tasks, and the state that they share |
 //! | `pull`, `source` | The stream of spans from another replica, and the side that sends it |
 //! | `attempt`, `step`, `slot_locks` | One attempt at a transfer, one of its steps, and their mutual exclusion |
-//! | `throttle`, `progress` | The adaptive rate limit of transfers, and their progress |
+//! | `rate`, `throttle`, `space`, `progress` | The limits on speed and disk space, and the metrics of waiting work |
 //! | `garbage` | Drops the spans that have moved to other nodes |
 //! | `anti_entropy` | Fetches the spans of a partition that this node lacks |
+//! | `verification`, `verification_schedule` | Compares all replicas, and decides when |
 //! | `block_repair`, `wal_repair` | Replace spans that were lost from corrupt blocks, or from the WAL |
 
 mod anti_entropy;
@@ -23,12 +24,18 @@ mod garbage;
 mod metrics;
 mod progress;
 mod pull;
+mod rate;
 mod slot_locks;
 mod source;
+mod space;
 mod step;
+#[cfg(test)]
+mod test_store;
 #[cfg(test)]
 mod testing;
 mod throttle;
+mod verification;
+mod verification_schedule;
 mod wal_repair;
 mod worker;
 

@@ -3,8 +3,9 @@
 use super::context::TransferContext;
 use super::error::TransferError;
 use common_cluster::{
-    Extent, ExtentRange, NodeId, PullItem, PullItemStream, PullScope, ReplicaWrite, Slot, SlotSet, SpanPullRequest,
+    Extent, NodeId, PullItem, PullItemStream, PullScope, ReplicaWrite, SpanPullRequest, TransferStep,
 };
+use common_model::time::TimeRange;
 use common_plan::contract::WriteError;
 use futures::StreamExt as _;
 use std::time::Duration;
@@ -33,7 +34,7 @@ impl<'c> ReplicaPull<'c> {
         let source = (context.find_peer)(from).ok_or(TransferError::UnknownSource)?;
         let extent = request.extent.clone();
         let idle_timeout = match request.scope {
-            PullScope::NextStep { .. } | PullScope::Step(_) => STEP_IDLE_TIMEOUT,
+            PullScope::NextStep { .. } | PullScope::Step(_) | PullScope::Digests(..) => STEP_IDLE_TIMEOUT,
             PullScope::All | PullScope::Day(_) | PullScope::ReceivedWithin(_) => SOURCE_IDLE_TIMEOUT,
         };
         let items = source.pull(request).await.map_err(TransferError::Source)?;
@@ -46,7 +47,7 @@ impl<'c> ReplicaPull<'c> {
     }
 
     /// Returns the next item, or [`PullItem::End`] once all have arrived. Waits while an operator has paused
-    /// transfers, and for `--cluster.transferBytesPerSecond`.
+    /// transfers, and for the rate limit.
     pub(super) async fn next(&mut self) -> Result<PullItem, TransferError> {
         let item = self.receive().await?;
         self.context.wait_while_paused().await;
@@ -62,21 +63,34 @@ impl<'c> ReplicaPull<'c> {
             {
                 return Err(TransferError::OutsideExtent);
             }
-            self.context.rate_limiter.wait(write.payload.len()).await;
+            self.context.wait_for_rate(write.payload.len()).await;
         }
         // The store checks the slots of a block when it decodes it.
         if let PullItem::Block(block) = &item {
-            self.context.rate_limiter.wait(block.len()).await;
+            self.context.wait_for_rate(block.len()).await;
         }
         Ok(item)
     }
 
-    /// Like [`Self::next`], for repairs, which request only writes. Returns `None` once all have arrived.
+    /// Like [`Self::next`], for a scope that has only writes. Returns `None` once all have arrived.
     pub(super) async fn next_write(&mut self) -> Result<Option<ReplicaWrite>, TransferError> {
         match self.next().await? {
             PullItem::Write(write) => Ok(Some(write)),
             PullItem::End(_) => Ok(None),
             PullItem::Block(_) | PullItem::Step(_) => Err(TransferError::OutsideExtent),
+        }
+    }
+
+    /// Returns the response to a request for digests, which must end within `starts`.
+    pub(super) async fn describe_step(
+        context: &'c TransferContext,
+        from: NodeId,
+        request: SpanPullRequest,
+        starts: TimeRange,
+    ) -> Result<TransferStep, TransferError> {
+        match Self::open(context, from, request).await?.next().await? {
+            PullItem::Step(step) if starts.contains(step.end) => Ok(step),
+            _ => Err(TransferError::OutsideExtent),
         }
     }
 
@@ -96,26 +110,5 @@ impl<'c> ReplicaPull<'c> {
         let received = timeout(self.idle_timeout, self.items.next()).await;
         let item = received.map_err(|_| TransferError::SourceTimeout)?;
         item.ok_or(TransferError::TruncatedStream)
-    }
-}
-
-/// Returns the part of an extent that one of `passes` pulls covers. A repair keeps the identities of the local spans in
-/// memory, so it handles a large extent a few slots at a time.
-pub(super) fn extent_for_pass(extent: &Extent, pass: u16, passes: u16) -> Extent {
-    let slots: SlotSet = (0..extent.slots)
-        .filter(|slot| slot % passes.max(1) == pass)
-        .map(Slot)
-        .collect();
-    restrict_to_slots(extent, &slots)
-}
-
-pub(super) fn restrict_to_slots(extent: &Extent, slots: &SlotSet) -> Extent {
-    let restrict = |range: &ExtentRange| ExtentRange {
-        epochs: range.epochs,
-        slots: range.slots.intersection(slots),
-    };
-    Extent {
-        slots: extent.slots,
-        ranges: extent.ranges.iter().map(restrict).collect(),
     }
 }

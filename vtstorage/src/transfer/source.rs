@@ -18,6 +18,13 @@ pub(crate) fn serve_pull(replicas: Arc<dyn ReplicaStore>, pull: SpanPullRequest)
             };
             return Ok(stream::once(step).boxed());
         }
+        PullScope::Digests(kind, starts) => {
+            let step = async move {
+                let step = replicas.comparison_digests(kind, extent, starts).await;
+                step.map(PullItem::Step).map_err(WriteError::from)
+            };
+            return Ok(stream::once(step).boxed());
+        }
         PullScope::Step(starts) => replicas.export_step(extent.clone(), starts)?,
         PullScope::All | PullScope::Day(_) | PullScope::ReceivedWithin(_) => {
             let writes = replicas.export(extent.clone(), scope);

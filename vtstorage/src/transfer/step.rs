@@ -7,20 +7,21 @@ use super::error::TransferError;
 use super::pull::ReplicaPull;
 use super::throttle::TransferThrottle;
 use common_cluster::{
-    Extent, NodeId, PullItem, PullScope, ReplicaWrite, Slot, SlotDigest, SlotSet, SpanPullRequest, TransferStep,
+    DigestKind, Extent, NodeId, PullItem, PullScope, ReplicaWrite, Slot, SlotDigest, SlotSet, SpanPullRequest,
+    TransferStep, differing_slots,
 };
 use common_model::ids::RequestId;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::WriteError;
 use futures::future::BoxFuture;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use tokio::time::sleep;
 use xxhash_rust::xxh3::xxh3_128;
 
 #[cfg(test)]
 mod tests;
 
-/// A step takes about this long at `--cluster.transferBytesPerSecond`, within the following bounds on its size.
+/// A step takes about this long at the rate limit, within the following bounds on its size.
 const STEP_SECONDS: u64 = 4;
 const MIN_STEP_BYTES: u64 = 64 << 10;
 const MAX_STEP_BYTES: u64 = 64 << 20;
@@ -41,6 +42,8 @@ pub(super) struct StepCopier<'c> {
     pub(super) version: u64,
     /// The numbers of the transfer, the attempt and the step. Never reused.
     pub(super) step_id: [u64; 3],
+    /// True if this node has spans of the extent from former ownership.
+    pub(super) has_leftovers: bool,
     pub(super) throttle: &'c TransferThrottle,
     /// Ends the step early, which releases the source's view.
     pub(super) interruption: BoxFuture<'c, TransferError>,
@@ -53,11 +56,16 @@ impl StepCopier<'_> {
         let step = self.request_step(from).await?;
         let starts = TimeRange::new(from, step.end);
         let mut stored = context.replicas.step_digest(self.extent.clone(), starts).await?;
-        if stored != step.digests {
-            let slots = stored.keys().chain(step.digests.keys()).copied();
-            let differing: SlotSet = slots
-                .filter(|slot| stored.get(slot) != step.digests.get(slot))
+        let mut differing = differing_slots(&stored, &step.digests);
+        if self.has_leftovers {
+            let matching = stored
+                .keys()
+                .copied()
+                .filter(|slot| !differing.contains(*slot))
                 .collect();
+            differing.extend(&self.compare_contents(matching, starts).await?);
+        }
+        if !differing.is_empty() {
             let differing = self.extent.within(&differing);
             context.replicas.discard_range(differing.clone(), starts).await?;
             context
@@ -94,20 +102,38 @@ impl StepCopier<'_> {
     async fn request_step(&mut self, from: UnixNanos) -> Result<TransferStep, TransferError> {
         let context = self.context;
         let by_space = context.replicas.transfer_space().await? / FREE_BYTES_PER_STEP_BYTE;
-        let by_rate = context.rate_limiter.bytes_within(STEP_SECONDS);
+        let by_rate = context
+            .rate_limit()
+            .map_or(u64::MAX, |rate| rate.saturating_mul(STEP_SECONDS));
         let max_bytes = by_space.min(by_rate).clamp(MIN_STEP_BYTES, MAX_STEP_BYTES);
         let request = SpanPullRequest {
             extent: self.extent.clone(),
             scope: PullScope::NextStep { from, max_bytes },
             version: self.version,
         };
-        let mut pull = self
-            .interruptible(ReplicaPull::open(context, self.source, request))
-            .await??;
-        match self.interruptible(pull.next()).await?? {
-            PullItem::Step(step) if step.end >= from => Ok(step),
-            _ => Err(TransferError::OutsideExtent),
+        let remaining = TimeRange::new(from, UnixNanos::MAX);
+        self.interruptible(ReplicaPull::describe_step(context, self.source, request, remaining))
+            .await?
+    }
+
+    /// Returns those of the `slots` in which a span differs from the source's, for example by events that came later.
+    async fn compare_contents(&mut self, slots: SlotSet, starts: TimeRange) -> Result<SlotSet, TransferError> {
+        if slots.is_empty() {
+            return Ok(slots);
         }
+        let context = self.context;
+        let extent = self.extent.within(&slots);
+        let request = SpanPullRequest {
+            extent: extent.clone(),
+            scope: PullScope::Digests(DigestKind::Contents, starts),
+            version: self.version,
+        };
+        let theirs = ReplicaPull::describe_step(context, self.source, request, starts);
+        let ours = context
+            .replicas
+            .comparison_digests(DigestKind::Contents, extent, starts);
+        let (theirs, ours) = self.interruptible(futures::future::join(theirs, ours)).await?;
+        Ok(differing_slots(&theirs?.digests, &ours?.digests))
     }
 
     /// Stores all spans that the source sends, and returns the digests that end its response.
@@ -149,14 +175,7 @@ impl StepCopier<'_> {
         let context = self.context;
         let throttle = self.throttle;
         context.metrics.bytes.increment(bytes as u64);
-        let state = context.cluster.state().ok_or(TransferError::Aborted)?;
-        let targets: BTreeSet<NodeId> = state
-            .transfers
-            .running
-            .values()
-            .map(|transfer| transfer.spec.to)
-            .collect();
-        self.interruptible(throttle.wait(otlp_bytes, state.members.len(), targets.len()))
+        self.interruptible(context.wait_for_throttle(throttle, otlp_bytes))
             .await?;
         // Clients and other transfers have used space since the step began.
         context.require_space(bytes as u64).await
@@ -187,15 +206,5 @@ impl StepCopier<'_> {
             reason = &mut self.interruption => Err(reason),
             outcome = wait => Ok(outcome),
         }
-    }
-}
-
-impl TransferContext {
-    async fn require_space(&self, needed: u64) -> Result<(), TransferError> {
-        let available = self.replicas.transfer_space().await?;
-        if available < needed {
-            return Err(TransferError::NoSpace { needed, available });
-        }
-        Ok(())
     }
 }

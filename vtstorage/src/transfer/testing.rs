@@ -6,8 +6,8 @@ use super::throttle::TransferThrottle;
 use crate::hints::ByteRateLimiter;
 use async_trait::async_trait;
 use common_cluster::{
-    ClusterCommand, HintCount, NodeId, NodeQuery, NodeResponseStream, PeerNode, PullItemStream, ReplicaWrite,
-    SpanPullRequest, StorageNode,
+    ClusterCommand, ClusterState, FeatureLevel, HintCount, NodeId, NodeQuery, NodeResponseStream, PeerNode,
+    PullItemStream, ReplicaWrite, SpanPullRequest, StorageNode,
 };
 use common_model::ids::Epoch;
 use common_plan::contract::{QueryContext, QueryError, WriteError};
@@ -71,6 +71,12 @@ pub(super) async fn transfer_context(
     let other = Arc::new(MockPeer(Box::new(serve)));
     let cluster = single_node_cluster().await;
     let slots = cluster.state().unwrap().settings.slots;
+    let mut states = cluster.states();
+    let is_upgraded = |state: &ClusterState| state.level == FeatureLevel::NEWEST;
+    states
+        .wait_for(|state| state.as_deref().is_some_and(is_upgraded))
+        .await
+        .unwrap();
     for command in [
         ClusterCommand::AddMember(new_member(OTHER.0)),
         ClusterCommand::Place {
@@ -87,6 +93,7 @@ pub(super) async fn transfer_context(
         cluster: Arc::new(cluster),
         replicas: engine,
         find_peer: Arc::new(move |_| Some(other.clone() as Arc<dyn PeerNode>)),
+        bytes_per_second: 0,
         rate_limiter: ByteRateLimiter::new(0),
         rebalance_throttle: TransferThrottle::new(0.0, Arc::default()),
         restore_throttle: TransferThrottle::new(0.0, Arc::default()),

@@ -7,7 +7,7 @@
 
 use super::context::{POLL_INTERVAL, REPAIR_BACKOFF, TransferContext};
 use super::error::TransferError;
-use super::pull::{ReplicaPull, extent_for_pass};
+use super::pull::ReplicaPull;
 use crate::job::BackgroundJob;
 use common_base::backoff::Backoff;
 use common_cluster::{
@@ -74,7 +74,7 @@ impl LostWalRepair {
         // each check and never fetch anything.
         let last_epoch = match &self.current_loss {
             Some((known, last_epoch)) if *known == part => *last_epoch,
-            _ => state.epoch,
+            _ => self.context.begin_repair().await?,
         };
         self.current_loss = Some((part.clone(), last_epoch));
         let mut others = plan_peer_sync(&state, self.context.cluster.id(), last_epoch);
@@ -99,6 +99,7 @@ impl LostWalRepair {
         // Sync before the record of the loss is deleted. Otherwise a crash in between would lose the spans again,
         // unnoticed.
         self.context.replicas.sync().await?;
+        self.context.request_verification(&state).await?;
         self.engine.mark_repaired(vec![part]).await?;
         self.context.metrics.repaired_spans.increment(spans);
         self.current_loss = None;
@@ -114,35 +115,34 @@ impl LostWalRepair {
         since: UnixNanos,
     ) -> Result<u64, TransferError> {
         let age = Duration::from_nanos(UnixNanos::now().0.saturating_sub(since.0)) + ARRIVAL_TIME_MARGIN;
-        let slot_count = state.settings.slots;
-        let repair_id = UnixNanos::now().0;
+        self.context.replicas.apply_state(state);
         let mut spans = 0;
-        let passes = Leaf(&self.engine).wal_repair_pass_count(since.saturating_sub(ARRIVAL_TIME_MARGIN), slot_count);
-        for pass in 0..passes {
-            let _guard = self.context.extents_lock.read().await;
-            // Include later epochs, because a client may have resent the lost spans.
-            let all_epochs = extent_for_pass(&Extent::all(slot_count), pass, passes);
-            let mut known = Leaf(&self.engine).begin_wal_repair(all_epochs);
-            for (from, extent) in sources {
-                let extent = extent_for_pass(extent, pass, passes);
-                if extent.is_empty() {
-                    continue;
-                }
+        for (from, shared) in sources {
+            // An entry is read, moved and dropped as a whole, so a span that is only in another entry is missing.
+            for entry in state.split_by_entry(shared) {
                 for scope in pull_scopes(state, since, age) {
                     let request = SpanPullRequest {
-                        extent: extent.clone(),
+                        extent: entry.clone(),
                         scope,
                         version: state.version,
                     };
-                    let mut pull = ReplicaPull::open(&self.context, *from, request).await?;
-                    while let Some(write) = pull.next_write().await? {
-                        let stored = Leaf(&self.engine).store_lost_wal_spans(write, extent.slots, repair_id, known);
-                        let (updated, added) = stored.await.map_err(TransferError::Store)?;
-                        known = updated;
-                        spans += added;
-                    }
+                    spans += self.fetch_entry(*from, request).await?;
                 }
             }
+        }
+        Ok(spans)
+    }
+
+    async fn fetch_entry(&self, from: NodeId, request: SpanPullRequest) -> Result<u64, TransferError> {
+        let _guard = self.context.extents_lock.read().await;
+        let mut known = Leaf(&self.engine).begin_wal_repair(request.extent.clone());
+        let mut pull = ReplicaPull::open(&self.context, from, request).await?;
+        let mut spans = 0;
+        while let Some(write) = pull.next_write().await? {
+            let stored = Leaf(&self.engine).store_lost_wal_spans(write, known);
+            let (updated, added) = stored.await.map_err(TransferError::Store)?;
+            known = updated;
+            spans += added;
         }
         Ok(spans)
     }

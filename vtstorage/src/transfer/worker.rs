@@ -1,5 +1,5 @@
 //! Starts the background tasks: one for each transfer to this node, for as long as it is in the cluster state, and the
-//! jobs for garbage collection and repair.
+//! jobs for garbage collection, repair and verification.
 
 use super::anti_entropy::AntiEntropySync;
 use super::attempt::TransferCursor;
@@ -12,6 +12,8 @@ use super::metrics::TransferMetrics;
 use super::progress::TransferProgress;
 use super::slot_locks::SlotLocks;
 use super::throttle::{ClientWriteCounter, TransferThrottle};
+use super::verification::VerificationJob;
+use super::verification_schedule::VerificationScheduler;
 use super::wal_repair::LostWalRepair;
 use crate::hints::ByteRateLimiter;
 use crate::job::{BackgroundJob, JobRunner};
@@ -51,7 +53,8 @@ impl TransferWorker {
             cluster,
             replicas,
             find_peer,
-            rate_limiter: ByteRateLimiter::new(config.cluster_transfer_bytes_per_second.bytes()),
+            bytes_per_second: config.cluster_transfer_bytes_per_second.bytes(),
+            rate_limiter: ByteRateLimiter::new(0),
             rebalance_throttle: TransferThrottle::new(config.cluster_balance_share, written.clone()),
             restore_throttle: TransferThrottle::new(config.cluster_restore_share, written),
             metrics: TransferMetrics::new(),
@@ -62,28 +65,34 @@ impl TransferWorker {
         context.progress.publish_metrics();
         let gc_progress = ReplicaGcProgress::default();
         let gc = ReplicaGcJob::new(context.clone(), gc_progress.clone());
-        let tasks = vec![tokio::spawn(context.clone().spawn_transfers()), context.spawn_job(gc)];
+        let unrepairable = UnrepairablePartitions::default();
+        let tasks = vec![
+            tokio::spawn(context.clone().spawn_transfers()),
+            tokio::spawn(context.clone().report_waiting_work(config.rebalance_config().limits)),
+            context.spawn_job(gc),
+            context.spawn_job(BlockRepair::new(context.clone(), unrepairable.clone())),
+            context.spawn_job(VerificationScheduler::new(context.clone())),
+            context.spawn_job(VerificationJob::new(context.clone())),
+        ];
         Self {
             context,
-            unrepairable: UnrepairablePartitions::default(),
+            unrepairable,
             gc_progress,
             tasks,
         }
     }
 
-    /// Also starts the tasks that repair corrupt or lost data in this node's store from other replicas.
-    pub fn with_repair(mut self, engine: Arc<Engine>) -> Self {
-        let repair = BlockRepair::new(self.context.clone(), engine.clone(), self.unrepairable.clone());
-        let wal_repair = LostWalRepair::new(self.context.clone(), engine);
-        self.tasks
-            .extend([self.context.spawn_job(repair), self.context.spawn_job(wal_repair)]);
+    /// Also starts the task that fetches the spans that were lost from the WAL.
+    pub fn with_wal_repair(mut self, engine: Arc<Engine>) -> Self {
+        let repair = LostWalRepair::new(self.context.clone(), engine);
+        self.tasks.push(self.context.spawn_job(repair));
         self
     }
 
     /// Returns a handle for callers that need this node's store to have all spans of a partition that other replicas
     /// have.
-    pub fn anti_entropy_sync(&self, engine: Arc<Engine>) -> AntiEntropySync {
-        AntiEntropySync::new(self.context.clone(), engine)
+    pub fn anti_entropy_sync(&self) -> AntiEntropySync {
+        AntiEntropySync::new(self.context.clone())
     }
 
     /// Returns the handle that shows whether this node has dropped the spans of which it is no longer a replica.

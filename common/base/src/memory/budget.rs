@@ -36,6 +36,8 @@ pub enum MemoryConsumer {
     /// Queries, including the files that they parse and the responses that they render.
     Queries,
     RollupBuilds,
+    /// Transfers, repairs and the verification of replicas.
+    Replication,
 }
 
 impl MemoryConsumer {
@@ -50,6 +52,7 @@ impl MemoryConsumer {
             Self::BucketCache => "bucket_cache",
             Self::Queries => "queries",
             Self::RollupBuilds => "rollup_builds",
+            Self::Replication => "replication",
         }
     }
 
@@ -98,6 +101,7 @@ impl MemoryBudget {
             MemoryConsumer::Requests if self.role == ProcessRole::Insert => allowed / 4,
             MemoryConsumer::Requests | MemoryConsumer::WriteStreams => allowed / 8,
             MemoryConsumer::Heads | MemoryConsumer::RollupBuilds => allowed / 12,
+            MemoryConsumer::Replication => allowed / 6,
             MemoryConsumer::WriteBuffers => allowed / 16,
             MemoryConsumer::Deduplication => allowed / 24,
             MemoryConsumer::Caches => (spare / 4).max(allowed / 8),
@@ -146,6 +150,7 @@ mod tests {
             BucketCache,
             Queries,
             RollupBuilds,
+            Replication,
         ];
         let shares = consumers.map(|consumer| budget.share(consumer).bytes());
         assert!(!shares.contains(&0), "{shares:?}");

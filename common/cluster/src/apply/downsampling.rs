@@ -74,9 +74,7 @@ pub(super) fn apply_change(
 /// Runs after every state change. Aborts the attempt if the command may have changed which spans of its partition a
 /// node holds.
 pub(super) fn reconcile(state: &mut ClusterState, events: &[ClusterEvent]) {
-    // Closing partitions starts a new epoch but moves no data. It happens every midnight, and an attempt may take
-    // longer than a day.
-    if events.first() == Some(&ClusterEvent::DownsamplingChanged) {
+    if events.first().is_some_and(ClusterEvent::keeps_placement) {
         return;
     }
     // A node that was rolled back and has the only replica of a slot may have its full variant but not the downsampled

@@ -23,6 +23,7 @@ impl ClusterCommand {
             | Self::SetDown { .. }
             | Self::PauseTransfers { .. }
             | Self::KeepHistory { .. }
+            | Self::SetTransferRate { .. }
             | Self::AcceptLoss => false,
             // The node may have given up or been replaced by now. A member that does not exist would affect the number
             // of voters, and a member that has returned with its disk would be superseded.
@@ -87,6 +88,8 @@ impl ClusterCommand {
             Self::AcquireRemoteWriteLease(_) => true,
             // It is ignored unless it follows the current generation.
             Self::SetReaders(_) => true,
+            // Rounds and passes are numbered, and a needless round changes no spans.
+            Self::Verification(_) => true,
             // It changes nothing.
             Self::Barrier => true,
             // It lists the members that were polled, and is rejected if the membership differs.

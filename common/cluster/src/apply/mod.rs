@@ -23,6 +23,7 @@ mod tests;
 pub(super) mod tiering;
 mod tiering_after_loss;
 mod transfers;
+mod verification;
 
 use crate::state::event::{ClusterEvent, CommandOutcome, event_if};
 use crate::state::rejection::{CommandRejection, member_mut, require_member};
@@ -67,6 +68,7 @@ impl ClusterState {
             downsampling::reconcile(self, &events);
             tiering::reconcile(self, &events);
             tiering_after_loss::reconcile(self, &events);
+            verification::reconcile(self, &events);
             self.version += 1;
         }
         if events.iter().any(|event| matches!(event, ClusterEvent::Placed(_))) {
@@ -236,6 +238,8 @@ fn apply_rebalancing_or_upgrade(
         ClusterCommand::SetReaders(assignment) => readers::set(state, assignment),
         ClusterCommand::PauseTransfers { paused } => Ok(transfers::pause(state, *paused)),
         ClusterCommand::KeepHistory { keep } => Ok(transfers::keep_history(state, *keep)),
+        ClusterCommand::SetTransferRate { bytes_per_second } => Ok(transfers::set_rate(state, *bytes_per_second)),
+        ClusterCommand::Verification(change) => Ok(verification::apply_change(state, change)),
         ClusterCommand::AcceptLoss => Ok(transfers::accept_loss(state)),
         ClusterCommand::NextEpoch { epoch } => next_epoch(state, *epoch),
         ClusterCommand::RaiseLevel { level, members } => raise_level(state, *level, members),

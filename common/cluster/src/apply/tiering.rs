@@ -97,11 +97,8 @@ pub(super) fn reconcile(state: &mut ClusterState, events: &[ClusterEvent]) {
         };
         Arc::make_mut(&mut state.tiering).excluded_members.retain(is_missing);
     }
-    // Closing partitions starts a new epoch but moves no data. It happens every midnight, and an upload may take longer
-    // than a day.
-    let is_closing = events.first() == Some(&ClusterEvent::DownsamplingChanged);
     if state.tiering.current_upload().is_some()
-        && !is_closing
+        && !events.first().is_some_and(ClusterEvent::keeps_placement)
         && events.iter().any(ClusterEvent::may_change_replica_data)
     {
         Arc::make_mut(&mut state.tiering).job = None;

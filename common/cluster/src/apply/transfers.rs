@@ -191,6 +191,11 @@ pub(super) fn keep_history(state: &mut ClusterState, keep: bool) -> Vec<ClusterE
     event_if(changed, ClusterEvent::HistoryKept(keep))
 }
 
+pub(super) fn set_rate(state: &mut ClusterState, bytes_per_second: Option<u64>) -> Vec<ClusterEvent> {
+    let before = std::mem::replace(&mut state.transfers.bytes_per_second, bytes_per_second);
+    event_if(before != bytes_per_second, ClusterEvent::SettingsChanged)
+}
+
 pub(super) fn rejoin(state: &mut ClusterState, node: NodeId) -> Result<Vec<ClusterEvent>, CommandRejection> {
     let member = member_mut(state, node)?;
     let changed = std::mem::replace(&mut member.state, MemberState::Active) != MemberState::Active;
@@ -203,6 +208,10 @@ pub(super) fn set_down(state: &mut ClusterState, node: NodeId) -> Result<Vec<Clu
         return Ok(Vec::new());
     }
     member.state = MemberState::Down;
+    if state.level >= FeatureLevel::VERIFICATION {
+        let former = state.transfers.former_slots.entry(node).or_default();
+        former.extend(&state.placement.owned_slots(node));
+    }
     Ok(vec![ClusterEvent::Down(node)])
 }
 
@@ -254,11 +263,26 @@ pub(super) fn reconcile(state: &mut ClusterState) -> Vec<ClusterEvent> {
     };
     for (slot, history) in (0..).map(Slot).zip(&mut state.placement.slots) {
         reset_lost_counts(history);
-        if !busy.contains(slot) {
-            merge_equal_entries(history, recovery_epoch);
+        if !busy.contains(slot)
+            && let Some(epoch) = merge_equal_entries(history, recovery_epoch)
+            && state.level >= FeatureLevel::VERIFICATION
+        {
+            state.verification.record_merge(epoch);
         }
     }
+    forget_former_slots(state);
     events
+}
+
+/// Forgets the former slots of nodes that own slots again, or cannot get any. They may then drop the other spans.
+fn forget_former_slots(state: &mut ClusterState) {
+    state.transfers.former_slots.retain(|node, _| {
+        state.members.get(node).is_some_and(|member| {
+            let awaits_slots =
+                || member.can_own_slots() && !member.full && state.placement.owned_slots(*node).is_empty();
+            member.state == MemberState::Down || awaits_slots()
+        })
+    });
 }
 
 /// Resets the count of lost replicas in entries that all owners hold again.
@@ -272,16 +296,20 @@ fn reset_lost_counts(history: &mut [PlacementEntry]) {
     }
 }
 
-fn merge_equal_entries(history: &mut Vec<PlacementEntry>, boundary: Epoch) {
+/// Returns the first epoch of the earliest entry that was merged into its predecessor.
+fn merge_equal_entries(history: &mut Vec<PlacementEntry>, boundary: Epoch) -> Option<Epoch> {
+    let mut merged_from = None;
     let nodes = |entry: &PlacementEntry| entry.replicas.iter().copied().collect::<BTreeSet<_>>();
     history.dedup_by(|later, before| {
         let same = later.replicas.len() == before.replicas.len()
             && nodes(later) == nodes(before)
             && (boundary == Epoch(0) || later.from != boundary);
         if same {
+            merged_from.get_or_insert(later.from);
             before.lost = before.lost.max(later.lost);
             before.replicas = std::mem::take(&mut later.replicas);
         }
         same
     });
+    merged_from
 }

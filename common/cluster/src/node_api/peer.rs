@@ -42,6 +42,20 @@ pub enum PullScope {
     NextStep { from: UnixNanos, max_bytes: u64 },
     /// The spans that start within the range of such a step. The source may send them as blocks.
     Step(TimeRange),
+    /// No spans, but a [`TransferStep`] with digests. Requires [`crate::FeatureLevel::VERIFICATION`].
+    Digests(DigestKind, TimeRange),
+}
+
+/// The digests that a replica computes for the beginning of a range of start times. Each row counts, whatever its epoch.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum DigestKind {
+    /// Identities and durations, up to the end of the first partition with spans. The range must consist of whole
+    /// days. These digests are stored, so that unchanged blocks are read once.
+    Partition,
+    /// Identities and durations, of as many spans as a node can compare in memory.
+    Step,
+    /// The complete contents of all spans in the range.
+    Contents,
 }
 
 /// A part of a transfer that is copied and verified on its own: the spans within a range of start times.
@@ -74,7 +88,7 @@ pub enum PullItem {
     Write(ReplicaWrite),
     /// A block in the storage format.
     Block(Bytes),
-    /// The only item of the response to [`PullScope::NextStep`].
+    /// The only item of the response to [`PullScope::NextStep`] and [`PullScope::Digests`].
     Step(TransferStep),
     /// The last item: the digests of all non-empty slots in the extent.
     End(BTreeMap<Slot, SlotDigest>),

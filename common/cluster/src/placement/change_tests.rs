@@ -4,7 +4,11 @@ use super::assign_owners;
 use super::holders::SlotHolders;
 use super::shares::target_shares;
 use super::tests::{check_even, loads, members, settings};
-use crate::{ClusterMember, ClusterSettings, MemberState, NodeId, Placement, PlacementEntry, SlotOwners};
+use crate::testing::state_after_join;
+use crate::{
+    ClusterCommand, ClusterMember, ClusterSettings, MemberState, NodeId, Placement, PlacementEntry, SlotOwners,
+    next_placement,
+};
 use common_model::ids::Epoch;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -219,6 +223,22 @@ fn returning_nodes_keep_the_slots_that_repair_has_not_replaced() {
         assert!(displaced.is_disjoint(&ids(&all[remaining..])), "{case}");
         cluster.check_stable(all);
     });
+}
+
+#[test]
+fn node_that_returns_after_the_repair_gets_its_former_slots() {
+    for count in [3, 4, 6] {
+        let node = NodeId(2);
+        let mut state = state_after_join(count, count);
+        let former = state.placement.owned_slots(node);
+        state.apply(&ClusterCommand::SetDown { node }).unwrap();
+        state.placement = Placement::new(next_placement(&state, state.members.values()));
+        state.apply(&ClusterCommand::Rejoin { node }).unwrap();
+        let owned = Placement::new(next_placement(&state, state.members.values())).owned_slots(node);
+        let new_slots = owned.iter().filter(|slot| !former.contains(*slot)).count();
+        // Shares may differ by the tolerance of the balance.
+        assert!(new_slots * 20 < owned.len(), "{new_slots} with {count} nodes");
+    }
 }
 
 #[test]

@@ -9,7 +9,8 @@
 //! a disk, so that spans would move constantly.
 //!
 //! After a join, a node holds more than its share until rebalancing has moved the surplus and the node has dropped it.
-//! Meanwhile it may exceed its limit by a margin without losing slots or partitions.
+//! Meanwhile it may exceed its limit by a margin without losing slots or partitions. The same margin keeps the oldest
+//! partitions while it stores the new spans of a node that is down.
 
 use crate::{
     ClusterMember, ClusterState, HeartbeatReport, HeartbeatReports, MemberState, NodeId, estimate_slot_bytes,
@@ -28,10 +29,12 @@ pub struct DiskCapacity {
     pub data_bytes: u64,
     /// Maximum space for spans, given the node's flags and the unrelated files on the disk.
     pub limit_bytes: u64,
-    /// The most that a drain may leave on the node. Beyond it, partitions are deleted or the disk is nearly full.
+    /// The most that transfers may leave on the node. Beyond it, partitions are deleted or the disk is nearly full.
     pub ceiling_bytes: u64,
     /// Space used by unrelated files.
     pub unrelated_bytes: u64,
+    /// The size of the largest recent day that has ended; 0 if there is none.
+    pub day_bytes: u64,
 }
 
 impl DiskCapacity {
@@ -95,7 +98,10 @@ pub fn must_drop_days(state: &ClusterState, reports: &HeartbeatReports, node: No
     };
     let planner = CapacityPlanner::new(state, reports);
     let all_reported = planner.members.iter().all(|member| reports.contains_key(&member.id));
-    (member.full || all_reported) && !planner.will_fit(member) && !planner.can_relieve(&[node])
+    (member.full || all_reported)
+        && !planner.will_fit(member)
+        && !planner.can_await_down_nodes(member)
+        && !planner.can_relieve(&[node])
 }
 
 /// Returns the nodes that should get their share back (`false`), or else those that should give up their slots for lack
@@ -166,6 +172,15 @@ impl<'a> CapacityPlanner<'a> {
             && share < capacity.limit_bytes
             && capacity.data_bytes.saturating_sub(share) > share / SHARE_ERROR_DIVISOR
             && capacity.data_bytes < capacity.tolerated_bytes()
+    }
+
+    /// True if a node that is down still holds replicas, so that its return would relieve the member, and the member
+    /// can wait for that.
+    fn can_await_down_nodes(&self, member: &ClusterMember) -> bool {
+        let is_awaited =
+            |other: &ClusterMember| other.state == MemberState::Down && self.state.placement.references(other.id);
+        let is_tolerated = |capacity: DiskCapacity| capacity.data_bytes < capacity.tolerated_bytes();
+        !member.full && self.capacity(member).is_some_and(is_tolerated) && self.state.members.values().any(is_awaited)
     }
 
     fn replication_factor(&self) -> usize {
@@ -323,6 +338,7 @@ mod tests {
                 data_bytes: *data,
                 limit_bytes: 850u64.saturating_sub(*unrelated),
                 ceiling_bytes: 925u64.saturating_sub(*unrelated),
+                day_bytes: 0,
                 unrelated_bytes: *unrelated,
             };
             let capacities = self.data.iter().zip(&self.unrelated).map(capacity);

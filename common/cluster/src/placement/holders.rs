@@ -29,6 +29,8 @@ pub(super) struct SlotHolders {
     replicas: Vec<NodeId>,
     /// The replicas that are no longer owners, each with the epoch that follows the last one that it holds.
     pub(super) former_owners: BTreeMap<NodeId, Epoch>,
+    /// The nodes that were down and may have been replaced since, but have not dropped their spans.
+    pub(super) leftover_holders: Vec<NodeId>,
     reader: Option<NodeId>,
 }
 
@@ -40,6 +42,7 @@ impl SlotHolders {
             complete: owners.to_vec(),
             replicas: owners.to_vec(),
             former_owners: BTreeMap::new(),
+            leftover_holders: Vec::new(),
             reader: None,
         }
     }
@@ -65,7 +68,7 @@ impl SlotHolders {
     }
 
     pub(super) fn has_spans_on(&self, node: NodeId) -> bool {
-        self.replicas.contains(&node)
+        self.replicas.contains(&node) || self.leftover_holders.contains(&node)
     }
 
     pub(super) fn is_complete_on(&self, node: NodeId) -> bool {

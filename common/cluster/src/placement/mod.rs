@@ -39,7 +39,16 @@ pub use disk_pressure::{
 /// A node that is draining or under disk pressure owns nothing as long as there are enough other nodes. A node that
 /// currently rejects spans gets no slots that it did not already own.
 pub fn next_placement<'m>(state: &ClusterState, members: impl IntoIterator<Item = &'m ClusterMember>) -> SlotOwners {
-    let holders = |slot| SlotHolders::from_history(state.placement.history(slot), state.reader(slot));
+    let holders = |slot| {
+        let mut holders = SlotHolders::from_history(state.placement.history(slot), state.reader(slot));
+        let former = state
+            .transfers
+            .former_slots
+            .iter()
+            .filter(|(_, slots)| slots.contains(slot));
+        holders.leftover_holders = former.map(|(node, _)| *node).collect();
+        holders
+    };
     let previous: Vec<SlotHolders> = (0..state.settings.slots).map(Slot).map(holders).collect();
     assign_owners(&previous, members, &state.settings)
 }

@@ -1,17 +1,15 @@
 //! Checks whether a node can be drained. This happens before the command is proposed: a drain that can never
 //! finish would leave the node without new spans, and the cluster without its capacity.
 
+use super::space::{ShareChange, SpaceForecast};
 use crate::state::rejection::{CommandRejection, require_member};
-use crate::{
-    ClusterCommand, ClusterState, FeatureLevel, HeartbeatReports, MemberState, NodeId, estimate_slot_bytes,
-    next_placement,
-};
+use crate::{ClusterCommand, ClusterState, FeatureLevel, HeartbeatReports, MemberState, NodeId, next_placement};
 
 /// A drain would give some node more spans than it has space for.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
-    "the spans do not fit on the remaining nodes: {addr} would hold about {needed_mib} MiB, and has disk space for \
-     {available_mib} MiB. Add a storage node, expand the disks or shorten the retention first"
+    "the spans do not fit on the remaining nodes: {addr} would hold about {needed_mib} MiB with a day of new spans, and \
+     has disk space for {available_mib} MiB. Add a storage node, expand the disks or shorten the retention first"
 )]
 pub struct DrainDoesNotFit {
     addr: String,
@@ -58,17 +56,16 @@ pub fn check_drain_fits(
     }
     // A full node gets no slots now, but would get its share as soon as it had any space.
     members.values_mut().for_each(|member| member.full = false);
-    let slot_bytes = estimate_slot_bytes(state, reports).unwrap_or(0);
+    let forecast = SpaceForecast::new(state, reports);
     let before = state.placement.all_owners();
     let after = next_placement(state, members.values());
     let overfull = members.values().filter_map(|member| {
         let slot_count = |owners: &[Vec<NodeId>]| owners.iter().filter(|nodes| nodes.contains(&member.id)).count();
-        let available = reports.get(&member.id)?.capacity?.ceiling_bytes;
-        let needed = slot_bytes.saturating_mul(slot_count(&after) as u64);
-        (slot_count(&after) > slot_count(&before) && needed > available).then(|| DrainDoesNotFit {
+        let shortfall = forecast.shortfall(member.id, slot_count(&after), ShareChange::Grows)?;
+        (slot_count(&after) > slot_count(&before)).then(|| DrainDoesNotFit {
             addr: member.addr.clone(),
-            needed_mib: needed.div_ceil(1 << 20),
-            available_mib: available >> 20,
+            needed_mib: shortfall.needed_bytes.div_ceil(1 << 20),
+            available_mib: shortfall.available_bytes >> 20,
         })
     });
     overfull

@@ -37,6 +37,7 @@ fn may_stay(state: &ClusterState, reports: &HeartbeatReports, slot: Slot, entry:
         .iter()
         .any(|other| other.replicas.len() > owners.len());
     let must_move = has_surplus
+        || state.verification.split_duplicates.contains(slot)
         || entry.replicas.len() < owners.len()
         || entry.replicas.iter().any(must_give_up)
         || zone_count(state, &entry.replicas) < zone_count(state, owners)

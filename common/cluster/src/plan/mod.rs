@@ -21,4 +21,5 @@ pub(super) mod repair;
 pub(super) mod replication;
 #[cfg(test)]
 mod replication_tests;
+pub(super) mod space;
 pub(super) mod trace_reads;

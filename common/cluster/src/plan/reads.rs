@@ -259,6 +259,45 @@ fn is_same_history(history: &[PlacementEntry], other: &[PlacementEntry]) -> bool
 }
 
 impl ClusterState {
+    /// Returns the slots and epochs that `node` is a replica of.
+    pub fn held_extent(&self, node: NodeId) -> Extent {
+        let mut ranges: BTreeMap<(Epoch, Epoch), SlotSet> = BTreeMap::new();
+        for slot in (0..self.settings.slots).map(Slot) {
+            if self.placement.is_complete_on(slot, node) {
+                ranges.entry((Epoch(0), Epoch(u32::MAX))).or_default().insert(slot);
+                continue;
+            }
+            let entries = self.placement.epoch_ranges(slot);
+            for (epochs, _) in entries.filter(|(_, entry)| entry.replicas.contains(&node)) {
+                ranges.entry(epochs).or_default().insert(slot);
+            }
+        }
+        Extent {
+            slots: self.settings.slots,
+            ranges: ranges
+                .into_iter()
+                .map(|(epochs, slots)| ExtentRange { epochs, slots })
+                .collect(),
+        }
+    }
+
+    /// Splits an extent into parts in which each slot has epochs of only one history entry.
+    pub fn split_by_entry(&self, extent: &Extent) -> Vec<Extent> {
+        let mut parts: BTreeMap<Epochs, SlotSet> = BTreeMap::new();
+        for range in &extent.ranges {
+            for slot in range.slots.iter() {
+                for (epochs, _) in replicas_between(&self.placement, slot, range.epochs) {
+                    parts.entry(epochs).or_default().insert(slot);
+                }
+            }
+        }
+        let to_extent = |(epochs, slots)| Extent {
+            slots: extent.slots,
+            ranges: vec![ExtentRange { epochs, slots }],
+        };
+        parts.into_iter().map(to_extent).collect()
+    }
+
     /// Returns all nodes that hold part of the extent in this state.
     pub fn holders(&self, extent: &Extent) -> BTreeSet<NodeId> {
         let runs = slot_runs(self, extent);

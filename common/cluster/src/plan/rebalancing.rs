@@ -2,6 +2,7 @@
 //! owners of their slot, except those that `history` leaves in place.
 
 use super::history::zone_count;
+use super::space::{ShareChange, SpaceForecast, SpaceShortfall};
 use crate::{
     ClusterMember, ClusterState, HeartbeatReports, MemberState, NodeId, PlacementEntry, Slot, SlotSet, TransferSpec,
     estimate_slot_bytes, is_short_of_space, pending_replica_changes,
@@ -38,8 +39,11 @@ pub struct RebalancePlan {
     pub begin: Vec<TransferSpec>,
     pub release: Vec<ReplicaRelease>,
     /// Number of replicas, per slot and epoch range, that are misplaced but cannot be moved or dropped yet: their
-    /// epochs are not sealed, no usable node has them, an owner is not usable, or queries still read them.
+    /// epochs are not sealed, no usable node has them, an owner is not usable or lacks space, or queries still read
+    /// them.
     pub waiting: usize,
+    /// The owners that receive no stored spans, because their share would not fit.
+    pub shortfalls: BTreeMap<NodeId, SpaceShortfall>,
 }
 
 /// The order in which transfers start.
@@ -59,6 +63,8 @@ enum TransferPriority {
 struct TransferGroupKey {
     priority: TransferPriority,
     donor_fill: Reverse<u64>,
+    /// Slots that the target has in part go first, because they inflate the estimated size of a slot.
+    is_new_to_target: bool,
     epochs: (Epoch, Epoch),
     from: NodeId,
     to: NodeId,
@@ -82,6 +88,8 @@ pub fn plan_rebalancing(
             .filter(|node| usable(*node) && state.in_sync(*node))
             .collect(),
         fill_permille: OnceCell::new(),
+        forecast: OnceCell::new(),
+        slot_counts: OnceCell::new(),
     };
     let mut plan = RebalancePlan::default();
     let mut groups: BTreeMap<TransferGroupKey, SlotSet> = BTreeMap::new();
@@ -106,6 +114,7 @@ pub fn plan_rebalancing(
             } else if let Some(group) = planner.next_transfer(slot, epochs, entry) {
                 groups.entry(group).or_default().insert(slot);
             } else {
+                plan.shortfalls.extend(planner.shortfalls(slot, entry));
                 plan.waiting += misplaced;
             }
         }
@@ -128,8 +137,11 @@ struct TransferPlanner<'a> {
     state: &'a ClusterState,
     reports: &'a HeartbeatReports,
     usable: BTreeSet<NodeId>,
-    /// Computed on demand, because the leader plans several times per second and usually has nothing to move.
+    /// This and the following fields are computed on demand, because the leader plans several times per second and
+    /// usually has nothing to move.
     fill_permille: OnceCell<BTreeMap<NodeId, u64>>,
+    forecast: OnceCell<SpaceForecast<'a>>,
+    slot_counts: OnceCell<BTreeMap<NodeId, usize>>,
 }
 
 impl TransferPlanner<'_> {
@@ -189,9 +201,12 @@ impl TransferPlanner<'_> {
         let fill = self
             .fill_permille
             .get_or_init(|| fill_permille(self.state, self.reports));
+        let history = self.state.placement.history(slot).iter();
+        let mut earlier = history.take_while(|other| other.from < entry.from);
         Some(TransferGroupKey {
             priority,
             donor_fill: Reverse(donor.and_then(|node| fill.get(&node).copied()).unwrap_or(0)),
+            is_new_to_target: !earlier.any(|other| other.replicas.contains(&to)),
             epochs,
             from,
             to,
@@ -231,8 +246,39 @@ impl TransferPlanner<'_> {
         let owners = self.state.placement.owners(slot).iter().filter_map(member);
         owners
             .filter(|owner| !entry.replicas.contains(&owner.id) && self.usable.contains(&owner.id) && !owner.full)
+            .filter(|owner| self.shortfall(owner.id, entry, donor).is_none())
             .min_by_key(replicas_in_zone)
             .map(|target| target.id)
+    }
+
+    /// Returns the owners that lack both the entry and the space for it.
+    fn shortfalls(&self, slot: Slot, entry: &PlacementEntry) -> Vec<(NodeId, SpaceShortfall)> {
+        let donor = self.choose_donor(slot, entry);
+        let owners = self.state.placement.owners(slot).iter().copied();
+        owners
+            .filter(|owner| !entry.replicas.contains(owner))
+            .filter_map(|owner| Some((owner, self.shortfall(owner, entry, donor)?)))
+            .collect()
+    }
+
+    /// Applies the rule for disk space to a transfer of `entry` that replaces `donor` with `target`.
+    fn shortfall(&self, target: NodeId, entry: &PlacementEntry, donor: Option<NodeId>) -> Option<SpaceShortfall> {
+        let change = match donor.and_then(|node| self.state.member(node)) {
+            Some(donor) if !donor.is_active() => ShareChange::Grows,
+            // Doing nothing would already cost partitions or writes, so any relief is better.
+            Some(donor) if donor.disk_pressure || is_short_of_space(self.state, self.reports, donor.id) => return None,
+            Some(_) => ShareChange::Fills,
+            None if entry.lost > 0 => ShareChange::Fills,
+            None => ShareChange::Grows,
+        };
+        let slot_counts = self.slot_counts.get_or_init(|| {
+            let count = |node: &NodeId| (*node, self.state.placement.owned_slots(*node).len());
+            self.state.members.keys().map(count).collect()
+        });
+        let forecast = self
+            .forecast
+            .get_or_init(|| SpaceForecast::new(self.state, self.reports));
+        forecast.shortfall(target, *slot_counts.get(&target)?, change)
     }
 
     /// True if a transfer to this node may wait indefinitely, because the node is stale or close to its disk limit.

@@ -4,20 +4,23 @@ use crate::{ClusterState, Extent, ExtentRange, NodeId, ReadPlan, Slot, SlotSet, 
 use common_model::ids::Epoch;
 use std::collections::BTreeMap;
 
-/// For all data in `epochs` that `node` is a replica of, chooses another replica that is in sync and `usable`. Data
-/// without such a replica is returned in `missing`.
+/// For each history entry that overlaps `epochs` and that `node` is a replica of, chooses another replica that is in sync
+/// and `usable`. Data without such a replica is returned in `missing`.
+///
+/// The plan covers whole entries up to the epoch `last`, because another replica may have a span under any epoch of the
+/// entry: it may have received only the retry of a request.
 pub fn plan_repair(
     state: &ClusterState,
     node: NodeId,
     epochs: (Epoch, Epoch),
+    last: Epoch,
     usable: impl Fn(NodeId) -> bool,
 ) -> ReadPlan {
     let mut held: BTreeMap<(Epoch, Epoch), SlotSet> = BTreeMap::new();
     for slot in (0..state.settings.slots).map(Slot) {
         for ((from, end), entry) in state.placement.epoch_ranges(slot) {
-            let overlap = (from.max(epochs.0), end.min(epochs.1));
-            if overlap.0 <= overlap.1 && entry.replicas.contains(&node) {
-                held.entry(overlap).or_default().insert(slot);
+            if from <= epochs.1.min(last) && epochs.0 <= end && entry.replicas.contains(&node) {
+                held.entry((from, end.min(last))).or_default().insert(slot);
             }
         }
     }
@@ -83,19 +86,24 @@ mod tests {
     #[test]
     fn lost_data_is_fetched_from_other_replicas() {
         let state = state();
-        let old = plan_repair(&state, X, (Epoch(1), Epoch(1)), |_| true);
+        let old = plan_repair(&state, X, (Epoch(1), Epoch(1)), Epoch(2), |_| true);
         assert_eq!((slots(&old, Y), slots(&old, Z)), (16, 0));
-        let new = plan_repair(&state, X, (Epoch(2), Epoch(2)), |_| true);
+        assert_eq!(
+            old.nodes[&Y].slots_at(Epoch(2)).len(),
+            8,
+            "the entries of the odd slots continue"
+        );
+        let new = plan_repair(&state, X, (Epoch(2), Epoch(2)), Epoch(2), |_| true);
         assert_eq!((slots(&new, Y), slots(&new, Z), slots(&new, X)), (8, 8, 0));
         assert!(new.missing.is_empty());
-        let without = plan_repair(&state, X, (Epoch(2), Epoch(2)), |id| id != Z);
+        let without = plan_repair(&state, X, (Epoch(2), Epoch(2)), Epoch(2), |id| id != Z);
         assert_eq!((slots(&without, Y), without.missing.slot_set().len()), (8, 8));
     }
 
     #[test]
     fn node_does_not_repair_data_it_is_not_a_replica_of() {
         let state = state();
-        let plan = plan_repair(&state, Z, (Epoch(1), Epoch(1)), |_| true);
+        let plan = plan_repair(&state, Z, (Epoch(1), Epoch(1)), Epoch(2), |_| true);
         assert!(plan.nodes.is_empty() && plan.missing.is_empty());
     }
 

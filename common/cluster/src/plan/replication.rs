@@ -185,6 +185,16 @@ pub fn replicas_to_restore(state: &ClusterState, node: NodeId) -> usize {
     (0..state.settings.slots).map(Slot).map(to_restore).sum()
 }
 
+impl ClusterState {
+    /// True if a node is up and has no known reason to differ from other replicas: hints, corruption or an erasure.
+    pub fn is_comparable(&self, reports: &HeartbeatReports, node: NodeId) -> bool {
+        self.member(node)
+            .is_some_and(|member| member.in_sync() && !member.stopped)
+            && reports.get(&node).is_some_and(|report| report.corrupt_items == 0)
+            && self.erasures.active().all(|erasure| erasure.done_by.contains(&node))
+    }
+}
+
 /// True if other nodes are replacing this one. It may return with its data, but that is not relied on.
 fn is_down_or_removed(state: &ClusterState, node: NodeId) -> bool {
     state

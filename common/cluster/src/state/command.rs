@@ -4,7 +4,7 @@ use crate::{
     BackupOwnerChange, ClusterId, ClusterSettings, CountdownTick, DiskLimit, DownsamplingChange, ErasureChange,
     ExplicitFlags, FeatureLevel, LifecycleFlags, MembersKey, NewMember, NodeId, NodeWeight, PartitionReopening,
     PendingDiskLimit, ReaderAssignment, RemoteWriteLease, ResolvedFlags, SlotOwners, SlotSet, SlownessChange,
-    SplitBrainBranch, TenantChange, TieringChange, TransferSpec,
+    SplitBrainBranch, TenantChange, TieringChange, TransferSpec, VerificationChange,
 };
 use common_model::date::Date;
 use common_model::ids::Epoch;
@@ -227,6 +227,10 @@ pub enum ClusterCommand {
     PauseTransfers { paused: bool },
     /// Sets whether stored spans stay on their nodes when slots are reassigned for balance.
     KeepHistory { keep: bool },
+    /// Sets [`crate::RebalancingState::bytes_per_second`].
+    SetTransferRate { bytes_per_second: Option<u64> },
+    /// Requests, begins or advances a comparison of all replicas.
+    Verification(VerificationChange),
     /// Accepts the loss of data that no node holds, so that it is no longer reported as missing.
     AcceptLoss,
     /// Gives a restored cluster its final id. Does nothing unless the cluster still has the `provisional` one.
@@ -305,6 +309,7 @@ impl ClusterCommand {
             Self::AssignClusterId { .. } => FeatureLevel::SAFE_RESTORES,
             Self::SetReaders(_) => FeatureLevel::SCALE_OUT,
             Self::SetWeights(_) => FeatureLevel::SCALE_OUT,
+            Self::SetTransferRate { .. } | Self::Verification(_) => FeatureLevel::VERIFICATION,
             Self::Init { .. }
             | Self::AddMember(_)
             | Self::UpdateMember { .. }

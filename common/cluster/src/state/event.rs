@@ -123,12 +123,20 @@ pub enum ClusterEvent {
     TieringChanged,
     /// The deployment has a new job or a new id in its backup location.
     BackupOwnerChanged,
+    /// A verification was requested, begun or advanced.
+    VerificationChanged,
     /// An event from a leader of a later release that this release does not know.
     #[serde(untagged)]
     Newer(serde_json::Value),
 }
 
 impl ClusterEvent {
+    /// True for the first event of a command that may start a new epoch, but moves no data. That happens every day, so
+    /// it must not abort downsampling or an upload, which may take longer.
+    pub(crate) fn keeps_placement(&self) -> bool {
+        matches!(self, Self::DownsamplingChanged | Self::VerificationChanged)
+    }
+
     /// True if the event may change which spans of a read-only partition a node holds. That invalidates the replicas'
     /// reports on the partition.
     pub(crate) fn may_change_replica_data(&self) -> bool {

@@ -36,8 +36,10 @@ impl FeatureLevel {
     pub const SCALE_OUT: Self = Self(11);
     /// Each restore has its own identity, and backups belong to a deployment.
     pub const SAFE_RESTORES: Self = Self(12);
+    /// Replicas are verified, and the rate of transfers is a cluster setting.
+    pub const VERIFICATION: Self = Self(13);
     /// The highest level that this binary supports.
-    pub const NEWEST: Self = Self::SAFE_RESTORES;
+    pub const NEWEST: Self = Self::VERIFICATION;
 }
 
 impl Default for FeatureLevel {

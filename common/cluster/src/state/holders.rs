@@ -5,10 +5,18 @@
 //! node with only some entries has either all spans of the slot or none. If it has none, it does not report the slot.
 //! In any other case the reports differ, and the next attempt waits until that slot is rebalanced.
 
-use crate::{ClusterState, FeatureLevel, MemberState, NodeId, Placement, PlacementEntry, Slot, UnsettledReplicas};
+use crate::{
+    ClusterState, FeatureLevel, MemberState, NodeId, Placement, PlacementEntry, Slot, SlotSet, UnsettledReplicas,
+};
 use std::collections::BTreeSet;
 
 impl Placement {
+    /// Returns the slots whose new spans go to `node`.
+    pub fn owned_slots(&self, node: NodeId) -> SlotSet {
+        let slots = (0..).map(Slot).take(self.slots.len());
+        slots.filter(|slot| self.owners(*slot).contains(&node)).collect()
+    }
+
     /// Returns the nodes that are a replica in any entry.
     pub fn replica_nodes(&self) -> BTreeSet<NodeId> {
         let entries = self.slots.iter().flatten();

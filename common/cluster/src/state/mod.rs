@@ -25,11 +25,12 @@ pub(super) mod tenants;
 pub(super) mod tiering;
 pub(super) mod transfer;
 pub(super) mod trash;
+pub(super) mod verification;
 pub(super) mod weight;
 
 use crate::{
     BackupOwner, ClusterId, ClusterMember, ClusterSettings, FeatureLevel, MembersKeyState, NodeId, ReaderAssignment,
-    RebalancingState, RemoteWriteLease, SettledFlagValues, Slot,
+    RebalancingState, RemoteWriteLease, SettledFlagValues, Slot, VerificationState,
 };
 use common_model::date::Date;
 use common_model::ids::Epoch;
@@ -228,6 +229,9 @@ pub struct ClusterState {
     /// Only visible to storage nodes.
     #[serde(default, skip_serializing_if = "BackupOwner::is_empty")]
     pub backup_owner: BackupOwner,
+    /// Only visible to storage nodes.
+    #[serde(default, skip_serializing_if = "VerificationState::is_empty")]
+    pub verification: VerificationState,
 }
 
 impl ClusterState {
@@ -260,6 +264,7 @@ impl ClusterState {
             tiering: Arc::default(),
             readers: ReaderAssignment::default(),
             backup_owner: BackupOwner::default(),
+            verification: VerificationState::default(),
         }
     }
 

@@ -42,6 +42,14 @@ pub struct RebalancingState {
     #[serde(default)]
     pub keeps_history: bool,
     pub running: BTreeMap<u64, SlotTransfer>,
+    /// The rate at which each node may copy spans from others, where 0 means no limit. It replaces the limits of the
+    /// nodes' flags.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes_per_second: Option<u64>,
+    /// The slots that a node owned when it was declared down, until it owns slots again. Its disk still has their
+    /// spans, even if other nodes have replaced it as a replica.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub former_slots: BTreeMap<NodeId, SlotSet>,
 }
 
 impl RebalancingState {

@@ -1,6 +1,7 @@
 //! Responses of the endpoints that report the status of a cluster.
 
 use super::settings::{ClusterSettingsInfo, PendingChangeInfo, TrashBatchInfo};
+use super::verification::VerificationInfo;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
@@ -118,6 +119,25 @@ pub struct ClusterStatusResponse {
     /// Problems that are unrelated to replication, each with its remedy.
     pub warnings: Vec<String>,
     pub node: RespondingNodeInfo,
+    #[serde(default)]
+    pub verification: VerificationInfo,
+    /// What would happen if the largest node or zone stayed down. `null` while the disks of some nodes are unknown.
+    #[serde(default)]
+    pub outage: Option<OutageInfo>,
+}
+
+/// The effect of the worst outage of one node or one zone.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+pub struct OutageInfo {
+    /// The address of the node, or `zone` and the name of the zone.
+    pub without: String,
+    /// True if the other nodes could recreate its replicas, and keep space for a day of new spans.
+    pub can_absorb: bool,
+    /// The disk space that the fullest of them lacks for that.
+    pub missing_bytes: u64,
+    /// For how long their free space lasts for new spans, if nothing is copied or expires. `null` if no spans are
+    /// stored yet, or fewer nodes remain than the replication factor.
+    pub ingestion_seconds: Option<u64>,
 }
 
 /// The storage node that served the request.

@@ -16,3 +16,4 @@ pub mod standalone_status;
 pub mod tenants;
 pub mod tiering;
 pub mod usage;
+pub mod verification;

@@ -17,6 +17,10 @@ pub struct ClusterSettingsInfo {
     pub today: Option<String>,
     /// Date of the oldest retained partition.
     pub kept_from: String,
+    /// The bytes per second that each node may copy from others, such as `50MiB`; `unlimited`; or `default` if the
+    /// nodes' flags apply.
+    #[serde(default)]
+    pub transfer_rate: String,
     #[serde(flatten)]
     pub lifecycle: EffectiveLifecycleInfo,
     #[serde(flatten)]
@@ -119,6 +123,9 @@ pub enum TrashAction {
 pub struct ClusterSettingsRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication_factor: Option<u8>,
+    /// The bytes per second that each node may copy from others, such as `50MiB`; `unlimited`; or `default`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub transfer_rate: Option<String>,
     /// The default retention, in the format of `--retentionPeriod`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<String>,
@@ -172,6 +179,7 @@ impl From<StandaloneSettingsRequest> for ClusterSettingsRequest {
     fn from(request: StandaloneSettingsRequest) -> Self {
         Self {
             replication_factor: None,
+            transfer_rate: None,
             retention: request.retention,
             today: None,
             kept_from: request.kept_from,

@@ -4,7 +4,7 @@ use super::proto::{self, BlockFrame, PullEnd, PullFrame, PullRequest};
 use super::write_frames::{self, WriteAssembler};
 use super::{MAX_FRAME_PAYLOAD_BYTES, messages};
 use bytes::{Bytes, BytesMut};
-use common_cluster::{PullItem, PullScope, Slot, SlotDigest, SpanPullRequest, TransferStep};
+use common_cluster::{DigestKind, PullItem, PullScope, Slot, SlotDigest, SpanPullRequest, TransferStep};
 use common_model::date::Date;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::WriteError;
@@ -31,14 +31,24 @@ pub fn request_to_proto(pull: &SpanPullRequest) -> PullRequest {
                 max_bytes,
             });
         }
-        PullScope::Step(starts) => {
-            request.step = Some(proto::StepRange {
-                first_start: starts.start.0,
-                last_start: starts.end.0,
+        PullScope::Step(starts) => request.step = Some(range_to_proto(starts)),
+        PullScope::Digests(kind, starts) => {
+            request.step = Some(range_to_proto(starts));
+            request.set_digests(match kind {
+                DigestKind::Partition => proto::DigestKind::Partition,
+                DigestKind::Step => proto::DigestKind::Step,
+                DigestKind::Contents => proto::DigestKind::Contents,
             });
         }
     }
     request
+}
+
+fn range_to_proto(starts: TimeRange) -> proto::StepRange {
+    proto::StepRange {
+        first_start: starts.start.0,
+        last_start: starts.end.0,
+    }
 }
 
 /// The inverse of [`request_to_proto`].
@@ -62,7 +72,16 @@ fn scope_from_proto(request: &PullRequest) -> PullScope {
         };
     }
     if let Some(step) = &request.step {
-        return PullScope::Step(TimeRange::new(UnixNanos(step.first_start), UnixNanos(step.last_start)));
+        let starts = TimeRange::new(UnixNanos(step.first_start), UnixNanos(step.last_start));
+        if request.digests.is_none() {
+            return PullScope::Step(starts);
+        }
+        let kind = match request.digests() {
+            proto::DigestKind::Partition => DigestKind::Partition,
+            proto::DigestKind::Step => DigestKind::Step,
+            proto::DigestKind::Contents => DigestKind::Contents,
+        };
+        return PullScope::Digests(kind, starts);
     }
     match (request.day, request.came_within_seconds) {
         (Some(day), _) => PullScope::Day(Date(day)),
@@ -203,6 +222,9 @@ mod tests {
         for scope in [
             PullScope::NextStep { from, max_bytes: 7 },
             PullScope::Step(TimeRange::new(from, end)),
+            PullScope::Digests(DigestKind::Partition, TimeRange::new(from, end)),
+            PullScope::Digests(DigestKind::Step, TimeRange::new(from, end)),
+            PullScope::Digests(DigestKind::Contents, TimeRange::new(from, end)),
         ] {
             let pull = SpanPullRequest {
                 extent: Extent::all(16),

@@ -77,6 +77,7 @@ fn state_to_proto(state: &ClusterState) -> proto::ClusterState {
         members_key: _,
         erasures: _,
         backup_owner: _,
+        verification: _,
         tenants,
         downsampling,
         tiering: bucket,
@@ -205,6 +206,7 @@ fn state_from_proto(state: proto::ClusterState) -> Result<ClusterState, StateFra
         members_key: None,
         erasures: Default::default(),
         backup_owner: Default::default(),
+        verification: Default::default(),
         tenants: tenants_from_proto(&state.tenants).into(),
         tiering: TieringState {
             bucket_only_before: Date(state.bucket_only_before),

@@ -46,8 +46,8 @@ pub use aggregate::rollup::{ReaderRole, RollupMaintenance, RollupSources};
 pub use cold::ColdPartitions;
 pub use query::{CorruptionFlag, TraceIndex};
 pub use replication::{
-    DigestBuilder, DownsampleRequest, ExportStream, KnownSpans, TenantTraceSet, WalRepairState, downsample_block,
-    identity_hashes, traces_in_block, visit_copy_hashes,
+    DigestBuilder, DownsampleRequest, DuplicateSearch, ExportStream, KnownSpans, TenantTraceSet, WalRepairState,
+    downsample_block, identity_hashes, traces_in_block, visit_copy_hashes,
 };
 pub use span_counts::{SpanCounter, SpansByTenant};
 pub use vtstorage_format::rollup::RollupKind;

@@ -6,6 +6,7 @@ use crate::store::control::merges::MergeControl;
 use crate::store::disk::families;
 use crate::store::disk::rocks::RESUME_FREE_BYTES;
 use crate::store::memory::heads::HeadManager;
+use crate::store::policy::capacity::{DeletionThresholds, growth_bytes};
 use crate::store::policy::disk_floor::{free_bytes_to_resume, is_read_only};
 use crate::store::policy::rewrite_space::{RewriteSpace, working_bytes};
 use crate::store::setup::disk_space::DiskSpace;
@@ -37,6 +38,7 @@ pub(crate) struct DiskMonitor {
     merges: Arc<MergeControl>,
     corruption: Arc<CorruptionTracker>,
     space: Mutex<DiskSpace>,
+    thresholds: Mutex<DeletionThresholds>,
     read_only: AtomicBool,
     /// True if the free space has been above the floor at any check since the start.
     has_had_space: AtomicBool,
@@ -57,6 +59,7 @@ impl DiskMonitor {
     ) -> Self {
         Self {
             space: Mutex::default(),
+            thresholds: Mutex::default(),
             read_only: AtomicBool::default(),
             has_had_space: AtomicBool::default(),
             store_bytes: AtomicU64::default(),
@@ -161,9 +164,36 @@ impl DiskMonitor {
         }
     }
 
-    /// Returns the free space that ingestion does not need.
+    /// Returns the free space that ingestion does not need, for work that gives it back.
     pub(crate) fn spare_bytes(&self) -> u64 {
         self.rewrite_space().spare_bytes()
+    }
+
+    /// Returns the space that background work may fill for good: transfers, repairs and derived data.
+    pub(crate) fn growth_bytes(&self) -> u64 {
+        if self.is_read_only() {
+            return 0;
+        }
+        let thresholds = *self.thresholds.lock();
+        let mut space = self.rewrite_space();
+        if thresholds.limits.max_bytes > 0 {
+            // A transfer can add a lot between two checks.
+            space.store_bytes = self.measure_store();
+        }
+        growth_bytes(space, thresholds)
+    }
+
+    pub(crate) fn set_thresholds(&self, thresholds: DeletionThresholds) {
+        *self.thresholds.lock() = thresholds;
+    }
+
+    fn measure_store(&self) -> u64 {
+        let rocks = &self.context.rocks;
+        rocks
+            .partition_families()
+            .iter()
+            .map(|name| rocks.family_size(name))
+            .sum()
     }
 
     pub(crate) fn record_borrowed(&self, bytes: u64) {
@@ -210,11 +240,7 @@ impl DiskMonitor {
     /// Checks the free space, and enters or leaves read-only mode.
     pub(crate) fn check_space(&self) -> Result<DiskSpace, StorageError> {
         let rocks = &self.context.rocks;
-        let store_bytes = rocks
-            .partition_families()
-            .iter()
-            .map(|name| rocks.family_size(name))
-            .sum();
+        let store_bytes = self.measure_store();
         self.store_bytes.store(store_bytes, Ordering::Relaxed);
         // Read before the free space, because a rewrite clears it after it has given the space back.
         let credit = self.borrowing_credit();

@@ -154,7 +154,8 @@ impl FilterBuilder {
             Coverage::Complete(_) => Instant::now(),
         };
         let is_overdue = since.elapsed() >= round.policy.delay;
-        let can_build = self.can_write(day) && self.disk.spare_bytes() >= MIN_SPARE_BYTES;
+        let can_build =
+            self.can_write(day) && self.disk.spare_bytes() >= MIN_SPARE_BYTES && self.disk.growth_bytes() > 0;
         for (block, weight) in uncovered {
             let is_large = weight >= round.policy.min_large_weight;
             let is_due = is_overdue || (is_large && Some(block) > filters.newest_block());

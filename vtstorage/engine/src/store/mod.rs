@@ -18,6 +18,7 @@
 //! | `reclaim` | Grants disk space to rewrites, and returns that of replaced blocks to the file system |
 //! | `corruption` | Detects unreadable blocks |
 //! | `usage` | Storage usage by tenant and partition |
+//! | `digest_records` | The stored digests with which replicas are compared |
 //! | `filter_builder` | Builds the group filters through which queries skip blocks |
 //! | `dedup` | Keeps exactly one record of each span visible |
 //! | `flush` | Turns heads into blocks |
@@ -38,6 +39,7 @@ mod blocks;
 mod control;
 mod corruption;
 mod dedup;
+mod digest_records;
 mod disk;
 mod disk_monitor;
 mod engine;
@@ -79,6 +81,8 @@ mod tests;
 pub use blocks::BlockFinder;
 pub use control::background;
 pub use control::query_cpu::{CpuAccount, FilterValueHashes};
+pub(crate) use dedup::DuplicateCandidate;
+pub(crate) use digest_records::{DigestGroup, DigestRecord, DigestRecords};
 pub use disk::catalog::{PartitionCatalog, SeenInterval, SpanName};
 pub use disk::corruption_record::CorruptPart;
 pub use disk::directory::lock_directory;

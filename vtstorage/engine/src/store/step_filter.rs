@@ -4,13 +4,13 @@
 use crate::store::memory::view::{HeadBatch, StoreView};
 use common_cluster::{Extent, Slot};
 use common_model::date::Date;
-use common_model::ids::TenantId;
+use common_model::ids::{Epoch, TenantId};
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::query::{Column, SpanField};
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::batch::SpanBatch;
-use vtstorage_format::block::{BlockRows, SlotRowSelection, StoredBlock};
+use vtstorage_format::block::{BlockRows, EncodedBlock, SlotRowSelection, StoredBlock};
 use vtstorage_format::rows::{LoadedColumn, LoadedValues, RowSet, RowSource as _};
 
 const NANOS_PER_MINUTE: u64 = 60_000_000_000;
@@ -32,10 +32,17 @@ impl StepFilter {
     }
 
     pub(crate) fn may_match(&self, block: &StoredBlock) -> bool {
-        let epoch = block.epoch().placement_epoch();
+        self.overlaps(block.epoch(), block.summary.min_start, block.summary.max_start)
+    }
+
+    pub(crate) fn may_match_head(&self, head: &HeadBatch) -> bool {
+        self.overlaps(head.batch.epoch, head.min_start, head.max_start)
+    }
+
+    fn overlaps(&self, epoch: Epoch, min_start: u64, max_start: u64) -> bool {
+        let epoch = epoch.placement_epoch();
         let mut ranges = self.extent.ranges.iter();
-        self.starts
-            .overlaps(UnixNanos(block.summary.min_start), UnixNanos(block.summary.max_start))
+        self.starts.overlaps(UnixNanos(min_start), UnixNanos(max_start))
             && ranges.any(|range| (range.epochs.0..=range.epochs.1).contains(&epoch))
     }
 
@@ -54,6 +61,19 @@ impl StepFilter {
             }
         }
         matching
+    }
+
+    /// Decodes a block from another node, and checks that all its spans match.
+    pub(crate) fn unpack(&self, packed: &[u8]) -> Result<(EncodedBlock, Vec<SpanBatch>), StorageError> {
+        let (block, batches) = EncodedBlock::unpack(packed)?;
+        // Other spans would escape the verification of the step, and could duplicate spans that queries read.
+        if !batches.iter().all(|batch| self.batch_rows(batch).is_full()) {
+            return Err(StorageError::corrupt(
+                "transferred block",
+                "it has spans that were not requested",
+            ));
+        }
+        Ok((block, batches))
     }
 
     /// Returns the matching rows of a head batch that the view includes.

@@ -202,13 +202,16 @@ fn disk_capacity_to_proto(capacity: DiskCapacity) -> proto::Room {
         limit_bytes: limit,
         ceiling_bytes: ceiling,
         unrelated_bytes: foreign,
+        day_bytes: day,
     } = capacity;
     proto::Room {
         disk,
         data,
         limit,
         foreign,
-        ceiling,
+        // Zero would mean that this release does not send it.
+        ceiling: ceiling.max(1),
+        day,
     }
 }
 
@@ -217,7 +220,12 @@ fn disk_capacity_from_proto(message: &proto::Room) -> DiskCapacity {
         disk_bytes: message.disk,
         data_bytes: message.data,
         limit_bytes: message.limit,
-        ceiling_bytes: message.ceiling.max(message.limit),
+        ceiling_bytes: if message.ceiling == 0 {
+            message.limit
+        } else {
+            message.ceiling
+        },
+        day_bytes: message.day,
         unrelated_bytes: message.foreign,
     }
 }
@@ -373,6 +381,7 @@ mod tests {
                 limit_bytes: 9,
                 ceiling_bytes: 11,
                 unrelated_bytes: 10,
+                day_bytes: 2,
             }),
             position: PROGRESS,
         };

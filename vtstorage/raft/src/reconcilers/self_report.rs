@@ -270,7 +270,22 @@ fn next_update(core: &ClusterCore, state: &ClusterState) -> Option<ClusterComman
     {
         return Some(command);
     }
-    drop_partitions_for_space(core, state)
+    replace_hint_target(core, state).or_else(|| drop_partitions_for_space(core, state))
+}
+
+/// Declares a node down before `--cluster.repairAfter` if its hints run out of space, because writes would then be
+/// rejected. Its new spans go to other owners instead, where they take far less space.
+fn replace_hint_target(core: &ClusterCore, state: &ClusterState) -> Option<ClusterCommand> {
+    core.rebalancing.repair_after?;
+    let reports = core.live_nodes.reports()?;
+    let is_unreachable = |member: &&ClusterMember| member.is_active() && !reports.contains_key(&member.id);
+    let mut unreachable = state.members.values().filter(is_unreachable);
+    let node = unreachable
+        .find(|member| core.store.is_short_of_hint_space(member.id))?
+        .id;
+    let can_take_over = |member: &&ClusterMember| member.can_own_slots() && reports.contains_key(&member.id);
+    let remaining = state.members.values().filter(can_take_over).count();
+    (remaining >= usize::from(state.settings.replication_factor)).then_some(ClusterCommand::SetDown { node })
 }
 
 /// Asks all nodes to drop old partitions that do not fit on this node, unless other nodes can take over its slots

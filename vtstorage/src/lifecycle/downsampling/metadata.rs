@@ -1,6 +1,6 @@
 //! The view of the metadata store that downsampling needs.
 
-use crate::lifecycle::metadata_store::{MetadataError, MetadataStore, ReplicaHealth, held_extent};
+use crate::lifecycle::metadata_store::{MetadataError, MetadataStore, ReplicaHealth};
 use crate::lifecycle::trash_period;
 use common_cluster::{
     ClusterCommand, ClusterState, DownsamplingChange, DownsamplingContext, DownsamplingState, EffectiveSetting, Extent,
@@ -75,7 +75,7 @@ impl DownsamplingMetadata {
     /// Waits until there are no in-flight writes to complete partitions, and returns the extent that this node holds.
     pub(super) async fn drained_held_extent(&self, snapshot: &DownsamplingSnapshot) -> Result<Extent, MetadataError> {
         self.store.wait_for_in_flight_writes(&snapshot.state).await?;
-        Ok(held_extent(&snapshot.state, self.store.node_id()))
+        Ok(snapshot.state.held_extent(self.store.node_id()))
     }
 
     /// Checks that all replicas of a partition are available and readable.

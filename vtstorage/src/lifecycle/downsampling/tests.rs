@@ -23,6 +23,7 @@ use futures::StreamExt as _;
 use std::path::Path;
 use std::sync::Arc;
 use vtstorage_engine::leaf::{DownsampleRequest, Leaf};
+use vtstorage_engine::replicas::RepairableStore as _;
 use vtstorage_engine::store::testing::{TODAY, assert_consistent, environment, open_with, trace_id};
 use vtstorage_engine::store::{Engine, Failpoint, FailpointConfig, StoreEnvironment, StoreView, VariantSelector};
 use vtstorage_format::batch::{SpanBatch, SpanReader};
@@ -424,18 +425,22 @@ async fn repair_fetches_a_span_that_only_one_variant_lacks() {
     target.engine.apply_downsampling_state(1, &source.engine.downsampling());
     let from = Leaf(&source.engine);
     let to = Leaf(&target.engine);
-    for (repair, includes_downsampled) in [(1, false), (2, true)] {
+    for includes_downsampled in [false, true] {
         assert_ne!(
             from.digest(all.clone()).await.unwrap(),
             to.digest(all.clone()).await.unwrap()
         );
         for day in (DAY - 1).through(DAY + 2) {
-            let mut known = to.known_spans(day, all.clone()).await.unwrap();
+            let known = target.engine.known_spans(all.clone(), day.time_range()).await.unwrap();
             let mut writes = from.export_day(all.clone(), Some(day));
             while let Some(write) = writes.next().await.transpose().unwrap() {
                 if includes_downsampled || !write.epoch.is_downsampled() {
-                    let nonce = u64::from(day.0) << 8 | repair;
-                    to.store_missing(write, 16, nonce, &mut known).await.unwrap();
+                    let item = common_cluster::PullItem::Write(write);
+                    target
+                        .engine
+                        .store_missing(item, all.clone(), day.time_range(), &known)
+                        .await
+                        .unwrap();
                 }
             }
         }

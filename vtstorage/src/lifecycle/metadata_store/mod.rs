@@ -10,13 +10,11 @@ pub(crate) use raft::RaftMetadataStore;
 
 use async_trait::async_trait;
 use common_cluster::{
-    ClusterCommand, ClusterState, CommandRejection, ErasureAdmin, Extent, ExtentRange, NodeId, NodeTenantUsage, Slot,
-    SlotSet,
+    ClusterCommand, ClusterState, CommandRejection, ErasureAdmin, Extent, NodeId, NodeTenantUsage, Slot, SlotSet,
 };
 use common_model::date::Date;
-use common_model::ids::{Epoch, TenantId};
+use common_model::ids::TenantId;
 use common_plan::contract::WriteError;
-use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
@@ -156,28 +154,6 @@ impl dyn MetadataStore {
         let applied = states.wait_for(|state| state.as_ref().is_some_and(|state| state.version >= version));
         // The command is committed, whether this node catches up or not.
         let _ = timeout(max_wait, applied).await;
-    }
-}
-
-/// Returns the slots and epochs that `node` is a replica of.
-pub(crate) fn held_extent(state: &ClusterState, node: NodeId) -> Extent {
-    let mut ranges: BTreeMap<(Epoch, Epoch), SlotSet> = BTreeMap::new();
-    for slot in (0..state.settings.slots).map(Slot) {
-        if state.placement.is_complete_on(slot, node) {
-            ranges.entry((Epoch(0), Epoch(u32::MAX))).or_default().insert(slot);
-            continue;
-        }
-        let entries = state.placement.epoch_ranges(slot);
-        for (epochs, _) in entries.filter(|(_, entry)| entry.replicas.contains(&node)) {
-            ranges.entry(epochs).or_default().insert(slot);
-        }
-    }
-    Extent {
-        slots: state.settings.slots,
-        ranges: ranges
-            .into_iter()
-            .map(|(epochs, slots)| ExtentRange { epochs, slots })
-            .collect(),
     }
 }
 

@@ -119,9 +119,6 @@ impl MetadataStore for RaftMetadataStore {
     }
 
     async fn sync_from_replicas(&self, days: RangeInclusive<Date>, slots: &SlotSet) -> Result<(), WriteError> {
-        if slots.is_empty() {
-            return Ok(());
-        }
         let spans = self.anti_entropy.sync_from_replicas(days, slots).await?;
         if spans > 0 {
             tracing::info!(

@@ -4,7 +4,6 @@
 use super::folder::OwnedFolder;
 use super::gc::ObjectGcState;
 use super::{TieringError, TieringService, to_cold_run};
-use crate::lifecycle::metadata_store::held_extent;
 use common_cluster::{
     ClusterState, ColdRun, Extent, NodeId, Slot, SlotDigest, SlotSet, TieringChange, TieringState, UploadReport,
 };
@@ -75,7 +74,7 @@ impl TieringService {
             .store
             .sync_from_replicas(day..=day, &folder.snapshot.tiering.differing)
             .await?;
-        let held_extent = held_extent(&folder.snapshot.state, node);
+        let held_extent = folder.snapshot.state.held_extent(node);
         let tombstones = self.engine.tombstones();
         let local_digests = Leaf(&self.engine).partition_digest(held_extent.clone(), day, tombstones.clone());
         let local_digests = local_digests.await?;

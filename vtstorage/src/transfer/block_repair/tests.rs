@@ -1,11 +1,15 @@
 //! Tests block repair against a mock replica, which may be unable to supply the data.
 
 use super::*;
-use crate::transfer::testing;
-use common_cluster::{PullItem, PullItemStream, ReplicaWrite, RequestPart, Slot};
+use crate::transfer::test_store::{TestStore, sample_spans};
+use crate::transfer::{serve_pull, testing};
+use common_cluster::{
+    ClusterCommand, PullItem, PullItemStream, ReplicaWrite, RequestPart, Slot, SlotDigest, TransferStep,
+};
 use common_model::ids::{RequestId, TenantId};
 use futures::StreamExt as _;
 use vtstorage_disk::error::StorageError;
+use vtstorage_engine::store::Engine;
 use vtstorage_engine::store::testing::{TODAY, assert_contains_exactly, message, open, spans, trace_id, write};
 
 /// Another replica of all spans written under the second epoch.
@@ -17,9 +21,19 @@ struct MockSourceReplica {
 }
 
 impl MockSourceReplica {
-    fn pull(&self) -> PullItemStream {
+    fn pull(&self, scope: PullScope) -> PullItemStream {
         if let Some(error) = self.pull_error.lock().clone() {
             return futures::stream::iter([Err(error)]).boxed();
+        }
+        if let PullScope::Digests(_, starts) = scope {
+            // No store has these digests, so all slots are fetched.
+            let digests = (0..16).map(|slot| (Slot(slot), SlotDigest::default())).collect();
+            let step = TransferStep {
+                end: starts.end,
+                digests,
+                ..TransferStep::default()
+            };
+            return futures::stream::iter([Ok(PullItem::Step(step))]).boxed();
         }
         let writes = self.writes.clone().into_iter().map(PullItem::Write);
         let items = writes.chain([PullItem::End(BTreeMap::new())]);
@@ -28,7 +42,17 @@ impl MockSourceReplica {
 }
 
 async fn transfer_context(other: Arc<MockSourceReplica>, engine: Arc<Engine>) -> Arc<TransferContext> {
-    testing::transfer_context(move |_| other.pull(), engine).await
+    testing::transfer_context(move |pull| other.pull(pull.scope), engine).await
+}
+
+/// Takes the first step of a repair, which starts a new epoch, and seals the previous one.
+async fn begin(context: Arc<TransferContext>, parts: Vec<CorruptPart>) -> BlockRepair {
+    let mut repair = BlockRepair::new(context.clone(), UnrepairablePartitions::default());
+    let outcome = repair.repair_partition(TODAY, parts).await;
+    assert!(matches!(outcome, Ok(BlockRepairOutcome::Waiting)));
+    let epoch = repair.last_epochs[&TODAY].1;
+    context.cluster.propose(ClusterCommand::Seal { epoch }).await.unwrap();
+    repair
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -39,11 +63,12 @@ async fn partition_is_emptied_only_if_replicas_can_supply_all_of_it() {
     engine.force_flush().await.unwrap();
     let other = Arc::new(MockSourceReplica::default());
     let context = transfer_context(other.clone(), engine.clone()).await;
-    let mut repair = BlockRepair::new(context, engine.clone(), UnrepairablePartitions::default());
+
     let index = CorruptPart {
         epoch: Some(2),
         ..CorruptPart::index(TODAY, &StorageError::Closed)
     };
+    let mut repair = begin(context, vec![index.clone()]).await;
     let has_blocks = || engine.view().blocks().next().is_some();
 
     // The repair waits for a replica that is down, but not for one that is corrupt itself.
@@ -99,7 +124,7 @@ async fn spans_outside_the_requested_extent_are_not_stored() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), &[]);
     let context = transfer_context(Arc::new(replica_with_spans(Epoch(1))), engine.clone()).await;
-    let mut repair = BlockRepair::new(context, engine.clone(), UnrepairablePartitions::default());
+    let mut repair = begin(context, vec![corrupt_block(2)]).await;
     let outcome = repair.repair_partition(TODAY, vec![corrupt_block(2)]).await;
     assert!(matches!(outcome, Err(TransferError::OutsideExtent)));
     assert_eq!(engine.stats().head_rows, 0);
@@ -112,7 +137,7 @@ async fn available_spans_are_fetched_even_if_others_are_lost() {
     let other = replica_with_spans(Epoch(2));
     let context = transfer_context(Arc::new(other), engine.clone()).await;
     assert_eq!(context.cluster.state().unwrap().settings.slots, 16);
-    let mut repair = BlockRepair::new(context, engine.clone(), UnrepairablePartitions::default());
+    let mut repair = begin(context, vec![corrupt_block(1), corrupt_block(2)]).await;
     // Under the first epoch, this node was the only replica.
     let outcome = repair
         .repair_partition(TODAY, vec![corrupt_block(1), corrupt_block(2)])
@@ -133,11 +158,38 @@ async fn spans_under_another_epoch_of_the_same_history_entry_are_not_stored_agai
         let request = replica_with_spans(local_epoch).writes.remove(0);
         engine.write_replica(request, 16, &state.placement).await.unwrap();
 
-        let mut repair = BlockRepair::new(context, engine.clone(), UnrepairablePartitions::default());
+        let mut repair = begin(context, vec![corrupt_block(2)]).await;
         let outcome = repair.repair_partition(TODAY, vec![corrupt_block(2)]).await;
         assert!(matches!(outcome, Ok(BlockRepairOutcome::Repaired { spans }) if spans == missing));
         if missing == 0 {
             assert_contains_exactly(&engine.view(), spans(0, 10, 1));
         }
     }
+}
+
+#[tokio::test]
+async fn spans_are_fetched_from_a_replica_that_received_only_the_retry_under_a_later_epoch() {
+    let all = sample_spans(20);
+    let [local, other] = [TestStore::new(), TestStore::new()];
+    other.write(Epoch(2), &all[..10]).await;
+    other.write(Epoch(3), &all[10..]).await;
+    let source = other.engine.clone();
+    let serve = move |pull| serve_pull(source.clone(), pull).unwrap();
+    let context = testing::transfer_context(serve, local.engine.clone()).await;
+    let mut repair = begin(context, vec![corrupt_block(2)]).await;
+    repair.repair_partition(TODAY, vec![corrupt_block(2)]).await.unwrap();
+    assert_eq!(local.spans(), all);
+}
+
+#[tokio::test]
+async fn the_retry_of_a_lost_request_is_stored_again() {
+    let all = sample_spans(5);
+    let local = TestStore::new();
+    local.write(Epoch(2), &all).await;
+    local.engine.discard(common_cluster::Extent::all(16)).await.unwrap();
+    let context = transfer_context(Arc::default(), local.engine.clone()).await;
+    begin(context, vec![corrupt_block(2)]).await;
+    let local = local.restart();
+    local.write(Epoch(2), &all).await;
+    assert_eq!(local.spans(), all);
 }

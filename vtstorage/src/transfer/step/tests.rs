@@ -2,125 +2,20 @@
 
 use super::*;
 use crate::transfer::serve_pull;
+use crate::transfer::test_store::{DISK_BYTES, EPOCH, SLOTS, TestStore, sample_spans};
 use crate::transfer::testing::{OTHER, transfer_context};
-use common_cluster::{
-    DownsamplingRecord, DownsamplingStage, DownsamplingState, ErasureId, ErasureRequest, ExtentRange, Placement,
-    RequestPart,
-};
-use common_model::erasure::{AttributeOwner, ErasureList, ErasureTarget, ListedSpan, sha256};
+use common_cluster::{DownsamplingRecord, DownsamplingStage, DownsamplingState, ExtentRange};
+use common_model::erasure::{AttributeOwner, ErasureTarget};
 use common_model::ids::{Epoch, TenantId};
-use common_model::otlp::{decode, encode::protobuf};
 use common_model::span::Span;
 use common_model::time::NANOS_PER_DAY;
 use futures::{FutureExt as _, StreamExt as _, future, stream};
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use tempfile::TempDir;
+use std::sync::atomic::Ordering;
 use tokio::sync::Notify;
 use vtstorage_engine::replicas::ReplicaStore;
 use vtstorage_engine::store::testing::*;
-use vtstorage_engine::store::{DiskSpace, Engine, StoreEnvironment};
-
-const SLOTS: u16 = 16;
-const EPOCH: Epoch = Epoch(1);
-const DISK_BYTES: u64 = 100 << 30;
-
-struct TestStore {
-    engine: Arc<Engine>,
-    free_bytes: Arc<AtomicU64>,
-    dir: TempDir,
-}
-
-impl TestStore {
-    fn new() -> Self {
-        Self::open(tempfile::tempdir().unwrap())
-    }
-
-    fn open(dir: TempDir) -> Self {
-        let free_bytes = Arc::new(AtomicU64::new(DISK_BYTES));
-        let free = free_bytes.clone();
-        let environment = StoreEnvironment {
-            disk: Arc::new(move |_| {
-                Ok(DiskSpace {
-                    free: free.load(Ordering::Relaxed),
-                    total: DISK_BYTES,
-                })
-            }),
-            ..environment()
-        };
-        let engine = open_with(dir.path(), &[], environment);
-        Self {
-            engine,
-            free_bytes,
-            dir,
-        }
-    }
-
-    async fn with_block(spans: &[Span]) -> Self {
-        let store = Self::new();
-        store.write(EPOCH, spans).await;
-        store.engine.force_flush().await.unwrap();
-        store
-    }
-
-    fn restart(self) -> Self {
-        drop(self.engine);
-        Self::open(self.dir)
-    }
-
-    async fn write(&self, epoch: Epoch, spans: &[Span]) {
-        let payload = protobuf(spans);
-        let length = payload.len() as u32;
-        let part = RequestPart {
-            id: RequestId(xxh3_128(&payload)),
-            slots: SlotSet::all(SLOTS),
-            bytes: length,
-        };
-        let write = ReplicaWrite {
-            tenant: TenantId(0),
-            epoch,
-            parts: vec![part],
-            length,
-            payload: payload.into(),
-            compressed: false,
-        };
-        self.engine
-            .write_replica(write, SLOTS, &Placement::default())
-            .await
-            .unwrap();
-    }
-
-    async fn erase(&self, id: u64, target: ErasureTarget, span: &Span) {
-        let mut list = ErasureList::new(TenantId(0), target.clone());
-        list.add(span.trace_id, ListedSpan::from_span(span));
-        let text = list.to_text();
-        let request = ErasureRequest {
-            id: ErasureId(id),
-            tenant: TenantId(0),
-            target,
-            user: None,
-            requested_at: 0,
-            reason: String::new(),
-            filter_sha256: String::new(),
-            list_sha256: sha256(text.as_bytes()),
-            entries: 1,
-            traces: 1,
-            spans: 1,
-            days: [TODAY].into(),
-        };
-        self.engine.store_erasure_list(request.id, text.into()).await.unwrap();
-        self.engine.hide_erased(vec![request]).await.unwrap();
-    }
-
-    fn spans(&self) -> Vec<Span> {
-        visible_spans(&self.engine.stored_view())
-    }
-}
-
-fn sample_spans(count: u64) -> Vec<Span> {
-    sorted_spans(decode::spans(&message("shop", spans(0, count, 3))).unwrap())
-}
 
 /// Returns the first `slots` slots under the first two epochs.
 fn extent(slots: u16) -> Extent {
@@ -141,6 +36,7 @@ fn copier(context: &TransferContext, extent: Extent) -> StepCopier<'_> {
         extent,
         version: 0,
         step_id: [1, 1, 1],
+        has_leftovers: false,
         throttle: &context.rebalance_throttle,
         interruption: future::pending().boxed(),
     }
@@ -171,10 +67,14 @@ async fn transfer(
         serve_pull(source.clone(), pull).unwrap().take(max_items).boxed()
     };
     let context = transfer_context(serve, target.engine.clone()).await;
-    target.engine.discard_leftovers(extent.clone()).await.unwrap();
+    let has_leftovers = target.engine.has_leftovers(extent.clone()).await.unwrap();
     let mut from = UnixNanos(0);
     let outcome = loop {
-        match copier(&context, extent.clone()).copy_step(from).await {
+        let copier = StepCopier {
+            has_leftovers,
+            ..copier(&context, extent.clone())
+        };
+        match copier.copy_step(from).await {
             Ok(step) if step.end < UnixNanos::MAX => from = UnixNanos(step.end.0 + 1),
             outcome => break outcome.map(drop),
         }
@@ -243,6 +143,17 @@ async fn leftovers_of_former_ownership_are_replaced_although_their_digests_match
     let target = TestStore::with_block(&[first_part]).await;
     transfer_all(&source, &target).await;
     assert_eq!(target.spans(), source.spans());
+}
+
+#[tokio::test]
+async fn leftovers_with_the_same_contents_are_not_copied_again() {
+    let all = sample_spans(300);
+    let source = TestStore::with_block(&all).await;
+    let target = TestStore::with_block(&all[..100]).await;
+    target.write(EPOCH, &all[100..]).await;
+    let (outcome, fetched) = transfer(&source, &target, extent(SLOTS), None).await;
+    outcome.unwrap();
+    assert_eq!((fetched, target.spans()), (Vec::new(), all));
 }
 
 #[tokio::test]

@@ -4,10 +4,9 @@ use super::identity::{SpanIdentityVisitor, UnreadableBlockCallback};
 use crate::leaf::Leaf;
 use crate::leaf::extent::ExtentFilter;
 use crate::store::{HeadBatch, StoreView, VariantSelector, background};
-use common_cluster::{Extent, ExtentRange, Slot, SlotDigest, SlotSet};
+use common_cluster::{Extent, Slot, SlotDigest, SlotSet};
 use common_model::date::Date;
 use common_model::erasure::TombstoneSet;
-use common_model::ids::TraceId;
 use common_model::time::{TimeRange, UnixNanos};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -99,8 +98,8 @@ fn compute_digests(
         let pass_slots = (0..extent.slots).map(Slot);
         let pass_slots: SlotSet = pass_slots.filter(|slot| u64::from(slot.0) % passes == pass).collect();
         let mut hashes = HashesBySlot::new();
-        let mut identities = SpanIdentityVisitor::new(None, |trace, identity: &[u8], _| {
-            let hash = TraceId::hash(&trace);
+        let mut identities = SpanIdentityVisitor::new(|span, identity| {
+            let hash = span.trace.hash();
             if !tombstones.may_contain(hash) {
                 let slot = Slot::for_hash(hash, extent.slots);
                 hashes.entry(slot).or_default().push(xxh3_64(identity));
@@ -109,25 +108,10 @@ fn compute_digests(
         if distinguish_variants {
             identities = identities.with_distinct_variants();
         }
-        identities.visit_view(
-            view,
-            &ExtentFilter::new(restrict_to_slots(extent, &pass_slots)),
-            on_unreadable,
-        )?;
+        identities.visit_view(view, &ExtentFilter::new(extent.within(&pass_slots)), on_unreadable)?;
         digests.extend(into_digests(hashes));
     }
     Ok(digests)
-}
-
-fn restrict_to_slots(extent: &Extent, slots: &SlotSet) -> Extent {
-    let range = |range: &ExtentRange| ExtentRange {
-        epochs: range.epochs,
-        slots: range.slots.intersection(slots),
-    };
-    Extent {
-        slots: extent.slots,
-        ranges: extent.ranges.iter().map(range).collect(),
-    }
 }
 
 /// Computes slot digests over batches that are not in the local store.
@@ -143,8 +127,8 @@ impl DigestBuilder {
     }
 
     pub fn add(&mut self, batch: &SpanBatch, tombstones: &TombstoneSet) {
-        let mut identities = SpanIdentityVisitor::new(None, |trace, identity: &[u8], _| {
-            let hash = TraceId::hash(&trace);
+        let mut identities = SpanIdentityVisitor::new(|span, identity| {
+            let hash = span.trace.hash();
             if !tombstones.may_contain(hash) {
                 let slot = Slot::for_hash(hash, self.slots);
                 self.hashes.entry(slot).or_default().push(xxh3_64(identity));

@@ -22,7 +22,7 @@ use vtstorage_format::rows::{RowSet, RowSource};
 mod tests;
 
 /// Number of rows read at a time.
-const ROWS_PER_READ: usize = 1_024;
+pub(super) const ROWS_PER_READ: usize = 1_024;
 /// Approximate size of a message before compression.
 const TARGET_MESSAGE_BYTES: usize = 1 << 20;
 /// Maximum number of messages waiting for the consumer.
@@ -174,8 +174,7 @@ impl SpanExporter {
     }
 
     fn export_batch(&self, batch: &SpanBatch, rows: &[usize]) -> Result<(), ExportAbort> {
-        let bytes_per_row = batch.memory_bytes() / batch.rows.len().max(1);
-        for rows in rows.chunks((TARGET_MESSAGE_BYTES / bytes_per_row.max(1)).max(1)) {
+        for rows in rows.chunks(rows_per_write(batch)) {
             let write = encode_write(batch, rows, self.slots)?;
             self.sender
                 .blocking_send(Ok(write))
@@ -183,6 +182,12 @@ impl SpanExporter {
         }
         Ok(())
     }
+}
+
+/// Returns how many rows of a batch fit into a message of the usual size.
+pub(super) fn rows_per_write(batch: &SpanBatch) -> usize {
+    let bytes_per_row = batch.memory_bytes() / batch.rows.len().max(1);
+    (TARGET_MESSAGE_BYTES / bytes_per_row.max(1)).max(1)
 }
 
 /// Encodes some rows of a batch as a write with a single part and no request id. `slots` is the number of slots in the

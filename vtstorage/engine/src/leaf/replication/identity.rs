@@ -3,23 +3,18 @@
 
 use crate::leaf::extent::ExtentFilter;
 use crate::store::StoreView;
-use common_model::date::Date;
 use common_model::ids::{Epoch, SpanId, TenantId, TraceId};
-use common_model::invariant::DebugUnwrap;
 use common_model::span::dedup::for_each_copy_identity;
 use common_model::span::{SpanKind, duration_nanos};
-use common_model::time::UnixNanos;
 use common_plan::query::{Column, SpanField};
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::batch::SpanBatch;
 use vtstorage_format::block::{BlockRows, CachePolicy, SlotRowSelection, StoredBlock};
 use vtstorage_format::rows::{LoadedColumn, LoadedRows, LoadedValues, RowSet, RowSource};
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-/// Calls a function with the trace id, identity and duration of each visited span. Skips superseded rows.
+/// Calls a function with the fields and the identity of each visited span. Skips superseded rows.
 pub(super) struct SpanIdentityVisitor<F> {
-    /// If set, only spans of this day are visited.
-    day: Option<Date>,
     /// If true, a span has different identities in the full and the downsampled variant of its partition.
     distinguish_variants: bool,
     buffer: Vec<u8>,
@@ -29,22 +24,21 @@ pub(super) struct SpanIdentityVisitor<F> {
 /// Callback for blocks that cannot be read.
 pub(super) type UnreadableBlockCallback<'a> = dyn Fn(&StoredBlock, &StorageError) + 'a;
 
-struct SpanIdentityFields<'a> {
-    is_downsampled: bool,
-    tenant: TenantId,
-    trace: TraceId,
-    span: SpanId,
+pub(super) struct SpanIdentityFields<'a> {
+    pub(super) is_downsampled: bool,
+    pub(super) tenant: TenantId,
+    pub(super) trace: TraceId,
+    pub(super) span: SpanId,
     kind: i32,
-    start: u64,
+    pub(super) start: u64,
     name: &'a [u8],
     /// Not part of the identity. Determines which of two records of a span ended last.
     duration: u64,
 }
 
-impl<F: FnMut(TraceId, &[u8], u64)> SpanIdentityVisitor<F> {
-    pub(super) fn new(day: Option<Date>, callback: F) -> Self {
+impl<F: FnMut(&SpanIdentityFields<'_>, &[u8])> SpanIdentityVisitor<F> {
+    pub(super) fn new(callback: F) -> Self {
         Self {
-            day,
             distinguish_variants: false,
             buffer: Vec::new(),
             callback,
@@ -65,11 +59,7 @@ impl<F: FnMut(TraceId, &[u8], u64)> SpanIdentityVisitor<F> {
         on_unreadable: &UnreadableBlockCallback<'_>,
     ) -> Result<(), StorageError> {
         self.visit_heads(view, extent);
-        let is_requested_day = |day| self.day.is_none_or(|is_requested_day| is_requested_day == day);
-        let blocks = view
-            .blocks()
-            .filter(|block| is_requested_day(block.day) && extent.has_epoch(block.epoch()));
-        for block in blocks.collect::<Vec<_>>() {
+        for block in view.blocks().filter(|block| extent.has_epoch(block.epoch())) {
             let result = self.visit_block(view, block, extent);
             result.inspect_err(|error| on_unreadable(block, error))?;
         }
@@ -77,7 +67,7 @@ impl<F: FnMut(TraceId, &[u8], u64)> SpanIdentityVisitor<F> {
     }
 
     /// Visits the spans in the extent that have not been flushed to a block yet.
-    pub(super) fn visit_heads(&mut self, view: &StoreView, extent: &ExtentFilter) {
+    fn visit_heads(&mut self, view: &StoreView, extent: &ExtentFilter) {
         for head in view.batches() {
             let rows = head.batch.rows.len() as u32;
             let mut selection = match extent.select_batch_rows(&head.batch) {
@@ -95,7 +85,7 @@ impl<F: FnMut(TraceId, &[u8], u64)> SpanIdentityVisitor<F> {
     }
 
     /// Visits the spans of a block that are in the extent.
-    pub(super) fn visit_block(
+    fn visit_block(
         &mut self,
         view: &StoreView,
         block: &StoredBlock,
@@ -124,18 +114,17 @@ impl<F: FnMut(TraceId, &[u8], u64)> SpanIdentityVisitor<F> {
     /// Visits one span of a batch.
     pub(super) fn visit_row(&mut self, batch: &SpanBatch, row: usize) {
         let Some(span) = batch.rows.get(row) else { return };
-        if self.day.is_none_or(|day| UnixNanos(span.start).day() == day) {
-            self.visit(&SpanIdentityFields {
-                is_downsampled: batch.epoch.is_downsampled(),
-                tenant: batch.tenant,
-                trace: span.trace_id,
-                span: span.span_id,
-                kind: span.kind,
-                start: span.start,
-                name: batch.bytes(span.name),
-                duration: duration_nanos(span.start, span.end),
-            });
-        }
+
+        self.visit(&SpanIdentityFields {
+            is_downsampled: batch.epoch.is_downsampled(),
+            tenant: batch.tenant,
+            trace: span.trace_id,
+            span: span.span_id,
+            kind: span.kind,
+            start: span.start,
+            name: batch.bytes(span.name),
+            duration: duration_nanos(span.start, span.end),
+        });
     }
 
     /// Visits some rows of one tenant, in ascending order.
@@ -185,21 +174,20 @@ impl<F: FnMut(TraceId, &[u8], u64)> SpanIdentityVisitor<F> {
             // 0xff is not valid UTF-8, so no name ends with it.
             self.buffer.push(0xff);
         }
-        (self.callback)(identity.trace, &self.buffer, identity.duration);
+        (self.callback)(identity, &self.buffer);
     }
 }
 
-/// Returns the start time in an identity.
-pub(super) fn start_in_identity(identity: &[u8]) -> u64 {
-    const OFFSET: usize = size_of::<TenantId>() + size_of::<TraceId>() + size_of::<SpanId>() + size_of::<i32>();
-    let bytes = identity.get(OFFSET..).and_then(|rest| rest.first_chunk::<8>());
-    bytes.copied().map(u64::from_be_bytes).debug_unwrap_or_default()
+/// Returns the hash by which replicas compare a row. It includes the duration, because one of them may have only the
+/// beginning of a span, and the variant. It does not include the epoch.
+pub(super) fn record_hash(span: &SpanIdentityFields<'_>, identity: &[u8]) -> u64 {
+    xxh3_64_with_seed(identity, span.duration << 1 | u64::from(span.is_downsampled))
 }
 
 /// Returns the identity hash of each row of a batch, in row order.
 pub fn identity_hashes(batch: &SpanBatch) -> Vec<u64> {
     let mut hashes = Vec::with_capacity(batch.rows.len());
-    let mut identities = SpanIdentityVisitor::new(None, |_, identity: &[u8], _| hashes.push(xxh3_64(identity)));
+    let mut identities = SpanIdentityVisitor::new(|_, identity| hashes.push(xxh3_64(identity)));
     (0..batch.rows.len()).for_each(|row| identities.visit_row(batch, row));
     hashes
 }
@@ -207,7 +195,7 @@ pub fn identity_hashes(batch: &SpanBatch) -> Vec<u64> {
 /// Calls `visit` with the identity hashes that a row has after a conversion to a format with microseconds.
 pub fn visit_copy_hashes(batch: &SpanBatch, row: usize, mut visit: impl FnMut(u64)) {
     let Some(span) = batch.rows.get(row) else { return };
-    let mut identities = SpanIdentityVisitor::new(None, |_, identity: &[u8], _| visit(xxh3_64(identity)));
+    let mut identities = SpanIdentityVisitor::new(|_, identity| visit(xxh3_64(identity)));
     let name = String::from_utf8_lossy(batch.bytes(span.name));
     for_each_copy_identity(SpanKind(span.kind), span.start, &name, |kind, start, name| {
         identities.visit(&SpanIdentityFields {

@@ -2,11 +2,14 @@
 //! the spans that are missing locally. Also builds the downsampled variant of a partition, which each replica does
 //! independently.
 
+mod comparison;
 mod digest;
 mod downsample;
+mod duplicates;
 mod export;
 mod identity;
 mod repair;
+mod scan;
 mod step_digest;
 mod step_export;
 #[cfg(test)]
@@ -15,6 +18,7 @@ mod wal_repair;
 
 pub use digest::DigestBuilder;
 pub use downsample::{DownsampleRequest, TenantTraceSet, downsample_block, traces_in_block};
+pub use duplicates::DuplicateSearch;
 pub use export::ExportStream;
 pub use identity::{identity_hashes, visit_copy_hashes};
 pub use repair::KnownSpans;

@@ -5,9 +5,10 @@
 //! weights, and they include every span that survives the erasures, even if its trace is listed.
 
 use super::digest::{HashesBySlot, into_digests};
-use super::identity::{SpanIdentityVisitor, start_in_identity};
+use super::identity::SpanIdentityVisitor;
+use super::scan::{ScanSource, StepScanner};
 use crate::leaf::Leaf;
-use crate::store::{BlockFinder, RowEdits, StepFilter, StoreView, background};
+use crate::store::{RowEdits, StepFilter, StoreView};
 use common_cluster::{Extent, Slot, SlotDigest, TransferStep};
 use common_model::erasure::TombstoneSet;
 use common_model::ids::{Epoch, TraceId};
@@ -20,8 +21,6 @@ use vtstorage_format::block::{CachePolicy, StoredBlock};
 use vtstorage_format::rows::RowSet;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// Bounds the memory for the hashes of a step.
-const MAX_STEP_SPANS: u64 = 2 << 20;
 /// The assumed size of a span if there is no block to measure.
 const TYPICAL_SPAN_BYTES: u64 = 40;
 /// Number of blocks from which the share of a transfer's slots is estimated.
@@ -37,48 +36,38 @@ impl Leaf<'_> {
     ) -> Result<TransferStep, StorageError> {
         let starts = TimeRange::new(from, UnixNanos::MAX);
         let remaining = StepFilter { extent, starts };
-        let view = self.view_for_step(&remaining)?;
-        let mut scan = StepScan::new(self, remaining.clone());
-        background::run(move || {
-            let blocks = remaining.blocks(&view);
-            let mut partitions = blocks.chunk_by(|a, b| a.day == b.day);
-            let first_partition = partitions.next().unwrap_or_default();
-            if let (Some(block), Some(_)) = (first_partition.first(), partitions.next()) {
-                scan.step.starts.end = block.day.end();
-            }
-            let span_bytes = bytes_per_span(first_partition);
-            scan.max_spans = (max_bytes / span_bytes).clamp(1, MAX_STEP_SPANS) as usize;
-            scan.visit_view(&view)?;
-            let bytes = scan.spans.len() as u64 * span_bytes;
-            Ok(TransferStep {
-                end: scan.step.starts.end,
-                bytes,
-                later_bytes: estimate_bytes(&view, &remaining, &blocks).saturating_sub(bytes),
-                digests: scan.into_digests(),
+        let scan = StepScan::new(self, &remaining)?;
+        let memory = &self.0.replication_memory;
+        let max_spans = memory.max_values::<(u64, HashedSpan)>() as u64;
+        memory
+            .run(move || {
+                let view = &scan.scanner.view;
+                let blocks = remaining.blocks(view);
+                let mut partitions = blocks.chunk_by(|a, b| a.day == b.day);
+                let first_partition = partitions.next().unwrap_or_default();
+                let mut step = remaining.clone();
+                if let (Some(block), Some(_)) = (first_partition.first(), partitions.next()) {
+                    step.starts.end = block.day.end();
+                }
+                let span_bytes = bytes_per_span(first_partition);
+                let digests = scan.digests(&mut step, (max_bytes / span_bytes).clamp(1, max_spans) as usize)?;
+                let bytes = digests.values().map(|digest| digest.spans).sum::<u64>() * span_bytes;
+                Ok(TransferStep {
+                    end: step.starts.end,
+                    bytes,
+                    later_bytes: estimate_bytes(view, &remaining, &blocks).saturating_sub(bytes),
+                    digests,
+                })
             })
-        })
-        .await
+            .await
     }
 
-    pub(crate) async fn step_digest(self, step: StepFilter) -> Result<BTreeMap<Slot, SlotDigest>, StorageError> {
-        let view = self.view_for_step(&step)?;
-        let mut scan = StepScan::new(self, step);
-        background::run(move || {
-            scan.visit_view(&view)?;
-            Ok(scan.into_digests())
-        })
-        .await
-    }
-
-    /// Returns a view of the partitions of a step, unless some of its spans may be missing.
-    pub(super) fn view_for_step(self, step: &StepFilter) -> Result<StoreView, StorageError> {
-        let (view, is_incomplete) = self.0.checked_stored_view(step.starts, Some(&step.extent));
-        if is_incomplete {
-            return Err(StorageError::corrupt("store", "some data cannot be read"));
-        }
-        let mut in_range = view.blocks_in_range(step.starts);
-        in_range.heads = view.heads;
-        Ok(in_range)
+    pub(crate) async fn step_digest(self, mut step: StepFilter) -> Result<BTreeMap<Slot, SlotDigest>, StorageError> {
+        let scan = StepScan::new(self, &step)?;
+        self.0
+            .replication_memory
+            .run(move || scan.digests(&mut step, usize::MAX))
+            .await
     }
 }
 
@@ -109,7 +98,6 @@ fn estimate_bytes(view: &StoreView, filter: &StepFilter, blocks: &[&Arc<StoredBl
 }
 
 struct HashedSpan {
-    start: u64,
     trace_hash: u64,
     identity_hash: u64,
 }
@@ -117,85 +105,88 @@ struct HashedSpan {
 impl HashedSpan {
     fn new(epoch: Epoch, weight: u32, trace: TraceId, identity: &[u8]) -> Self {
         Self {
-            start: start_in_identity(identity),
             trace_hash: TraceId::hash(&trace),
             identity_hash: xxh3_64_with_seed(identity, (u64::from(weight) << 32) | u64::from(epoch.0)),
         }
     }
 }
 
-/// Collects the spans of a step. If there are more than `max_spans`, it moves the end of the step to an earlier time.
+fn digests_by_slot(spans: Vec<(u64, HashedSpan)>, slots: u16) -> BTreeMap<Slot, SlotDigest> {
+    let mut hashes = HashesBySlot::new();
+    for (_, span) in spans {
+        let slot = Slot::for_hash(span.trace_hash, slots);
+        hashes.entry(slot).or_default().push(span.identity_hash);
+    }
+    into_digests(hashes).collect()
+}
+
+/// Hashes the spans of a step.
 struct StepScan {
-    step: StepFilter,
-    max_spans: usize,
-    spans: Vec<HashedSpan>,
+    scanner: StepScanner,
     tombstones: Arc<TombstoneSet>,
-    finder: BlockFinder,
 }
 
 impl StepScan {
-    fn new(leaf: Leaf<'_>, step: StepFilter) -> Self {
-        Self {
-            step,
-            max_spans: usize::MAX,
-            spans: Vec::new(),
+    fn new(leaf: Leaf<'_>, step: &StepFilter) -> Result<Self, StorageError> {
+        Ok(Self {
+            scanner: StepScanner::complete(leaf, step)?,
             tombstones: leaf.0.tombstones(),
-            finder: leaf.0.block_finder(),
-        }
+        })
     }
 
-    fn visit_view(&mut self, view: &StoreView) -> Result<(), StorageError> {
-        for head in view.batches() {
-            let rows = self.step.current_head_rows(view, head);
-            if !rows.is_empty() {
-                self.visit_batch(&head.batch, &rows)?;
-            }
-        }
-        let mut blocks = self.step.blocks(view);
-        // In this order the step is full early, and the remaining blocks are beyond its end.
-        blocks.sort_by_key(|block| block.summary.max_start);
-        let mut shorten_above = self.max_spans;
-        for block in blocks {
-            if self.step.may_match(block) {
-                let visited = self.visit_block(view, block);
-                visited.inspect_err(|error| self.finder.report_unreadable(block, error))?;
-            }
-            if self.spans.len() > shorten_above {
-                self.shorten();
-                shorten_above = self.spans.len() + self.spans.len() / 4;
-            }
-        }
-        self.shorten();
-        Ok(())
+    /// If the step has more than `max_spans`, moves its end to an earlier time.
+    fn digests(&self, step: &mut StepFilter, max_spans: usize) -> Result<BTreeMap<Slot, SlotDigest>, StorageError> {
+        let spans = self
+            .scanner
+            .collect_earliest(step, max_spans, |step, source, spans| match source {
+                ScanSource::Head(head) => {
+                    self.hash_batch(&head.batch, &step.current_head_rows(&self.scanner.view, head), spans)
+                }
+                ScanSource::Block(block) => self.hash_block(step, block, spans),
+            })?;
+        Ok(digests_by_slot(spans, step.extent.slots))
     }
 
-    fn visit_block(&mut self, view: &StoreView, block: &StoredBlock) -> Result<(), StorageError> {
-        let open = block.open()?;
-        let mut reader = open.rows(CachePolicy::NoFill);
-        for (tenant, rows) in self.step.current_block_rows(view, block, &mut reader)? {
+    fn hash_block(
+        &self,
+        step: &StepFilter,
+        block: &StoredBlock,
+        out: &mut Vec<(u64, HashedSpan)>,
+    ) -> Result<(), StorageError> {
+        self.scanner.read_block(step, block, |reader, tenant, rows| {
             let mut spans = Vec::new();
-            let mut identities = SpanIdentityVisitor::new(None, |trace, identity: &[u8], _| {
-                spans.push(HashedSpan::new(block.epoch(), 1, trace, identity));
+            let mut identities = SpanIdentityVisitor::new(|span, identity| {
+                spans.push((span.start, HashedSpan::new(block.epoch(), 1, span.trace, identity)));
             });
-            identities.visit_rows(&mut reader, (tenant, block.epoch()), &rows)?;
+            identities.visit_rows(reader, (tenant, block.epoch()), rows)?;
+
             // Only the whole span shows its weight, and whether an erasure removes it.
             let mut to_decode = RowSet::empty(rows.row_count());
-            for (row, span) in rows.iter().zip(spans) {
+            for (row, (start, span)) in rows.iter().zip(spans) {
                 if block.epoch().is_downsampled() || self.tombstones.may_contain(span.trace_hash) {
                     to_decode.insert(row);
                 } else {
-                    self.spans.push(span);
+                    out.push((start, span));
                 }
             }
             if !to_decode.is_empty() {
                 let batch = reader.read_rows(&to_decode.ranges())?;
-                self.visit_batch(&batch, &RowSet::from_range(to_decode.count(), 0..to_decode.count()))?;
+                self.hash_batch(
+                    &batch,
+                    &RowSet::from_range(to_decode.count(), 0..to_decode.count()),
+                    out,
+                )?;
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
-    fn visit_batch(&mut self, batch: &SpanBatch, rows: &RowSet) -> Result<(), StorageError> {
+    fn hash_batch(
+        &self,
+        batch: &SpanBatch,
+        rows: &RowSet,
+        out: &mut Vec<(u64, HashedSpan)>,
+    ) -> Result<(), StorageError> {
         let mut erased = RowSet::empty(rows.row_count());
         for (row, replacement) in RowEdits::from_tombstones(batch, &self.tombstones)?.rows {
             if replacement.is_none() {
@@ -210,33 +201,12 @@ impl StepScan {
             } else {
                 1
             };
-            let mut identities = SpanIdentityVisitor::new(None, |trace, identity: &[u8], _| {
-                self.spans.push(HashedSpan::new(batch.epoch, weight, trace, identity));
+            let mut identities = SpanIdentityVisitor::new(|span, identity| {
+                out.push((span.start, HashedSpan::new(batch.epoch, weight, span.trace, identity)));
             });
             identities.visit_row(batch, row as usize);
         }
         Ok(())
-    }
-
-    /// Keeps the earliest `max_spans` spans, and those that start at the same time as the last of them.
-    fn shorten(&mut self) {
-        if self.spans.len() > self.max_spans {
-            let (_, last, _) = self
-                .spans
-                .select_nth_unstable_by_key(self.max_spans - 1, |span| span.start);
-            let end = last.start;
-            self.spans.retain(|span| span.start <= end);
-            self.step.starts.end = UnixNanos(end);
-        }
-    }
-
-    fn into_digests(self) -> BTreeMap<Slot, SlotDigest> {
-        let mut hashes = HashesBySlot::new();
-        for span in self.spans {
-            let slot = Slot::for_hash(span.trace_hash, self.step.extent.slots);
-            hashes.entry(slot).or_default().push(span.identity_hash);
-        }
-        into_digests(hashes).collect()
     }
 }
 
@@ -278,11 +248,12 @@ mod tests {
                 extent: Extent::all(4),
                 starts: TimeRange::ALL,
             };
-            let mut scan = StepScan::new(Leaf(&engine), step);
-            scan.visit_batch(&batch, &RowSet::from_range(SPAN_COUNT, 0..SPAN_COUNT))
+            let scan = StepScan::new(Leaf(&engine), &step).unwrap();
+            let mut hashed = Vec::new();
+            scan.hash_batch(&batch, &RowSet::from_range(SPAN_COUNT, 0..SPAN_COUNT), &mut hashed)
                 .unwrap();
-            assert_eq!(scan.spans.len(), spans.len());
-            let digests = scan.into_digests().into_iter();
+            assert_eq!(hashed.len(), spans.len());
+            let digests = digests_by_slot(hashed, step.extent.slots).into_iter();
             let digests: Vec<_> = digests
                 .map(|(slot, digest)| (slot.0, digest.spans, digest.sum))
                 .collect();

@@ -2,40 +2,45 @@
 //! those of consecutive blocks are combined as in a merge. Unreadable data fails the export and is never skipped.
 
 use super::export::ExportAbort;
+use super::scan::StepScanner;
 use crate::leaf::Leaf;
-use crate::store::{BLOCK_ROWS, BlockFinder, StepFilter, StoreView, background};
+use crate::store::{BLOCK_ROWS, StepFilter, background};
 use common_cluster::{PullItem, PullItemStream};
 use common_plan::contract::WriteError;
 use futures::StreamExt as _;
+use futures::TryFutureExt as _;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::batch::SpanBatch;
-use vtstorage_format::block::{BlockOptions, CachePolicy, StoredBlock, encode_excluding};
+use vtstorage_format::block::{BlockOptions, encode_excluding};
 use vtstorage_format::rows::RowSet;
-
-/// Large spans fill a block once they take this much memory.
-const MAX_PENDING_BYTES: usize = 48 << 20;
 
 impl Leaf<'_> {
     /// Exports every span of a step once. Dropping the stream stops the export and releases its view.
     pub(crate) fn export_step(self, step: StepFilter) -> Result<PullItemStream, StorageError> {
-        let view = self.view_for_step(&step)?;
+        let scanner = StepScanner::complete(self, &step)?;
+        let memory = self.0.replication_memory.clone();
         let (sender, mut receiver) = mpsc::channel(1);
         let mut exporter = BlockExporter {
             step,
             options: self.0.block_options(),
-            finder: self.0.block_finder(),
+            max_pending_bytes: memory.task_bytes(),
             pending: PendingBlock::default(),
             sender,
         };
-        background::spawn(move || {
-            if let Err(ExportAbort::Failed(error)) = exporter.export_view(view) {
-                // The receiver may be gone.
-                let _ = exporter.sender.blocking_send(Err(error.into()));
-            }
-        })?;
-        Ok(futures::stream::poll_fn(move |context| receiver.poll_recv(context)).boxed())
+        let items = async move {
+            let allowance = memory.acquire_for_export().await?;
+            background::spawn(move || {
+                let _allowance = allowance;
+                if let Err(ExportAbort::Failed(error)) = exporter.export_view(scanner) {
+                    // The receiver may be gone.
+                    let _ = exporter.sender.blocking_send(Err(error.into()));
+                }
+            })?;
+            Ok::<_, WriteError>(futures::stream::poll_fn(move |context| receiver.poll_recv(context)))
+        };
+        Ok(items.try_flatten_stream().boxed())
     }
 }
 
@@ -51,14 +56,16 @@ struct PendingBlock {
 struct BlockExporter {
     step: StepFilter,
     options: BlockOptions,
-    finder: BlockFinder,
+    /// Large spans fill a block once they take this much memory.
+    max_pending_bytes: usize,
     pending: PendingBlock,
     sender: mpsc::Sender<Result<PullItem, WriteError>>,
 }
 
 impl BlockExporter {
-    fn export_view(&mut self, mut view: StoreView) -> Result<(), ExportAbort> {
-        let mut blocks: Vec<_> = self.step.blocks(&view).into_iter().cloned().collect();
+    fn export_view(&mut self, mut scanner: StepScanner) -> Result<(), ExportAbort> {
+        let view = &mut scanner.view;
+        let mut blocks: Vec<_> = self.step.blocks(view).into_iter().cloned().collect();
         // The target sets the pace. Pin only the blocks not yet read, because rewrites wait for their space.
         let _pinned_partitions: Vec<_> = view.partitions().map(|day| day.partition.clone()).collect();
         view.partitions = Arc::default();
@@ -68,30 +75,23 @@ impl BlockExporter {
             if self.sender.is_closed() {
                 return Err(ExportAbort::ReceiverDropped);
             }
-            let batches = self.read_block(&view, &block);
-            let batches = batches.inspect_err(|error| self.finder.report_unreadable(&block, error))?;
+            let mut batches = Vec::new();
+            scanner.read_block(&self.step, &block, |reader, _, rows| {
+                batches.push(reader.read_rows(&rows.ranges())?);
+                Ok(())
+            })?;
             drop(block);
             for batch in batches {
                 self.add(Arc::new(batch), None)?;
             }
         }
-        for head in view.batches() {
-            let rows = self.step.current_head_rows(&view, head);
+        for head in scanner.view.batches() {
+            let rows = self.step.current_head_rows(&scanner.view, head);
             if !rows.is_empty() {
                 self.add(head.batch.clone(), Some(rows.complement()))?;
             }
         }
         self.send_pending()
-    }
-
-    fn read_block(&self, view: &StoreView, block: &StoredBlock) -> Result<Vec<SpanBatch>, StorageError> {
-        let open = block.open()?;
-        let mut reader = open.rows(CachePolicy::NoFill);
-        let by_tenant = self.step.current_block_rows(view, block, &mut reader)?;
-        by_tenant
-            .iter()
-            .map(|(_, rows)| reader.read_rows(&rows.ranges()))
-            .collect()
     }
 
     fn add(&mut self, batch: Arc<SpanBatch>, excluded_rows: Option<RowSet>) -> Result<(), ExportAbort> {
@@ -100,7 +100,7 @@ impl BlockExporter {
         pending.bytes += batch.memory_bytes();
         pending.batches.push(batch);
         pending.excluded_rows.push(excluded_rows);
-        if pending.rows >= BLOCK_ROWS as usize || pending.bytes >= MAX_PENDING_BYTES {
+        if pending.rows >= BLOCK_ROWS as usize || pending.bytes >= self.max_pending_bytes {
             self.send_pending()?;
         }
         Ok(())

@@ -4,7 +4,7 @@ use super::export;
 use crate::leaf::Leaf;
 use crate::store::testing::faults::*;
 use crate::store::testing::*;
-use crate::store::{Engine, StoreEnvironment};
+use crate::store::{Engine, StepFilter, StoreEnvironment};
 use common_cluster::Extent;
 use common_model::ids::{Epoch, TenantId};
 use common_model::otlp::encode::protobuf;
@@ -19,25 +19,20 @@ use vtstorage_format::batch::{DecodeLimits, SpanBatch};
 const SLOTS: u16 = 16;
 
 /// Fetches the missing spans from another engine, as a repair does.
-async fn repair(engine: &Engine, from: &Engine, attempt: u64) {
+async fn repair(engine: &Engine, from: &Engine) {
     let corrupt = engine.corrupt_parts();
     for day in corrupt.iter().map(|part| part.day).collect::<BTreeSet<_>>() {
         let extent = Extent::all(SLOTS);
-        let mut known = Leaf(engine).known_spans(day, extent.clone()).await.unwrap();
-        let mut exports = Leaf(from).export_day(extent.clone(), Some(day));
-        while let Some(write) = exports.next().await {
+        let starts = day.time_range();
+        let step = StepFilter { extent, starts };
+        let known = Leaf(engine).known_spans(step.clone()).await.unwrap();
+        let mut exports = Leaf(from).export_step(step.clone()).unwrap();
+        while let Some(block) = exports.next().await {
             Leaf(engine)
-                .store_missing(write.unwrap(), SLOTS, attempt, &mut known)
+                .store_missing(block.unwrap(), step.clone(), &known)
                 .await
                 .unwrap();
         }
-        assert!(
-            Leaf(engine)
-                .known_spans(day, extent)
-                .await
-                .unwrap()
-                .contains_all(&known)
-        );
     }
     engine.mark_repaired(corrupt).await.unwrap();
 }
@@ -57,7 +52,7 @@ async fn corrupt_blocks_are_restored_from_a_replica_without_duplicates() {
         "a digest of incomplete data must fail"
     );
     let view = engine.view();
-    repair(&engine, &replica, 1).await;
+    repair(&engine, &replica).await;
     assert_eq!(query_all_spans(&engine, false).await.unwrap(), (all.clone(), false));
     drop(view);
     engine.maintain().await.unwrap();
@@ -87,7 +82,7 @@ async fn partition_with_corrupt_index_is_served_from_blocks_and_rebuilt() {
     assert!(partial && found == all);
     engine.drop_partition_for_repair(day).await.unwrap();
     assert!(query_all_spans(&engine, true).await.unwrap().1);
-    repair(&engine, &replica, 1).await;
+    repair(&engine, &replica).await;
     engine.force_flush().await.unwrap();
     assert_eq!(query_all_spans(&engine, false).await.unwrap(), (all, false));
     assert!(
@@ -121,10 +116,7 @@ async fn lost_wal_spans_are_restored_from_a_replica_without_duplicates() {
         let mut exports = Leaf(&replica).export_since(Extent::all(SLOTS), since);
         let mut fetched = 0;
         while let Some(write) = exports.next().await {
-            let (after, spans) = Leaf(&engine)
-                .store_lost_wal_spans(write.unwrap(), SLOTS, attempt, state)
-                .await
-                .unwrap();
+            let (after, spans) = Leaf(&engine).store_lost_wal_spans(write.unwrap(), state).await.unwrap();
             (state, fetched) = (after, fetched + spans);
         }
         assert_eq!(fetched == 0, attempt > 0, "existing spans must not be stored again");
@@ -186,10 +178,7 @@ async fn lost_end_of_a_partial_span_is_restored() {
     let mut exports = Leaf(&replica).export_since(Extent::all(SLOTS), UnixNanos(0));
     let mut state = Leaf(&engine).begin_wal_repair(Extent::all(SLOTS));
     while let Some(write) = exports.next().await {
-        (state, _) = Leaf(&engine)
-            .store_lost_wal_spans(write.unwrap(), SLOTS, 0, state)
-            .await
-            .unwrap();
+        (state, _) = Leaf(&engine).store_lost_wal_spans(write.unwrap(), state).await.unwrap();
     }
     assert_eq!(visible_spans(&engine.view()), [whole]);
 }

@@ -19,6 +19,7 @@ pub(super) mod flushes;
 pub(super) mod merges;
 pub(super) mod pending_events;
 pub(super) mod query_cpu;
+pub(super) mod replication_memory;
 pub(super) mod retained_days;
 pub(super) mod retention_floor;
 pub(super) mod signal;

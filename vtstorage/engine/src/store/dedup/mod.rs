@@ -9,6 +9,7 @@
 
 mod epochs;
 mod find;
+mod stored;
 
 use crate::store::blocks::BlockSet;
 use crate::store::control::context::StoreContext;
@@ -28,6 +29,7 @@ pub(super) use find::{FoundRecords, RecordLookup};
 use rocksdb::WriteBatch;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+pub(crate) use stored::DuplicateCandidate;
 use vtstorage_disk::error::StorageError;
 
 /// Number of candidates checked at a time. Their records are held in memory as owned spans.

@@ -65,7 +65,7 @@ impl CorruptPart {
     }
 
     /// True if spans of this part may be in the time range and the extent.
-    pub(crate) fn affects(&self, range: TimeRange, extent: Option<&Extent>) -> bool {
+    pub fn affects(&self, range: TimeRange, extent: Option<&Extent>) -> bool {
         let (start, end) = match (self.received_between, self.starts) {
             (Some((since, _)), _) => (since.saturating_sub(ASSUMED_MAX_ARRIVAL_DELAY), u64::MAX),
             (None, Some(starts)) => starts,

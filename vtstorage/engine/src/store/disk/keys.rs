@@ -8,6 +8,7 @@
 //! | `default` | `mtoday`, `mretention`, `mbin`, `mtenants` | legacy lifecycle records, see `standalone::migration` |
 //! | `default` | `merasures`, `mkeeping`, `mbucket` | more legacy lifecycle records |
 //! | `default` | `mspared` | day u64: while earlier partitions exist, the trash is exempt from the disk usage limits |
+//! | `default` | `mevicted_before` | day u64: a standalone store has dropped earlier partitions for a disk usage limit |
 //! | `default` | `mlog_mark` | number and time of the last sync marker: u64, u64 |
 //! | `default` | `musage` version u8 | the large blocks with lower ids have usage records of this version: u64 |
 //! | `default` | `ma` time u64 | the first block created from that time on: u64 |
@@ -27,6 +28,7 @@
 //! | `events` | number u64 | version, tenant u64, detached events in OTLP |
 //! | `day@…` | block u64, stream u16, segment u16 | chunk |
 //! | `index@…` | `b` block u32 | block summary: see `summary_record` |
+//! | `index@…` | `d` epoch u32, group u64 | version, the digests of a group of blocks: see `digest_records` |
 //! | `index@…` | `f` id u64 | version, a group filter: see `vtstorage_format::block::group_filter` |
 //! | `index@…` | `g` id u64, shard u32 | a shard of that filter |
 //! | `index@…` | `h` block u32 | version, size of the chunks u32, block header |
@@ -72,6 +74,8 @@ pub(crate) const COLD_PARTITIONS: &[u8] = b"mbucket";
 pub(crate) const DISK_LIMITS: &[u8] = b"mdisk_limits";
 /// Key of the first day that a disk usage limit retained when it was confirmed.
 pub(crate) const TRASH_EXEMPT_BEFORE: &[u8] = b"mspared";
+/// Key of the day before which a standalone store has dropped partitions to meet a disk usage limit.
+pub(crate) const EVICTED_BEFORE: &[u8] = b"mevicted_before";
 
 /// Key of the days whose full variant the store has started to delete.
 pub(crate) const PERMANENTLY_DOWNSAMPLED: &[u8] = b"mthinned";
@@ -94,6 +98,7 @@ pub(crate) const SUMMARY: u8 = b'b';
 pub(crate) const SUPERSEDED: u8 = b's';
 pub(crate) const TRACE: u8 = b't';
 const BLOCK_USAGE: u8 = b'w';
+const DIGESTS: u8 = b'd';
 pub(crate) const QUERY_CPU: u8 = b'q';
 pub(crate) const NAME: u8 = b'n';
 pub(crate) const GROUP_FILTER: u8 = b'f';
@@ -148,6 +153,10 @@ pub(crate) fn summaries_marker() -> [u8; 13] {
 /// Returns the key of the block id below which all large blocks have a usage record of this version.
 pub(crate) fn usage_recorded_before(version: u8) -> Vec<u8> {
     [b"musage".as_slice(), &[version]].concat()
+}
+
+pub(crate) fn digests(epoch: Epoch, group: u64) -> Vec<u8> {
+    [&[DIGESTS][..], &epoch.0.to_be_bytes(), &group.to_be_bytes()].concat()
 }
 
 pub(crate) fn erasure(id: ErasureId) -> Vec<u8> {

@@ -19,7 +19,9 @@ pub use variants::ObsoleteBlocks;
 
 use crate::store::blocks::BlockFinder;
 use crate::store::control::background::{blocking, thread_spawn_error};
+use crate::store::control::replication_memory::ReplicationMemory;
 use crate::store::corruption::Scrubber;
+use crate::store::digest_records::DigestRecords;
 use crate::store::disk::corruption_record::CorruptPart;
 use crate::store::inner::StoreInner;
 use crate::store::maintenance::gauges::{self, EngineStats};
@@ -51,6 +53,8 @@ use vtstorage_disk::reserve::DiskReserve;
 pub struct Engine {
     pub(in crate::store) inner: Arc<StoreInner>,
     block_finder: BlockFinder,
+    pub(crate) replication_memory: Arc<ReplicationMemory>,
+    pub(crate) digest_records: Arc<DigestRecords>,
     pool: Arc<QueryThreadPool>,
     disk_watchdog: DiskWatchdog,
     threads: Mutex<Vec<JoinHandle<()>>>,
@@ -101,6 +105,12 @@ impl Engine {
         );
         let engine = Arc::new(Self {
             block_finder: BlockFinder::new(inner.blocks.clone()),
+            replication_memory: Arc::new(ReplicationMemory::new(config.memory_budget)),
+            digest_records: Arc::new(DigestRecords::new(
+                inner.context.clone(),
+                inner.blocks.clone(),
+                inner.disk.clone(),
+            )),
             inner,
             pool,
             disk_watchdog,
@@ -228,9 +238,19 @@ impl Engine {
         self.inner.flusher.are_writes_stalled()
     }
 
-    /// Returns the free disk space that ingestion does not need.
+    /// Returns the free disk space that ingestion does not need, for work that gives it back.
     pub(crate) fn spare_bytes(&self) -> u64 {
         self.inner.disk.spare_bytes()
+    }
+
+    /// Returns the disk space that background work may fill.
+    pub(crate) fn growth_bytes(&self) -> u64 {
+        self.inner.disk.growth_bytes()
+    }
+
+    /// Returns the day before which a standalone store has deleted partitions to meet a disk usage limit.
+    pub fn evicted_before(&self) -> Date {
+        self.inner.evicted_before()
     }
 
     /// Returns the disk capacity for spans if the disk may be filled to `max_percent` percent; 0 allows filling it

@@ -161,7 +161,7 @@ fn open_database(
     Ok(OpenedDatabase {
         sync_markers: SyncMarkerWriter::start(
             &rocks,
-            (marker_file, synced_marker),
+            (marker_file, marker_record.as_ref()),
             config.storage_wal_sync,
             environment,
         )?,

@@ -2,14 +2,16 @@
 
 use super::Engine;
 use crate::store::control::background::{self, blocking};
+use crate::store::dedup::DuplicateCandidate;
 use crate::store::hints::{HintPin, HintStore};
 use crate::store::reclaim::Urgency;
 use crate::store::rewrite::{DiscardProgress, DiscardStep, heads_overlap_extent, rows_within};
-use crate::store::write::SpaceAllowance;
-use common_cluster::{ClusterState, Extent, Placement, ReplicaWrite, TenantOverrides, TrashState};
+use crate::store::write::{SpaceAllowance, WriteOrigin};
+use common_cluster::{
+    ClusterState, Extent, Placement, ReplicaWrite, TenantOverrides, TrashState, VerificationFindings,
+};
 use common_model::date::Date;
 use common_model::ids::TenantId;
-use common_model::span::dedup::DedupMode;
 use common_model::time::{TimeRange, UnixNanos};
 use common_plan::contract::WriteError;
 use std::sync::Arc;
@@ -29,7 +31,7 @@ impl Engine {
     ) -> Result<(), WriteError> {
         self.inner
             .writer
-            .write_replica(write, slots, placement, DedupMode::Complete, SpaceAllowance::AboveFloor)
+            .write_replica(write, slots, placement, WriteOrigin::Client, SpaceAllowance::AboveFloor)
             .await
     }
 
@@ -37,24 +39,46 @@ impl Engine {
     pub async fn write_urgent(&self, write: ReplicaWrite, slots: u16, placement: &Placement) -> Result<(), WriteError> {
         self.inner
             .writer
-            .write_replica(write, slots, placement, DedupMode::Complete, SpaceAllowance::IntoFloor)
+            .write_replica(write, slots, placement, WriteOrigin::Client, SpaceAllowance::IntoFloor)
             .await
     }
 
     /// Like [`Self::write_replica`], for spans copied from another node. They keep their identities, which the nodes
     /// compare afterward. No client sends requests with the ids of this write.
     pub async fn write_transferred(&self, write: ReplicaWrite, slots: u16) -> Result<(), WriteError> {
+        self.write_copied(write, slots, WriteOrigin::Transfer).await
+    }
+
+    /// Like [`Self::write_transferred`], but joins the spans with their other records in the same history entry.
+    pub(crate) async fn write_repaired(&self, write: ReplicaWrite, slots: u16) -> Result<(), WriteError> {
+        self.write_copied(write, slots, WriteOrigin::Repair).await
+    }
+
+    async fn write_copied(&self, write: ReplicaWrite, slots: u16, origin: WriteOrigin) -> Result<(), WriteError> {
         let placement = Placement::default();
         self.inner
             .writer
-            .write_replica(
-                write,
-                slots,
-                &placement,
-                DedupMode::Identical,
-                SpaceAllowance::AboveFloor,
-            )
+            .write_replica(write, slots, &placement, origin, SpaceAllowance::AboveFloor)
             .await
+    }
+
+    /// Joins the stored records of each of these spans within `extent`.
+    pub(crate) async fn merge_candidates(
+        &self,
+        candidates: &[DuplicateCandidate],
+        extent: &Extent,
+    ) -> Result<VerificationFindings, WriteError> {
+        self.inner.writer.merge_duplicates(candidates, extent).await
+    }
+
+    pub(crate) async fn clear_request_ids(&self) -> Result<(), StorageError> {
+        let writer = self.inner.writer.clone();
+        blocking(move || writer.clear_request_ids()).await
+    }
+
+    /// True if the previous process did not close this store.
+    pub(crate) fn follows_crash(&self) -> bool {
+        self.inner.syncer.markers().follows_crash
     }
 
     /// Tells the store across which epochs it may join duplicate spans. A state older than the last one is ignored.

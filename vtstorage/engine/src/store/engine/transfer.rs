@@ -2,6 +2,7 @@
 
 use super::Engine;
 use crate::store::control::background::{self, blocking};
+use crate::store::rewrite::{blocks_overlap_extent, heads_overlap_extent};
 use crate::store::step_filter::StepFilter;
 use bytes::Bytes;
 use common_cluster::Extent;
@@ -22,17 +23,30 @@ impl Engine {
         blocking(move || Ok(inner.transfer_space())).await
     }
 
-    pub(crate) async fn discard_without_provenance(&self, extent: Extent) -> Result<u64, StorageError> {
+    /// Records the provenance of the extent if it has no rows, because only transfers fill it from now on.
+    pub(crate) async fn has_rows_without_provenance(&self, extent: Extent) -> Result<bool, StorageError> {
         let inner = self.inner.clone();
         let unknown = blocking(move || inner.without_provenance(extent)).await?;
         if unknown.is_empty() {
-            return Ok(0);
+            return Ok(false);
         }
-        // In this order: after a crash in between, the record must not vouch for the old rows.
-        let dropped = self.discard(unknown.clone()).await?;
+        let mut view = self.inner.heads.view();
+        if heads_overlap_extent(&view, &unknown) {
+            return Ok(true);
+        }
+        view.remove_heads();
+        let extent = unknown.clone();
+        if background::run(move || blocks_overlap_extent(view, &extent)).await? {
+            return Ok(true);
+        }
         let inner = self.inner.clone();
         blocking(move || inner.record_provenance(unknown)).await?;
-        Ok(dropped)
+        Ok(false)
+    }
+
+    /// True if the heads are nearly full, so that clients are about to wait for a flush.
+    pub(crate) fn is_flush_behind(&self) -> bool {
+        self.inner.heads.memory_bytes() > self.inner.context.config.storage_max_head_bytes.as_usize() / 4 * 3
     }
 
     pub(crate) async fn discard_matching(&self, step: StepFilter) -> Result<(), StorageError> {
@@ -49,9 +63,11 @@ impl Engine {
         background::run(move || inner.discard_range(&step)).await
     }
 
-    /// Runs at normal priority, because it holds locks that flushes and erasures wait for.
     pub(crate) async fn install_packed(&self, packed: Bytes, step: StepFilter) -> Result<(), StorageError> {
+        let _allowance = self.replication_memory.acquire_local().await?;
+        let (block, batches) = background::run(move || step.unpack(&packed)).await?;
+        // At normal priority, because it holds locks that flushes and erasures wait for.
         let inner = self.inner.clone();
-        blocking(move || inner.install_block(&packed, &step)).await
+        blocking(move || inner.install_block(block, batches)).await
     }
 }

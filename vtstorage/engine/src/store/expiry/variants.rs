@@ -4,6 +4,7 @@
 use super::ExpiryWorker;
 use crate::store::control::variants::has_variants;
 use crate::store::disk::keys;
+use crate::store::policy::variants::VariantSelector;
 use crate::store::rewrite::BlockEdit;
 use crate::store::setup::failpoint::Failpoint;
 use common_model::date::Date;
@@ -29,6 +30,21 @@ impl ExpiryWorker {
                 .filter(move |block| visibility.is_obsolete(block.epoch()))
         });
         obsolete.cloned().collect()
+    }
+
+    /// Returns the size of the downsampled copies whose full partition is still needed.
+    pub(crate) fn pending_copy_bytes(&self) -> u64 {
+        let variants = self.variants.get();
+        if !has_variants(&variants, &self.context.rocks) {
+            return 0;
+        }
+        let is_pending = |block: &&Arc<StoredBlock>| {
+            block.epoch().is_downsampled()
+                && !variants.includes(VariantSelector::MostComplete, block.day, block.epoch())
+        };
+        let partitions = self.heads.partitions();
+        let blocks = partitions.values().flat_map(|view| &view.blocks);
+        blocks.filter(is_pending).map(|block| block.summary.bytes).sum()
     }
 
     /// Deletes those of `blocks` that are still obsolete. The known variants must date from after the blocks were

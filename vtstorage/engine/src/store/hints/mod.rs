@@ -121,6 +121,12 @@ impl HintStore {
         pending < self.max_bytes / 2 && on_disk < self.log.admission.writable_bytes() / 4
     }
 
+    /// True if the hints for this node alone have used up the spare capacity, and writes are still accepted.
+    pub fn is_filled_by(&self, target: NodeId) -> bool {
+        let writable_bytes = self.log.admission.writable_bytes();
+        writable_bytes > 0 && self.count(target).bytes > (self.max_bytes / 2).min(writable_bytes / 4)
+    }
+
     /// Returns the nodes that have pending hints.
     pub fn targets(&self) -> Vec<NodeId> {
         let targets = self.log.targets();

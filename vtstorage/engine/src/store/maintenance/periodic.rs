@@ -76,6 +76,7 @@ impl StoreInner {
             self.advance_standalone_state()?;
         }
         self.check_clock();
+        self.disk.set_thresholds(self.deletion_thresholds());
         if !self.rocks.is_full() {
             self.writer.expire_requests()?;
             self.writer.events().drop_excess_events()?;

@@ -2,14 +2,16 @@
 //! `policy::eviction` decide which ones.
 
 use crate::store::disk::compaction::CompactionReason;
+use crate::store::disk::{families, keys};
 use crate::store::inner::StoreInner;
 use crate::store::memory::view::PartitionView;
-use crate::store::policy::capacity::{compute_capacity, free_space_deficit, headroom};
+use crate::store::policy::capacity::free_space_deficit;
 use crate::store::policy::eviction::{DiskUsageLimits, DiskUsageSnapshot, EvictionBlocker, PartitionFileSize};
 use crate::store::setup::disk_space::DiskSpace;
-use common_cluster::{ClusterCommand, DiskCapacity};
+use common_cluster::ClusterCommand;
 use common_model::date::Date;
 use common_model::ids::TenantId;
+use rocksdb::WriteBatch;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 
@@ -34,10 +36,26 @@ impl StoreInner {
     /// Returns how many bytes of the trash must be freed, so that it does not cause spans to be rejected.
     fn bytes_needed_from_trash(&self, disk: DiskSpace) -> u64 {
         if self.has_days_before(self.retention_floor.first_visible_day()) {
-            free_space_deficit(disk, self.disk.floor())
+            self.space_deficit(disk)
         } else {
             0
         }
+    }
+
+    fn space_deficit(&self, disk: DiskSpace) -> u64 {
+        let floor = self.disk.floor();
+        // This runs often, and counting the temporary bytes lists all blocks.
+        if free_space_deficit(disk, floor) == 0 {
+            return 0;
+        }
+        free_space_deficit(disk.after_freeing(self.temporary_bytes(disk)), floor)
+    }
+
+    /// Returns the space that background work will give back, so that nothing is deleted for it. It is at most the space
+    /// that is left for writes, so a deletion still comes before a rejection.
+    fn temporary_bytes(&self, disk: DiskSpace) -> u64 {
+        let bytes = self.reclaimer.temporary_bytes() + self.expiry.pending_copy_bytes();
+        bytes.min(disk.free.saturating_sub(self.disk.floor()))
     }
 
     /// Retires the partitions that have left the trash, or must be evicted to free space.
@@ -89,8 +107,7 @@ impl StoreInner {
         let (limits, needed) = (*self.limits.lock(), self.bytes_needed_from_trash(disk));
         let has_limits = limits.effective != DiskUsageLimits::default() || limits.pending.is_some();
         // Whole partitions in the trash go first, because dropping them is cheap.
-        let is_short =
-            needed == 0 && free_space_deficit(disk, self.disk.floor()) > 0 && self.has_hidden_tenant_rows()?;
+        let is_short = needed == 0 && self.space_deficit(disk) > 0 && self.has_hidden_tenant_rows()?;
         // The space of retired partitions has not been freed yet.
         if (!has_limits && needed == 0 && !is_short) || self.blocks.has_retired_partitions() {
             self.retention_floor.request_space(None, None);
@@ -102,12 +119,9 @@ impl StoreInner {
             first_visible_day: self.retention_floor.first_visible_day(),
             disk,
             hints: self.hint_bytes(),
+            rewrite_bytes: self.temporary_bytes(disk),
             today: self.retained_days.now().earliest.day(),
-            // In a cluster, unrelated files do not count until the other nodes have reported theirs.
-            foreign_permille: self
-                .retention_floor
-                .is_cluster_managed()
-                .then(|| self.eviction.lock().foreign_permille),
+            foreign_permille: self.foreign_permille(),
         };
         let evicted = if has_limits {
             self.partitions_over_limit(usage, limits.effective)?
@@ -204,8 +218,32 @@ impl StoreInner {
         }
         match days.last().filter(|_| self.is_trash_exempt()) {
             Some(last) => self.apply_to_free_space(&ClusterCommand::SetOldestDay(last.saturating_add(1))),
-            None => self.drop_partitions(days),
+            None => {
+                self.drop_partitions(days)?;
+                // Afterward, because this write may need the space.
+                days.last().map_or(Ok(()), |last| self.record_eviction(*last))
+            }
         }
+    }
+
+    fn record_eviction(&self, last: Date) -> Result<(), StorageError> {
+        if self.rocks.is_full() {
+            return Ok(());
+        }
+        let before = self.evicted_before().max(last.saturating_add(1));
+        let mut batch = WriteBatch::default();
+        batch.put_cf(
+            &self.rocks.family(families::META)?,
+            keys::EVICTED_BEFORE,
+            keys::sequence(before.0.into()),
+        );
+        self.rocks.write(batch)
+    }
+
+    /// Returns the day before which this store has evicted partitions by itself. It is only reported to the operator.
+    pub(crate) fn evicted_before(&self) -> Date {
+        let day = self.rocks.meta_number(keys::EVICTED_BEFORE).ok();
+        day.and_then(|day| u32::try_from(day).ok()).map_or(Date::MIN, Date)
     }
 
     /// Changes the state of a standalone store. A rejection is not an error: a partition may have become cold since the
@@ -217,19 +255,8 @@ impl StoreInner {
         Ok(())
     }
 
-    fn hint_bytes(&self) -> u64 {
+    pub(super) fn hint_bytes(&self) -> u64 {
         self.hints.targets().iter().map(|(_, count, _)| count.bytes).sum()
-    }
-
-    /// Returns the disk capacity for spans if the disk may be filled to `max_percent` percent. The trash counts as free
-    /// space, because it is emptied before any slots are moved.
-    pub(crate) fn disk_capacity(&self, max_percent: u8) -> DiskCapacity {
-        let first_visible_day = self.retention_floor.first_visible_day();
-        let trashed = self.partition_bytes(&(Date::MIN..first_visible_day));
-        let data = self.partition_bytes(&(first_visible_day..Date::MAX));
-        let disk = self.disk.space().after_freeing(trashed);
-        let headroom = headroom(disk.total, max_percent);
-        compute_capacity(disk, data, self.hint_bytes(), self.limits.lock().effective, headroom)
     }
 
     /// Warns in advance that partitions will soon be evicted.

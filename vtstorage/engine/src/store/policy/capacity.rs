@@ -2,6 +2,7 @@
 //! module has no side effects.
 
 use super::eviction::DiskUsageLimits;
+use super::rewrite_space::RewriteSpace;
 use crate::store::setup::disk_space::DiskSpace;
 use common_cluster::DiskCapacity;
 
@@ -23,8 +24,45 @@ const MAX_TRASH_MARGIN_BYTES: u64 = 2 << 30;
 
 /// Returns how many more bytes must be free for the trash to be kept, if writes are rejected below `floor` free bytes.
 pub(crate) fn free_space_deficit(disk: DiskSpace, floor: u64) -> u64 {
-    let margin = (disk.total / 20).min(MAX_TRASH_MARGIN_BYTES);
-    floor.saturating_add(margin).saturating_sub(disk.free)
+    floor.saturating_add(trash_margin(disk)).saturating_sub(disk.free)
+}
+
+fn trash_margin(disk: DiskSpace) -> u64 {
+    (disk.total / 20).min(MAX_TRASH_MARGIN_BYTES)
+}
+
+/// The conditions under which a growing store would delete partitions.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct DeletionThresholds {
+    /// No limits while they cannot evict anything.
+    pub(crate) limits: DiskUsageLimits,
+    pub(crate) has_trash: bool,
+    /// This and the next field are those of [`super::eviction::DiskUsageSnapshot`].
+    pub(crate) hints: u64,
+    pub(crate) foreign_permille: Option<u32>,
+}
+
+/// Returns the size up to which unrelated files count toward a limit in percent.
+pub(crate) fn max_counted_foreign_bytes(disk: DiskSpace, foreign_permille: Option<u32>) -> u64 {
+    let bytes = foreign_permille.map(|permille| u128::from(disk.total) * u128::from(permille) / 1_000);
+    bytes.and_then(|bytes| u64::try_from(bytes).ok()).unwrap_or(u64::MAX)
+}
+
+/// Returns the bytes that a store can gain before it rejects a write, evicts a partition or empties its trash early.
+pub(crate) fn growth_bytes(space: RewriteSpace, thresholds: DeletionThresholds) -> u64 {
+    let kept_for_trash = if thresholds.has_trash {
+        trash_margin(space.disk)
+    } else {
+        0
+    };
+    let capacity = |disk| compute_capacity(disk, space.store_bytes, thresholds.hints, thresholds.limits, 0);
+    let counted = max_counted_foreign_bytes(space.disk, thresholds.foreign_permille);
+    let uncounted = capacity(space.disk).unrelated_bytes.saturating_sub(counted);
+    let limit = capacity(space.disk.after_freeing(uncounted)).limit_bytes;
+    let below_limit = limit
+        .saturating_sub(space.store_bytes)
+        .saturating_sub(space.unwritten_bytes);
+    below_limit.min(space.spare_bytes().saturating_sub(kept_for_trash))
 }
 
 /// Computes the capacity for spans. `data` bytes of spans and `hints` bytes of hints are already on disk, and
@@ -47,7 +85,7 @@ pub(crate) fn compute_capacity(
         0 => u64::MAX,
         max => max,
     };
-    // Shares are uneven, so a drain may use half of the headroom. It may use more if unrelated files occupy most of the
+    // Shares are uneven, so transfers may use half of the headroom. They may use more if unrelated files occupy most of the
     // disk: otherwise even a tiny drain would be rejected there.
     let available = disk.total.saturating_sub(foreign);
     let ceiling = available - (headroom / 2).min(available / 10);
@@ -57,6 +95,7 @@ pub(crate) fn compute_capacity(
         limit_bytes: by_disk.min(by_percent).min(by_bytes),
         ceiling_bytes: ceiling.min(by_percent).min(by_bytes),
         unrelated_bytes: foreign,
+        day_bytes: 0,
     }
 }
 
@@ -68,6 +107,50 @@ mod tests {
         max_bytes: 0,
         max_percent: 0,
     };
+
+    #[test]
+    fn growth_stops_before_any_deletion_or_rejection() {
+        let space = RewriteSpace {
+            disk: DiskSpace {
+                free: 300,
+                total: 1_000,
+            },
+            store_bytes: 600,
+            min_free_bytes: 20,
+            unwritten_bytes: 5,
+        };
+        let growth = |max_percent, max_bytes, has_trash| {
+            let limits = DiskUsageLimits { max_bytes, max_percent };
+            growth_bytes(
+                space,
+                DeletionThresholds {
+                    limits,
+                    has_trash,
+                    ..DeletionThresholds::default()
+                },
+            )
+        };
+        assert_eq!(growth(0, 0, false), 265);
+        assert_eq!(growth(0, 0, true), 215);
+        assert_eq!(growth(90, 0, false), 195);
+        assert_eq!(growth(0, 650, false), 45);
+        assert_eq!(growth(60, 0, false), 0);
+
+        // Like eviction, it ignores hints and the unrelated files that other nodes do not have.
+        for (hints, foreign_permille) in [(40, None), (0, Some(60))] {
+            let limits = DiskUsageLimits {
+                max_bytes: 0,
+                max_percent: 70,
+            };
+            let thresholds = DeletionThresholds {
+                limits,
+                has_trash: false,
+                hints,
+                foreign_permille,
+            };
+            assert_eq!(growth_bytes(space, thresholds), 35);
+        }
+    }
 
     #[test]
     fn headroom_is_capped_on_huge_disks() {

@@ -1,6 +1,7 @@
 //! Decides which partitions to evict when the data or the disk usage exceeds its limit. Eviction is irreversible, so a
 //! partition is evicted only if that frees its space. This module has no side effects.
 
+use super::capacity::max_counted_foreign_bytes;
 use crate::store::setup::disk_space::DiskSpace;
 use common_base::config::ByteSize;
 use common_model::date::Date;
@@ -60,6 +61,8 @@ pub(crate) struct DiskUsageSnapshot<'a> {
     pub(crate) disk: DiskSpace,
     /// Size of the hints. They are soon delivered or discarded, so no partition is evicted for them.
     pub(crate) hints: u64,
+    /// The space that running rewrites will give back. No partition is evicted for it either.
+    pub(crate) rewrite_bytes: u64,
     pub(crate) today: Date,
     /// Unrelated files count only up to this many thousandths of the disk, the amount that all nodes of a cluster have;
     /// `None` counts them fully. This keeps one node's full disk from evicting a partition on all nodes.
@@ -176,6 +179,12 @@ impl EvictionPlanner {
         days.iter().map(|size| size.day).collect()
     }
 
+    /// True if exceeding a limit would evict one of this many partitions up to today.
+    pub(crate) fn can_evict(&self, partitions: usize) -> bool {
+        // A snapshot only postpones the eviction.
+        matches!(self.blocker, None | Some(EvictionBlocker::HardLinked(_))) && partitions > MIN_RETAINED_PARTITIONS
+    }
+
     /// Records why eviction is blocked, if it is. Returns true if that has changed.
     pub(crate) fn set_blocker(&mut self, blocker: Option<EvictionBlocker>) -> bool {
         std::mem::replace(&mut self.blocker, blocker) != blocker
@@ -267,10 +276,7 @@ impl<'a> DiskUsageSnapshot<'a> {
 
     /// Returns the size of the unrelated files that counts toward the limit.
     fn counted_other_bytes(&self) -> u64 {
-        let max_bytes = |permille: u32| u128::from(self.disk.total) * u128::from(permille) / 1_000;
-        let max_bytes = self.foreign_permille.map_or(u64::MAX, |permille| {
-            u64::try_from(max_bytes(permille)).unwrap_or(u64::MAX)
-        });
+        let max_bytes = max_counted_foreign_bytes(self.disk, self.foreign_permille);
         self.other_bytes().min(max_bytes)
     }
 
@@ -294,7 +300,7 @@ impl<'a> DiskUsageSnapshot<'a> {
                 over
             }
         };
-        Ok(over_bytes.max(over_percent))
+        Ok(over_bytes.max(over_percent).saturating_sub(self.rewrite_bytes))
     }
 
     /// Returns the usage as a fraction of the limit. Above 1, partitions must be evicted.
@@ -344,6 +350,7 @@ mod tests {
     /// Returns the usage of a 1,000-byte disk on day 109.
     fn usage(days: &[PartitionFileSize], free: u64) -> DiskUsageSnapshot<'_> {
         DiskUsageSnapshot {
+            rewrite_bytes: 0,
             days,
             first_visible_day: Date::MIN,
             disk: DiskSpace { free, total: 1_000 },

@@ -6,7 +6,6 @@ use crate::store::disk::catalog::CatalogChange;
 use crate::store::disk::{families, keys};
 use crate::store::inner::StoreInner;
 use crate::store::memory::view::PartitionView;
-use crate::store::step_filter::StepFilter;
 use common_model::date::Date;
 use common_model::erasure::TombstoneSet;
 use rocksdb::WriteBatch;
@@ -16,27 +15,19 @@ use vtstorage_format::batch::SpanBatch;
 use vtstorage_format::block::{EncodedBlock, encode};
 
 impl StoreInner {
-    /// Validates and stores a packed block, without its erased data. Its spans are not compared with stored ones, so
+    /// Stores a block whose rows are `batches`, without its erased data. Its spans are not compared with stored ones, so
     /// the store must have none of them under the block's epoch.
-    pub(crate) fn install_block(&self, packed: &[u8], step: &StepFilter) -> Result<(), StorageError> {
+    pub(crate) fn install_block(&self, block: EncodedBlock, batches: Vec<SpanBatch>) -> Result<(), StorageError> {
+        if block.header.epoch.is_downsampled() {
+            self.rocks.directory().enable_variants()?;
+        }
+        let day = block.day;
+        let batches: Vec<_> = batches.into_iter().map(Arc::new).collect();
         loop {
             self.context.ensure_open()?;
-            let (block, batches) = EncodedBlock::unpack(packed)?;
-            // Other spans would escape the verification of the step, and could duplicate spans that queries read.
-            if !batches.iter().all(|batch| step.batch_rows(batch).is_full()) {
-                return Err(StorageError::corrupt(
-                    "transferred block",
-                    "it has spans that were not requested",
-                ));
-            }
-            if block.header.epoch.is_downsampled() {
-                self.rocks.directory().enable_variants()?;
-            }
-            let day = block.day;
-            let batches: Vec<_> = batches.into_iter().map(Arc::new).collect();
             // This may encode the block again, so it runs before the locks are taken.
             let applied_tombstones = self.erasures.tombstones();
-            let blocks = self.without_erased(block, &batches, &applied_tombstones)?;
+            let filtered = self.without_erased(&batches, &applied_tombstones)?;
 
             let commit = self.blocks.lock_commit();
             // Held until the blocks are visible, so that the pass of any later erasure finds them.
@@ -44,6 +35,7 @@ impl StoreInner {
             if !Arc::ptr_eq(&tombstones, &applied_tombstones) {
                 continue;
             }
+            let blocks = filtered.unwrap_or_else(|| vec![block]);
             if blocks.is_empty() || day < self.retained_days.first_day_on_disk() {
                 return Ok(());
             }
@@ -62,13 +54,12 @@ impl StoreInner {
         }
     }
 
-    /// Applies the tombstones to a block whose rows are `batches`.
+    /// Applies the tombstones to the rows of a block. Returns `None` if they change nothing.
     fn without_erased(
         &self,
-        block: EncodedBlock,
         batches: &[Arc<SpanBatch>],
         tombstones: &TombstoneSet,
-    ) -> Result<Vec<EncodedBlock>, StorageError> {
+    ) -> Result<Option<Vec<EncodedBlock>>, StorageError> {
         let mut remaining = Vec::new();
         let mut is_changed = false;
         for batch in batches {
@@ -77,9 +68,9 @@ impl StoreInner {
             remaining.push(filtered.map_or_else(|| batch.clone(), Arc::new));
         }
         if is_changed {
-            encode(&remaining, &self.context.block_options())
+            encode(&remaining, &self.context.block_options()).map(Some)
         } else {
-            Ok(vec![block])
+            Ok(None)
         }
     }
 

@@ -12,20 +12,19 @@ use vtstorage_disk::error::StorageError;
 use vtstorage_format::block::{CachePolicy, StoredBlock};
 use vtstorage_format::rows::RowSet;
 
-/// Of the space that ingestion does not need, transfers leave this fraction of the disk to merges. The trash must leave
-/// more, so it is emptied before a transfer has to wait.
+/// Transfers leave this fraction of the disk to merges and new spans, or of the disk usage limit if that is less.
 const DISK_BYTES_PER_MARGIN_BYTE: u64 = 100;
 const MAX_MARGIN_BYTES: u64 = 512 << 20;
 
 impl StoreInner {
     /// Measures the free bytes that transfers may fill.
     pub(crate) fn transfer_space(&self) -> u64 {
-        if self.disk.is_read_only() {
-            return 0;
-        }
-        let space = self.disk.rewrite_space();
-        let margin = (space.disk.total / DISK_BYTES_PER_MARGIN_BYTE).min(MAX_MARGIN_BYTES);
-        space.spare_bytes().saturating_sub(margin)
+        let limit_bytes = match self.limits.lock().effective.max_bytes {
+            0 => u64::MAX,
+            max_bytes => max_bytes,
+        };
+        let margin = self.disk.space().total.min(limit_bytes) / DISK_BYTES_PER_MARGIN_BYTE;
+        self.disk.growth_bytes().saturating_sub(margin.min(MAX_MARGIN_BYTES))
     }
 
     /// Drops the rows of a step from all blocks. Repeats until no block has any, because a merge may produce such a

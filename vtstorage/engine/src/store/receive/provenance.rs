@@ -3,7 +3,7 @@
 //! A transfer keeps the rows whose digests equal the source's, but digests cover only the identities of spans. A row
 //! that remains from former ownership may lack a record that was joined with it later. A row that was copied from the
 //! same sealed entry cannot. The record makes no claim that any row exists, so deletions need not update it, and losing
-//! it only causes spans to be copied again.
+//! it only causes the contents of spans to be compared, which is slower.
 
 use crate::store::disk::{families, keys};
 use crate::store::inner::StoreInner;
@@ -30,7 +30,7 @@ impl StoreInner {
         Ok(extent)
     }
 
-    /// Records that only transfers fill this extent from now on. Its rows must have been dropped.
+    /// Records that only transfers fill this extent from now on. It must have no rows.
     pub(crate) fn record_provenance(&self, extent: Extent) -> Result<(), StorageError> {
         // Concurrent transfers would overwrite each other's entries.
         let _commit = self.blocks.lock_commit();

@@ -104,6 +104,10 @@ impl SpaceBudget {
         Ok(SpaceReservation { budget: self, bytes })
     }
 
+    pub(super) fn reserved_bytes(&self) -> u64 {
+        *self.reserved_bytes.lock()
+    }
+
     /// Records whether a consumer got its space, and logs when it starts to wait.
     pub(super) fn report<T>(&self, consumer: SpaceConsumer, outcome: &Result<T, StorageError>) {
         if let Err(StorageError::NoSpaceToRewrite(why)) = outcome {

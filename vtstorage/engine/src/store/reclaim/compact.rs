@@ -89,8 +89,16 @@ impl SpaceReclaimer {
         self.context.ensure_open().and(outcome)
     }
 
-    /// A failure in one partition does not block the others.
     fn compact_due(&self) -> Result<(), StorageError> {
+        self.compacting_bytes
+            .store(self.blocks.deleted_bytes(), Ordering::Relaxed);
+        let outcome = self.compact_partitions();
+        self.compacting_bytes.store(0, Ordering::Relaxed);
+        outcome
+    }
+
+    /// A failure in one partition does not block the others.
+    fn compact_partitions(&self) -> Result<(), StorageError> {
         let rewritten_days = std::mem::take(&mut *self.rewritten_days.lock());
         self.unchecked_indexes.lock().extend(&rewritten_days);
         for day in self.blocks.take_days_with_deletions() {

@@ -53,6 +53,8 @@ pub(crate) struct SpaceReclaimer {
     compaction_lock: Mutex<()>,
     /// The partitions that have lost rows since the last step.
     rewritten_days: Mutex<BTreeSet<Date>>,
+    /// The size of the deleted blocks whose space the running compaction is freeing.
+    compacting_bytes: AtomicU64,
     /// The partitions whose index may have many tombstones.
     unchecked_indexes: Mutex<BTreeSet<Date>>,
     /// What rewrites and transfers have added to RocksDB's log since they last truncated it.
@@ -68,6 +70,7 @@ impl SpaceReclaimer {
             signal: WorkerSignal::default(),
             compaction_lock: Mutex::default(),
             rewritten_days: Mutex::default(),
+            compacting_bytes: AtomicU64::default(),
             unchecked_indexes: Mutex::default(),
             logged_bytes: AtomicU64::default(),
             cached_groups: Mutex::default(),
@@ -107,6 +110,13 @@ impl SpaceReclaimer {
             self.reclaim()?;
         }
         Ok(())
+    }
+
+    /// Returns the space that rewrites hold temporarily: their reservations, and the blocks that they have replaced.
+    pub(crate) fn temporary_bytes(&self) -> u64 {
+        let pinned_bytes: u64 = self.blocks.retired_block_bytes().values().sum();
+        let deleted_bytes = self.blocks.deleted_bytes() + self.compacting_bytes.load(Ordering::Relaxed);
+        pinned_bytes + deleted_bytes + self.budget.reserved_bytes()
     }
 
     /// True if views keep too many replaced blocks on disk.

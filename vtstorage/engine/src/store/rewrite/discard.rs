@@ -79,6 +79,19 @@ pub(crate) fn rows_within(view: &StoreView, extent: &Extent) -> Result<u64, Stor
     Ok(rows)
 }
 
+/// True if any block has rows of the extent. Releases each block once it is read, because rewrites wait for its space.
+pub(crate) fn blocks_overlap_extent(view: StoreView, extent: &Extent) -> Result<bool, StorageError> {
+    let blocks: Vec<_> = view.blocks().cloned().collect();
+    let _pinned_partitions: Vec<_> = view.partitions().map(|day| day.partition.clone()).collect();
+    drop(view);
+    for block in blocks {
+        if block_rows_in_extent(&block, extent)?.is_some_and(|rows| !rows.is_empty()) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 /// True if heads must be flushed before the extent can be discarded.
 pub(crate) fn heads_overlap_extent(view: &StoreView, extent: &Extent) -> bool {
     view.batches().any(|head| {

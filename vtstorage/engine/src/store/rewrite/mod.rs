@@ -13,7 +13,7 @@ mod discard;
 mod erase;
 
 pub use discard::{DiscardCursor, DiscardProgress, DiscardStep};
-pub(crate) use discard::{heads_overlap_extent, rows_within};
+pub(crate) use discard::{blocks_overlap_extent, heads_overlap_extent, rows_within};
 
 use crate::store::blocks::{BlockSet, BlockSources};
 use crate::store::control::context::StoreContext;

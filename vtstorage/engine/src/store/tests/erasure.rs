@@ -3,6 +3,7 @@
 
 use super::Engine;
 use crate::leaf::{KnownSpans, Leaf};
+use crate::store::StepFilter;
 use crate::store::disk::partition::Partition;
 use crate::store::setup::environment::StoreEnvironment;
 use crate::store::setup::failpoint::{Failpoint, FailpointConfig};
@@ -386,19 +387,20 @@ async fn transfers_and_repairs_from_a_lagging_node_succeed_without_restoring_era
     );
     erasures.rebuild_tombstones();
     erase(&engine, ErasureTarget::Spans).await;
-    let mut received = KnownSpans::default();
-    Leaf(&engine).store_missing(write, 8, 1, &mut received).await.unwrap();
+    let step = StepFilter {
+        extent: extent.clone(),
+        starts: TODAY.time_range(),
+    };
+    let item = common_cluster::PullItem::Write(write);
+    Leaf(&engine)
+        .store_missing(item, step, &KnownSpans::default())
+        .await
+        .unwrap();
     assert_eq!(
         visible_spans(&engine.view()),
         expected_remaining(9, &ErasureTarget::Spans)
     );
-    assert!(
-        Leaf(&engine)
-            .known_spans(TODAY, extent.clone())
-            .await
-            .unwrap()
-            .contains_all(&received)
-    );
+
     let digest = Leaf(&engine).digest(extent.clone()).await.unwrap();
     assert_eq!(digest, Leaf(&source).digest(extent).await.unwrap());
 }

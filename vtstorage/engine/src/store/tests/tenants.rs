@@ -4,6 +4,7 @@
 use super::Engine;
 use super::simulated_env::{SimulatedEnv, spans_over_days};
 use crate::leaf::Leaf;
+use crate::store::StepFilter;
 use crate::store::disk::compaction::CompactionReason;
 use crate::store::expiry::is_waiting_for_release;
 use crate::store::setup::environment::StoreEnvironment;
@@ -233,8 +234,14 @@ async fn exports_and_digests_match_before_and_after_expired_rows_are_deleted() {
     target.force_flush().await.unwrap();
     assert_eq!((source.stats().rows, target.stats().rows), (120, 113));
     assert_eq!(digests(&source).await, digests(&target).await);
-    let known = Leaf(&source).known_spans(TODAY - 3, Extent::all(16)).await.unwrap();
-    assert_eq!(known.len(), 20, "a repair covers only retained spans");
+    let known = Leaf(&source)
+        .known_spans(StepFilter {
+            extent: Extent::all(16),
+            starts: (TODAY - 3).time_range(),
+        })
+        .await
+        .unwrap();
+    assert_eq!(known.hashes.len(), 20, "a repair covers only retained spans");
     drop(release);
     holder.join().unwrap();
     source.force_flush().await.unwrap();

@@ -197,6 +197,13 @@ impl RequestDedup {
         state.buckets.front().map(|bucket| bucket.start)
     }
 
+    /// Forgets all accepted requests.
+    pub(crate) fn clear(&self) {
+        let mut state = self.state.lock();
+        state.buckets.clear();
+        state.weight = 0;
+    }
+
     /// The number of remembered requests.
     pub(crate) fn len(&self) -> usize {
         let state = self.state.lock();

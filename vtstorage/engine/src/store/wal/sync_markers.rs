@@ -42,22 +42,25 @@ pub(crate) fn possible_loss_since(
 pub(crate) struct SyncMarkerWriter {
     marker_file: SyncMarkerFile,
     record: Mutex<SyncMarkerRecord>,
+    /// True if the previous process recorded no clean shutdown.
+    pub(crate) follows_crash: bool,
 }
 
 impl SyncMarkerWriter {
-    /// Continues numbering after both the markers in the WAL and `synced_marker`, so that no number is reused. The
+    /// Continues numbering after both the markers in the WAL and the `previous` record, so that no number is reused. The
     /// first new marker is durable when this returns.
     pub(crate) fn start(
         rocks: &RocksStore,
-        (marker_file, synced_marker): (SyncMarkerFile, Option<u64>),
+        (marker_file, previous): (SyncMarkerFile, Option<&SyncMarkerRecord>),
         sync: WalSync,
         environment: &StoreEnvironment,
     ) -> Result<Self, StorageError> {
         let last = rocks.last_sync_marker()?.map(|last| last.number);
         let writer = Self {
+            follows_crash: previous.is_some_and(|record| !record.ended),
             marker_file,
             record: Mutex::new(SyncMarkerRecord {
-                mark: last.max(synced_marker).unwrap_or(0),
+                mark: last.max(previous.map(|record| record.mark)).unwrap_or(0),
                 boot: environment.boot_id.clone(),
                 unsynced: sync != WalSync::Always,
                 ended: false,

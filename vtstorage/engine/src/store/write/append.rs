@@ -1,8 +1,8 @@
 //! Appends a client's batch: check that writes are accepted, wait for memory, decode, write to the WAL, make visible,
 //! acknowledge. Data that cannot be decoded never enters the WAL.
 
-use super::SpanWriter;
 use super::group_commit::MAX_GROUPED_BYTES;
+use super::{SpanWriter, WriteOrigin};
 use crate::store::disk::{families, keys};
 use crate::store::memory::view::HeadBatch;
 use crate::store::setup::config::WalSync;
@@ -12,7 +12,6 @@ use crate::store::wal::dedup::{DedupTicket, RequestClaim};
 use crate::store::wal::record::WalHeader;
 use common_base::fair_semaphore::FairPermits;
 use common_model::ids::{Epoch, RequestId, TenantId};
-use common_model::span::dedup::DedupMode;
 use common_model::time::UnixNanos;
 use common_plan::contract::{BatchWrite, WriteError};
 use rocksdb::WriteBatch;
@@ -205,7 +204,7 @@ impl SpanWriter {
         };
         let record = self.codec.encode_record(&header, &decoded.batch)?;
         self.deduplicator.activate_epoch_groups()?;
-        Ok(self.log_record(decoded, &record, now, tickets, DedupMode::Complete)?)
+        Ok(self.log_record(decoded, &record, now, tickets, WriteOrigin::Client)?)
     }
 
     /// Writes a batch to the WAL as `record` and makes it visible, without erased spans and spans of read-only
@@ -216,11 +215,11 @@ impl SpanWriter {
         record: &[u8],
         now: UnixNanos,
         tickets: &[DedupTicket],
-        dedup_mode: DedupMode,
+        origin: WriteOrigin,
     ) -> Result<Option<WalReceipt>, StorageError> {
         // Held until the batch is in a head: see `ErasureControl::tombstones`.
         let tombstones = self.admission.erasures().lock_tombstones();
-        let writable = self.filter_read_only_days(&batch, dedup_mode)?;
+        let writable = self.filter_read_only_days(&batch, origin)?;
         let filtered = self
             .codec
             .filter_erased(writable.as_ref().unwrap_or(&batch.batch), &tombstones)?
@@ -249,7 +248,9 @@ impl SpanWriter {
         let bucket = self.requests.bucket(now);
         let write_wal = |sequence| self.write_wal_record(sequence, &record, bucket, tickets);
         let deduplicate = |batch: &_, candidates: &_| {
-            let outcome = self.deduplicator.deduplicate_batch(batch, candidates, dedup_mode);
+            let outcome = self
+                .deduplicator
+                .deduplicate_batch(batch, candidates, origin.dedup_mode());
             self.deduplicator.log_dedup_outcome(outcome, &tombstones, now)
         };
         let incoming = batch.batch.clone();
@@ -292,13 +293,9 @@ impl SpanWriter {
     /// Removes the spans of read-only partitions from a client's batch. Returns `None` if there are none. Receivers
     /// normally drop and report such spans, unless they run an earlier release or the partition has become read-only in
     /// the meantime.
-    fn filter_read_only_days(
-        &self,
-        head: &HeadBatch,
-        dedup_mode: DedupMode,
-    ) -> Result<Option<SpanBatch>, StorageError> {
+    fn filter_read_only_days(&self, head: &HeadBatch, origin: WriteOrigin) -> Result<Option<SpanBatch>, StorageError> {
         // Data copied between nodes may belong to any partition.
-        if matches!(dedup_mode, DedupMode::Identical) {
+        if origin != WriteOrigin::Client {
             return Ok(None);
         }
         let batch = &head.batch;

@@ -27,12 +27,14 @@ use crate::store::wal::dedup::RequestDedup;
 use crate::store::wal_sync::WalSyncer;
 use common_base::fair_semaphore::FairSemaphore;
 use common_model::ids::TenantId;
+use common_model::span::dedup::DedupMode;
 use replica_group::ReplicaQueue;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 mod admission;
 mod append;
+mod duplicates;
 mod events;
 mod group_commit;
 mod replica;
@@ -43,6 +45,25 @@ mod slot_filter;
 pub(crate) use admission::{SpaceAllowance, WriteAdmission};
 pub(crate) use events::EventJoiner;
 pub use slot_filter::restrict_to_slots;
+
+/// Where the spans of a write come from.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum WriteOrigin {
+    Client,
+    /// A copy that must match its source row by row.
+    Transfer,
+    /// Spans that another replica has. This store may have other records of them, also under other epochs.
+    Repair,
+}
+
+impl WriteOrigin {
+    fn dedup_mode(self) -> DedupMode {
+        match self {
+            Self::Client | Self::Repair => DedupMode::Complete,
+            Self::Transfer => DedupMode::Identical,
+        }
+    }
+}
 
 /// Stores each request exactly once: in the WAL, and in the open head.
 #[derive(Debug)]

@@ -5,7 +5,7 @@
 use super::append::WalReceipt;
 use super::group_commit::MAX_GROUPED_BYTES;
 use super::slot_filter::copy_spans_in_slots;
-use super::{SpaceAllowance, SpanWriter};
+use super::{SpaceAllowance, SpanWriter, WriteOrigin};
 use crate::store::memory::view::HeadBatch;
 use crate::store::wal::dedup::{DedupTicket, RequestClaim};
 use crate::store::wal::record::{self, WalHeader};
@@ -13,7 +13,6 @@ use crate::store::wal::slots::RequestSlots;
 use common_cluster::{Placement, ReplicaWrite, RequestPart, Slot, SlotSet};
 use common_model::ids::RequestId;
 use common_model::otlp::write::MessageWriter;
-use common_model::span::dedup::DedupMode;
 use common_plan::contract::WriteError;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
@@ -28,7 +27,7 @@ pub(super) struct ClaimedWrite {
     write: ReplicaWrite,
     pub(super) ticket: DedupTicket,
     slot_count: u16,
-    dedup_mode: DedupMode,
+    origin: WriteOrigin,
 }
 
 /// A decoded message and its WAL record, ready to be logged.
@@ -54,7 +53,7 @@ impl SpanWriter {
         write: ReplicaWrite,
         slot_count: u16,
         placement: &Placement,
-        dedup_mode: DedupMode,
+        origin: WriteOrigin,
         allowance: SpaceAllowance,
     ) -> Result<(), WriteError> {
         check_part_lengths(&write)?;
@@ -75,7 +74,7 @@ impl SpanWriter {
             write,
             ticket,
             slot_count,
-            dedup_mode,
+            origin,
         };
         if claimed.write.length as usize <= MAX_GROUPED_BYTES {
             return self.write_replica_in_group(claimed, wait).await;
@@ -104,7 +103,7 @@ impl SpanWriter {
         self.admission.check_age(&prepared.batch, now)?;
         self.deduplicator.activate_epoch_groups()?;
         let tickets = std::slice::from_ref(ticket);
-        Ok(self.log_record(prepared.batch, &prepared.record, now, tickets, claimed.dedup_mode)?)
+        Ok(self.log_record(prepared.batch, &prepared.record, now, tickets, claimed.origin)?)
     }
 
     fn prepare_replica_write(

@@ -30,6 +30,19 @@ impl SpanWriter {
         }
     }
 
+    /// Forgets all accepted requests. Their retries are then deduplicated span by span.
+    pub(crate) fn clear_request_ids(&self) -> Result<(), StorageError> {
+        let rocks = &self.context.rocks;
+        self.requests.clear();
+        let mut batch = WriteBatch::default();
+        batch.delete_range_cf(
+            &rocks.family(families::SEEN)?,
+            keys::sequence(0),
+            keys::sequence(u64::MAX),
+        );
+        rocks.write_synced(batch)
+    }
+
     /// Expires the request ids that are too old or exceed the limit.
     pub(crate) fn expire_requests(&self) -> Result<(), StorageError> {
         let rocks = &self.context.rocks;

@@ -180,7 +180,7 @@ impl RollupMaintenance {
         while started.elapsed() < MAX_BUILD_TIME_PER_ROUND
             && let Some((role, task)) = tasks.pop()
         {
-            if self.has_space_for(role) {
+            if self.has_space() {
                 outcome = outcome.and(self.build(role, task, sources).await);
             }
         }
@@ -206,14 +206,14 @@ impl RollupMaintenance {
         let sizes = view.partitions().flat_map(|partition| partition.chunk_bytes.values());
         let block_bytes: u64 = sizes.copied().map(u64::from).sum();
         let limit = (block_bytes / 100 * LARGE_ROLLUPS_PERCENT).max(LARGE_ROLLUPS_BYTES);
-        store.bytes() > limit.min(self.engine.spare_bytes())
+        store.bytes() > limit.min(self.engine.growth_bytes())
     }
 
-    /// A second set of rollups never takes the space that ingestion needs. The switch then happens without the rest.
-    fn has_space_for(&self, role: ReaderRole) -> bool {
+    /// Rollups never take the space that spans need. A switch of readers then happens without the rest.
+    fn has_space(&self) -> bool {
         let index = self.engine.rollups().index();
         let largest = index.by_tenant.values().flatten().map(|rollup| rollup.bytes).max();
-        !self.engine.is_read_only() && (role != ReaderRole::Next || self.engine.spare_bytes() > largest.unwrap_or(0))
+        self.engine.growth_bytes() > largest.unwrap_or(0)
     }
 
     /// Returns the tenants that have rollups, or enough spans to get some.

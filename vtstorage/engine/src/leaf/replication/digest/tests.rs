@@ -3,6 +3,7 @@
 use super::*;
 use crate::leaf::testing::spans;
 use crate::leaf::tests::{DEFAULT_LAYOUT, SpanLayout, distinct, layouts, some_spans, view, view_with_epochs};
+use common_cluster::ExtentRange;
 use common_model::ids::Epoch;
 use proptest::prelude::*;
 

@@ -163,9 +163,9 @@ impl DownsampleSelector {
 
     fn add_batch(&self, batch: &SpanBatch, weight: u32, selected: &mut SelectedSpans) -> Result<(), StorageError> {
         let all: Vec<usize> = (0..batch.rows.len()).collect();
-        let mut identities = SpanIdentityVisitor::new(None, |trace: TraceId, identity: &[u8], _| {
-            if !self.tombstones.may_contain(trace.hash()) {
-                let slot_hashes = selected.identities.entry(Slot::for_trace(trace, self.slots));
+        let mut identities = SpanIdentityVisitor::new(|span, identity| {
+            if !self.tombstones.may_contain(span.trace.hash()) {
+                let slot_hashes = selected.identities.entry(Slot::for_trace(span.trace, self.slots));
                 slot_hashes.or_default().push(xxh3_64(identity));
             }
         })

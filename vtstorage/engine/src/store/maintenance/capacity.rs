@@ -1,0 +1,65 @@
+//! Determines how far the store can grow: for the cluster, which plans transfers, and for local background work.
+
+use crate::store::inner::StoreInner;
+use crate::store::policy::capacity::{DeletionThresholds, compute_capacity, headroom};
+use crate::store::policy::eviction::DiskUsageLimits;
+use common_cluster::DiskCapacity;
+use common_model::date::Date;
+
+/// The size of a day is that of the largest among this many, so that a weekend does not lower it.
+const RECENT_DAYS: u32 = 7;
+
+impl StoreInner {
+    /// Returns the disk capacity for spans if the disk may be filled to `max_percent` percent. The trash counts as free
+    /// space, because it is emptied before any slots are moved.
+    pub(crate) fn disk_capacity(&self, max_percent: u8) -> DiskCapacity {
+        let first_visible_day = self.retention_floor.first_visible_day();
+        let trashed = self.partition_bytes(&(Date::MIN..first_visible_day));
+        let data = self.partition_bytes(&(first_visible_day..Date::MAX));
+        let disk = self.disk.space().after_freeing(trashed);
+        let headroom = headroom(disk.total, max_percent);
+        let limits = self.limits.lock().effective;
+        let capacity = compute_capacity(disk, data, self.hint_bytes(), limits, headroom);
+        let unusable = capacity.unrelated_bytes.saturating_add(self.disk.min_free_bytes());
+        DiskCapacity {
+            ceiling_bytes: capacity.ceiling_bytes.min(disk.total.saturating_sub(unusable)),
+            day_bytes: self.largest_recent_day_bytes(first_visible_day),
+            ..capacity
+        }
+    }
+
+    fn largest_recent_day_bytes(&self, first_visible_day: Date) -> u64 {
+        let today = self.context.now().day();
+        let first = today.saturating_sub(RECENT_DAYS).max(first_visible_day);
+        let days = first.through(today.saturating_sub(1));
+        days.map(|day| self.partition_bytes(&(day..day + 1))).max().unwrap_or(0)
+    }
+
+    pub(super) fn deletion_thresholds(&self) -> DeletionThresholds {
+        if self.tiering.is_in_use() {
+            return DeletionThresholds::default();
+        }
+        let has_trash = self.has_days_before(self.retention_floor.first_visible_day());
+        let today = self.retained_days.now().earliest.day();
+        let partitions = self.heads.partitions().range(..=today).count();
+        // A store can stay above a limit that evicts nothing, which must not stop its background work for good.
+        let can_evict = self.eviction.lock().can_evict(partitions);
+        let limits = if can_evict {
+            self.limits.lock().effective
+        } else {
+            DiskUsageLimits::default()
+        };
+        DeletionThresholds {
+            limits,
+            has_trash,
+            hints: self.hint_bytes(),
+            foreign_permille: self.foreign_permille(),
+        }
+    }
+
+    /// In a cluster, unrelated files do not count toward a limit until the other nodes have reported theirs.
+    pub(super) fn foreign_permille(&self) -> Option<u32> {
+        let is_clustered = self.retention_floor.is_cluster_managed();
+        is_clustered.then(|| self.eviction.lock().foreign_permille)
+    }
+}
