@@ -34,7 +34,8 @@ pub(crate) async fn run(client: &NodeHttpClient, addrs: &[String]) -> Result<Ver
         last_response = Instant::now();
         let info = serde_json::from_str::<StatusWithVerification>(&body)?.verification;
         if info.round >= requested.round {
-            return Ok(info);
+            // Any progress is that of the next round.
+            return Ok(VerificationInfo { progress: None, ..info });
         }
         if let Some(progress) = info.progress.filter(|progress| Some(progress) != printed.as_ref()) {
             // A failed write to stderr must not stop the command.

@@ -31,9 +31,16 @@ fn spans(seed: u64, count: u64, days_ago: u64) -> Vec<Span> {
     (1..=count).map(span).collect()
 }
 
+/// Retries like a client, because with a short `--cluster.epochGrace` an epoch can be sealed during a write.
 fn send(cluster: &Cluster, spans: &[Span]) {
-    let (status, body) = cluster.insert[0].post_protobuf("/v1/traces", &encode(spans));
-    assert_eq!(status, 200, "{body}");
+    cluster.wait("the request is stored", || {
+        let (status, body) = cluster.insert[0].post_protobuf("/v1/traces", &encode(spans));
+        assert!(
+            status == 200 || body.contains("the placement of spans has changed"),
+            "{body}"
+        );
+        status == 200
+    });
 }
 
 fn flush(cluster: &Cluster) {

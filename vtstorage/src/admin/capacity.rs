@@ -10,12 +10,22 @@ use metrics::{describe_gauge, gauge};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// Returns the worst of the outages of the largest node and of each zone, if all nodes with slots have reported.
+/// A longer forecast would mean nothing.
+const MAX_INGESTION_SECONDS: u64 = 365 * 86_400;
+
+/// Returns the current outage if nodes with replicas are down. Otherwise returns the worst of the outages of the largest
+/// node and of each zone.
 pub(super) fn worst_outage(state: &ClusterState, reports: &HeartbeatReports) -> Option<OutageInfo> {
-    let owners = || state.members.values().filter(|member| member.can_own_slots());
-    if !owners().all(|member| reports.contains_key(&member.id)) {
+    if reports.is_empty() {
         return None;
     }
+    let mut absent = Vec::from_iter(state.placement.replica_nodes());
+    absent.retain(|node| !reports.contains_key(node));
+    if !absent.is_empty() {
+        let addrs: Vec<String> = absent.iter().map(|node| node_addr(state, *node)).collect();
+        return Some(outage_info(state, reports, addrs.join(", "), &absent));
+    }
+    let owners = || state.members.values().filter(|member| member.can_own_slots());
     let mut zones: BTreeMap<&str, Vec<NodeId>> = BTreeMap::new();
     for member in owners() {
         zones.entry(&member.zone).or_default().push(member.id);
@@ -40,16 +50,21 @@ pub(super) fn worst_outage(state: &ClusterState, reports: &HeartbeatReports) -> 
 
 fn outage_info(state: &ClusterState, reports: &HeartbeatReports, without: String, lost: &[NodeId]) -> OutageInfo {
     let forecast = forecast_outage(state, reports, lost);
+    let mut entries = state.placement.slots.iter().flatten();
+    let loses_spans =
+        entries.any(|entry| !entry.replicas.is_empty() && entry.replicas.iter().all(|node| lost.contains(node)));
     OutageInfo {
         without,
-        can_absorb: forecast.has_enough_nodes && forecast.shortfalls.is_empty(),
+        can_absorb: !loses_spans && forecast.has_enough_nodes && forecast.shortfalls.is_empty(),
         missing_bytes: forecast
             .shortfalls
             .into_values()
             .map(SpaceShortfall::missing_bytes)
             .max()
             .unwrap_or(0),
-        ingestion_seconds: forecast.ingestion_time.map(|time| time.as_secs()),
+        ingestion_seconds: forecast
+            .ingestion_time
+            .map(|time| time.as_secs().min(MAX_INGESTION_SECONDS)),
     }
 }
 
@@ -135,7 +150,7 @@ pub(super) fn describe_gauges() {
     );
 }
 
-/// The gauge keeps its value while a node restarts.
+/// The gauge keeps its value while there is no quorum.
 pub(super) fn update_gauges(state: &ClusterState, reports: &HeartbeatReports) {
     if let Some(outage) = worst_outage(state, reports) {
         gauge!("vt_cluster_repair_missing_bytes").set(outage.missing_bytes as f64);

@@ -7,8 +7,8 @@ const MIN_RATE: u64 = 1 << 10;
 
 #[derive(PartialEq, Debug, thiserror::Error)]
 #[error(
-    "transfer_rate={0} is not valid: give at least 1KiB per second and node, such as 50MiB, or `unlimited` or \
-     `default`. `vtctl transfers pause` stops transfers"
+    "transfer_rate={0} is not valid: give the bytes per second and node with a unit, such as 50MiB or 1GB (at least \
+     1KiB), or `unlimited` or `default`. `vtctl transfers pause` stops transfers"
 )]
 pub(super) struct InvalidTransferRate(String);
 

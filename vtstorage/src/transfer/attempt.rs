@@ -105,7 +105,7 @@ impl TransferContext {
         let spans: u64 = spec.slots.iter().filter_map(|slot| cursor.spans.get(&slot)).sum();
         self.metrics.spans.increment(spans);
         self.metrics.completed.increment(1);
-        tracing::info!(id, attempt, from = %spec.from, slots = spec.slots.len(), spans, "fetched all spans of a transfer: this node is a replica of them now");
+        tracing::info!(id, attempt, from = %spec.from, slots = spec.slots.len(), verified_spans = spans, "fetched all spans of a transfer: this node is a replica of them now");
         Ok(())
     }
 
