@@ -59,7 +59,9 @@ def ingest(deployment: Deployment, spans: int) -> None:
     seconds_today = max(int(time.time()) % 86_400 - 60, 1)
     history = f"--history={min(seconds_today, 3_600)}s"
     urls = [f"--insert=http://{deployment.insert}", f"--select=http://{deployment.select}"]
-    run_tool(deployment, "vtgen", *urls, history, f"--spans={spans}", "--sample=100000")
+    # Large requests are the cheapest to ingest, which makes the comparison with verification strict.
+    batches = ["--flush-delay=0", "--batch=2000"]
+    run_tool(deployment, "vtgen", *urls, *batches, history, f"--spans={spans}", "--sample=100000")
     deployment.flush()
     costs.wait_for_background_work(deployment)
 
