@@ -13,6 +13,7 @@ mod rebalancing;
 mod self_report;
 mod slow_nodes;
 mod stale_markers;
+mod transfer_sources;
 mod trash;
 mod voter_spread;
 mod voters;

@@ -2,6 +2,7 @@
 //! for long, have returned, or are fully drained. [`common_cluster::plan_rebalancing`] decides what is moved where.
 
 use super::lifecycle_turn::{LifecycleTurn, LifecycleWork};
+use super::transfer_sources::redirect_from_corrupt_source;
 use super::{is_healthy, other_members};
 use crate::core::ClusterCore;
 use crate::peer::{Peer, PeerError};
@@ -39,7 +40,7 @@ impl RebalanceReconciler {
         let mut commands: Vec<ClusterCommand> = self.seal_previous_epoch(core, state).into_iter().collect();
         commands.extend(self.replace_down_nodes(core, state));
         commands.extend(reactivate_returned_nodes(core, state));
-        commands.extend(self.cancel_stuck_transfers(state));
+        commands.extend(self.cancel_stuck_transfers(core, state));
         commands.extend(self.next_moves(core, state));
         for command in commands {
             if let Err(error) = core.proposer.propose(command.clone()).await {
@@ -52,7 +53,13 @@ impl RebalanceReconciler {
     /// Returns the commands that continue rebalancing, or that interrupt it for downsampling or tiering.
     fn next_moves(&mut self, core: &ClusterCore, state: &ClusterState) -> Vec<ClusterCommand> {
         let reports = core.grantor.live_reports();
-        let moves = plan_rebalancing(state, core.rebalancing.limits, &reports, |node| is_healthy(core, node));
+        let mut moves = plan_rebalancing(state, core.rebalancing.limits, &reports, |node| is_healthy(core, node));
+        for spec in &mut moves.begin {
+            if let Some(redirected) = redirect_from_corrupt_source(state, &reports, spec, |node| is_healthy(core, node))
+            {
+                *spec = redirected;
+            }
+        }
         let has_moves = !moves.begin.is_empty() || !moves.release.is_empty() || !state.transfers.running.is_empty();
         let work = if has_moves && can_postpone_moves(core, state, &reports) {
             LifecycleWork::from_state(state)
@@ -109,16 +116,21 @@ impl RebalanceReconciler {
         })
     }
 
-    /// Returns commands that cancel transfers with an unhealthy node or an out-of-sync source.
-    fn cancel_stuck_transfers<'a>(&'a self, state: &'a ClusterState) -> impl Iterator<Item = ClusterCommand> + 'a {
+    /// Returns commands that cancel transfers with an unhealthy node, or with a source that is out of sync or corrupt.
+    fn cancel_stuck_transfers(&self, core: &ClusterCore, state: &ClusterState) -> Vec<ClusterCommand> {
+        let reports = core.grantor.live_reports();
         let is_stuck = |transfer: &&SlotTransfer| {
             let is_unhealthy = |node| self.unhealthy_for(node) >= CANCEL_TRANSFER_AFTER;
             let from = transfer.spec.from;
             let to = transfer.spec.to;
-            is_unhealthy(from) || is_unhealthy(to) || !state.in_sync(from)
+            let redirected =
+                redirect_from_corrupt_source(state, &reports, &transfer.spec, |node| is_healthy(core, node));
+            is_unhealthy(from) || is_unhealthy(to) || !state.in_sync(from) || redirected.is_some()
         };
         let stuck = state.transfers.running.values().filter(is_stuck);
-        stuck.map(|transfer| ClusterCommand::CancelTransfer { id: transfer.id })
+        stuck
+            .map(|transfer| ClusterCommand::CancelTransfer { id: transfer.id })
+            .collect()
     }
 }
 
