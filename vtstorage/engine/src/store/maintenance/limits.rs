@@ -108,6 +108,8 @@ impl StoreInner {
         // Everything on the disk counts here, including files that only this host has.
         let total_usage = DiskUsageSnapshot {
             foreign_permille: None,
+            // It includes space that is only reserved, so a limit could seem to delete nothing.
+            rewrite_bytes: 0,
             ..usage
         };
         if total_usage.is_within(pending) {

@@ -104,7 +104,8 @@ impl StoreInner {
     /// Evicts the oldest partitions if usage exceeds the limits, and also empties the trash if the disk is nearly full.
     /// A standalone store does so immediately; a cluster node waits for the cluster's decision.
     fn free_disk_space(&self, disk: DiskSpace) -> Result<(), StorageError> {
-        let (limits, needed) = (*self.limits.lock(), self.bytes_needed_from_trash(disk));
+        let limits = *self.limits.lock();
+        let needed = self.bytes_needed_from_trash(disk);
         let has_limits = limits.effective != DiskUsageLimits::default() || limits.pending.is_some();
         // Whole partitions in the trash go first, because dropping them is cheap.
         let is_short = needed == 0 && self.space_deficit(disk) > 0 && self.has_hidden_tenant_rows()?;
