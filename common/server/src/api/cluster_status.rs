@@ -121,7 +121,7 @@ pub struct ClusterStatusResponse {
     pub node: RespondingNodeInfo,
     #[serde(default)]
     pub verification: VerificationInfo,
-    /// What would happen if the largest node or zone stayed down. `null` while the disks of some nodes are unknown.
+    /// What would happen if the nodes that are down stayed down, or else the largest node or zone. `null` without a quorum.
     #[serde(default)]
     pub outage: Option<OutageInfo>,
 }
