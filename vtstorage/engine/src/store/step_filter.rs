@@ -2,7 +2,7 @@
 //! compare or drop them.
 
 use crate::store::memory::view::{HeadBatch, StoreView};
-use common_cluster::{Extent, Slot};
+use common_cluster::{Extent, Slot, SlotSet};
 use common_model::date::Date;
 use common_model::ids::{Epoch, TenantId};
 use common_model::time::{TimeRange, UnixNanos};
@@ -10,7 +10,7 @@ use common_plan::query::{Column, SpanField};
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
 use vtstorage_format::batch::SpanBatch;
-use vtstorage_format::block::{BlockRows, EncodedBlock, SlotRowSelection, StoredBlock};
+use vtstorage_format::block::{BlockRows, ReceivedBlock, SlotRowSelection, StoredBlock};
 use vtstorage_format::rows::{LoadedColumn, LoadedValues, RowSet, RowSource as _};
 
 const NANOS_PER_MINUTE: u64 = 60_000_000_000;
@@ -54,26 +54,30 @@ impl StepFilter {
             return matching;
         }
         for (row, span) in (0..).zip(&batch.rows) {
-            if self.starts.contains(UnixNanos(span.start))
-                && slots.contains(Slot::for_hash(span.hash, self.extent.slots))
-            {
+            if self.matches(&slots, span.hash, span.start) {
                 matching.insert(row);
             }
         }
         matching
     }
 
-    /// Decodes a block from another node, and checks that all its spans match.
-    pub(crate) fn unpack(&self, packed: &[u8]) -> Result<(EncodedBlock, Vec<SpanBatch>), StorageError> {
-        let (block, batches) = EncodedBlock::unpack(packed)?;
+    fn matches(&self, slots: &SlotSet, trace_hash: u64, start: u64) -> bool {
+        self.starts.contains(UnixNanos(start)) && slots.contains(Slot::for_hash(trace_hash, self.extent.slots))
+    }
+
+    /// Unpacks a block from another node, and checks that all its spans match.
+    pub(crate) fn unpack(&self, packed: &[u8]) -> Result<ReceivedBlock, StorageError> {
+        let block = ReceivedBlock::unpack(packed)?;
+        let slots = self.extent.slots_at(block.encoded.header.epoch);
+        let mut keys = block.keys.iter().flat_map(|(_, keys)| keys);
         // Other spans would escape the verification of the step, and could duplicate spans that queries read.
-        if !batches.iter().all(|batch| self.batch_rows(batch).is_full()) {
+        if !keys.all(|key| self.matches(&slots, key.trace_hash, key.start)) {
             return Err(StorageError::corrupt(
                 "transferred block",
                 "it has spans that were not requested",
             ));
         }
-        Ok((block, batches))
+        Ok(block)
     }
 
     /// Returns the matching rows of a head batch that the view includes.

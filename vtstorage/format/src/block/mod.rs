@@ -31,8 +31,9 @@ mod usage_items;
 mod write;
 
 pub use header::{BLOCK_FORMAT, BlockHeader};
+pub use packed::ReceivedBlock;
 pub use pages::cache::PageCache;
-pub use read::{BlockParentIndex, BlockRows, TraceRows};
+pub use read::{BlockParentIndex, BlockRows, RowKey, TraceRows};
 pub use slot_rows::SlotRowSelection;
 pub use stored::{BlockLocation, BlockSummary, StoredBlock};
 pub use usage::{BlockUsage, GroupedUsage, SpanUsage};

@@ -2,7 +2,9 @@
 //! chunks as they are stored, and the catalog entries.
 
 use crate::batch::SpanBatch;
-use crate::block::{Block, BlockHeader, BlockId, CatalogEntry, ChunkId, EncodedBlock, MemoryChunks};
+use crate::block::{
+    Block, BlockHeader, BlockId, CachePolicy, CatalogEntry, ChunkId, EncodedBlock, MemoryChunks, RowKey,
+};
 use common_model::ids::TenantId;
 use common_model::time::UnixNanos;
 use serde::{Deserialize, Serialize};
@@ -58,10 +60,25 @@ impl EncodedBlock {
         message.extend(body);
         Ok(message)
     }
+}
 
-    /// The inverse of [`Self::pack`]. It decodes all rows to prove that they are readable, and returns them too, as one
-    /// batch per tenant.
-    pub fn unpack(message: &[u8]) -> Result<(Self, Vec<SpanBatch>), StorageError> {
+/// A block from another node.
+pub struct ReceivedBlock {
+    pub encoded: EncodedBlock,
+    /// The keys of all rows, by tenant.
+    pub keys: Vec<(TenantId, Vec<RowKey>)>,
+    in_memory: Block,
+}
+
+impl ReceivedBlock {
+    /// Decodes all rows, as one batch per tenant.
+    pub fn to_batches(&self) -> Result<Vec<SpanBatch>, StorageError> {
+        self.in_memory.to_batches()
+    }
+
+    /// The inverse of [`EncodedBlock::pack`]. It decodes only the keys of the rows. The checksum shows that the other
+    /// columns are as the encoder wrote them, which is all that a flush or a merge knows about its own blocks.
+    pub fn unpack(message: &[u8]) -> Result<Self, StorageError> {
         let corrupt = |reason: &str| StorageError::corrupt(SUBJECT, reason);
         let (checksum, body) = message.split_first_chunk::<8>().ok_or_else(|| corrupt("too short"))?;
         if u64::from_le_bytes(*checksum) != xxh3_64(body) {
@@ -80,16 +97,16 @@ impl EncodedBlock {
             header: Arc::new(header.clone()),
             chunks: Arc::new(MemoryChunks::new(chunks.clone())),
         };
-        let batches = in_memory.to_batches()?;
+        let keys = in_memory.rows(CachePolicy::NoFill).read_keys()?;
         let starts = header.min_start..=header.max_start;
-        let rows = batches.iter().flat_map(|batch| &batch.rows);
+        let rows = keys.iter().flat_map(|(_, rows)| rows);
         let rows_in_range = rows.filter(|row| starts.contains(&row.start)).count();
         if rows_in_range != header.rows as usize || UnixNanos(header.max_start).day() != day {
             return Err(corrupt("its rows contradict its header"));
         }
         let mut traces = Vec::new();
-        for batch in &batches {
-            traces.extend(batch.rows.iter().map(|row| (batch.tenant, row.hash)));
+        for (tenant, rows) in &keys {
+            traces.extend(rows.iter().map(|row| (*tenant, row.trace_hash)));
         }
         traces.dedup();
         let catalog = packed.catalog.into_iter().map(|entry| CatalogEntry {
@@ -100,7 +117,7 @@ impl EncodedBlock {
             first_seen: entry.first_seen,
             last_seen: entry.last_seen,
         });
-        let block = Self {
+        let encoded = EncodedBlock {
             day,
             header,
             chunks,
@@ -108,6 +125,10 @@ impl EncodedBlock {
             catalog: catalog.collect(),
             sources: Vec::new(),
         };
-        Ok((block, batches))
+        Ok(Self {
+            encoded,
+            keys,
+            in_memory,
+        })
     }
 }

@@ -265,8 +265,15 @@ fn packed_block_matches_golden_file() {
     let block = encode(&input, &options).unwrap().remove(0);
     let packed = block.pack().unwrap();
     golden::assert_bytes_match("block.txt", "packed block", &packed);
-    let (unpacked, rows) = EncodedBlock::unpack(&packed).unwrap();
-    assert_eq!(unpacked.catalog, block.catalog);
+    let received = super::ReceivedBlock::unpack(&packed).unwrap();
+    assert_eq!(received.encoded.catalog, block.catalog);
+    assert_eq!(received.encoded.traces, block.traces);
+    let rows = received.to_batches().unwrap();
+    let keys = received.keys[0]
+        .1
+        .iter()
+        .map(|key| (key.trace_hash, key.span_id, key.start));
+    assert!(keys.eq(rows[0].rows.iter().map(|row| (row.hash, row.span_id, row.start))));
     let spans: Vec<Span> = rows.iter().flat_map(read_spans).collect();
     let found = by_identity(spans.into_iter().map(|span| (TenantId(0), span)));
     assert_eq!(found, by_identity(expected(&[request])));

@@ -55,7 +55,7 @@ impl Leaf<'_> {
         let slots = step.extent.slots;
         let batches = match item {
             PullItem::Write(write) => vec![self.0.decode_write(&write)?],
-            PullItem::Block(packed) => background::run(move || step.unpack(&packed)).await?.1,
+            PullItem::Block(packed) => background::run(move || step.unpack(&packed)?.to_batches()).await?,
             PullItem::Step(_) | PullItem::End(_) => Vec::new(),
         };
         let mut spans = 0;

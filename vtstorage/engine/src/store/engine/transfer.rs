@@ -65,9 +65,9 @@ impl Engine {
 
     pub(crate) async fn install_packed(&self, packed: Bytes, step: StepFilter) -> Result<(), StorageError> {
         let _allowance = self.replication_memory.acquire_local().await?;
-        let (block, batches) = background::run(move || step.unpack(&packed)).await?;
+        let block = background::run(move || step.unpack(&packed)).await?;
         // At normal priority, because it holds locks that flushes and erasures wait for.
         let inner = self.inner.clone();
-        blocking(move || inner.install_block(block, batches)).await
+        blocking(move || inner.install_block(block)).await
     }
 }

@@ -11,23 +11,21 @@ use common_model::erasure::TombstoneSet;
 use rocksdb::WriteBatch;
 use std::sync::Arc;
 use vtstorage_disk::error::StorageError;
-use vtstorage_format::batch::SpanBatch;
-use vtstorage_format::block::{EncodedBlock, encode};
+use vtstorage_format::block::{EncodedBlock, ReceivedBlock, encode};
 
 impl StoreInner {
-    /// Stores a block whose rows are `batches`, without its erased data. Its spans are not compared with stored ones, so
-    /// the store must have none of them under the block's epoch.
-    pub(crate) fn install_block(&self, block: EncodedBlock, batches: Vec<SpanBatch>) -> Result<(), StorageError> {
-        if block.header.epoch.is_downsampled() {
+    /// Stores a block without its erased data. Its spans are not compared with stored ones, so the store must have none
+    /// of them under the block's epoch.
+    pub(crate) fn install_block(&self, block: ReceivedBlock) -> Result<(), StorageError> {
+        if block.encoded.header.epoch.is_downsampled() {
             self.rocks.directory().enable_variants()?;
         }
-        let day = block.day;
-        let batches: Vec<_> = batches.into_iter().map(Arc::new).collect();
+        let day = block.encoded.day;
         loop {
             self.context.ensure_open()?;
             // This may encode the block again, so it runs before the locks are taken.
             let applied_tombstones = self.erasures.tombstones();
-            let filtered = self.without_erased(&batches, &applied_tombstones)?;
+            let filtered = self.without_erased(&block, &applied_tombstones)?;
 
             let commit = self.blocks.lock_commit();
             // Held until the blocks are visible, so that the pass of any later erasure finds them.
@@ -35,14 +33,15 @@ impl StoreInner {
             if !Arc::ptr_eq(&tombstones, &applied_tombstones) {
                 continue;
             }
-            let blocks = filtered.unwrap_or_else(|| vec![block]);
+            let blocks = filtered.unwrap_or_else(|| vec![block.encoded]);
             if blocks.is_empty() || day < self.retained_days.first_day_on_disk() {
                 return Ok(());
             }
             let new = self.store_received(day, blocks)?;
             drop(commit);
-            for batch in &batches {
-                self.writer.events().join_events_for_batch(batch, &tombstones);
+            for (tenant, keys) in &block.keys {
+                let spans = keys.iter().map(|key| (key.trace_hash, key.span_id));
+                self.writer.events().join_events_for_spans(*tenant, spans, &tombstones);
             }
             drop(tombstones);
             self.merges.plan_after_flush(&new, &self.heads);
@@ -57,15 +56,23 @@ impl StoreInner {
     /// Applies the tombstones to the rows of a block. Returns `None` if they change nothing.
     fn without_erased(
         &self,
-        batches: &[Arc<SpanBatch>],
+        block: &ReceivedBlock,
         tombstones: &TombstoneSet,
     ) -> Result<Option<Vec<EncodedBlock>>, StorageError> {
+        if !block
+            .encoded
+            .traces
+            .iter()
+            .any(|(_, hash)| tombstones.may_contain(*hash))
+        {
+            return Ok(None);
+        }
         let mut remaining = Vec::new();
         let mut is_changed = false;
-        for batch in batches {
-            let filtered = self.writer.codec().filter_erased(batch, tombstones)?;
+        for batch in block.to_batches()? {
+            let filtered = self.writer.codec().filter_erased(&batch, tombstones)?;
             is_changed |= filtered.is_some();
-            remaining.push(filtered.map_or_else(|| batch.clone(), Arc::new));
+            remaining.push(Arc::new(filtered.unwrap_or(batch)));
         }
         if is_changed {
             encode(&remaining, &self.context.block_options()).map(Some)

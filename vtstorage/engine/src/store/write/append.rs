@@ -258,7 +258,8 @@ impl SpanWriter {
         if appended.sealed {
             self.flushes.signal.raise();
         }
-        self.events.join_events_for_batch(&incoming, &tombstones);
+        let spans = incoming.rows.iter().map(|row| (row.hash, row.span_id));
+        self.events.join_events_for_spans(incoming.tenant, spans, &tombstones);
         Ok(Some(receipt(bucket)))
     }
 

@@ -17,6 +17,7 @@ mod parents;
 mod presence;
 mod prune;
 mod relations;
+mod row_keys;
 mod slots;
 mod tokens;
 mod usage;
@@ -24,6 +25,7 @@ pub(super) mod values;
 
 pub use parents::BlockParentIndex;
 pub use relations::TraceRows;
+pub use row_keys::RowKey;
 
 use crate::batch::{SpanBatch, read_attributes};
 use crate::block::header::{BlockHeader, may_have_key};

@@ -18,7 +18,7 @@ use crate::store::dedup::SpanDeduplicator;
 use crate::store::memory::heads::HeadManager;
 use crate::store::span_codec::{RowEdits, SpanCodec};
 use common_model::erasure::TombstoneSet;
-use common_model::ids::{SpanId, TraceId};
+use common_model::ids::{SpanId, TenantId, TraceId};
 use common_model::span::Span;
 use common_model::span::detached_events::DETACHED_EVENT_KIND;
 use std::collections::BTreeMap;
@@ -103,9 +103,13 @@ impl EventJoiner {
         self.codec.decode(batch.tenant, batch.epoch, spans).map(Some)
     }
 
-    /// Adds pending events to the spans of a batch that is already stored.
-    pub(crate) fn join_events_for_batch(&self, batch: &SpanBatch, tombstones: &TombstoneSet) {
-        let spans = batch.rows.iter().map(|row| (row.hash, row.span_id));
-        self.join_events(self.pending.for_spans(batch.tenant, spans), tombstones);
+    /// Adds pending events to stored spans, which are given by trace hash and span id.
+    pub(crate) fn join_events_for_spans(
+        &self,
+        tenant: TenantId,
+        spans: impl Iterator<Item = (u64, SpanId)>,
+        tombstones: &TombstoneSet,
+    ) {
+        self.join_events(self.pending.for_spans(tenant, spans), tombstones);
     }
 }
