@@ -127,6 +127,19 @@ pub fn plan_rebalancing(
     plan
 }
 
+/// Returns the replicas that may send a transfer. A node with corrupt data is the last resort: transfers from it fail
+/// until it is repaired, and its repair may need the disk space that only they can free.
+pub fn transfer_sources(
+    replicas: &[NodeId],
+    reports: &HeartbeatReports,
+    is_usable: impl Fn(NodeId) -> bool,
+) -> Vec<NodeId> {
+    let usable = replicas.iter().copied().filter(|node| is_usable(*node));
+    let (corrupt, intact): (Vec<_>, Vec<_>) =
+        usable.partition(|node| reports.get(node).is_some_and(|report| report.corrupt_items > 0));
+    if intact.is_empty() { corrupt } else { intact }
+}
+
 fn is_running(state: &ClusterState, slot: Slot, epochs: (Epoch, Epoch)) -> bool {
     let mut running = state.transfers.running.values();
     running.any(|transfer| transfer.spec.epochs == epochs && transfer.spec.slots.contains(slot))
@@ -181,9 +194,9 @@ impl TransferPlanner<'_> {
         let donor = self.choose_donor(slot, entry);
         let to = self.choose_target(slot, entry, donor)?;
         // The donor sends the data. If it cannot, the slots are spread over the usable replicas.
-        let sources = || entry.replicas.iter().copied().filter(|node| self.usable.contains(node));
-        let spread = || sources().nth(usize::from(slot.0) % sources().count().max(1));
-        let from = donor.filter(|node| self.usable.contains(node)).or_else(spread)?;
+        let sources = transfer_sources(&entry.replicas, self.reports, |node| self.usable.contains(&node));
+        let spread = || sources.get(usize::from(slot.0) % sources.len().max(1)).copied();
+        let from = donor.filter(|node| sources.contains(node)).or_else(spread)?;
         let priority = if self.is_at_risk(slot, &entry.replicas) {
             TransferPriority::Repair
         } else if donor.is_some_and(|node| is_short_of_space(self.state, self.reports, node)) {

@@ -2,13 +2,13 @@
 //! for long, have returned, or are fully drained. [`common_cluster::plan_rebalancing`] decides what is moved where.
 
 use super::lifecycle_turn::{LifecycleTurn, LifecycleWork};
-use super::transfer_sources::redirect_from_corrupt_source;
+use super::recent_shortfalls::RecentShortfalls;
 use super::{is_healthy, other_members};
 use crate::core::ClusterCore;
 use crate::peer::{Peer, PeerError};
 use common_cluster::{
     ClusterCommand, ClusterMember, ClusterState, HeartbeatReports, MemberState, NodeId, RebalancePlan, ReplicaRelease,
-    SlotTransfer, is_short_of_space, plan_rebalancing,
+    SlotTransfer, is_short_of_space, plan_rebalancing, transfer_sources,
 };
 use common_model::ids::Epoch;
 use std::collections::BTreeMap;
@@ -31,6 +31,7 @@ pub(super) struct RebalanceReconciler {
     /// Since when each unhealthy member has been unhealthy.
     unhealthy_since: BTreeMap<NodeId, Instant>,
     lifecycle_turn: LifecycleTurn,
+    recent_shortfalls: RecentShortfalls,
 }
 
 impl RebalanceReconciler {
@@ -54,12 +55,7 @@ impl RebalanceReconciler {
     fn next_moves(&mut self, core: &ClusterCore, state: &ClusterState) -> Vec<ClusterCommand> {
         let reports = core.grantor.live_reports();
         let mut moves = plan_rebalancing(state, core.rebalancing.limits, &reports, |node| is_healthy(core, node));
-        for spec in &mut moves.begin {
-            if let Some(redirected) = redirect_from_corrupt_source(state, &reports, spec, |node| is_healthy(core, node))
-            {
-                *spec = redirected;
-            }
-        }
+        self.recent_shortfalls.postpone_unconfirmed(&mut moves, Instant::now());
         let has_moves = !moves.begin.is_empty() || !moves.release.is_empty() || !state.transfers.running.is_empty();
         let work = if has_moves && can_postpone_moves(core, state, &reports) {
             LifecycleWork::from_state(state)
@@ -123,9 +119,15 @@ impl RebalanceReconciler {
             let is_unhealthy = |node| self.unhealthy_for(node) >= CANCEL_TRANSFER_AFTER;
             let from = transfer.spec.from;
             let to = transfer.spec.to;
-            let redirected =
-                redirect_from_corrupt_source(state, &reports, &transfer.spec, |node| is_healthy(core, node));
-            is_unhealthy(from) || is_unhealthy(to) || !state.in_sync(from) || redirected.is_some()
+            let has_better_source = |slot| {
+                let replicas = state.placement.replicas(slot, transfer.spec.epochs.0);
+                let is_usable = |node| node == from || (is_healthy(core, node) && state.in_sync(node));
+                replicas.contains(&from) && !transfer_sources(replicas, &reports, is_usable).contains(&from)
+            };
+            is_unhealthy(from)
+                || is_unhealthy(to)
+                || !state.in_sync(from)
+                || transfer.spec.slots.iter().any(has_better_source)
         };
         let stuck = state.transfers.running.values().filter(is_stuck);
         stuck
