@@ -12,17 +12,18 @@ die() { printf 'build-old-binaries.sh: %s\n' "$*" >&2; exit 1; }
 commit=$(git -C "$root" rev-parse --verify --quiet "$1^{commit}") ||
   die "commit $1 is not in this clone. If the clone is shallow, run: git fetch --unshallow"
 binaries=$cache/releases/$commit
-if [ ! -d "$binaries" ]; then
+# vtctl is moved into the cache last, so an entry that has it is complete.
+if [ ! -x "$binaries/vtctl" ]; then
   mkdir -p "$cache/releases"
   exec 9>"$cache/releases/lock"
   flock 9
 fi
-if [ ! -d "$binaries" ]; then
+if [ ! -x "$binaries/vtctl" ]; then
   current_target=${CARGO_TARGET_DIR:-$cache/target}
   mkdir -p "$current_target"
   scratch=$(mktemp -d "$current_target/earlier.XXXXXX")
   trap 'rm -rf "$scratch"' EXIT
-  mkdir -p "$scratch/source" "$scratch/programs" "$scratch/target/debug"
+  mkdir -p "$scratch/source" "$scratch/target/debug"
   git -C "$root" archive "$commit" | tar -x -C "$scratch/source"
   # Reuse only dependencies. Some of the workspace's crates have the same names in both commits, and cargo would consider them up to date.
   (
@@ -36,7 +37,7 @@ if [ ! -d "$binaries" ]; then
     done
   ) || printf 'build-old-binaries.sh: there is no build to reuse, so this will take a while\n' >&2
   cd "$scratch/source"
-  names=(vtsingle vtstorage vtinsert vtselect)
+  names=(vtsingle vtstorage vtinsert vtselect vtctl)
   # Dependencies are reused only if they have the same profile and features as in the current build. Profiles end both manifests.
   sed -i '/^\[profile\./,$d' Cargo.toml
   sed -n '/^\[profile\./,$p' "$root/Cargo.toml" >>Cargo.toml
@@ -46,9 +47,10 @@ if [ ! -d "$binaries" ]; then
   CARGO_TARGET_DIR=$scratch/target CARGO_INCREMENTAL=0 CARGO_TERM_QUIET=true "$root/scripts/with-env.sh" \
     nice "$root/scripts/dev-build.sh" "${names[@]}" >&2 ||
     die "cannot build the binaries of $1"
+  mkdir -p "$binaries"
   for name in "${names[@]}"; do
-    strip -o "$scratch/programs/$name" "$scratch/target/debug/$name"
+    strip -o "$binaries/$name.partial" "$scratch/target/debug/$name"
+    mv "$binaries/$name.partial" "$binaries/$name"
   done
-  mv "$scratch/programs" "$binaries"
 fi
 printf '%s\n' "$binaries"

@@ -20,21 +20,21 @@ SERVICE = "shop"
 
 # These tests run only in `make test-long`.
 collect_ignore = [] if os.environ.get("TEST_LONG") else ["test_slo_alerts.py"]
-# This one takes minutes, and has its own script: alertmanager.sh.
-collect_ignore.append("test_alertmanager.py")
+# These take minutes, and have their own scripts: alertmanager.sh and previous_release.sh.
+collect_ignore += ["test_alertmanager.py", "test_previous_release.py"]
 
 
 class Node:
     """A process with an HTTP address."""
 
-    def __init__(self, program, directory, port, *flags):
+    def __init__(self, program, directory, port, *flags, binaries=BINARIES):
         self.program = program
         self.addr = f"{HOST}:{port}"
         self.log = directory / f"{program}-{port}.log"
         # The tests' own variables would be parsed as flags.
         environment = {name: value for name, value in os.environ.items() if not name.startswith("VT_")}
         self.process = subprocess.Popen(
-            [BINARIES / program, f"--httpListenAddr={self.addr}", *flags],
+            [binaries / program, f"--httpListenAddr={self.addr}", *flags],
             stderr=self.log.open("w"),
             stdin=subprocess.DEVNULL,
             env=environment,
@@ -70,8 +70,10 @@ def free_ports(count):
             one.close()
 
 
-def get(addr, path, data=None, kind=None):
+def get(addr, path, data=None, kind=None, user_agent=None):
     request = urllib.request.Request(f"http://{addr}{path}", data=data, headers={"Content-Type": kind} if kind else {})
+    if user_agent:
+        request.add_header("User-Agent", user_agent)
     try:
         with urllib.request.urlopen(request, timeout=TIMEOUT_SECONDS) as answer:
             return answer.status, answer.read()

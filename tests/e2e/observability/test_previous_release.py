@@ -1,0 +1,252 @@
+"""The previous release and the current binaries get the same spans and requests. A difference is an addition or a correction."""
+
+import contextlib
+import itertools
+import os
+import pathlib
+import random
+import re
+import shlex
+import subprocess
+import time
+import tomllib
+import urllib.parse
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+
+import pytest
+from conftest import BINARIES, HOST, TIMEOUT_SECONDS, Node, bucket_in, free_ports, get
+from differential.forms import FORMS
+from differential.outcomes import Outcome, Row, differences, has_results, parse_output, parse_response
+from differential.selectors import SelectorGenerator, SeriesScope
+from differential.workload import MINUTES, START, generate_calls, to_otlp
+
+SEED = int(os.environ.get("PREVIOUS_RELEASE_SEED", "0"))
+REQUESTS_PER_API = int(os.environ.get("PREVIOUS_RELEASE_REQUESTS", "400"))
+GRAMMAR = tomllib.loads((pathlib.Path(__file__).parent / "differential/requests.toml").read_text())
+CALLS = generate_calls(random.Random(SEED))
+# TraceQL's `&&` does not separate parameters.
+PARAMETER_VALUE = re.compile(r"(?<==)(&&|[^&#])*")
+
+
+class Deployment:
+    """A vtsingle or a cluster of one release, with the workload."""
+
+    def __init__(self, topology: str, binaries: pathlib.Path, directory: pathlib.Path, cleanup: contextlib.ExitStack) -> None:
+        self.topology = topology
+        self.binaries = binaries
+        self.directory = directory
+        self.nodes: list[Node] = []
+        ports = sorted(free_ports(5))
+
+        def start(program: str, *flags: str) -> Node:
+            node = Node(program, directory, ports[len(self.nodes)], *flags, binaries=binaries)
+            cleanup.callback(node.kill)
+            self.nodes.append(node)
+            return node
+
+        if topology == "single":
+            self.storage = [start("vtsingle", "--otlpGRPCListenAddr=", f"--storageDataPath={directory}/0", *bucket_in(directory))]
+            self.insert = self.select = self.storage[0]
+        else:
+            peers = ",".join(f"{HOST}:{port}" for port in ports[:3])
+            flags = [
+                f"--cluster.peers={peers}",
+                "--replicationFactor=2",
+                f"--selectNode={HOST}:{ports[4]}",
+                *bucket_in(directory),
+            ]
+            self.storage = [
+                start("vtstorage", f"--storageDataPath={directory}/{index}", f"--cluster.advertiseAddr={addr}", *flags)
+                for index, addr in enumerate(peers.split(","))
+            ]
+            self.insert = start("vtinsert", f"--storageNode={peers}", "--otlpGRPCListenAddr=")
+            self.select = start("vtselect", f"--storageNode={peers}")
+        for node in self.nodes:
+            node.wait_until_ready()
+        if topology == "cluster":
+            assert get(self.storage[0].addr, f"/cluster/in_sync?wait={TIMEOUT_SECONDS}s")[0] == 200
+        # Half of the spans are in blocks, and half in memory.
+        assert get(self.insert.addr, "/v1/traces", to_otlp(CALLS[::2]), "application/json")[0] == 200
+        self.flush()
+        assert get(self.insert.addr, "/v1/traces", to_otlp(CALLS[1::2]), "application/json")[0] == 200
+
+    def flush(self) -> None:
+        for node in self.storage:
+            assert get(node.addr, "/internal/force_flush", b"")[0] == 200
+
+    def send(self, request: str) -> Outcome:
+        if request.startswith("vtctl "):
+            return self.vtctl(shlex.split(request.replace("PEER", self.storage[-1].addr))[1:])
+        path = PARAMETER_VALUE.sub(lambda value: urllib.parse.quote(value[0]), request.replace("#browser", ""))
+        status, body = get(self.select.addr, f"/select/{path}", user_agent="Mozilla/5.0" if "#browser" in request else None)
+        assert status, (request, body)
+        return parse_response(request, status, body.decode())
+
+    def vtctl(self, arguments: list[str]) -> Outcome:
+        result = subprocess.run(
+            [self.binaries / "vtctl", f"--addr={self.storage[0].addr}", *arguments],
+            input="",
+            capture_output=True,
+            text=True,
+            env={"HOME": str(self.directory)},
+            timeout=TIMEOUT_SECONDS,
+        )
+        return parse_output(
+            result.returncode, *(text.replace(str(self.directory), "") for text in (result.stdout, result.stderr))
+        )
+
+
+@dataclass(frozen=True)
+class Correction:
+    reason: str
+    # Matches the start of the affected requests.
+    pattern: str
+    # A request with this difference, so that the entry is checked with any seed.
+    example: str
+    # Returns the correct outcome of a request. It may query the previous release.
+    expect: Callable[[Deployment, str], Outcome]
+
+
+def hourly_counts(previous: Deployment, request: str) -> Outcome:
+    outcome = previous.send(re.sub(rf"({SELECTOR})( offset \w+)?", r"increase(\1[1h]\2)", request))
+    if outcome.status == 200:
+        outcome.content["warnings"] = sorted([*outcome.content["warnings"], WINDOW_WARNING])
+    return outcome
+
+
+SELECTOR = r"\w*\{[^}]*\}"
+WINDOW_WARNING = (
+    "the result would depend on the absolute value of a counter, so each selector counts the spans of the hour before it is "
+    "read, or of lookback_delta: use increase() to choose the range"
+)
+CORRECTIONS = (
+    Correction(
+        reason="These results depended on the arbitrary origin of a counter. The selectors count the last hour, as in 0.4.0.",
+        pattern=rf"prometheus/api/v1/query(_range)?\?query=({SELECTOR} [/+]|2 \* {SELECTOR} -) {SELECTOR} offset \w+&",
+        example='prometheus/api/v1/query?query=calls{span_name="load"} / calls{span_name="load"} offset 30m&time=$end',
+        expect=hourly_counts,
+    ),
+    Correction(
+        reason="CSV for scripts had an apostrophe before values that a spreadsheet cannot run or calculate.",
+        pattern=r'logsql/query\?(?!.*(raw=[^&]|#browser)).*format "(@scope/name|\+4930123|-Xmx1g)".*format=csv',
+        example='logsql/query?query=* | limit 1 | format "-Xmx1g" as cell | fields cell&format=csv',
+        expect=lambda previous, request: previous.send(request.replace("?", "?raw=1&", 1)),
+    ),
+    Correction(
+        reason="APIs other than LogsQL ignored these restrictions, and returned the data that a proxy meant to hide.",
+        pattern=r"(prometheus|tempo|jaeger|zipkin)/.*[?&](hidden_fields_filters|extra_filters|extra_stream_filters|extra_label)=",
+        example="jaeger/api/services?extra_filters=kind:=2",
+        expect=lambda previous, request: Outcome(400),
+    ),
+)
+
+
+def expand(template: str, rng: random.Random) -> str:
+    start, end = (START + minute * 60 for minute in (rng.randrange(80, 120), rng.randrange(125, MINUTES - 3)))
+    supplied = {
+        "start": lambda: str(start),
+        "end": lambda: str(end),
+        "from": lambda: time.strftime("%FT%TZ", time.gmtime(start)),
+        "until": lambda: time.strftime("%FT%TZ", time.gmtime(end)),
+        "trace": lambda: rng.choice(CALLS).trace_id,
+        "unique": lambda: f"name-{rng.getrandbits(32)}",
+        "promql": lambda: rng.choice(FORMS).generate(SelectorGenerator(rng)).vt,
+        "selector": lambda: SelectorGenerator(rng).selector(SeriesScope.ALL).vt,
+    }
+    while term := re.search(r"\$(\w+)|\$\{(\w+)\}", template):
+        name = term[1] or term[2]
+        template = template.replace(term[0], supplied[name]() if name in supplied else rng.choice(GRAMMAR["terms"][name]), 1)
+    return template
+
+
+def corrupt(request: str, rng: random.Random) -> str:
+    """Replaces or extends the value of a parameter, or adds a parameter that not all APIs support."""
+    values = list(PARAMETER_VALUE.finditer(request))
+    if not values or rng.random() < 0.2:
+        return request + ("&" if "?" in request else "?") + expand("$restriction", rng)
+    value = rng.choice(values)
+    return request[: value.start()] + rng.choice(("", value[0])) + expand("$invalid", rng) + request[value.end() :]
+
+
+@pytest.fixture(scope="module", params=("single", "cluster"))
+def releases(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Deployment]]:
+    with contextlib.ExitStack() as cleanup:
+        yield [
+            Deployment(request.param, binaries, tmp_path_factory.mktemp(request.param), cleanup)
+            for binaries in (pathlib.Path(os.environ["PREVIOUS_RELEASE_BIN_DIR"]), BINARIES)
+        ]
+
+
+def assert_compatible(releases: list[Deployment], requests: list[str]) -> list[Outcome]:
+    """Returns the outcomes of the previous release."""
+    previous, current = releases
+    outcomes = []
+    failures = []
+    for request in requests:
+        old = previous.send(request)
+        new = current.send(request)
+        outcomes.append(old)
+        candidates = [old, *(entry.expect(previous, request) for entry in CORRECTIONS if re.match(entry.pattern, request))]
+        if all(differences(candidate, new) for candidate in candidates):
+            failures.append("\n    ".join([request, *differences(candidates[-1], new)[:5]]))
+    if failures:
+        pytest.fail(
+            "\n".join([f"{len(failures)} of {len(requests)} requests differ with seed {SEED}:", *failures]), pytrace=False
+        )
+    return outcomes
+
+
+@pytest.mark.parametrize("api", GRAMMAR["queries"])
+def test_queries_return_the_same_results(releases: list[Deployment], api: str) -> None:
+    rng = random.Random(f"{SEED} {api} {releases[0].topology}")
+    templates = itertools.islice(itertools.cycle(GRAMMAR["queries"][api].splitlines()), REQUESTS_PER_API)
+    valid = [expand(f"{api}/{template}", rng) for template in templates]
+    invalid = [corrupt(request, rng) for request in rng.sample(valid, len(valid) // 3)]
+    outcomes = assert_compatible(releases, valid + invalid)
+    with_results = sum(has_results(outcome.content) for outcome in outcomes[: len(valid)])
+    rejected = sum(outcome.status != 200 for outcome in outcomes[len(valid) :])
+    print(f"{api}: {with_results} of {len(valid)} requests have results, {rejected} of {len(invalid)} corrupted ones fail")
+    assert with_results > len(valid) / 2
+    assert rejected
+
+
+def test_each_correction_matches_a_difference(releases: list[Deployment]) -> None:
+    previous, current = releases
+    for correction in CORRECTIONS:
+        request = expand(correction.example, random.Random(SEED))
+        new = current.send(request)
+        assert re.match(correction.pattern, request), correction.reason
+        assert differences(previous.send(request), new), f"obsolete correction: {correction.reason}"
+        assert not differences(correction.expect(previous, request), new), correction.reason
+
+
+def test_commands_print_the_same_output(releases: list[Deployment]) -> None:
+    rng = random.Random(SEED)
+    for deployment in releases:
+        deployment.flush()
+    templates = (GRAMMAR["commands"][releases[0].topology] + GRAMMAR["commands"]["common"]).splitlines()
+    commands = [expand(f"vtctl {template}{flag}", rng) for template in templates for flag in ("", " --json")]
+    outcomes = assert_compatible(releases, commands)
+    assert sum(outcome.status == 0 or "dry_run" in outcome.content for outcome in outcomes) > 0.7 * len(commands)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "is_compatible"),
+    [
+        (Outcome(200, {"a": [{"b": "1.5"}]}), Outcome(200, {"a": [{"b": "1.5", "c": 2}]}), True),
+        (Outcome(200, {"a": [{"b": "1.5"}]}), Outcome(200, {"a": [{"b": "1.5001"}]}), False),
+        (Outcome(200, {"a": None}), Outcome(200, {}), False),
+        (Outcome(200, [1]), Outcome(200, [1, 2]), False),
+        (Outcome(200, [Row("ab")]), Outcome(200, [Row("abc")]), True),
+        (Outcome(200, [Row("ab")]), Outcome(200, [Row("acb")]), False),
+        (Outcome(404), Outcome(200, []), True),
+        (Outcome(200, []), Outcome(400), False),
+        (Outcome(400), Outcome(500), False),
+        (parse_output(0, "live  3", ""), parse_output(0, "new  1\nlive  3", ""), True),
+        (parse_output(0, "live  3", ""), parse_output(0, "live  2", ""), False),
+        (parse_output(1, "", "Run again with --yes"), parse_output(0, "", ""), False),
+    ],
+)
+def test_the_comparison_accepts_only_additions(old: Outcome, new: Outcome, is_compatible: bool) -> None:
+    assert (not differences(old, new)) == is_compatible
