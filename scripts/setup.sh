@@ -12,6 +12,7 @@
 #   llm           the LLM frameworks that tests/e2e/llm_senders.sh runs
 #   keycloak      the identity provider that tests/e2e/keycloak.sh runs
 #   alertmanager  the server that tests/e2e/alertmanager.sh runs
+#   collector     the OpenTelemetry Collector that tests/e2e/collector.sh runs
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
@@ -145,13 +146,30 @@ keycloak() {
   ln -sfn "$home" "$cache/keycloak/current"
 }
 
+# The OpenTelemetry Collector of the long tests, built from its Go modules and cached by the checksum of the sources.
+collector() {
+  local sources=$root/tests/e2e/collector home
+  home=$cache/collector/$(cat "$sources"/{main.go,go.mod,go.sum} | cksum | cut -d' ' -f1)
+  if [ ! -f "$home/complete" ]; then
+    conda_tool go 'go-nocgo>=1.26' || die 'cannot install Go: put it or micromamba on PATH'
+    rm -rf "$home"
+    mkdir -p "$home"
+    # The build is faster without optimizations and debug information.
+    CGO_ENABLED=0 "$root/scripts/with-env.sh" \
+      go build -C "$sources" -buildvcs=false -gcflags=all='-N -l -dwarf=false' -ldflags='-s -w' -o "$home/otelcol" >&2 ||
+      die 'cannot build the OpenTelemetry Collector'
+    touch "$home/complete"
+  fi
+  ln -sfn "$home" "$cache/collector/current"
+}
+
 command -v cargo >/dev/null || die "no cargo: install Rust (https://rustup.rs)"
 rocksdb_flags=()
 for goal in "$@"; do
   case $goal in
     # The integration tests build packages and an image.
     build | release | integrations) rocksdb_flags=(--compile) ;;
-    dev | test | lint | ui | llm | keycloak | alertmanager) ;;
+    dev | test | lint | ui | llm | keycloak | alertmanager | collector) ;;
     *) die "unknown goal $goal: see the top of this script" ;;
   esac
 done
@@ -179,5 +197,6 @@ for goal in "$@"; do
       optional_conda_tool helm4 kubernetes-helm=4 helm ;;
     llm) llm_senders ;;
     keycloak) keycloak ;;
+    collector) collector ;;
   esac
 done

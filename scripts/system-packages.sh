@@ -67,6 +67,7 @@ for goal in "$@"; do
     keycloak) need_commands java:default-jre-headless mvn:maven ;;
     # Extracting the binary is not enough, because it reads its templates from /usr/share.
     alertmanager) need_commands prometheus-alertmanager ;;
+    collector) need_commands openssl ;;
   esac
 done
 [ ${#missing[@]} -gt 0 ] || exit 0

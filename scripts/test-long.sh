@@ -29,6 +29,7 @@ declare -A shard_counts=([simulation-lifecycle]=2 [simulation-copies]=2)
 script_parts=(
   'observability  observability.sh alertmanager.sh'
   'sso-and-llm    keycloak.sh llm_senders.sh'
+  'collector      collector.sh'
 )
 
 # for_each_part ACTION: calls `ACTION NAME SUITE [VARIABLE=VALUE…]` for each part, with its suite and variables for test.sh.

@@ -16,6 +16,7 @@ processors:
     override: false
   batch:
     send_batch_size: 500
+    send_batch_max_size: 1000
     timeout: 1s
 
 exporters:
@@ -23,6 +24,7 @@ exporters:
   otlp_grpc:
     endpoint: ${env:VT_ENDPOINT}
     compression: zstd
+    timeout: 30s
     tls: {insecure: true}
     sending_queue: {queue_size: 500}
     retry_on_failure: {initial_interval: 1s, max_interval: 30s, max_elapsed_time: 0s}

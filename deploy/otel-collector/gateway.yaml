@@ -22,6 +22,7 @@ exporters:
   otlp_grpc:
     endpoint: ${env:VT_ENDPOINT}
     compression: zstd
+    timeout: 30s
     tls:
       insecure: true
     sending_queue:

@@ -8,6 +8,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")"
 . support/skip.sh
 
 deploy=../../deploy
+scratch=$(mktemp -d)
+trap 'rm -rf "$scratch"' EXIT
 if ! python3 -c 'import pytest, yaml' 2>/dev/null; then
   skip 'all tests' 'needs pytest and PyYAML (PyPI)'
   exit 0
@@ -20,7 +22,9 @@ else
   skip 'checks of the alert rules' 'needs promtool (Debian package prometheus)'
 fi
 if command -v otelcol >/dev/null; then
-  for config in "$deploy"/otel-collector/*.yaml; do VT_ENDPOINT=localhost:4317 otelcol validate --config="$config"; done
+  for config in "$deploy"/otel-collector/*.yaml; do
+    VT_ENDPOINT=localhost:4317 VT_QUEUE_DIR=$scratch otelcol validate --config="$config"
+  done
 else
   skip 'otelcol validate' 'needs otelcol'
 fi
@@ -33,7 +37,5 @@ fi
 python3 "$deploy/grafana/dashboards.py" --check
 
 export PYTHONDONTWRITEBYTECODE=1
-scratch=$(mktemp -d)
-trap 'rm -rf "$scratch"' EXIT
 timeout --foreground --kill-after=30 900 \
   python3 -m pytest -p no:cacheprovider --basetemp="$scratch/pytest" -q -rsfE observability "$@"
