@@ -33,9 +33,10 @@ fn cgroup_limit(root: &Path, line: &str) -> Option<u64> {
     let mut fields = line.splitn(3, ':').skip(1);
     let controllers = fields.next()?;
     let path = fields.next()?;
-    let (top, file) = match controllers {
-        "" => ("sys/fs/cgroup", "memory.max"),
-        names if names.split(',').any(|name| name == "memory") => ("sys/fs/cgroup/memory", "memory.limit_in_bytes"),
+    let (top, files): (_, &[&str]) = match controllers {
+        // Above `memory.high`, a process without swap is throttled until it hardly runs.
+        "" => ("sys/fs/cgroup", &["memory.max", "memory.high"]),
+        names if names.split(',').any(|name| name == "memory") => ("sys/fs/cgroup/memory", &["memory.limit_in_bytes"]),
         _ => return None,
     };
     // A cgroup is also bound by the limits of its ancestors. In a container, the path may be the host's and not exist;
@@ -45,9 +46,21 @@ fn cgroup_limit(root: &Path, line: &str) -> Option<u64> {
     for name in path.split('/').filter(|name| !matches!(*name, "" | "." | "..")) {
         groups.extend(groups.last().map(|parent| parent.join(name)));
     }
-    let limit = |group: &PathBuf| fs::read_to_string(group.join(file)).ok()?.trim().parse().ok();
+    let files = groups
+        .iter()
+        .flat_map(|group| files.iter().map(|file| group.join(file)));
     // An unlimited cgroup has the value `max`, or a number larger than any memory.
-    groups.iter().filter_map(limit).min()
+    let limits = files.filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok());
+    limits.chain(hierarchical_limit(&top)).min()
+}
+
+/// Returns the limit that cgroup v1 reports for ancestors that a container cannot see, such as its pod.
+fn hierarchical_limit(group: &Path) -> Option<u64> {
+    let statistics = fs::read_to_string(group.join("memory.stat")).ok()?;
+    let limit = statistics
+        .lines()
+        .find_map(|line| line.strip_prefix("hierarchical_memory_limit "))?;
+    limit.parse().ok()
 }
 
 #[cfg(test)]
@@ -85,6 +98,7 @@ mod tests {
                 ],
                 2 * GIB,
             ),
+            (vec![limit("sys/fs/cgroup/a/memory.high", "1073741824\n")], GIB),
             // A container without its own cgroup namespace.
             (vec![limit("sys/fs/cgroup/memory.max", "1073741824\n")], GIB),
         ] {
@@ -94,6 +108,18 @@ mod tests {
                 "{files:?}"
             );
         }
+    }
+
+    #[test]
+    fn limit_of_a_hidden_ancestor_applies() {
+        let statistics = (
+            "sys/fs/cgroup/memory/memory.stat",
+            "rss 1\nhierarchical_memory_limit 1073741824\n",
+        );
+        assert_eq!(
+            limit_for(&[MACHINE, ("proc/self/cgroup", "4:memory:/\n"), statistics]),
+            Some(GIB)
+        );
     }
 
     #[test]

@@ -115,8 +115,8 @@ impl MemoryBudget {
         (self.allowed.as_usize() / ByteSize::mib(128).as_usize()).max(1)
     }
 
-    /// Returns the size of the largest request that the process can store. Until its spans are in a block, it exists in
-    /// about five forms.
+    /// Returns the size of the largest request that the process can store in one piece. Until its spans are in a block,
+    /// it exists in about five forms.
     pub fn largest_request(self) -> ByteSize {
         whole_mebibytes(self.allowed.bytes() / 14)
     }

@@ -61,7 +61,7 @@ impl MemoryConfig {
         self.allowed_within(available_memory().map(ByteSize::new))
     }
 
-    fn allowed_within(&self, available: Option<ByteSize>) -> ByteSize {
+    pub(super) fn allowed_within(&self, available: Option<ByteSize>) -> ByteSize {
         let default_size = available.unwrap_or(FALLBACK_MEMORY);
         let allowed = match self.memory_allowed_bytes.bytes() {
             0 => percentage(default_size, self.memory_allowed_percent),
