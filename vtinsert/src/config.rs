@@ -12,14 +12,15 @@ use std::time::Duration;
 #[derive(clap::Args, Clone, Debug)]
 #[command(next_help_heading = "Insert")]
 pub struct InsertConfig {
-    /// Maximum size of an OTLP request, both as received and after decompression. The default is lower if the memory
-    /// budget is below 896 MiB
+    /// Maximum size of an OTLP request, both as received and after decompression. With little memory, a large request
+    /// is stored in slices. The default is at most a quarter of the memory budget
     #[arg(long = "opentelemetry.traces.maxRequestSize", default_value_t = DEFAULT_MAX_REQUEST_SIZE, value_name = "SIZE")]
     pub insert_max_request_size: ByteSize,
     /// Maximum number of insert requests that are processed concurrently. Further requests are queued
     #[arg(long = "maxConcurrentInserts", default_value_t = DEFAULT_MAX_CONCURRENT, value_name = "N")]
     pub insert_max_concurrent: u32,
-    /// How long an insert request may wait in the queue or for free memory. After that, it is rejected with status 429
+    /// How long an insert request may wait in the queue and for free memory, in total, before it is rejected with status
+    /// 429. A gRPC request waits for at most half of its sender's timeout
     #[arg(long = "insert.maxQueueDuration", default_value_t = DEFAULT_MAX_QUEUE_DURATION, value_name = "PERIOD")]
     pub insert_max_queue_duration: Period,
     /// Memory limit for all insert requests in progress: their bodies, compressed and decompressed, and their decoded
@@ -54,6 +55,10 @@ pub struct InsertConfig {
     /// Default: none
     #[arg(long = "http.corsOrigins", value_delimiter = ',', value_name = "SITES")]
     pub http_cors_origins: Vec<OriginPattern>,
+
+    /// Not a flag: larger requests are stored in slices.
+    #[arg(skip = DEFAULT_MAX_REQUEST_SIZE)]
+    pub max_unsliced_size: ByteSize,
 }
 
 /// Paths that browsers may send cross-origin requests to: OTLP (including exporters whose URL has no path) and Zipkin.
@@ -61,7 +66,8 @@ const CORS_PATHS: &[&str] = &["/v1", "/insert", "/", "/api/v1/spans", "/api/v2/s
 
 const DEFAULT_MAX_REQUEST_SIZE: ByteSize = ByteSize::mib(64);
 const DEFAULT_MAX_CONCURRENT: u32 = 64;
-const DEFAULT_MAX_QUEUE_DURATION: Period = Period::from_secs(10);
+/// The Collector waits five seconds for a response, which must also cover the write.
+const DEFAULT_MAX_QUEUE_DURATION: Period = Period::from_secs(2);
 const DEFAULT_MAX_INFLIGHT_BYTES: ByteSize = ByteSize::mib(256);
 const DEFAULT_READ_TIMEOUT: Period = Period::from_secs(60);
 const DEFAULT_MAX_ATTRIBUTES: u32 = 10_000;
@@ -84,6 +90,7 @@ impl Default for InsertConfig {
             insert_max_key_length: DEFAULT_MAX_KEY_LENGTH,
             insert_max_new_partitions_per_minute: DEFAULT_MAX_NEW_PARTITIONS,
             http_cors_origins: Vec::new(),
+            max_unsliced_size: DEFAULT_MAX_REQUEST_SIZE,
         }
     }
 }
@@ -96,11 +103,13 @@ impl InsertConfig {
             &mut self.insert_max_inflight_bytes,
             budget.share(MemoryConsumer::Requests),
         );
+        // The body and its protobuf form are whole, even if it is stored in slices.
         flags.limit_default(
             "opentelemetry.traces.maxRequestSize",
             &mut self.insert_max_request_size,
-            budget.largest_request(),
+            ByteSize::new(budget.allowed().bytes() / 4),
         );
+        self.max_unsliced_size = budget.largest_request();
     }
 
     /// Returns the CORS policy for the receivers' paths.

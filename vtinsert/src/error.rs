@@ -4,6 +4,7 @@ use axum::http::StatusCode;
 use common_base::config::{ByteSize, Period};
 use common_base::rpc_status::RequestRejection;
 use common_plan::contract::WriteError;
+use common_server::http::victoriatraces::UnsupportedOption;
 use common_server::tenancy::{LimitReached, TenantError};
 use std::time::Duration;
 use tonic::Code;
@@ -18,7 +19,10 @@ pub enum InsertError {
     #[error("{0}")]
     Unsupported(String),
     /// The request exceeds the size limit, either as received or after decompression.
-    #[error("the {what} is larger than {limit} (--opentelemetry.traces.maxRequestSize)")]
+    #[error(
+        "the {what} is larger than {limit} (--opentelemetry.traces.maxRequestSize): send smaller batches, as with \
+         send_batch_max_size in the Collector"
+    )]
     TooLarge { what: &'static str, limit: ByteSize },
     /// The request alone exceeds the limit on new partitions.
     #[error(
@@ -54,6 +58,12 @@ impl From<LimitReached> for InsertError {
             reason: reached.to_string(),
             retry_after: reached.retry_after,
         })
+    }
+}
+
+impl From<UnsupportedOption> for InsertError {
+    fn from(error: UnsupportedOption) -> Self {
+        Self::BadRequest(error.to_string())
     }
 }
 

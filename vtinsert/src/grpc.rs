@@ -5,9 +5,11 @@
 //! five-byte prefix and a message. Parsing it here keeps the message as raw bytes, runs decompression off the async
 //! threads and within the memory budget, and returns INVALID_ARGUMENT for bad data where tonic returns INTERNAL.
 
+use crate::admission::grpc_timeout;
 use crate::body::{self, InsertBodyLimits};
 use crate::decompress::{ACCEPTED_ENCODINGS, ContentEncoding};
 use crate::error::InsertError;
+use crate::field_edits::FieldEdits;
 use crate::metrics::{PathMetrics, ProtocolMetrics};
 use crate::prepare::{PayloadFormat, ReceivedRequest};
 use crate::receiver::SpanReceiver;
@@ -29,7 +31,7 @@ use std::marker::PhantomData;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tonic::body::Body;
 use tonic::server::NamedService;
 use tonic::{Code, Status};
@@ -133,7 +135,10 @@ impl IngestGrpcHandler {
         let started = Instant::now();
         self.protocol_metrics.record_request();
         let (head, body) = request.into_parts();
-        let outcome = self.ingest(&head, body, C::format()).await.and_then(C::encode_response);
+        let timeout = grpc_timeout(&head.headers);
+        let request = pin!(self.ingest(&head, body, C::format(), timeout));
+        let outcome = self.receiver.admission().while_sender_waits(timeout, request).await;
+        let outcome = outcome.and_then(C::encode_response);
         self.path_metrics.record_response(
             started.elapsed(),
             outcome.as_ref().is_err_and(InsertError::is_reportable),
@@ -152,12 +157,14 @@ impl IngestGrpcHandler {
         head: &request::Parts,
         body: B,
         format: PayloadFormat,
+        timeout: Option<Duration>,
     ) -> Result<IngestReport, InsertError>
     where
         B: hyper::body::Body<Data = Bytes>,
         B::Error: Display,
     {
         let tenant = tenant_from_headers(&head.headers)?;
+        let edits = FieldEdits::from_request(head)?;
         let encoding = ContentEncoding::from_header(head.headers.get(GRPC_ENCODING).map(HeaderValue::as_bytes))?;
         let limits = self.receiver.body_limits();
         let frame_limits = InsertBodyLimits {
@@ -166,6 +173,9 @@ impl IngestGrpcHandler {
         };
         let sender = PeerAddr::from_extensions(&head.extensions);
         let mut memory = self.receiver.new_reservation(tenant);
+        if let Some(timeout) = timeout {
+            memory.limit_wait(timeout);
+        }
         let frame = body::read(pin!(body), sender, frame_limits, &mut memory)
             .await
             .map_err(|error| match error {
@@ -187,6 +197,7 @@ impl IngestGrpcHandler {
             format,
             encoding,
             body,
+            edits,
             memory,
         };
         self.receiver.ingest(received, &self.protocol_metrics).await

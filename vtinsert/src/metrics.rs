@@ -90,10 +90,7 @@ pub(crate) fn describe() {
         "gen_ai.* events rejected because they refer to no span or exceed a limit"
     );
     record_genai_events(0, 0);
-    describe_counter!(
-        "vt_insert_requests_lost_total",
-        "insert requests rejected permanently for their credentials, size, syntax or path"
-    );
+
     describe_counter!("vt_rows_ingested_total", "spans stored and acknowledged");
     describe_counter!(
         "vt_bytes_ingested_total",
@@ -120,7 +117,7 @@ pub(crate) fn describe() {
     );
     describe_counter!(
         "vt_concurrent_insert_limit_timeout_total",
-        "insert requests rejected after waiting for a limit"
+        "insert requests that were rejected after waiting for a limit, or took longer than their senders wait"
     );
 }
 

@@ -1,9 +1,10 @@
 //! Turns a request body in any supported format into a message that is ready to be written: decompressed, converted to
-//! OTLP protobuf, stripped of invalid spans, and masked.
+//! OTLP protobuf, stripped of invalid spans, edited, and masked.
 
 use crate::admission::RequestMemory;
 use crate::decompress::ContentEncoding;
 use crate::error::InsertError;
+use crate::field_edits::FieldEdits;
 use crate::masking::SpanMasker;
 use crate::otlp::logs::ConvertedLogEvents;
 use crate::otlp::validate::{RequestValidator, SpanRejectReason, SpanRejections, ValidatedRequest, find_unknown_field};
@@ -34,6 +35,7 @@ pub(crate) struct ReceivedRequest {
     pub format: PayloadFormat,
     pub encoding: ContentEncoding,
     pub body: Bytes,
+    pub edits: FieldEdits,
     /// Reservation covering `body` and everything derived from it.
     pub memory: RequestMemory,
 }
@@ -100,12 +102,19 @@ impl ReceivedRequest {
             Some(masks) => masks.redact_error(error),
             None => error,
         })?;
+        let edited = self.edits.apply(validated.otlp, limit, &mut self.memory)?;
+        if self.edits.adds_attributes()
+            && validate(validator, edited.clone(), &mut self.memory)?.spans < validated.spans
+        {
+            let message = "with extra_fields, a span exceeds --insert.maxKeyLength or --insert.maxAttributesPerSpan";
+            return Err(InsertError::BadRequest(message.to_owned()));
+        }
         let (otlp, mask_counts) = match masks {
             Some(masks) => {
                 masks.redact_report(&mut report);
-                mask(masks, validated.otlp, limit, &mut self.memory)?
+                mask(masks, edited, limit, &mut self.memory)?
             }
-            None => (validated.otlp, MaskMatchCounts::default()),
+            None => (edited, MaskMatchCounts::default()),
         };
         // Hash the masked bytes: the ID is stored, and a short secret could be guessed from a hash that covers it.
         let mut request_id = RequestId::from_body(self.tenant, &otlp);
@@ -334,6 +343,7 @@ mod tests {
             format,
             encoding: ContentEncoding::Identity,
             body: Bytes::from_static(body),
+            edits: FieldEdits::default(),
             memory: admission.new_reservation(TenantId::default()),
         }
     }

@@ -7,6 +7,7 @@ use crate::config::{InsertConfig, RetentionWindow};
 use crate::decompress::ContentEncoding;
 use crate::error::InsertError;
 use crate::failure_log::WriteFailureLog;
+use crate::field_edits::FieldEdits;
 use crate::ingest_policy::IngestPolicy;
 use crate::loss_log::SpanLossLog;
 use crate::masking::SpanMasker;
@@ -17,6 +18,8 @@ use crate::partition_limit::PartitionLimiter;
 use crate::prepare::{PayloadFormat, PreparedRequest, ReceivedRequest};
 use crate::recent_rejections::RecentRejections;
 use crate::report::IngestReport;
+use crate::slices::SliceWriter;
+use ::metrics::Counter;
 use axum::Router;
 use axum::body::Body;
 use axum::http::header::{CONTENT_ENCODING, HeaderValue};
@@ -29,11 +32,11 @@ use common_model::ids::TenantId;
 use common_model::time::UnixNanos;
 use common_model::today::CurrentTimeBounds;
 use common_plan::contract::{BatchWrite, SpanSink, WriteError};
-use common_server::http::{GrpcServices, PeerAddr, ServerLifecycle, count_lost_request};
+use common_server::http::{GrpcServices, PeerAddr, ServerLifecycle, count_lost_request, lost_request_counter};
 use common_server::rpc::RejectionReport;
 use common_server::tenancy::{TenantLimiter, tenant_from_headers};
 use std::net::SocketAddr;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
@@ -45,11 +48,13 @@ pub struct SpanReceiver {
     quota_warnings: LogThrottle,
     limits: SpanLimits,
     body_limits: InsertBodyLimits,
+    slices: SliceWriter,
     admission: AdmissionController,
     quotas: Option<Arc<TenantLimiter>>,
     masker: Option<HotReloaded<SpanMasker>>,
     new_partitions: PartitionLimiter,
     drop_metrics: DroppedSpanMetrics,
+    lost_packets: Counter,
     loss_log: SpanLossLog,
     recent_rejections: Arc<RecentRejections>,
     failure_log: WriteFailureLog,
@@ -91,11 +96,13 @@ impl SpanReceiver {
                 max_size: config.insert_max_request_size,
                 timeout: config.insert_read_timeout,
             },
+            slices: SliceWriter::new(config.max_unsliced_size.as_usize()),
             admission: AdmissionController::new(config.admission_limits()),
             quotas,
             masker,
             new_partitions: PartitionLimiter::new(config.insert_max_new_partitions_per_minute),
             drop_metrics: DroppedSpanMetrics::new(),
+            lost_packets: lost_request_counter("udp"),
             loss_log: SpanLossLog::default(),
             recent_rejections: Arc::default(),
             failure_log: WriteFailureLog::default(),
@@ -136,6 +143,10 @@ impl SpanReceiver {
         self.body_limits
     }
 
+    pub(crate) fn admission(&self) -> &AdmissionController {
+        &self.admission
+    }
+
     pub(crate) fn new_reservation(&self, tenant: TenantId) -> RequestMemory {
         self.admission.new_reservation(tenant)
     }
@@ -165,8 +176,9 @@ impl SpanReceiver {
             .log_wrong_path(PeerAddr::from_extensions(extensions), path, &rejection.message);
     }
 
-    /// Logs the loss of spans from a `sender` that gets no response and will not retry.
+    /// Logs and counts the loss of spans from a `sender` that gets no response and will not retry.
     pub(crate) fn log_loss(&self, sender: SocketAddr, path: &str, error: &InsertError) {
+        self.lost_packets.increment(1);
         self.loss_log.log_rejected(Some(sender), path, error);
     }
 
@@ -180,6 +192,7 @@ impl SpanReceiver {
     ) -> Result<IngestReport, InsertError> {
         protocol_metrics.record_request();
         let tenant = tenant_from_headers(&head.headers)?;
+        let edits = FieldEdits::from_request(head)?;
         let encoding = ContentEncoding::from_header(head.headers.get(CONTENT_ENCODING).map(HeaderValue::as_bytes))?;
         let sender = PeerAddr::from_extensions(&head.extensions);
         let mut memory = self.new_reservation(tenant);
@@ -190,9 +203,11 @@ impl SpanReceiver {
             format,
             encoding,
             body,
+            edits,
             memory,
         };
-        self.ingest(received, protocol_metrics).await
+        let request = pin!(self.ingest(received, protocol_metrics));
+        self.admission.while_sender_waits(None, request).await
     }
 
     /// Stores the valid spans of a request. Invalid spans are logged and listed in the returned report.
@@ -240,7 +255,8 @@ impl SpanReceiver {
                 .await
                 .map_err(|error| WriteError::Unavailable(error.to_string()))??
         };
-        memory.grow_to(memory_while_writing(otlp.len(), spans)).await?;
+        let slices = self.slices.slice_count(otlp.len());
+        memory.grow_to(memory_while_writing(otlp.len(), spans, slices)).await?;
         if let Some(quotas) = &self.quotas {
             quotas.record_write(tenant, spans, bytes);
         }
@@ -260,7 +276,7 @@ impl SpanReceiver {
                 request_id,
                 otlp,
             };
-            self.sink.write(batch).await?;
+            self.slices.write(&*self.sink, batch).await?;
             if let Some((callback, otlp)) = observed {
                 callback(tenant, &otlp);
             }
@@ -320,9 +336,10 @@ impl SpanReceiver {
 }
 
 /// Estimates the memory of a message while a sink holds its own form of it: a decoded batch, or the parts for the
-/// replicas. Either has the bytes of the message again, and a fixed amount per span.
-fn memory_while_writing(message_bytes: usize, spans: u64) -> usize {
+/// replicas. Either has the bytes of the message again, and a fixed amount per span, for one slice at a time.
+fn memory_while_writing(message_bytes: usize, spans: u64, slices: usize) -> usize {
     const BYTES_PER_SPAN: usize = 128;
     let spans = usize::try_from(spans).unwrap_or(usize::MAX);
-    spans.saturating_mul(BYTES_PER_SPAN).saturating_add(2 * message_bytes)
+    let in_sink = spans.saturating_mul(BYTES_PER_SPAN).saturating_add(message_bytes);
+    message_bytes.saturating_add(in_sink / slices)
 }

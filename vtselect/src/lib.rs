@@ -6,6 +6,7 @@
 //! A *store* is one instance of the storage engine, either in this process or on a storage node.
 
 mod api_error;
+mod compression;
 mod config;
 mod erase;
 mod export;
@@ -22,6 +23,7 @@ mod router;
 pub mod tempo;
 mod ui;
 mod usage;
+mod victoriatraces;
 mod well_known;
 mod zipkin;
 

@@ -1,6 +1,6 @@
 //! Assembles the HTTP routes, middleware and gRPC services of the query APIs.
 
-use crate::SelectConfig;
+use crate::compression::restrict_encodings;
 use crate::erase::{self, EraseApi, ErasureClient};
 use crate::export;
 use crate::jaeger::{self, JaegerApi};
@@ -14,8 +14,9 @@ use crate::ui::{UiApi, UiProcessInfo};
 use crate::usage::UsageApi;
 use crate::well_known;
 use crate::zipkin::{self, ZipkinApi};
+use crate::{SelectConfig, victoriatraces};
 use axum::Router;
-use axum::middleware::{from_fn, from_fn_with_state};
+use axum::middleware::{from_fn, from_fn_with_state, map_request};
 use common_base::config::ListenAddr;
 use common_base::tls::ServerTls;
 use common_cluster::ClusterView;
@@ -222,7 +223,7 @@ pub fn http_router(
 /// Builds the routes of all query APIs, plus the admin endpoints for running queries.
 fn routes(config: &SelectConfig, runner: Arc<QueryRunner>, prometheus: Arc<PrometheusApi>) -> Router {
     let admin_routes = queries_router(runner.queries().clone());
-    let mut router = Router::new();
+    let mut router = victoriatraces::router();
     for base in JAEGER_BASE_PATHS {
         router = router.nest(base, JaegerApi::new(config, runner.clone()).router());
     }
@@ -232,6 +233,7 @@ fn routes(config: &SelectConfig, runner: Arc<QueryRunner>, prometheus: Arc<Prome
     router = router.nest(zipkin::BASE, ZipkinApi::new(config, runner.clone()).router());
     router = router.merge(export::router(runner.clone()));
     router = router.nest(logsql::BASE, LogsqlApi::new(runner.clone()).router());
+    router = router.merge(logsql::tenant_ids::router(runner.clone()));
     if !config.mcp_disable {
         router = router.merge(mcp::router(runner.clone()));
     }
@@ -246,8 +248,10 @@ fn with_query_layers(router: Router, runner: &QueryRunner) -> Router {
         .layer(from_fn(add_partial_reason))
         .layer(from_fn(add_cost_headers))
         .layer(from_fn_with_state(runner.body_memory().clone(), track_body_memory))
+        .layer(from_fn(victoriatraces::handle_options))
         .layer(from_fn(count_requests))
         .layer(CompressionLayer::new().quality(CompressionLevel::Fastest))
+        .layer(map_request(restrict_encodings))
 }
 
 #[cfg(test)]
@@ -293,7 +297,7 @@ mod tests {
 
     #[tokio::test]
     async fn responses_are_compressed_only_if_the_client_accepts_it() {
-        let path = "/select/jaeger/api/services";
+        let path = "/select/jaeger/api/traces?service=shop";
         let config = SelectConfig::default();
         let plain = send(&config, Request::get(path)).await;
         assert_eq!(

@@ -37,6 +37,7 @@ const QUERY_AND_INGEST_PREFIXES: &[&str] = &[
     "/.well-known/",
     "/select/prometheus/",
     "/select/tempo/",
+    "/select/tenant_ids",
     "/select/ui/",
     "/jaeger/",
     "/api/",

@@ -9,6 +9,7 @@ mod backup_location;
 mod bad_connections;
 mod bad_input;
 mod bad_spans;
+mod client_defaults;
 mod cluster_tls;
 mod cross_origin;
 mod erasure;
@@ -41,6 +42,7 @@ mod tenants;
 mod tls;
 mod too_many_open_files;
 mod verdict;
+mod victoriatraces;
 mod vtctl_addresses;
 mod weights;
 

@@ -46,9 +46,13 @@ fn limits_are_shares_of_the_budget_unless_their_flags_are_set() {
     for (consumer, mib) in [("requests", 64), ("heads", 80), ("caches", 64), ("queries", 105)] {
         assert_eq!(limit_mib(&single, consumer), Some(mib), "{consumer}");
     }
-    assert!(single.get("/flags").1.contains("maxRequestSize=\"36MiB\""));
-    let (status, body) = single.post("/v1/traces", PROTOBUF, &vec![0; 40 << 20]);
-    assert!(status == 413 && body.contains("larger than 36MiB"), "{status}: {body}");
+    assert!(single.get("/flags").1.contains("maxRequestSize=\"64MiB\""));
+    let (status, body) = single.post("/v1/traces", "application/json", &vec![0; 65 << 20]);
+    assert!(status == 413 && body.contains("larger than 64MiB"), "{status}: {body}");
+    assert_eq!(
+        single.metric(r#"vt_insert_requests_lost_total{reason="too large"}"#),
+        Some(1.0)
+    );
 
     let storage = ServerOptions::for_binary(ServerBinary::Storage)
         .flag(BUDGET_FLAG)

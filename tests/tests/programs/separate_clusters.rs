@@ -14,5 +14,18 @@ fn insert_and_select_nodes_warn_that_they_use_only_one() {
             .start();
         let warning = node.wait_for_log("belong to several clusters");
         assert!(addrs.iter().all(|addr| warning.contains(addr)), "{warning}");
+        assert_eq!(node.metric("vt_unused_clusters"), Some(1.0));
+        if matches!(binary, ServerBinary::Select) {
+            let request = ureq::get(node.url("/select/jaeger/api/services"))
+                .config()
+                .http_status_as_error(false);
+            let response = request.build().call().unwrap();
+            assert!(
+                response.headers()["x-query-warning"]
+                    .to_str()
+                    .unwrap()
+                    .contains("several clusters")
+            );
+        }
     }
 }

@@ -11,6 +11,7 @@ use common_base::fair_semaphore::{FairPermits, FairSemaphore, PermitUsage};
 use common_base::memory::{MemoryConsumer, is_memory_nearly_full};
 use common_model::ids::TenantId;
 use metrics::Gauge;
+use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -64,6 +65,8 @@ pub(crate) struct RequestMemory {
     checks_since_growth: u32,
     /// Set while the request is processed on a thread that may block.
     runtime: Option<Handle>,
+    /// How much longer the request may wait for memory or a permit.
+    pub(super) wait_budget: Mutex<Duration>,
 }
 
 impl RequestMemoryPool {
@@ -103,6 +106,7 @@ impl RequestMemory {
         Self {
             bytes: pool.bytes.new_request(tenant),
             overdraft: pool.overdraft.new_request(tenant),
+            wait_budget: Mutex::new(pool.queue.max_wait),
             pool,
             tenant,
             reported: 0,
@@ -113,6 +117,17 @@ impl RequestMemory {
 
     pub(super) fn tenant(&self) -> TenantId {
         self.tenant
+    }
+
+    /// Leaves at least half of the sender's timeout for the write.
+    pub(crate) fn limit_wait(&mut self, sender_timeout: Duration) {
+        let budget = self.wait_budget.get_mut();
+        *budget = (sender_timeout / 2).min(*budget);
+    }
+
+    pub(crate) fn wait_at_least(&mut self, duration: Duration) {
+        let budget = self.wait_budget.get_mut();
+        *budget = duration.max(*budget);
     }
 
     pub(crate) fn held(&self) -> usize {
@@ -134,7 +149,9 @@ impl RequestMemory {
                 }
             };
             let queue = &self.pool.queue;
-            queue.wait(memory_or_overdraft, MEMORY_LIMIT_MESSAGE).await?;
+            queue
+                .wait(memory_or_overdraft, &self.wait_budget, MEMORY_LIMIT_MESSAGE)
+                .await?;
         }
         Ok(())
     }

@@ -3,8 +3,10 @@
 //! in both queues.
 
 mod memory;
+mod sender_timeout;
 
 pub(crate) use memory::{PROGRESS_INTERVAL, RequestMemory};
+pub(crate) use sender_timeout::grpc_timeout;
 
 use crate::error::InsertError;
 use common_base::fair_semaphore::{FairPermits, FairSemaphore};
@@ -12,9 +14,11 @@ use common_model::ids::TenantId;
 use common_plan::contract::WriteError;
 use memory::RequestMemoryPool;
 use metrics::{Counter, Gauge};
+use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 /// Retry delay sent to a client that is rejected because of overload.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -84,7 +88,7 @@ impl AdmissionController {
         // The holders of all permits may be waiting for the request with the overdraft, so it needs none.
         if !permit.try_add(1) && !memory.has_overdraft() {
             let reason = "too many concurrent requests (--maxConcurrentInserts)";
-            self.queue.wait(permit.add(1), reason).await?;
+            self.queue.wait(permit.add(1), &memory.wait_budget, reason).await?;
         }
         self.requests.increment(1);
         Ok(InsertPermit {
@@ -100,16 +104,21 @@ impl AdmissionController {
 }
 
 impl AdmissionQueue {
-    async fn wait(&self, resource: impl Future, reason: &str) -> Result<(), InsertError> {
+    /// Waits for at most `budget`, and deducts the time from it.
+    async fn wait(&self, resource: impl Future, budget: &Mutex<Duration>, reason: &str) -> Result<(), InsertError> {
         self.limit_reached.increment(1);
         // The timer is a task of its own, because a blocking thread may wait here while the runtime shuts down. A task
         // is then canceled, but polling a timer would panic.
-        let max_wait = self.max_wait;
+        let started = Instant::now();
+        let max_wait = *budget.lock();
         let mut timer = JoinSet::new();
         timer.spawn(async move { tokio::time::sleep(max_wait).await });
         tokio::select! {
             biased;
-            _ = resource => Ok(()),
+            _ = resource => {
+                *budget.lock() = max_wait.saturating_sub(started.elapsed());
+                Ok(())
+            }
             _ = timer.join_next() => Err(self.reject(reason)),
         }
     }

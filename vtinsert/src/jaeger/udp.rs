@@ -4,6 +4,7 @@
 use super::thrift::{BINARY_CALL, COMPACT_CALL};
 use crate::decompress::ContentEncoding;
 use crate::error::InsertError;
+use crate::field_edits::FieldEdits;
 use crate::metrics::ProtocolMetrics;
 use crate::prepare::{PayloadFormat, ReceivedRequest};
 use crate::receiver::SpanReceiver;
@@ -30,6 +31,8 @@ const MAX_CONCURRENT_PACKETS: usize = 10;
 
 /// Delay after a socket error, which cannot be fixed here.
 const SOCKET_ERROR_DELAY: Duration = Duration::from_millis(100);
+/// Nobody waits for a response to a packet, and nobody retries it.
+const MIN_QUEUE_DURATION: Duration = Duration::from_secs(10);
 
 /// Maximum time to drain the socket at shutdown. Clients keep sending, so its buffer may never become empty.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -135,6 +138,7 @@ impl JaegerUdpAgent {
     async fn ingest(&self, packet: Bytes, sender: SocketAddr) -> Result<(), InsertError> {
         self.metrics.record_request();
         let mut memory = self.receiver.new_reservation(TenantId::default());
+        memory.wait_at_least(MIN_QUEUE_DURATION);
         memory.grow_to(packet.len()).await?;
         let received = ReceivedRequest {
             tenant: TenantId::default(),
@@ -142,6 +146,7 @@ impl JaegerUdpAgent {
             format: self.format,
             encoding: ContentEncoding::Identity,
             body: packet,
+            edits: FieldEdits::default(),
             memory,
         };
         self.receiver.ingest(received, &self.metrics).await.map(drop)

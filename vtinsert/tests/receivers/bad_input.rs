@@ -78,7 +78,8 @@ async fn decompression_bombs_are_rejected() {
     for (encoding, bomb) in bombs {
         let reply = post(node.http, &[PROTOBUF, ("Content-Encoding", encoding)], &bomb).await;
         assert_eq!(reply.status, 413, "{encoding}");
-        let expected = "the decompressed body is larger than 64MiB (--opentelemetry.traces.maxRequestSize)";
+        let expected = "the decompressed body is larger than 64MiB (--opentelemetry.traces.maxRequestSize): send smaller \
+            batches, as with send_batch_max_size in the Collector";
         assert_eq!(error_message(&reply), expected, "{encoding}");
     }
     assert_still_healthy(&node).await;
@@ -105,7 +106,8 @@ async fn corrupt_compressed_bodies_are_rejected() {
 #[tokio::test]
 async fn oversized_body_is_rejected() {
     let node = TestReceiverNode::start().await;
-    let expected = "the body is larger than 64MiB (--opentelemetry.traces.maxRequestSize)";
+    let expected = "the body is larger than 64MiB (--opentelemetry.traces.maxRequestSize): send smaller \
+            batches, as with send_batch_max_size in the Collector";
     // The whole body is sent before the response is read.
     let reply = post(node.http, &[PROTOBUF], &vec![0; 100 << 20]).await;
     assert_eq!((reply.status, error_message(&reply).as_str()), (413, expected));

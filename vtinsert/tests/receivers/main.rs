@@ -8,6 +8,7 @@
 )]
 
 mod bad_input;
+mod collector;
 mod fuzz_corpus;
 mod grpc;
 mod http;

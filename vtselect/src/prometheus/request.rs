@@ -6,6 +6,7 @@ use axum::http::header::CONTENT_TYPE;
 use common_model::ids::TenantId;
 use common_model::time::UnixNanos;
 use common_plan::query::scalar::{parse_duration, parse_rfc3339_url_param};
+use common_server::http::victoriatraces::{RouteGroup, check_options};
 use common_server::running_queries::QueryCaller;
 use common_server::tenancy::tenant_from_headers;
 use std::time::Duration;
@@ -41,6 +42,8 @@ impl<S: Send + Sync> FromRequest<S> for PromApiRequest {
         if is_form {
             let form = read_body(body, MAX_FORM_BYTES, "form").await?;
             query = format!("{}&{query}", String::from_utf8_lossy(&form));
+            check_options(RouteGroup::OtherQueries, &query, &parts.headers)
+                .map_err(|error| PromApiError::bad_request(error.to_string()))?;
         }
         Ok(Self {
             params: UrlParams::parse(Some(&query)),

@@ -204,4 +204,9 @@ pub trait ClusterView: Send + Sync + 'static {
     /// Schedules a fetch of a state newer than `version`. Called when a node has rejected a request because that
     /// version is outdated.
     fn refresh(&self, version: u64);
+
+    /// True if some of the configured storage nodes belong to another cluster, which this view does not include.
+    fn omits_other_clusters(&self) -> bool {
+        false
+    }
 }

@@ -3,7 +3,8 @@
 use super::PeerAddr;
 use super::cors::CorsPolicy;
 use super::path::{NormalizedUri, OriginalRequestUri, PathPrefix, redirect_into_directory};
-use super::rejections::RejectedRequestLog;
+use super::path_hints::data_source_hint;
+use super::rejections::{RejectedRequestLog, register_lost_request_counters};
 use crate::access::{AllowedHosts, AuthGate, RoutePermissions, reject_cross_site};
 use crate::audit::{AuditContext, AuditLog};
 use axum::Router;
@@ -39,6 +40,7 @@ impl HttpApp {
     /// Serves `routes` under `prefix`. An unknown route gets an error in the client's protocol. For gRPC that is status
     /// 12 (unimplemented), which load balancers treat as healthy.
     pub fn new(routes: Router, prefix: PathPrefix) -> Self {
+        register_lost_request_counters();
         let rejection_log = Arc::<RejectedRequestLog>::default();
         let fallback = {
             let rejection_log = rejection_log.clone();
@@ -187,7 +189,8 @@ impl HttpApp {
 }
 
 fn not_found(rejection_log: &RejectedRequestLog, request: &Request) -> Response {
-    let message = format!("unsupported path: {}", request.uri().path());
+    let path = request.uri().path();
+    let message = format!("unsupported path: {path}{}", data_source_hint(path));
     let rejection = RequestRejection::new(StatusCode::NOT_FOUND, Code::Unimplemented, message);
     let mut response = rejection.to_response(BodyFormat::from_headers(request.headers()));
     ErrorCode::UnknownPath.add_to(response.headers_mut());
@@ -196,7 +199,14 @@ fn not_found(rejection_log: &RejectedRequestLog, request: &Request) -> Response 
 }
 
 async fn method_not_allowed(method: Method, uri: Uri, headers: HeaderMap) -> Response {
-    let message = format!("method {method} is not allowed for {}", uri.path());
+    let path = uri.path();
+    // The Jaeger receiver has the path of the query API.
+    let hint = if path == "/api/traces" {
+        data_source_hint(path)
+    } else {
+        String::new()
+    };
+    let message = format!("method {method} is not allowed for {path}{hint}");
     RequestRejection::new(StatusCode::METHOD_NOT_ALLOWED, Code::Unimplemented, message)
         .to_response(BodyFormat::from_headers(&headers))
 }

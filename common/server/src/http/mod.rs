@@ -20,6 +20,7 @@ mod listen;
 mod openapi;
 mod operational;
 mod path;
+mod path_hints;
 mod peer;
 mod rejections;
 mod request_target;
@@ -29,6 +30,7 @@ mod stream;
 #[cfg(test)]
 mod tests;
 mod unread_body;
+pub mod victoriatraces;
 
 pub use admin_guard::guard_admin_requests;
 pub use app::HttpApp;
@@ -45,6 +47,6 @@ pub(crate) use openapi::openapi_router;
 pub use operational::{OPERATIONAL_REQUIRED_PERMISSIONS, OperationalState, health_router, operational_router};
 pub use path::{PathPrefix, PathPrefixError, redirect_into_directory};
 pub use peer::{DisplayPeer, PeerAddr};
-pub use rejections::count_lost_request;
+pub use rejections::{count_lost_request, lost_request_counter};
 pub use serve::{HttpListener, serve};
 pub use servers::ServerGroup;

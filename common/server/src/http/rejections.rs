@@ -1,6 +1,7 @@
 //! Logs and counts requests that are rejected before they reach a handler, by access control or because the path is
 //! unknown. Span exporters rarely report the responses that they get, and drop their spans.
 
+use super::path_hints::is_export_path;
 use super::peer::{DisplayPeer, PeerAddr};
 use crate::access::{AccessRequirement, Permission, RoutePermissions};
 use axum::extract::Request;
@@ -11,17 +12,38 @@ use common_base::telemetry::LogThrottle;
 /// The metric label for paths that match no route.
 const UNKNOWN_PATH_LABEL: &str = "*";
 
-/// Counts an insert request that was rejected with `status`, if its sender will not retry it. Quotas and other limits
-/// have metrics of their own.
+/// The statuses after which senders drop their spans, by metric label. Storage quotas have metrics of their own.
+const LOSS_REASONS: [(&str, &[StatusCode]); 4] = [
+    ("credentials", &[StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN]),
+    ("too large", &[StatusCode::PAYLOAD_TOO_LARGE]),
+    (
+        "malformed",
+        &[StatusCode::BAD_REQUEST, StatusCode::UNSUPPORTED_MEDIA_TYPE],
+    ),
+    ("wrong path", &[StatusCode::NOT_FOUND]),
+];
+
+/// Returns the counter of the insert requests whose spans are lost for this reason.
+pub fn lost_request_counter(reason: &'static str) -> metrics::Counter {
+    metrics::counter!("vt_insert_requests_lost_total", "reason" => reason)
+}
+
+/// An alert on a counter's increase would miss the first loss if the series began with it.
+pub(super) fn register_lost_request_counters() {
+    metrics::describe_counter!(
+        "vt_insert_requests_lost_total",
+        "insert requests that were rejected as a whole, and that their senders do not retry"
+    );
+    for (reason, _) in LOSS_REASONS {
+        lost_request_counter(reason).increment(0);
+    }
+}
+
+/// Counts an insert request that was rejected with `status`, if its sender will not retry it.
 pub fn count_lost_request(status: StatusCode) {
-    let reason = match status {
-        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => "credentials",
-        StatusCode::PAYLOAD_TOO_LARGE => "too large",
-        StatusCode::BAD_REQUEST | StatusCode::UNSUPPORTED_MEDIA_TYPE => "malformed",
-        StatusCode::NOT_FOUND => "wrong path",
-        _ => return,
-    };
-    metrics::counter!("vt_insert_requests_lost_total", "reason" => reason).increment(1);
+    if let Some((reason, _)) = LOSS_REASONS.iter().find(|(_, statuses)| statuses.contains(&status)) {
+        lost_request_counter(reason).increment(1);
+    }
 }
 
 /// The log of rejected requests. It reports each sender at most once a minute per status code.
@@ -39,7 +61,7 @@ impl RejectedRequestLog {
         let insert_route = permissions
             .and_then(|permissions| permissions.longest_match(path))
             .filter(|(_, requirement)| *requirement == AccessRequirement::Permission(Permission::Insert));
-        if insert_route.is_some() && request.method() == Method::POST {
+        if (insert_route.is_some() || is_export_path(path)) && request.method() == Method::POST {
             count_lost_request(rejection.http);
         }
         let label = insert_route.filter(|(prefix, _)| prefix.len() > 1);

@@ -6,12 +6,14 @@ use super::unread_body::UnreadBody;
 use super::{ConnectionLimits, HttpApp, PeerAddr, RequestBodyLimits, ServerLifecycle, ServerPhase};
 use axum::http::header::CONNECTION;
 use axum::http::{HeaderValue, Request};
+use common_base::telemetry::LogThrottle;
 use common_base::tls::{ServerTls, VerifiedClient};
 use hyper::body::{Body as _, Incoming};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use std::hash::{BuildHasher, Hasher, RandomState};
+use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
@@ -61,6 +63,7 @@ pub async fn serve(
         body_limits: limits.body,
         max_age: limits.max_age,
         windows: Http2WindowBudget::new(limits.unread_bytes),
+        failed_connections: Arc::default(),
         lifecycle: lifecycle.clone(),
     };
     let connection_permits = Arc::new(Semaphore::new(
@@ -126,6 +129,7 @@ struct HttpServer {
     body_limits: RequestBodyLimits,
     max_age: Duration,
     windows: Arc<Http2WindowBudget>,
+    failed_connections: Arc<LogThrottle>,
     lifecycle: ServerLifecycle,
 }
 
@@ -137,7 +141,7 @@ impl HttpServer {
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(listener = name, %error, "cannot disable Nagle's algorithm");
         }
-        if let Some(stream) = self.establish(stream).await {
+        if let Some(stream) = self.establish(stream, peer).await {
             self.serve_requests(stream, peer).await;
         }
         open.decrement(1);
@@ -145,37 +149,44 @@ impl HttpServer {
 
     /// Returns the connection once the client has sent its first bytes, or `None` if it does not do so in time. A
     /// connection that is still silent does not delay shutdown.
-    async fn establish(&self, stream: TcpStream) -> Option<ClientStream> {
+    async fn establish(&self, stream: TcpStream, peer: SocketAddr) -> Option<ClientStream> {
         let established = async {
             let socket = self.handshake(stream).await?;
             // Without this timeout, clients that connect and send nothing would eventually exhaust the file
             // descriptors.
-            let stream = tokio::time::timeout(self.idle_timeout, ClientStream::detect_protocol(socket)).await;
-            let stream = stream.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()));
-            stream
-                .inspect_err(|error| tracing::debug!(listener = self.name, %error, "closed a connection on which the client sent nothing"))
-                .ok()
+            tokio::time::timeout(self.idle_timeout, ClientStream::detect_protocol(socket)).await?
         };
         tokio::select! {
             // A client that has already sent data is served even if shutdown has begun.
             biased;
-            stream = established => stream,
+            stream = established => stream.inspect_err(|error| self.report_failed_connection(peer, error)).ok(),
             () = self.lifecycle.reached(ServerPhase::Draining) => None,
         }
     }
 
     /// Performs the TLS handshake if the listener uses TLS.
-    async fn handshake(&self, stream: TcpStream) -> Option<MaybeTlsStream> {
-        let Some(tls) = &self.tls else {
-            return Some(MaybeTlsStream::Plain(stream));
-        };
-        match tls.accept(stream).await {
-            Ok(stream) => Some(MaybeTlsStream::Tls(Box::new(stream))),
-            Err(error) => {
-                metrics::counter!("vt_tls_handshake_errors_total", "listener" => self.name).increment(1);
-                tracing::debug!(listener = self.name, %error, "the TLS handshake with a client failed");
-                None
-            }
+    async fn handshake(&self, stream: TcpStream) -> io::Result<MaybeTlsStream> {
+        Ok(match &self.tls {
+            Some(tls) => MaybeTlsStream::Tls(Box::new(tls.accept(stream).await?)),
+            None => MaybeTlsStream::Plain(stream),
+        })
+    }
+
+    /// Many exporters report a wrong TLS setting only as a timeout, so the log must explain it.
+    fn report_failed_connection(&self, peer: SocketAddr, error: &io::Error) {
+        // Other errors come from health checks, which connect and send nothing.
+        let is_misconfigured = error.kind() == io::ErrorKind::InvalidData;
+        if is_misconfigured || self.tls.is_some() {
+            metrics::counter!("vt_tls_handshake_errors_total", "listener" => self.name).increment(1);
+        }
+        if !is_misconfigured {
+            tracing::debug!(listener = self.name, %error, "closed a connection without a request");
+        } else if self.failed_connections.should_log(peer.ip()) {
+            let advice = match self.tls {
+                Some(_) => "the client must use https:// or enable TLS, and trust this server's certificate",
+                None => "use http:// or `insecure: true` in the client, or enable TLS on this port",
+            };
+            tracing::warn!(listener = self.name, sender = %peer, reason = %error, "TLS handshake failed: {advice}");
         }
     }
 

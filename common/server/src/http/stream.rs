@@ -5,12 +5,15 @@ use bytes::{BufMut as _, BytesMut};
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 
 /// The first bytes of every HTTP/2 connection.
 const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+
+/// The first byte of a TLS handshake. No HTTP request starts with it.
+const TLS_HANDSHAKE_RECORD: u8 = 0x16;
 
 pub(super) struct ClientStream {
     socket: MaybeTlsStream,
@@ -31,7 +34,8 @@ impl ClientStream {
     /// own timeouts for each version; during the detection it has none.
     ///
     /// # Errors
-    /// Fails if the connection breaks or the client closes it before the version is known.
+    /// Fails if the connection breaks or the client closes it before the version is known. Fails with
+    /// [`io::ErrorKind::InvalidData`] if the client begins a TLS handshake.
     pub(super) async fn detect_protocol(mut socket: MaybeTlsStream) -> io::Result<Self> {
         let mut first = [0; HTTP2_PREFACE.len()];
         let mut seen = 0;
@@ -40,6 +44,18 @@ impl ClientStream {
                 0 => return Err(io::ErrorKind::UnexpectedEof.into()),
                 more => seen += more,
             }
+        }
+        if first.starts_with(&[TLS_HANDSHAKE_RECORD]) {
+            // TLS libraries recognize this, and report that the server speaks plain HTTP.
+            if let MaybeTlsStream::Plain(stream) = &mut socket {
+                let _ = stream
+                    .write_all(b"HTTP/1.1 400 Bad Request\r\ncontent-length: 0\r\n\r\n")
+                    .await;
+            }
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                "the client uses TLS, but this port does not",
+            ));
         }
         let requests = ParsedRequestTracker::default();
         let first = first.get(..seen).unwrap_or_default();

@@ -7,12 +7,13 @@ use super::node::StorageNodeClient;
 use common_cluster::ClusterId;
 use futures::future::join_all;
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 /// Timeout for one node to report its cluster.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(1);
-/// Delay between checks while some nodes have not reported their cluster.
+/// Delay between checks until all nodes report the same cluster.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// Delay between repeated warnings about the same problem.
 const WARNING_INTERVAL: Duration = Duration::from_secs(600);
@@ -38,24 +39,36 @@ pub async fn group_by_cluster(addresses: &[String], credentials: &NodeCredential
     clusters
 }
 
-/// Logs warnings as long as the nodes belong to several clusters. Returns once all of them report the same cluster.
-pub(super) async fn warn_until_single_cluster(addresses: &[String], credentials: &NodeCredentials) {
+/// Warns, and sets `has_several`, as long as the nodes belong to several clusters. Returns once all of them report the
+/// same cluster.
+pub(super) async fn warn_until_single_cluster(
+    addresses: &[String],
+    credentials: &NodeCredentials,
+    has_several: &AtomicBool,
+) {
+    metrics::describe_gauge!(
+        "vt_unused_clusters",
+        "Clusters that have nodes in --storageNode, but are not used"
+    );
+    let mut warned_at: Option<Instant> = None;
     loop {
         let clusters = group_by_cluster(addresses, credentials).await;
-        let pause = match clusters.len() {
-            0 | 1 if clusters.values().map(Vec::len).sum::<usize>() == addresses.len() => return,
-            0 | 1 => RETRY_INTERVAL,
-            _ => {
-                let used = credentials.cluster().map(|cluster| cluster.to_string());
-                tracing::warn!(
-                    ?clusters,
-                    used,
-                    "the addresses in --storageNode belong to several clusters, and only one is used; to form one \
-                     cluster, start all storage nodes with the same --cluster.peers"
-                );
-                WARNING_INTERVAL
-            }
-        };
-        sleep(pause).await;
+        let unused = clusters.len().saturating_sub(1);
+        has_several.store(unused > 0, Ordering::Relaxed);
+        metrics::gauge!("vt_unused_clusters").set(unused as f64);
+        if unused == 0 && clusters.values().map(Vec::len).sum::<usize>() == addresses.len() {
+            return;
+        }
+        if unused > 0 && warned_at.is_none_or(|time| time.elapsed() >= WARNING_INTERVAL) {
+            warned_at = Some(Instant::now());
+            let used = credentials.cluster().map(|cluster| cluster.to_string());
+            tracing::warn!(
+                ?clusters,
+                used,
+                "the addresses in --storageNode belong to several clusters, and only one is used; to form one cluster, \
+                 start all storage nodes with the same --cluster.peers"
+            );
+        }
+        sleep(RETRY_INTERVAL).await;
     }
 }

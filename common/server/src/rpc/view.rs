@@ -15,7 +15,7 @@ use futures::future::join_all;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::task::AbortHandle;
@@ -51,6 +51,7 @@ struct RemoteClusterViewInner {
     /// The lowest state version that satisfies all refresh requests.
     min_version: AtomicU64,
     wake: Notify,
+    omits_other_clusters: AtomicBool,
 }
 
 impl RemoteClusterView {
@@ -64,6 +65,7 @@ impl RemoteClusterView {
             state: watch::Sender::new(None),
             min_version: AtomicU64::new(0),
             wake: Notify::new(),
+            omits_other_clusters: AtomicBool::new(false),
         });
         let watch_task = tokio::spawn(shared.clone().watch_loop()).abort_handle();
         let cluster_check_task = tokio::spawn(shared.clone().check_single_cluster()).abort_handle();
@@ -116,6 +118,10 @@ impl ClusterView for RemoteClusterView {
         Some(node)
     }
 
+    fn omits_other_clusters(&self) -> bool {
+        self.shared.omits_other_clusters.load(Ordering::Relaxed)
+    }
+
     fn refresh(&self, version: u64) {
         self.shared
             .min_version
@@ -129,7 +135,8 @@ impl RemoteClusterViewInner {
     async fn check_single_cluster(self: Arc<Self>) {
         let mut states = self.state.subscribe();
         if states.wait_for(Option::is_some).await.is_ok() {
-            cluster_check::warn_until_single_cluster(&self.addresses, &self.credentials).await;
+            cluster_check::warn_until_single_cluster(&self.addresses, &self.credentials, &self.omits_other_clusters)
+                .await;
         }
     }
 

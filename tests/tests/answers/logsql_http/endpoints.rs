@@ -104,7 +104,7 @@ pub fn limit_returns_the_newest_rows(target: &LogsqlTarget) {
 }
 
 pub fn csv_format_requires_known_columns(target: &LogsqlTarget) {
-    let csv = |query| target.get("query", &[("query", query), ("format", "csv")]);
+    let csv = |query| target.get("query", &[("query", query), ("format", "csv"), ("raw", "0")]);
     let reply = csv("name:test-span | sort by (_time) | fields duration, \"span_attr:http.route\", nothing");
     assert_eq!(reply.content_type, "text/csv; charset=utf-8");
     let rows = [

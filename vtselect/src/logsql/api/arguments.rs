@@ -2,9 +2,11 @@
 
 use axum::body::Body;
 use axum::extract::Request;
+use axum::http::HeaderMap;
 use axum::http::header::CONTENT_TYPE;
 use common_model::ids::TenantId;
 use common_model::time::UnixNanos;
+use common_server::http::victoriatraces::{RouteGroup, check_options};
 use common_server::running_queries::QueryCaller;
 use common_server::tenancy::tenant_from_headers;
 use serde_json::Value;
@@ -78,6 +80,7 @@ pub(super) struct LogsqlArgs {
     params: UrlParams,
     pub(super) tenant: TenantId,
     caller: QueryCaller,
+    pub(super) is_from_browser: bool,
     /// Arrival time of the request, in Unix nanoseconds.
     pub(super) now: i64,
     zone_offset: i64,
@@ -142,6 +145,20 @@ fn has_media_type(content_type: &str, media_type: &str) -> bool {
     name.trim().eq_ignore_ascii_case(media_type)
 }
 
+/// All browsers name Mozilla, but so does PowerShell.
+fn is_from_browser(headers: &HeaderMap) -> bool {
+    let header = |name| {
+        headers
+            .get(name)
+            .and_then(|value| value.to_str().ok())
+            .unwrap_or_default()
+    };
+    let agent = header("user-agent");
+    (agent.starts_with("Mozilla/") && !agent.contains("PowerShell"))
+        || headers.contains_key("sec-fetch-site")
+        || header("accept").contains("application/xhtml+xml")
+}
+
 fn is_one_of(value: &str, spellings: &[&str]) -> bool {
     spellings.iter().any(|spelling| value.eq_ignore_ascii_case(spelling))
 }
@@ -180,11 +197,14 @@ impl LogsqlArgs {
         };
         text.push('&');
         text.push_str(parts.uri.query().unwrap_or_default());
+        check_options(RouteGroup::Logsql, &text, &parts.headers)
+            .map_err(|error| LogsqlApiError::bad_request(error.to_string()))?;
         let now = UnixNanos::now().0;
         Ok(Self {
             params: UrlParams::parse(Some(&text)),
             tenant,
             caller: QueryCaller::from_extensions(&parts.extensions),
+            is_from_browser: is_from_browser(&parts.headers),
             now: i64::try_from(now).unwrap_or(i64::MAX),
             zone_offset: local_zone_offset(),
         })
@@ -370,15 +390,6 @@ impl LogsqlArgs {
         query
             .adapt_to_spans()
             .map_err(|error| LogsqlApiError::bad_request(format!("cannot parse query [{query}]: {error}")))?;
-        if let Some(text) = self
-            .get_all("hidden_fields_filters")
-            .iter()
-            .find(|text| !text.is_empty())
-        {
-            return Err(LogsqlApiError::bad_request(format!(
-                "hidden_fields_filters={text:?} is not supported"
-            )));
-        }
         Ok(LogsqlRequest {
             timeout: self.timeout()?,
             extrapolates: self.is_enabled("extrapolate"),

@@ -9,11 +9,15 @@ const FORMULA_STARTS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠
 
 /// The characters besides the comma at which a spreadsheet may start a new cell.
 const CELL_BREAKS: [char; 4] = [';', '\t', '\n', '\r'];
+/// The last column of a spreadsheet is XFD.
+const MAX_COLUMN_LETTERS: usize = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CsvStyle {
     /// Text that looks like a formula gets a leading apostrophe. Any caller of a traced application can choose values.
     Spreadsheet,
+    /// Only text that a spreadsheet could run or calculate gets the apostrophe, in case the output is opened in one.
+    Script,
     /// Values are unchanged.
     Raw,
 }
@@ -73,17 +77,17 @@ fn exact_name(field: &FieldPattern) -> Option<String> {
 }
 
 fn write_line<'v>(values: impl Iterator<Item = &'v str>, style: CsvStyle, out: &mut String) {
-    let is_for_spreadsheet = style == CsvStyle::Spreadsheet;
+    let quotes_cell_breaks = style != CsvStyle::Raw;
     for (i, value) in values.enumerate() {
         if i > 0 {
             out.push(',');
         }
-        let value = if is_for_spreadsheet {
-            escape_formulas(value)
-        } else {
-            Cow::Borrowed(value)
+        let value = match style {
+            CsvStyle::Spreadsheet => escape_formulas(value),
+            CsvStyle::Script if has_active_formula(value) => escape_formulas(value),
+            CsvStyle::Script | CsvStyle::Raw => Cow::Borrowed(value),
         };
-        if value.contains([',', '"', '\n', '\r']) || (is_for_spreadsheet && value.contains(CELL_BREAKS)) {
+        if value.contains([',', '"', '\n', '\r']) || (quotes_cell_breaks && value.contains(CELL_BREAKS)) {
             out.extend(["\"", &value.replace('"', "\"\""), "\""]);
         } else {
             out.push_str(&value);
@@ -103,12 +107,49 @@ fn escape_formulas(value: &str) -> Cow<'_, str> {
     Cow::Owned(cells().flat_map(|cell| [marker(cell), cell]).collect())
 }
 
-/// True if a spreadsheet may evaluate `value`. Some skip leading spaces, quotes and control characters.
+/// True if a formula in `value` starts with `=`, or could do more than yield itself or an unknown name. It may extend
+/// beyond a cell break, because a spreadsheet splits at only some of them.
+fn has_active_formula(value: &str) -> bool {
+    let mut formulas = value
+        .split_inclusive(CELL_BREAKS)
+        .filter(|cell| looks_like_formula(cell))
+        .peekable();
+    if formulas.peek().is_none() {
+        return false;
+    }
+    // Anything else may belong to a function call, a link to a file or program, or a text operator.
+    let is_inert = |c: char| c.is_alphanumeric() || " .,_:=@+-*/".contains(c) || CELL_BREAKS.contains(&c);
+    !value.chars().all(is_inert) || formulas.any(|cell| visible_text(cell).starts_with('=') || can_be_calculated(cell))
+}
+
+/// True for arithmetic on numbers and cell references. A single number is only a value, and an unknown name an error.
+fn can_be_calculated(formula: &str) -> bool {
+    let is_operand = |word: &str| {
+        // A reference may follow the name of a sheet.
+        let cell = word.rsplit('.').next().unwrap_or(word);
+        let digits = cell.trim_start_matches(|c: char| c.is_ascii_alphabetic());
+        let is_reference = cell.len() - digits.len() <= MAX_COLUMN_LETTERS && digits.parse::<u32>().is_ok();
+        let is_column = word.len() <= MAX_COLUMN_LETTERS && digits.is_empty() && formula.contains(':');
+        // The sign of an exponent has split the number.
+        let is_number = word.trim_end_matches(['e', 'E']).parse::<f64>().is_ok();
+        is_reference || is_column || is_number || word.to_ascii_lowercase().parse::<bool>().is_ok()
+    };
+    let words = formula
+        .split(['@', '+', '-', '*', '/', '=', ':', ',', ';'])
+        .map(str::trim);
+    let mut words = words.filter(|word| !word.is_empty()).peekable();
+    formula.trim().parse::<f64>().is_err() && words.peek().is_some() && words.all(is_operand)
+}
+
+/// Some spreadsheets skip leading spaces, quotes and control characters.
+fn visible_text(value: &str) -> &str {
+    value.trim_start_matches(|c: char| c.is_whitespace() || c.is_control() || matches!(c, '"' | '\u{feff}'))
+}
+
+/// True if a spreadsheet may try to evaluate `value`.
 fn looks_like_formula(value: &str) -> bool {
-    let visible =
-        value.trim_start_matches(|c: char| c.is_whitespace() || c.is_control() || matches!(c, '"' | '\u{feff}'));
     let is_negative_number = || value.starts_with('-') && value.parse::<f64>().is_ok_and(f64::is_finite);
-    visible.starts_with(FORMULA_STARTS) && !is_negative_number()
+    visible_text(value).starts_with(FORMULA_STARTS) && !is_negative_number()
 }
 
 #[cfg(test)]
@@ -121,6 +162,40 @@ mod tests {
             &parse_query(query, &ParseContext::at(0)).expect(query),
             CsvStyle::Spreadsheet,
         )
+    }
+
+    #[test]
+    fn scripts_get_values_unchanged_unless_they_could_be_run_or_calculated() {
+        for value in [
+            "@scope/name-2",
+            "+4930123",
+            "+49 30 123",
+            "-Xmx1g",
+            "--level=debug",
+            "-",
+            "-5",
+            "f(x)",
+            "a;-b",
+        ] {
+            assert!(!has_active_formula(value), "{value}");
+        }
+        for value in [
+            "=a",
+            " =a",
+            "＝a",
+            "a;=b",
+            "@SUM(1,1)",
+            "-1+1",
+            "-1e-3+1",
+            "+Sheet1.A1",
+            "+A1",
+            "-A:A",
+            "+2^3",
+            "+cmd|' /c x'!A0",
+            "+SUM\n(1)",
+        ] {
+            assert!(has_active_formula(value), "{value}");
+        }
     }
 
     #[test]

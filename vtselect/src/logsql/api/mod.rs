@@ -22,6 +22,7 @@ mod query;
 mod slow;
 mod stats;
 mod tail;
+pub(crate) mod tenant_ids;
 mod time_range;
 mod traces;
 mod values;

@@ -115,8 +115,10 @@ fn csv_writer(request: &LogsqlRequest) -> Result<Option<CsvWriter>, LogsqlApiErr
     }
     let style = if request.args.is_enabled("raw") {
         CsvStyle::Raw
-    } else {
+    } else if request.args.is_from_browser || request.args.get("raw").is_some() {
         CsvStyle::Spreadsheet
+    } else {
+        CsvStyle::Script
     };
     let writer = CsvWriter::for_query(&request.query, style);
     // Release 0.4.0 ignored other cases, and its requests must not start to fail.

@@ -15,7 +15,7 @@ use vtselect_findings::{ComparedVersion, MeasureComparison, VersionQuery, Versio
 use vtselect_runner::http::openapi::{PartialResponseParam, PlainTextErrors, TenantHeaders};
 
 /// Other parameters are rejected, because ignoring a misspelled one could pass a bad deployment.
-const KNOWN_PARAMS: [&str; 15] = [
+const KNOWN_PARAMS: [&str; 16] = [
     "service",
     "version",
     "baseline",
@@ -25,6 +25,7 @@ const KNOWN_PARAMS: [&str; 15] = [
     "end",
     "time",
     "extra_filters",
+    "disable_latency_offset",
     "extra_stream_filters",
     "ignore_pipes",
     "timeout",

@@ -73,6 +73,11 @@ impl SpanSource for ClusterSource {
     async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         context.check()?;
         plan.check()?;
+        if self.view.omits_other_clusters() {
+            context.partial().set_data_warning(
+                "the addresses in --storageNode belong to several clusters, and this result is from only one",
+            );
+        }
         let (sender, receiver) = mpsc::channel(RESULT_CHANNEL_CAPACITY);
         let fanout = FanoutContext {
             view: self.view.clone(),
