@@ -1,5 +1,6 @@
 //! Lowers a PromQL syntax tree to a program over stored spans. Unsupported features produce an explicit error.
 
+mod counter_origin;
 mod counters;
 mod functions;
 mod histograms;
@@ -102,6 +103,7 @@ pub(super) fn lower_with_end(query: &Expr, steps: EvalSteps, end: UnixNanos) -> 
         warnings: BTreeSet::new(),
     };
     let root = lowering.lower_expr(query, &KeptLabels::builtin())?;
+    lowering.warnings.extend(lowering.counters.warning());
     if lowering.counters.depends_on_interval {
         lowering.warnings.insert(samples::SAMPLE_INTERVAL_WARNING);
     }

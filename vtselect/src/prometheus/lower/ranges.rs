@@ -182,7 +182,7 @@ impl PromqlLowering {
                 function,
                 OverTimeFunction::Last | OverTimeFunction::Present | OverTimeFunction::Count
             ) {
-                lowering.counters.require();
+                lowering.counters.prefer();
             }
             Ok(LoweredExpr::OverTime(Box::new(OverTimeExpr {
                 function,

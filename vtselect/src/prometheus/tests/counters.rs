@@ -44,6 +44,9 @@ async fn differences_are_those_of_a_counter_in_instant_and_range_queries() {
         ("max_over_time(X[10m]) - min_over_time(X[10m])", 10.0),
         ("X - min_over_time(X[10m] offset 5m)", 15.0),
         ("X - avg_over_time(X[5m])", 2.0),
+        ("max_over_time(sum(X)[10m:1m]) - min_over_time(sum(X)[10m:1m])", 9.0),
+        ("2 * X - X offset 5m * 2", 10.0),
+        ("X < bool X offset 5m + 3", 0.0),
         ("last_over_time(X[2m]) - last_over_time(X[2m] offset 30m)", 30.0),
         ("max_over_time((X - X offset 5m)[30m:])", 5.0),
         ("delta(X[5m])", 5.0),
@@ -93,8 +96,7 @@ async fn series_that_begin_pause_or_end() {
 async fn results_that_a_scraped_counter_may_not_have_carry_a_warning() {
     let router = counter_router().await;
     for (query, expected, warning) in [
-        ("X / X offset 1h", &[1.5][..], "absolute value"),
-        ("X > X offset 5m", &[180.0], "absolute value"),
+        ("X > X offset 5m", &[180.0][..], "absolute value"),
         ("max_over_time(X[5m]) > 10000", &[], "absolute value"),
         ("predict_linear(X[10m], 600)", &[190.0], "absolute value"),
         ("changes(X[5m])", &[4.0], "scrape interval"),
@@ -112,6 +114,30 @@ async fn results_that_a_scraped_counter_may_not_have_carry_a_warning() {
         ),
     ] {
         assert_values(&router, &for_service(query, "shop"), 1, expected, Some(warning)).await;
+    }
+}
+
+#[tokio::test]
+async fn selectors_count_an_hour_unless_the_origin_cancels_out() {
+    let router = counter_router().await;
+    for (query, expected) in [
+        ("X / X offset 1h", 1.0),
+        ("X + X offset 1h", 120.0),
+        ("X > 1.5 * X offset 150m", 60.0),
+        ("X offset 150m < 0.6 * X", 30.0),
+        ("(X - X offset 150m) / X offset 150m", 1.0),
+        ("avg_over_time(X[30m:5m])", 60.0),
+        ("X / avg_over_time(X[30m:5m])", 1.0),
+        ("X >= X offset 1h", 60.0),
+    ] {
+        assert_values(
+            &router,
+            &for_service(query, "shop"),
+            1,
+            &[expected],
+            Some("hour before"),
+        )
+        .await;
     }
 }
 
