@@ -67,14 +67,52 @@ pub(super) fn find_degraded(history: &[&StoredBackup]) -> BTreeMap<String, Degra
     degraded
 }
 
+/// Returns the last complete backup before each shortening of a retention, for as long as its own retention would have
+/// kept the deleted spans. Even a confirmed change may have been a mistake.
+pub(super) fn find_before_shorter_retention(history: &[&StoredBackup]) -> Vec<String> {
+    let degraded = find_degraded(history);
+    let accepted = history
+        .iter()
+        .rposition(|backup| backup.record.accepts_loss)
+        .unwrap_or(0);
+    let sound: Vec<_> = history[accepted..]
+        .iter()
+        .filter(|backup| backup.record.state() == BackupState::Complete && !degraded.contains_key(&backup.name))
+        .filter_map(|backup| Some((backup, backup.record.contents.as_ref()?)))
+        .collect();
+    let now = sound.last().map_or(0, |(newest, _)| comparison_time(&newest.record));
+    let mut names = Vec::new();
+    for ((older, before), (newer, after)) in sound.iter().zip(sound.iter().skip(1)) {
+        let was_deleted_early = |tenant, day| {
+            !before.has_expired(tenant, day, now) && after.has_expired(tenant, day, comparison_time(&newer.record))
+        };
+        if before
+            .days
+            .iter()
+            .any(|(day, tenants)| tenants.keys().any(|tenant| was_deleted_early(*tenant, *day)))
+        {
+            names.push(older.name.clone());
+        }
+    }
+    names
+}
+
+/// Returns the time, in seconds since 1970, at which retentions are applied to a backup.
+fn comparison_time(backup: &BackupRecord) -> u64 {
+    backup.created_unix_ms / 1_000 + RETENTION_MARGIN_SECONDS
+}
+
 fn compare(older: &BackupRecord, newer: &BackupRecord, lost_slots: usize) -> Option<Shortfall> {
-    let now = newer.created_unix_ms / 1_000 + RETENTION_MARGIN_SECONDS;
+    let now = comparison_time(newer);
     let last_day = Date::from_unix_secs(older.created_unix_ms / 1_000);
     let settings = older.contents.as_ref().or(newer.contents.as_ref());
     let is_past_retention =
         settings.is_some_and(|settings| has_expired(last_day, settings.longest_retention_seconds(), now));
     let by_counts = match (&older.contents, &newer.contents) {
-        (Some(before), Some(after)) => find_missing_spans(before, after, now, older.nodes.len() > 1),
+        (Some(before), Some(after)) => {
+            let is_same_deployment = older.deployment == newer.deployment;
+            find_missing_spans(before, after, now, older.nodes.len() > 1, is_same_deployment)
+        }
         (Some(_), None) => (!is_past_retention).then_some(Shortfall::NotCounted),
         // This applies at any age: the earlier retention is unknown, and the current one may be the mistake.
         (None, Some(after)) => {
@@ -101,14 +139,18 @@ fn find_missing_spans(
     after: &BackupContents,
     now: u64,
     is_cluster: bool,
+    is_same_deployment: bool,
 ) -> Option<Shortfall> {
     let mut missing_by_day = BTreeMap::<Date, u64>::new();
     for (day, tenants) in &before.days {
         let mut expected: u64 = 0;
         let mut found: u64 = 0;
         for (tenant, spans) in tenants {
-            // The earlier retention applies, because shortening it may have been the mistake.
-            if before.has_expired(*tenant, *day, now) || was_evicted(before, after, *tenant, *day) {
+            // Shortening a retention needs confirmation, but a replacement may have begun with a short one by mistake.
+            if before.has_expired(*tenant, *day, now)
+                || (is_same_deployment && after.has_expired(*tenant, *day, now))
+                || was_evicted(before, after, *tenant, *day)
+            {
                 continue;
             }
             expected += spans;

@@ -1,6 +1,6 @@
 //! Selects the backups that an expiry policy deletes. This module does no I/O.
 
-use super::comparison::find_degraded;
+use super::comparison::{find_before_shorter_retention, find_degraded};
 use super::location::{BackupCatalog, StoredBackup};
 use common_server::api::backups::{BackupDeleteRequest, BackupDeleteResult, BackupState};
 use std::collections::BTreeSet;
@@ -81,6 +81,20 @@ pub(super) fn plan_expiry(
             ));
         } else {
             expired = policy.expired(&history, |name| !degraded.contains_key(name));
+            let held_back = find_before_shorter_retention(&history);
+            if !held_back.is_empty() {
+                for name in extract_evidence(&history, &newest.name, &held_back, &mut expired) {
+                    plan.warnings.push(format!(
+                        "{name} is kept as the record of a shorter retention, while an earlier backup is held back"
+                    ));
+                }
+            }
+            for name in expired.extract_if(.., |name| held_back.contains(name)) {
+                plan.warnings.push(format!(
+                    "{name} is held back, because it has spans that a shorter retention has deleted since. It expires \
+                     when they would have, or with `vtctl backup delete {name}`"
+                ));
+            }
         }
     }
     for backup in catalog.backups.iter().take_while(|backup| backup.name != newest.name) {
@@ -95,4 +109,31 @@ pub(super) fn plan_expiry(
         }
     }
     plan
+}
+
+/// After a restore, or if the retention was lengthened again, only a backup from in between explains why the `newest`
+/// lacks spans of one that is held back. Takes such backups out of `expired`, or the newest would become degraded.
+fn extract_evidence(
+    history: &[&StoredBackup],
+    newest: &str,
+    held_back: &[String],
+    expired: &mut Vec<String>,
+) -> Vec<String> {
+    let mut remaining = history.to_vec();
+    let is_evidence = |name: &mut String| {
+        if held_back.contains(name) {
+            return false;
+        }
+        let without: Vec<_> = remaining
+            .iter()
+            .copied()
+            .filter(|backup| backup.name != *name)
+            .collect();
+        let is_needed = find_degraded(&without).contains_key(newest);
+        if !is_needed {
+            remaining = without;
+        }
+        is_needed
+    };
+    expired.extract_if(.., is_evidence).collect()
 }

@@ -1,7 +1,7 @@
 //! Resolves the name `latest`, and describes backups in relation to each other. Both work on *lineages*: a deployment
 //! together with those that it has taken over.
 
-use super::comparison::find_degraded;
+use super::comparison::{find_before_shorter_retention, find_degraded};
 use super::error::BackupError;
 use super::location::{BackupCatalog, BackupLocation, StoredBackup};
 use common_server::api::backups::{BackupInfo, BackupState};
@@ -14,7 +14,14 @@ impl BackupLocation {
         let newest = catalog.complete().next();
         let newest = newest.ok_or_else(|| BackupError::NoCompleteBackup(self.url()))?;
         check_date(newest)?;
-        check_ambiguity(&catalog, &self.lineages(&catalog).await?)?;
+        let lineages = self.lineages(&catalog).await?;
+        check_ambiguity(&catalog, &lineages)?;
+        for older in lineages
+            .iter()
+            .flat_map(|lineage| find_before_shorter_retention(&catalog.history(lineage)))
+        {
+            tracing::warn!(%older, selected = %newest.name, "an older backup has spans that a shorter retention has deleted");
+        }
         let newer = catalog
             .backups
             .iter()

@@ -153,17 +153,51 @@ fn only_long_abandoned_backups_of_other_lineages_expire() {
 }
 
 #[test]
+fn a_shorter_retention_holds_back_only_the_last_backup_before_it() {
+    let changes: [ContentsChange; 2] = [
+        |contents| {
+            contents.retention_seconds = 86_400;
+            lose_day(contents);
+        },
+        |contents| {
+            contents.tenant_retention_days.insert(TENANT, 1);
+            contents.days.entry(CHANGED_DAY).or_default().remove(&TENANT);
+        },
+    ];
+    for change in changes {
+        let until = |last| [healthy(99), healthy(100), counted(101, change), counted(last, change)];
+        assert_eq!(expired_by_newest(&until(102)), "99 101");
+        assert_eq!(expired_by_newest(&until(140)), "99 100 101");
+        let lengthened = [
+            healthy(100),
+            counted(101, change),
+            counted(102, change),
+            counted(103, |contents| {
+                change(contents);
+                contents.retention_seconds = u64::from(RETENTION_DAYS) * 86_400;
+                contents.tenant_retention_days.clear();
+            }),
+        ];
+        assert_eq!(expired_by_newest(&lengthened), "101");
+        let predecessor = |day| BackupRecord {
+            deployment: "predecessor".into(),
+            ..healthy(day)
+        };
+        assert_eq!(
+            expired_by_newest(&[predecessor(99), predecessor(100), counted(101, change)]),
+            ""
+        );
+    }
+}
+
+#[test]
 fn no_number_of_worse_backups_expires_a_better_one() {
-    let losses: [ContentsChange; 6] = [
+    let losses: [ContentsChange; 5] = [
         lose_day,
         |contents| contents.days.clear(),
         |contents| {
             set_spans(contents, TENANT, 99);
             set_spans(contents, TenantId(0), 5_000);
-        },
-        |contents| {
-            contents.tenant_retention_days.insert(TENANT, 1);
-            move_to_bucket(contents);
         },
         |contents| {
             set_spans(contents, TENANT, 50);
