@@ -17,6 +17,7 @@ use super::usage::UsageArguments;
 use super::verdict::VerdictArguments;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use clap_complete::Shell;
+use common_base::config::Period;
 use common_model::date::Date;
 use serde_json::{Value, json};
 use std::ffi::OsString;
@@ -126,6 +127,26 @@ pub(crate) enum CliCommand {
     /// The cluster also does this by itself: after each day, and after transfers, repairs and crashes.
     #[command(verbatim_doc_comment, after_long_help = output_help::VERIFY)]
     Verify,
+    /// Wait until the storage node at --addr may be stopped
+    ///
+    /// Every span then has all its replicas, and no other node gets this permission until the node is back and in sync.
+    /// Stop the node within two minutes. The exit status is 1 if it should not be stopped.
+    ///
+    ///   vtctl prepare-stop && systemctl restart vtstorage
+    #[command(verbatim_doc_comment)]
+    PrepareStop {
+        /// How long to wait
+        #[arg(long, default_value = "10m", value_name = "PERIOD")]
+        wait: Period,
+    },
+    /// After a restore, declare the original deployment gone and take its place
+    ///
+    /// Takes over its tiered storage and its backups, and confirms the restored settings. It fails while the original
+    /// runs. Never run it on a test copy whose original will start again.
+    ///
+    /// Without --yes, only shows what would happen.
+    #[command(verbatim_doc_comment)]
+    TakeOver,
     /// Show the Raft state of the responding storage node
     #[command(after_long_help = output_help::RAFT)]
     Raft,
@@ -144,6 +165,7 @@ pub(crate) enum CliCommand {
     },
     /// Stop draining a node, and make it active again
     ///
+    /// If the node has already left, give its own address as --addr too.
     /// A new node needs no command: it joins the cluster when it starts.
     #[command(verbatim_doc_comment)]
     CancelDrain {

@@ -21,6 +21,7 @@ use common_server::api::settings::{ClusterSettingsRequest, TrashAction};
 use common_server::api::tiering::ReopenRequest;
 use serde::Serialize;
 use serde_json::{Value, json};
+use std::time::Duration;
 
 /// The work that a command has to do.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -44,6 +45,10 @@ pub(crate) enum CliRequest {
     Bucket(BucketAction),
     /// Sent to a storage node. May take hours.
     Verify,
+    /// Repeated for up to this time.
+    PrepareStop(Duration),
+    /// Several requests to a storage node or a vtsingle. May take minutes.
+    TakeOver,
     /// Changes nothing, and at most reads spans.
     Mask(MaskAction),
     /// Several requests to a vtselect or a vtsingle.
@@ -81,6 +86,7 @@ impl CliRequest {
             | Self::Snapshots { .. }
             | Self::Backup(_)
             | Self::Bucket(_)
+            | Self::TakeOver
             | Self::Verify => Some(NodeApi::Storage),
             Self::Mask(MaskAction::Try { .. })
             | Self::Erase(_)
@@ -90,7 +96,7 @@ impl CliRequest {
             | Self::Verdict(_) => Some(NodeApi::Select),
             Self::Import(_) => Some(NodeApi::Insert),
             Self::Mask(MaskAction::Text { .. }) | Self::Get(_) | Self::Post(_) | Self::Completions(_) => None,
-            Self::Login(_) | Self::Logout | Self::Token => None,
+            Self::Login(_) | Self::Logout | Self::Token | Self::PrepareStop(_) => None,
         }
     }
 }
@@ -134,6 +140,8 @@ pub(crate) fn to_request(command: &CliCommand, tenant: Option<TenantId>, default
         CliCommand::Members => CliRequest::GetJson("/cluster/members"),
         CliCommand::Slots => CliRequest::GetJson("/cluster/slots"),
         CliCommand::Verify => CliRequest::Verify,
+        CliCommand::PrepareStop { wait } => CliRequest::PrepareStop(wait.as_duration()),
+        CliCommand::TakeOver => CliRequest::TakeOver,
         CliCommand::Raft => CliRequest::GetJson("/cluster/raft"),
         CliCommand::Settings { change: None } => CliRequest::GetJson("/cluster/settings"),
         CliCommand::Settings { change: Some(body) } => needing_confirmation("/cluster/settings", body, None),

@@ -21,21 +21,25 @@ mod login;
 mod mask;
 mod ordered_json;
 mod output_help;
+mod prepare_stop;
 mod requests;
 mod routing;
 mod snapshots;
 mod table;
+mod take_over;
 mod tenant;
 mod usage;
 mod verdict;
 mod verify;
 
+use bucket::BucketAction;
 use commands::CliArguments;
 use common_model::ids::TenantId;
 use common_server::api::admin::AdminEffectResponse;
 use connection::{ConnectionError, NodeHttpClient};
 use dispatch::{AdminPost, CliRequest, ConfirmationPrompt};
 use escaped_output::EscapedOutput;
+use fields::LabelStyle;
 use mask::MaskAction;
 use ordered_json::OrderedJson;
 use requests::NodeRequestError;
@@ -60,6 +64,8 @@ enum CliError {
     Routing(#[from] routing::RoutingError),
     #[error("{0} is a single node (vtsingle), and this command needs a cluster. `vtctl status` shows its health")]
     NeedsCluster(String),
+    #[error("--addr must name only the node to stop")]
+    NeedsOneNode,
     #[error("cannot look up the tenant {name:?}: {error}. You can also give the tenant's id, such as 5:0")]
     TenantName {
         name: String,
@@ -215,21 +221,30 @@ async fn run_command(client: &NodeHttpClient, arguments: &CliArguments, out: &mu
                 None => Ok(printed?),
             };
         }
+        CliRequest::TakeOver => {
+            let effect = take_over::run(client, addrs, arguments.yes).await?;
+            return show_effect(effect, arguments.yes, arguments.json, out);
+        }
         CliRequest::Bucket(action) => {
             let body = bucket::send(client, addrs, &action, arguments.yes).await?;
             let mut effect = serde_json::from_str::<AdminEffectResponse>(&body)?.effect;
-            if action == bucket::BucketAction::TakeOver
-                && let Some(backups) = backup::take_over_with_bucket(client, addrs, arguments.yes).await
-            {
-                effect = format!("{effect}\n{backups}");
+            if action == BucketAction::TakeOver {
+                match backup::take_over_if_any(client, addrs, arguments.yes).await {
+                    Ok(None) => {}
+                    Ok(Some(backups)) => effect = format!("{effect}\n{backups}"),
+                    // The folder has been taken over by now.
+                    Err(error) => {
+                        effect =
+                            format!("{effect}\nThe backups are not taken over, so repeat this command later: {error}")
+                    }
+                }
             }
-            if !arguments.yes {
-                return Err(CliError::NotConfirmed(effect));
-            }
-            if !arguments.json {
-                return Ok(writeln!(out, "{effect}")?);
-            }
-            serde_json::to_string(&AdminEffectResponse { effect })?
+            return show_effect(effect, arguments.yes, arguments.json, out);
+        }
+        CliRequest::PrepareStop(wait) => {
+            let body = prepare_stop::run(client, addrs, wait).await?;
+            let effect = serde_json::from_str::<AdminEffectResponse>(&body)?.effect;
+            return show_effect(effect, true, arguments.json, out);
         }
         CliRequest::Export(command_args) => {
             serde_json::to_string(&export::run(client, addrs, &command_args, tenant).await?)?
@@ -339,6 +354,16 @@ async fn show_snapshots(
     }
 }
 
+fn show_effect(effect: String, is_applied: bool, json: bool, out: &mut impl Write) -> Result<(), CliError> {
+    if !is_applied {
+        Err(CliError::NotConfirmed(effect))
+    } else if json {
+        print(&serde_json::to_string(&AdminEffectResponse { effect })?, true, out)
+    } else {
+        Ok(writeln!(out, "{effect}")?)
+    }
+}
+
 fn show_verdict(body: &str, json: bool, out: &mut impl Write) -> Result<(), CliError> {
     let summary: verdict::VerdictSummary = serde_json::from_str(body)?;
     let printed = if json {
@@ -359,7 +384,7 @@ fn print(body: &str, as_json: bool, out: &mut impl Write) -> Result<(), CliError
         writeln!(out, "{}", body.trim_end())?;
     } else {
         let response: OrderedJson = serde_json::from_str(body)?;
-        write!(out, "{}", table::render(&response))?;
+        write!(out, "{}", table::render(&response, LabelStyle::for_stdout()))?;
     }
     Ok(())
 }

@@ -53,6 +53,12 @@ fn advice(path: &str, status: u16, code: Option<ErrorCode>, message: &str) -> &'
             " (pass credentials: --bearerTokenFile, or --username and --passwordFile. With single sign-on, run `vtctl login`)"
         }
         Some(ErrorCode::AdminPermissionRequired) => " (the user needs the \"admin\" permission)",
+        Some(ErrorCode::UnknownPath) if path == "/cluster/prepare_stop" => {
+            " (only a vtstorage of 0.6.0 or later has this command. Other components need no permission to stop)"
+        }
+        None if status == 404 && path == "/cluster/join" => {
+            " (if the node has already left, give its address as --addr too)"
+        }
         Some(ErrorCode::UnknownPath) if path.starts_with("/cluster/") => {
             " (this command needs a vtstorage, default port 10491, of a release that supports it. Commands for members, slots, \
              Raft and repair need a cluster and are not available on a vtsingle, and `status` needs vtsingle 0.5.0 or later)"

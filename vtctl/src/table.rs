@@ -1,7 +1,7 @@
 //! Renders a JSON response as human-readable text: fields become lines, and lists of records become tables. The order
 //! of fields does not depend on their values. Does no I/O.
 
-use super::fields::{format_value, label, rank};
+use super::fields::{LabelStyle, format_value, label, rank};
 use super::ordered_json::OrderedJson;
 use common_plan::query::natural_order::compare_natural;
 use std::fmt::Write;
@@ -19,18 +19,18 @@ const ADDRESS_FIELD: &str = "addr";
 const MISSING_VALUE: &str = "-";
 
 /// Renders a whole response. Every line ends with a newline.
-pub(crate) fn render(response: &OrderedJson) -> String {
+pub(crate) fn render(response: &OrderedJson, style: LabelStyle) -> String {
     let mut out = String::new();
     match response {
-        OrderedJson::Object(fields) => render_fields(&mut out, fields),
-        OrderedJson::List(records) => render_table(&mut out, records, ""),
+        OrderedJson::Object(fields) => render_fields(&mut out, fields, style),
+        OrderedJson::List(records) => render_table(&mut out, records, "", style),
         OrderedJson::Scalar(text) => push_line(&mut out, text),
     }
     out
 }
 
 /// Renders the scalar fields first, then each list of records as a table under its name.
-fn render_fields(out: &mut String, fields: &[(String, OrderedJson)]) {
+fn render_fields(out: &mut String, fields: &[(String, OrderedJson)], style: LabelStyle) {
     let (tables, plain): (Vec<_>, Vec<_>) = fields.iter().partition(|(_, value)| is_table(value));
     let mut flat = Vec::new();
     for (name, value) in prefer_addresses(&plain) {
@@ -40,20 +40,28 @@ fn render_fields(out: &mut String, fields: &[(String, OrderedJson)]) {
         let mut parts = name.split('.').map(rank);
         (parts.next(), parts.next_back())
     });
-    let rows = flat.into_iter().flat_map(|(name, text)| {
+    let mut rows = Vec::new();
+    for (name, text) in flat {
         let text = format_value(&name, &text);
-        let names = std::iter::once(label(&name)).chain(std::iter::repeat(" ".to_owned()));
-        let lines: Vec<String> = text.split('\n').map(str::to_owned).collect();
-        names.zip(lines).map(|(name, line)| vec![name, line])
-    });
-    render_rows(out, &rows.collect::<Vec<_>>(), "");
-    for (name, table) in tables {
-        if !out.is_empty() {
-            out.push('\n');
+        for label in style.labels(&name) {
+            let names = std::iter::once(label).chain(std::iter::repeat(" ".to_owned()));
+            rows.extend(
+                names
+                    .zip(text.split('\n'))
+                    .map(|(name, line)| vec![name, line.to_owned()]),
+            );
         }
-        push_line(out, &label(name));
-        if let OrderedJson::List(records) = table {
-            render_table(out, records, "  ");
+    }
+    render_rows(out, &rows, "");
+    for (name, table) in tables {
+        for label in style.labels(name) {
+            if !out.is_empty() {
+                out.push('\n');
+            }
+            push_line(out, &label);
+            if let OrderedJson::List(records) = table {
+                render_table(out, records, "  ", style);
+            }
         }
     }
 }
@@ -80,9 +88,17 @@ fn is_table(value: &OrderedJson) -> bool {
     matches!(value, OrderedJson::List(list) if !list.is_empty() && list.iter().all(is_record))
 }
 
-fn render_table(out: &mut String, records: &[OrderedJson], indent: &str) {
+fn render_table(out: &mut String, records: &[OrderedJson], indent: &str, style: LabelStyle) {
     let records: Vec<Vec<(String, String)>> = records.iter().map(cells).collect();
-    let columns = columns(&records);
+    let mut columns = columns(&records);
+    let mut header: Vec<String> = columns.iter().map(|name| label(name)).collect();
+    // Repeated columns go last, so that no column changes its position.
+    let repeated: Vec<String> = columns
+        .iter()
+        .flat_map(|name| style.labels(name).into_iter().skip(1))
+        .collect();
+    header.extend(repeated.clone());
+    columns.extend(repeated);
     let range_column = columns.iter().position(|column| column == RANGE_FIELD);
     let cell = |record: &[(String, String)], column: &String| {
         let found = record.iter().find(|(name, _)| name == column);
@@ -104,7 +120,7 @@ fn render_table(out: &mut String, records: &[OrderedJson], indent: &str) {
     if rows.is_empty() {
         return push_line(out, &format!("{indent}none"));
     }
-    rows.insert(0, columns.iter().map(|name| label(name)).collect());
+    rows.insert(0, header);
     render_rows(out, &rows, indent);
 }
 
@@ -234,7 +250,15 @@ mod tests {
     use super::*;
 
     fn rendered(json: &str) -> String {
-        render(&serde_json::from_str(json).unwrap())
+        render(&serde_json::from_str(json).unwrap(), LabelStyle::Standard)
+    }
+
+    #[test]
+    fn pipes_get_renamed_rows_tables_and_columns_under_both_labels() {
+        let response = serde_json::from_str(r#"{"has_majority": true, "bin": [{"mark": 1, "id": 2}]}"#).unwrap();
+        let table = "  stale  id  mark\n  1      2   1\n";
+        let expected = format!("has_quorum    true\nhas_majority  true\n\ntrash\n{table}\nbin\n{table}");
+        assert_eq!(render(&response, LabelStyle::Both), expected);
     }
 
     #[test]

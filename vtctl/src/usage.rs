@@ -4,6 +4,7 @@ use super::connection::NodeHttpClient;
 use super::requests::{self, NodeRequestError, percent_encode};
 use super::table::render_rows;
 use super::tenant::TenantRef;
+use crate::fields::LabelStyle;
 use clap::Args;
 use common_model::date::Date;
 use common_server::api::usage::{DiskUsageSummary, UsageFigures, UsageResponse, UsageRowKey};
@@ -168,12 +169,11 @@ fn disk_table(disk: &DiskUsageSummary, currency: Option<&str>) -> String {
         .iter()
         .map(|row| figures(row.bytes, row.monthly_cost))
         .collect();
-    let rows: Vec<LabeledFigures<'_>> = disk
-        .parts
-        .iter()
-        .map(|row| part_label(&row.part).to_owned())
-        .zip(&categories)
-        .collect();
+    let mut rows: Vec<LabeledFigures<'_>> = Vec::new();
+    for (row, figures) in disk.parts.iter().zip(&categories) {
+        let labels = LabelStyle::for_stdout().choose(part_label(&row.part), &row.part);
+        rows.extend(labels.into_iter().map(|label| (label, figures)));
+    }
     figures_table("disk", &rows, &figures(disk.bytes, disk.monthly_cost), currency)
 }
 

@@ -27,6 +27,7 @@ mod node_drain;
 mod node_join;
 mod partitioned_insert_node;
 mod permanent_data_loss;
+mod planned_stop;
 mod released_data;
 mod removed_while_partitioned;
 mod replication_factor;

@@ -137,6 +137,7 @@ const STORAGE_NODE_ENDPOINTS: &[(&str, &str, RequiredAccess)] = &[
     ("GET", "/cluster/settings", Admin),
     ("POST", "/cluster/settings", Admin),
     ("POST", "/cluster/verify", Admin),
+    ("POST", "/cluster/prepare_stop", Admin),
     ("GET", "/cluster/raft", Admin),
     ("GET", "/cluster/in_sync", AnyUser),
     ("GET", "/internal/digest", Admin),

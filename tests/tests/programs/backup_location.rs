@@ -199,7 +199,7 @@ fn a_cluster_is_restored_from_a_url_without_later_erased_spans() {
         restore_from: vec![latest.into(); 3],
         ..ClusterLayout::default()
     };
-    let restored = layout.start();
+    let mut restored = layout.start();
     load.check(&restored.select[0]);
     assert_eq!(found_traces(&restored.select[0]), [1, 3]);
     for node in &restored.storage {
@@ -207,6 +207,15 @@ fn a_cluster_is_restored_from_a_url_without_later_erased_spans() {
             node.metric("vt_erasures_in_force") == Some(1.0) && node.metric("vt_erasures_pending") == Some(0.0)
         });
     }
+
+    // The restore flags may stay: a replaced disk is filled from the other nodes, and needs no backup.
+    drop(location);
+    restored.storage[2].kill();
+    restored.storage[2].wipe_disk();
+    restored.storage[2].start_again();
+    restored.storage[2].wait_for_log("started empty");
+    restored.wait_until_rebalanced();
+    load.check(&restored.select[0]);
 }
 
 mod long {

@@ -6,7 +6,7 @@ mod take_over;
 mod task;
 
 pub(crate) use arguments::BackupAction;
-pub(crate) use take_over::take_over_with_bucket;
+pub(crate) use take_over::take_over_if_any;
 
 use super::connection::NodeHttpClient;
 use super::requests::{self, NodeRequestError};

@@ -1,4 +1,4 @@
-//! `vtctl backup take-over`, which `vtctl bucket take-over` includes.
+//! `vtctl backup take-over`, which `vtctl take-over` includes.
 
 use super::{BackupCommand, BackupCommandError, BackupOutcome};
 use crate::connection::NodeHttpClient;
@@ -23,29 +23,30 @@ impl BackupCommand<'_> {
     }
 }
 
-/// Takes over the predecessor's backups after its folder in the bucket, and describes the result. A failure is only
-/// described, because the folder has been taken over by then. Returns `None` if the node has no backups to manage.
-pub(crate) async fn take_over_with_bucket(
+/// Takes over the predecessor's backups, and describes the result. Returns `None` if the node has no backups to manage.
+pub(crate) async fn take_over_if_any(
     client: &NodeHttpClient,
     addrs: &[String],
     is_confirmed: bool,
-) -> Option<String> {
+) -> Result<Option<String>, BackupCommandError> {
     let command = BackupCommand { client, addrs };
     match command.take_over(None, is_confirmed).await {
         Ok(BackupOutcome { text, .. }) | Err(BackupCommandError::NotConfirmed(text)) => {
-            Some(text.trim_end().to_owned())
+            Ok(Some(text.trim_end().to_owned()))
         }
-        Err(BackupCommandError::Unsupported(_)) => None,
+        Err(BackupCommandError::Unsupported(_)) => Ok(None),
         Err(BackupCommandError::Request(error @ NodeRequestError::Rejected { status: 409, .. }))
             if error.to_string().contains("no --backup.url") =>
         {
-            None
+            Ok(None)
         }
         Err(BackupCommandError::Task { message, .. }) if message.starts_with("found no backups of a predecessor") => {
-            Some("No backups are taken over: none belong to a known predecessor of this deployment.".to_owned())
+            Ok(Some(
+                "No backups are taken over: none belong to a known predecessor of this deployment. If it replaces one \
+                 in `vtctl backup list`, run `vtctl backup take-over ID`."
+                    .to_owned(),
+            ))
         }
-        Err(error) => Some(format!(
-            "The backups are not taken over, so repeat this command later: {error}"
-        )),
+        Err(error) => Err(error),
     }
 }

@@ -9,6 +9,7 @@ use super::lease::{LeaseGrantor, LiveNodes, ReadLease};
 use super::log_positions::{LogPositionReport, LogPositionTracker};
 use super::moved_members::PeerRouter;
 use super::peer::{NodeIntroduction, PeerConnector};
+use super::planned_stop::PlannedStop;
 use super::propose::{CommandProposer, ProposeError};
 use super::raft::RaftConsensus;
 use super::slow_reports::SlowReportCounts;
@@ -208,6 +209,9 @@ pub(crate) struct ClusterCore {
     pub(crate) grantor: LeaseGrantor,
     pub(crate) live_nodes: LiveNodes,
     pub(crate) departed: DepartedMembers,
+    pub(crate) planned_stop: PlannedStop,
+    /// Makes a drained node join again.
+    pub(crate) rejoin_request: tokio::sync::Notify,
     /// A Raft group that has contacted this node and was created after this node's own group.
     pub(crate) successor_group: watch::Sender<Option<ClusterId>>,
     /// When the last message from this node's own Raft group arrived.
@@ -274,6 +278,7 @@ impl ClusterCore {
             restored_from: self.identity.restored_from(),
             provisional_cluster: self.identity.current().provisional_cluster,
             process: self.process,
+            plans_to_stop: self.planned_stop.is_announced(),
             member_addrs: members.map(|member| (member.id, member.addr.clone())).collect(),
         }
     }

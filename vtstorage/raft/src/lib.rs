@@ -27,6 +27,7 @@ mod node;
 mod peer;
 mod peer_service;
 mod permitted;
+mod planned_stop;
 mod propose;
 mod raft;
 mod reconcilers;
@@ -52,7 +53,7 @@ pub use config::{ClusterConfig, MAX_REPLICATION_FACTOR, UnknownClusterSize};
 pub use forced_recovery::RecoveryRejection;
 pub use hints::HintPermit;
 pub use identity::describe_cluster_at;
-pub use join::{PeerDiscovery, PeerResolver, SystemPeerResolver};
+pub use join::{PeerDiscovery, PeerResolver, SystemPeerResolver, has_run_in_restored_cluster};
 pub use log_positions::LogPositionReport;
 pub use moved_members::pre_restore_addr;
 pub use node::{ClusterNode, ClusterNodeParams};
@@ -60,6 +61,7 @@ pub use peer::{
     ConsensusMessage, ForwardOutcome, JoinAccepted, LeaseOutcome, LeaseReply, LeaseRequest, NodeDates,
     NodeIntroduction, Peer, PeerConnector, PeerError, RaftMessageKind,
 };
+pub use planned_stop::{STOP_PERMISSION_PERIOD, StopRefusal};
 pub use propose::{ProposeError, ProposeOutcome};
 pub use raft::{CommandReply, ConsensusConfig, ConsensusError, ConsensusView};
 pub use restore::enter_restored_cluster;

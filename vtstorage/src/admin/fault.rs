@@ -25,6 +25,11 @@ pub(super) enum NodeFault {
     )]
     Removed,
     #[error(
+        "this node was drained and has left the cluster. Stop it. To make it a member again, restart it or run `vtctl \
+         cancel-drain {0} --addr {0}`"
+    )]
+    Left(String),
+    #[error(
         "this node was force-recovered without the other nodes (`vtctl unsafe-force-recovery`). It has rejoined, and \
          the cluster is importing the spans that it stored in the meantime"
     )]
@@ -64,6 +69,9 @@ impl NodeFault {
         if cluster.was_removed() {
             return Some(Self::Removed);
         }
+        if cluster.has_left() {
+            return Some(Self::Left(own));
+        }
         if cluster.has_pending_branch() {
             return Some(Self::Rejoining);
         }
@@ -75,15 +83,16 @@ impl NodeFault {
                 voters: addresses(&state, voters.iter().filter(|voter| **voter != cluster.id())),
             });
         }
-        let is_behind =
-            cluster.is_up_to_date_member() && !cluster.in_sync() && cluster.has_caught_up() && !cluster.has_left();
+        let is_behind = cluster.is_up_to_date_member() && !cluster.in_sync() && cluster.has_caught_up();
         is_behind.then_some(Self::Behind(own))
     }
 
     /// Returns how long the fault must last before it is reported unprompted. An election takes a few seconds.
     pub(super) fn grace_period(&self) -> Duration {
         match self {
-            Self::DiskUnresponsive(_) | Self::SplitBrain { .. } | Self::Removed | Self::Rejoining => Duration::ZERO,
+            Self::DiskUnresponsive(_) | Self::SplitBrain { .. } | Self::Removed | Self::Left(_) | Self::Rejoining => {
+                Duration::ZERO
+            }
             Self::NoQuorum { .. } | Self::Behind(_) => Duration::from_secs(10),
         }
     }

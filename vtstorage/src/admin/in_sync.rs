@@ -85,25 +85,44 @@ async fn handle_in_sync(State(cluster): State<Arc<ClusterNode>>, Query(params): 
         Ok(wait) => wait.map_or(Duration::ZERO, Duration::from).min(MAX_WAIT),
         Err(error) => return error_response(StatusCode::BAD_REQUEST, error),
     };
+    let status = wait_until_in_sync(&cluster, wait, params.allow_rebalancing).await;
+    let code = if status.in_sync {
+        StatusCode::OK
+    } else {
+        StatusCode::SERVICE_UNAVAILABLE
+    };
+    json_response(code, status)
+}
+
+/// Returns the status as soon as the cluster is in sync, or after `wait`.
+pub(super) async fn wait_until_in_sync(
+    cluster: &ClusterNode,
+    wait: Duration,
+    allow_rebalancing: bool,
+) -> InSyncResponse {
     let deadline = Instant::now() + wait;
     let stable_period = STABLE_PERIOD.min(wait / 2);
     let mut in_sync_since = None;
     loop {
-        let mut status = InSyncStatus::new(&cluster, cluster.replication_status(), params.allow_rebalancing);
+        let mut status = InSyncStatus::new(cluster, cluster.replication_status(), allow_rebalancing);
         if status.is_in_sync() && in_sync_since.get_or_insert_with(Instant::now).elapsed() >= stable_period {
             // The leader's information can be several seconds old. A client may take a node down based on this
             // response, so success is reported only if every member confirms directly that it is up.
             let replication = timeout(CONFIRMATION_TIMEOUT, cluster.verified_replication_status()).await;
-            status = InSyncStatus::new(&cluster, replication.ok().flatten(), params.allow_rebalancing);
+            status = InSyncStatus::new(cluster, replication.ok().flatten(), allow_rebalancing);
             if status.is_in_sync() {
-                return json_response(StatusCode::OK, status.to_response(&cluster));
+                return status.to_response(cluster);
             }
         }
         if !status.is_in_sync() {
             in_sync_since = None;
         }
         if Instant::now() >= deadline {
-            return json_response(StatusCode::SERVICE_UNAVAILABLE, status.to_response(&cluster));
+            // The cluster may have got in sync too recently to confirm it.
+            return InSyncResponse {
+                in_sync: false,
+                ..status.to_response(cluster)
+            };
         }
         sleep(POLL_INTERVAL).await;
     }

@@ -28,6 +28,7 @@ mod loss_estimate;
 mod membership_effects;
 mod openapi;
 mod pending_changes;
+mod planned_stop;
 mod progress;
 mod ready;
 mod rebalancing;

@@ -2,6 +2,7 @@
 
 use super::in_sync::InSyncApiDoc;
 use super::internal::InternalApiDoc;
+use super::planned_stop::PlannedStopApiDoc;
 use super::rebalancing::RebalancingApiDoc;
 use super::settings::{SettingsApiDoc, StandaloneSettingsApiDoc};
 use super::standalone_status::StandaloneStatusApiDoc;
@@ -28,6 +29,7 @@ pub(crate) fn cluster_openapi() -> OpenApi {
         .merge_from(SettingsApiDoc::openapi())
         .merge_from(StatusApiDoc::openapi())
         .merge_from(InSyncApiDoc::openapi())
+        .merge_from(PlannedStopApiDoc::openapi())
         .merge_from(RebalancingApiDoc::openapi())
         .merge_from(VerificationApiDoc::openapi())
 }

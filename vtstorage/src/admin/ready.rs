@@ -11,6 +11,8 @@
 //! - It may lack data without knowing it: its disk is not responding, or it has no contact with the others. See
 //!   `fault`.
 //!
+//! A drained node is not ready either, so that a pod that has left the cluster does not look healthy.
+//!
 //! A full disk does not count, because an upgrade may be what frees space.
 //!
 //! Nodes must not wait for each other forever:

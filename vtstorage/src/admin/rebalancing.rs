@@ -32,6 +32,9 @@ use std::time::Duration;
 use utoipa::OpenApi;
 use vtstorage_raft::ProposeError;
 
+/// Shorter than the timeout of vtctl.
+const REJOIN_TIMEOUT: Duration = Duration::from_secs(8);
+
 /// Maximum time that this node waits to apply the state that results from an admin request.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -222,9 +225,43 @@ fn resolve_member(
     )
 )]
 async fn join(State(api): State<AdminApiState>, audit: AuditContext, selector: JsonRequest<NodeSelector>) -> Response {
+    let own = api.cluster.introduction().member;
+    let names_this_node =
+        |selector: &Json<NodeSelector>| selector.node == own.addr || selector.node == own.id.to_string();
+    if api.cluster.has_left() && selector.as_ref().is_ok_and(names_this_node) {
+        audit.add_detail("node", &own.addr);
+        return rejoin(&api).await;
+    }
     match resolve_member(&api, &audit, selector) {
         Ok((node, _)) => execute(&api, ClusterCommand::Rejoin { node }).await,
         Err(response) => *response,
+    }
+}
+
+/// Reverses this node's finished drain.
+async fn rejoin(api: &AdminApiState) -> Response {
+    api.cluster.request_rejoin();
+    let node = api.cluster.id();
+    let is_active = |state: &ClusterState| state.member(node).is_some_and(|member| member.is_active());
+    let mut states = api.cluster.states();
+    let joined = states.wait_for(|state| state.as_deref().is_some_and(is_active));
+    let state = tokio::time::timeout(REJOIN_TIMEOUT, joined)
+        .await
+        .ok()
+        .and_then(|state| state.ok()?.clone());
+    match state {
+        Some(state) => json_response(
+            StatusCode::OK,
+            CommittedCommandResponse {
+                version: state.version,
+                changed: true,
+                note: None,
+            },
+        ),
+        None => error_response(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "this node has not rejoined yet, and keeps trying",
+        ),
     }
 }
 

@@ -4,6 +4,7 @@
 use super::fault::NodeFault;
 use super::in_sync::too_few_voters_warning;
 use super::ineffective_flags::ineffective_flags;
+use super::planned_stop::prepare_stop;
 use super::rebalancing::rebalancing_router;
 use super::replication_report::{
     bucket_warnings, cluster_warnings, lifecycle_summary, node_addr, node_id_strings, replication_summary,
@@ -65,6 +66,7 @@ pub(crate) fn status_router(api: AdminApiState) -> Router {
         .route("/cluster/raft", get(raft))
         .route("/internal/digest", get(digest))
         .route("/cluster/verify", post(verify))
+        .route("/cluster/prepare_stop", post(prepare_stop))
         .merge(rebalancing_router())
         .layer(from_fn(count_requests))
         .with_state(api)

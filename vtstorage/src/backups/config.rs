@@ -8,8 +8,9 @@ use super::restore_flags::{RestoreFlags, as_url, split_backup_url};
 use super::restore_report::RestoreReport;
 use crate::lifecycle::TieringConfig;
 use crate::ownership::{DEFAULT_LEASE_PERIOD, MAX_LEASE_PERIOD, MIN_LEASE_PERIOD};
-use crate::snapshots::{self, DATA_DIR, RestoreMode, SnapshotConfig};
+use crate::snapshots::{self, DATA_DIR, RestoreMode, RestoreRecord, SnapshotConfig, StagedRestore};
 use common_base::config::Period;
+use common_server::api::backups::LATEST_BACKUP;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -141,6 +142,36 @@ impl ConfiguredBackups {
             restore_from,
             has_bucket: tiering.bucket.bucket_url.as_ref().is_some_and(|url| !url.is_empty()),
         })
+    }
+
+    /// Lets an empty cluster node start without the backup in its flags, if `is_finished` shows that the cluster's restore
+    /// is over. It gets the backup's name, or `None` for `latest`. The flags can therefore stay, even after the backup has
+    /// expired.
+    pub(crate) async fn skip_finished_restore(
+        &self,
+        path: &Path,
+        node: Option<RestoreNodeSelector>,
+        is_finished: impl AsyncFnOnce(Option<&str>) -> io::Result<bool>,
+    ) -> io::Result<()> {
+        let flags = self.restore_flags(node);
+        let Some((location, name)) = flags.url().and_then(split_backup_url) else {
+            return Ok(());
+        };
+        let owned_path = path.to_owned();
+        let staged = blocking(move || StagedRestore::begin(&owned_path, RestoreMode::ClusterMember)).await?;
+        if let Some(staged) = staged
+            && is_finished(Some(name).filter(|name| *name != LATEST_BACKUP)).await?
+        {
+            let record = RestoreRecord {
+                from: location.to_owned(),
+                name: name.to_owned(),
+                node: Some(node.map_or(0, |node| node.position)),
+                started_empty: true,
+                ..RestoreRecord::default()
+            };
+            staged.finish_empty(record).await?;
+        }
+        Ok(())
     }
 
     /// Restores `--storage.restoreFrom` into `path`, the node's `--storageDataPath`, unless the node has data. Must be

@@ -97,7 +97,7 @@ fn count_missing_spans(expected: &BTreeMap<Date, u64>, engine: &Engine) -> BTree
 fn describe_outcome(record: &RestoreRecord) -> String {
     if record.started_empty {
         return format!(
-            "started empty, because backup {} has no node with this pod's ordinal",
+            "started empty, because backup {} has no node with this pod's ordinal, or the restored cluster was running",
             record.name
         );
     }

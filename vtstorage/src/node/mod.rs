@@ -38,7 +38,7 @@ use vtstorage_raft::disk::RocksDisk;
 use vtstorage_raft::grpc::{self, RemotePeers};
 use vtstorage_raft::{
     ClusterNode, ClusterNodeParams, ConsensusConfig, LocalNodeInfo, PeerDiscovery, RebalanceConfig, SystemPeerResolver,
-    UnknownClusterSize, metadata,
+    UnknownClusterSize, has_run_in_restored_cluster, metadata,
 };
 
 /// Maximum size of a write from another node, including its framing.
@@ -112,6 +112,9 @@ pub async fn run(
     let listener = listener.ok_or(StorageNodeError::NoListenAddr)?;
     let path = &config.storage.storage_data_path;
     let restore_node = config.storage_restore_node;
+    let bound_addr = listener.local_addr()?;
+    let is_finished = async |backup: Option<&str>| is_restore_finished(&config, &credentials, bound_addr, backup).await;
+    backups.skip_finished_restore(path, restore_node, is_finished).await?;
     backups.restore(path, RestoreMode::ClusterMember, restore_node).await?;
     let engine = open_engine(config.storage.clone()).await?;
     let restore = backups.report_restore(path, engine.clone(), restore_node).await?;
@@ -124,7 +127,6 @@ pub async fn run(
             secrets,
         )?);
     }
-    let bound_addr = listener.local_addr()?;
     let mut node = NodeComponents::start(
         &config,
         explicit_flags,
@@ -211,6 +213,32 @@ fn load_security_config(config: &StorageNodeConfig) -> Result<(Option<ServerTls>
         .with_tls(internal.client(listener)?)
         .with_required_certificates(authorities.is_some());
     Ok((listener.server(authorities)?, credentials))
+}
+
+fn peer_discovery(
+    config: &StorageNodeConfig,
+    credentials: &NodeCredentials,
+) -> Result<PeerDiscovery, UnknownClusterSize> {
+    Ok(PeerDiscovery {
+        resolver: Arc::new(SystemPeerResolver(credentials.clone())),
+        ..config.cluster.discovery()?
+    })
+}
+
+async fn is_restore_finished(
+    config: &StorageNodeConfig,
+    credentials: &NodeCredentials,
+    bound_addr: SocketAddr,
+    backup: Option<&str>,
+) -> std::io::Result<bool> {
+    // Without replicas, only the backup has this node's spans.
+    if config.cluster.replication_factor == 1 {
+        return Ok(false);
+    }
+    let peers = RemotePeers::new(credentials.clone(), credentials.without_membership());
+    let own_addr = config.cluster.advertised_addr(bound_addr)?;
+    let discovery = peer_discovery(config, credentials).map_err(std::io::Error::other)?;
+    Ok(has_run_in_restored_cluster(&discovery, &peers, &own_addr, backup).await)
 }
 
 /// Opens the engine on a blocking thread, because recovery may take a while.
@@ -442,10 +470,7 @@ fn cluster_node_params(
             settings: initial_settings(config, &store.engine),
             flags: explicit_flags,
         },
-        discovery: PeerDiscovery {
-            resolver: Arc::new(SystemPeerResolver(credentials.clone())),
-            ..config.cluster.discovery()?
-        },
+        discovery: peer_discovery(config, credentials)?,
         consensus: ConsensusConfig::default(),
         disk,
         rebalancing: config.transfers.rebalance_config(),

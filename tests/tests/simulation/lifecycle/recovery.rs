@@ -227,18 +227,12 @@ fn all_predecessors(reports: &[Value], condition: impl Fn(&Value) -> bool) -> bo
 /// Declares the lost cluster gone, so that erasure, downsampling and retention apply to its folder.
 /// This also confirms the restored settings.
 pub fn take_over(scenario: &mut Scenario) {
-    let has_bucket = scenario.oracle.policy.after_days.is_some();
     scenario.request("the takeover is accepted", |scenario| {
         let body = json!({ "dry_run": false });
-        match scenario
+        scenario
             .deployment
             .storage()
             .post_json("/cluster/bucket/take-over", &body)
-        {
-            // No setting needs confirmation.
-            Err(error) if !has_bucket && error.contains("no --bucket.url") => Ok(()),
-            response => response,
-        }
     });
     let reports = bucket_reports(&scenario.deployment);
     // The lost cluster may not have reached the bucket.

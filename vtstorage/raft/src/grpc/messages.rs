@@ -80,6 +80,7 @@ pub(super) fn introduction_to_proto(introduction: NodeIntroduction) -> proto::In
             .unwrap_or_default()
             .into(),
         process: introduction.process,
+        plans_to_stop: introduction.plans_to_stop,
         member_addrs: introduction
             .member_addrs
             .into_iter()
@@ -156,6 +157,7 @@ pub(super) fn introduction_from_proto(message: proto::Introduction) -> Result<No
         restored_from: message.restored_from.map(backup_from_proto),
         provisional_cluster: decode_cluster_id(&message.provisional_cluster)?,
         process: message.process,
+        plans_to_stop: message.plans_to_stop,
         member_addrs: message
             .member_addrs
             .into_iter()
@@ -359,6 +361,7 @@ mod tests {
             restored_from: Some(crate::testing::backup("monday", Some("1"))),
             provisional_cluster: Some(ClusterId(10)),
             process: 11,
+            plans_to_stop: true,
             member_addrs: [(NodeId(7), "b:1".to_owned())].into(),
         };
         assert_eq!(

@@ -111,6 +111,7 @@ mod tests {
             restored_from: None,
             provisional_cluster: None,
             process: id,
+            plans_to_stop: false,
             member_addrs: BTreeMap::new(),
         }
     }

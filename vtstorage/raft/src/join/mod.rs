@@ -25,6 +25,7 @@ use tokio::time::{sleep, timeout};
 pub(super) use mixed_backups::reject_mixed_backups;
 pub(super) use readmission::maintain_membership;
 pub use resolver::{PeerResolver, SystemPeerResolver};
+pub use restored_cluster::has_run_in_restored_cluster;
 pub(super) use restored_cluster::{assign_cluster_id, form_restored_cluster, needs_raft_state};
 
 /// Interval between discovery rounds.

@@ -74,7 +74,8 @@ pub(super) async fn probe_addrs(core: &ClusterCore, addrs: BTreeMap<String, Stri
             Ok(Err(PeerError::Rejected(reason))) => results
                 .unresponsive
                 .push(format!("{label} (request rejected: {reason})")),
-            Ok(Err(PeerError::Unreachable(_))) | Err(_) => results.unresponsive.push(label),
+            Ok(Err(PeerError::Unreachable(error))) => results.unresponsive.push(format!("{label} ({error})")),
+            Err(_) => results.unresponsive.push(label),
         }
     }
     results

@@ -19,7 +19,11 @@ const MEMBERSHIP_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) async fn maintain_membership(core: &ClusterCore, discovery: &PeerDiscovery) {
     loop {
         rejoin_if_removed(core, discovery).await;
-        wait_until_removed(core).await;
+        tokio::select! {
+            biased;
+            () = wait_until_removed(core) => {}
+            () = core.rejoin_request.notified() => {}
+        }
     }
 }
 
@@ -58,8 +62,8 @@ async fn check_membership(core: &ClusterCore) {
 /// Joins the cluster again if this node was removed while it was down. Its data no longer counts then, so it is
 /// equivalent to a new node. Returns once it is a member.
 ///
-/// A drained node stays out until it is restarted, because it is meant to be stopped. A node that holds hints stays out
-/// too: its hints were abandoned when it was removed, and would reach only one replica.
+/// A drained node stays out until it is restarted or asked to rejoin, because it is meant to be stopped. A node that
+/// holds hints stays out too: its hints were abandoned when it was removed, and would reach only one replica.
 async fn rejoin_if_removed(core: &ClusterCore, discovery: &PeerDiscovery) {
     let Some(cluster) = core.identity.cluster() else { return };
     let mut is_member = core.is_member.subscribe();

@@ -12,8 +12,9 @@ use crate::duplicates::duplicate_node_message;
 use crate::identity::random_u128;
 use crate::member_probe;
 use crate::moved_members::pre_restore_addr;
-use crate::peer::NodeIntroduction;
+use crate::peer::{NodeIntroduction, PeerConnector};
 use common_cluster::{ClusterCommand, ClusterId, NodeId};
+use futures::future::join_all;
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
@@ -131,6 +132,33 @@ async fn connect_to_restore(
 pub(crate) fn needs_raft_state(formed: &NodeIntroduction, node: NodeId) -> bool {
     let addr = formed.member_addrs.get(&node);
     formed.provisional_cluster.is_none() || addr.is_some_and(|addr| pre_restore_addr(addr).is_none())
+}
+
+/// True if the peers form a cluster that was restored from `backup`, or from any backup if that is `None`, and a node has
+/// already run in it at `own_addr`. An empty node there is the replacement of a disk, and the others have newer spans for
+/// it than the backup.
+pub async fn has_run_in_restored_cluster(
+    discovery: &PeerDiscovery,
+    peers: &dyn PeerConnector,
+    own_addr: &str,
+    backup: Option<&str>,
+) -> bool {
+    let addrs = join_all(discovery.peers.iter().map(|peer| discovery.resolver.resolve(peer))).await;
+    let responses = join_all(
+        addrs
+            .iter()
+            .flatten()
+            .map(|addr| member_probe::probe(peers.peer_at(addr))),
+    )
+    .await;
+    responses.iter().flatten().any(|peer| {
+        let Some(source) = &peer.restored_from else {
+            return false;
+        };
+        let is_same_backup = backup.is_none_or(|name| name == source.label.as_ref().unwrap_or(&source.name));
+        // Until a restored member has run, its address in the state is marked as one from before the restore.
+        is_same_backup && !peer.is_provisional() && peer.member_addrs.values().any(|addr| addr == own_addr)
+    })
 }
 
 /// True if the peers are only some of the backup's nodes, and none of their addresses can be meant for this node.

@@ -20,6 +20,7 @@ use super::raft::{ConsensusConfig, ConsensusView, RaftConsensus};
 use super::reconcilers;
 use super::rejoin;
 use super::rollback_detection::{check_for_rollback, retry_rollback_check};
+use crate::planned_stop::{self, StopRefusal};
 use common_cluster::{
     ClusterCommand, ClusterId, ClusterState, HeartbeatReports, NodeId, NodeWeight, RemoteWriteLease, ReplicationStatus,
     replication_status,
@@ -108,6 +109,8 @@ impl ClusterNode {
             grantor: Default::default(),
             live_nodes: Default::default(),
             departed: Default::default(),
+            planned_stop: Default::default(),
+            rejoin_request: Default::default(),
             successor_group: watch::Sender::new(None),
             last_raft_message_at: Default::default(),
             log_positions,
@@ -390,6 +393,19 @@ impl ClusterNode {
     /// True if this node was drained and is no longer a member.
     pub fn has_left(&self) -> bool {
         self.core.is_non_member() && !self.core.expected_to_remain()
+    }
+
+    /// Makes a node that [has left](Self::has_left) join again, as its restart would.
+    pub fn request_rejoin(&self) {
+        self.core.rejoin_request.notify_waiters();
+    }
+
+    /// Obtains the permission to stop, which one node has at a time.
+    ///
+    /// # Errors
+    /// Fails if another node plans to stop or is missing, or if `is_in_sync` yields false.
+    pub async fn request_stop_permission(&self, is_in_sync: impl Future<Output = bool>) -> Result<(), StopRefusal> {
+        planned_stop::request_permission(&self.core, is_in_sync).await
     }
 
     /// True if this node was removed while it was unreachable, and has not joined again yet.

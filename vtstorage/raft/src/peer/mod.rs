@@ -42,6 +42,8 @@ pub struct NodeIntroduction {
     pub process: u64,
     /// The members' addresses in the node's cluster state. Empty if it runs an earlier release.
     pub member_addrs: BTreeMap<NodeId, String>,
+    /// True while the node asks for, or has, the permission to stop.
+    pub plans_to_stop: bool,
 }
 
 impl NodeIntroduction {

@@ -135,8 +135,11 @@ impl TieringService {
     /// Releases the restore hold of a store that has never used a bucket.
     async fn confirm_restored_settings(&self, is_dry_run: bool) -> Result<String, TieringError> {
         let snapshot = self.metadata.latest_snapshot().await?;
-        if !snapshot.state.restore_hold || snapshot.tiering.folder.is_some() {
+        if snapshot.tiering.folder.is_some() {
             return Err(TieringError::BucketNotConfigured);
+        }
+        if !snapshot.state.restore_hold {
+            return Ok("This deployment has no bucket, and no restored settings that await confirmation.".to_owned());
         }
         let mut sentences = vec!["This deployment has no bucket. Its restored settings apply from now on.".to_owned()];
         sentences.extend(TakeOverEffect::without_bucket(&self.engine, &snapshot).sentences);

@@ -1,0 +1,58 @@
+//! `vtctl take-over`: everything that makes a restored deployment the successor of its original.
+
+use crate::bucket::{self, BucketAction};
+use crate::connection::NodeHttpClient;
+use crate::requests::{self, NodeRequestError};
+use crate::{CliError, backup};
+use common_server::api::admin::AdminEffectResponse;
+use common_server::api::tiering::BucketStatusResponse;
+
+/// Describes the effect. It is a dry run unless `is_confirmed` is true. Each part can be repeated.
+pub(crate) async fn run(client: &NodeHttpClient, addrs: &[String], is_confirmed: bool) -> Result<String, CliError> {
+    // Neither part can be undone, so both are checked before the first.
+    let preview = [
+        take_over_bucket(client, addrs, false).await?,
+        take_over_backups(client, addrs, false).await?,
+    ];
+    if !is_confirmed {
+        return Ok(preview.join("\n"));
+    }
+    // A dry run does not wait for leases, so the first part must be one that fails while the original runs. Without tiered
+    // storage, only the backups have a lease.
+    let (first, second) = if has_bucket(client, addrs).await? {
+        (
+            take_over_bucket(client, addrs, true).await?,
+            take_over_backups(client, addrs, true).await,
+        )
+    } else {
+        (
+            take_over_backups(client, addrs, true).await?,
+            take_over_bucket(client, addrs, true).await,
+        )
+    };
+    match second {
+        Ok(second) => Ok(format!("{first}\n{second}")),
+        Err(error) => Err(CliError::PartialFailure(format!(
+            "{first}\nThis was applied, but the rest has failed, so repeat the command: {error}"
+        ))),
+    }
+}
+
+async fn has_bucket(client: &NodeHttpClient, addrs: &[String]) -> Result<bool, CliError> {
+    match requests::get(client, addrs, "/cluster/bucket").await {
+        Ok(body) => Ok(!serde_json::from_str::<BucketStatusResponse>(&body)?.url.is_empty()),
+        Err(NodeRequestError::Rejected { .. }) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// This also confirms the restored settings.
+async fn take_over_bucket(client: &NodeHttpClient, addrs: &[String], is_confirmed: bool) -> Result<String, CliError> {
+    let body = bucket::send(client, addrs, &BucketAction::TakeOver, is_confirmed).await?;
+    Ok(serde_json::from_str::<AdminEffectResponse>(&body)?.effect)
+}
+
+async fn take_over_backups(client: &NodeHttpClient, addrs: &[String], is_confirmed: bool) -> Result<String, CliError> {
+    let effect = backup::take_over_if_any(client, addrs, is_confirmed).await?;
+    Ok(effect.unwrap_or_else(|| "No backups are taken over, because this deployment has no --backup.url.".to_owned()))
+}
